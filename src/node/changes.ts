@@ -10,7 +10,6 @@ import type { Fault } from "../base/faults.ts";
 import type { Founding } from "../base/founding.ts";
 import {
   after,
-  earlier,
   type Instant,
   type MemberId,
   type Micros,
@@ -96,8 +95,8 @@ export class Changes {
     const current = this.#current;
     // The next change begins at once: no other event may come for a long time.
     if (current === null) return this.#waiting.length > 0 ? (0 as Instant) : NEVER;
-    if (current.isProposed) return NEVER;
-    return earlier(current.nextTry, current.giveUpAt);
+    // Only an attempt gives up. An alarm at `giveUpAt` would ring without a break until then.
+    return current.isProposed ? NEVER : current.nextTry;
   }
 
   /**

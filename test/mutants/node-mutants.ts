@@ -22,6 +22,16 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replace: "if (current === null) return NEVER;",
   },
   {
+    name: "change-spins-before-it-gives-up",
+    breaks: "A leader wakes up again and again before the last attempt of a membership change.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/node/changes.test.ts"] },
+    file: "src/node/changes.ts",
+    find: "return current.isProposed ? NEVER : current.nextTry;",
+    replace:
+      "return current.isProposed ? NEVER : (Math.min(current.nextTry, current.giveUpAt) as Instant);",
+  },
+  {
     name: "backup-of-another-cluster-loaded",
     breaks: "A node loads the backup of another cluster than the one that admits it.",
     properties: [],

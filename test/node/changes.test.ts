@@ -109,3 +109,22 @@ test("A change that waited for another is due as soon as that has ended (seed 37
   expect(answered).toEqual([1, 2]);
   expect(changes.deadline).toBe(NEVER);
 });
+
+test("A change whose patience ends between two attempts is not due until the next one", () => {
+  const output = new OutputDraft();
+  const changes = new Changes(false, output);
+  const membership = membershipOf([a], [], founding);
+  const view = { self: a.id, isLeader: true, membership, greetings: [], ...asked };
+  const change = { kind: "add", name: "b" as NodeId, address: b.address, asVoter: true } as const;
+  let now = 0 as Instant;
+  changes.request(now, { kind: "change-membership", requestId: 1 as RequestId, change });
+  changes.advance(now, 1, view);
+  while (changes.deadline !== NEVER) {
+    expect(changes.deadline).toBeGreaterThan(now);
+    // Alarms ring late, so the attempts drift away from the end of the patience.
+    now = (changes.deadline + millis(1)) as Instant;
+    changes.advance(now, 1, view);
+  }
+  expect(now).toBeLessThan(millis(5200));
+  expect(output.take()?.answers).toMatchObject([{ fault: { code: "change-refused" } }]);
+});
