@@ -382,7 +382,10 @@ export class Checkers implements Observer {
     const { what, facts } = notice;
     if (what === "backup-began") this.#backingUp.add(node.name);
     else if (what.startsWith("backup-")) this.#backingUp.delete(node.name);
-    if (what === "peer-link-lost") this.#elections?.linkLost(node.name, facts["peer"] as NodeId);
+    if (what === "peer-link-lost") {
+      this.#elections?.linkLost(node.name, facts["peer"] as NodeId);
+      this.#snapshots?.linkLost(node.name, facts["peer"] as NodeId);
+    }
     if (what !== "peer-message-dropped") return;
     const { stage, safety } = this.#parts();
     const speaker = stage.nodes.find(({ raft }) => raft?.self === facts.from)?.raft;

@@ -24,7 +24,7 @@ export class RepeatedSnapshots {
   readonly #bodyBytesMax: number;
   /** Half of the time after which a silent receiver is asked again, for fast clocks. */
   readonly #patience: number;
-  /** By sender and receiver. A new connection, or the end of the snapshot, removes it. */
+  /** By sender and receiver. A new or lost link, or the end of the snapshot, removes it. */
   readonly #asked = new Map<string, Asked>();
   /** The furthest position that a receiver has named for a snapshot. */
   readonly #furthest = new Map<string, number>();
@@ -48,6 +48,14 @@ export class RepeatedSnapshots {
       if (decoded.message.kind === "snapshot-part") this.#partSent(from, to, decoded.message, now);
       else this.#replied(`${to}>${from}`, decoded.message);
     }
+  }
+
+  /**
+   * Messages on that link may be lost. No hello follows if the receiver has moved, and a link to
+   * its other address is up already.
+   */
+  linkLost(from: NodeId, to: NodeId): void {
+    this.#asked.delete(`${from}>${to}`);
   }
 
   /** The leader's disk could not read the snapshot. */

@@ -10,7 +10,7 @@ import type { Instant, LogIndex, Term } from "../../src/base/ids.ts";
 import type { GossipStatus } from "../../src/gossip/protocol.ts";
 import { encodeSnapshot, type SnapshotMessage } from "../../src/node/snapshot-wire.ts";
 import { RouteBytes } from "../../src/node/wire-head.ts";
-import { N1, N2 } from "./cluster.ts";
+import { N1, N2, N3 } from "./cluster.ts";
 
 const at = { ...LOG_START, index: 7 as LogIndex, term: 1 as Term };
 const LENGTH = 1000;
@@ -91,6 +91,25 @@ test("a snapshot may begin again for a receiver that gossip takes for failed", (
   expect(found).toEqual([]);
   send(answer(100), N2, N1);
   gossipSays("alive");
+  send(question());
+  expect(found).toHaveLength(1);
+});
+
+test("a snapshot may begin again after its sender has lost a link to the receiver", () => {
+  const plan = planOf({ format: 1, seed: "s", nodes: 3, operations: [], mishaps: [], healAtMs: 0 });
+  const found: Finding[] = [];
+  const checker = new RepeatedSnapshots(plan, (finding) => void found.push(finding));
+  const send = (message: SnapshotMessage, from = N1, to = N2) => {
+    const route = new RouteBytes({ clusterId: "0".repeat(32), from, to });
+    checker.sent(from, to, freeze(concat(encodeSnapshot(route, message))), 0 as Instant);
+  };
+  send(question());
+  send(answer(100), N2, N1);
+  checker.linkLost(N1, N2);
+  send(question());
+  expect(found).toEqual([]);
+  send(answer(100), N2, N1);
+  checker.linkLost(N1, N3);
   send(question());
   expect(found).toHaveLength(1);
 });
