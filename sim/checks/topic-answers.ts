@@ -104,7 +104,10 @@ export class TopicAnswers {
     if (partition === null || partition !== this.#placeAt(topic, index)) {
       return `there is no ${placeOf(topic)} any more, or another one`;
     }
-    const { endOffset } = boundsAt(partition, index);
+    const { startOffset, endOffset } = boundsAt(partition, index);
+    // A read of a compacted topic begins at the start at the earliest, and waits there.
+    const isCompacted = this.#model.topicAt(topic.name, index)?.settings.cleanup !== "delete";
+    if (isCompacted && startOffset === endOffset) return null;
     return from < endOffset ? `${describePartition(partition)} ends at offset ${endOffset}` : null;
   }
 

@@ -130,6 +130,25 @@ test("The end of a partition is as fresh as the request, and a refusal is true",
   expect(judge(unknown, request, 2, 2, 3)).toEqual(["refusal-true"]);
 });
 
+test("A reader may wait before the start only of a compacted partition that is empty", () => {
+  const topic = { name: "a", partition: 0 };
+  const place = { topic, from: 1 as Offset, bytesMax: 1, wait: true };
+  const request = { kind: "fetch", requestId: 1 as RequestId, ...place } as const;
+  const whyAnswered = (cleanup: "delete" | "compact", startOffset: number) => {
+    const settings = { ...TOPIC_SETTINGS, cleanup };
+    const control = { kind: "trim", partition: { id: 1 }, startOffset } as Part["control"];
+    const { answers } = modelOf(
+      change({ kind: "create", name: "a", partitions: 1, settings }),
+      records(1, 0, 4),
+      { kind: "trim", control } as Part,
+    );
+    return answers.whyAnswered(request, 3, 3);
+  };
+  expect(whyAnswered("compact", 4)).toBeNull();
+  expect(whyAnswered("compact", 3)).toMatch(/ends at offset 4/);
+  expect(whyAnswered("delete", 4)).toMatch(/ends at offset 4/);
+});
+
 test("An append is at its offset, in its partition, and only once", () => {
   const { model } = modelOf(create("a", 2), records(1, 0), records(2, 0));
   const check = (partition: number, offset: number, index: number, second: number) => {
