@@ -124,6 +124,9 @@ export class Fetches {
       this.#read(now, fetchFrom(Math.max(next, startOffset) as Offset, fetch), readable);
     } else if (entries.length === 0 && next < beginOf(next, readable)) {
       this.#read(now, fetchFrom(startOffset, fetch), readable);
+    } else if (entries.length === 0 && hasGrown(reading, endOffset)) {
+      // `advanced` has passed over this fetch, and may not be called again.
+      this.#read(now, fetch, readable);
     } else if (this.#lacksFirst(fetch, readable, entries)) {
       this.#refuse(fetch.requestId, this.#whyNothing(fetch.from, readable));
     } else if (entries.length > 0) {
@@ -237,6 +240,11 @@ function beforeGap(entries: readonly Entry[]): readonly Entry[] {
 function beginOf(offset: Offset, readable: Readable | ReadablePartition): Offset {
   const isBefore = offset < readable.startOffset;
   return isBefore && "id" in readable && readable.isCompacted ? readable.startOffset : offset;
+}
+
+/** Whether a partition got records that a read by offset could not see yet. */
+function hasGrown({ fetch, partition }: Reading, endOffset: Offset): boolean {
+  return fetch.notBefore === undefined && partition !== null && partition.endOffset < endOffset;
 }
 
 /** The same fetch from another offset. */

@@ -77,6 +77,15 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     replace: "if ((yield* this.#timestampOf(middle)) <= time) low = middle + 1;",
   },
   {
+    name: "record-committed-during-empty-read-missed",
+    breaks: "A reader of a compacted topic waits although a record was committed during its read.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/node/fetches.test.ts"] },
+    file: "src/node/fetches.ts",
+    find: "entries.length === 0 && hasGrown(reading, endOffset)",
+    replace: "entries.length < 0 && hasGrown(reading, endOffset)",
+  },
+  {
     name: "record-committed-during-time-search-missed",
     breaks: "A reader that starts at a time waits although a record was committed meanwhile.",
     properties: [],

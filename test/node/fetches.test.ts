@@ -180,6 +180,24 @@ test("a fetch that waits for a record of a topic learns that it was trimmed", ()
   }
 });
 
+test.each([true, false])(
+  "a read that finds nothing is repeated if records were committed meanwhile (wait: %s)",
+  (wait) => {
+    // Compaction has removed the last records: they were deletions.
+    const orders = { id: 3, keptFrom: 30, startOffset: 0, endOffset: 6, isCompacted: true };
+    const topic = { name: "orders", partition: 0 };
+    topics.set("orders", orders as unknown as ReadablePartition);
+    fetches.request(NOW, { requestId, from: 4 as Offset, bytesMax: 1000, wait, topic });
+    topics.set("orders", { ...orders, endOffset: 7 } as unknown as ReadablePartition);
+    fetches.advanced(NOW);
+    log.giveRead(found());
+    expect(log.reads).toMatchObject([{ from: { kind: "partition", offset: 4 } }]);
+    const partition = { id: 3, offset: 6, count: 1 };
+    log.giveRead(found({ kind: "topic-records", timestamp: 1, partition } as unknown as Entry));
+    expect(answers()).toMatchObject([{ entries: [{ partition }] }]);
+  },
+);
+
 test("a node that is behind does not skip records that others have removed", () => {
   const orders = { id: 3, keptFrom: 30, commitIndex: 100, startOffset: 0, endOffset: 6 };
   const topic = { name: "orders", partition: 0 };
