@@ -683,6 +683,10 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     if (lost !== null) {
       const { index: from } = lost;
       this.#output.notice("error", "log-lost-entries", { from, why: describeLoss(lost) });
+    } else if (hardState.loss !== undefined) {
+      // The start that cut the log may have ended before it could report this.
+      const facts = { from: opened.end.index + 1, why: RECOVERING };
+      this.#output.notice("error", "log-lost-entries", facts);
     }
     this.#output.notice("info", "log-opened", {
       instance: opened.identity.instanceId,

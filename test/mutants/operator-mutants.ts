@@ -24,6 +24,15 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     replace: "return before.index > 0 ? null : describeMissing(facts, before, trimmed);",
   },
   {
+    name: "loss-reported-by-first-start-only",
+    breaks: "A node that dies while it cuts its damaged log never reports the loss.",
+    properties: ["loss-reported"],
+    hunt: FILES,
+    file: "src/node/node.ts",
+    find: "} else if (hardState.loss !== undefined) {",
+    replace: "} else if (hardState.loss === 0) {",
+  },
+  {
     name: "uncommitted-trim-hides-lost-records",
     breaks: "An entry that may still be truncated makes lost records pass for trimmed ones.",
     properties: ["trimmed-read"],

@@ -66,6 +66,22 @@ test.each([
   expect(report.counts.disksLost).toBe(0);
 });
 
+test("a node reports lost entries at each start until it has got them back", () => {
+  const cut = { kind: "partition", side: [1], atMs: 2900, forMs: 1500 } satisfies Mishap;
+  const crashes = [3600, 5500].map((atMs): Mishap => {
+    return { kind: "crash", node: 1, how: "process", atMs, downMs: 100 };
+  });
+  // Without a checkpoint the log cannot begin after the lost store, so it is cut there.
+  const files = ["checkpoint", "checkpoint", "checkpoint", "middle-store"] as const;
+  const losses = files.map((file, nth) => ({ ...loss, file, atMs: loss.atMs + nth }));
+  const { notices } = run([cut, ...losses, ...crashes], { segmentBytesMax: 20_480 });
+  expect(notices.filter((what) => /lost-entries|mended/.test(what))).toEqual([
+    "n1 log-lost-entries",
+    "n1 log-lost-entries",
+    "n1 log-mended",
+  ]);
+});
+
 test("a node that was removed meanwhile does not get back what the others have trimmed", () => {
   const operations: PlanDraft["operations"] = [
     { kind: "remove-member", client: 8, atMs: 3200, node: 1 },
