@@ -15,7 +15,8 @@ import { createRequire } from "node:module";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
 
-import { type Mutant, mutate } from "./mutant.ts";
+import { type Edit, type Mutant, mutate } from "./mutant.ts";
+import { withSwitches } from "./switches.ts";
 
 /** The nodes, the simulator, and the checker for plans on the Raft core alone. */
 const FOLDERS = ["src", "sim", "test/raft", "test/mutants"];
@@ -55,12 +56,17 @@ export function repositoryRoot(): string {
   }
 }
 
-/** Compiles the unchanged sources. */
-export async function buildSources(): Promise<Build> {
+/** Compiles the sources. They behave as unchanged until one of `switched` is switched on. */
+export async function buildSources(switched: readonly Edit[] = []): Promise<Build> {
   const root = repositoryRoot();
   return inNewFolder(root, "unmutated", async (folder) => {
     for (const name of FOLDERS) {
       cpSync(path.join(root, name), path.join(folder, name), { recursive: true });
+    }
+    for (const file of new Set(switched.map((edit) => edit.file))) {
+      const copy = path.join(folder, file);
+      const edits = switched.filter((edit) => edit.file === file);
+      writeFileSync(copy, withSwitches(readFileSync(copy, "utf8"), edits));
     }
     await compile(root, folder, { include: FOLDERS, exclude: ["**/*.test.ts"] });
   });

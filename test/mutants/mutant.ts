@@ -60,6 +60,9 @@ export function isHuntedBySeeds(mutant: Mutant): boolean {
   return huntOf(mutant).by !== "tests";
 }
 
+/** The change of the sources alone. */
+export type Edit = Pick<Mutant, "name" | "file" | "find" | "replace">;
+
 /** The failure of a seed. */
 export interface Kill {
   readonly seed: string;
@@ -71,7 +74,7 @@ export interface Kill {
 }
 
 /** The edited text of the file. Throws if the place does not occur exactly once. */
-export function mutate(mutant: Mutant, source: string): string {
+export function mutate(mutant: Edit, source: string): string {
   const places = source.split(mutant.find).length - 1;
   if (places !== 1) {
     const what = `its text stands ${places} times in ${mutant.file}, and must stand there once`;

@@ -46,10 +46,10 @@ export class SeedRunnerProcess {
   }
 
   /** Runs one seed. A run that does not end or kills the process also detects the mutant. */
-  async run(hunt: SeedHunt, seed: string): Promise<Sighting> {
+  async run(hunt: SeedHunt, seed: string, on: readonly string[] = []): Promise<Sighting> {
     const began = performance.now();
     try {
-      const reply = await this.#ask({ kind: "run", hunt, seed });
+      const reply = await this.#ask({ kind: "run", hunt, seed, on });
       if (reply.kind === "seen") return reply;
       throw new Error(`a run was answered with ${reply.kind}`);
     } catch (error) {

@@ -15,7 +15,13 @@ import type { CoreSetting, Hunt, Kill } from "./mutant.ts";
 
 /** The requests of the parent process. */
 export type Question =
-  | { readonly kind: "run"; readonly hunt: SeedHunt; readonly seed: string }
+  | {
+      readonly kind: "run";
+      readonly hunt: SeedHunt;
+      readonly seed: string;
+      /** The edits to switch on, in a build with switches (switches.ts). */
+      readonly on: readonly string[];
+    }
   /** Replaces the text of a loaded file. */
   | ({ readonly kind: "edit" } & Change)
   | {
@@ -124,7 +130,12 @@ function nameOfClass(error: unknown): string {
   return (error as object).constructor.name;
 }
 
+function switchOn(names: readonly string[]): void {
+  Object.assign(globalThis, { mutantsOn: new Set(names) });
+}
+
 async function serve(reach: Coverage | null): Promise<void> {
+  switchOn([]);
   const simulator = await loadSimulator();
   reach?.loaded();
   let liveEdit: LiveEdit | null = null;
@@ -135,6 +146,7 @@ async function serve(reach: Coverage | null): Promise<void> {
       return { kind: "edited", isDone: liveEdit.replace(question.file, question.text) };
     }
     const { hunt, seed } = question;
+    switchOn(question.on);
     const run =
       hunt.by === "core"
         ? await loadCorePlans().then((core) => () => runCore(core, hunt.setting, seed))
