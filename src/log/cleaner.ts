@@ -31,6 +31,7 @@ import {
   type Flow,
   type FlowRunner,
   Mutex,
+  type Operation,
   perform,
   readAt,
 } from "./flow.ts";
@@ -40,7 +41,7 @@ import type { Identity, LogEvent, LogOptions, Remains } from "./protocol.ts";
 import { isSealable, writeSeal } from "./seal.ts";
 import { IndexMismatch } from "./sealed-index.ts";
 import { Segment } from "./segment.ts";
-import { readSealedHeader, writeIndex } from "./segment-files.ts";
+import { ifRoomForIndex, readSealedHeader, writeIndex } from "./segment-files.ts";
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "./segment-header.ts";
 import type { Segments } from "./segments.ts";
 import { SCAN_CHUNK_BYTES } from "./store-scan.ts";
@@ -150,6 +151,10 @@ export class Cleaner {
         this.#endPass();
         break;
       }
+      // A segment whose index had no room on the disk is not released, and still has its records.
+      const isAfterGap =
+        segment !== this.#parts.segments.first && segment.baseIndex > this.#nextBase;
+      if (isAfterGap) this.#hasSkipped = true;
       this.#nextBase = (segment.lastIndex + 1) as LogIndex;
       if (!segment.hasTopics || !(yield* isWorthCopying(segment, topics, request))) continue;
       left -= segment.end;
@@ -199,7 +204,7 @@ export class Cleaner {
     try {
       if (!segments.has(old) || corruptEntries.isBeingSearched(old)) return false;
       yield* catalogue.invalidateSeal(old);
-      yield* perform({ kind: "rename", from: file, to: old.store });
+      if (!(yield* ifRoom({ kind: "rename", from: file, to: old.store }))) return false;
       segment.hasTopicFile = old.hasTopicFile;
       segments.replace(old, segment);
       corruptEntries.forget((index) => index >= old.baseIndex && index <= old.lastIndex);
@@ -209,16 +214,29 @@ export class Cleaner {
       yield* perform({ kind: "sync-dir" });
       const seal = segment.sealAs(last, hardState.current.sequence);
       const sealing = isSealable(seal) && corrupt.length === 0 ? writeSeal(seal) : [];
-      yield* perform(...writeIndex(segment));
-      yield* perform(...sealing);
+      // Index and seal can be made from the store, so on a full disk the copy does without them.
+      yield* ifRoomForIndex(segment, perform(...writeIndex(segment)));
+      const hasRoom = yield* ifRoom(...sealing);
+      if (!hasRoom) yield* attempt({ kind: "unlink", file: segment.seal });
       yield* perform({ kind: "sync-dir" });
-      segment.isSealed = sealing.length > 0;
+      segment.isSealed = hasRoom && sealing.length > 0;
       segment.freshSeal = segment.isSealed ? seal : null;
-      segment.release();
+      if (segment.hasIndexFile) segment.release();
       return true;
     } finally {
       mutex.unlock();
     }
+  }
+}
+
+/** Performs the operations; false if the disk is full. */
+function* ifRoom(...operations: readonly Operation[]): Flow<boolean> {
+  try {
+    yield* perform(...operations);
+    return true;
+  } catch (thrown) {
+    if (!isFull(thrown)) throw thrown;
+    return false;
   }
 }
 

@@ -43,6 +43,7 @@ import {
   createFiles,
   dropFiles,
   mapIndex,
+  removeIndex,
   removeUnfinished,
   saveIndexes,
 } from "./segment-files.ts";
@@ -230,9 +231,14 @@ export class Maintenance {
     });
   }
 
-  /** The disk is full: a trim that waits for a checkpoint continues without it. */
+  /**
+   * The disk is full: a trim that waits for a checkpoint continues without it, and a checkpoint
+   * that would free a segment is tried again.
+   */
   retry(): void {
     if (isBeyond(this.#trimmed, this.#known)) this.#maybeWork();
+    const waiting = this.#nextCheckpoint;
+    if (waiting !== null && !this.#isWorking && this.#freesSegment(waiting.at)) this.#maybeWork();
   }
 
   /** Saves seals and tables of topic records that are only in memory. */
@@ -308,14 +314,14 @@ export class Maintenance {
 
   *#writeCheckpoint(checkpoint: Checkpoint): Flow<void> {
     this.#nextCheckpoint = null;
-    const { options, space, checkpoints, segments } = this.#parts;
+    const { options, checkpoints, segments } = this.#parts;
     const { at, state } = checkpoint;
     const known = trimmedIn(options, state);
     const write = () => replaceFile(checkpointFile(at.index), encodeCheckpoint(checkpoint));
     try {
       // The reserve is used only for a checkpoint after which a segment can be removed. Otherwise
       // waiting entries would take the space that a trim needs.
-      yield* this.#freesSegment(at) ? space.withReserve(write) : write();
+      yield* this.#freesSegment(at) ? this.#withAllRoom(at, write) : write();
       checkpoints.add(at);
       // Entries up to here are never truncated.
       if (this.#installing === 0) segments.release(at.index);
@@ -328,6 +334,26 @@ export class Maintenance {
       return;
     }
     if (this.#installing === 0) this.#known = advanced(known, this.#known);
+  }
+
+  /**
+   * Runs `write`, which stores the checkpoint `at` that a trim waits for. Entries may have used up
+   * the reserve: a member that catches up writes all that stand before a trim. Then the index files
+   * that are still in memory give way, or the disk would stay full of trimmed records for ever.
+   */
+  *#withAllRoom(at: LogPoint, write: () => Flow<void>): Flow<void> {
+    const { space, segments } = this.#parts;
+    try {
+      return yield* space.withReserve(write);
+    } catch (thrown) {
+      if (!isFull(thrown)) throw thrown;
+    }
+    for (const segment of segments.ended) {
+      // The writer may still truncate a later segment.
+      if (segment.lastIndex > at.index) break;
+      if (segment.hasIndexFile && !segment.isReleased) yield* removeIndex(segment);
+    }
+    yield* write();
   }
 
   /**

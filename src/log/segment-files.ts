@@ -79,7 +79,7 @@ export function* ifRoomForIndex(segment: Segment, writing: Flow<unknown>): Flow<
 }
 
 /** Frees the space of the index file. The index stays in memory. */
-function* removeIndex(segment: Segment): Flow<void> {
+export function* removeIndex(segment: Segment): Flow<void> {
   const file = segment.indexName;
   if (segment.index.mapped) {
     segment.index.moveOut();

@@ -2,6 +2,7 @@
 // stay; every entry keeps its place in the log; and a crash at any operation loses nothing.
 import { describe, expect, test } from "vitest";
 
+import type { DiskOperation } from "../../src/base/disk.ts";
 import { type Entry, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, PartitionId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
@@ -10,8 +11,8 @@ import { decodeFrame, FRAME_LIMITS } from "../../src/log/frame.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { crashImages } from "./crash-images.ts";
 import { sameFrame } from "./crash-model.ts";
-import { type LogDriver, OPTIONS, openedLog, reopened, topicsAfter } from "./driver.ts";
-import { type DiskImage, digestOf } from "./fake-disk.ts";
+import { LogDriver, OPTIONS, openedLog, reopened, topicsAfter } from "./driver.ts";
+import { type DiskImage, digestOf, FakeDisk } from "./fake-disk.ts";
 
 const SMALL: LogOptions = { ...OPTIONS, segmentBytesMax: 6000, indexEntriesMax: 20 };
 const ENTRIES = topicsAfter(LOG_START, 1, 64, 300);
@@ -167,6 +168,41 @@ describe("the cleaner", () => {
     expect([...driver.disk.killImage().keys()]).toEqual(files);
     driver.disk.room = 1_000_000;
     for (let n = 0; n < 2; n++) clean(driver).run();
+    checkEntries(driver, false);
+  });
+
+  test.each([
+    ["the new name", "rename", ".store.tmp"],
+    ["the index", "write-at", ".index"],
+    ["the file of the seal", "create", ".seal"],
+    ["the seal", "write-at", ".seal"],
+  ])("goes on if the copy fits, but there is no room for %s", (_, kind, suffix) => {
+    const driver = written();
+    const when = (operation: DiskOperation) => {
+      const file = "from" in operation ? operation.from : "file" in operation ? operation.file : "";
+      return operation.kind === kind && file.endsWith(suffix);
+    };
+    driver.disk.failure = { when, code: "ENOSPC" };
+    clean(driver).run();
+    expect([driver.disk.failure, driver.poisoned]).toEqual([null, null]);
+    checkEntries(driver);
+    checkEntries(reopened(driver.disk.killImage(), SMALL));
+    for (let n = 0; n < 2; n++) clean(driver).run();
+    expect(driver.poisoned).toBeNull();
+    checkEntries(driver, false);
+  });
+
+  test("does not call the log clean if it passed a segment whose index had no room", () => {
+    const image = written().disk.killImage();
+    image.delete([...image.keys()].sort().find((file) => file.endsWith(".index")) as string);
+    const disk = new FakeDisk(image);
+    disk.room = 0;
+    const driver = new LogDriver(disk, SMALL).open();
+    disk.room = 1_000_000;
+    clean(driver).run();
+    expect([driver.log.cleanPasses, driver.log.cleanedTo]).toEqual([1, 0]);
+    clean(driver).run();
+    expect(driver.log.cleanedTo).toBeGreaterThan(0);
     checkEntries(driver, false);
   });
 

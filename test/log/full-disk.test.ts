@@ -299,6 +299,30 @@ describe("after the reserve was released", () => {
     expect(stores).toHaveLength(2 * driver.log.status().segments);
   });
 
+  test("a checkpoint for a trim takes the room of indexes if entries have left no other", () => {
+    const { driver, trim } = spent(40);
+    driver.disk.room = 0;
+    const more = entriesAfter(endOf([trim]), 1, 9);
+    driver.write({ entries: more });
+    driver.trim(endOf([trim]).endOffset).run();
+    driver.checkpoint(endOf([trim])).run();
+    expect(driver.poisoned).toBeNull();
+    expect(driver.log.status().startIndex).toBe(32);
+    for (let tries = 0; tries < 9 && driver.log.deadline !== NEVER; tries++) driver.retry();
+    expect(reopened(driver.disk.killImage(), RESERVED).allEntries()).toEqual(more);
+  });
+
+  test("a checkpoint for a trim is tried again until it finds room", () => {
+    const { driver, trim } = spent();
+    driver.trim(endOf([trim]).endOffset).run();
+    driver.disk.room = -10_000;
+    driver.checkpoint(endOf([trim])).run();
+    expect(driver.log.status().startIndex).toBe(1);
+    driver.disk.room = 1000;
+    driver.retry();
+    expect(driver.log.status().startIndex).toBe(32);
+  });
+
   test("records wait until there is room for another reserve, and a trim does not", () => {
     const { driver, trim } = spent();
     expect(driver.log.status().room).toBe("full");

@@ -334,8 +334,8 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     properties: [],
     hunt: { by: "tests", files: ["test/log/full-disk.test.ts"] },
     file: "src/log/maintenance.ts",
-    find: "yield* this.#freesSegment(at) ? space.withReserve(write) : write();",
-    replace: "yield* space.withReserve(write);",
+    find: "yield* this.#freesSegment(at) ? this.#withAllRoom(at, write) : write();",
+    replace: "yield* this.#withAllRoom(at, write);",
   },
   {
     name: "last-completion-ignored",

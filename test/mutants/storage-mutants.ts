@@ -361,6 +361,38 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "if (installing !== undefined) {",
     replace: "if (installing === MANIFEST_FILE) {",
   },
+  {
+    name: "seal-of-a-copy-needs-room",
+    breaks: "A node fails if the copy of a segment fits on its disk and the seal does not.",
+    ...foundBy("test/log/cleaner.test.ts"),
+    file: "src/log/cleaner.ts",
+    find: "yield* ifRoom(...sealing);",
+    replace: "(yield* perform(...sealing)) !== null;",
+  },
+  {
+    name: "cleaner-overlooks-a-segment",
+    breaks: "The cleaner passes a segment without an index file, and reports the log as clean.",
+    ...foundBy("test/log/cleaner.test.ts"),
+    file: "src/log/cleaner.ts",
+    find: "if (isAfterGap) this.#hasSkipped = true;",
+    replace: "",
+  },
+  {
+    name: "indexes-keep-a-checkpoint-out",
+    breaks: "Once entries have used up the reserve, no checkpoint fits and no trim frees space.",
+    ...foundBy(FULL),
+    file: "src/log/maintenance.ts",
+    find: "if (segment.hasIndexFile && !segment.isReleased) yield* removeIndex(segment);",
+    replace: "",
+  },
+  {
+    name: "checkpoint-for-a-trim-tried-once",
+    breaks: "A checkpoint that found no room is not tried again, although a trim waits for it.",
+    ...foundBy(FULL),
+    file: "src/log/maintenance.ts",
+    find: "const waiting = this.#nextCheckpoint;",
+    replace: "const waiting = null as Checkpoint | null;",
+  },
 ];
 
 function foundBy(file: string): Pick<Mutant, "properties" | "hunt"> {
