@@ -75,6 +75,11 @@ export class LostEntries {
    */
   wentDown(node: Computer, disk: DiskWatch): void {
     const loss = disk.noted?.hardState.loss ?? 0;
+    // A loss has the number of the write that records it. If the disk is back before that write,
+    // the crash undid it, and the node has not reported a recovery. It still owes the entries.
+    const owed = this.#owed.get(node.name);
+    if (owed !== undefined && disk.noted !== null && disk.noted.sequence < owed.loss)
+      owed.loss = loss;
     if (loss === 0) return;
     this.#judged.set(node.name, Math.max(loss, this.#judged.get(node.name) ?? 0));
     this.noted(node, disk);

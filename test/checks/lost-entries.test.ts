@@ -18,6 +18,7 @@ class Stage {
   loss: number | undefined = 5;
   terms: number[] = [1, 1, 1];
   isReadable = true;
+  sequence = 5;
   readonly losses: LostEntries;
 
   constructor() {
@@ -29,16 +30,16 @@ class Stage {
     this.losses = new LostEntries(committed as unknown as CommittedLog, report);
   }
 
-  noted(): this {
-    const { loss, terms, isDamaged } = this;
+  noted(when: "noted" | "wentDown" = "noted"): this {
+    const { loss, terms, isDamaged, sequence } = this;
     const disk = {
-      noted: this.isReadable ? { hardState: { loss }, truncateFrom: 2 } : null,
+      noted: this.isReadable ? { hardState: { loss }, sequence, truncateFrom: 2 } : null,
       base: null,
       certainHeads: () => terms.map((term, n) => ({ index: n + 1, term })),
       keptTermAt: (index: number) => terms[index - 1] ?? null,
     };
     const node = { name: N1, disk: { isDamaged } };
-    this.losses.noted(node as unknown as Computer, disk as unknown as DiskWatch);
+    this.losses[when](node as unknown as Computer, disk as unknown as DiskWatch);
     return this;
   }
 
@@ -84,6 +85,15 @@ test("a node that counts as recovered without a committed entry that it had is f
   stage.loss = undefined;
   stage.terms = [1, 1];
   expect(stage.noted().found).toEqual(["mended-whole"]);
+});
+
+test.each([
+  ["undid the record of its loss has not recovered", 4, []],
+  ["kept the record of its recovery must have its entries", 6, ["mended-whole"]],
+])("a node whose crash %s", (_, sequence, found) => {
+  const stage = new Stage().noted();
+  Object.assign(stage, { loss: undefined, sequence, terms: [1] });
+  expect(stage.noted("wentDown").noted().found).toEqual(found);
 });
 
 test("a node without a readable hard state does not count as recovered", () => {
