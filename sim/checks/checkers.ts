@@ -377,6 +377,11 @@ export class Checkers implements Observer {
     this.#preVotes?.taken(node, from, message, this.#parts().stage.now);
   }
 
+  linkRefused(node: Computer, from: NodeId): void {
+    this.#messagesFirst?.linkRefused(node.name, from);
+    this.#elections?.linkRefused(node.name, from);
+  }
+
   noticed(node: Computer, notice: Notice): void {
     this.#incompleteLogs?.noticed(node.name, notice);
     const { what, facts } = notice;

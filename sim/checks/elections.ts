@@ -93,6 +93,13 @@ export class Elections {
     if (watched.lastReceived?.from === peer) watched.lastReceived = null;
   }
 
+  /** The node has closed a link of this peer, and does not read what waited on it. */
+  linkRefused(node: NodeId, peer: NodeId): void {
+    this.linkLost(node, peer);
+    const watched = this.#of(node);
+    if (watched.pendingTerm?.from === peer) watched.pendingTerm = null;
+  }
+
   // ---- what a node hears ----
 
   taken(node: Computer, from: NodeId, message: RaftMessage | null, now: number): void {

@@ -217,6 +217,10 @@ export class FoundingCheckers implements Observer {
     this.#watchOf(node)?.frameTaken(this.#as(node), this.#memberAt(from), message);
   }
 
+  linkRefused(node: Computer, from: NodeId): void {
+    this.#watchOf(node)?.linkRefused(this.#as(node), this.#memberAt(from));
+  }
+
   noticed(node: Computer, notice: Notice): void {
     this.#watchOf(node)?.noticed(this.#as(node), notice);
   }

@@ -50,6 +50,14 @@ export class MessagesBeforeTimeouts {
     this.#reached.set(node.name, { at: now, from, term: message.term });
   }
 
+  /**
+   * The append may have come on that link, and is then not read. A node refuses a link, for
+   * example, if the hello that names the leader's cluster was lost.
+   */
+  linkRefused(node: NodeId, from: NodeId): void {
+    if (this.#reached.get(node)?.from === from) this.#reached.delete(node);
+  }
+
   wentDown(node: NodeId): void {
     this.#reached.delete(node);
     this.#settled.delete(node);

@@ -11,7 +11,7 @@ import type { Notice } from "../../src/base/notice.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { GossipStatus } from "../../src/gossip/protocol.ts";
 import { createNode } from "../../src/node/create-node.ts";
-import type { NodeHost, NodePorts } from "../../src/node/ports.ts";
+import type { NodeHost, NodePorts, Recorder } from "../../src/node/ports.ts";
 import type {
   BackupFinding,
   MemberAddress,
@@ -30,6 +30,7 @@ import type { CrashKind, DiskImage } from "../world/disk-view.ts";
 import { addressOf, nameOf, type ServerParts, SimServer } from "../world/server.ts";
 import type { ClockTurn } from "../world/sim-clock.ts";
 import type { SimGossipNetwork } from "../world/sim-gossip-network.ts";
+import type { SimEndpoint } from "../world/sim-network.ts";
 import { loadedDisk } from "./restored-disk.ts";
 import { contactsOf, isLate, type KeptGossip, SimDiscovery } from "./sim-discovery.ts";
 
@@ -206,14 +207,15 @@ export class SimComputer extends SimServer implements Computer {
       this.#turn(() => this.#tookTurn()),
     );
     this.clock = clock;
+    const endpoint = network.plug(this.name, this.member);
     this.#host = createNode(nodeOptionsOf(plan, this, this.#configuredMembers()), {
       clock,
       disk: this.disk,
-      network: network.plug(this.name, this.member),
+      network: endpoint,
       clients: { answer: (answer) => this.#answered(answer) },
       telemetry: { notice: (notice) => this.#noticed(notice) },
       prng: prng.fork("node"),
-      recorder: null,
+      recorder: this.#watchCloses(endpoint),
       machine: this.#parts.machineOf(this.name, this.life),
       crashPoints: this.#makeCrashPoints(),
       stopped: (how) => {
@@ -226,6 +228,20 @@ export class SimComputer extends SimServer implements Computer {
     if (this.backup !== null) this.#host.discovered(backupFinding(this.backup));
     this.#host.start();
     if (plan.discovery !== null) this.#awaitServing(origin, prng.fork("discovery"));
+  }
+
+  /** Observers learn of closed links before they see the messages of the same turn. */
+  #watchCloses(endpoint: SimEndpoint): Recorder {
+    return {
+      turnBegins: () => undefined,
+      turnEnds: (_, output) => {
+        if (output === null) return;
+        for (const { link } of output.closes) {
+          const dialer = endpoint.dialerOf(link);
+          if (dialer !== null) this.#parts.observers.notify("linkRefused", this, dialer);
+        }
+      },
+    };
   }
 
   #turn(rang: () => void): ClockTurn {

@@ -182,6 +182,11 @@ export interface Observer {
   frameEvicted?(from: NodeId, to: NodeId): void;
   /** A frame is in the mailbox of `node`. `message` is null if it is not a Raft message. */
   frameTaken?(node: Computer, from: NodeId, message: RaftMessage | null): void;
+  /**
+   * The node closes a link on which it received from `from`, and ignores the frames of that link
+   * that are still in its mailbox. Called before the frames of the same turn are sent.
+   */
+  linkRefused?(node: Computer, from: NodeId): void;
   /** The node accepted a request of a client. */
   offered?(node: Computer, request: ClientRequest): void;
   /** The node answers a client. The answer may still be lost. */

@@ -248,6 +248,8 @@ export class SimEndpoint implements Network {
   readonly member: NodeId;
   readonly #network: SimNetwork;
   readonly #ends = new Map<LinkId, LinkEnd>();
+  /** Who dialed each accepted link. It outlasts the link, whose frames may wait in the mailbox. */
+  readonly #dialers = new Map<LinkId, NodeId>();
   #inbox: NetworkInbox | null = null;
   #isPaused = false;
 
@@ -287,6 +289,11 @@ export class SimEndpoint implements Network {
     this.#ends.delete(link);
     end.isOpen = false;
     if (end.other !== null) end.other.owner.hearClosedBy(end, why);
+  }
+
+  /** The node that dialed this link; null if it was dialed from here. */
+  dialerOf(link: LinkId): NodeId | null {
+    return this.#dialers.get(link) ?? null;
   }
 
   /** The other end is closed. The owner learns of it after everything that was sent before. */
@@ -366,6 +373,7 @@ export class SimEndpoint implements Network {
     const accepted = this.#addEnd(inbox.nextLinkId(), dialed.owner.name, dialed.lane);
     accepted.other = dialed;
     dialed.other = accepted;
+    this.#dialers.set(accepted.id, dialed.owner.name);
     inbox.linkOpened(accepted.id, false, [this.#network.forms.identityOf(dialed.owner.member)]);
     return accepted;
   }

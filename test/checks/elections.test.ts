@@ -106,6 +106,27 @@ describe("a follower", () => {
     expect(findings).toEqual([]);
   });
 
+  it.each([
+    [N1, []],
+    [N3, ["leader-loyalty"]],
+  ])("may stand only if the link that it has refused was its leader's: %s", (peer, found) => {
+    elections.afterTurn(follower, 0);
+    elections.taken(follower, N1, heartbeat(3), ms(10));
+    elections.linkRefused(N2, peer);
+    elections.sent(follower, N3, preVote(4), ms(20));
+    expect(findings.map(({ property }) => property)).toEqual(found);
+  });
+
+  it.each([
+    [N1, []],
+    [N3, ["term-adopted"]],
+  ])("may miss a later term only on a link that it has refused: %s", (peer, found) => {
+    elections.taken(follower, N1, heartbeat(4), ms(10));
+    elections.linkRefused(N2, peer);
+    for (let turn = 0; turn < 20; turn++) elections.afterTurn(follower, ms(10));
+    expect(findings.map(({ property }) => property)).toEqual(found);
+  });
+
   it("is not bound by a leader from before its own restart", () => {
     elections.afterTurn(follower, 0);
     elections.taken(follower, N1, heartbeat(3), ms(10));

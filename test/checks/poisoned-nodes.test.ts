@@ -8,7 +8,7 @@ import type { Finding } from "../../sim/checks/violation.ts";
 import type { Computer } from "../../sim/observe/observer.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { Instant, Offset, RequestId, Term } from "../../src/base/ids.ts";
-import { appendReply, appendRequest, N1, N2, status, voteRequest } from "./cluster.ts";
+import { appendReply, appendRequest, N1, N2, N3, status, voteRequest } from "./cluster.ts";
 
 let findings: Finding[];
 const report = (finding: Finding) => void findings.push(finding);
@@ -154,6 +154,14 @@ describe("a follower", () => {
     asks(50, (checker) => checker.wentDown(N2));
     expect(findings).toEqual([]);
   });
+
+  it("has not read an append whose link it has refused", () => {
+    asks(50, (checker) => checker.linkRefused(N2, N1));
+    expect(findings).toEqual([]);
+    asks(50, (checker) => checker.linkRefused(N2, N3));
+    expect(findings[0]).toMatchObject({ property: "mail-before-time", node: N2 });
+  });
+
   describe("after an invalid frame, which may have closed the link", () => {
     const asksBehindOne = (controlFramesWaiting: number) => {
       const mail = () => ({ "peer-control": controlFramesWaiting, "peer-bulk": 0 });

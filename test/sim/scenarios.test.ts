@@ -32,6 +32,8 @@ class Dangers implements Observer {
   ackedWhileCut = 0;
   maxTermWhileCut = 0;
   termAtCut = 0;
+  /** Links that were refused because their last hello was from before the founding. */
+  outdatedHellos = 0;
   /** Reads answered with the place of the damage. */
   damagedReads = 0;
   /** Nodes that had lost durable entries and have them again. */
@@ -137,6 +139,7 @@ class Dangers implements Observer {
 
   noticed({ name }: Computer, { what, facts }: Notice): void {
     if (what === "cluster-founded") this.founded++;
+    if (facts["why"] === "its hello said that its log is empty") this.outdatedHellos++;
     if (what.startsWith("peer-link-") && String(facts["why"]).includes("another cluster"))
       this.strangers.add(name);
     const member = String(facts["member"]);
@@ -272,6 +275,9 @@ const OCCURRED: Readonly<
     expect(dangers.staleTails).toBeGreaterThan(0);
     expect(dangers.ackedWhileCut).toBeGreaterThan(10);
     expect(dangers.replacers.size).toBeGreaterThan(0);
+  },
+  "lost-hello-costs-a-heartbeat": (dangers) => {
+    expect(dangers.outdatedHellos).toBeGreaterThan(0);
   },
   "torn-tail-after-power-loss": (_, { counts }) => {
     expect(counts.tornWrites).toBeGreaterThan(0);
