@@ -196,7 +196,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     find: "for (const event of events) this.#node.step(now, event);",
     replace: `if (this.#node.deadline <= now) this.#node.step(now, { kind: "deadline" });
     for (const event of events) this.#node.step(now, event);`,
-    knownSeed: 3,
+    knownSeed: 25,
   },
   {
     name: "failed-disk-keeps-leading",

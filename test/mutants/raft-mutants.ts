@@ -171,7 +171,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/raft.ts",
     find: "return !transfer && this.#role.hasLiveLeader(this.#now);",
     replace: "return false && transfer;",
-    knownSeed: 3,
+    knownSeed: 19,
   },
   {
     name: "no-check-quorum",
