@@ -388,6 +388,8 @@ export class Replica {
    * leader removes them from its log, and sends what is left.
    */
   get isBehind(): boolean {
+    // After a start, this node no longer knows what a leader had reported before.
+    if (this.#leaderCommit === NO_INDEX && this.#raft?.role !== "leader") return true;
     const { index, term } = this.#state.committed;
     return index < this.#leaderCommit || term !== this.#raft?.term;
   }

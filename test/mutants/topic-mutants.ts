@@ -290,6 +290,15 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     find: "return index < this.#leaderCommit || term !== this.#raft?.term;",
     replace: "return term !== this.#raft?.term;",
   },
+  {
+    name: "restarted-member-does-not-know-it-is-behind",
+    breaks: "A member that has not heard a leader since its start skips records that it lacks.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/sim/topics.test.ts"] },
+    file: "src/node/replica.ts",
+    find: 'if (this.#leaderCommit === NO_INDEX && this.#raft?.role !== "leader") return true;',
+    replace: "",
+  },
   // ---- reading one partition ----
   {
     name: "partition-part-left-out",
