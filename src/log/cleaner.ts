@@ -13,6 +13,7 @@
 import { assert } from "../base/assert.ts";
 import { type FrozenBytes, viewOf } from "../base/bytes.ts";
 import {
+  brokenLink,
   type EntryHead,
   FRAME_HEADER_BYTES,
   isEmptied,
@@ -373,6 +374,8 @@ function copied(
       break;
     }
     const isMarker = head.kind === "marker";
+    // A write that the disk put in the wrong place leaves intact frames of other entries.
+    if (!isMarker && brokenLink(point, head) !== null) break;
     const { restored } = request;
     const isRestored = !isMarker && restored?.index === head.index;
     let remains = isMarker || isRestored ? "none" : remainsOf(bytes, at, head, request);

@@ -218,6 +218,19 @@ describe("the cleaner", () => {
     expect(driver.log.freedBytes).toBeGreaterThan(0);
   });
 
+  test("leaves a segment as it is in which a write of other entries has landed", () => {
+    const driver = reopened(written().disk.killImage(), SMALL);
+    const image = driver.disk.killImage();
+    const file = [...image.keys()].find((name) => baseOfStore(name) !== null) as string;
+    const bytes = (image.get(file) as Uint8Array).slice();
+    const at = Buffer.from(bytes).indexOf(Buffer.from((ENTRIES[2] as Entry).frame));
+    bytes.set((ENTRIES[60] as Entry).frame, at);
+    driver.disk.rot(new Map([[file, bytes]]));
+    clean(driver).run();
+    expect(driver.disk.killImage().get(file)).toEqual(bytes);
+    expect(driver.log.freedBytes).toBeGreaterThan(0);
+  });
+
   test("leaves a damaged segment as it is", () => {
     const driver = reopened(written().disk.killImage(), SMALL);
     const image = driver.disk.killImage();

@@ -393,6 +393,15 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "const waiting = this.#nextCheckpoint;",
     replace: "const waiting = null as Checkpoint | null;",
   },
+  {
+    name: "cleaner-trusts-the-order-of-frames",
+    breaks:
+      "The cleaner fails an assertion at an intact frame that a disk wrote to the wrong place.",
+    ...foundBy("test/log/cleaner.test.ts"),
+    file: "src/log/cleaner.ts",
+    find: "    if (!isMarker && brokenLink(point, head) !== null) break;\n",
+    replace: "",
+  },
 ];
 
 function foundBy(file: string): Pick<Mutant, "properties" | "hunt"> {
