@@ -53,6 +53,12 @@ export class GroupModel {
     return group === null || hasExpired(group, now) ? null : group;
   }
 
+  /** The number of the last generation up to entry `index`, also of a group that has expired. */
+  lastNumberAt(name: string, index: number): number {
+    this.follow();
+    return valueAt(this.#groups.get(name) ?? [], index)?.generation.number ?? 0;
+  }
+
   /** All groups after entry `index`, by name. */
   allAt(index: number): GroupVersion[] {
     this.follow();

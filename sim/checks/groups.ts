@@ -82,7 +82,9 @@ export class GroupAnswers {
     if (request.kind !== "group-member") return true;
     const { group, member } = request.request;
     const last = this.#model.at(group, index)?.generation;
-    if (generation !== (last?.number ?? 0)) return false;
+    // A group that has expired begins at 0 again, or continues with its numbers.
+    const numbers = [last?.number ?? 0, this.#model.lastNumberAt(group, index)];
+    if (!numbers.includes(generation)) return false;
     const owned = last?.members.find(({ id }) => id === member)?.partitions ?? [];
     return partitions.every((partition) => owned.includes(partition));
   }

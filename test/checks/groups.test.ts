@@ -27,11 +27,18 @@ function commit(by: string, in_: number, offset: number): GroupChange {
 }
 
 function modelOf(...changes: readonly GroupChange[]) {
+  return modelWith(1, changes);
+}
+
+/** `apartMs` is the log time between two entries. */
+function modelWith(apartMs: number, changes: readonly GroupChange[]) {
   const findings: Finding[] = [];
   const report = (finding: Finding) => void findings.push(finding);
   const committed = new CommittedLog(report);
   const controls = changes.map((change) => ({ kind: "group", change }) as const);
-  for (const head of headsOf(...controls.map((control, time) => ({ time, control })))) {
+  for (const head of headsOf(
+    ...controls.map((control, nth) => ({ time: nth * apartMs, control })),
+  )) {
     committed.extend(head, NODE, 1 as Term);
   }
   const model = new GroupModel(committed, new TopicModel(committed, report), report);
@@ -53,6 +60,28 @@ test("Only the owner commits, and only in the last generation", () => {
   expect(modelOf(first, commit("a", 1, 5), second, commit("b", 2, 7)).found()).toEqual([]);
   expect(modelOf(first, second, commit("a", 1, 5)).found()).toEqual(["group-fenced"]);
   expect(modelOf(first, second, commit("a", 2, 5)).found()).toEqual(["group-fenced"]);
+});
+
+test("A group that has expired may continue with its numbers", () => {
+  const requestId = 1 as RequestId;
+  const judge = (number: number, partitions: readonly number[]) => {
+    const other = { ...generation(1, {}), group: "other" };
+    const changes = [generation(1, { a: [0] }), generation(2, {}), other];
+    const { model, answers, found } = modelWith(8 * 24 * 3_600_000, changes);
+    expect(model.at("g", 3)).toBeNull();
+    const request = { kind: "leave", group: "g", member: "a", instance: null } as const;
+    const index = 3 as LogIndex;
+    const at = { own: index, taken: index, all: index };
+    const owned = { since: null, version: 1, partitions: partitions as PartitionId[], givesUp: [] };
+    const answer = { kind: "assigned", generation: number, ...owned } as const;
+    const told: Answer = { kind: "group-member", requestId, answer, places: [] };
+    const member = { request: { kind: "group-member", requestId, request }, ...at } as const;
+    answers.answered(NODE, member, told, index);
+    return found();
+  };
+  expect([...judge(0, []), ...judge(2, [])]).toEqual([]);
+  expect(judge(1, [])).toEqual(["group-told"]);
+  expect(judge(2, [0])).toEqual(["group-told"]);
 });
 
 test("A member hears only of committed generations, and a reader of committed offsets", () => {
