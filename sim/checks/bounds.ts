@@ -29,8 +29,11 @@ export class Bounds {
     const mail = host.mail();
     const { mailboxEventsMax, appendsInFlightMax, appendBytesMax } = this.#options;
     const { cacheBytesMax, batchBytesMax } = this.#options;
-    for (const mailClass of BOUNDED_MAIL)
-      this.#check(name, "messages of class ", mailClass, mail[mailClass], mailboxEventsMax);
+    for (const mailClass of BOUNDED_MAIL) {
+      // Each request that waits may have its cancellation behind it, which is never refused.
+      const countMax = mailClass.startsWith("client-") ? 2 * mailboxEventsMax : mailboxEventsMax;
+      this.#check(name, "messages of class ", mailClass, mail[mailClass], countMax);
+    }
     // The last append in flight may contain a single entry of any size.
     const bytesMax = appendsInFlightMax * appendBytesMax + batchBytesMax + FRAME_HEADER_BYTES;
     for (const { peer, inFlight, bytesInFlight } of raft?.peers ?? []) {

@@ -214,7 +214,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/mailbox.ts",
     find: "if (queue.isBounded && queue.size >= this.#eventsMax) return false;",
     replace: "",
-    knownSeed: 4,
+    knownSeed: 10,
   },
   {
     name: "connection-without-greeting-kept",
