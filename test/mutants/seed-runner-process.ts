@@ -21,12 +21,14 @@ export const FALLEN = "simulator-stands";
 export class SeedRunnerProcess {
   readonly #build: Build;
   readonly #places: readonly Place[];
+  readonly #patienceSeconds: number;
   #child: ChildProcess | null = null;
   /** The current edit. If the process dies, the next one starts with it. */
   #change: Change | null = null;
 
   /** The process starts with the first seed. Coverage is measured for `places`. */
-  constructor(build: Build, places: readonly Place[] = []) {
+  constructor(build: Build, places: readonly Place[] = [], patienceSeconds = PATIENCE_SECONDS) {
+    this.#patienceSeconds = patienceSeconds;
     this.#build = build;
     this.#places = places;
   }
@@ -124,7 +126,7 @@ export class SeedRunnerProcess {
       let seconds = 0;
       const late = setInterval(() => {
         seconds += 1;
-        if (seconds === PATIENCE_SECONDS) fall(ENDLESS, `no end in ${PATIENCE_SECONDS} s`);
+        if (seconds === this.#patienceSeconds) fall(ENDLESS, `no end in ${seconds} s`);
       }, 1000);
       const fall = (property: string, message: string) => {
         this.stop();

@@ -29,6 +29,9 @@ export const UNSEEN_FILE = "test/mutants/unseen.json";
 /** The summary counts the bugs that were found within so many seeds. */
 const STEPS = [3, 30, 200, 2000] as const;
 
+/** Halving repeats an endless run several times. The longest correct run takes a few seconds. */
+const PATIENCE_SECONDS = 45;
+
 interface Options {
   readonly file: string;
   readonly only?: readonly string[];
@@ -82,7 +85,7 @@ async function measure(options: Options, print: Print): Promise<number> {
   const unknown = only?.find((name) => edits.every((edit) => edit.name !== name));
   if (unknown !== undefined) throw new UsageError(`--only ${unknown}: no such bug in the file`);
   const build = await buildSources(edits);
-  const runner = new SeedRunnerProcess(build);
+  const runner = new SeedRunnerProcess(build, [], PATIENCE_SECONDS);
   const progress = new Progress("seeds", seeds);
   const left = new Set(edits.map(({ name }) => name));
   const needed: number[] = [];
