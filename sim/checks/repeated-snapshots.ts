@@ -18,6 +18,14 @@ interface Asked {
   isAnswered: boolean;
 }
 
+/** One time that Raft asked for a snapshot to be sent. Its parts all carry this term and round. */
+interface Attempt {
+  readonly term: Term;
+  readonly round: number;
+  /** Raft took the receiver for unreachable, and will begin again when that answers a heartbeat. */
+  isAbandoned: boolean;
+}
+
 export class RepeatedSnapshots {
   readonly #report: Report;
   readonly #mayRepeat: boolean;
@@ -26,6 +34,8 @@ export class RepeatedSnapshots {
   readonly #patience: number;
   /** By sender and receiver. A new or lost link, or the end of the snapshot, removes it. */
   readonly #asked = new Map<string, Asked>();
+  /** The latest one, by sender and receiver. */
+  readonly #attempts = new Map<string, Attempt>();
   /** The furthest position that a receiver has named for a snapshot. */
   readonly #furthest = new Map<string, number>();
 
@@ -55,7 +65,7 @@ export class RepeatedSnapshots {
    * its other address is up already.
    */
   linkLost(from: NodeId, to: NodeId): void {
-    this.#asked.delete(`${from}>${to}`);
+    this.#abandon(`${from}>${to}`);
   }
 
   /** The leader's disk could not read the snapshot. */
@@ -69,19 +79,31 @@ export class RepeatedSnapshots {
       if (!way.startsWith(`${name}>`)) continue;
       const to = way.slice(name.length + 1);
       const member = gossip?.members.find(({ node }) => node === to);
-      if (member?.status === "failed") this.#asked.delete(way);
+      if (member?.status === "failed") this.#abandon(way);
     }
+  }
+
+  /** Until Raft begins again, the old attempt goes on, and may ask and be answered once more. */
+  #abandon(way: string): void {
+    this.#asked.delete(way);
+    const attempt = this.#attempts.get(way);
+    if (attempt !== undefined) attempt.isAbandoned = true;
   }
 
   #partSent(
     from: NodeId,
     to: NodeId,
-    { term, name, bytes }: Extract<SnapshotMessage, { kind: "snapshot-part" }>,
+    { term, round, name, bytes }: Extract<SnapshotMessage, { kind: "snapshot-part" }>,
     now: Instant,
   ): void {
     // A part with bytes is no question.
     if (bytes.length > 0) return;
     const { index } = name.at;
+    const attempt = this.#attempts.get(`${from}>${to}`);
+    if (attempt?.term !== term || attempt.round !== round) {
+      this.#attempts.set(`${from}>${to}`, { term, round, isAbandoned: false });
+      if (attempt?.isAbandoned === true) this.#asked.delete(`${from}>${to}`);
+    }
     const last = this.#asked.get(`${from}>${to}`);
     this.#asked.set(`${from}>${to}`, {
       at: now,

@@ -16,12 +16,12 @@ const at = { ...LOG_START, index: 7 as LogIndex, term: 1 as Term };
 const LENGTH = 1000;
 
 /** n1 asks n2 how far it is. */
-function question(term = 1, index = 7): SnapshotMessage {
+function question(term = 1, index = 7, round = 1): SnapshotMessage {
   const name = { at: { ...at, index: index as LogIndex }, length: LENGTH, crc: 5 };
   return {
     kind: "snapshot-part",
     term: term as Term,
-    round: 1,
+    round,
     name,
     position: 0,
     bytes: EMPTY_BYTES,
@@ -111,5 +111,16 @@ test("a snapshot may begin again after its sender has lost a link to the receive
   send(answer(100), N2, N1);
   checker.linkLost(N1, N3);
   send(question());
+  expect(found).toHaveLength(1);
+
+  // The old attempt asks once more before the new one begins. A lost link excuses one attempt.
+  found.length = 0;
+  checker.linkLost(N1, N2);
+  for (const round of [1, 2]) {
+    send(question(1, 7, round));
+    send(answer(100), N2, N1);
+  }
+  expect(found).toEqual([]);
+  send(question(1, 7, 3));
   expect(found).toHaveLength(1);
 });
