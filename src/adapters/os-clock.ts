@@ -29,6 +29,8 @@ const LONE_MAX = 4;
 const RINGS_UNDER_LOAD = 64;
 /** In microseconds. An alarm that is due this soon waits for the poll. */
 const DUE_MARGIN = 100;
+/** In microseconds. A timer is kept if it rings at most this long before the alarm. */
+const TIMER_EARLY_MAX = 20_000;
 
 export class OsClock implements Clock {
   #inbox: ClockInbox | null = null;
@@ -43,6 +45,8 @@ export class OsClock implements Clock {
   #atOnceAsked = false;
   #atOnceLeft = AT_ONCE_MAX;
   #timer: NodeJS.Timeout | null = null;
+  /** The alarm for which the timer was set. */
+  #timerAt: Instant = NEVER;
   #immediate: NodeJS.Immediate | null = null;
   #closed = false;
 
@@ -62,7 +66,6 @@ export class OsClock implements Clock {
 
   wakeAt(at: Instant): void {
     if (this.#closed) return;
-    this.#stopTimer();
     // An alarm that `fellDue` sets again for the same time still waits for the same poll.
     if (at !== this.#alarmAt) this.#dueSeen = false;
     this.#alarmAt = at;
@@ -99,13 +102,19 @@ export class OsClock implements Clock {
   }
 
   #arm(): void {
-    if (this.#alarmAt === NEVER) return;
     const micros = this.#alarmAt - this.now();
+    // PERF: under load nearly every turn moves the alarm a little later. The timer stays then, and
+    // is set again when it rings too early.
+    const lateBy = this.#alarmAt - this.#timerAt;
+    if (this.#timer !== null && micros > 0 && lateBy >= 0 && lateBy <= TIMER_EARLY_MAX) return;
+    this.#stopTimer();
+    if (this.#alarmAt === NEVER) return;
     if (micros <= 0) {
       this.#checkLater();
       return;
     }
     const delayMs = Math.min(Math.ceil(micros / 1000), TIMER_MS_MAX);
+    this.#timerAt = this.#alarmAt;
     this.#timer = setTimeout(() => this.#timerRang(), delayMs);
   }
 

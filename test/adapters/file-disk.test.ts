@@ -206,6 +206,49 @@ describe("a file disk", () => {
     await direct.close();
   });
 
+  describe("a synchronous write", () => {
+    let direct: FileDisk;
+    let results: Map<number, string>;
+    const submit = (opId: number, operation: object) =>
+      direct.submit({ file: "a", opId, ...operation } as Parameters<FileDisk["submit"]>[0]);
+    const writeAndSync = (opId: number) => {
+      submit(opId, { kind: "write-at", position: START, parts: [Uint8Array.of(opId)] });
+      submit(opId + 1, { kind: "sync" });
+    };
+    const untilDone = async (count: number) => {
+      while (results.size < count) await nextRound();
+      return [...results].slice(3).map(([opId, kind]) => `${opId} ${kind}`);
+    };
+
+    beforeEach(async () => {
+      results = new Map();
+      direct = new FileDisk({ directory, index: new FileIndex(), directAfter: 0 });
+      direct.attach({ diskDone: (opId, { kind }) => void results.set(opId, kind) });
+      submit(1, { kind: "create" });
+      writeAndSync(2);
+      await untilDone(3);
+    });
+    afterEach(() => direct.close());
+
+    test("fails if its file was removed by hand", async () => {
+      rmSync(join(directory, "a"));
+      writeAndSync(4);
+      expect(await untilDone(5)).toEqual(["4 failed", "5 failed"]);
+    });
+
+    test("comes before a later operation on its file", async () => {
+      writeAndSync(4);
+      submit(6, { kind: "unlink" });
+      expect(await untilDone(6)).toEqual(["4 done", "5 done", "6 done"]);
+    });
+
+    test("is made before the disk closes", async () => {
+      writeAndSync(4);
+      await direct.close();
+      expect([results.get(4), results.get(5)]).toEqual(["done", "done"]);
+    });
+  });
+
   test("reports a write and the sync after it in their order", async () => {
     await desk.done({ kind: "create", file: "a" });
     const ids = Array.from({ length: 5 }, (_, at) => {

@@ -111,6 +111,14 @@ describe("the clock of a paused process", () => {
     expect(received).toEqual(["alarm", "first", "second", "alarm"]);
   });
 
+  test("does not trigger an alarm before the time to which it was moved", async () => {
+    const first = clock.now() + 1000;
+    clock.wakeAt(first as Instant);
+    clock.wakeAt((first + 15_000) as Instant);
+    await until(() => received.length > 0);
+    expect(clock.now()).toBeGreaterThanOrEqual(first + 15_000);
+  });
+
   test("triggers no alarm once it is closed", async () => {
     clock.wakeAt(inMillis(1));
     clock.wakeSoon();

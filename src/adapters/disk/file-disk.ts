@@ -25,9 +25,8 @@ import {
   readDirectly,
   readEach,
   readFully,
-  writeByPool,
-  writeDirectly,
   writeFully,
+  writeFullyNow,
 } from "./file-transfer.ts";
 import { checkNamed, OpenFiles } from "./open-files.ts";
 import { isShortage, Shortages } from "./shortages.ts";
@@ -79,6 +78,8 @@ export class FileDisk implements Disk {
   readonly #waiting = new Map<string, WaitingWrite>();
   readonly #direct: DirectWrites;
   readonly #directReads: DirectReads;
+  /** A write that will be made on this thread, and its sync. */
+  #held: (WaitingWrite & { readonly write: Write }) | null = null;
   #inbox: DiskInbox | null = null;
   #closed = false;
 
@@ -113,9 +114,74 @@ export class FileDisk implements Disk {
 
   submit(operation: DiskOperation): void {
     assert(!this.#closed, "an operation on a closed disk", operation.kind);
-    const files = filesOf(operation);
-    for (const file of files) assert(isPlainName(file), "a file name that is not plain", file);
+    for (const file of filesOf(operation))
+      assert(isPlainName(file), "a file name that is not plain", file);
+    if (this.#maybeHold(operation)) return;
+    this.#enqueueHeld();
+    this.#enqueue(operation);
+  }
+
+  /**
+   * Holds a small write and its sync until the end of the tick, if they can be made on this thread
+   * with nothing to wait for.
+   */
+  #maybeHold(operation: DiskOperation): boolean {
+    const held = this.#held;
+    if (held !== null) {
+      const isItsSync = operation.kind === "sync" && operation.file === held.write.file;
+      if (!isItsSync || held.sync !== null) return false;
+      held.sync = operation;
+      return true;
+    }
+    if (operation.kind !== "write-at" || this.#tails.has(operation.file)) return false;
+    if (!this.#direct.mayWaitFor(operation.parts)) return false;
+    this.#held = { write: operation, sync: null };
+    // Messages of the same turn leave with the next tick: they must not wait for the disk.
+    process.nextTick(process.nextTick, () => this.#writeHeld());
+    return true;
+  }
+
+  #enqueueHeld(): void {
+    const held = this.#held;
+    if (held === null) return;
+    this.#held = null;
+    this.#enqueue(held.write);
+    if (held.sync !== null) this.#enqueue(held.sync);
+  }
+
+  /** PERF: the usual way takes many promises, for which the acknowledgement would wait. */
+  #writeHeld(): void {
+    if (this.#held === null) return;
+    const { write, sync } = this.#held;
+    const open = sync === null ? null : this.#files.maybeOpen(write.file);
+    if (sync === null || open === null || open.durableFd === null || !open.isDurable) {
+      this.#enqueueHeld();
+      return;
+    }
+    this.#held = null;
+    open.dirty = true;
+    open.isDurable = false;
+    try {
+      const begun = performance.now();
+      writeFullyNow(open.durableFd, write.position, write.parts);
+      this.#direct.took(performance.now() - begun);
+      checkNamed(write.file, open);
+    } catch (error) {
+      if (isShortage(error)) this.#enqueue(write);
+      else this.#complete(write, failed(write, error));
+      this.#enqueue(sync);
+      return;
+    }
+    open.dirty = false;
+    open.isDurable = true;
+    this.#complete(write, DONE);
+    this.#complete(sync, DONE);
+  }
+
+  /** Performs an operation after all earlier ones on its files. */
+  #enqueue(operation: DiskOperation): void {
     if (operation.kind === "sync" && this.#maybeJoin(operation)) return;
+    const files = filesOf(operation);
     const waiting: WaitingWrite = { sync: null };
     for (const file of files) this.#waiting.delete(file);
     if (operation.kind === "write-at") this.#waiting.set(operation.file, waiting);
@@ -135,6 +201,7 @@ export class FileDisk implements Disk {
    */
   async close(): Promise<void> {
     this.#closed = true;
+    this.#enqueueHeld();
     this.#shortages.giveUp();
     this.#unreadable.close();
     await Promise.all(this.#tails.values());
@@ -193,11 +260,8 @@ export class FileDisk implements Disk {
       if (fd === null) return null;
       open.dirty = true;
       open.isDurable = false;
-      const isDirect = this.#direct.mayWaitFor(parts);
-      // Messages sent in the same turn leave with the next tick: they must not wait for the disk.
-      if (isDirect) await nextTick();
       const begun = performance.now();
-      await writeFully(fd, position, parts, isDirect ? writeDirectly : writeByPool);
+      await writeFully(fd, position, parts);
       this.#direct.took(performance.now() - begun);
       checkNamed(file, open);
       open.dirty = false;
@@ -354,10 +418,6 @@ export class FileDisk implements Disk {
   #path(file: string): string {
     return join(this.#directory, file);
   }
-}
-
-function nextTick(): Promise<void> {
-  return new Promise((resolve) => process.nextTick(resolve));
 }
 
 /** The files whose operations must stay in order; none for operations on the directory. */

@@ -32,14 +32,10 @@ export type WriteSome = (
   position: number,
 ) => Promise<number>;
 
-export const writeByPool: WriteSome = async (fd, parts, position) => {
+const writeByPool: WriteSome = async (fd, parts, position) => {
   const { bytesWritten } = await writevAsync(fd, parts, position);
   return bytesWritten;
 };
-
-/** Blocks the calling thread. */
-export const writeDirectly: WriteSome = async (fd, parts, position) =>
-  writevSync(fd, parts, position);
 
 /**
  * Bytes [position, position + length) of the file; fewer only where it ends. The caller owns them.
@@ -140,6 +136,17 @@ export async function writeFully(
     if (written === 0) throw new Error(`the system wrote no byte at position ${at}`);
     at += written;
     rest = withoutFirst(rest, written);
+  }
+}
+
+/** The same on the calling thread, which waits for the disk. */
+export function writeFullyNow(fd: number, position: number, parts: readonly Uint8Array[]): void {
+  let left = parts.filter((part) => part.length > 0);
+  for (let at = position; left.length > 0; ) {
+    const bytes = writevSync(fd, left, at);
+    if (bytes === 0) throw new Error(`the system wrote no byte at position ${at}`);
+    at += bytes;
+    left = withoutFirst(left, bytes);
   }
 }
 

@@ -73,6 +73,15 @@ export class OpenFiles {
     }
   }
 
+  /** The file if it is open. It may be closed as soon as the caller waits for something. */
+  maybeOpen(file: string): OpenFile | null {
+    const known = this.#files.get(file);
+    if (known === undefined) return null;
+    this.#files.delete(file);
+    this.#files.set(file, known);
+    return known;
+  }
+
   /** The descriptor whose writes are durable when they return; null if there is none. */
   async maybeDurableFd(file: string, open: OpenFile): Promise<number | null> {
     if (DURABLE_WRITES === 0) return null;
@@ -124,11 +133,8 @@ export class OpenFiles {
 
   /** The caller must release the file, as after #opened. */
   #reused(file: string): OpenFile | null {
-    const known = this.#files.get(file);
-    if (known === undefined) return null;
-    this.#files.delete(file);
-    this.#files.set(file, known);
-    known.users++;
+    const known = this.maybeOpen(file);
+    if (known !== null) known.users++;
     return known;
   }
 

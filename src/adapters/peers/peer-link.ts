@@ -30,6 +30,8 @@ const CLOSE_MS = 1000;
 /** A refused frame is offered again at once a few times, then at this interval. */
 const OFFERS_AT_ONCE = 4;
 const OFFER_AGAIN_MS = 2;
+/** Copying so few bytes takes less time than a write with several parts. */
+const JOINED_BYTES_MAX = 2048;
 const KEEP_ALIVE = new Uint8Array(LENGTH_BYTES);
 
 export class PeerLink {
@@ -43,7 +45,9 @@ export class PeerLink {
   /** A frame for which the owner had no room. */
   #refused: FrozenBytes | null = null;
   #offers = 0;
-  #isCorked = false;
+  /** What was sent in this tick, and is not written to the socket yet. */
+  #gathered: Uint8Array[] = [];
+  #gatheredBytes = 0;
   #isClosed = false;
   #why = "the peer closed the link";
 
@@ -76,7 +80,7 @@ export class PeerLink {
   }
 
   get unsentBytes(): number {
-    return this.#socket.writableLength;
+    return this.#socket.writableLength + this.#gatheredBytes;
   }
 
   send(parts: readonly Uint8Array[]): boolean {
@@ -85,19 +89,17 @@ export class PeerLink {
     for (const part of parts) length += part.length;
     assert(length > 0, "a frame without bytes was sent");
     assert(length <= this.#limits.frameBytesMax, "a frame beyond the limit was sent", length);
-    this.#cork();
     const prefix = Buffer.allocUnsafe(LENGTH_BYTES);
     prefix.writeUInt32BE(length);
-    this.#socket.write(prefix);
-    for (const part of parts) if (part.length > 0) this.#socket.write(part);
+    this.#gather(prefix);
+    for (const part of parts) if (part.length > 0) this.#gather(part);
     return true;
   }
 
   /** Does nothing if the link is full: then the peer receives enough. */
   sendKeepAlive(): void {
     if (this.#isClosed || this.unsentBytes >= this.#limits.sendBytesMax) return;
-    this.#cork();
-    this.#socket.write(KEEP_ALIVE);
+    this.#gather(KEEP_ALIVE);
   }
 
   /** Closes after everything sent has left. The owner gets no more calls. */
@@ -107,6 +109,7 @@ export class PeerLink {
     this.#refused = null;
     const timer = setTimeout(() => this.#socket.destroy(), CLOSE_MS);
     this.#socket.on("close", () => clearTimeout(timer));
+    this.#flush();
     this.#socket.end();
     // Unread bytes would keep the peer's end of the connection open.
     this.#socket.resume();
@@ -134,14 +137,25 @@ export class PeerLink {
   }
 
   /** Everything that one turn sends leaves in one system call. */
-  #cork(): void {
-    if (this.#isCorked) return;
-    this.#isCorked = true;
+  #gather(bytes: Uint8Array): void {
+    if (this.#gatheredBytes === 0) process.nextTick(() => this.#flush());
+    this.#gathered.push(bytes);
+    this.#gatheredBytes += bytes.length;
+  }
+
+  #flush(): void {
+    const parts = this.#gathered;
+    const bytes = this.#gatheredBytes;
+    this.#gathered = [];
+    this.#gatheredBytes = 0;
+    if (bytes === 0 || this.#socket.destroyed) return;
+    if (bytes <= JOINED_BYTES_MAX) {
+      this.#socket.write(Buffer.concat(parts, bytes));
+      return;
+    }
     this.#socket.cork();
-    process.nextTick(() => {
-      this.#isCorked = false;
-      this.#socket.uncork();
-    });
+    for (const part of parts) this.#socket.write(part);
+    this.#socket.uncork();
   }
 
   #offer(): void {
