@@ -11,7 +11,15 @@ import {
   putUint,
   uintLength,
 } from "./fields.ts";
-import { bool, type Codec, message, nested, repeated, text } from "./message.ts";
+import {
+  bool,
+  bytes as bytesField,
+  type Codec,
+  message,
+  nested,
+  repeated,
+  text,
+} from "./message.ts";
 import { headersLength, putHeaders } from "./record-headers.ts";
 
 /** A record as log.v1 has it. The fields `term` and `type` of log.proto are not used. */
@@ -39,6 +47,16 @@ const CONSUMED_RECORD = 0x12; // field 2: 1 is not used
 const LOGHOUSE_RECORD = 0x0a;
 
 export const EMPTY_MESSAGE: Buffer = Buffer.alloc(0);
+
+const RECORD = message<{ readonly value: Uint8Array }>("Record", { value: bytesField(1) });
+const PRODUCE_REQUEST = message<{ readonly record: typeof RECORD.empty }>("ProduceRequest", {
+  record: nested(1, RECORD),
+});
+
+/** For a client: the warm-up of an agent, benchmarks and tests. */
+export function encodeProduceRequest(value: Uint8Array): Buffer {
+  return PRODUCE_REQUEST.encode({ record: { value } });
+}
 
 /** The value of the record, as a view. Its other fields are ignored. */
 export function decodeProduceRequest(bytes: Uint8Array): Uint8Array | Malformed {

@@ -9,17 +9,17 @@ import type {
   ServerDuplexStream,
   ServerUnaryCall,
   ServerWritableStream,
-  sendUnaryData,
+  StatusObject,
   UntypedHandleCall,
 } from "@grpc/grpc-js";
 import { trace } from "@opentelemetry/api";
 import { assert } from "../../base/assert.ts";
-import { type Micros, millis } from "../../base/ids.ts";
+import { millis } from "../../base/ids.ts";
 import { CLUSTER_METADATA } from "../../base/rpc-messages.ts";
 import { Caller, type CallOrigin, type CallSpan } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
 import { subjectOf } from "../subject.ts";
-import type { BegunCall, CallGuard } from "./grpc-interceptor.ts";
+import type { BegunCall, CallGuard, Connection } from "./grpc-interceptor.ts";
 import { grpcStatusOf, REQUEST_ID } from "./grpc-status.ts";
 
 /**
@@ -42,16 +42,21 @@ export class UnaryRequest {
   }
 }
 
-export type UnaryCall = ServerUnaryCall<UnaryRequest, Buffer>;
+type UnaryCall = ServerUnaryCall<UnaryRequest, Buffer>;
 export type WritableCall = ServerWritableStream<Buffer, Buffer>;
 export type DuplexCall = ServerDuplexStream<Buffer, Buffer>;
 
+/** Ends a unary call with a status, or with null and the answer. */
+export type Respond = (status: StatusObject | null, answer?: Buffer) => void;
+
+export interface UnaryMethod {
+  readonly kind: "unary";
+  readonly serve: (caller: Caller, request: UnaryRequest, respond: Respond) => void;
+}
+
 /** A method by its kind. It runs only if the client may call it. */
 export type ServedMethod =
-  | {
-      readonly kind: "unary";
-      readonly serve: (caller: Caller, call: UnaryCall, respond: sendUnaryData<Buffer>) => void;
-    }
+  | UnaryMethod
   | {
       readonly kind: "server-stream";
       readonly serve: (caller: Caller, call: WritableCall) => void;
@@ -87,11 +92,13 @@ function definitionOf(path: string, { kind }: ServedMethod): MethodDefinition<un
 }
 
 function gate(service: LogService, path: string, method: ServedMethod): UntypedHandleCall {
-  const handle = (call: UnaryCall | WritableCall | DuplexCall, respond: sendUnaryData<Buffer>) => {
-    const caller = callerOf(call, path);
+  const handle = (call: UnaryCall | WritableCall | DuplexCall, respond: Respond) => {
+    const caller = callerOf(call, call.metadata, path, Number(call.getDeadline()));
+    (call as UnaryCall).on("cancelled", () => caller.leave());
     const refused = service.refusal(caller, path);
     if (refused === null) {
-      method.serve(caller, call as never, respond);
+      if (method.kind === "unary") method.serve(caller, (call as UnaryCall).request, respond);
+      else method.serve(caller, call as never);
       return;
     }
     const status = grpcStatusOf(refused, caller.origin.requestId);
@@ -101,12 +108,6 @@ function gate(service: LogService, path: string, method: ServedMethod): UntypedH
     if (method.kind === "duplex") (call as DuplexCall).resume();
   };
   return handle as UntypedHandleCall;
-}
-
-/** The common part of all kinds of calls. */
-interface AnyCall
-  extends Pick<UnaryCall, "getAuthContext" | "getDeadline" | "getPeer" | "metadata"> {
-  on(event: "cancelled", listener: () => void): unknown;
 }
 
 /** Refuses calls that are for another cluster. */
@@ -124,44 +125,45 @@ export function guardOf(service: LogService, paths: readonly string[]): CallGuar
   const guarded = new Set(paths);
   return ({ path, metadata, call }: BegunCall) => {
     if (!guarded.has(path)) return null;
-    const certificate = call.getAuthContext().sslPeerCertificate;
-    const from = { metadata, getPeer: () => call.getPeer() };
-    const origin = new GrpcOrigin(from, path, certificate !== undefined);
-    const refused = service.refusal(new Caller(subjectOf(certificate), origin), path);
-    return refused === null ? null : grpcStatusOf(refused, origin.requestId);
+    const caller = callerOf(call, metadata, path, Number.POSITIVE_INFINITY);
+    const refused = service.refusal(caller, path);
+    return refused === null ? null : grpcStatusOf(refused, caller.origin.requestId);
   };
 }
 
-/** The subject is that of the certificate which the TLS layer verified (tls-acceptor.ts). */
-function callerOf(call: AnyCall, path: string): Caller {
-  const certificate = call.getAuthContext().sslPeerCertificate;
-  const origin = new GrpcOrigin(call, path, certificate !== undefined);
-  const caller = new Caller(subjectOf(certificate), origin, timeoutOf(call));
-  call.on("cancelled", () => caller.leave());
-  return caller;
-}
-
-/** The time until the client's deadline. */
-function timeoutOf(call: AnyCall): Micros | null {
-  const until = Number(call.getDeadline());
-  return Number.isFinite(until) ? millis(Math.max(0, until - Date.now())) : null;
+/**
+ * The subject is that of the certificate which the TLS layer verified (tls-acceptor.ts). `deadline`
+ * is a wall time in ms, or infinite.
+ */
+export function callerOf(
+  connection: Connection,
+  metadata: Metadata,
+  path: string,
+  deadline: number,
+): Caller {
+  const certificate = connection.getAuthContext().sslPeerCertificate;
+  const origin = new GrpcOrigin(connection, metadata, path, certificate !== undefined);
+  const timeout = Number.isFinite(deadline) ? millis(Math.max(0, deadline - Date.now())) : null;
+  return new Caller(subjectOf(certificate), origin, timeout);
 }
 
 class GrpcOrigin implements CallOrigin {
   readonly method: string;
   readonly isSecure: boolean;
-  readonly #call: Pick<AnyCall, "getPeer" | "metadata">;
+  readonly #connection: Connection;
+  readonly #metadata: Metadata;
   readonly #span = spanOfCall();
   #requestId: string | null = null;
 
-  constructor(call: Pick<AnyCall, "getPeer" | "metadata">, method: string, isSecure: boolean) {
+  constructor(connection: Connection, metadata: Metadata, method: string, isSecure: boolean) {
     this.method = method;
     this.isSecure = isSecure;
-    this.#call = call;
+    this.#connection = connection;
+    this.#metadata = metadata;
   }
 
   get peer(): string {
-    return this.#call.getPeer();
+    return this.#connection.getPeer();
   }
 
   get span(): CallSpan | null {
@@ -169,7 +171,7 @@ class GrpcOrigin implements CallOrigin {
   }
 
   get requestId(): string {
-    this.#requestId ??= requestIdOf(textOf(this.#call.metadata));
+    this.#requestId ??= requestIdOf(textOf(this.#metadata));
     return this.#requestId;
   }
 }

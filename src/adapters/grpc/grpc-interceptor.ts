@@ -16,12 +16,15 @@ import { type SentStatus, statusForClient } from "./grpc-status.ts";
 
 type Listener = Parameters<ServerInterceptingCallInterface["start"]>[0];
 
+/** The client's side of a call. */
+export type Connection = Pick<ServerInterceptingCallInterface, "getAuthContext" | "getPeer">;
+
 /** A call when its headers have arrived. */
 export interface BegunCall {
   /** The path of an existing method, such as `/log.v1.Log/Produce`. */
   readonly path: string;
   readonly metadata: Metadata;
-  readonly call: ServerInterceptingCallInterface;
+  readonly call: Connection;
 }
 
 /** How one watcher observes one call. */
@@ -41,6 +44,26 @@ export interface CallWatcher {
 
 /** Returns the status with which to refuse a call, or null. */
 export type CallGuard = (call: BegunCall) => SentStatus | null;
+
+export function beginWatches(watchers: readonly CallWatcher[], call: BegunCall): CallWatch[] {
+  const watches: CallWatch[] = [];
+  for (const watcher of watchers) {
+    const watch = watcher.began(call);
+    if (watch !== null) watches.push(watch);
+  }
+  return watches;
+}
+
+/** Runs a part of a call's work in the contexts of its watches. */
+export function within(watches: readonly CallWatch[], run: () => void): void {
+  let inner = run;
+  for (const watch of watches) {
+    if (watch.within === undefined) continue;
+    const outer = inner;
+    inner = () => watch.within?.(outer);
+  }
+  inner();
+}
 
 /** `cluster` returns the id that is added to all answers, or null. */
 export function watchCalls(
@@ -103,9 +126,9 @@ class WatchedCall extends ServerInterceptingCall {
       onReceiveMetadata: (metadata) => this.#began(metadata, listener),
       onReceiveMessage: (message) => {
         for (const watch of this.#watches) watch.received?.();
-        this.#within(() => listener.onReceiveMessage(message));
+        within(this.#watches, () => listener.onReceiveMessage(message));
       },
-      onReceiveHalfClose: () => this.#within(() => listener.onReceiveHalfClose()),
+      onReceiveHalfClose: () => within(this.#watches, () => listener.onReceiveHalfClose()),
       onCancel: () => {
         this.#ended(Status.CANCELLED);
         listener.onCancel();
@@ -172,24 +195,9 @@ class WatchedCall extends ServerInterceptingCall {
     this.#received = metadata;
     const begun = { path: this.#path, metadata, call: this.#call };
     const refusal = this.#guard(begun);
-    const watches: CallWatch[] = [];
-    for (const watcher of this.#watchers) {
-      const watch = watcher.began(begun);
-      if (watch !== null) watches.push(watch);
-    }
-    this.#watches = watches;
-    if (refusal === null) this.#within(() => listener.onReceiveMetadata(metadata));
+    this.#watches = beginWatches(this.#watchers, begun);
+    if (refusal === null) within(this.#watches, () => listener.onReceiveMetadata(metadata));
     else this.sendStatus(refusal);
-  }
-
-  #within(run: () => void): void {
-    let inner = run;
-    for (const watch of this.#watches) {
-      if (watch.within === undefined) continue;
-      const outer = inner;
-      inner = () => watch.within?.(outer);
-    }
-    inner();
   }
 
   #ended(code: number): void {

@@ -1,7 +1,6 @@
 // The gRPC methods: they decode requests, call the service, and encode its answers. They also pass
 // on cancellation and back-pressure.
 
-import type { sendUnaryData } from "@grpc/grpc-js";
 import type {
   CursorInfo,
   DiskStatus,
@@ -46,9 +45,10 @@ import { FramedMessages, MESSAGE_HEADER_BYTES, putMessageHeader } from "./framed
 import { gatherWrites } from "./gathered-writes.ts";
 import type {
   DuplexCall,
+  Respond,
   ServedMethod,
   ServedMethods,
-  UnaryCall,
+  UnaryRequest,
   WritableCall,
 } from "./grpc-gate.ts";
 import { grpcStatusOf } from "./grpc-status.ts";
@@ -405,14 +405,14 @@ function unary<Request, Answer>(
   encode: (answer: Answer) => Buffer,
 ): ServedMethod {
   // PERF: apart from `serve`, which would keep the decoded request in memory until the answer.
-  const start = (caller: Caller, call: UnaryCall): Promise<Answer | Faulted> | Faulted => {
-    const request = decode(call.request.take());
+  const start = (caller: Caller, bytes: UnaryRequest): Promise<Answer | Faulted> | Faulted => {
+    const request = decode(bytes.take());
     return request instanceof Malformed
       ? { kind: "fault", fault: malformed(request) }
       : run(caller, request);
   };
-  const serve = async (caller: Caller, call: UnaryCall, respond: sendUnaryData<Buffer>) => {
-    const answer = await start(caller, call);
+  const serve = async (caller: Caller, bytes: UnaryRequest, respond: Respond) => {
+    const answer = await start(caller, bytes);
     if (isFaulted(answer)) respond(grpcStatusOf(answer.fault));
     else respond(null, encode(answer));
   };

@@ -15,6 +15,7 @@ import { clusterGuardOf, guardOf, serveMethods } from "./grpc-gate.ts";
 import { type CallGuard, type CallWatcher, watchCalls } from "./grpc-interceptor.ts";
 import { adminV1Methods, cairnV1Methods, logV1Methods, UnreadAnswers } from "./grpc-methods.ts";
 import { STANDARD_PATHS, StandardServices } from "./grpc-standard.ts";
+import { serveUnaryCalls } from "./unary-calls.ts";
 
 export interface GrpcServerOptions {
   /** Null for plaintext; the option `anonymousSubject` of the service applies then. */
@@ -101,6 +102,8 @@ export class GrpcServer {
       ...adminV1Methods(service),
     };
     serveMethods(this.#server, service, methods);
+    const { watchers = [], messageBytesMax } = options;
+    serveUnaryCalls(this.#server, { service, methods, guard: isOurs, watchers, messageBytesMax });
     this.#standard = new StandardServices(this.#server, service);
     this.methods = [...Object.keys(methods), ...STANDARD_PATHS];
     // TlsAcceptor does the TLS handshake before grpc-js gets the connection; `getAuthContext` works
