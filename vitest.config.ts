@@ -22,7 +22,7 @@ const LONG = [
     "package",
     "readme",
   ],
-  ...["recipe", "recover", "replay", "security"],
+  ...["recipe", "recover", "replay", "security", "warm-up"],
 ].map((name) => `test/e2e/${name}.test.ts`);
 LONG.push(
   ...["examples/key-value", "examples/orders", "examples/protocols"]

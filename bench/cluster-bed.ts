@@ -13,10 +13,9 @@ import type { Client } from "@grpc/grpc-js";
 import { certificateFolder, LocalCluster } from "../src/cli/dev/local-cluster.ts";
 import { statusResponse, transferRequest } from "../src/proto/cairn-admin.ts";
 import { Malformed } from "../src/proto/fields.ts";
-import { EMPTY_MESSAGE } from "../src/proto/log-v1.ts";
+import { EMPTY_MESSAGE, encodeProduceRequest } from "../src/proto/log-v1.ts";
 import { EtcdCluster, findEtcd } from "./etcd.ts";
 import { call, openChannel, type Pems } from "./load.ts";
-import { encodeProduceRequest } from "./log-v1-client.ts";
 
 const MAIN_FILE = fileURLToPath(new URL("../src/main.js", import.meta.url));
 /** The default of an agent, so that failover is measured as users get it. */
@@ -138,9 +137,9 @@ export class CairnCluster implements Struck {
   }
 
   /** Stops all members and starts them again. */
-  async restart(): Promise<void> {
+  async restart(moreFlags: readonly string[] = []): Promise<void> {
     await this.#local.stopAll();
-    await this.#local.startAll();
+    await this.#local.startAll(moreFlags);
   }
 
   /** Makes another member the leader. */

@@ -10,6 +10,7 @@ import path from "node:path";
 import type { Client } from "@grpc/grpc-js";
 
 import { Progress } from "../src/console/terminal.ts";
+import { encodeProduceRequest } from "../src/proto/log-v1.ts";
 import { measureLibrary } from "./client-library.ts";
 import {
   type Bed,
@@ -48,7 +49,6 @@ import {
   outageOf,
   streamLoop,
 } from "./load.ts";
-import { encodeProduceRequest } from "./log-v1-client.ts";
 import type { Size } from "./row.ts";
 import { type Measured, type Row, row } from "./row.ts";
 import { measureWatchers } from "./watchers.ts";
@@ -82,7 +82,7 @@ const PARTS = {
   idle: { steps: () => 4, measure: idle },
   failover: { steps: ({ failovers }) => 3 * failovers, measure: failover },
   // The others run only by their names; `steady` also with --long.
-  first: { isRepeated: true, steps: ({ rounds }) => 2 * rounds, measure: firstAppends },
+  first: { isRepeated: true, steps: ({ rounds }) => 4 * rounds, measure: firstAppends },
   steady: { steps: () => STEADY_MS / 2000, measure: steady },
 } satisfies Record<string, Part>;
 

@@ -1,36 +1,42 @@
 // Measures how long the first appends take, one at a time: after a start of all three agents, and
-// after a change of leader. V8 compiles code only after it has run for a while. The client is warm.
+// after a change of leader, with and without the setting warm-up. The client is warm.
 
 import { randomBytes } from "node:crypto";
 
 import type { Client } from "@grpc/grpc-js";
-
+import { encodeProduceRequest } from "../src/proto/log-v1.ts";
 import { PRODUCE } from "./cluster-bed.ts";
 import { type Run, VALUE_BYTES } from "./cluster-run.ts";
 import { quantile } from "./elections.ts";
 import { call, openChannel } from "./load.ts";
-import { encodeProduceRequest } from "./log-v1-client.ts";
 import { type Row, row } from "./row.ts";
 
 /** The last append of each row. */
 const LAST = [1, 10, 100, 1000, 4000] as const;
 const CONNECT_MS_MAX = 5_000;
 
+const EVENTS = ["a start", "a change of leader"] as const;
+
 export async function firstAppends({ bed, step }: Run): Promise<Row[]> {
   const { cairn, pems } = bed;
-  const measured = async (event: string): Promise<Row[]> => {
-    step(`first appends after ${event}`);
+  const measured = async (): Promise<number[]> => {
+    step("first appends");
     const client = openChannel((await cairn.leader()).address, pems);
     try {
-      return rowsOf(event, await appendOneByOne(client, LAST.at(-1) ?? 0));
+      return await appendOneByOne(client, LAST.at(-1) ?? 0);
     } finally {
       client.close();
     }
   };
-  await cairn.restart();
-  const afterStart = await measured("a start");
-  await cairn.changeLeader();
-  return [...afterStart, ...(await measured("a change of leader"))];
+  /** In the order of EVENTS. */
+  const afterEvents = async (warmsUp: boolean): Promise<number[][]> => {
+    await cairn.restart(["--warm-up", String(warmsUp)]);
+    const afterStart = await measured();
+    await cairn.changeLeader();
+    return [afterStart, await measured()];
+  };
+  const [cold, warm] = [await afterEvents(false), await afterEvents(true)];
+  return EVENTS.flatMap((event, nth) => rowsOf(event, warm[nth] ?? [], cold[nth] ?? []));
 }
 
 /** The duration of each append in ms. */
@@ -49,11 +55,22 @@ async function appendOneByOne(client: Client, count: number): Promise<number[]> 
   return ms;
 }
 
-function rowsOf(event: string, ms: readonly number[]): Row[] {
+function rowsOf(event: string, warmMs: readonly number[], coldMs: readonly number[]): Row[] {
   return LAST.map((last, at) => {
     const first = at === 0 ? 1 : (LAST[at - 1] ?? 0) + 1;
-    const some = ms.slice(first - 1, last).sort((a, b) => a - b);
+    const median = (ms: readonly number[]) =>
+      quantile(
+        ms.slice(first - 1, last).sort((a, b) => a - b),
+        0.5,
+      );
     const which = first === last ? `append ${first}` : `appends ${first} to ${last}`;
-    return row("cluster", `after ${event}, ${which}`, quantile(some, 0.5), "ms");
+    return row(
+      "cluster",
+      `after ${event}, ${which}`,
+      median(warmMs),
+      "ms",
+      "without warm-up",
+      median(coldMs),
+    );
   });
 }

@@ -102,6 +102,7 @@ export const entryPoints = [
   "src/embedded-node.ts",
   "src/membership.ts",
   "src/raft-node.ts",
+  "src/warm-up-client.ts",
   "src/client/client.ts",
   "src/client/resolver.ts",
   "sim/main.ts",

@@ -62,6 +62,8 @@ export interface AgentConfig {
   readonly index: "auto" | "mmap" | "file";
   /** Small writes may run on the event loop's thread (adapters/disk/direct-io.ts). */
   readonly directWrites: boolean;
+  /** See warm-up.ts. */
+  readonly warmsUp: boolean;
   readonly recordDir: string | null;
   readonly electionTimeoutMs: number;
   readonly heartbeatMs: number;
@@ -318,6 +320,7 @@ function buildConfig(settings: Settings, securesLinks: boolean): AgentConfig | n
     limits: take<Limits>("limits") ?? DEFAULT_LIMITS,
     index: settings.valueOf<AgentConfig["index"]>("index"),
     directWrites: settings.valueOf<boolean>("direct-writes"),
+    warmsUp: settings.valueOf<boolean>("warm-up"),
     recordDir: take<string>("record") ?? null,
     electionTimeoutMs,
     heartbeatMs,

@@ -103,6 +103,8 @@ export class LogService implements Clients {
   /** Backups for this process itself, without an access check. */
   readonly ownBackups: BackupRequests;
   readonly #readiness: Readiness;
+  /** The node serves calls meanwhile, but is not ready. */
+  isWarmingUp = false;
   readonly #packing: Packing;
   /** Counts appends without a key, which go to a topic's partitions in turn. */
   #turn = 0;
@@ -148,7 +150,7 @@ export class LogService implements Clients {
 
   /** For health checks, without an access check. */
   get isReady(): boolean {
-    return this.#readiness.look();
+    return this.#readiness.look() && !this.isWarmingUp;
   }
 
   /** The id of this node's cluster; null while its log is empty. */

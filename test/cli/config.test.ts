@@ -55,6 +55,7 @@ describe("defaults", () => {
       aclModelFile: null,
       aclPolicyFile: null,
       directWrites: true,
+      warmsUp: false,
       recordDir: null,
       index: "auto",
     });

@@ -10,11 +10,7 @@ import {
   status,
 } from "@grpc/grpc-js";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import {
-  decodeProduceResponse,
-  encodeConsumeRequest,
-  encodeProduceRequest,
-} from "../../bench/log-v1-client.ts";
+import { decodeProduceResponse, encodeConsumeRequest } from "../../bench/log-v1-client.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import {
   LEADERS_METHODS,
@@ -22,6 +18,7 @@ import {
   registerCairnResolver,
   resolverOptions,
 } from "../../src/client/resolver.ts";
+import { encodeProduceRequest } from "../../src/proto/log-v1.ts";
 import { TestServer } from "../service/grpc-harness.ts";
 import { MemoryCluster } from "../service/memory-node.ts";
 import { CHANNEL_OPTIONS, until } from "../service/stock-client.ts";

@@ -8,10 +8,11 @@ import path from "node:path";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 
-import { decodeProduceResponse, encodeProduceRequest } from "../../bench/log-v1-client.ts";
+import { decodeProduceResponse } from "../../bench/log-v1-client.ts";
 import { certificateFiles, clientBase } from "../../src/agent/certificate-files.ts";
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { Channel, type ClientCredentials } from "../../src/client/channel.ts";
+import { encodeProduceRequest } from "../../src/proto/log-v1.ts";
 import { END_HEADERS, END_STREAM, frame, headerBlock, PREFACE, refused } from "./http2-frames.ts";
 import { cairn, type Running, start, useFolder, useProgram } from "./program.ts";
 

@@ -4,6 +4,7 @@
 import { type Metadata, status as Status } from "@grpc/grpc-js";
 import {
   context,
+  ProxyTracerProvider,
   propagation,
   ROOT_CONTEXT,
   SpanKind,
@@ -93,8 +94,9 @@ const metadataGetter: TextMapGetter<Metadata> = {
 export class TraceWatcher implements CallWatcher {
   readonly #tracer: Tracer;
 
-  constructor(version: string) {
-    this.#tracer = trace.getTracer("cairnlog", version);
+  /** If `isExported` is false, even an SDK gets no spans. */
+  constructor(version: string, isExported = true) {
+    this.#tracer = (isExported ? trace : new ProxyTracerProvider()).getTracer("cairnlog", version);
   }
 
   began({ path, metadata }: BegunCall): CallWatch | null {

@@ -27,7 +27,8 @@ export class Metrics {
   readonly diskBytes: Counter<"direction">;
   readonly diskInFlight: Gauge;
 
-  constructor(version: string) {
+  /** The metrics of the process install observers that cannot be removed. */
+  constructor(version: string, hasProcessMetrics = true) {
     const registers = [this.registry];
     const counter = <Label extends string>(name: string, help: string, labelNames: Label[] = []) =>
       new Counter({ name, help, labelNames, registers });
@@ -74,7 +75,7 @@ export class Metrics {
       "node",
     ]);
     build.set({ version, node: process.version }, 1);
-    collectDefaultMetrics({ register: this.registry });
+    if (hasProcessMetrics) collectDefaultMetrics({ register: this.registry });
   }
 
   /** The text for Prometheus. */

@@ -104,19 +104,19 @@ export class LocalCluster {
   }
 
   /** Starts all members and waits until each serves. */
-  async startAll(): Promise<AgentReady[]> {
-    return Promise.all(this.names.map((name) => this.start(name)));
+  async startAll(moreFlags: readonly string[] = []): Promise<AgentReady[]> {
+    return Promise.all(this.names.map((name) => this.start(name, moreFlags)));
   }
 
   /**
    * Starts one member and waits until it serves. Throws a CommandError with the agent's last line.
    */
-  async start(name: string): Promise<AgentReady> {
+  async start(name: string, moreFlags: readonly string[] = []): Promise<AgentReady> {
     const member = this.#member(name);
     if (member.child !== null) throw new CommandError(`${name} is already running`);
     const log = openSync(member.logFile, "a");
     const { mainFile, nodeProgram = process.execPath } = this.#options;
-    const child = spawn(nodeProgram, [mainFile, ...this.#flags(member)], {
+    const child = spawn(nodeProgram, [mainFile, ...this.#flags(member), ...moreFlags], {
       stdio: ["ignore", log, log, "ipc"],
       // In a process group of its own, so that Ctrl-C reaches only this process, which stops the
       // agents.
@@ -203,7 +203,7 @@ function withoutCairnNames(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
 }
 
 /** Creates missing certificates, and renews those that have expired or soon will. */
-async function createMissingCertificates(folder: string): Promise<void> {
+export async function createMissingCertificates(folder: string): Promise<void> {
   const isThere = (base: string) => existsSync(certificateFiles(folder, base).key);
   const isGood = (base: string) => isThere(base) && isValid(certificateFiles(folder, base).cert);
   const authority = isThere(AUTHORITY_BASE)
