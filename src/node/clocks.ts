@@ -39,8 +39,10 @@ export class Clocks {
   #hasChanged = false;
   /** How many of these clocks have been set. */
   #witnesses = 0;
-  /** Only two clocks are known, and they differ, so one of them is wrong. */
+  /** The known clocks differ, and no majority of the voters agrees with their median. */
   #isDivided = false;
+  /** A known clock is behind the median, and too few others confirm that it is that late. */
+  #mayBeAhead = false;
   /** The offset in use: the median, unless the median has leapt recently. */
   #believed: number | null = null;
   /** Since when a leap is ignored, ms of monotonic time; null while none is. */
@@ -115,12 +117,12 @@ export class Clocks {
   }
 
   /**
-   * Whether a majority of the voters, this node included, has answered since the start. Before that
-   * the time in use may be that of one wrong clock.
+   * Whether a majority of the voters, this node included, has answered since the start, and
+   * confirms the time in use if a clock is behind it. Before that it may be that of wrong clocks.
    */
   isCompared({ voters }: Membership): boolean {
     const answered = voters.filter((id) => this.#others.has(id) || this.#silent.has(id));
-    return 2 * (answered.length + 1) > voters.length;
+    return 2 * (answered.length + 1) > voters.length && !this.#mayBeAhead;
   }
 
   /** Whether most voters' clocks, this node's included, are set and far behind `time`. */
@@ -164,7 +166,13 @@ export class Clocks {
     const middle = known[(known.length - 1) >>> 1];
     if (middle === undefined) return;
     this.#middle = middle;
-    this.#isDivided = known.length === 2 && (known[1] ?? 0) - middle >= CLOCK_TOLERANCE_MS;
+    // Until all have answered, the wrong clocks may be most of the known ones: two of three, in a
+    // cluster of five.
+    const isTooFew = (count: number) => count < known.length && 2 * count <= voters.length;
+    const notBehind = known.filter((offset) => middle - offset < CLOCK_TOLERANCE_MS);
+    const agreeing = notBehind.filter((offset) => offset - middle < CLOCK_TOLERANCE_MS);
+    this.#isDivided = isTooFew(agreeing.length);
+    this.#mayBeAhead = isTooFew(notBehind.length);
     this.#hasChanged = true;
     // A median of more clocks is better than one of fewer.
     if (set.length > this.#witnesses) this.#believed = middle;

@@ -402,6 +402,22 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "    if (!isMarker && brokenLink(point, head) !== null) break;\n",
     replace: "",
   },
+  {
+    name: "two-slow-clocks-of-five-stamp-records",
+    breaks: "Two clocks of five that are behind and answer first make new records look old.",
+    ...foundBy("test/node/clocks.test.ts"),
+    file: "src/node/clocks.ts",
+    find: "isTooFew(agreeing.length);",
+    replace: "known.length === 2 && isTooFew(agreeing.length);",
+  },
+  {
+    name: "two-fast-clocks-of-five-remove-records",
+    breaks: "Two clocks of five that are ahead and answer first decide which records are too old.",
+    ...foundBy("test/node/clocks.test.ts"),
+    file: "src/node/clocks.ts",
+    find: " && !this.#mayBeAhead;",
+    replace: ";",
+  },
 ];
 
 function foundBy(file: string): Pick<Mutant, "properties" | "hunt"> {

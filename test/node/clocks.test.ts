@@ -7,7 +7,7 @@ import type { Instant, MemberId, WallMs } from "../../src/base/ids.ts";
 import { LEAP_MS } from "../../src/log/retention.ts";
 import { Clocks } from "../../src/node/clocks.ts";
 
-const MEMBERS = ["a/1", "b/2", "c/3"] as MemberId[];
+const MEMBERS = ["a/1", "b/2", "c/3", "d/4", "e/5"] as MemberId[];
 const TRUE = 1_900_000_000_000;
 const HOUR = 3_600_000;
 const MONTHS = 200 * LEAP_MS;
@@ -36,6 +36,10 @@ class Leader {
     const wall = aheadMs === null ? undefined : ((TRUE + this.at + aheadMs) as WallMs);
     this.clocks.peerReported(this.now, MEMBERS[member] as MemberId, wall, this.#membership);
     return this;
+  }
+
+  get isCompared(): boolean {
+    return this.clocks.isCompared(this.#membership);
   }
 
   later(ms: number): this {
@@ -122,6 +126,21 @@ test("a leader that does not know which clock is right counts on from the newest
   // Both clocks agree that log time was ahead.
   const other = new Leader().own(-MONTHS).hears(1, -MONTHS);
   expect(stampError(other)).toBe(-MONTHS);
+});
+
+test("two clocks of five that are behind and answer first do not make new records old", () => {
+  const leader = new Leader(5).own(0).hears(1, -HOUR).hears(2, -HOUR);
+  const [made, last] = [TRUE + leader.at, TRUE + leader.at - 5000] as [WallMs, WallMs];
+  const lastAt = ((leader.at - 5000) * 1000) as Instant;
+  expect(leader.clocks.stamp(leader.now, made, last, false, lastAt)).toBe(made);
+});
+
+test("two clocks of five that are ahead and answer first do not decide what is old", () => {
+  const leader = new Leader(5).own(0).hears(1, HOUR).hears(2, HOUR);
+  expect(leader.isCompared).toBe(false);
+  expect(leader.hears(3, 0).isCompared).toBe(true);
+  expect(leader.clocks.time(leader.now)).toBe(TRUE + leader.at);
+  expect(new Leader(5).own(0).hears(1, 0).hears(2, HOUR).isCompared).toBe(true);
 });
 
 test("clocks that differ from the time in use are reported", () => {
