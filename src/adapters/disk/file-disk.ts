@@ -9,7 +9,7 @@
 //
 // Names that begin with a dot do not belong to the log (the data lock is there) and are not listed.
 
-import { close, fdatasync, fsync, open, readdir, rename, stat, unlink } from "node:fs";
+import { close, fdatasync, fsync, open, readdir, rename, stat, unlink, writevSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
@@ -20,15 +20,8 @@ import type { Disk, DiskInbox } from "../../ports/disk.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { DIRECT_AFTER, DirectReads, DirectWrites } from "./direct-io.ts";
 import type { IndexKind, IndexMaps } from "./file-index.ts";
-import {
-  readByPool,
-  readDirectly,
-  readEach,
-  readFully,
-  writeFully,
-  writeFullyNow,
-} from "./file-transfer.ts";
-import { checkNamed, OpenFiles } from "./open-files.ts";
+import { readByPool, readDirectly, readEach, readFully, writeFully } from "./file-transfer.ts";
+import { checkNamed, type OpenFile, OpenFiles } from "./open-files.ts";
 import { isShortage, Shortages } from "./shortages.ts";
 import { type Read, UnreadableFiles } from "./unreadable-files.ts";
 
@@ -136,7 +129,7 @@ export class FileDisk implements Disk {
     if (operation.kind !== "write-at" || this.#tails.has(operation.file)) return false;
     if (!this.#direct.mayWaitFor(operation.parts)) return false;
     this.#held = { write: operation, sync: null };
-    // Messages of the same turn leave with the next tick: they must not wait for the disk.
+    // Two ticks later: the messages of this turn leave with the next one, and must not wait.
     process.nextTick(process.nextTick, () => this.#writeHeld());
     return true;
   }
@@ -159,23 +152,30 @@ export class FileDisk implements Disk {
       return;
     }
     this.#held = null;
+    const result = this.#writeNow(write, open, open.durableFd);
+    if (result === null) this.#enqueue(write);
+    else this.#complete(write, result);
+    if (result === DONE) this.#complete(sync, DONE);
+    else this.#enqueue(sync);
+  }
+
+  /** Waits for the disk. Null if the write is incomplete, and the thread pool has to repeat it. */
+  #writeNow(write: Write, open: OpenFile, durableFd: number): DiskResult | null {
+    const { file, position, parts } = write;
     open.dirty = true;
     open.isDurable = false;
     try {
       const begun = performance.now();
-      writeFullyNow(open.durableFd, write.position, write.parts);
+      const written = writevSync(durableFd, parts, position);
       this.#direct.took(performance.now() - begun);
-      checkNamed(write.file, open);
+      if (written < parts.reduce((sum, { length }) => sum + length, 0)) return null;
+      checkNamed(file, open);
     } catch (error) {
-      if (isShortage(error)) this.#enqueue(write);
-      else this.#complete(write, failed(write, error));
-      this.#enqueue(sync);
-      return;
+      return isShortage(error) ? null : failed(write, error);
     }
     open.dirty = false;
     open.isDurable = true;
-    this.#complete(write, DONE);
-    this.#complete(sync, DONE);
+    return DONE;
   }
 
   /** Performs an operation after all earlier ones on its files. */

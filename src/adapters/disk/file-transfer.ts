@@ -2,7 +2,7 @@
 // requested (a full disk, a signal, 2 GiB at once), so these continue until all bytes are
 // transferred, the file ends, or the system reports an error.
 
-import { read, readSync, writev, writevSync } from "node:fs";
+import { read, readSync, writev } from "node:fs";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { promisify } from "node:util";
 import type { FileRange } from "../../base/disk.ts";
@@ -136,17 +136,6 @@ export async function writeFully(
     if (written === 0) throw new Error(`the system wrote no byte at position ${at}`);
     at += written;
     rest = withoutFirst(rest, written);
-  }
-}
-
-/** The same on the calling thread, which waits for the disk. */
-export function writeFullyNow(fd: number, position: number, parts: readonly Uint8Array[]): void {
-  let left = parts.filter((part) => part.length > 0);
-  for (let at = position; left.length > 0; ) {
-    const bytes = writevSync(fd, left, at);
-    if (bytes === 0) throw new Error(`the system wrote no byte at position ${at}`);
-    at += bytes;
-    left = withoutFirst(left, bytes);
   }
 }
 
