@@ -29,6 +29,7 @@ import { DiskWatch } from "./disk-watch.ts";
 import { DueAnswers } from "./due-answers.ts";
 import { Elections } from "./elections.ts";
 import { checkFences } from "./fences.ts";
+import { GroupMembers } from "./group-members.ts";
 import { GroupModel } from "./group-model.ts";
 import { checkGroupWork, GroupAnswers } from "./groups.ts";
 import { checkHistory } from "./history.ts";
@@ -46,6 +47,7 @@ import { PreVotes } from "./pre-votes.ts";
 import { Promises } from "./promises.ts";
 import { PromptLeaders } from "./prompt-leaders.ts";
 import { RepeatedSnapshots } from "./repeated-snapshots.ts";
+import { checkReplay } from "./replayed-state.ts";
 import { ReplicatedState } from "./replicated-state.ts";
 import { RequestedTrims } from "./requested-trims.ts";
 import { RetiringLeaders } from "./retiring-leaders.ts";
@@ -102,6 +104,7 @@ export class Checkers implements Observer {
   #requestedTrims: RequestedTrims | null = null;
   #topicRetention: TopicRetention | null = null;
   #groups: GroupModel | null = null;
+  #groupMembers: GroupMembers | null = null;
   #archive: CommittedRecords | null = null;
   /** The offset at which each node's log had to begin when that was last checked. */
   readonly #starts = new Map<NodeId, number>();
@@ -159,6 +162,7 @@ export class Checkers implements Observer {
     const model = new GroupModel(safety.committed, topics, report);
     const groups = new GroupAnswers(safety.committed, model, report);
     this.#groups = model;
+    this.#groupMembers = new GroupMembers(model, topics, report);
     const truth = { safety, meaning, topics: answers, groups };
     this.#promises = new Promises(truth, durability, report);
     this.#silence = new PoisonedNodes(report);
@@ -402,6 +406,7 @@ export class Checkers implements Observer {
     this.#parts().promises.asked(node.name, request);
     this.#answers?.offered(node, request);
     this.#requestedTrims?.offered(request);
+    this.#groupMembers?.offered(node, request, this.#parts().stage.now);
     this.#topicRetention?.offered(request, this.#parts().stage.now);
     if (request.kind === "change-membership")
       this.#parts().safety.memberships.wished(request.change);
@@ -415,6 +420,7 @@ export class Checkers implements Observer {
     this.#look(node);
     this.#needless?.worked(node);
     this.#silence?.answered(node, answer);
+    this.#groupMembers?.answered(node, answer, this.#parts().stage.now);
     this.#parts().promises.answered(node.name, answer);
     this.#answers?.answered(node, answer);
   }
@@ -467,7 +473,10 @@ export class Checkers implements Observer {
       (this.#topics === null ? null : checkTopicAppends(calls, batches, this.#topics)) ??
       this.#topicRetention?.findEarlyTrim() ??
       (this.#isExcused ? null : this.#topicRetention?.findExcess(stage.now)) ??
-      checkGroupWork(calls) ??
+      (this.#topicAnswers && this.#topicRetention?.findLostKey(this.#topicAnswers)) ??
+      checkGroupWork(calls, this.#groups?.renumbered) ??
+      this.#groupMembers?.findWrongGeneration() ??
+      checkReplay(heads, stage.plan.options.producersMax) ??
       checkBySearch(calls, log);
     if (finding !== null) stage.report({ ...finding, at: stage.now });
   }

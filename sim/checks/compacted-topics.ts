@@ -42,6 +42,7 @@ export interface Fetched {
   /** The last entry that the node had committed. */
   readonly last: number;
   readonly tombstoneMs: number;
+  readonly compactAfterMs: number;
 }
 
 /** The records of a partition, by offset. */
@@ -125,6 +126,10 @@ export class CompactedTopics {
     for (let offset = from; offset < end; offset++) {
       const placed = records[offset] ?? null;
       if (present.has(offset) || isGone(placed)) continue;
+      if (this.#isTooYoung(placed, fetched.compactAfterMs)) {
+        const first = `offset ${offset} of ${describePartition(partition)} is younger than ${fetched.compactAfterMs} ms`;
+        return { property: "compaction-keeps", facts: [first, "an answer does not have it"] };
+      }
       if (this.#mayMiss(byKey, placed, lastFor(placed), tombstoneMs)) continue;
       const first = `nothing replaces offset ${offset} of ${describePartition(partition)}`;
       const facts = [first, `an answer from offset ${from} to ${end} does not have it`] as const;
@@ -132,6 +137,21 @@ export class CompactedTopics {
     }
     const all = this.#allRead(partition, fetched, present, end);
     return all === null ? null : returned(partition, byKey, all, last, lastFor, isGone);
+  }
+
+  #isTooYoung(placed: Placed | null, compactAfterMs: number): boolean {
+    if (placed === null || compactAfterMs === 0 || this.#committed.hasSetBack) return false;
+    const time = this.#committed.at(this.#committed.lastIndex)?.timestamp ?? 0;
+    return placed.batch.timestamp > time - compactAfterMs;
+  }
+
+  /** The first offset in [from, to) that no entry up to `last` replaces; null if there is none. */
+  firstNeeded(partition: PartitionModel, from: number, to: number, last: number): number | null {
+    const { records, byKey } = this.#follow(partition);
+    for (let at = from; at < to; at++) {
+      if (!this.#mayMiss(byKey, records[at] ?? null, last, 0)) return at;
+    }
+    return null;
   }
 
   /** Whether compaction may have removed all records of a batch. */

@@ -21,6 +21,14 @@ export interface GroupVersion {
   readonly timestamp: number;
 }
 
+/** A generation in the log, and the one before it. */
+export interface Begun {
+  readonly group: string;
+  readonly head: EntryHead;
+  readonly generation: Generation;
+  readonly last: Generation;
+}
+
 interface Since {
   readonly index: LogIndex;
   /** Null: the group was deleted. */
@@ -34,6 +42,7 @@ export class GroupModel {
   readonly #topics: TopicModel;
   readonly #report: Report;
   readonly #groups = new Map<string, Since[]>();
+  readonly #generations: Begun[] = [];
   #index = 0;
 
   constructor(committed: CommittedLog, topics: TopicModel, report: Report) {
@@ -57,6 +66,25 @@ export class GroupModel {
   lastNumberAt(name: string, index: number): number {
     this.follow();
     return valueAt(this.#groups.get(name) ?? [], index)?.generation.number ?? 0;
+  }
+
+  /** All committed generations, in the order of the log. */
+  get generations(): readonly Begun[] {
+    this.follow();
+    return this.#generations;
+  }
+
+  /** The groups whose generations were numbered from 1 again, because they were gone in between. */
+  get renumbered(): ReadonlySet<string> {
+    const firsts = this.generations.filter(({ generation }) => generation.number === 1);
+    const names = firsts.map(({ group }) => group);
+    return new Set(names.filter((name, at) => names.indexOf(name) !== at));
+  }
+
+  /** The topic and ordinal of a partition after entry `index`, as text; null if there is none. */
+  placeAt(id: PartitionId, index: number): string | null {
+    const { topic, ordinal } = this.#topics.partition(id) ?? { topic: "default", ordinal: 0 };
+    return this.#topics.isLiving(id, index) ? `${topic}/${ordinal}` : null;
   }
 
   /** All groups after entry `index`, by name. */
@@ -89,6 +117,9 @@ export class GroupModel {
     const last = versions.at(-1)?.value ?? null;
     const before = last === null || hasExpired(last, timestamp) ? null : last;
     if (change.kind === "delete") {
+      if (before?.generation.members.length !== 0) {
+        this.#found("group-fenced", head, "the group had members, or did not exist");
+      }
       versions.push({ index, value: null });
       return;
     }
@@ -96,6 +127,12 @@ export class GroupModel {
     let offsets = before?.offsets ?? new Map<PartitionId, number>();
     if (change.kind === "generation") {
       this.#checkGeneration(head, generation, change.generation);
+      this.#generations.push({
+        group: change.group,
+        head,
+        generation: change.generation,
+        last: generation,
+      });
       ({ generation } = change);
     } else {
       this.#checkCommit(head, generation, change);
@@ -137,6 +174,9 @@ export class GroupModel {
   }
 }
 
-function hasExpired({ generation, timestamp }: GroupVersion, now: number): boolean {
+export function hasExpired(
+  { generation, timestamp }: Pick<GroupVersion, "generation" | "timestamp">,
+  now: number,
+): boolean {
   return generation.members.length === 0 && timestamp + IDLE_MS <= now;
 }

@@ -1,9 +1,16 @@
 // Checks what nodes answer about consumer groups, when they answer, and at the end what the members
 // have processed: each partition has one owner in a generation, and no record was skipped.
 
-import type { Answer, ClientRequest, GroupInfo } from "../../src/base/client-requests.ts";
+import type {
+  Answer,
+  ClientRequest,
+  GroupInfo,
+  PartitionPlace,
+} from "../../src/base/client-requests.ts";
+import type { Fault } from "../../src/base/faults.ts";
 import type { Assigned } from "../../src/base/group-requests.ts";
-import type { NodeId } from "../../src/base/ids.ts";
+import type { GroupChange } from "../../src/base/groups.ts";
+import type { NodeId, PartitionId } from "../../src/base/ids.ts";
 import type { Call, Question } from "../clients/history.ts";
 import { describeCall } from "./client-log.ts";
 import type { CommittedLog } from "./committed-log.ts";
@@ -37,15 +44,52 @@ export class GroupAnswers {
       );
       says = `${node} describes the groups ${described.join(", ") || "none"}`;
     } else if (answer.kind === "group-member" && answer.answer.kind === "assigned") {
-      const { answer: assigned } = answer;
-      isTrue = (index) => this.#isAssigned(request, assigned, index);
+      const { answer: assigned, places } = answer;
+      isTrue = (index) =>
+        this.#isAssigned(request, assigned, index) &&
+        this.#arePlaces(assigned.partitions, places, index);
       const { generation, partitions } = assigned;
       says = `${node} tells a member that it owns ${partitions.join(", ") || "nothing"} in generation ${generation}`;
+    } else if (answer.kind === "fault" && request.kind === "append") {
+      const { control } = request.draft;
+      if (control?.kind !== "group") return;
+      isTrue = (index) => this.#isReason(answer.fault, control.change, index);
+      says = `${node} refuses a change of a group: ${JSON.stringify(answer.fault)}`;
     }
     if (isTrue === null) return;
     for (let index = last; index >= own; index--) if (isTrue(index)) return;
     const second = `that was not committed between entry ${own} and ${last}`;
     this.#report({ property: "group-told", facts: [says, second], node });
+  }
+
+  #isReason(fault: Fault, change: GroupChange, index: number): boolean {
+    const { number = 0, members = [] } = this.#model.at(change.group, index)?.generation ?? {};
+    const by = change.kind === "commit" ? change.by : null;
+    switch (fault.code) {
+      case "group-in-use":
+        return by === null && members.length > 0;
+      case "group-not-found":
+        // A group without members may have expired by the leader's clock.
+        return members.length === 0;
+      case "old-generation":
+        return fault.current === number && by?.generation !== number;
+      case "partition-not-owned": {
+        const member = members.find(({ id }) => id === by?.member);
+        return member?.partitions.includes(fault.partition) === false;
+      }
+      default:
+        return true;
+    }
+  }
+
+  /** Whether `places` name all partitions of `ids` whose topics exist. */
+  #arePlaces(
+    ids: readonly PartitionId[],
+    places: readonly PartitionPlace[],
+    index: number,
+  ): boolean {
+    const known = ids.flatMap((id) => this.#model.placeAt(id, index) ?? []);
+    return known.join() === places.map(({ topic, partition }) => `${topic}/${partition}`).join();
   }
 
   #areGroups(
@@ -64,6 +108,12 @@ export class GroupAnswers {
           group.name === name &&
           group.generation.number === generation &&
           group.generation.members.length === members.length &&
+          group.generation.members.every(({ id, instance, topics, partitions }, nth) => {
+            const told = members[nth] as GroupInfo["members"][number];
+            const isSame = told.id === id && told.instance === instance;
+            const hasPlaces = this.#arePlaces(partitions, told.partitions, index);
+            return isSame && hasPlaces && told.topics.join() === topics.join();
+          }) &&
           own.length === offsets.length &&
           own.every(
             ([id, offset], nth) => offsets[nth]?.id === id && offsets[nth]?.offset === offset,
@@ -76,7 +126,7 @@ export class GroupAnswers {
   /** The member owns no more than the committed generation says. */
   #isAssigned(
     request: ClientRequest,
-    { generation, partitions }: Assigned,
+    { generation, partitions, givesUp, since }: Assigned,
     index: number,
   ): boolean {
     if (request.kind !== "group-member") return true;
@@ -84,14 +134,30 @@ export class GroupAnswers {
     const last = this.#model.at(group, index)?.generation;
     // A group that has expired begins at 0 again, or continues with its numbers.
     const numbers = [last?.number ?? 0, this.#model.lastNumberAt(group, index)];
-    if (!numbers.includes(generation)) return false;
-    const owned = last?.members.find(({ id }) => id === member)?.partitions ?? [];
+    // A group may be deleted while its first member joins.
+    const wasEmpty = () =>
+      generation === 0 ||
+      this.#model.generations.some((each) => {
+        const { number, members } = each.generation;
+        return each.group === group && number === generation && members.length === 0;
+      });
+    if (!numbers.includes(generation) && (since !== null || !wasEmpty())) return false;
+    const listed = last?.members.find(({ id }) => id === member);
+    if (since !== null && since !== listed?.since) return false;
+    if (!givesUp.every((partition) => partitions.includes(partition))) return false;
+    const owned = listed?.partitions ?? [];
     return partitions.every((partition) => owned.includes(partition));
   }
 }
 
-/** The first violation in the work of the members, or null. */
-export function checkGroupWork(calls: readonly Call[]): Finding | null {
+/**
+ * The first violation in the work of the members, or null. The groups in `renumbered` have had
+ * several generations with one number.
+ */
+export function checkGroupWork(
+  calls: readonly Call[],
+  renumbered: ReadonlySet<string> = new Set(),
+): Finding | null {
   const done = calls.filter((call): call is WorkCall => call.question.kind === "group-work");
   /** The first work on a partition in a generation. */
   const owners = new Map<string, WorkCall>();
@@ -102,7 +168,7 @@ export function checkGroupWork(calls: readonly Call[]): Finding | null {
     const place = `${group} ${partition.id}`;
     const owner = owners.get(`${place} ${generation}`) ?? call;
     owners.set(`${place} ${generation}`, owner);
-    if (owner.question.member !== member) {
+    if (owner.question.member !== member && !renumbered.has(group)) {
       return found("group-owners", describeCall(owner), describeCall(call));
     }
     const last = furthest.get(place);

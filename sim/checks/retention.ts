@@ -8,6 +8,8 @@ import type { Plan } from "../plan/plan.ts";
 
 /** Nodes treat smaller differences between clocks as equal (src/node/clocks.ts). */
 const TOLERANCE_MS = 60_000;
+/** Nodes doubt a step of more than a day. */
+const LEAP_MS_MIN = 2 * 24 * 3_600_000;
 
 /**
  * A node asks for the wall clock again once its own time is off by a second, so a clock with a
@@ -23,7 +25,7 @@ export function leastRetentionMs(plan: Plan): number | null {
   if (plan.second !== null || plan.founders === 1 || isRestored) return null;
   const isTrimmed = operations.some(({ kind }) => kind === "trim");
   if (options.retentionBytes !== null || isTrimmed) return null;
-  if (!areMostClocksRight(plan)) return null;
+  if (!areMostClocksRight(plan) && commonLeapAtMs(plan) === null) return null;
   const limits = mishaps.map((each) => {
     return each.kind === "shorten-retention" ? each.retentionMs : null;
   });
@@ -34,6 +36,20 @@ export function leastRetentionMs(plan: Plan): number | null {
 /** Whether nodes can agree on the time in all of a run. */
 export function areMostClocksRight(plan: Plan): boolean {
   return 2 * wrongClocksMax(plan) < plan.nodes;
+}
+
+/**
+ * When all clocks leap ahead together, if they are right otherwise; else null. Nodes that run at
+ * that time know that their records have not become older.
+ */
+function commonLeapAtMs({ mishaps, nodes }: Plan): number | null {
+  const steps = mishaps.filter((each) => each.kind === "wall-step");
+  const [first] = steps;
+  if (first === undefined || first.byMs < LEAP_MS_MIN || steps.length !== nodes) return null;
+  const isCommon = steps.every(({ node, atMs, byMs }, place) => {
+    return node === place && atMs === first.atMs && byMs === first.byMs;
+  });
+  return isCommon ? first.atMs : null;
 }
 
 /** How many nodes may have a clock that is wrong by more than nodes tolerate. */
@@ -78,7 +94,14 @@ export class RetentionWatch implements Observer {
 
   healed(): void {
     const { mishaps = [] } = this.#stage?.plan ?? {};
-    this.#isOver = mishaps.some(({ kind }) => kind === "disk-filled");
+    this.#isOver ||= mishaps.some(({ kind }) => kind === "disk-filled");
+  }
+
+  /** A node that starts after a leap of all clocks may not know of it. */
+  nodeStarted(): void {
+    const stage = this.#stage;
+    const leapAtMs = stage === null ? null : commonLeapAtMs(stage.plan);
+    this.#isOver ||= leapAtMs !== null && (stage?.now ?? 0) / 1000 >= leapAtMs;
   }
 
   raftChanged(node: Computer): void {

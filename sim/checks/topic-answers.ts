@@ -46,7 +46,7 @@ const TOPIC_REQUESTS: ReadonlySet<string> = new Set(["read-topics", "read-groups
 /** Whether a request concerns consumer groups, or topics other than the default one. */
 export function isAboutTopics(request: ClientRequest): boolean {
   if (TOPIC_REQUESTS.has(request.kind)) return true;
-  if (request.kind === "append" && request.draft.kind === "topic") return true;
+  if (request.kind === "append" && ["topic", "group"].includes(request.draft.kind)) return true;
   return "topic" in request && request.topic !== undefined;
 }
 
@@ -72,6 +72,11 @@ export class TopicAnswers {
   isReplaced({ settings }: TopicVersion, partition: PartitionModel, batch: TopicBatch): boolean {
     const { cleanup, tombstoneMs } = settings;
     return cleanup !== "delete" && this.#compacted.isReplaced(partition, batch, tombstoneMs);
+  }
+
+  /** As `CompactedTopics.firstNeeded`. */
+  firstNeeded(...of: Parameters<CompactedTopics["firstNeeded"]>): number | null {
+    return this.#compacted.firstNeeded(...of);
   }
 
   /** A node gets entries from its leader. */
@@ -135,6 +140,9 @@ export class TopicAnswers {
         says + other,
         `other records are there: ${printOf(head)}`,
       );
+    } else if (version !== null && (isTooLarge(version, request) || lacksKeys(version, request))) {
+      const second = `the settings forbid these records: ${JSON.stringify(version.settings)}`;
+      this.#found("promise-answer", node, says, second);
     }
   }
 
@@ -172,12 +180,13 @@ export class TopicAnswers {
     const settings = this.#model.topicAt(topic.name, last)?.settings;
     if (settings !== undefined && settings.cleanup !== "delete") {
       const { tombstoneMs } = settings;
+      const compactAfterMs = this.#model.topicAt(topic.name, own)?.settings.compactAfterMs ?? 0;
       const start = startOffset ?? 0;
       const begin = notBefore === undefined ? Math.max(from, start) : began;
       const isDeleted = this.#placeAt(topic, this.#committed.lastIndex) !== partition;
       const goneBefore = isDeleted ? endOffset : this.#trimmedBefore(partition);
       const range = { from: begin, startOffset: start, endOffset, goneBefore };
-      const fetched = { node, ...range, last, tombstoneMs };
+      const fetched = { node, ...range, last, tombstoneMs, compactAfterMs };
       const found = this.#compacted.faultOf(partition, fetched, entries);
       if (found !== null) this.#found(found.property, node, ...found.facts);
       return;
@@ -282,6 +291,25 @@ export class TopicAnswers {
     switch (fault.code) {
       case "unknown-topic":
         return (index) => model.topicAt(fault.topic, index) === null;
+      case "topic-deleted":
+        return topic?.id === undefined
+          ? null
+          : (at) => model.topicAt(topic.name, at)?.id !== topic.id;
+      case "record-too-large":
+      case "malformed": {
+        if (topic === undefined || request.kind !== "append") return null;
+        const isRefused = fault.code === "malformed" ? lacksKeys : isTooLarge;
+        // The node has reasons of its own, too.
+        const isOwn =
+          fault.code === "malformed"
+            ? !fault.what.includes("key")
+            : fault.bytes !== request.recordBytes;
+        if (isOwn) return null;
+        return (index) => {
+          const version = model.topicAt(topic.name, index);
+          return version !== null && isRefused(version, request);
+        };
+      }
       case "topic-exists":
         return (index) => model.topicAt(fault.existing, index) !== null;
       case "unknown-partition":
@@ -324,15 +352,25 @@ export class TopicAnswers {
 }
 
 function partitionIn(
-  { partitions }: TopicVersion,
-  { partition, hash = 0 }: TopicPlace,
+  { partitions, id: own }: TopicVersion,
+  { partition, hash = 0, id = own }: TopicPlace,
 ): PartitionModel | null {
+  if (id !== own) return null;
   return partitions[partition ?? hash % partitions.length] ?? null;
+}
+
+function isTooLarge({ settings }: TopicVersion, { recordBytes = 0 }: RequestOf<"append">): boolean {
+  return recordBytes > (settings.recordBytesMax ?? Number.POSITIVE_INFINITY);
+}
+
+function lacksKeys({ settings }: TopicVersion, { isKeyed }: RequestOf<"append">): boolean {
+  return settings.cleanup !== "delete" && isKeyed === false;
 }
 
 function isSameTopic(topic: TopicVersion, info: TopicInfo, index: number): boolean {
   const { name, partitions, settings } = info;
   if (topic.name !== name || topic.partitions.length !== partitions.length) return false;
+  if (topic.id !== info.id || topic.createdAt !== info.createdAt) return false;
   if (
     JSON.stringify(Object.entries(topic.settings).sort()) !==
     JSON.stringify(Object.entries(settings).sort())

@@ -38,6 +38,9 @@ export interface PartitionModel {
 
 export interface TopicVersion {
   readonly name: string;
+  /** The index and the log time of the entry that created it. */
+  readonly id: number;
+  readonly createdAt: number;
   readonly partitions: readonly PartitionModel[];
   readonly settings: TopicSettings;
 }
@@ -164,8 +167,8 @@ export class TopicModel {
     return topic?.partitions[partition.ordinal] === partition ? partition : null;
   }
 
-  #control({ control, index }: EntryHead): void {
-    if (control?.kind === "topic") this.#change(control.change, index);
+  #control({ control, index, timestamp }: EntryHead): void {
+    if (control?.kind === "topic") this.#change(control.change, index, timestamp);
     else if (control?.kind === "trim" && control.partition !== undefined) {
       const partition = this.#living(control.partition.id);
       const before = partition?.starts.at(-1)?.value ?? 0;
@@ -179,6 +182,7 @@ export class TopicModel {
   #change(
     change: Extract<NonNullable<EntryHead["control"]>, { kind: "topic" }>["change"],
     index: LogIndex,
+    timestamp: number,
   ): void {
     const { name } = change;
     const versions = this.#topics.get(name.toLowerCase()) ?? [];
@@ -200,7 +204,8 @@ export class TopicModel {
       this.#partitions.set(id, partition);
     }
     const settings = { ...before?.settings, ...change.settings } as TopicSettings;
-    versions.push({ index, value: { name, partitions, settings } });
+    const { id = index, createdAt = timestamp } = before ?? {};
+    versions.push({ index, value: { name, id, createdAt, partitions, settings } });
   }
 }
 

@@ -11,6 +11,7 @@ import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { Plan } from "../plan/plan.ts";
 import { WALL_AT_START_MS } from "../world/sim-clock.ts";
 import type { CommittedLog } from "./committed-log.ts";
+import type { CompactedTopics } from "./compacted-topics.ts";
 import { areMostClocksRight, clockErrorMs } from "./retention.ts";
 import {
   boundsAt,
@@ -47,6 +48,8 @@ export class TopicRetention {
   readonly #offeredAt = new Map<number, Instant>();
   /** Trims that clients have requested. */
   readonly #requested = new Set<string>();
+  /** The highest of them for each place. */
+  readonly #furthest = new Map<string, number>();
   readonly #proposed = new Map<string, Proposed>();
   #leading: { readonly term: Term; readonly since: Instant } | null = null;
 
@@ -65,6 +68,8 @@ export class TopicRetention {
     }
     if (draft.control?.kind !== "trim") return;
     this.#requested.add(trimName(topic.name, topic.partition ?? 0, draft.control.startOffset));
+    const place = `${topic.name}/${topic.partition ?? 0}`;
+    this.#furthest.set(place, Math.max(draft.control.startOffset, this.#furthest.get(place) ?? 0));
   }
 
   /** An entry was written or sent. */
@@ -90,6 +95,25 @@ export class TopicRetention {
         const finding = value > before ? this.#checkTrim(partition, index, before, value) : null;
         if (finding !== null) return finding;
         before = value;
+      }
+    }
+    return null;
+  }
+
+  /** Finds a trim of a topic that is only compacted, which removes a record that nothing replaces. */
+  findLostKey(compacted: Pick<CompactedTopics, "firstNeeded">): Finding | null {
+    for (const partition of this.#model.partitions) {
+      const { topic, ordinal, starts } = partition;
+      // A full disk removes records for a requested trim, even if it is never committed.
+      let before = this.#furthest.get(`${topic}/${ordinal}`) ?? 0;
+      for (const { index, value } of starts) {
+        const isCompacted = this.#model.topicAt(topic, index)?.settings.cleanup === "compact";
+        const needed = isCompacted ? compacted.firstNeeded(partition, before, value, index) : null;
+        before = Math.max(before, value);
+        if (needed === null) continue;
+        const first = `nothing replaces offset ${needed} of ${describePartition(partition)}`;
+        const facts = [first, `entry ${index} trims it to offset ${value}`] as const;
+        return { property: "compaction-keeps", facts, node: null };
       }
     }
     return null;

@@ -62,6 +62,8 @@ export const PROPERTIES = {
   "group-owners": "In a generation of a consumer group, each partition has at most one owner.",
   "group-fenced": "Only the owner of a partition in the group's last generation commits offsets.",
   "group-told": "Members and readers only learn what is committed about a consumer group.",
+  "group-member-stays": "A member stays in its group as it joined, until it leaves or times out.",
+  "group-shares": "Members get even shares of their topics, and lose only what they give up.",
   "group-skips": "A consumer group processes all records of a partition, in their order.",
   "compaction-keeps":
     "Compaction removes only records that a later one with the same key replaces.",

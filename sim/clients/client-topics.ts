@@ -38,6 +38,7 @@ interface AppendUnderWay {
   readonly question: AppendQuestion;
   readonly place: TopicPlace;
   readonly bytes: number;
+  readonly isKeyed: boolean;
   readonly sequence: Sequence | null;
   /** An earlier request may have appended the records already. */
   isUncertain: boolean;
@@ -51,6 +52,9 @@ export class ClientTopics {
   readonly #followed = new Map<string, Offset>();
   /** The last fencing token that this client tried to set, by partition. */
   readonly #tokens = new Map<string, string>();
+
+  /** The id of each topic when this client last listed it. */
+  readonly #ids = new Map<string, number>();
 
   constructor(caller: Caller) {
     this.#caller = caller;
@@ -107,7 +111,8 @@ export class ClientTopics {
     const call = context.history.begin(id, question, context.timeline.now);
     const place =
       partition === null ? { name, partition, hash: prng.below(1000) } : { name, partition };
-    this.#tryAppend({ call, question, place, bytes, sequence, isUncertain: false, then });
+    const isKeyed = isCompacted(name) && planned.keyless !== true;
+    this.#tryAppend({ call, question, place, bytes, isKeyed, sequence, isUncertain: false, then });
   }
 
   #sequenceOf(key: string): Sequence {
@@ -117,15 +122,17 @@ export class ClientTopics {
   }
 
   #tryAppend(append: AppendUnderWay): void {
-    const { call, question, place: topic, bytes } = append;
+    const { call, question, place: topic, bytes, isKeyed } = append;
     const { values: of } = this.#caller.context;
-    const makeRecord = isCompacted(question.topic) ? keyedRecordOf : newRecordOf;
+    const makeRecord = isKeyed ? keyedRecordOf : newRecordOf;
     const values = question.records.map((record) => makeRecord(of, record, bytes));
     const { expectedEndOffset, fencingToken } = question;
     const fence = fencingToken === undefined ? {} : { fencingToken };
+    const sizes = values.map(({ key, value }) => (key?.length ?? 0) + value.length);
+    const facts = { isKeyed, recordBytes: Math.max(...sizes) };
     const make: RequestMaker = (requestId, wall) => {
       const draft = draftOf(values, wall, question);
-      return { kind: "append", requestId, draft, topic, expectedEndOffset, ...fence };
+      return { kind: "append", requestId, draft, topic, expectedEndOffset, ...fence, ...facts };
     };
     call.attempts++;
     this.#caller.ask(this.#caller.believedLeader(), make, ATTEMPT_MICROS, (reply) => {
@@ -177,7 +184,8 @@ export class ClientTopics {
     const name = nameOf(planned.topic);
     const key = keyOf(name, planned.partition);
     const knownEnd = context.topicEnds.get(key) ?? 0;
-    const place = { name, partition: planned.partition };
+    const id = planned.byId === true ? this.#ids.get(name) : undefined;
+    const place = { name, partition: planned.partition, ...(id === undefined ? {} : { id }) };
     const isFollowed = planned.by === "follow";
     const part = Math.floor((knownEnd * planned.perMille) / 1000);
     const last = Math.max(0, knownEnd - planned.count);
@@ -250,7 +258,11 @@ export class ClientTopics {
   #list({ topic, node }: Planned<"list-topics">, then: () => void): void {
     const { context, prng } = this.#caller;
     const names = prng.chance(1, 2) ? null : [nameOf(topic)];
-    this.list(context.target(node), names, () => then());
+    this.list(context.target(node), names, (answer) => {
+      if (answer?.kind === "topics")
+        for (const { name, id } of answer.topics) this.#ids.set(name, id);
+      then();
+    });
   }
 
   list(
@@ -322,15 +334,17 @@ function changeOf(
 ): TopicChange {
   const name = nameOf(planned.topic);
   if (planned.kind === "delete-topic") return { kind: "delete", name };
-  const { partitions, retentionBytes, retentionMs } = planned;
-  const settings = {
+  const { partitions } = planned;
+  const given = Object.entries(planned).filter(([key, value]) => {
+    return key in TOPIC_SETTINGS && value !== undefined;
+  });
+  const settings: Partial<TopicSettings> = {
     recordBytesMax: draw === 0 ? null : draw * 1_000_000,
-    ...(retentionBytes === undefined ? {} : { retentionBytes }),
-    ...(retentionMs === undefined ? {} : { retentionMs }),
+    ...Object.fromEntries(given),
   };
   if (planned.kind === "configure-topic") return { kind: "configure", name, partitions, settings };
   const compaction = isCompacted(name) ? COMPACTED : null;
-  const whole = { ...TOPIC_SETTINGS, ...settings, ...compaction };
+  const whole = { ...TOPIC_SETTINGS, ...compaction, ...settings };
   return { kind: "create", name, partitions: planned.partitions, settings: whole };
 }
 

@@ -15,6 +15,7 @@ import type { RequestMaker } from "./client-path.ts";
 import { ClientReads } from "./client-reads.ts";
 import { ClientStreams } from "./client-streams.ts";
 import { ClientTopics } from "./client-topics.ts";
+import { administerGroup } from "./group-admin.ts";
 import { GroupMember } from "./group-member.ts";
 import type { Call, Facts, Outcome, Question, RecordId } from "./history.ts";
 import { ATTEMPT_MICROS, Caller, type ClientContext, RETRY_FAULTS } from "./sim-caller.ts";
@@ -131,6 +132,9 @@ export class SimClient {
         return;
       case "fence":
         this.#controls.fence(planned, then);
+        return;
+      case "group-admin":
+        administerGroup(this.#caller, planned, then);
         return;
       case "group-member": {
         const name = `m${this.#caller.id}-${++this.#members}`;

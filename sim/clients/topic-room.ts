@@ -30,12 +30,14 @@ export class TopicRoom {
         return startOffset < endOffset ? [{ place: { name, partition }, endOffset }] : [];
       });
     });
-    const next = (): void => {
-      const one = left.pop();
-      if (one === undefined) then();
-      else this.#topics.trimTo(one.place, one.endOffset, next);
-    };
-    next();
+    // All at once: while a needed disk is full, no trim is answered before the last one is sent.
+    let open = left.length;
+    if (open === 0) then();
+    for (const { place, endOffset } of left) {
+      this.#topics.trimTo(place, endOffset, () => {
+        if (--open === 0) then();
+      });
+    }
   }
 }
 

@@ -219,4 +219,17 @@ export const operation = z.discriminatedUnion("kind", [
   }),
   ...TOPIC_OPERATIONS,
   groupMember,
+  /**
+   * Reads a consumer group, and draws one of `actions`: delete it, reset its offsets, remove a
+   * static member, or commit for the partitions of all members in the name of the first one.
+   */
+  z.strictObject({
+    kind: z.literal("group-admin"),
+    client,
+    atMs: count,
+    times: z.int().min(1).default(1),
+    everyMs: count.default(0),
+    group: count.max(7),
+    actions: z.array(z.enum(["delete", "reset", "evict", "commit-all"])).min(1),
+  }),
 ]);

@@ -8,9 +8,62 @@ type OperationDraft = PlanDraft["operations"][number];
 
 /** Above all other clients, except the streaming one. */
 const FIRST_CLIENT = 240;
+const ADMINISTRATOR = 182;
+const VISITOR = 183;
+const TOPIC_MAKER = 184;
+const SPECIALIST = 185;
+/** Topics and a group that only the specialists use. */
+const [WIDE, NARROW] = [16, 18];
+const SPECIALISTS = 2;
 
 /** In some plans with topics; `operations` are those on topics. */
 export function drawGroups(
+  prng: Prng,
+  operations: readonly OperationDraft[],
+  healAtMs: number,
+): OperationDraft[] {
+  const members = drawMembers(prng, operations, healAtMs);
+  const own = prng.fork("specialists");
+  const specialists = operations.length > 0 && own.chance(1, 2) ? drawSpecialists(own) : [];
+  const groups = [
+    ...(members.length > 0 ? [0] : []),
+    ...(specialists.length > 0 ? [SPECIALISTS] : []),
+  ];
+  if (groups.length === 0) return [];
+  const admin = prng.fork("administrator");
+  const all = ["delete", "reset", "evict", "commit-all"] as const;
+  const actions = admin.shuffled(all).slice(0, admin.between(2, 4));
+  const often = { atMs: 900, times: 20, everyMs: Math.floor(healAtMs / 24) };
+  const group = admin.pick(groups);
+  const administration = { kind: "group-admin", client: ADMINISTRATOR, group, actions } as const;
+  return [...members, ...specialists, { ...administration, ...often }];
+}
+
+/**
+ * Members that want different topics, which get their partitions only after the members have
+ * joined. Another one comes and goes, in some plans before its first generation.
+ */
+function drawSpecialists(prng: Prng): OperationDraft[] {
+  const maker = { client: TOPIC_MAKER, atMs: 600 };
+  const grownAtMs = prng.pick([1300, 2500]);
+  const member = { kind: "group-member", group: SPECIALISTS, sessionMs: 2500 } as const;
+  const wishes = [[WIDE], prng.pick([[WIDE], [WIDE, NARROW]]), [NARROW]];
+  const visits = { times: 3, everyMs: 2000, forMs: prng.pick([20, 60, 500]) };
+  return [
+    { kind: "create-topic", ...maker, topic: WIDE, partitions: prng.pick([2, 5]) },
+    { kind: "topic-append", ...maker, topic: WIDE, times: 4, everyMs: 100 },
+    { kind: "create-topic", ...maker, atMs: grownAtMs, topic: NARROW },
+    { kind: "configure-topic", ...maker, atMs: grownAtMs, topic: WIDE, partitions: 5 },
+    { kind: "topic-append", ...maker, atMs: grownAtMs, topic: WIDE, times: 6, everyMs: 400 },
+    ...wishes.map((topics, nth): OperationDraft => {
+      const life = { atMs: prng.pick([700, 700, 1200]), forMs: prng.pick([1500, 2500, 4000]) };
+      return { ...member, client: SPECIALIST + nth, topics, ...life, isStatic: prng.chance(1, 4) };
+    }),
+    { ...member, client: VISITOR, topics: [WIDE], atMs: prng.pick([1000, 3000]), ...visits },
+  ];
+}
+
+function drawMembers(
   prng: Prng,
   operations: readonly OperationDraft[],
   healAtMs: number,

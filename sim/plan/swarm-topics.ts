@@ -193,9 +193,10 @@ function drawReader(
     const by = prng.pick(["offset", "offset", "time", "last", "follow", "follow"] as const);
     const perMille = prng.pick([0, 0, 500, 950]);
     const read = { ...often, partition, node, by, perMille, count: prng.pick([1, 20]) };
+    const byId = prng.fork(`by id ${round}`).chance(1, 2);
     const after = { ...often, atMs: atMs + Math.floor(spanMs / 2), times: prng.between(1, 5) };
     return [
-      { kind: "topic-read", ...read },
+      { kind: "topic-read", ...read, ...(byId ? { byId } : {}) },
       prng.chance(1, 3)
         ? { kind: "list-topics", ...after, node }
         : { kind: "topic-tail", ...after, partition },

@@ -5,10 +5,12 @@ import { Prng } from "../../src/base/prng.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf, type Target } from "./plan.ts";
 import type { Profile } from "./profiles.ts";
 import { drawConsumers } from "./swarm-consumers.ts";
+import { withEnding } from "./swarm-endings.ts";
 import { drawGroups } from "./swarm-groups.ts";
 import { drawMishaps, drawTarget, places } from "./swarm-mishaps.ts";
 import { drawRestarts, withMistakes } from "./swarm-mistakes.ts";
 import { drawBackups, drawChanges, drawMaintenance, drawRemoval } from "./swarm-operators.ts";
+import { drawSettings } from "./swarm-settings.ts";
 import { drawSituations } from "./swarm-situations.ts";
 import { withTails } from "./swarm-tails.ts";
 import { drawTopics } from "./swarm-topics.ts";
@@ -54,11 +56,12 @@ export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
     ...(hasOperators ? drawBackups(root.fork("backups"), changes.nodes, healAtMs) : []),
     ...topics,
     ...(mayHaveGroups ? drawGroups(root.fork("groups"), topics, healAtMs) : []),
+    ...(isSwarm && topics.length > 0 ? drawSettings(root.fork("settings"), nodes, healAtMs) : []),
     ...(situations?.operations ?? []),
   ];
   const events = { operations, mishaps: all };
   const rest = { founders: nodes, nodes: changes.nodes, options };
-  return planOf({
+  const plan = planOf({
     format: 1,
     seed,
     nodes: changes.nodes,
@@ -77,6 +80,7 @@ export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
     ...settlingOf(profile, changes.hasMembers),
     outside: profile === "calm" ? [] : drawOutside(root.fork("outside"), nodes),
   });
+  return isSwarm ? withEnding(root.fork("ending"), plan) : plan;
 }
 
 const TRIMMING: ReadonlySet<string> = new Set(["disk-filled", "shorten-retention"]);

@@ -8,13 +8,20 @@ const perMille = z.int().min(0).max(1000);
 const client = count.max(255);
 const node = z.union([count, z.literal("leader")]);
 /** Few, so that clients create and delete the same names. */
-export const topic = count.max(15);
+export const topic = count.max(31);
 const partition = count.max(999);
 const times = z.int().min(1).default(1);
 /** Limits of a topic; null removes a limit. Absent: the limit that it has, or none. */
 const limits = {
   retentionBytes: z.int().min(1).nullable().optional(),
   retentionMs: z.int().min(1).nullable().optional(),
+};
+/** Absent: the setting that the topic has, or one that depends on its number. */
+const settings = {
+  cleanup: z.enum(["delete", "compact", "compact,delete"]).optional(),
+  compactAfterMs: count.optional(),
+  tombstoneMs: count.optional(),
+  recordBytesMax: z.int().min(1).optional(),
 };
 const repeated = { client, atMs: count, times, everyMs: count.default(0), topic };
 
@@ -24,6 +31,7 @@ export const TOPIC_OPERATIONS = [
     ...repeated,
     partitions: z.int().min(1).max(1000).default(1),
     ...limits,
+    ...settings,
   }),
   /** Changes settings, and the number of partitions if it is given. */
   z.strictObject({
@@ -31,6 +39,7 @@ export const TOPIC_OPERATIONS = [
     ...repeated,
     partitions: z.int().min(1).max(1000).nullable().default(null),
     ...limits,
+    ...settings,
   }),
   z.strictObject({ kind: z.literal("delete-topic"), ...repeated }),
   z.strictObject({
@@ -45,6 +54,8 @@ export const TOPIC_OPERATIONS = [
     producer: z.boolean().default(false),
     guarded: z.boolean().default(false),
     fenced: z.boolean().default(false),
+    /** Records have no key, although the number of the topic is odd. */
+    keyless: z.boolean().optional(),
   }),
   /** One read from one node, or one after the other if the client follows the partition. */
   z.strictObject({
@@ -57,6 +68,8 @@ export const TOPIC_OPERATIONS = [
     perMille: perMille.default(0),
     /** For "last": the number of records before the end. */
     count: z.int().min(1).default(1),
+    /** Names the id that the topic had when the client last listed it. */
+    byId: z.boolean().optional(),
   }),
   z.strictObject({ kind: z.literal("topic-tail"), ...repeated, partition: partition.default(0) }),
   /** Reads the list of topics from one node. */

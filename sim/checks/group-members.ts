@@ -1,0 +1,207 @@
+// Compares what happens to the members of groups with what they have asked for: a member stays for
+// as long as its session lasts, keeps a partition until it gives it up, and gets a fair share of
+// its topics. Only for groups whose partitions the server assigns.
+
+import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
+import type { EntryHead } from "../../src/base/entry.ts";
+import type { Assigned, GroupRequest, JoinRequest } from "../../src/base/group-requests.ts";
+import type { Generation, GroupMember } from "../../src/base/groups.ts";
+import type { Instant, PartitionId } from "../../src/base/ids.ts";
+import type { Computer } from "../observe/observer.ts";
+import type { GroupModel } from "./group-model.ts";
+import { printOf } from "./lineage.ts";
+import type { TopicModel } from "./topic-model.ts";
+import type { Finding, Report } from "./violation.ts";
+
+/** A timeout may pass sooner by this factor, because the clock of a node may be fast. */
+const FAST_CLOCK = 0.85;
+
+/** What a member has sent to any node. */
+interface Sent {
+  readonly group: string;
+  readonly joins: JoinRequest[];
+  hasLeft: boolean;
+  /** The last generation in which it gave up each partition. */
+  readonly released: Map<PartitionId, number>;
+  /** By leadership: when the last answered request came, and the last one that had no `givesUp`. */
+  readonly heard: Map<string, { readonly at: number; readonly unaskedAt: number }>;
+}
+
+interface Open {
+  readonly request: GroupRequest;
+  readonly at: Instant;
+  readonly leadership: string;
+  readonly commitIndex: number;
+}
+
+export class GroupMembers {
+  readonly #model: GroupModel;
+  readonly #topics: TopicModel;
+  readonly #report: Report;
+  readonly #sent = new Map<string, Sent>();
+  /** Instances that an operator has asked to remove. */
+  readonly #evicted = new Set<string>();
+  readonly #open = new Map<string, Open>();
+  /** The members that were told at one moment that they keep all that they own. */
+  #settled = { key: "", members: new Set<string>() };
+
+  constructor(model: GroupModel, topics: TopicModel, report: Report) {
+    this.#model = model;
+    this.#topics = topics;
+    this.#report = report;
+  }
+
+  offered(node: Computer, message: ClientRequest, at: Instant): void {
+    if (message.kind !== "group-member") return;
+    const { request, requestId } = message;
+    const sent = this.#sentBy(request.group, request.member);
+    const known = { leadership: leadershipOf(node), commitIndex: node.raft?.commitIndex ?? 0 };
+    this.#open.set(`${node.name} ${requestId}`, { request, at, ...known });
+    if (request.kind === "join") sent.joins.push(request);
+    else if (request.kind === "leave") {
+      sent.hasLeft = true;
+      if (request.member === "") this.#evicted.add(`${request.group} ${request.instance}`);
+    } else if (request.kind === "heartbeat") {
+      for (const id of request.released) {
+        sent.released.set(id, Math.max(request.generation, sent.released.get(id) ?? 0));
+      }
+    }
+  }
+
+  answered(node: Computer, answer: Answer, now: Instant): void {
+    if (this.#open.size === 0) return;
+    const key = `${node.name} ${answer.requestId}`;
+    const open = this.#open.get(key);
+    this.#open.delete(key);
+    if (open?.leadership !== leadershipOf(node)) return;
+    const { request, leadership, at } = open;
+    const sent = this.#sentBy(request.group, request.member);
+    if (answer.kind === "group-member" && answer.answer.kind === "assigned") {
+      const isAsked = answer.answer.givesUp.length > 0;
+      const unaskedAt = isAsked ? (sent.heard.get(leadership)?.unaskedAt ?? -Infinity) : at;
+      sent.heard.set(leadership, { at, unaskedAt });
+      if (!isAsked) this.#checkShares(node, open, answer.answer, now);
+    } else if (answer.kind === "fault" && request.kind === "heartbeat") {
+      const { code } = answer.fault;
+      const second = this.#contradict(code, sent, leadership, now);
+      if (second === null) return;
+      const facts = [`${node.name} refuses ${request.member}: ${code}`, second] as const;
+      this.#report({ property: "group-member-stays", facts, node: node.name });
+    }
+  }
+
+  #contradict(code: string, sent: Sent, leadership: string, now: Instant): string | null {
+    const [join] = sent.joins;
+    if (join === undefined) return null;
+    const { group, instance, sessionTimeoutMs, rebalanceTimeoutMs } = join;
+    if (code !== "unknown-member" && code !== "instance-replaced") return null;
+    const hasRival = [...this.#sent.values()].some((other) => {
+      const isSame = other.group === group && other.joins[0]?.instance === instance;
+      return instance !== null && other !== sent && isSame;
+    });
+    if (hasRival) return null;
+    if (code === "instance-replaced") return "no other process has joined with its instance name";
+    const heard = sent.heard.get(leadership);
+    if (heard === undefined || sent.hasLeft || this.#evicted.has(`${group} ${instance}`))
+      return null;
+    const [silentMs, askedMs] = [(now - heard.at) / 1000, (now - heard.unaskedAt) / 1000];
+    const isDue =
+      silentMs >= sessionTimeoutMs * FAST_CLOCK || askedMs >= rebalanceTimeoutMs * FAST_CLOCK;
+    if (isDue) return null;
+    return `it was heard ${Math.round(silentMs)} ms ago, and its session lasts ${sessionTimeoutMs} ms`;
+  }
+
+  /** A generation begins and no member has to give up anything, so the shares must be even. */
+  #checkShares(node: Computer, open: Open, assigned: Assigned, now: Instant): void {
+    const { group, member } = open.request;
+    const begun = this.#model.generations.findLast((each) => each.group === group);
+    if (begun === undefined || begun.head.index <= open.commitIndex) return;
+    const { head, generation } = begun;
+    if (head.term !== node.raft?.term || generation.number !== assigned.generation) return;
+    const own = generation.members.find(({ id }) => id === member);
+    if (own?.partitions.length !== assigned.partitions.length) return;
+    const key = `${head.index} ${now}`;
+    if (this.#settled.key !== key) this.#settled = { key, members: new Set() };
+    if (this.#settled.members.add(member).size < generation.members.length) return;
+    for (const rich of generation.members) {
+      const poor = generation.members.find((each) => {
+        const mayTake = rich.partitions.some((id) => this.#wants(each, id));
+        return mayTake && each.partitions.length + 2 <= rich.partitions.length;
+      });
+      if (poor === undefined) continue;
+      const first = `${rich.id} keeps ${rich.partitions.length} partitions after ${printOf(head)}`;
+      const second = `${poor.id} wants one of them, and has ${poor.partitions.length}`;
+      this.#report({ property: "group-shares", facts: [first, second], node: node.name });
+    }
+  }
+
+  /** Finds a generation that does not follow from the one before and from the requests. */
+  findWrongGeneration(): Finding | null {
+    for (const { group, head, generation, last } of this.#model.generations) {
+      if (generation.protocol !== null || last.protocol !== null) continue;
+      for (const member of generation.members) {
+        const sent = this.#sentBy(group, member.id);
+        const finding = this.#checkMember(head, member, sent, generation, last);
+        if (finding !== null) return finding;
+      }
+    }
+    return null;
+  }
+
+  #checkMember(
+    head: EntryHead,
+    member: GroupMember,
+    { joins, released }: Sent,
+    { number }: Generation,
+    last: Generation,
+  ): Finding | null {
+    const { id, since, partitions } = member;
+    const found = (property: Finding["property"], what: string): Finding => {
+      return { property, facts: [printOf(head), `${id} ${what}`], node: null };
+    };
+    if (!joins.some((join) => termsOf(join) === termsOf(member))) {
+      return found("group-member-stays", `has not joined with ${termsOf(member)}`);
+    }
+    // A repeated request may add a member again that was removed in between.
+    const isNew = since === number && joins.length > 1;
+    const before = isNew ? undefined : last.members.find((each) => each.id === id);
+    if (since !== (before?.since ?? number)) {
+      const first = before?.since ?? number;
+      return found("group-member-stays", `is a member since generation ${first}, not ${since}`);
+    }
+    const unwanted = partitions.find((each) => {
+      return before?.partitions.includes(each) !== true && !this.#wants(member, each);
+    });
+    if (unwanted !== undefined) {
+      return found("group-shares", `gets partition number ${unwanted}, which it does not want`);
+    }
+    // A release counts for the next generation that is not proposed yet.
+    const taken = before?.partitions.find((each) => {
+      return !partitions.includes(each) && (released.get(each) ?? -Infinity) < number - 2;
+    });
+    if (taken === undefined) return null;
+    return found("group-shares", `loses partition number ${taken}, which it has not given up`);
+  }
+
+  #wants({ topics }: GroupMember, id: PartitionId): boolean {
+    return topics.includes(this.#topics.partition(id)?.topic ?? "default");
+  }
+
+  #sentBy(group: string, member: string): Sent {
+    const key = `${group} ${member}`;
+    const known = this.#sent.get(key);
+    if (known !== undefined) return known;
+    const sent: Sent = { group, joins: [], hasLeft: false, released: new Map(), heard: new Map() };
+    this.#sent.set(key, sent);
+    return sent;
+  }
+}
+
+function leadershipOf({ name, life, raft }: Computer): string {
+  return `${name} ${life} ${raft?.term}`;
+}
+
+function termsOf(of: JoinRequest | GroupMember): string {
+  const { instance, topics, sessionTimeoutMs, rebalanceTimeoutMs } = of;
+  return JSON.stringify({ instance, topics, sessionTimeoutMs, rebalanceTimeoutMs });
+}
