@@ -185,7 +185,9 @@ export class World implements Stage {
   #begin(): void {
     this.#hasBegun = true;
     this.#mishaps.arm(this.plan);
-    this.#timeline.at(this.plan.healAtMs * 1000, () => this.#heal());
+    const { healAtMs, calmAtMs = healAtMs } = this.plan;
+    if (calmAtMs < healAtMs) this.#timeline.at(calmAtMs * 1000, () => this.#calm());
+    this.#timeline.at(healAtMs * 1000, () => this.#heal());
     for (const computer of this.#computers) computer.start();
     for (const { workload } of this.#clusters) workload.begin();
   }
@@ -198,6 +200,12 @@ export class World implements Stage {
   /** Whether lost disks explain the violation, so that it is noted and does not fail the run. */
   #isExplained(violation: Violation): boolean {
     return this.#losses?.maybeExplain(violation) === true;
+  }
+
+  #calm(): void {
+    this.#mishaps.calm();
+    this.#network.calm();
+    this.#clientPath.isRough = false;
   }
 
   // ---- after the last mishap ----

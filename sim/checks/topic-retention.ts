@@ -100,7 +100,7 @@ export class TopicRetention {
     return null;
   }
 
-  /** Finds a trim of a topic that is only compacted, which removes a record that nothing replaces. */
+  /** Finds a trim of a compacted topic that removes a record which nothing replaces. */
   findLostKey(compacted: Pick<CompactedTopics, "firstNeeded">): Finding | null {
     for (const partition of this.#model.partitions) {
       const { topic, ordinal, starts } = partition;

@@ -31,7 +31,7 @@ export function administerGroup(caller: Caller, planned: Planned, then: () => vo
   });
 }
 
-/** Null if the group has nothing for this action. Commits go to offset 0, so no record is skipped. */
+/** Null if the group has nothing for this action. Commits of offset 0 skip no record. */
 function requestOf(
   action: Planned["actions"][number],
   group: string,

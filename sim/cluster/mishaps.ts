@@ -194,14 +194,19 @@ export class Mishaps {
     return this.#restarter.stopped(computer, why);
   }
 
+  /** Ends the mishaps that last, and those that wait for their moment. */
+  calm(): void {
+    this.#armed.disarm();
+    this.#awaited = [];
+    this.#common.endAll();
+  }
+
   /**
    * Ends all mishaps and starts all nodes that are down. Then the nodes in `outside` fail for good.
    */
   heal(outside: readonly PlannedOutsider[]): void {
     this.#isHealed = true;
-    this.#armed.disarm();
-    this.#awaited = [];
-    this.#common.endAll();
+    this.calm();
     for (const { replacements } of this.#disks) replacements.end();
     for (const computer of this.#computers) {
       computer.disk.losses.disarm();

@@ -479,6 +479,8 @@ const planForm = z
      * `outside`.
      */
     healAtMs: count,
+    /** Faults that last or wait for their moment end here already. Later ones still strike. */
+    calmAtMs: count.optional(),
     /** Nodes that fail for good at `healAtMs`. They are a minority. */
     outside: z.array(outsider).default([]),
     /** Whether all nodes lose their power once more after recovery, before their logs are read. */

@@ -16,23 +16,29 @@ const MEMBER = 178;
 const TOPIC = 8;
 const GROUP = 3;
 
+/** The time that the cluster gets to find a leader. */
+const ELECTION_MS = 600;
 const ENDING_MS = 3600;
+/** Retention is only checked if the last leader has had some seconds for it. */
+const LEADING_MS = 700;
 const DAY_MS = 24 * 3_600_000;
 
 /** The same plan, in some seeds with such a situation before healing. */
 export function withEnding(prng: Prng, plan: Plan): Plan {
   const { mishaps, operations, options } = plan;
   if (mishaps.some(({ kind }) => FOUNDING_AGAIN.has(kind))) return plan;
+  const calmAtMs = plan.healAtMs;
+  const calmed = { ...plan, calmAtMs, mishaps: mishaps.filter(({ atMs }) => atMs < calmAtMs) };
   const isAged = options.retentionMs !== null;
-  if (isAged && prng.fork("leap").chance(1, 3)) return planOf(withLeap(plan));
+  if (isAged && prng.fork("leap").chance(1, 2)) return planOf(withLeap(calmed));
   const hasTopics = operations.some(({ kind }) => kind === "create-topic");
   const own = prng.fork("comeback");
-  return own.chance(1, hasTopics ? 4 : 16) ? planOf(withComeback(own, plan, hasTopics)) : plan;
+  return own.chance(1, hasTopics ? 4 : 16) ? planOf(withComeback(own, calmed, hasTopics)) : plan;
 }
 
 /** A leader is cut off while it has work to do, and gets the leadership back from its successor. */
 function withComeback(prng: Prng, plan: Plan, hasTopics: boolean): PlanDraft {
-  const atMs = plan.healAtMs;
+  const atMs = plan.healAtMs + ELECTION_MS;
   const node = prng.below(plan.founders ?? plan.nodes);
   const cutAtMs = atMs + 1000 + prng.below(300);
   const transfer = { kind: "transfer", client: APPOINTER, to: node } as const;
@@ -47,7 +53,7 @@ function withComeback(prng: Prng, plan: Plan, hasTopics: boolean): PlanDraft {
     ...plan,
     operations: [...plan.operations, ...operations],
     mishaps: [...plan.mishaps, cut],
-    healAtMs: atMs + ENDING_MS,
+    healAtMs: atMs + ENDING_MS + LEADING_MS,
     // The node has to lead until the end, when its work is checked.
     outside: [],
   };
@@ -61,7 +67,7 @@ function drawTopicWork(prng: Prng, atMs: number, cutAtMs: number): OperationDraf
   const joins = [atMs + 300, cutAtMs + 600, cutAtMs + 1700];
   return [
     { kind: "create-topic", ...place, atMs, partitions: 2, retentionMs: 50, retentionBytes: 1 },
-    { ...append, atMs, times: 40, everyMs: 40 },
+    { ...append, atMs, times: 30, everyMs: 60 },
     ...joins.map((joinsAtMs, nth): OperationDraft => {
       const forMs = prng.pick(nth === 0 ? [1200, 1500] : [250, 400]);
       return { ...member, topics: [TOPIC], client: MEMBER + nth, atMs: joinsAtMs, forMs };

@@ -3,20 +3,51 @@
 
 import { expect, test } from "vitest";
 import { CommittedLog } from "../../sim/checks/committed-log.ts";
+import { GroupMembers } from "../../sim/checks/group-members.ts";
 import { GroupModel } from "../../sim/checks/group-model.ts";
 import { checkGroupWork, GroupAnswers } from "../../sim/checks/groups.ts";
 import { TopicModel } from "../../sim/checks/topic-model.ts";
 import type { Finding } from "../../sim/checks/violation.ts";
-import type { Answer } from "../../src/base/client-requests.ts";
+import type { Computer } from "../../sim/observe/observer.ts";
+import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
+import type { GroupRequest } from "../../src/base/group-requests.ts";
 import type { GroupChange, GroupMember } from "../../src/base/groups.ts";
-import type { LogIndex, Offset, PartitionId, RequestId, Term } from "../../src/base/ids.ts";
+import type {
+  Instant,
+  LogIndex,
+  Offset,
+  PartitionId,
+  RequestId,
+  Term,
+} from "../../src/base/ids.ts";
 import { asked, headsOf, NODE } from "./entries.ts";
+
+const LEADER = { name: NODE, life: 1, raft: { term: 1, commitIndex: 0 } } as unknown as Computer;
+const TOPICS = ["default"];
+const FROM = { group: "g", member: "a", instance: null } as const;
+const TIMEOUTS = { sessionTimeoutMs: 1000, rebalanceTimeoutMs: 1000 };
+const JOIN: GroupRequest = { kind: "join", ...FROM, ...TIMEOUTS, topics: TOPICS };
+
+function ofMember(request: GroupRequest): ClientRequest {
+  return { kind: "group-member", requestId: 1 as RequestId, request };
+}
+
+function heartbeat(partitions: readonly number[]): ClientRequest {
+  const released = partitions as PartitionId[];
+  return ofMember({ kind: "heartbeat", ...FROM, generation: 1, version: 1, released, waitMs: 0 });
+}
 
 /** A generation in which each member owns one list of partitions. */
 function generation(number: number, owned: Readonly<Record<string, number[]>>): GroupChange {
   const members = Object.entries(owned).map(([id, partitions]): GroupMember => {
-    const timeouts = { sessionTimeoutMs: 1000, rebalanceTimeoutMs: 1000, since: 1 };
-    return { id, instance: null, ...timeouts, topics: [], partitions: partitions as PartitionId[] };
+    const timeouts = { ...TIMEOUTS, since: 1 };
+    return {
+      id,
+      instance: null,
+      ...timeouts,
+      topics: TOPICS,
+      partitions: partitions as PartitionId[],
+    };
   });
   return { kind: "generation", group: "g", generation: { number, protocol: null, members } };
 }
@@ -41,11 +72,12 @@ function modelWith(apartMs: number, changes: readonly GroupChange[]) {
   )) {
     committed.extend(head, NODE, 1 as Term);
   }
-  const model = new GroupModel(committed, new TopicModel(committed, report), report);
+  const topics = new TopicModel(committed, report);
+  const model = new GroupModel(committed, topics, report);
   model.follow();
   const answers = new GroupAnswers(committed, model, report);
   const found = () => findings.map(({ property }) => property);
-  return { model, answers, found };
+  return { model, answers, found, members: new GroupMembers(model, topics, report) };
 }
 
 test("Two owners in a generation, and one that begins again, are found", () => {
@@ -60,6 +92,39 @@ test("Only the owner commits, and only in the last generation", () => {
   expect(modelOf(first, commit("a", 1, 5), second, commit("b", 2, 7)).found()).toEqual([]);
   expect(modelOf(first, second, commit("a", 1, 5)).found()).toEqual(["group-fenced"]);
   expect(modelOf(first, second, commit("a", 2, 5)).found()).toEqual(["group-fenced"]);
+});
+
+test("Only a group without members is deleted, and its generations begin again", () => {
+  const [first, gone] = [generation(1, { a: [0] }), { kind: "delete", group: "g" } as const];
+  expect(modelOf(first, gone).found()).toEqual(["group-fenced"]);
+  const { model, found } = modelOf(first, generation(2, {}), gone, first);
+  expect([found(), [...model.renumbered]]).toEqual([[], ["g"]]);
+});
+
+test("A member keeps a partition until it has given it up", () => {
+  const judge = (released: readonly number[]) => {
+    const { members } = modelOf(generation(1, { a: [0] }), generation(2, { a: [] }));
+    members.offered(LEADER, ofMember(JOIN), 0 as Instant);
+    members.offered(LEADER, heartbeat(released), 0 as Instant);
+    return members.findWrongGeneration()?.property ?? null;
+  };
+  expect([judge([0]), judge([])]).toEqual([null, "group-shares"]);
+});
+
+test("A member is not removed before its session has ended", () => {
+  const judge = (afterMs: number) => {
+    const { members, found } = modelOf();
+    const owned = { generation: 0, since: null, version: 1, partitions: [], givesUp: [] };
+    const answer = { kind: "assigned", ...owned } as const;
+    const [requestId, now] = [1 as RequestId, (afterMs * 1000) as Instant];
+    members.offered(LEADER, ofMember(JOIN), 0 as Instant);
+    members.answered(LEADER, { kind: "group-member", requestId, answer, places: [] }, 0 as Instant);
+    members.offered(LEADER, heartbeat([]), now);
+    const fault = { code: "unknown-member", member: "a" } as const;
+    members.answered(LEADER, { kind: "fault", requestId, fault }, now);
+    return found();
+  };
+  expect([judge(1000), judge(500)]).toEqual([[], ["group-member-stays"]]);
 });
 
 test("A group that has expired may continue with its numbers", () => {
@@ -94,7 +159,8 @@ test("A member hears only of committed generations, and a reader of committed of
     const at = { own: index, taken: index, all: index };
     const assigned = { since: 1, version: 1, partitions: partitions as PartitionId[], givesUp: [] };
     const answer = { kind: "assigned", generation: number, ...assigned } as const;
-    const told: Answer = { kind: "group-member", requestId, answer, places: [] };
+    const places = [{ id: 0 as PartitionId, topic: "default", partition: 0 }];
+    const told: Answer = { kind: "group-member", requestId, answer, places };
     answers.answered(
       NODE,
       { request: { kind: "group-member", requestId, request }, ...at },

@@ -3,6 +3,7 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { CommittedLog } from "../../sim/checks/committed-log.ts";
+import { checkReplay, difference } from "../../sim/checks/replayed-state.ts";
 import { ReplicatedState } from "../../sim/checks/replicated-state.ts";
 import type { Finding } from "../../sim/checks/violation.ts";
 import { EMPTY_BYTES, freeze } from "../../src/base/bytes.ts";
@@ -105,6 +106,20 @@ describe("a checkpoint", () => {
   it("is found when it cannot be read", () => {
     meaning.checkpointed(N2, { ...checkpointAt(3), state: freeze(new Uint8Array(7)) });
     expect(findings[0]?.facts[1]).toContain("it cannot be read");
+  });
+});
+
+describe("a replay of the log", () => {
+  it("agrees with the model after each part", () => {
+    expect(checkReplay(HEADS, PRODUCERS_MAX)).toBeNull();
+  });
+
+  it("names the first value that differs", () => {
+    const judge = (cursors: unknown) =>
+      difference({ cursors }, { cursors: [{ ttlMs: 0 }] }, "state");
+    expect(judge([{ ttlMs: 0 }])).toBeNull();
+    expect(judge([{ ttlMs: 5 }])).toBe("state.cursors.0.ttlMs is 5, and by the entries 0");
+    expect(judge([{ ttlMs: 0 }, {}])).toBe("state.cursors.length is 2, and by the entries 1");
   });
 });
 
