@@ -36,6 +36,11 @@ export class LostWrites {
     const struck = this.#armed.find((armed) => armed.how === how && --armed.left === 0);
     if (struck === undefined) return false;
     this.#armed = this.#armed.filter((armed) => armed !== struck);
+    return this.strikeNow(how);
+  }
+
+  /** Loses an operation that no plan has armed, if the run allows it. True if it is lost. */
+  strikeNow(how: LostWrite): boolean {
     const isLost = this.mayLose(how);
     this.#hasStruck ||= isLost;
     return isLost;

@@ -471,7 +471,7 @@ export class SimDisk implements Disk, DiskView {
     } else if (operation.kind === "sync") {
       this.#names.seen.get(operation.file)?.failSync(this.#prng);
     } else if (operation.kind === "sync-dir" && this.#names.unsynced(this.#names.changed) > 0) {
-      if (this.losses.mayLose("names")) this.#names.sync(this.#names.changed, this.#prng);
+      if (this.losses.strikeNow("names")) this.#names.sync(this.#names.changed, this.#prng);
     }
     return failed(code, `${operation.kind} refused by a mishap`);
   }

@@ -344,6 +344,7 @@ describe("a disk that does not do what it acknowledged", () => {
       expect(bench.perform(syncDir).kind).toBe("failed");
       bench.disk.errors.end(spell);
       expect(bench.perform(syncDir)).toEqual({ kind: "done" });
+      expect(bench.disk.hasLied).toBe(true);
       bench.crash("power");
       left.add(bench.perform(sync(STORE)).kind === "done");
     }
