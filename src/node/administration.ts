@@ -92,6 +92,7 @@ export class Administration {
       self,
       isLeader,
       membership,
+      isCommitted: state.membershipIndex <= state.committed.index,
       greetings,
       refusalAt,
       startOf,

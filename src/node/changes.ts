@@ -47,6 +47,8 @@ export interface ChangeView {
   readonly self: MemberId;
   readonly isLeader: boolean;
   readonly membership: Membership;
+  /** Whether the entry with `membership` is known to be committed. */
+  readonly isCommitted: boolean;
   readonly greetings: readonly Greeting[];
   readonly notLeader: () => Fault;
   /** As Links.refusalAt. */
@@ -173,6 +175,11 @@ export class Changes {
 
   #plan(now: Instant, current: Operation, view: ChangeView): void {
     const step = planChange(current.change, view, current.isBegun);
+    // A new leader may have inherited the membership, and another leader may still replace it.
+    if (!view.isCommitted && (step.kind === "done" || step.kind === "refused")) {
+      this.#wait(now, current, "another change is being completed");
+      return;
+    }
     switch (step.kind) {
       case "done":
         this.#end(null);

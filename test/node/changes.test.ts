@@ -32,6 +32,7 @@ const founding: Founding = {
   madeOf: null,
 };
 const asked = {
+  isCommitted: true,
   refusalAt: () => null,
   startOf: () => 7,
   newFounding: () => founding,
@@ -127,4 +128,17 @@ test("A change whose patience ends between two attempts is not due until the nex
   }
   expect(now).toBeLessThan(millis(5200));
   expect(output.take()?.answers).toMatchObject([{ fault: { code: "change-refused" } }]);
+});
+
+test("A change that a new leader has inherited is answered only when it is committed", () => {
+  const output = new OutputDraft();
+  const changes = new Changes(false, output);
+  const membership = membershipOf([a, b], [c], founding);
+  const view = { self: a.id, isLeader: true, membership, greetings: [], ...asked };
+  const change = { kind: "demote", name: "c" as NodeId } as const;
+  changes.request(0 as Instant, { kind: "change-membership", requestId: 1 as RequestId, change });
+  changes.advance(0 as Instant, 1, { ...view, isCommitted: false });
+  expect(output.take()).toBeNull();
+  changes.advance(changes.deadline, 1, view);
+  expect(output.take()?.answers).toEqual([{ kind: "done", requestId: 1 }]);
 });
