@@ -2,11 +2,13 @@
 
 import type { NodeId } from "../src/base/ids.ts";
 import type { StateMachine } from "../src/state/state-machine.ts";
+import { CompletedChanges } from "./checks/completed-changes.ts";
 import { DiscoveryWatch } from "./checks/discovery-watch.ts";
 import { checkersFor } from "./checks/founding-checkers.ts";
 import { LostFiles } from "./checks/lost-files.ts";
 import { LostMajority, mayLoseMajority } from "./checks/lost-majority.ts";
 import { whyEmpty } from "./checks/non-vacuity.ts";
+import { OpenRequests } from "./checks/open-requests.ts";
 import { clockErrorMs, leastRetentionMs, RetentionWatch } from "./checks/retention.ts";
 import { PLAIN_VALUES } from "./clients/sim-record.ts";
 import { CoverageMarks, type MarkCounts } from "./observe/coverage-marks.ts";
@@ -83,6 +85,8 @@ export function runPlan<M extends StateMachine>(
       ...(losesFiles && plan.bounded ? [new LostFiles()] : []),
       ...(mayLoseMajority(plan) ? [new LostMajority()] : []),
       ...(limitMs === null ? [] : [new RetentionWatch(limitMs - clockErrorMs(plan))]),
+      new OpenRequests(),
+      new CompletedChanges(),
       tally,
       marks,
       { excused },

@@ -30,7 +30,7 @@ export {
 } from "./plan/plan.ts";
 export { type ArbitraryParts, plans } from "./plan/plan-arbitrary.ts";
 export { PROFILE_NOTES, type Profile } from "./plan/profiles.ts";
-export { drawPlan } from "./plan/swarm.ts";
+export { drawUnmixedPlan as drawPlan } from "./plan/swarm.ts";
 export type {
   Process,
   ProcessEvent,

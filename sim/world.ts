@@ -20,6 +20,7 @@ import { History } from "./clients/history.ts";
 import { PLAIN_VALUES, type RecordValues } from "./clients/sim-record.ts";
 import { SimCluster } from "./cluster/cluster.ts";
 import { type ComputerParts, type MachineOf, membersOf, SimComputer } from "./cluster/computer.ts";
+import { Interruptions } from "./cluster/interruptions.ts";
 import { Mishaps } from "./cluster/mishaps.ts";
 import { NODE_FRAMES } from "./cluster/node-frames.ts";
 import { makeGossipNetwork } from "./cluster/sim-discovery.ts";
@@ -102,7 +103,10 @@ export class World implements Stage {
     tape?.begin(this.#digest);
     this.#losses = plan.bounded ? null : new UnboundedLosses();
     this.foundings = mayFoundAgain(plan) ? new FoundingTracker() : null;
-    const own = [this.#losses, this.foundings].filter((observer) => observer !== null);
+    const interruptions = new Interruptions((mishap) => this.#mishaps.beginSoon(mishap));
+    const own = [this.#losses, this.foundings, interruptions].filter(
+      (observer) => observer !== null,
+    );
     this.#observers = new Observers([...own, ...observers], plan.options.batchBytesMax);
 
     this.#network = this.#makeNetwork(prng.fork("sim.network"));

@@ -16,6 +16,7 @@ import {
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import type { Lineage } from "./lineage.ts";
+import { findUnasked } from "./membership-details.ts";
 import type { Report } from "./violation.ts";
 
 /** A membership and the entry that contains it. */
@@ -90,6 +91,13 @@ export class Memberships {
       this.#report({ property: "majorities-overlap", facts, node });
     }
     this.#checkLeft(node, before, { index, term, membership });
+    // A restored log has steps that operators asked of an earlier cluster.
+    const unasked =
+      leader === null ? null : findUnasked(before.membership, membership, this.#wishes);
+    if (broken === null && unasked !== null) {
+      const facts = [`the log has ${was}`, `${node} continues with ${is}: ${unasked}`] as const;
+      this.#report({ property: "membership-kept", facts, node });
+    }
     const known = before.membership.members.map(({ id }) => id);
     const untried = membership.voters.find((id) => !known.includes(id));
     if (broken === null && untried !== undefined) {

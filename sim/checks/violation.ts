@@ -41,6 +41,8 @@ export const PROPERTIES = {
   "membership-in-force": "A node uses the last membership in its log, committed or not [6].",
   "one-change": "Members change one step at a time, after the leader's first commit [6].",
   "joint-ends": "A leader goes on from a joint membership as soon as it is committed [6].",
+  "membership-kept": "A change of members changes nothing else than what operators asked for.",
+  "change-true": "A change of members is answered as done only when it is committed.",
   "votes-kept": "A member only loses its vote if an operator asks for that.",
   "majorities-overlap": "The majorities of two memberships in a row overlap [6].",
   "leader-votes": "Only a voter, or a node that was asked for its vote, becomes leader [6].",
@@ -70,6 +72,9 @@ export const PROPERTIES = {
   "key-stays-deleted": "A reader that gets no deletion of a key gets no older record of it.",
   "answer-prompt":
     "A node answers an append once its entry is committed, and a change of members once it no longer leads.",
+  "request-answered":
+    "A running node answers each request in time, also when it stops, fails or no longer leads.",
+  "answered-once": "A request gets one answer, of the kind that it asks for.",
   "refusal-final": "An append that is in the log is not refused if it is committed later.",
   "checkpoint-newest": "A running node keeps its newest checkpoint.",
   "refusal-true": "An append is only refused for a reason that is committed.",

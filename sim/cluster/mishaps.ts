@@ -2,6 +2,7 @@
 // at the end. How a crash or a partition works is up to the simulated computers and networks.
 
 import type { DiskOperation } from "../../src/base/disk.ts";
+import type { NodeId } from "../../src/base/ids.ts";
 import { INDEX_SLOT_BYTES } from "../../src/log/index-file.ts";
 import { reserveBytesOf } from "../../src/node/reserve.ts";
 import type { CrashPoint } from "../../src/ports/crash-points.ts";
@@ -24,6 +25,9 @@ import { Restarter } from "./restarter.ts";
 
 /** Many entries are committed, and half of the bytes of an entry are its header. */
 const PLACES_TRIED = 40;
+
+/** Connections to this name are refused. */
+const NO_COMPUTER = "nowhere" as NodeId;
 
 type PlannedCrash = Extract<PlannedMishap, { kind: "crash" }>;
 
@@ -267,6 +271,11 @@ export class Mishaps {
     return this.#first.find(target);
   }
 
+  /** Begins a mishap that has waited for an event, after that event. */
+  beginSoon(mishap: PlannedMishap): void {
+    this.#timeline.after(0, () => this.#begin(mishap));
+  }
+
   #begin(mishap: PlannedMishap): void {
     if (this.#isHealed) return;
     this.#observers.notify("mishapBegan", mishap);
@@ -280,6 +289,9 @@ export class Mishaps {
         return;
       case "crash-at-moment":
         this.#awaited.push({ planned: mishap, left: mishap.nth });
+        return;
+      case "interrupt":
+        // Interruptions observes the requests, and calls `beginSoon`.
         return;
       case "stop":
         this.#beginStop(mishap);
@@ -346,8 +358,9 @@ export class Mishaps {
     this.#crash(computer, "process", downMs);
   }
 
-  #move({ node, downMs }: Extract<PlannedMishap, { kind: "new-address" }>): void {
+  #move({ node, downMs, isOldGone }: Extract<PlannedMishap, { kind: "new-address" }>): void {
     const computer = this.find(node);
+    if (isOldGone === true) this.#network.reuse(computer.address, NO_COMPUTER);
     computer.address = `moved-${computer.address}`;
     this.#crash(computer, "process", downMs);
   }

@@ -8,7 +8,7 @@ import { type ShrinkSteps, shrinkSteps } from "../shrink/shrink.ts";
 import { BadPlan, type Plan, planOf } from "./plan.ts";
 import { encodeBriefly } from "./plan-draft.ts";
 import type { Profile } from "./profiles.ts";
-import { drawPlan } from "./swarm.ts";
+import { drawUnmixedPlan } from "./swarm.ts";
 
 // biome-ignore-start lint/suspicious/noTsIgnore: the published types compile without fast-check.
 /** @ts-ignore fast-check may not be installed. */
@@ -39,7 +39,7 @@ export function plans(
   fc: ArbitraryParts,
   drawn: Profile | ((seed: string) => Plan) = "swarm",
 ): Arbitrary<Plan> {
-  const draw = typeof drawn === "function" ? drawn : (seed: string) => drawPlan(seed, drawn);
+  const draw = typeof drawn === "function" ? drawn : (seed: string) => drawUnmixedPlan(seed, drawn);
   class PlanArbitrary extends fc.Arbitrary<Plan> {
     override generate(chance: FastCheck.Random): FastCheck.Value<Plan> {
       return shownAs(draw(String(chance.nextInt(1, SEEDS - 1))), undefined);

@@ -180,6 +180,28 @@ const shorterRetention = z.strictObject({
   downMs: count,
 });
 
+/**
+ * Strikes the node on which the first such request after `atMs` has to wait. The node stops,
+ * pauses, is cut off, or is cut off and its syncs fail. "control" is an append without records.
+ */
+const interruption = z.strictObject({
+  kind: z.literal("interrupt"),
+  request: z.enum([
+    "append",
+    "control",
+    "topic-trim",
+    "read",
+    "check-tail",
+    "group-member",
+    "backup",
+    "change-membership",
+    "transfer-leadership",
+  ]),
+  how: z.enum(["stop", "pause", "cut", "disk-error"]),
+  atMs: count,
+  forMs: count,
+});
+
 const mishap = z.discriminatedUnion("kind", [
   z.strictObject({
     kind: z.literal("crash"),
@@ -206,7 +228,15 @@ const mishap = z.discriminatedUnion("kind", [
     downMs: count,
   }),
   /** The process does not run. Its sockets fill up, and its disk completes what was submitted. */
-  z.strictObject({ kind: z.literal("pause"), node: target, atMs: count, forMs: count }),
+  z.strictObject({
+    kind: z.literal("pause"),
+    node: target,
+    atMs: count,
+    forMs: count,
+    /** The process runs for a moment this often, as on a busy computer. */
+    runsEveryMs: z.int().min(1).optional(),
+  }),
+  interruption,
   /** The wall clock jumps, forward or back, and goes on from there. */
   z.strictObject({ kind: z.literal("wall-step"), node: target, atMs: count, byMs: z.int() }),
   /** The wall clock stands still, and then shows the right time again. */
@@ -381,10 +411,12 @@ const mishap = z.discriminatedUnion("kind", [
     atMs: count,
     downMs: count,
   }),
-  /** A node restarts with an address of its own that is new. The old one still leads to it. */
+  /** A node restarts with an address of its own that is new. */
   z.strictObject({
     kind: z.literal("new-address"),
     node: count,
+    /** Absent: the old address still leads to the node. */
+    isOldGone: z.boolean().optional(),
     atMs: count,
     downMs: count,
   }),
@@ -581,6 +613,7 @@ function targetsOf(mishap: PlannedMishap): readonly Target[] {
     case "storm":
     case "corruption":
     case "crash-at-moment":
+    case "interrupt":
       return [];
     case "restart":
       return [...mishap.nodes, ...mishap.emptied];

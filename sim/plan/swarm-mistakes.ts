@@ -46,7 +46,7 @@ function drawRestart(prng: Prng, all: readonly number[], atMs: number): MishapDr
 /** Adds the mistakes that the seed draws. */
 export function withMistakes(prng: Prng, plan: PlanDraft): PlanDraft {
   const { healAtMs } = plan;
-  const drawn = prng.fork("second").chance(1, 3) ? withSecond(prng.fork("neighbours"), plan) : plan;
+  const drawn = withNeighbours(prng, plan);
   const isAlone = prng.fork("alone").chance(1, 2);
   const begun = isAlone ? foundedAlone(drawn) : drawn;
   const own = places(ownNodesOf(drawn));
@@ -108,6 +108,32 @@ function drawRestore(
   const [ageMs, downMs] = [prng.pick([100, 1000, 2500]), prng.pick([10, 500])];
   const operations = plan.discovery == null ? addAll(ownNodesOf(plan), atMs + downMs + 500) : [];
   return { mishaps: [{ kind: "restore", node: 0, ageMs, atMs, downMs }], operations };
+}
+
+function withNeighbours(prng: Prng, plan: PlanDraft): PlanDraft {
+  if (prng.fork("second").chance(1, 3)) return withSecond(prng.fork("neighbours"), plan);
+  const claim = prng.fork("claim");
+  return plan.discovery == null && claim.chance(1, 4) ? withClaim(claim, plan) : plan;
+}
+
+/**
+ * A member takes a single node of another cluster for its own first node, which is down. At the
+ * time of healing its address is corrected, so the single node never hears from it again.
+ */
+function withClaim(prng: Prng, plan: PlanDraft): PlanDraft {
+  const { nodes, healAtMs } = plan;
+  const append = { kind: "append", client: GUESTS, atMs: 600, times: 60, everyMs: 200 } as const;
+  const node = prng.between(1, nodes - 1);
+  return {
+    ...plan,
+    nodes: nodes + 1,
+    second: { nodes: 1, sameNames: true, operations: [append] },
+    mishaps: [
+      ...plan.mishaps,
+      { kind: "crash", node: 0, how: "process", atMs: healAtMs - 2000, downMs: 2000 },
+      { kind: "wrong-address", node, toward: nodes, atMs: healAtMs - 1500, downMs: 100 },
+    ],
+  };
 }
 
 /** A second cluster of one to three nodes, and mishaps that mix the two up. */

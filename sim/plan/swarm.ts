@@ -14,11 +14,24 @@ import { drawSettings } from "./swarm-settings.ts";
 import { drawSituations } from "./swarm-situations.ts";
 import { withTails } from "./swarm-tails.ts";
 import { drawTopics } from "./swarm-topics.ts";
+import { optionsForTurns, withTurns } from "./swarm-turns.ts";
 
 type OperationDraft = PlanDraft["operations"][number];
 
-/** The plan of a seed. Equal seeds give equal plans. */
+/**
+ * The plan that the commands run for a seed. A few default plans are those of the profile
+ * "operator", because no others have a single founder, a second cluster or a restored backup.
+ */
 export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
+  const isMistaken = new Prng(seed).fork("plan").fork("mistaken").chance(1, 20);
+  return drawUnmixedPlan(seed, profile === "swarm" && isMistaken ? "operator" : profile);
+}
+
+/**
+ * The plan of a seed. Equal seeds give equal plans. Default plans have one log, so that an
+ * invariant may compare the state machines of all nodes.
+ */
+export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan {
   if (profile === "operator") return drawMistakenPlan(seed);
   const root = new Prng(seed).fork("plan");
   const size = profile === "swarm" ? root.fork("size").pick(SWARM_SIZES) : USUAL_SIZE;
@@ -32,6 +45,7 @@ export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
     ? drawChanges(root.fork("members"), nodes, healAtMs, size.changes)
     : drawJoined(root, nodes, healAtMs);
   const options = { ...drawOptions(root.fork("options"), size), ...maintenance.options };
+  if (profile === "swarm") Object.assign(options, optionsForTurns(root.fork("turns"), nodes));
   const scripts = drawOperations(root.fork("operations"), nodes, healAtMs, size);
   const isSwarm = profile === "swarm";
   const mishaps = [
@@ -59,7 +73,9 @@ export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
     ...(isSwarm && topics.length > 0 ? drawSettings(root.fork("settings"), nodes, healAtMs) : []),
     ...(situations?.operations ?? []),
   ];
-  const events = { operations, mishaps: all };
+  const drawn = { operations, mishaps: all };
+  const frame = { founders: nodes, nodes: changes.nodes, healAtMs };
+  const events = isSwarm ? withTurns(root.fork("turns"), frame, drawn) : drawn;
   const rest = { founders: nodes, nodes: changes.nodes, options };
   const plan = planOf({
     format: 1,

@@ -3,7 +3,7 @@
 
 import { Prng } from "../../src/base/prng.ts";
 import { type Plan, type PlanDraft, planOf } from "../plan/plan.ts";
-import { drawPlan } from "../plan/swarm.ts";
+import { drawUnmixedPlan } from "../plan/swarm.ts";
 import { drawMishaps } from "../plan/swarm-mishaps.ts";
 import { isCommonKind } from "../world/common-mishaps.ts";
 
@@ -12,7 +12,7 @@ const CLIENTS_MAX = 4;
 /** The plan of a seed for this number of processes. Equal seeds give equal plans. */
 export function drawProtocolPlan(seed: string, processes: number): Plan {
   const prng = new Prng(seed).fork("protocol plan");
-  const { network, disk, healAtMs } = drawPlan(seed);
+  const { network, disk, healAtMs } = drawUnmixedPlan(seed);
   const mishaps = drawMishaps(prng.fork("mishaps"), processes, healAtMs, "swarm");
   return planOf({
     format: 1,

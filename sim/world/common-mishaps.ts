@@ -32,6 +32,9 @@ type NetworkMishap = Exclude<
 >;
 type Lasting = PlannedMishap & { readonly forMs: number };
 
+/** How long a busy process runs between two pauses: a few turns, and some fast disk operations. */
+const RUNNING_MICROS = 500;
+
 export function isCommon(mishap: PlannedMishap): mishap is CommonMishap {
   return isCommonKind(mishap.kind);
 }
@@ -73,7 +76,7 @@ export class CommonMishaps {
   begin(mishap: CommonMishap): void {
     switch (mishap.kind) {
       case "pause":
-        this.endLater(mishap, this.#find(mishap.node).pause());
+        this.#pause(mishap);
         return;
       case "wall-step":
       case "frozen-wall":
@@ -112,6 +115,22 @@ export class CommonMishaps {
   endAll(): void {
     for (const undo of this.#inForce.values()) undo();
     this.#inForce.clear();
+  }
+
+  #pause(mishap: Extract<PlannedMishap, { kind: "pause" }>): void {
+    const server = this.#find(mishap.node);
+    const { runsEveryMs } = mishap;
+    let resume: (() => void) | null = server.pause();
+    this.endLater(mishap, () => resume?.());
+    if (runsEveryMs === undefined) return;
+    const toggle = () => {
+      if (!this.#inForce.has(mishap)) return;
+      const last = resume;
+      resume = last === null ? server.pause() : null;
+      last?.();
+      this.#timeline.after(last === null ? runsEveryMs * 1000 : RUNNING_MICROS, toggle);
+    };
+    this.#timeline.after(runsEveryMs * 1000, toggle);
   }
 
   #slowDown(mishap: Extract<PlannedMishap, { kind: "slow-disk" }>): void {

@@ -73,4 +73,13 @@ export const FOUNDING_MUTANTS: readonly Mutant[] = [
     find: 'if (cluster === null) return { code: "not-serving", state: "opening" };',
     replace: "if (cluster === null) return null;",
   },
+  {
+    name: "claim-never-expires",
+    breaks: "Another cluster's claim to a node never expires.",
+    properties: ["recovers-after-healing"],
+    knownSeed: 282,
+    file: "src/node/founding.ts",
+    find: "if (claimant === null || now >= after(claimant.receivedAt, CLAIM_TIME)) return null;",
+    replace: "if (claimant === null) return null;",
+  },
 ];

@@ -295,4 +295,14 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     find: "work.done = left?.committed === committed ? left.done : committed;",
     replace: "work.done = left !== undefined ? left.done : committed;",
   },
+  {
+    name: "group-over-while-leave-waits",
+    breaks:
+      "A request to leave is never answered if the only member leaves before its first generation.",
+    properties: ["request-answered"],
+    knownSeed: 165,
+    file: "src/groups/server-assigned.ts",
+    find: "return isEmpty && this.#next === null && this.#leaving.length === 0;",
+    replace: "return isEmpty && this.#next === null;",
+  },
 ];

@@ -385,4 +385,23 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     // Below what was refused`,
     knownSeed: 1,
   },
+  {
+    name: "journal-truncate-keeps-untaken-entries",
+    breaks:
+      "A truncation into written entries keeps the entries that were not handed to the disk yet.",
+    properties: ["keeps-running"],
+    knownSeed: 106,
+    file: "src/raft/journal.ts",
+    find: "this.#diskEnd = lastKept;\n      this.#entries = [];",
+    replace: "this.#diskEnd = lastKept;",
+  },
+  {
+    name: "leave-joint-forgets-operator-removals",
+    breaks: "Leaving a joint configuration forgets which members an operator removed or demoted.",
+    properties: ["membership-kept"],
+    knownSeed: 19,
+    file: "src/raft/membership-change.ts",
+    find: "return membershipOf(kept(voters), allLearners, founding, leftToOperator);",
+    replace: "return membershipOf(kept(voters), allLearners, founding);",
+  },
 ];

@@ -12,7 +12,11 @@ const read = (file: string) => readFileSync(path.join(root, file), "utf8");
 const exported = [...read("sim/sim.ts").matchAll(/export (?:type )?\{([^}]+)\} from "(.+)";/g)]
   .flatMap(([, names = "", from = ""]) => names.split(",").map((name) => [name, from] as const))
   .map(([name, from]) => [name.replace("type ", "").trim(), path.join("sim", from)] as const)
-  .filter(([name]) => name !== "");
+  .filter(([name]) => name !== "")
+  .map(([name, file]) => {
+    const [declared = name, shown = declared] = name.split(" as ");
+    return [shown, file, declared] as const;
+  });
 
 /** The lines from a name's row of words to its declaration. */
 function wordsBefore(name: string, source: string): string {
@@ -36,8 +40,8 @@ describe("cairnlog/sim", () => {
     expect(exported.map(([name]) => name)).toContain("runPlan");
   });
 
-  test.each(exported)("documents %s where it is declared", (name, file) => {
-    expect(wordsBefore(name, read(file))).toMatch(/\/\*\*[\s\S]*\w+[\s\S]*\*\//);
+  test.each(exported)("documents %s where it is declared", (_name, file, declared) => {
+    expect(wordsBefore(declared, read(file))).toMatch(/\/\*\*[\s\S]*\w+[\s\S]*\*\//);
   });
 
   test.each(exported)("has %s in its table", (name) => {

@@ -4,14 +4,14 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { decodePlan, type Plan, type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { encodeBriefly } from "../../sim/plan/plan-draft.ts";
-import { drawPlan } from "../../sim/plan/swarm.ts";
+import { drawUnmixedPlan } from "../../sim/plan/swarm.ts";
 import { type ShrinkBudget, type StillFails, shrink } from "../../sim/shrink/shrink.ts";
 import { withFewerNodes } from "../../sim/shrink/shrink-ladders.ts";
 import { cases } from "../effort.ts";
 
 const ENOUGH: ShrinkBudget = { runsMax: 100_000, isOver: () => false };
 
-const plans = fc.integer({ min: 1, max: 5000 }).map((seed) => drawPlan(String(seed)));
+const plans = fc.integer({ min: 1, max: 5000 }).map((seed) => drawUnmixedPlan(String(seed)));
 
 /** A failure that needs some of the operations and mishaps of a plan, and records in one append. */
 const failures = plans.chain((plan) =>
@@ -258,7 +258,10 @@ describe("shrinking", () => {
     );
     let asked = 0;
     const late = { ...ENOUGH, isOver: () => ++asked > 5 };
-    expect(shrink(drawPlan("1"), () => 0, late)).toMatchObject({ runs: 5, isMinimal: false });
+    expect(shrink(drawUnmixedPlan("1"), () => 0, late)).toMatchObject({
+      runs: 5,
+      isMinimal: false,
+    });
   });
 
   test("creates only valid plans", () => {

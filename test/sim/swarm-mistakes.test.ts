@@ -1,6 +1,7 @@
 // Mistakes of operators in random plans: every kind occurs, and the default seeds have a few of
 // them.
 
+import { isDeepStrictEqual } from "node:util";
 import { expect, test } from "vitest";
 
 import { mayLoseMajority } from "../../sim/checks/lost-majority.ts";
@@ -40,7 +41,10 @@ test("in a few plans of the profile a majority has empty disks, and one node has
 });
 
 test("in some of the default seeds all nodes are restarted, never with a majority of empty disks", () => {
-  const restarts = plansOf("swarm", 120).flatMap(({ mishaps, nodes }) => {
+  const isOfOperators = (plan: Plan) => isDeepStrictEqual(plan, drawPlan(plan.seed, "operator"));
+  const plans = plansOf("swarm", 120).filter((plan) => !isOfOperators(plan));
+  expect(plans.length).toBeLessThan(120);
+  const restarts = plans.flatMap(({ mishaps, nodes }) => {
     return mishaps.flatMap((mishap) => (mishap.kind === "restart" ? [{ ...mishap, nodes }] : []));
   });
   expect(restarts.length).toBeGreaterThan(5);

@@ -1,0 +1,93 @@
+// Strikes a node while a request of a chosen kind waits there. Most requests wait for milliseconds,
+// so mishaps at fixed times hardly ever meet the rare kinds.
+
+import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
+import type { RequestId } from "../../src/base/ids.ts";
+import type { Computer, Observer } from "../observe/observer.ts";
+import type { PlannedMishap } from "../plan/plan.ts";
+
+export type PlannedInterruption = Extract<PlannedMishap, { kind: "interrupt" }>;
+
+/** The kinds of requests, as plans name them. */
+export type Interrupted = PlannedInterruption["request"];
+
+export class Interruptions implements Observer {
+  readonly #begin: (mishap: PlannedMishap) => void;
+  #armed: PlannedInterruption[] = [];
+  /** Requests of the awaited kinds without an answer. */
+  readonly #offered = new Map<RequestId, { readonly node: Computer; readonly kind: Interrupted }>();
+
+  /** `begin` starts a mishap after the current event. */
+  constructor(begin: (mishap: PlannedMishap) => void) {
+    this.#begin = begin;
+  }
+
+  mishapBegan(mishap: PlannedMishap): void {
+    if (mishap.kind === "interrupt") this.#armed.push(mishap);
+  }
+
+  healed(): void {
+    this.#armed = [];
+    this.#offered.clear();
+  }
+
+  offered(node: Computer, request: ClientRequest): void {
+    if (this.#armed.length === 0) return;
+    const kind = kindOf(request);
+    if (kind !== null && this.#armed.some((armed) => armed.request === kind))
+      this.#offered.set(request.requestId, { node, kind });
+  }
+
+  answered(_node: Computer, { requestId }: Answer): void {
+    this.#offered.delete(requestId);
+  }
+
+  afterTurn(computer: Computer): void {
+    if (this.#offered.size === 0) return;
+    for (const [requestId, { node, kind }] of this.#offered) {
+      if (node !== computer || (kind === "change-membership" && !isChanging(node))) continue;
+      this.#offered.delete(requestId);
+      const struck = this.#armed.find(({ request }) => request === kind);
+      if (struck === undefined) continue;
+      this.#armed = this.#armed.filter((armed) => armed !== struck);
+      for (const mishap of mishapsOf(struck, node.place)) this.#begin(mishap);
+    }
+  }
+}
+
+/** Before a step is proposed, a change of members only waits for links, often for long. */
+function isChanging({ raft }: Computer): boolean {
+  return raft?.role === "leader" && raft.membership !== raft.committedMembership;
+}
+
+function kindOf(request: ClientRequest): Interrupted | null {
+  switch (request.kind) {
+    case "append":
+      if (request.draft.kind === "records") return "append";
+      return request.draft.kind === "trim" && request.topic !== undefined
+        ? "topic-trim"
+        : "control";
+    case "fetch":
+      return request.wait ? null : "read";
+    case "begin-backup":
+    case "read-backup":
+      return "backup";
+    case "check-tail":
+    case "group-member":
+    case "change-membership":
+    case "transfer-leadership":
+      return request.kind;
+    default:
+      return null;
+  }
+}
+
+function mishapsOf({ how, atMs, forMs }: PlannedInterruption, node: number): PlannedMishap[] {
+  if (how === "stop") return [{ kind: "stop", node, atMs, downMs: forMs }];
+  if (how === "pause") return [{ kind: "pause", node, atMs, forMs }];
+  // Otherwise the other nodes would complete the request first.
+  const cut: PlannedMishap = { kind: "partition", side: [node], atMs, forMs };
+  if (how === "cut") return [cut];
+  const failing = { error: "sync", failPerMille: 1000, restartMs: forMs } as const;
+  return [cut, { kind: "disk-error", node, ...failing, atMs, forMs }];
+}
