@@ -6,6 +6,11 @@ const BLOCKS_MAX = 512;
 export class BlockCache {
   /** Least recently used first. */
   readonly #blocks = new Map<string, Uint8Array>();
+  readonly #blocksMax: number;
+
+  constructor(blocksMax = BLOCKS_MAX) {
+    this.#blocksMax = blocksMax;
+  }
 
   get(key: string): Uint8Array | undefined {
     const known = this.#blocks.get(key);
@@ -17,7 +22,7 @@ export class BlockCache {
 
   set(key: string, block: Uint8Array): void {
     this.#blocks.set(key, block);
-    if (this.#blocks.size <= BLOCKS_MAX) return;
+    if (this.#blocks.size <= this.#blocksMax) return;
     for (const oldest of this.#blocks.keys()) {
       this.#blocks.delete(oldest);
       return;

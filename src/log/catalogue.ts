@@ -12,6 +12,7 @@
 
 import { concat, getId, putId } from "../base/bytes.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
+import type { LogSizes } from "../base/log-sizes.ts";
 import { isFull } from "./disk-space.ts";
 import { CATALOGUE_FILE, sealFile } from "./file-names.ts";
 import { attempt, type Flow, Mutex, type Operation, perform, readAt, sizesOf } from "./flow.ts";
@@ -115,6 +116,7 @@ function readingSeal(base: LogIndex): Operation {
 export class Catalogue {
   readonly #segments: Segments;
   readonly #identity: Identity;
+  readonly #surplusMax: number;
   readonly #mutex = new Mutex();
   /** Null while there is no file. */
   #end: Position | null;
@@ -122,7 +124,8 @@ export class Catalogue {
   #bases: Set<LogIndex>;
 
   /** `found` has been checked as a whole. If its `end` is null, there is no file yet. */
-  constructor(segments: Segments, identity: Identity, found: FoundCatalogue) {
+  constructor(segments: Segments, identity: Identity, found: FoundCatalogue, sizes: LogSizes = {}) {
+    this.#surplusMax = sizes.surplusSealsMax ?? SURPLUS_MAX;
     this.#segments = segments;
     this.#identity = identity;
     this.#end = found.end;
@@ -145,7 +148,7 @@ export class Catalogue {
   *#update(): Flow<void> {
     const { settled } = this.#segments;
     const bases = settled.map(({ baseIndex }) => baseIndex);
-    const isLight = this.#bases.size <= 2 * bases.length + SURPLUS_MAX;
+    const isLight = this.#bases.size <= 2 * bases.length + this.#surplusMax;
     const end = isLight ? this.#end : null;
     const missing = end === null ? settled : settled.filter((s) => !this.#bases.has(s.baseIndex));
     const seals = yield* sealsOf(missing);

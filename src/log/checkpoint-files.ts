@@ -5,6 +5,7 @@ import { crc32c } from "../base/crc32c.ts";
 import type { LogPoint } from "../base/entry.ts";
 import type { Damage } from "../base/faults.ts";
 import type { LogIndex } from "../base/ids.ts";
+import type { LogSizes } from "../base/log-sizes.ts";
 import {
   CHECKPOINT_HEADER_BYTES,
   type Checkpoint,
@@ -40,12 +41,12 @@ export interface FoundCheckpoints {
   readonly skipped: readonly Damage[];
 }
 
-export function* findCheckpoints(files: FileNames): Flow<FoundCheckpoints> {
+export function* findCheckpoints(files: FileNames, sizes: LogSizes = {}): Flow<FoundCheckpoints> {
   const indexes = [...files].map(indexOfCheckpoint).filter((index) => index !== null);
   indexes.sort((a, b) => a - b);
   const skipped: Damage[] = [];
   for (let index = indexes.at(-1); index !== undefined; index = indexes.at(-1)) {
-    const newest = yield* readCheckpoint(checkpointFile(index));
+    const newest = yield* readCheckpoint(checkpointFile(index), sizes);
     if (newest !== null) return { indexes, newest, skipped };
     skipped.push(unreadable(index));
     indexes.pop();
@@ -96,12 +97,13 @@ export function unreadable(index: LogIndex): Damage {
  * version, or of another index than its name says. A large state is read in pieces, so that a slow
  * disk does not look like a hanging one, directly into the buffer that is returned.
  */
-export function* readCheckpoint(file: string): Flow<Checkpoint | null> {
-  const first = yield* readAt(file, 0, FIRST_BYTES);
+export function* readCheckpoint(file: string, sizes: LogSizes = {}): Flow<Checkpoint | null> {
+  const { checkpointFirstBytes = FIRST_BYTES, checkpointPieceBytes = STATE_PIECE_BYTES } = sizes;
+  const first = yield* readAt(file, 0, checkpointFirstBytes);
   const header = decodeCheckpointHeader(first);
   if (header === null || header.at.index !== indexOfName(file)) return null;
   const length = CHECKPOINT_HEADER_BYTES + header.stateBytes;
-  if (first.length < FIRST_BYTES || first.length >= length) {
+  if (first.length < checkpointFirstBytes || first.length >= length) {
     return decodeCheckpoint(freeze(first.subarray(0, length)));
   }
   // Checked before memory is allocated for bytes that are not there.
@@ -109,7 +111,7 @@ export function* readCheckpoint(file: string): Flow<Checkpoint | null> {
   const state = new Uint8Array(header.stateBytes);
   state.set(first.subarray(CHECKPOINT_HEADER_BYTES));
   for (let at = first.length - CHECKPOINT_HEADER_BYTES; at < state.length; ) {
-    const piece = yield* readState(file, at, Math.min(STATE_PIECE_BYTES, state.length - at));
+    const piece = yield* readState(file, at, Math.min(checkpointPieceBytes, state.length - at));
     if (piece.length === 0) return null;
     state.set(piece, at);
     at += piece.length;
@@ -118,14 +120,18 @@ export function* readCheckpoint(file: string): Flow<Checkpoint | null> {
 }
 
 /** Verifies a checkpoint without keeping its state: it needs memory for one piece only. */
-export function* verifyCheckpoint(file: string): Flow<CheckpointHeader | null> {
-  const first = yield* readAt(file, 0, FIRST_BYTES);
+export function* verifyCheckpoint(
+  file: string,
+  sizes: LogSizes = {},
+): Flow<CheckpointHeader | null> {
+  const { checkpointFirstBytes = FIRST_BYTES, checkpointPieceBytes = PIECE_BYTES } = sizes;
+  const first = yield* readAt(file, 0, checkpointFirstBytes);
   const header = decodeCheckpointHeader(first);
   if (header === null || header.at.index !== indexOfName(file)) return null;
   const begin = first.subarray(CHECKPOINT_HEADER_BYTES).subarray(0, header.stateBytes);
   let crc = crc32c(begin);
   for (let at = begin.length; at < header.stateBytes; ) {
-    const length = Math.min(PIECE_BYTES, header.stateBytes - at);
+    const length = Math.min(checkpointPieceBytes, header.stateBytes - at);
     const piece = yield* readState(file, at, length);
     if (piece.length < length) return null;
     crc = crc32c(piece, crc);

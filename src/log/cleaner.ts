@@ -38,7 +38,7 @@ import {
 } from "./flow.ts";
 import { compactedFrame, decodeHead, FRAME_LIMITS, isBodyWhole, paddedLength } from "./frame.ts";
 import type { HardStateFile } from "./hard-state.ts";
-import type { Identity, LogEvent, LogOptions, Remains } from "./protocol.ts";
+import type { LogEvent, LogOptions, Remains } from "./protocol.ts";
 import { isSealable, writeSeal } from "./seal.ts";
 import { IndexMismatch } from "./sealed-index.ts";
 import { Segment } from "./segment.ts";
@@ -182,7 +182,7 @@ export class Cleaner {
     const file = old.store + TEMPORARY_SUFFIX;
     let copy: Copy | null = null;
     try {
-      copy = yield* copyOf(old, file, request, this.#parts.options.identity);
+      copy = yield* copyOf(old, file, request, this.#parts.options);
     } catch (thrown) {
       // It is no error if a trim has removed the old store, or if a full disk has no room for a
       // copy.
@@ -293,7 +293,7 @@ function* copyOf(
   old: Segment,
   file: string,
   request: CopyRequest,
-  identity: Identity,
+  { identity, sizes }: LogOptions,
 ): Flow<Copy | null> {
   const segment = new Segment(old.before);
   const header = yield* readSealedHeader(old, identity);
@@ -305,7 +305,8 @@ function* copyOf(
     { kind: "write-at", file, position: start, parts: [encodeSegmentHeader(header)] },
   );
   let last = old.before;
-  let wanted = SCAN_CHUNK_BYTES;
+  const chunkBytes = sizes?.scanChunkBytes ?? SCAN_CHUNK_BYTES;
+  let wanted = chunkBytes;
   let isChanged = false;
   const corrupt: CorruptEntry[] = [];
   for (let position = SEGMENT_HEADER_BYTES; position < old.end; ) {
@@ -319,7 +320,7 @@ function* copyOf(
     segment.end = end;
     last = point;
     position += length;
-    wanted = Math.max(SCAN_CHUNK_BYTES, needs);
+    wanted = Math.max(chunkBytes, needs);
   }
   yield* perform({ kind: "sync", file });
   segment.storeFileBytes = segment.end;

@@ -272,6 +272,12 @@ export class Log implements Machine<LogEvent, LogOutput> {
       isReserved: opened?.space.isReserved ?? false,
       scrub: opened?.scrub.status ?? NEVER_SCRUBBED,
       freedBytes: this.freedBytes,
+      cleanPasses: this.cleanPasses,
+      lastRebuilt: opened?.reader.lastRebuilt ?? null,
+      corrupt: this.corruptEntries.map(({ segment, position }) => ({
+        file: segment.store,
+        position,
+      })),
     };
   }
 
@@ -428,7 +434,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
     const { identity, hardState, start, end, termRuns, resumable, checkpoints: found } = directory;
     const runner = this.#runner;
     const segments = new Segments(directory.segments);
-    const resident = new ResidentTail((end.index + 1) as LogIndex);
+    const resident = new ResidentTail((end.index + 1) as LogIndex, this.#options.sizes?.slackMin);
     const options: LogOptions = { ...this.#options, identity };
     const failed = (error: DiskError) => this.#poison(error.fault);
     const corruptEntries = new CorruptEntries(directory.corruptEntries);
@@ -444,7 +450,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
     const basic = { options, runner, space, reports: this.#reports, failed };
     const shared = { ...basic, segments, corruptEntries, hardState };
     const incoming = new IncomingCheckpoint({ ...basic, resumable });
-    const catalogue = new Catalogue(segments, identity, directory.catalogue);
+    const catalogue = new Catalogue(segments, identity, directory.catalogue, options.sizes);
     const trimmed = knownTrim(options, found.newest?.state ?? null, hardState.current);
     const refill = this.#makeRefill(
       { options, runner, space, checkpoints, mutex, trimmed, failed },
@@ -472,7 +478,8 @@ export class Log implements Machine<LogEvent, LogOutput> {
     const reader: Reader = new Reader({ ...shared, resident, damaged, ...ends });
     const differs = ({ baseIndex, lastIndex }: Segment) =>
       this.#markDifference({ first: baseIndex, last: lastIndex });
-    const scrub = new Scrub({ identity, runner, segments, corruptEntries, damaged, differs });
+    const scanning = { identity, chunkBytes: options.sizes?.scanChunkBytes };
+    const scrub = new Scrub({ ...scanning, runner, segments, corruptEntries, damaged, differs });
     const changed = {
       moved: () => reader.segmentsChanged(),
       copied: () => maintenance.cachesChanged(),

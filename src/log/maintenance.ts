@@ -409,9 +409,9 @@ export class Maintenance {
   }
 
   *#trim(base: LogPoint): Flow<void> {
-    const { checkpoints, startMoved } = this.#parts;
+    const { checkpoints, startMoved, options } = this.#parts;
     // From here on the log depends on this file alone.
-    const isWhole = (yield* verifyCheckpoint(checkpointFile(base.index))) !== null;
+    const isWhole = (yield* verifyCheckpoint(checkpointFile(base.index), options.sizes)) !== null;
     // Entries may have been pinned while the checkpoint was read.
     if (this.#installing > 0 || this.#isPinned(base)) return;
     if (!isWhole) {
@@ -508,7 +508,7 @@ export class Maintenance {
       }
       let base: CheckpointHeader | null = null;
       try {
-        base = yield* verifyCheckpoint(file);
+        base = yield* verifyCheckpoint(file, this.#parts.options.sizes);
       } catch (thrown) {
         // It was removed meanwhile, because the log begins later now.
         if (thrown instanceof DiskError && this.#start !== start) continue;

@@ -120,7 +120,7 @@ export function* openDirectory(
     return yield* openDirectory(options, lost);
   }
   yield* restoreCheckpointName(files);
-  const checkpoints = yield* findCheckpoints(files);
+  const checkpoints = yield* findCheckpoints(files, options.sizes);
   const { identity, cleanStop } = manifest;
   const catalogue = yield* readCatalogue(files, identity);
   const known = { identity, cleanStop, slot, state };
@@ -286,7 +286,7 @@ function* completeInstall({
   file,
   files,
 }: InterruptedInstall): Flow<void> {
-  const base = yield* readCheckpoint(file);
+  const base = yield* readCheckpoint(file, options.sizes);
   if (base === null) throw damaged(file, 0, "the checkpoint that replaces the log cannot be read");
   const { at } = base;
   // The file may be readable under its name and yet not durable, if an earlier sync failed.

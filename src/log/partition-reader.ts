@@ -7,6 +7,7 @@ import { type FrozenBytes, viewOf } from "../base/bytes.ts";
 import type { FileRange } from "../base/disk.ts";
 import { type Entry, isEmptied, type LogPoint } from "../base/entry.ts";
 import type { LogIndex, Offset, PartitionId, Position } from "../base/ids.ts";
+import type { LogSizes } from "../base/log-sizes.ts";
 import type { CorruptEntries } from "./corrupt-entries.ts";
 import { type Flow, type Operation, perform } from "./flow.ts";
 import { decodeFrame, type FrameLimits } from "./frame.ts";
@@ -36,6 +37,7 @@ export interface PartitionReaderParts {
   readonly indexes: SealedIndexes;
   readonly topics: TopicLookup;
   readonly limits: FrameLimits;
+  readonly sizes: LogSizes;
   /** The log position before the first entry, now. */
   readonly start: () => LogPoint;
   readonly end: () => LogPoint;
@@ -171,7 +173,7 @@ export class PartitionReader {
     this.#hints.delete(id);
     const index = (last.index + 1) as LogIndex;
     this.#hints.set(id, { offset: (offset + count) as Offset, index });
-    if (this.#hints.size <= HINTS_MAX) return;
+    if (this.#hints.size <= (this.#parts.sizes.hintsMax ?? HINTS_MAX)) return;
     for (const oldest of this.#hints.keys()) {
       this.#hints.delete(oldest);
       return;
@@ -251,7 +253,10 @@ export class PartitionReader {
     const found: Found[] = [];
     let bytes = 0;
     let { row } = place;
-    const end = Math.min(segments.length, place.nth + SEGMENTS_MAX);
+    const end = Math.min(
+      segments.length,
+      place.nth + (this.#parts.sizes.spanSegmentsMax ?? SEGMENTS_MAX),
+    );
     for (let { nth } = place; nth < end; nth++) {
       const segment = segments[nth] as Segment;
       const part = nth === place.nth ? place.part : yield* topics.partOf(segment, search.id);
@@ -300,7 +305,7 @@ export class PartitionReader {
    */
   *#readAll(found: readonly Found[]): Flow<Entry[]> {
     if (found.length === 0) return [];
-    const batches = batchesOf(found);
+    const batches = batchesOf(found, this.#parts.sizes);
     for (const { segment } of batches) yield* this.#parts.indexes.checkStore(segment);
     const results = yield* perform(
       ...batches.map(({ segment, ranges }): Operation => {
@@ -330,7 +335,8 @@ export class PartitionReader {
 const NOTHING: Collected = { found: [], isAll: true };
 
 /** What to read of each segment: the first entry, and as many more as fit. */
-function batchesOf(found: readonly Found[]): readonly Batch[] {
+function batchesOf(found: readonly Found[], sizes: LogSizes): readonly Batch[] {
+  const { gapBytes = GAP_BYTES, spanBytesMax = SPAN_BYTES_MAX } = sizes;
   const batches: Batch[] = [];
   let total = 0;
   for (const row of found) {
@@ -342,10 +348,10 @@ function batchesOf(found: readonly Found[]): readonly Batch[] {
     }
     const last = batch.ranges.at(-1);
     const gap = last === undefined ? 0 : position - (last.position + last.length);
-    const isNear = last !== undefined && gap <= GAP_BYTES;
+    const isNear = last !== undefined && gap <= gapBytes;
     const added = isNear ? gap + length : length;
     total += added;
-    if (total > SPAN_BYTES_MAX && total > added) break;
+    if (total > spanBytesMax && total > added) break;
     if (isNear) last.length += added;
     else batch.ranges.push({ position, length });
     batch.bytes += added;

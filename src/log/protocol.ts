@@ -6,6 +6,7 @@ import type { Entry, EntryHead, HardState, LogPoint, LogWrite, TermRun } from ".
 import type { Damage, Fault } from "../base/faults.ts";
 import type { Founding } from "../base/founding.ts";
 import type { LogIndex, NodeId, Offset, OpId, PartitionId, WallMs, WriteId } from "../base/ids.ts";
+import type { LogSizes } from "../base/log-sizes.ts";
 import type { Checkpoint, CheckpointHeader } from "./checkpoint.ts";
 import type { PartitionExcess, PartitionLimits } from "./retention.ts";
 
@@ -42,7 +43,9 @@ export interface LogOptions {
   /** Disk space reserved for checkpoints and a clean stop on a full disk; absent: none. */
   readonly reserveBytes?: number;
   /** Frame bytes that may wait for the disk before the log reports that it is congested. */
-  readonly backlogBytesMax?: number;
+  readonly backlogBytesMax?: number | undefined;
+  /** The pieces in which the log works; absent: those for real disks. */
+  readonly sizes?: LogSizes | undefined;
   /**
    * To measure what checksums cost: reads from the disk do not verify bodies. Never set for a real
    * node, which would serve corrupt records.
@@ -422,6 +425,12 @@ export interface LogStatus {
   readonly scrub: ScrubStatus;
   /** Freed since the start by copying segments without the records that nobody needs. */
   readonly freedBytes: number;
+  /** How often `clean` has come to the end of the log. */
+  readonly cleanPasses: number;
+  /** The first entry of the last segment whose index or topic file a read found wrong; or null. */
+  readonly lastRebuilt: LogIndex | null;
+  /** Where the entries are that are known to be corrupt. */
+  readonly corrupt: readonly Pick<Damage, "file" | "position">[];
 }
 
 /** The progress of scrubbing. */

@@ -104,7 +104,8 @@ export class Reader {
   readonly #limits: FrameLimits;
   readonly #indexes: SealedIndexes;
   readonly #lookup: Lookup;
-  readonly #topics = new TopicLookup();
+  readonly #topics: TopicLookup;
+  readonly #readBytesMax: number;
   readonly #partitions: PartitionReader;
   readonly #inFlight = new Set<Watch>();
   readonly #waiting: ReadRequest[] = [];
@@ -114,15 +115,22 @@ export class Reader {
     this.#parts = parts;
     const isBodyUnverified = parts.options.areBodiesUnverified ?? false;
     this.#limits = { ...FRAME_LIMITS, isBodyUnverified };
-    this.#indexes = new SealedIndexes(parts.options.identity, parts.corruptEntries, parts.failed);
+    const { identity, sizes = {} } = parts.options;
+    this.#readBytesMax = sizes.readBytesMax ?? READ_BYTES_MAX;
+    this.#topics = new TopicLookup(sizes);
+    this.#indexes = new SealedIndexes(identity, parts.corruptEntries, parts.failed, sizes);
     const indexes = this.#indexes;
     this.#lookup = new Lookup({ ...parts, indexes });
     const found = { indexes, lookup: this.#lookup, topics: this.#topics, limits: this.#limits };
-    this.#partitions = new PartitionReader({ ...parts, ...found });
+    this.#partitions = new PartitionReader({ ...parts, ...found, sizes });
   }
 
   get idle(): boolean {
     return this.#flows === 0;
+  }
+
+  get lastRebuilt(): LogIndex | null {
+    return this.#indexes.lastRebuilt;
   }
 
   /** Answers at once if the entries are in memory, and otherwise after reads from the disk. */
@@ -135,7 +143,8 @@ export class Reader {
     }
     // The read needs the disk. Nothing was requested from it yet.
     trial.return(NOTHING);
-    if (this.#flows < READS_IN_FLIGHT_MAX) this.#start(request);
+    const flowsMax = this.#parts.options.sizes?.readsInFlightMax ?? READS_IN_FLIGHT_MAX;
+    if (this.#flows < flowsMax) this.#start(request);
     else if (this.#waiting.length < READS_WAITING_MAX) this.#waiting.push(request);
     else {
       const fault: Fault = { code: "overloaded", what: "log reads", retryAfterMs: RETRY_AFTER_MS };
@@ -308,7 +317,7 @@ export class Reader {
     const place = { segment, first, last: lastOnDisk, position };
     const range = segment.isReleased
       ? yield* whileUnchanged(this.#sealedRange(place, bytesMax), watch)
-      : knownRange(place, bytesMax);
+      : knownRange(place, Math.min(bytesMax, this.#readBytesMax));
     if (range === null || watch.changedFrom <= range.last) return null;
     return yield* this.#readRange(range, watch);
   }
@@ -316,9 +325,10 @@ export class Reader {
   /** What to read if the index is only in its file: about as many bytes as are requested. */
   *#sealedRange(place: Place, bytesMax: number): Flow<Range> {
     const { segment, first, position } = place;
-    const bytes = Math.min(bytesMax, READ_BYTES_MAX);
+    const bytes = Math.min(bytesMax, this.#readBytesMax);
+    const probeBytes = this.#parts.options.sizes?.probeBytes ?? PROBE_BYTES;
     const end = yield* this.#indexes.endWithin(segment, first, position, bytes);
-    const blindly = Math.min(Math.max(bytes, PROBE_BYTES), segment.end - position);
+    const blindly = Math.min(Math.max(bytes, probeBytes), segment.end - position);
     return { length: end === null ? blindly : end - position, bytesMax: bytes, ...place };
   }
 
@@ -373,7 +383,7 @@ function outOfRange(offset: number, start: LogPoint, end: LogPoint): Answer {
 /** What to read if the index is in memory: exactly the bytes of the entries. */
 function knownRange(place: Place, bytesMax: number): Range {
   const { segment, first, position } = place;
-  const last = lastWithin(segment, first, place.last, Math.min(bytesMax, READ_BYTES_MAX));
+  const last = lastWithin(segment, first, place.last, bytesMax);
   const length = segment.endPositionOf(last) - position;
   return { segment, first, last, position, length, bytesMax: length };
 }

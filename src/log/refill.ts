@@ -145,6 +145,8 @@ export class Refill {
       if (whole === null) {
         const later = yield* this.#fetch(point, through);
         if (later === null) continue;
+        // The segment that was begun will never be complete.
+        yield* remove((file) => file === unfinishedStoreAfter(point));
         begin = later;
         found = [];
         point = later;
@@ -252,6 +254,7 @@ export class Refill {
     const { identity } = this.#parts.options;
     const scan = new StoreScan({
       header: { ...identity, before },
+      chunkBytes: this.#parts.options.sizes?.scanChunkBytes,
       truncateFrom: null,
       visit: (entry, position) => segment.append(entry, position),
     });
@@ -267,8 +270,10 @@ export class Refill {
     return segment.sealAs(last, hardSequence);
   }
 
-  /** Creates index and seal again: existing ones may describe other bytes. */
+  /** Creates index and seal again: existing caches may describe other bytes. */
   *#index(segment: Segment, sealing: readonly Operation[]): Flow<void> {
+    // The segment does not know of an old topic file, so a trim would not remove it.
+    yield* remove((file) => file === segment.topicName);
     yield* remove((file) => file === segment.indexName || file === segment.seal);
     yield* perform(...createIndex(segment, this.#parts.options), ...sealing);
     yield* perform({ kind: "sync-dir" });
@@ -358,6 +363,10 @@ function chained(
     if (entry.kind === "clock") return { parts, bytes, point, isSetBack: true };
   }
   return { parts, bytes, point, isSetBack: false };
+}
+
+function unfinishedStoreAfter(point: LogPoint): string {
+  return new Segment(point).store + TEMPORARY_SUFFIX;
 }
 
 function* makeFile(file: string, header: Uint8Array): Flow<void> {

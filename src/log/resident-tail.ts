@@ -19,8 +19,10 @@ export class ResidentTail {
   #bytes = 0;
   /** Entries that set log time back, ascending; those before the first resident one are ignored. */
   #setsBack: LogIndex[] = [];
+  readonly #slackMin: number;
 
-  constructor(nextIndex: LogIndex) {
+  constructor(nextIndex: LogIndex, slackMin = SLACK_MIN) {
+    this.#slackMin = slackMin;
     this.#nextIndex = nextIndex;
   }
 
@@ -74,7 +76,7 @@ export class ResidentTail {
       this.#head++;
       this.#bytes -= entry.frame.length;
     }
-    if (this.#head >= SLACK_MIN && this.#head * 2 > this.#entries.length) {
+    if (this.#head >= this.#slackMin && this.#head * 2 > this.#entries.length) {
       this.#entries = this.#entries.slice(this.#head);
       this.#head = 0;
     }

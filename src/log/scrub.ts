@@ -18,6 +18,7 @@ const SIZES_AT_ONCE = 64;
 
 export interface ScrubParts {
   readonly identity: Identity;
+  readonly chunkBytes?: number | undefined;
   readonly runner: FlowRunner;
   readonly segments: Segments;
   /** The corrupt entries that are already known. */
@@ -144,6 +145,7 @@ export class Scrub {
       digest: NO_DIGEST,
       scan: new StoreScan({
         header,
+        chunkBytes: this.#parts.chunkBytes,
         truncateFrom: (segment.lastIndex + 1) as LogIndex,
         mayBeCorrupt: ({ index }) => this.#parts.corruptEntries.at(index) !== null,
         visit: (entry) => {

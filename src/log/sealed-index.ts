@@ -4,6 +4,7 @@
 
 import { getU64, viewOf } from "../base/bytes.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
+import type { LogSizes } from "../base/log-sizes.ts";
 import { BlockCache } from "./block-cache.ts";
 import type { CorruptEntries } from "./corrupt-entries.ts";
 import { DiskError, type Flow, Mutex, perform, readAt } from "./flow.ts";
@@ -44,13 +45,16 @@ export class IndexMismatch {
 }
 
 export class SealedIndexes {
-  readonly #blocks = new BlockCache();
+  readonly #sizes: LogSizes;
+  readonly #blockSlots: number;
+  readonly #blocks: BlockCache;
   readonly #hints = new Map<LogIndex, Position>();
   readonly #mutex = new Mutex();
   readonly #identity: Identity;
   readonly #corruptEntries: CorruptEntries;
   readonly #failed: (error: DiskError) => void;
   #rebuilt = 0;
+  #lastRebuilt: LogIndex | null = null;
   /** How often segments have changed. */
   #changes = 0;
 
@@ -59,7 +63,11 @@ export class SealedIndexes {
     identity: Identity,
     corruptEntries: CorruptEntries,
     failed: (error: DiskError) => void,
+    sizes: LogSizes = {},
   ) {
+    this.#sizes = sizes;
+    this.#blockSlots = sizes.blockSlots ?? BLOCK_SLOTS;
+    this.#blocks = new BlockCache(sizes.blocksMax);
     this.#identity = identity;
     this.#corruptEntries = corruptEntries;
     this.#failed = failed;
@@ -75,7 +83,7 @@ export class SealedIndexes {
   /** The next read will probably begin with `index`, which is at `position`. */
   hint(index: LogIndex, position: Position): void {
     this.#hints.set(index, position);
-    if (this.#hints.size <= HINTS_MAX) return;
+    if (this.#hints.size <= (this.#sizes.hintsMax ?? HINTS_MAX)) return;
     for (const oldest of this.#hints.keys()) {
       this.#hints.delete(oldest);
       return;
@@ -117,12 +125,12 @@ export class SealedIndexes {
   ): Flow<Position | null> {
     const { baseIndex, count, end } = segment;
     const next = index - baseIndex + 1;
-    if (end < count * LARGE_ENTRY_BYTES) return null;
+    if (end < count * (this.#sizes.largeEntryBytes ?? LARGE_ENTRY_BYTES)) return null;
     if (next >= count || end <= position + bytes) return end;
-    const first = next - (next % BLOCK_SLOTS);
+    const first = next - (next % this.#blockSlots);
     const block = yield* this.#block(segment, first);
     let low = next;
-    let high = Math.min(first + BLOCK_SLOTS, count);
+    let high = Math.min(first + this.#blockSlots, count);
     while (high - low > 1) {
       const middle = (low + high) >>> 1;
       if (slotIn(block, middle - first).position <= position + bytes) low = middle;
@@ -154,9 +162,9 @@ export class SealedIndexes {
     let at = Math.floor((relativeOffset * segment.count) / (span + 1));
     while (high - low > 1) {
       at = Math.min(Math.max(at, low), high - 1);
-      const first = at - (at % BLOCK_SLOTS);
+      const first = at - (at % this.#blockSlots);
       const from = Math.max(first, low);
-      const to = Math.min(first + BLOCK_SLOTS, high);
+      const to = Math.min(first + this.#blockSlots, high);
       const block = yield* this.#block(segment, first);
       const found = lastIn(block, first, from, to, relativeOffset);
       if (found < from) high = from;
@@ -169,7 +177,7 @@ export class SealedIndexes {
   }
 
   *#slot(segment: Segment, slot: number): Flow<Slot> {
-    const first = slot - (slot % BLOCK_SLOTS);
+    const first = slot - (slot % this.#blockSlots);
     return slotIn(yield* this.#block(segment, first), slot - first);
   }
 
@@ -177,7 +185,7 @@ export class SealedIndexes {
     const key = `${segment.indexName} ${firstSlot}`;
     const known = this.#blocks.get(key);
     if (known !== undefined) return known;
-    const slots = Math.min(BLOCK_SLOTS, segment.count - firstSlot);
+    const slots = Math.min(this.#blockSlots, segment.count - firstSlot);
     const length = slots * INDEX_SLOT_BYTES;
     const position = firstSlot * INDEX_SLOT_BYTES;
     const block = yield* readAt(segment.indexName, position, length);
@@ -194,6 +202,11 @@ export class SealedIndexes {
    */
   get generation(): number {
     return this.#rebuilt;
+  }
+
+  /** The first entry of the segment whose index was rebuilt last; null if none was. */
+  get lastRebuilt(): LogIndex | null {
+    return this.#lastRebuilt;
   }
 
   /**
@@ -221,6 +234,7 @@ export class SealedIndexes {
         throw thrown;
       }
       if (segment.hasTopics) segment.topics = topics;
+      this.#lastRebuilt = segment.baseIndex;
       this.#rebuilt++;
       this.forget();
     } finally {

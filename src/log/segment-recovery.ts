@@ -369,6 +369,7 @@ function* scanSegment(
   const segment = new Segment(header.before);
   const scan = new StoreScan({
     header,
+    chunkBytes: facts.options.sizes?.scanChunkBytes,
     truncateFrom: facts.state.truncateFrom,
     mayBeCorrupt: (head) => mayBeCorrupt(facts, head, corruptEntries.length),
     visit: (entry, position, isCorrupt) => {
@@ -549,14 +550,15 @@ function* repairTail(
   const tornEnd = scan.verdict.kind === "torn-tail" ? scan.verdict.tornEnd : scan.end;
   let zeroEnd: number = tornEnd;
   if (facts.cleanStop === null) {
+    const chunkBytes = facts.options.sizes?.scanChunkBytes ?? SCAN_CHUNK_BYTES;
     let from = scan.lastMarkerPosition ?? 0;
     for (const { head, position, segment: owner } of corruptEntries) {
       if (owner !== segment || position < from) continue;
-      yield* writeAgain(file, from, position);
+      yield* writeAgain(file, from, position, chunkBytes);
       yield* writeHeadAgain(file, position);
       from = position + paddedLength(FRAME_HEADER_BYTES + head.bodyLength);
     }
-    yield* writeAgain(file, from, scan.end);
+    yield* writeAgain(file, from, scan.end, chunkBytes);
     zeroEnd = Math.max(tornEnd, segment.storeFileBytes);
   }
   if (zeroEnd > scan.end) {
@@ -568,8 +570,8 @@ function* repairTail(
 }
 
 /** Verifies the bytes on the way: a single misread must not be written to the disk. */
-function* writeAgain(file: string, start: number, end: number): Flow<void> {
-  let wanted = SCAN_CHUNK_BYTES;
+function* writeAgain(file: string, start: number, end: number, chunkBytes: number): Flow<void> {
+  let wanted = chunkBytes;
   for (let at = start; at < end; ) {
     const bytes = yield* readAt(file, at, Math.min(wanted, end - at));
     const { length, needs } = at === 0 ? wholeHeader(bytes) : wholeFrames(bytes);
@@ -579,7 +581,7 @@ function* writeAgain(file: string, start: number, end: number): Flow<void> {
       yield* perform({ kind: "write-at", file, position: at as Position, parts });
     }
     at += length;
-    wanted = Math.max(SCAN_CHUNK_BYTES, needs);
+    wanted = Math.max(chunkBytes, needs);
   }
 }
 

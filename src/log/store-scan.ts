@@ -50,6 +50,8 @@ export interface ScanOptions {
   readonly truncateFrom: LogIndex | null;
   /** Whether an entry with a wrong body may stay as a corrupt entry; absent: it ends the scan. */
   readonly mayBeCorrupt?: (head: EntryHead) => boolean;
+  /** Bytes requested at once; absent: SCAN_CHUNK_BYTES. */
+  readonly chunkBytes?: number | undefined;
   /** Receives the entries in order, without their frames. A corrupt entry has no `control`. */
   readonly visit: (head: EntryHead, position: Position, isCorrupt: boolean) => void;
 }
@@ -65,7 +67,8 @@ export class StoreScan {
   #phase: "frames" | "rest" | "done" = "frames";
   /** The end of the last valid frame, with its padding. */
   #end = SEGMENT_HEADER_BYTES;
-  #wantedLength = SCAN_CHUNK_BYTES;
+  readonly #chunkBytes: number;
+  #wantedLength: number;
   #point: LogPoint;
   /** Where the last valid marker is; null if there is none. */
   #markerPosition: Position | null = null;
@@ -80,6 +83,8 @@ export class StoreScan {
 
   constructor(options: ScanOptions) {
     this.#options = options;
+    this.#chunkBytes = options.chunkBytes ?? SCAN_CHUNK_BYTES;
+    this.#wantedLength = this.#chunkBytes;
     this.#point = options.header.before;
     this.#salt = markerSalt(options.header.instanceId, this.#baseIndex);
   }
@@ -183,7 +188,7 @@ export class StoreScan {
    */
   #cutShort(needs: number, ends: boolean): void {
     if (ends) this.#stopAt("the file ends inside a frame");
-    else this.#wantedLength = Math.max(SCAN_CHUNK_BYTES, needs);
+    else this.#wantedLength = Math.max(this.#chunkBytes, needs);
   }
 
   /** Takes the complete frame at `at`. Returns how far to move on; 0 if the frame ends the scan. */
@@ -257,7 +262,7 @@ export class StoreScan {
     this.#stop = what;
     this.#phase = "rest";
     this.#rest = this.#end;
-    this.#wantedLength = SCAN_CHUNK_BYTES;
+    this.#wantedLength = this.#chunkBytes;
   }
 
   /** Searches the rest of the file for its last byte that is not zero, and for markers. */

@@ -3,6 +3,7 @@
 // reported like a wrong index, and the caller has both rebuilt from the store.
 
 import type { LogIndex, Offset, PartitionId, Position } from "../base/ids.ts";
+import type { LogSizes } from "../base/log-sizes.ts";
 import { BlockCache } from "./block-cache.ts";
 import { attempt, type Flow } from "./flow.ts";
 import { IndexMismatch } from "./sealed-index.ts";
@@ -36,8 +37,14 @@ interface KnownFile {
 }
 
 export class TopicLookup {
-  readonly #blocks = new BlockCache();
+  readonly #blocks: BlockCache;
   readonly #files = new Map<Segment, KnownFile>();
+  readonly #rowsAtOnce: number;
+
+  constructor(sizes: LogSizes = {}) {
+    this.#blocks = new BlockCache(sizes.blocksMax);
+    this.#rowsAtOnce = sizes.rowsAtOnce ?? ROWS_AT_ONCE;
+  }
 
   /** Segments were removed or added, or their files were written again. */
   forget(): void {
@@ -70,7 +77,7 @@ export class TopicLookup {
   *rowsFrom({ segment, extent }: PartitionPart, nth: number): Flow<readonly TopicRow[]> {
     const rows: TopicRow[] = [];
     if (extent instanceof PartitionRows) {
-      const end = Math.min(extent.count, nth + ROWS_AT_ONCE);
+      const end = Math.min(extent.count, nth + this.#rowsAtOnce);
       for (let row = nth; row < end; row++) rows.push(extent.at(row));
       return rows;
     }

@@ -487,7 +487,7 @@ export class Writer {
     if (segment.count === 0) return true;
     // Log time never goes back within a segment, so a time can be found in it by binary search.
     if (segment.setBackTo !== null) return false;
-    if (!isFirst && groupBytes > GROUP_BYTES_MAX) return false;
+    if (!isFirst && groupBytes > (options.sizes?.groupBytesMax ?? GROUP_BYTES_MAX)) return false;
     if (segment.end + groupBytes > options.segmentBytesMax) return false;
     if (segment.index.isFull || segment.count >= options.indexEntriesMax) return false;
     const ageMsMax = options.segmentAgeMsMax ?? Number.MAX_SAFE_INTEGER;
@@ -575,7 +575,7 @@ export class Writer {
       this.#preallocating ||
       space.isScarce ||
       space.lacksReserve ||
-      this.#groupBytes > LARGE_GROUP_BYTES
+      this.#groupBytes > (options.sizes?.largeGroupBytes ?? LARGE_GROUP_BYTES)
     )
       return;
     if (left > wanted || target <= segment.storeFileBytes) return;

@@ -39,6 +39,7 @@ export class LogProtection {
   readonly #scrubbing: Scrubbing;
   readonly #handover: DiskHandover;
   readonly #patience: Micros;
+  readonly #refillBytesMax: number | undefined;
   /** The last entry for which the log may use its reserve. */
   #prioritized = NO_INDEX;
   /** Null while the node has no links. */
@@ -55,6 +56,7 @@ export class LogProtection {
     this.#scrubbing = new Scrubbing(options, replica);
     this.#handover = new DiskHandover(replica);
     this.#patience = options.electionTimeoutMax;
+    this.#refillBytesMax = options.refillBytesMax;
   }
 
   get deadline(): Instant {
@@ -88,7 +90,7 @@ export class LogProtection {
   begin(now: Instant, links: Links): void {
     this.#scrubbing.begin(now);
     this.#entryRepair = new EntryRepair(this.#replica, links, this.#output, this.#patience);
-    this.#refilling = new Refilling(this.#replica, links, this.#patience);
+    this.#refilling = new Refilling(this.#replica, links, this.#patience, this.#refillBytesMax);
   }
 
   stop(): void {

@@ -6,6 +6,7 @@ import type { Answer, ClientRequest } from "../base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../base/disk.ts";
 import type { Founding } from "../base/founding.ts";
 import type { LinkId, LogIndex, Micros, NodeId, OpId, WallMs } from "../base/ids.ts";
+import type { LogSizes } from "../base/log-sizes.ts";
 import type { Notice } from "../base/notice.ts";
 import type { Lane } from "../ports/network.ts";
 import type { RaftOptions } from "../raft/protocol.ts";
@@ -43,6 +44,12 @@ export interface NodeOptions extends Omit<RaftOptions, "self" | "startOffset" | 
    */
   readonly reserveEntriesBytes?: number;
   readonly cacheBytesMax: number;
+  /** The pieces in which the log works; absent: those for real disks. */
+  readonly logSizes?: LogSizes | undefined;
+  /** Frame bytes that may wait for the disk before no more are accepted; absent: 64 MiB. */
+  readonly backlogBytesMax?: number | undefined;
+  /** Frame bytes in one reply to a member that has lost files; absent: 256 KiB. */
+  readonly refillBytesMax?: number | undefined;
   /** The largest value of one record; a larger one is refused before it is written. */
   readonly recordBytesMax: number;
   /** The largest body of a batch. */

@@ -36,6 +36,7 @@ export class Refilling {
   readonly #links: Ways;
   /** How long to wait for a peer's answer. */
   readonly #patience: Micros;
+  readonly #replyBytes: number;
   #asked: { readonly after: LogIndex; readonly peer: MemberId } | null = null;
   /** The index after which the last received entries belong. */
   #given: LogIndex | null = null;
@@ -46,7 +47,8 @@ export class Refilling {
   /** Requests of peers whose entries are being read. */
   #served = 0;
 
-  constructor(replica: Here, links: Ways, patience: Micros) {
+  constructor(replica: Here, links: Ways, patience: Micros, replyBytes = REPLY_BYTES) {
+    this.#replyBytes = replyBytes;
     this.#replica = replica;
     this.#links = links;
     this.#patience = patience;
@@ -121,7 +123,7 @@ export class Refilling {
     else if (this.#served < SERVED_MAX) {
       this.#served++;
       const from = { kind: "index", index: (place + 1) as LogIndex } as const;
-      this.#replica.read(now, { from, lastIndex, bytesMax: REPLY_BYTES }, (read) => {
+      this.#replica.read(now, { from, lastIndex, bytesMax: this.#replyBytes }, (read) => {
         this.#served--;
         this.#give(to, request, read.kind === "entries" ? read.entries : []);
       });

@@ -244,7 +244,8 @@ export class Replica {
       keptFromIn,
     };
     const whole = { ...sizes, ...ages, ...incoming, reserveBytes, ...repair };
-    this.#log = new Log({ identity, isClusterIdDerived, ...whole });
+    const pieces = { sizes: options.logSizes, backlogBytesMax: options.backlogBytesMax };
+    this.#log = new Log({ identity, isClusterIdDerived, ...whole, ...pieces });
     this.log = this.#log;
   }
 

@@ -255,6 +255,25 @@ test("a trimmed log that lost files begins where the logs of its peers do", () =
   expect(reopened(driver.disk.killImage(), ALONE).refused).toBeNull();
 });
 
+test("a refill removes the segment that it had begun if the peers have trimmed it", () => {
+  const [first = "", second = ""] = stores;
+  const driver = reopened(without(whole.image, digitsOf(first), digitsOf(second)), WITH_PEERS);
+  const begins = whole.starts[1] as LogPoint;
+  driver.trim(begins.endOffset).run();
+  refill(driver, whole.entries, begins);
+  expect(driver.log.lacksStart).toBe(false);
+  expect([...driver.disk.killImage().keys()].filter((file) => file.endsWith(".tmp"))).toEqual([]);
+});
+
+test("a refill removes the topic file of a segment that it reads again", () => {
+  const [first = "", second = ""] = stores;
+  const topics = `${digitsOf(first)}.topics`;
+  const image = new Map([...without(whole.image, digitsOf(second)), [topics, new Uint8Array(8)]]);
+  const driver = reopened(image, WITH_PEERS);
+  refill(driver, whole.entries);
+  expect(driver.disk.killImage().has(topics)).toBe(false);
+});
+
 const FOUNDING: Founding = {
   id: "0123456789abcdef".repeat(2),
   at: 1 as WallMs,

@@ -1,0 +1,36 @@
+// Sizes of the pieces in which the log reads, writes and caches. They change how many steps its
+// work takes, and never the result or a format. The simulator makes them small, so that its short
+// logs need many steps, too. Each default is a constant in its file of src/log.
+
+export const LOG_SIZE_NAMES = [
+  // Bytes of a store that a scan or a copy reads at once: a multiple of 8, and at least a sector.
+  "scanChunkBytes",
+  // checkpoint-files.ts: the first read, which includes the header, and each later one.
+  "checkpointFirstBytes",
+  "checkpointPieceBytes",
+  // reader.ts
+  "readsInFlightMax",
+  "readBytesMax",
+  "probeBytes",
+  // partition-reader.ts
+  "gapBytes",
+  "spanBytesMax",
+  "spanSegmentsMax",
+  // Of sealed-index.ts and partition-reader.ts.
+  "hintsMax",
+  // sealed-index.ts, topic-lookup.ts and block-cache.ts
+  "blockSlots",
+  "largeEntryBytes",
+  "rowsAtOnce",
+  "blocksMax",
+  // writer.ts
+  "groupBytesMax",
+  "largeGroupBytes",
+  // resident-tail.ts
+  "slackMin",
+  // catalogue.ts
+  "surplusSealsMax",
+] as const;
+
+/** A size that is absent has its default. */
+export type LogSizes = { readonly [Name in (typeof LOG_SIZE_NAMES)[number]]?: number | undefined };
