@@ -5,10 +5,13 @@ import type { StateMachine } from "../src/state/state-machine.ts";
 import { CompletedChanges } from "./checks/completed-changes.ts";
 import { DiscoveryWatch } from "./checks/discovery-watch.ts";
 import { checkersFor } from "./checks/founding-checkers.ts";
+import { LeftoverFiles } from "./checks/leftover-files.ts";
 import { LostFiles } from "./checks/lost-files.ts";
 import { LostMajority, mayLoseMajority } from "./checks/lost-majority.ts";
 import { whyEmpty } from "./checks/non-vacuity.ts";
 import { OpenRequests } from "./checks/open-requests.ts";
+import { ReportedDamage } from "./checks/reported-damage.ts";
+import { ReportedProgress } from "./checks/reported-progress.ts";
 import { clockErrorMs, leastRetentionMs, RetentionWatch } from "./checks/retention.ts";
 import { PLAIN_VALUES } from "./clients/sim-record.ts";
 import { CoverageMarks, type MarkCounts } from "./observe/coverage-marks.ts";
@@ -87,6 +90,7 @@ export function runPlan<M extends StateMachine>(
       ...(limitMs === null ? [] : [new RetentionWatch(limitMs - clockErrorMs(plan))]),
       new OpenRequests(),
       new CompletedChanges(),
+      ...(plan.bounded ? [new LeftoverFiles(), new ReportedDamage(), new ReportedProgress()] : []),
       tally,
       marks,
       { excused },

@@ -75,7 +75,7 @@ function drawPlaceInStore(image: Uint8Array, prng: Prng): PlaceOfRot | null {
   const start = prng.chance(1, 8) ? gapStart : scanned.position;
   const position = start + prng.below(endOf(scanned) - start);
   const isInBody = position >= scanned.position + FRAME_HEADER_BYTES;
-  return { position, index: scanned.entry.index, isInBody };
+  return { position, index: scanned.entry.index, isInBody, kind: scanned.entry.kind };
 }
 
 function endOf({ entry, position }: ScannedEntry): number {

@@ -29,6 +29,7 @@ import { DiskWatch } from "./disk-watch.ts";
 import { DueAnswers } from "./due-answers.ts";
 import { Elections } from "./elections.ts";
 import { checkFences } from "./fences.ts";
+import { FreedSpace } from "./freed-space.ts";
 import { GroupMembers } from "./group-members.ts";
 import { GroupModel } from "./group-model.ts";
 import { checkGroupWork, GroupAnswers } from "./groups.ts";
@@ -103,6 +104,7 @@ export class Checkers implements Observer {
   #topicAnswers: TopicAnswers | null = null;
   #requestedTrims: RequestedTrims | null = null;
   #topicRetention: TopicRetention | null = null;
+  #freedSpace: FreedSpace | null = null;
   #groups: GroupModel | null = null;
   #groupMembers: GroupMembers | null = null;
   #archive: CommittedRecords | null = null;
@@ -138,6 +140,7 @@ export class Checkers implements Observer {
     const meaning = new ReplicatedState(safety.committed, stage.plan.options.producersMax, report);
     const topics = new TopicModel(safety.committed, report);
     this.#topics = topics;
+    this.#freedSpace = new FreedSpace(safety.committed, topics);
     this.#requestedTrims = new RequestedTrims(topics, safety.committed);
     this.#topicRetention = new TopicRetention(topics, safety.committed, stage.plan);
     const archive = new CommittedRecords(safety.committed, this.#values);
@@ -277,6 +280,7 @@ export class Checkers implements Observer {
     this.#messagesFirst?.afterTurn(node, this.#voteOn(node.name));
     this.#elections?.afterTurn(node, this.#parts().stage.now);
     this.#bounds?.afterTurn(node);
+    this.#freedSpace?.afterTurn(node, this.#parts().stage.now);
     this.#rest?.afterTurn(node);
     this.#needless?.afterTurn(node, this.#parts().stage.now);
     this.#leaderless?.afterTurn(node);
@@ -307,6 +311,7 @@ export class Checkers implements Observer {
     const { safety } = this.#parts();
     this.#needless?.worked(node);
     this.#silence?.completed(node, operation, result);
+    this.#freedSpace?.completed(node, operation, result, this.#parts().stage.now);
     // A write that failed may be partly done. The disk is read again when the node is down.
     const disk = this.#disk(node.name);
     if (result.kind === "failed") {
@@ -436,6 +441,7 @@ export class Checkers implements Observer {
 
   healed(): void {
     this.#leaderless?.healed();
+    this.#freedSpace?.healed(this.#parts().stage.now);
   }
 
   recovered(): void {
@@ -477,6 +483,7 @@ export class Checkers implements Observer {
       checkGroupWork(calls, this.#groups?.renumbered) ??
       this.#groupMembers?.findWrongGeneration() ??
       checkReplay(heads, stage.plan.options.producersMax) ??
+      (this.#isExcused ? null : this.#freedSpace?.findKept(stage.now)) ??
       checkBySearch(calls, log);
     if (finding !== null) stage.report({ ...finding, at: stage.now });
   }

@@ -33,6 +33,11 @@ export const PROPERTIES = {
   "gone-with-majority":
     "Acknowledged records are gone only if a majority of the voters lost its disks.",
   "loss-refilled": "A node recovers the records of a file that was deleted.",
+  "damage-real": "A node finds damage only on a damaged disk, and reads end before known damage.",
+  "no-leftovers": "A node removes unfinished files, and caches of stores that are gone.",
+  "space-freed": "Every node frees the space of trimmed and deleted records of topics.",
+  "compaction-done": "A node that reports entries as compacted keeps no replaced record in them.",
+  "snapshot-written": "A node reports only those bytes of a snapshot that it has written.",
   "retention-applied": "Retention by size keeps the log near its limit.",
   "retention-in-time": "Retention by age removes no record that is younger than its limit.",
   "topic-retention-keeps": "Retention removes no record that the limits of its topic keep.",

@@ -386,8 +386,8 @@ export class Mishaps {
       return damage.maybeDamage(place, { first: index, last: index });
     };
     const flipped =
-      file === "uncommitted"
-        ? rotUncommitted(computer, bits, mayDamage)
+      file === "uncommitted" || file === "records" || file === "topic-records"
+        ? rotBodies(computer, file, bits, mayDamage)
         : disk.rot(file, bits, mayDamage);
     if (flipped > 0) this.#observers.notify("bitsRotted", computer, flipped);
     if (flipped > 0) computer.rottedWhileDown();
@@ -460,15 +460,18 @@ export class Mishaps {
   }
 }
 
-/** Flips up to `bits` bits in bodies of entries that the node does not know to be committed. */
-function rotUncommitted(
+/** Flips up to `bits` bits in bodies of entries of a kind, or not known to be committed. */
+function rotBodies(
   { disk, raft }: SimComputer,
+  which: "uncommitted" | "records" | "topic-records",
   bits: number,
   mayDamage: (place: PlaceOfRot) => boolean,
 ): number {
   let left = bits;
   return disk.rot("store", PLACES_TRIED, (place) => {
-    const isMeant = place.isInBody === true && (place.index ?? 0) > (raft?.commitIndex ?? 0);
+    const isUncommitted = (place.index ?? 0) > (raft?.commitIndex ?? 0);
+    const isMeant =
+      place.isInBody === true && (which === "uncommitted" ? isUncommitted : place.kind === which);
     if (left === 0 || !isMeant || !mayDamage(place)) return false;
     left--;
     return true;

@@ -4,6 +4,7 @@
 // milliseconds unless a name says otherwise.
 
 import { z } from "zod";
+import { LOG_SIZE_NAMES } from "../../src/base/log-sizes.ts";
 import { count, operation, perMille, target, targets } from "./plan-operations.ts";
 
 const options = z
@@ -25,6 +26,10 @@ const options = z
     indexEntriesMax: z.int().min(16).default(1024),
     preallocateBytes: count.default(16_384),
     cacheBytesMax: count.default(65_536),
+    /** The pieces in which the log works (src/base/log-sizes.ts). Absent: those of a real node. */
+    logSizes: z.partialRecord(z.enum(LOG_SIZE_NAMES), count).optional(),
+    backlogBytesMax: z.int().min(1).optional(),
+    refillBytesMax: z.int().min(1).optional(),
     recordBytesMax: z.int().min(1).default(65_536),
     batchBytesMax: z.int().min(1).default(262_144),
     mailboxEventsMax: z.int().min(1).default(256),
@@ -112,11 +117,24 @@ const outsider = z.strictObject({
   how: z.enum(["power", "pause", "cut", "deaf", "silent", "disk-hang"]),
 });
 
+/** Limits a mishap to the files whose names end like this. */
+const fileEnding = z.enum([
+  ".index",
+  ".seal",
+  ".incoming",
+  ".checkpoint.tmp",
+  ".store.tmp",
+  ".topics.tmp",
+  "catalogue",
+]);
+export type FileEnding = z.infer<typeof fileEnding>;
+
 /** Waits for the nth operation of this kind that takes effect on the node's disk after `atMs`. */
 const effect = z.strictObject({
   nth: z.int().min(1),
   of: z.enum(["any", "create", "write-at", "sync", "sync-dir", "rename", "unlink"]),
   edge: z.enum(["before", "after"]),
+  files: fileEnding.optional(),
 });
 
 /** The frames that a rule can match. A heartbeat is an append-request without entries. */
@@ -305,6 +323,7 @@ const mishap = z.discriminatedUnion("kind", [
   }),
   z.strictObject({
     kind: z.literal("slow-disk"),
+    files: fileEnding.optional(),
     node: target,
     atMs: count,
     forMs: count,
@@ -339,8 +358,20 @@ const mishap = z.discriminatedUnion("kind", [
   z.strictObject({
     kind: z.literal("bit-rot"),
     node: target,
-    /** "uncommitted": in the bodies of entries that the node does not know to be committed. */
-    file: z.enum(["store", "uncommitted", "index", "checkpoint", "manifest", "hard-state"]),
+    /**
+     * "uncommitted": in the bodies of entries that the node does not know to be committed.
+     * "records", "topic-records": in the bodies of batches of the default topic, or of others.
+     */
+    file: z.enum([
+      "store",
+      "uncommitted",
+      "records",
+      "topic-records",
+      "index",
+      "checkpoint",
+      "manifest",
+      "hard-state",
+    ]),
     bits: z.int().min(1).max(64),
     atMs: count,
   }),
@@ -459,6 +490,7 @@ const mishap = z.discriminatedUnion("kind", [
    */
   z.strictObject({
     kind: z.literal("disk-error"),
+    files: fileEnding.optional(),
     node: target,
     error: z.enum(["read", "write", "sync", "full", "misread"]),
     failPerMille: perMille,

@@ -12,6 +12,7 @@ import { drawRestarts, withMistakes } from "./swarm-mistakes.ts";
 import { drawBackups, drawChanges, drawMaintenance, drawRemoval } from "./swarm-operators.ts";
 import { drawSettings } from "./swarm-settings.ts";
 import { drawSituations } from "./swarm-situations.ts";
+import { drawLogSizes, drawStorage } from "./swarm-storage.ts";
 import { withTails } from "./swarm-tails.ts";
 import { drawTopics } from "./swarm-topics.ts";
 import { optionsForTurns, withTurns } from "./swarm-turns.ts";
@@ -48,6 +49,7 @@ export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan 
   if (profile === "swarm") Object.assign(options, optionsForTurns(root.fork("turns"), nodes));
   const scripts = drawOperations(root.fork("operations"), nodes, healAtMs, size);
   const isSwarm = profile === "swarm";
+  if (isSwarm) Object.assign(options, drawLogSizes(root.fork("log sizes"), options));
   const mishaps = [
     ...drawMishaps(root.fork("mishaps"), changes.nodes, healAtMs, profile),
     ...(isSwarm ? drawRestarts(root.fork("restarts"), nodes, healAtMs) : []),
@@ -60,7 +62,8 @@ export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan 
   const topics = drawTopics(root.fork("topics"), nodes, healAtMs, mishaps, size.topics);
   const parts = { founders: nodes, ...changes, mayTrim, hasTopics: topics.length > 0, mishaps };
   const situations = isSwarm ? drawSituations(root.fork("situations"), parts, healAtMs) : null;
-  const all = [...mishaps, ...(situations?.mishaps ?? [])];
+  const storage = isSwarm ? drawStorage(root.fork("storage"), { ...parts, healAtMs }) : null;
+  const all = [...(storage?.mishaps ?? mishaps), ...(situations?.mishaps ?? [])];
   // A group that meets a second cluster begins again, which the checks of its work do not know.
   const mayHaveGroups = isSwarm && !all.some(({ kind }) => FOUNDING_AGAIN.has(kind));
   const operations = [
@@ -72,6 +75,7 @@ export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan 
     ...(mayHaveGroups ? drawGroups(root.fork("groups"), topics, healAtMs) : []),
     ...(isSwarm && topics.length > 0 ? drawSettings(root.fork("settings"), nodes, healAtMs) : []),
     ...(situations?.operations ?? []),
+    ...(storage?.operations ?? []),
   ];
   const drawn = { operations, mishaps: all };
   const frame = { founders: nodes, nodes: changes.nodes, healAtMs };

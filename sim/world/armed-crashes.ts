@@ -2,6 +2,7 @@
 
 import type { DiskOperation } from "../../src/base/disk.ts";
 import type { PlannedEffect } from "../plan/plan.ts";
+import { isOnFiles } from "./disk-errors.ts";
 import type { CrashKind } from "./disk-view.ts";
 import type { SimServer } from "./server.ts";
 
@@ -30,7 +31,7 @@ export class ArmedCrashes {
       const { of } = armed.effect;
       const isAwaited = of === "any" ? isChange(operation) : of === operation.kind;
       if (armed.place !== server.place || armed.effect.edge !== edge || !isAwaited) return false;
-      return --armed.left === 0;
+      return isOnFiles(operation, armed.effect.files) && --armed.left === 0;
     });
     if (struck === undefined) return null;
     this.#armed.splice(this.#armed.indexOf(struck), 1);

@@ -136,6 +136,7 @@ export class CommonMishaps {
   #slowDown(mishap: Extract<PlannedMishap, { kind: "slow-disk" }>): void {
     const { disk } = this.#find(mishap.node);
     disk.slowdown = mishap.times;
+    disk.slowFiles = mishap.files;
     this.endLater(mishap, () => {
       disk.slowdown = 1;
     });

@@ -11,6 +11,8 @@ export interface DiskSpell {
   readonly error: DiskErrorKind;
   /** How many of these operations fail. */
   readonly failPerMille: number;
+  /** Only operations on files with this ending fail; absent: on all. */
+  readonly files?: string | undefined;
 }
 
 /** Errors near the end of the data are the hardest to notice. This near counts. */
@@ -59,7 +61,8 @@ export class DiskErrors {
 
   /** The error of this operation, or null. `grows` says that it needs more space. */
   strike(operation: DiskOperation, grows: boolean): DiskErrorCode | null {
-    for (const { error, failPerMille } of this.#spells) {
+    for (const { error, failPerMille, files } of this.#spells) {
+      if (!isOnFiles(operation, files)) continue;
       const isMeant = error === "full" ? grows : errorOf(operation) === error;
       if (error === "misread" || !isMeant || !this.#prng.chance(failPerMille, 1000)) continue;
       this.#refused++;
@@ -87,6 +90,13 @@ export class DiskErrors {
     while (last > 0 && bytes[last] === 0) last--;
     return last - this.#prng.below(Math.min(last + 1, END_BYTES));
   }
+}
+
+/** Whether the operation is on a file with this ending. Without an ending every operation is. */
+export function isOnFiles(operation: DiskOperation, ending: string | undefined): boolean {
+  if (ending === undefined) return true;
+  if (operation.kind === "rename") return operation.from.endsWith(ending);
+  return "file" in operation && operation.file.endsWith(ending);
 }
 
 function errorOf(operation: DiskOperation): DiskErrorKind | null {

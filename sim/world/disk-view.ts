@@ -18,6 +18,8 @@ export interface DiskView {
    * counts as existing until a node starts.
    */
   has(file: string): boolean;
+  /** The names of all files that a node would see now. */
+  readonly files: readonly string[];
   /** Whether a power loss now would leave bytes [start, end) of the file as they are. */
   survivesPowerLoss(file: string, start: number, end: number): boolean;
   /** What the worst possible power loss would leave. Copies all files. */

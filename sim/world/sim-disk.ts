@@ -16,7 +16,7 @@ import type { LogIndex } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { Disk, DiskInbox } from "../../src/ports/disk.ts";
 import type { DiskProfile } from "../plan/plan.ts";
-import { DiskErrors } from "./disk-errors.ts";
+import { DiskErrors, isOnFiles } from "./disk-errors.ts";
 import type { CrashKind, CrashLoss, DiskImage, DiskView } from "./disk-view.ts";
 import { drawExponential } from "./exponential.ts";
 import { LostWrites } from "./lost-writes.ts";
@@ -41,6 +41,8 @@ export interface PlaceOfRot {
   readonly index: LogIndex | null;
   /** Whether it is in the body of that entry. */
   readonly isInBody?: boolean;
+  /** The kind of that entry. */
+  readonly kind?: string;
 }
 
 /** Facts about the program's files, which are needed to damage them and to check the damage. */
@@ -110,6 +112,8 @@ export class SimDisk implements Disk, DiskView {
   #life = 0;
   /** How many times longer each operation takes. */
   slowdown = 1;
+  /** Only files with this ending are slow, except their syncs; undefined: everything is. */
+  slowFiles: string | undefined = undefined;
   /** Names whose operations do not complete until the next crash; "all" stands for every name. */
   readonly #stuck = new Set<string>();
   /** The next change never completes. */
@@ -305,6 +309,10 @@ export class SimDisk implements Disk, DiskView {
 
   get crashes(): number {
     return this.#life;
+  }
+
+  get files(): readonly string[] {
+    return [...this.#names.seen.keys()];
   }
 
   has(file: string): boolean {
@@ -551,7 +559,11 @@ export class SimDisk implements Disk, DiskView {
     const isSync = operation.kind === "sync" || operation.kind === "sync-dir";
     const mean = isSync ? syncMeanMicros : operationMeanMicros;
     const isSlow = slowPerMille > 0 && this.#prng.chance(slowPerMille, 1000);
-    const micros = drawExponential(this.#prng, mean) * this.slowdown * (isSlow ? 100 : 1);
+    // If syncs of one file took longer still, hardly anything else would happen to it.
+    const isSpared =
+      this.slowFiles !== undefined && (isSync || !isOnFiles(operation, this.slowFiles));
+    const slowdown = isSpared ? 1 : this.slowdown;
+    const micros = drawExponential(this.#prng, mean) * slowdown * (isSlow ? 100 : 1);
     return 1 + Math.min(micros, OPERATION_MICROS_MAX);
   }
 }

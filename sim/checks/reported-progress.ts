@@ -1,0 +1,164 @@
+// Compares what a node tells its peers about its files with its disk: how much of a snapshot it has
+// written, and how far it has compacted a partition. Peers rely on both, but harm follows only
+// after more coincidences than a run has.
+
+import { type FrozenBytes, freeze } from "../../src/base/bytes.ts";
+import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
+import { bodyOf, type Entry, isEmptied } from "../../src/base/entry.ts";
+import type { LogIndex, NodeId, PartitionId } from "../../src/base/ids.ts";
+import { decodeBatch } from "../../src/base/record-batch.ts";
+import { CHECKPOINT_HEADER_BYTES } from "../../src/log/checkpoint.ts";
+import { baseOfStore, incomingFile, indexOfIncoming } from "../../src/log/file-names.ts";
+import type { CompactionMessage } from "../../src/node/compaction-wire.ts";
+import type { SnapshotMessage } from "../../src/node/snapshot-wire.ts";
+import { decodeMessage } from "../../src/node/wire.ts";
+import type { Lane } from "../../src/ports/network.ts";
+import type { RaftMessage } from "../../src/raft/protocol.ts";
+import type { Computer, Observer, Stage } from "../observe/observer.ts";
+import { scanStore } from "./scanned-store.ts";
+import type { Property } from "./violation.ts";
+
+/** PERF: a check reads all stores. Without a failed copy, one report in so many is checked. */
+const REPORTS_A_CHECK = 4;
+
+/** One life of a node. */
+interface Life {
+  /** The greatest length that each file of a received snapshot has had. */
+  readonly incoming: Map<string, number>;
+  /** How far it has last reported each partition as compacted. */
+  readonly compacted: Map<PartitionId, LogIndex>;
+  /** The copy of a store has been given up since the last check. */
+  hasGivenUp: boolean;
+}
+
+export class ReportedProgress implements Observer {
+  #stage: Stage | null = null;
+  readonly #lives = new Map<Computer, Life>();
+  /** The lengths of snapshots, by checksum. */
+  readonly #lengths = new Map<number, number>();
+  #reports = 0;
+
+  /** Where a partition begins at the latest, by the trims that leaders have sent. */
+  readonly #starts = new Map<PartitionId, number>();
+
+  attach(stage: Stage): void {
+    this.#stage = stage;
+  }
+
+  nodeStarted(node: Computer): void {
+    this.#lives.set(node, { incoming: new Map(), compacted: new Map(), hasGivenUp: false });
+  }
+
+  operationCompleted(node: Computer, operation: DiskOperation, result: DiskResult): void {
+    if (!("file" in operation)) return;
+    const { file } = operation;
+    const life = this.#lives.get(node);
+    if (life === undefined) return;
+    if (operation.kind === "unlink") {
+      life.hasGivenUp ||= result.kind === "done" && file.endsWith(".store.tmp");
+    } else if (indexOfIncoming(file) !== null) {
+      const end = lengthShownBy(operation, result);
+      life.incoming.set(file, Math.max(end, life.incoming.get(file) ?? 0));
+    }
+  }
+
+  frameSent(
+    from: Computer,
+    _to: NodeId,
+    _lane: Lane,
+    frame: FrozenBytes,
+    message: RaftMessage | null,
+  ): void {
+    if (message !== null) {
+      if (message.kind === "append-request") this.#noteTrims(message.entries);
+      return;
+    }
+    const life = this.#lives.get(from);
+    if (life === undefined || this.#stage === null) return;
+    const decoded = decodeMessage(frame, this.#stage.plan.options.batchBytesMax);
+    if (decoded.kind === "snapshot") this.#snapshotSent(from, life, decoded.message);
+    else if (decoded.kind === "compacted") this.#compactionSent(from, life, decoded.message);
+  }
+
+  #noteTrims(entries: readonly Entry[]): void {
+    for (const { control } of entries) {
+      if (control?.kind !== "trim" || control.partition === undefined) continue;
+      const { id } = control.partition;
+      this.#starts.set(id, Math.max(control.startOffset, this.#starts.get(id) ?? 0));
+    }
+  }
+
+  #snapshotSent(node: Computer, { incoming }: Life, message: SnapshotMessage): void {
+    if (message.kind === "snapshot-part") {
+      this.#lengths.set(message.name.crc, message.name.length);
+      return;
+    }
+    const { index, crc, position } = message;
+    // A node that does not need the snapshot says that it has all of it.
+    if (position === this.#lengths.get(crc)) return;
+    const written = Math.max(0, (incoming.get(incomingFile(index)) ?? 0) - CHECKPOINT_HEADER_BYTES);
+    if (position <= written) return;
+    const first = `${node.name} reports ${position} bytes of the snapshot up to index ${index}`;
+    this.#report("snapshot-written", node, first, `its disk has ${written} bytes of it`);
+  }
+
+  #compactionSent(node: Computer, life: Life, { partitions }: CompactionMessage): void {
+    const advanced = partitions.filter(([id, through]) => through > (life.compacted.get(id) ?? 0));
+    for (const [id, through] of partitions) life.compacted.set(id, through);
+    if (advanced.length === 0 || node.disk.hasLied) return;
+    if (!life.hasGivenUp && this.#reports++ % REPORTS_A_CHECK !== 0) return;
+    life.hasGivenUp = false;
+    const entries = entriesOn(node);
+    for (const [id, through] of advanced) {
+      const own = entries.filter(({ partition, index }) => partition?.id === id && index < through);
+      const replaced = findReplaced(own, this.#startOf(id, entries));
+      if (replaced === null) continue;
+      const first = `${node.name} reports partition number ${id} as compacted before entry ${through}`;
+      this.#report("compaction-done", node, first, `it keeps ${replaced}`);
+    }
+  }
+
+  /** A leader without followers sends its trims to nobody. */
+  #startOf(id: PartitionId, entries: readonly Entry[]): number {
+    this.#noteTrims(entries);
+    return this.#starts.get(id) ?? 0;
+  }
+
+  #report(property: Property, { name }: Computer, first: string, second: string): void {
+    this.#stage?.report({ property, facts: [first, second], node: name, at: this.#stage.now });
+  }
+}
+
+/** The least length of the file after this operation. */
+function lengthShownBy(operation: DiskOperation, result: DiskResult): number {
+  if (result.kind === "sized") return result.bytes;
+  if (operation.kind !== "write-at") return 0;
+  return operation.parts.reduce((end: number, { length }) => end + length, operation.position);
+}
+
+/** The entries of the node's log that its stores have, in order. */
+function entriesOn({ disk, host }: Computer): Entry[] {
+  const startIndex = host?.log().startIndex ?? 0;
+  return [...disk.writtenImage()]
+    .filter(([file]) => baseOfStore(file) !== null)
+    .flatMap(([, bytes]) => scanStore(freeze(bytes))?.entries ?? [])
+    .map(({ entry }) => entry)
+    .filter(({ index }) => index >= startIndex)
+    .sort((a, b) => a.index - b.index);
+}
+
+/** Describes a record from `startOffset` on that a later one replaces; null if there is none. */
+function findReplaced(entries: readonly Entry[], startOffset: number): string | null {
+  const offsets = new Map<string, number>();
+  for (const entry of entries) {
+    if (isEmptied(entry)) continue;
+    for (const { key, offsetDelta } of decodeBatch(bodyOf(entry)) ?? []) {
+      const offset = (entry.partition?.offset ?? 0) + offsetDelta;
+      if (key === null || offset < startOffset) continue;
+      const older = offsets.get(key.join());
+      if (older !== undefined) return `offset ${older}, which offset ${offset} replaces`;
+      offsets.set(key.join(), offset);
+    }
+  }
+  return null;
+}
