@@ -62,6 +62,8 @@ const GOAL_CHECK_MICROS = 20_000;
 const IDLE_ELECTION_TIMEOUTS = 4;
 /** The time that a linearizable read may take, even if the leader changes once more. */
 const TAIL_ELECTION_TIMEOUTS = 4;
+/** For three requests of an operator, each of which takes a few round trips. */
+const FINAL_CHANGES_MS = 20_000;
 /** Long enough to distinguish the steady cost of gossip from the last rumors. */
 const GOSSIP_IDLE_MICROS = 10_000_000;
 
@@ -244,6 +246,7 @@ export class World implements Stage {
       this.#cutPower();
       yield recovered;
     }
+    if (this.plan.finalChanges !== undefined) yield* [this.#membersChanged(), recovered];
     yield this.#logsRead();
     // Reading detects corrupt entries. If the leader has some, another node has to take over.
     yield recovered;
@@ -311,6 +314,12 @@ export class World implements Stage {
     const up = this.#computers.filter(({ host, isOutside }) => host !== null && !isOutside);
     for (const computer of up) computer.crash("power");
     for (const computer of up) computer.maybeStart();
+  }
+
+  /** The goal is that of the first cluster. */
+  #membersChanged(): Goal {
+    const missing = this.#clusters[0]?.changeMembers() ?? (() => null);
+    return { property: "changes-after-healing", missing, boundMs: FINAL_CHANGES_MS };
   }
 
   /** Starts a client per node that reads its whole log. */

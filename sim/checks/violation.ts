@@ -142,6 +142,7 @@ export const PROPERTIES = {
     "After healing, all running members know in time which members have crashed.",
   "gossip-agrees-after-healing": "After healing, all running members know each other as alive.",
   "led-when-healed": "A healed cluster has a leader soon, and without needless elections.",
+  "changes-after-healing": "A recovered cluster changes its members and its leader on request.",
   "latest-after-healing":
     "Every member of a recovered cluster answers a linearizable read in time.",
   "readable-after-healing":

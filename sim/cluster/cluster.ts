@@ -9,6 +9,7 @@ import { findFalselyAlive, findFalselyDead } from "../checks/discovery-watch.ts"
 import { proveUnelectable } from "../checks/electable.ts";
 import type { FoundingTracker } from "../checks/foundings.ts";
 import type { ClientPath } from "../clients/client-path.ts";
+import { FinalChanges } from "../clients/final-changes.ts";
 import type { Call, History } from "../clients/history.ts";
 import type { ClientContext } from "../clients/sim-caller.ts";
 import type { RecordValues } from "../clients/sim-record.ts";
@@ -239,6 +240,13 @@ export class SimCluster {
   }
 
   // ---- the end of a run ----
+
+  /** Begins the final changes of the plan. The returned function says what is missing, or null. */
+  changeMembers(): () => string | null {
+    const { finalChanges } = this.#parts.plan;
+    const changes = finalChanges && new FinalChanges(finalChanges, this.#context);
+    return () => changes?.missing ?? null;
+  }
 
   /** As `Workload.readTails`. */
   readTails(withinMs: number): () => string | null {

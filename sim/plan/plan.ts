@@ -549,6 +549,8 @@ const planForm = z
     outside: z.array(outsider).default([]),
     /** Whether all nodes lose their power once more after recovery, before their logs are read. */
     finalBlackout: z.boolean().default(false),
+    /** After recovery the nth voter is demoted or removed, gets its vote back, and leads. */
+    finalChanges: z.strictObject({ voter: count, how: z.enum(["demote", "remove"]) }).optional(),
     /**
      * Whether the damage to disks is limited (sim/cluster/disk-damage.ts). In an unbounded plan a
      * cluster may lose acknowledged records. The run then explains the violations that follow from

@@ -1,7 +1,7 @@
 // Draws what operators do: trims, backups, changes of members, and transfers of leadership.
 
 import type { Prng } from "../../src/base/prng.ts";
-import type { PlanDraft, Target } from "./plan.ts";
+import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf, type Target } from "./plan.ts";
 import { drawTarget, places } from "./swarm-mishaps.ts";
 
 type OperationDraft = PlanDraft["operations"][number];
@@ -143,4 +143,25 @@ function drawTransfers(prng: Prng, nodes: number, healAtMs: number): OperationDr
     everyMs: prng.pick([300, 2000]),
     to: prng.pick([null, prng.below(nodes)]),
   }));
+}
+
+/** After these mishaps a disk may stay full, a limit may apply, or there may be two clusters. */
+const LASTING: ReadonlySet<string> = new Set([
+  "disk-filled",
+  "shorten-retention",
+  ...FOUNDING_AGAIN,
+]);
+
+/**
+ * The same plan, in some seeds with changes of members after recovery. They end with a new leader,
+ * so they are left out where the last leader's work on topics or retention is checked.
+ */
+export function withFinalChanges(prng: Prng, plan: Plan): Plan {
+  const { options, operations, mishaps, outside, discovery } = plan;
+  const isRetained = options.retentionBytes !== null || options.retentionMs !== null;
+  if (isRetained || outside.length > 0 || discovery !== null) return plan;
+  if (operations.some(({ kind }) => kind === "create-topic")) return plan;
+  if (mishaps.some(({ kind }) => LASTING.has(kind)) || !prng.chance(2, 3)) return plan;
+  const finalChanges = { voter: prng.below(5), how: prng.pick(["demote", "remove"] as const) };
+  return planOf({ ...plan, finalChanges });
 }

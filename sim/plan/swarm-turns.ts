@@ -14,10 +14,10 @@ interface Parts {
   readonly mishaps: readonly MishapDraft[];
 }
 
-const EARLY_WRITER = 171;
-const LATE_WRITER = 172;
-const VISITOR = 173;
-const REGISTRAR = 174;
+const EARLY_WRITER = 151;
+const LATE_WRITER = 152;
+const VISITOR = 153;
+const REGISTRAR = 154;
 /** No other client uses it. */
 const VISITED_GROUP = 7;
 

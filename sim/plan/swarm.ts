@@ -9,7 +9,13 @@ import { withEnding } from "./swarm-endings.ts";
 import { drawGroups } from "./swarm-groups.ts";
 import { drawMishaps, drawTarget, places } from "./swarm-mishaps.ts";
 import { drawRestarts, withMistakes } from "./swarm-mistakes.ts";
-import { drawBackups, drawChanges, drawMaintenance, drawRemoval } from "./swarm-operators.ts";
+import {
+  drawBackups,
+  drawChanges,
+  drawMaintenance,
+  drawRemoval,
+  withFinalChanges,
+} from "./swarm-operators.ts";
 import { drawSettings } from "./swarm-settings.ts";
 import { drawSituations } from "./swarm-situations.ts";
 import { drawLogSizes, drawStorage } from "./swarm-storage.ts";
@@ -100,7 +106,12 @@ export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan 
     ...settlingOf(profile, changes.hasMembers),
     outside: profile === "calm" ? [] : drawOutside(root.fork("outside"), nodes),
   });
-  return isSwarm ? withEnding(root.fork("ending"), plan) : plan;
+  return isSwarm ? withLastParts(root, plan) : plan;
+}
+
+/** What comes after all other faults and operations. */
+function withLastParts(root: Prng, plan: Plan): Plan {
+  return withFinalChanges(root.fork("final changes"), withEnding(root.fork("ending"), plan));
 }
 
 const TRIMMING: ReadonlySet<string> = new Set(["disk-filled", "shorten-retention"]);

@@ -268,9 +268,11 @@ function moved(row: Row, placeOf: (target: Target) => Target | null): Row[] {
   return [changed];
 }
 
-/** Shorter limits for recovery, and no final power loss. */
+/** Shorter limits for recovery, no final power loss, and no final changes of members. */
 export function withLessSettling(plan: Plan): Row[] {
   const shorter = SETTLE_MS.filter((ms) => ms < plan.settleMs);
   const waits = shorter.map((settleMs): Row => ({ ...plan, settleMs }));
+  const { finalChanges, ...unchanged } = plan;
+  if (finalChanges !== undefined) waits.unshift(unchanged);
   return plan.finalBlackout ? [{ ...plan, finalBlackout: false }, ...waits] : waits;
 }

@@ -300,7 +300,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     breaks:
       "A request to leave is never answered if the only member leaves before its first generation.",
     properties: ["request-answered"],
-    knownSeed: 165,
+    knownSeed: 7,
     file: "src/groups/server-assigned.ts",
     find: "return isEmpty && this.#next === null && this.#leaving.length === 0;",
     replace: "return isEmpty && this.#next === null;",

@@ -248,7 +248,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "searching-trim-forgotten-when-deposed",
     breaks: "A trim of a topic is never answered when leadership is lost during its search.",
     properties: ["request-answered"],
-    knownSeed: 148,
+    knownSeed: 200,
     file: "src/node/appends.ts",
     find: "    for (const [requestId, notLeader] of this.#searching) this.refuse(requestId, notLeader());\n",
     replace: "",
