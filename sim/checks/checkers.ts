@@ -25,6 +25,7 @@ import { type BackupContext, checkBackups } from "./backups.ts";
 import { Bounds } from "./bounds.ts";
 import { CommittedRecords } from "./committed-records.ts";
 import { checkCursors } from "./cursors.ts";
+import { findOldRecords } from "./default-retention.ts";
 import { DiskWatch } from "./disk-watch.ts";
 import { DueAnswers } from "./due-answers.ts";
 import { Elections } from "./elections.ts";
@@ -469,6 +470,7 @@ export class Checkers implements Observer {
     const log = this.#archive?.clientLog(batches) ?? { records: [], batchEnds: [] };
     const { calls } = stage.history;
     const { heads } = safety.committed;
+    const leadingMs = this.#isExcused ? 0 : (this.#topicRetention?.leadingMs(stage.now) ?? 0);
     const finding =
       (this.#isExcused ? null : checkLogTime(stage, heads.at(-1) ?? null)) ??
       checkHistory(calls, log) ??
@@ -482,6 +484,7 @@ export class Checkers implements Observer {
       (this.#topicAnswers && this.#topicRetention?.findLostKey(this.#topicAnswers)) ??
       checkGroupWork(calls, this.#groups?.renumbered) ??
       this.#groupMembers?.findWrongGeneration() ??
+      findOldRecords(stage.plan, heads, stage.now / 1000, leadingMs) ??
       checkReplay(heads, stage.plan.options.producersMax) ??
       (this.#isExcused ? null : this.#freedSpace?.findKept(stage.now)) ??
       checkBySearch(calls, log);

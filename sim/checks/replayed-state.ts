@@ -6,7 +6,7 @@ import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../src/base/bytes.
 import type { EntryHead } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
 import { decodeCheckpoint } from "../../src/state/checkpoint.ts";
-import { encodeStateAt, State } from "../../src/state/state.ts";
+import { CURSORS_MAX, encodeStateAt, State } from "../../src/state/state.ts";
 import { decodePages } from "../../src/state/topics-checkpoint.ts";
 import { StateModel, type StateParts } from "./state-model.ts";
 import type { Finding } from "./violation.ts";
@@ -15,13 +15,16 @@ import type { Finding } from "./violation.ts";
 const ENTRIES_MAX = 16_000;
 /** The log is cut into this many parts. */
 const PARTS = 3;
+const FEW_CURSORS = 2;
 
 /** The first difference, or null. `log` begins at index 1. */
 export function checkReplay(log: readonly EntryHead[], producersMax: number): Finding | null {
   const heads = log.slice(0, ENTRIES_MAX);
-  const model = new StateModel(producersMax);
+  // No run fills the table of cursors, so some replays have a small one.
+  const cursorsMax = heads.length % 2 === 0 ? CURSORS_MAX : FEW_CURSORS;
+  const model = new StateModel(producersMax, cursorsMax);
   const endOf = (part: number) => Math.ceil((heads.length * Math.min(part, PARTS)) / PARTS);
-  let state = State.empty(producersMax);
+  let state = State.empty(producersMax, cursorsMax);
   let before = state.encodeCommitted();
   for (let part = 1; part <= PARTS; part++) {
     const [from, to] = [endOf(part - 1) as LogIndex, endOf(part) as LogIndex];
@@ -39,7 +42,7 @@ export function checkReplay(log: readonly EntryHead[], producersMax: number): Fi
     if (!equalBytes(state.encodeLatest(), bytes)) {
       return found(to, "it is another one after later entries were truncated");
     }
-    const restored = State.restore(producersMax, state.committed, bytes);
+    const restored = State.restore(producersMax, state.committed, bytes, cursorsMax);
     if (restored === null) return found(to, "it cannot be restored");
     state = restored;
     before = bytes;

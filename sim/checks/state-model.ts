@@ -58,6 +58,7 @@ export type StateParts = Readonly<Record<string, unknown>>;
 
 export class StateModel {
   readonly #producersMax: number;
+  readonly #cursorsMax: number;
   /** Of the default topic and of all others; the one that appended last is the last. */
   readonly #producers = new Map<number, Producer>();
   readonly #topicProducers = new Map<string, Producer>();
@@ -71,7 +72,8 @@ export class StateModel {
   #fence = "";
   #index = 0;
 
-  constructor(producersMax: number) {
+  constructor(producersMax: number, cursorsMax: number) {
+    this.#cursorsMax = cursorsMax;
     this.#producersMax = producersMax;
   }
 
@@ -95,7 +97,7 @@ export class StateModel {
       case "cursor": {
         const { name, offset, ttlMs } = control;
         if (offset === null) this.#cursors.delete(name);
-        else this.#cursors.set(name, { name, offset, ttlMs, timestamp, index });
+        else this.#setCursor({ name, offset, ttlMs, timestamp, index });
         return;
       }
       case "fence":
@@ -152,6 +154,17 @@ export class StateModel {
       this.#producers.delete([...this.#producers.keys()][0] as number);
     }
     this.#producers.set(id, withBatch(before, head));
+  }
+
+  /** In a full table, a new cursor replaces the one that expires first. */
+  #setCursor(cursor: Cursor): void {
+    if (!this.#cursors.has(cursor.name) && this.#cursors.size >= this.#cursorsMax) {
+      const expiryOf = ({ ttlMs, timestamp }: Cursor) =>
+        ttlMs === 0 ? Number.MAX_SAFE_INTEGER : timestamp + ttlMs;
+      const [first] = byName(this.#cursors).sort((a, b) => expiryOf(a) - expiryOf(b));
+      this.#cursors.delete(first?.name ?? "");
+    }
+    this.#cursors.set(cursor.name, cursor);
   }
 
   #setBack(time: number): void {

@@ -173,9 +173,14 @@ export class TopicRetention {
     return Math.ceil((now - offeredAt) / 1000) + this.#clockErrorMs;
   }
 
+  /** How long the last leader has led. */
+  leadingMs(now: Instant): number {
+    return (now - (this.#leading?.since ?? now)) / 1000;
+  }
+
   /** Finds a partition that still has records which its limits remove. */
   findExcess(now: Instant): Finding | null {
-    const leadingMs = (now - (this.#leading?.since ?? now)) / 1000;
+    const leadingMs = this.leadingMs(now);
     if (leadingMs < PATIENCE_MS) return null;
     const last = this.#committed.lastIndex;
     for (const { partitions, settings } of this.#model.topicsAt(last)) {

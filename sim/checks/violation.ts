@@ -38,7 +38,7 @@ export const PROPERTIES = {
   "space-freed": "Every node frees the space of trimmed and deleted records of topics.",
   "compaction-done": "A node that reports entries as compacted keeps no replaced record in them.",
   "snapshot-written": "A node reports only those bytes of a snapshot that it has written.",
-  "retention-applied": "Retention by size keeps the log near its limit.",
+  "retention-applied": "Retention keeps the log near its limits of size and age.",
   "retention-in-time": "Retention by age removes no record that is younger than its limit.",
   "topic-retention-keeps": "Retention removes no record that the limits of its topic keep.",
   "topic-retention-applied": "Retention removes the records that exceed the limits of a topic.",

@@ -1,0 +1,50 @@
+// Checks that the default topic does not keep records that are too old. retention.ts checks that
+// none are removed too young.
+
+import { type EntryHead, FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
+import { mayFoundAgain, type Plan } from "../plan/plan.ts";
+import { WALL_AT_START_MS } from "../world/sim-clock.ts";
+import { clockErrorMs } from "./retention.ts";
+import type { Finding } from "./violation.ts";
+
+/** How long a leader may take to apply the limit. */
+const PATIENCE_MS = 3000;
+/** Whole segments are removed, and nodes may begin them at different entries. */
+const SEGMENTS = 2;
+/** Larger steps of a clock may stop retention by age for a while. */
+const STEP_MS_MAX = 60_000;
+
+/** Finds whole segments of records that are too old, at `nowMs`, under a leader of `leadingMs`. */
+export function findOldRecords(
+  plan: Plan,
+  log: readonly EntryHead[],
+  nowMs: number,
+  leadingMs: number,
+): Finding | null {
+  const { retentionMs, segmentBytesMax } = plan.options;
+  const isDisturbed = plan.mishaps.some((each) => {
+    if (each.kind === "wall-step") return Math.abs(each.byMs) > STEP_MS_MAX;
+    return each.kind === "shorten-retention";
+  });
+  if (retentionMs === null || isDisturbed || leadingMs < PATIENCE_MS) return null;
+  if (mayFoundAgain(plan)) return null;
+  const startOffset = log.reduce((start, head) => Math.max(start, startOf(head)), 0);
+  const oldBefore = WALL_AT_START_MS + nowMs - retentionMs - PATIENCE_MS - clockErrorMs(plan);
+  let bytes = 0;
+  for (const { offset, count, timestamp, bodyLength } of log) {
+    if (offset + count <= startOffset) continue;
+    if (timestamp >= oldBefore) return null;
+    bytes += FRAME_HEADER_BYTES + bodyLength;
+    if (bytes <= SEGMENTS * segmentBytesMax) continue;
+    const first = `the log may keep records for ${retentionMs} ms`;
+    const ageMs = Math.round(WALL_AT_START_MS + nowMs - timestamp);
+    const second = `from offset ${startOffset} on it has ${bytes} bytes that are ${ageMs} ms old`;
+    return { property: "retention-applied", facts: [first, second], node: null };
+  }
+  return null;
+}
+
+/** Where the entry lets the default topic begin; 0 if it is no trim of it. */
+function startOf({ control }: EntryHead): number {
+  return control?.kind === "trim" && control.partition === undefined ? control.startOffset : 0;
+}

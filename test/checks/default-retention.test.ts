@@ -1,0 +1,32 @@
+// The check of the default topic's retention, with committed entries made by hand.
+
+import { expect, test } from "vitest";
+import { findOldRecords } from "../../sim/checks/default-retention.ts";
+import { planOf } from "../../sim/plan/plan.ts";
+import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
+import { type EntryHead, FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
+
+function planWith(limits: object) {
+  const empty = { format: 1, seed: "limits", nodes: 3, operations: [], mishaps: [] };
+  return planOf({ ...empty, healAtMs: 9000, options: { segmentBytesMax: 3072, ...limits } });
+}
+
+/** Twenty records of 1000 bytes at the start of the run, and then a trim. */
+function logTrimmedTo(startOffset: number): EntryHead[] {
+  const common = { timestamp: WALL_AT_START_MS, bodyLength: 1000 - FRAME_HEADER_BYTES };
+  const records = Array.from({ length: 20 }, (_, offset) => ({ offset, count: 1 }));
+  const trim = { offset: 20, count: 0, control: { kind: "trim", startOffset } };
+  return [...records, trim].map((head, at) => ({ ...common, ...head, index: at + 1 }) as EntryHead);
+}
+
+test("Old records do not stay while one node leads for seconds", () => {
+  const plan = planWith({ retentionMs: 500 });
+  const judge = (startOffset: number, nowMs: number, leadingMs: number) =>
+    findOldRecords(plan, logTrimmedTo(startOffset), nowMs, leadingMs)?.property ?? null;
+  expect(judge(5, 9000, 4000)).toBe("retention-applied");
+  expect([judge(18, 9000, 4000), judge(5, 3400, 3400), judge(5, 9000, 900)]).toEqual([
+    null,
+    null,
+    null,
+  ]);
+});
