@@ -15,16 +15,30 @@ import type { Finding, Report } from "./violation.ts";
 
 /** A timeout may pass sooner by this factor, because the clock of a node may be fast. */
 const FAST_CLOCK = 0.85;
+/** A leader has planned for a new member by then, even if it had to try again. */
+const PLANNED_MICROS = 700_000;
 
 /** What a member has sent to any node. */
 interface Sent {
   readonly group: string;
   readonly joins: JoinRequest[];
   hasLeft: boolean;
+  steady: Steady | null;
   /** The last generation in which it gave up each partition. */
   readonly released: Map<PartitionId, number>;
   /** By leadership: when the last answered request came, and the last one that had no `givesUp`. */
   readonly heard: Map<string, { readonly at: number; readonly unaskedAt: number }>;
+}
+
+/** A member has had the same partitions in one generation and leadership, and was asked for none. */
+interface Steady {
+  readonly key: string;
+  readonly partitions: readonly PartitionId[];
+  readonly since: Instant;
+  /** When the last request came that was answered so. */
+  askedAt: Instant;
+  /** When the member was first seen to keep too much; null if it was not. */
+  richSince: Instant | null;
 }
 
 interface Open {
@@ -81,6 +95,7 @@ export class GroupMembers {
       const unaskedAt = isAsked ? (sent.heard.get(leadership)?.unaskedAt ?? -Infinity) : at;
       sent.heard.set(leadership, { at, unaskedAt });
       if (!isAsked) this.#checkShares(node, open, answer.answer, now);
+      this.#checkStarving(node, open, sent, answer.answer, now);
     } else if (answer.kind === "fault" && request.kind === "heartbeat") {
       const { code } = answer.fault;
       const second = this.#contradict(code, sent, leadership, now);
@@ -133,6 +148,47 @@ export class GroupMembers {
       const second = `${poor.id} wants one of them, and has ${poor.partitions.length}`;
       this.#report({ property: "group-shares", facts: [first, second], node: node.name });
     }
+  }
+
+  /** A member that has too much is asked to give up a partition, if no other one can be given. */
+  #checkStarving(node: Computer, open: Open, rich: Sent, assigned: Assigned, now: Instant): void {
+    const { generation, partitions, givesUp } = assigned;
+    const key = `${rich.group} ${open.leadership} ${generation}`;
+    if (rich.steady?.key !== key || rich.steady.partitions.length !== partitions.length) {
+      rich.steady = { key, partitions, since: now, askedAt: open.at, richSince: null };
+    }
+    const { steady } = rich;
+    steady.askedAt = open.at;
+    if (givesUp.length > 0) rich.steady = null;
+    const { commitIndex = 0, lastIndex = -1 } = node.raft ?? {};
+    // The leader does not plan while a generation is not committed.
+    if (givesUp.length > 0 || commitIndex !== lastIndex) return;
+    if (!partitions.every((id) => this.#topics.isLiving(id, commitIndex))) return;
+    const poor = [...this.#sent.values()].find((each) => {
+      return each.steady?.key === key && this.#isStarving(each, partitions, commitIndex, now);
+    });
+    steady.richSince = poor === undefined ? null : (steady.richSince ?? now);
+    // After a pause, a leader answers what has waited before it plans.
+    if (poor === undefined || open.at <= (steady.richSince ?? now)) return;
+    const first = `${open.request.member} keeps the partitions ${partitions.join(", ")}`;
+    const second = `${poor.joins[0]?.member} wants one of them, and has ${poor.steady?.partitions.length}`;
+    this.#report({ property: "group-shares", facts: [first, second], node: node.name });
+  }
+
+  /** Whether it is surely a member, and can get more only from the owner of `others`. */
+  #isStarving(sent: Sent, others: readonly PartitionId[], index: number, now: Instant): boolean {
+    const { steady, joins, hasLeft } = sent;
+    const [join] = joins;
+    if (steady === null || join?.instance !== null || joins.length > 1 || hasLeft) return false;
+    const timeoutMs = Math.min(join.sessionTimeoutMs, join.rebalanceTimeoutMs) * FAST_CLOCK;
+    if (now - steady.askedAt >= timeoutMs * 1000 || now - steady.since < PLANNED_MICROS)
+      return false;
+    const wanted = join.topics.flatMap(
+      (name) => this.#topics.topicAt(name, index)?.partitions ?? [],
+    );
+    const missing = wanted.filter(({ id }) => !steady.partitions.includes(id));
+    const isOwed = missing.length > 0 && missing.every(({ id }) => others.includes(id));
+    return isOwed && steady.partitions.length + 2 <= others.length;
   }
 
   /** Finds a generation that does not follow from the one before and from the requests. */
@@ -191,7 +247,8 @@ export class GroupMembers {
     const key = `${group} ${member}`;
     const known = this.#sent.get(key);
     if (known !== undefined) return known;
-    const sent: Sent = { group, joins: [], hasLeft: false, released: new Map(), heard: new Map() };
+    const nothing = { joins: [], hasLeft: false, steady: null };
+    const sent: Sent = { group, ...nothing, released: new Map(), heard: new Map() };
     this.#sent.set(key, sent);
     return sent;
   }

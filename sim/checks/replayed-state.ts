@@ -15,13 +15,12 @@ import type { Finding } from "./violation.ts";
 const ENTRIES_MAX = 16_000;
 /** The log is cut into this many parts. */
 const PARTS = 3;
-const FEW_CURSORS = 2;
 
 /** The first difference, or null. `log` begins at index 1. */
 export function checkReplay(log: readonly EntryHead[], producersMax: number): Finding | null {
   const heads = log.slice(0, ENTRIES_MAX);
   // No run fills the table of cursors, so some replays have a small one.
-  const cursorsMax = heads.length % 2 === 0 ? CURSORS_MAX : FEW_CURSORS;
+  const cursorsMax = [CURSORS_MAX, 1, 2][heads.length % 3] as number;
   const model = new StateModel(producersMax, cursorsMax);
   const endOf = (part: number) => Math.ceil((heads.length * Math.min(part, PARTS)) / PARTS);
   let state = State.empty(producersMax, cursorsMax);

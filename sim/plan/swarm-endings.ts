@@ -1,6 +1,7 @@
 // Draws situations that a crash would undo, because they are about what a running node remembers:
-// a node leads again after it was deposed in the middle of its work, or all clocks leap ahead. Most
-// plans have crashes until healing, so these situations get time of their own after all faults.
+// a node leads again after it was deposed in the middle of its work, records grow old under one
+// leader, or all clocks leap ahead. Most plans have crashes until healing, so these situations get
+// time of their own after all faults.
 
 import type { Prng } from "../../src/base/prng.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf } from "./plan.ts";
@@ -31,6 +32,7 @@ export function withEnding(prng: Prng, plan: Plan): Plan {
   const calmed = { ...plan, calmAtMs, mishaps: mishaps.filter(({ atMs }) => atMs < calmAtMs) };
   const isAged = options.retentionMs !== null;
   if (isAged && prng.fork("leap").chance(1, 2)) return planOf(withLeap(calmed));
+  if (isAged && prng.fork("ageing").chance(1, 2)) return planOf(withAgeing(calmed));
   const hasTopics = operations.some(({ kind }) => kind === "create-topic");
   const own = prng.fork("comeback");
   return own.chance(1, hasTopics ? 4 : 16) ? planOf(withComeback(own, calmed, hasTopics)) : plan;
@@ -75,6 +77,26 @@ function drawTopicWork(prng: Prng, atMs: number, cutAtMs: number): OperationDraf
   ];
 }
 
+/** Errors of clocks would hide that records are removed too early or too late. */
+function rightClocks(plan: Plan): Pick<PlanDraft, "mishaps" | "wallAheadMs" | "driftPpm"> {
+  const mishaps = plan.mishaps.filter(({ kind }) => kind !== "wall-step" && kind !== "frozen-wall");
+  return { mishaps, wallAheadMs: [], driftPpm: [] };
+}
+
+/** One leader sees several segments reach the age limit, also after the last append. */
+function withAgeing(plan: Plan): PlanDraft {
+  const atMs = plan.healAtMs + ELECTION_MS;
+  const append = { kind: "append", client: WRITER, atMs, times: 12, everyMs: 100 } as const;
+  return {
+    ...plan,
+    ...rightClocks(plan),
+    options: { ...plan.options, retentionMs: 500, segmentBytesMax: 3072 },
+    operations: [...plan.operations, { ...append, bytes: 1200 }],
+    healAtMs: atMs + ENDING_MS,
+    outside: [],
+  };
+}
+
 /** All clocks leap ahead, and stay there after the nodes have accepted it. */
 function withLeap(plan: Plan): PlanDraft {
   const atMs = plan.healAtMs;
@@ -82,15 +104,13 @@ function withLeap(plan: Plan): PlanDraft {
     return { kind: "wall-step", node, atMs: atMs + 1000, byMs: 365 * DAY_MS };
   });
   const append = { kind: "append", client: WRITER, atMs, times: 12, everyMs: 100 } as const;
-  // Other errors of clocks would hide that records are removed too early.
-  const others = plan.mishaps.filter(({ kind }) => kind !== "wall-step" && kind !== "frozen-wall");
+  const right = rightClocks(plan);
   return {
     ...plan,
+    ...right,
     options: { ...plan.options, retentionMs: 3000, clockPatienceMs: 600 },
-    wallAheadMs: [],
-    driftPpm: [],
     operations: [...plan.operations, append],
-    mishaps: [...others, ...leaps],
+    mishaps: [...right.mishaps, ...leaps],
     healAtMs: atMs + ENDING_MS,
   };
 }

@@ -44,19 +44,25 @@ export function drawGroups(
  * joined. Another one comes and goes, in some plans before its first generation.
  */
 function drawSpecialists(prng: Prng): OperationDraft[] {
-  const maker = { client: TOPIC_MAKER, atMs: 600 };
-  const grownAtMs = prng.pick([1300, 2500]);
-  const member = { kind: "group-member", group: SPECIALISTS, sessionMs: 2500 } as const;
+  const maker = { client: TOPIC_MAKER, atMs: 400 };
+  const grownAtMs = prng.pick([1000, 2500]);
+  const member = { kind: "group-member", group: SPECIALISTS } as const;
   const wishes = [[WIDE], prng.pick([[WIDE], [WIDE, NARROW]]), [NARROW]];
   const visits = { times: 3, everyMs: 2000, forMs: prng.pick([20, 60, 500]) };
   return [
-    { kind: "create-topic", ...maker, topic: WIDE, partitions: prng.pick([2, 5]) },
+    { kind: "create-topic", ...maker, topic: WIDE, partitions: prng.pick([2, 5, 5]) },
     { kind: "topic-append", ...maker, topic: WIDE, times: 4, everyMs: 100 },
     { kind: "create-topic", ...maker, atMs: grownAtMs, topic: NARROW },
     { kind: "configure-topic", ...maker, atMs: grownAtMs, topic: WIDE, partitions: 5 },
     { kind: "topic-append", ...maker, atMs: grownAtMs, topic: WIDE, times: 6, everyMs: 400 },
     ...wishes.map((topics, nth): OperationDraft => {
-      const life = { atMs: prng.pick([700, 700, 1200]), forMs: prng.pick([1500, 2500, 4000]) };
+      // The first one has all partitions for a moment, and most faults come later.
+      const atMs = nth === 0 ? 450 : prng.pick([450, 650, 650]);
+      const life = {
+        atMs,
+        sessionMs: prng.pick([1000, 1000, 2500]),
+        forMs: prng.pick([1500, 2500, 4000]),
+      };
       return { ...member, client: SPECIALIST + nth, topics, ...life, isStatic: prng.chance(1, 4) };
     }),
     { ...member, client: VISITOR, topics: [WIDE], atMs: prng.pick([1000, 3000]), ...visits },
