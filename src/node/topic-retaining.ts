@@ -137,9 +137,13 @@ export class TopicRetaining {
     });
   }
 
-  /** The partitions whose limits have not changed since the search began. */
+  /**
+   * The partitions whose limits have not changed since the search began. A change that is not
+   * committed counts, because a trim would stand behind it. Its commit begins another search.
+   */
   #partitionsAsSearched(): ReadonlySet<PartitionId> {
-    const { limited } = this.#replica.state.topics;
+    const { topics } = this.#replica.state;
+    const limited = topics.limited.filter((topic) => !topics.isChanging(topic));
     const { committedIndex } = this.#searched;
     const same = limited.filter(({ changedIndex }) => changedIndex <= committedIndex);
     return new Set(same.flatMap(({ partitions }) => partitions));

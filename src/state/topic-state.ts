@@ -159,6 +159,11 @@ export class TopicState {
     return this.#committedTopics.limited;
   }
 
+  /** Whether an entry that is not committed yet changes or deletes this committed topic. */
+  isChanging({ name, changedIndex }: Topic): boolean {
+    return this.#topics.get(name)?.changedIndex !== changedIndex;
+  }
+
   /** Topics in which a record replaces earlier ones with the same key. */
   get compacted(): readonly Topic[] {
     return this.#committedTopics.compacted;

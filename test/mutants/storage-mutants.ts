@@ -418,6 +418,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: " && !this.#mayBeAhead;",
     replace: ";",
   },
+  {
+    name: "trim-behind-a-change-of-limits",
+    breaks: "A leader trims by old limits behind the entry that lifts them.",
+    ...foundBy("test/node/topic-retaining.test.ts"),
+    file: "src/node/topic-retaining.ts",
+    find: "!topics.isChanging(topic)",
+    replace: "topic !== null",
+  },
 ];
 
 function foundBy(file: string): Pick<Mutant, "properties" | "hunt"> {

@@ -19,6 +19,7 @@ let settings: object;
 let changedIndex: number;
 /** When the settings of the topic were last changed. */
 let settingsIndex: number;
+let isChanging: boolean;
 let retaining: TopicRetaining;
 const replica = {
   raft: { role: "leader", term: 2 },
@@ -34,6 +35,7 @@ const replica = {
         const all = { ...TOPIC_SETTINGS, ...settings };
         return [{ partitions, changedIndex: settingsIndex, settings: all }];
       },
+      isChanging: () => isChanging,
       committedRecords: (id: number) => ({ startOffset: 0, endOffset: id === 3 ? 0 : 10 * id }),
     },
   },
@@ -49,6 +51,7 @@ beforeEach(() => {
   settings = { retentionMs: HOUR, retentionBytes: 1000 };
   changedIndex = 5;
   settingsIndex = 5;
+  isChanging = false;
   replica.raft = { role: "leader", term: 2 };
   replica.state.committed = { index: 30, term: 2 };
   replica.state.end = { index: 30 };
@@ -99,6 +102,17 @@ test("a new leader waits until it knows the latest settings, and so does a searc
   retaining.found(at(3), [excess(1, 7)]);
   expect(proposed).toEqual([]);
   expect(retaining.advance(at(3), true, time, () => true)).toBe(true);
+});
+
+test("no trim is put behind a change of the limits that is not committed yet", () => {
+  retaining.advance(at(1), true, time, () => true);
+  isChanging = true;
+  retaining.found(at(2), [excess(1, 7)]);
+  expect(proposed).toEqual([]);
+  [isChanging, changedIndex, settingsIndex] = [false, 30, 30];
+  retaining.advance(at(3), true, time, () => true);
+  retaining.found(at(3), [excess(1, 7)]);
+  expect(proposed).toHaveLength(1);
 });
 
 test("limits from a checkpoint are applied, although no topic has changed since the start", () => {
