@@ -116,7 +116,7 @@ function drawFileFaults(prng: Prng, { founders, healAtMs, hasTopics }: Rest): Pa
     const place = { node: prng.below(founders), atMs: 1500 + prng.below(healAtMs - 4000) };
     const spell = { ...place, files, forMs: prng.pick([1000, 3000]) };
     const kind = prng.pick(["crash", "crash", "slow", "error"] as const);
-    if (kind === "slow") return { kind: "slow-disk", ...spell, times: prng.pick([100, 1000]) };
+    if (kind === "slow") return { kind: "slow-disk", ...spell, times: prng.pick([20, 300]) };
     if (kind === "error") {
       const error = prng.pick(["full", "full", "read", "write", "sync"] as const);
       const failPerMille = prng.pick([300, 1000]);
@@ -165,7 +165,7 @@ function drawHinderedSnapshots(prng: Prng, { founders }: Rest): Parts {
   const node = prng.below(founders);
   const atMs = BEGIN_MS;
   const full = { kind: "disk-error", error: "full", failPerMille: 1000, restartMs: 20 } as const;
-  const slow = { kind: "slow-disk", files: ".incoming", times: prng.pick([400, 1000]) } as const;
+  const slow = { kind: "slow-disk", files: ".incoming", times: prng.pick([300, 1000]) } as const;
   return {
     operations: [
       { kind: "append", client: WRITER, atMs, times: 55, everyMs: 35, bytes: 1400 },

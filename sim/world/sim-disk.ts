@@ -87,6 +87,12 @@ const NOTHING_STUCK: ReadonlySet<string> = new Set();
  */
 const OPERATION_MICROS_MAX = 1_000_000;
 
+/**
+ * All operations on a slow file take a multiple of this. If its syncs took far longer than the
+ * others, hardly anything would happen during a read or a write.
+ */
+const SLOW_FILE_MICROS = 250;
+
 export class SimDisk implements Disk, DiskView {
   readonly #timeline: Timeline;
   readonly #profile: DiskProfile;
@@ -112,7 +118,7 @@ export class SimDisk implements Disk, DiskView {
   #life = 0;
   /** How many times longer each operation takes. */
   slowdown = 1;
-  /** Only files with this ending are slow, except their syncs; undefined: everything is. */
+  /** Only files with this ending are slow; undefined: all are. */
   slowFiles: string | undefined = undefined;
   /** Names whose operations do not complete until the next crash; "all" stands for every name. */
   readonly #stuck = new Set<string>();
@@ -554,16 +560,19 @@ export class SimDisk implements Disk, DiskView {
     return { lostBytes, tornWrites, lostNames };
   }
 
+  #slowdownOf(operation: DiskOperation, meanMicros: number): number {
+    if (this.slowFiles === undefined || this.slowdown === 1) return this.slowdown;
+    if (!isOnFiles(operation, this.slowFiles)) return 1;
+    return Math.ceil((this.slowdown * SLOW_FILE_MICROS) / Math.max(1, meanMicros));
+  }
+
   #drawDuration(operation: DiskOperation): number {
     const { operationMeanMicros, syncMeanMicros, slowPerMille } = this.#profile;
     const isSync = operation.kind === "sync" || operation.kind === "sync-dir";
     const mean = isSync ? syncMeanMicros : operationMeanMicros;
     const isSlow = slowPerMille > 0 && this.#prng.chance(slowPerMille, 1000);
-    // If syncs of one file took longer still, hardly anything else would happen to it.
-    const isSpared =
-      this.slowFiles !== undefined && (isSync || !isOnFiles(operation, this.slowFiles));
-    const slowdown = isSpared ? 1 : this.slowdown;
-    const micros = drawExponential(this.#prng, mean) * slowdown * (isSlow ? 100 : 1);
+    const micros =
+      drawExponential(this.#prng, mean) * this.#slowdownOf(operation, mean) * (isSlow ? 100 : 1);
     return 1 + Math.min(micros, OPERATION_MICROS_MAX);
   }
 }
