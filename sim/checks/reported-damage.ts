@@ -5,7 +5,7 @@
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { Notice } from "../../src/base/notice.ts";
-import { baseOfIndex, storeFile } from "../../src/log/file-names.ts";
+import { baseOfIndex, indexOfCheckpoint, storeFile } from "../../src/log/file-names.ts";
 import type { LogStatus } from "../../src/log/protocol.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 
@@ -18,8 +18,8 @@ interface Life {
   hasFailed: boolean;
   /** Stores that it has created. Their caches are not those that a crash left. */
   readonly created: Set<string>;
-  /** It has synced an index since its status was read. */
-  mayHaveRebuilt: boolean;
+  /** It has synced an index or read a checkpoint since its status was read. */
+  mayHaveRepaired: boolean;
   /** The corrupt entries that it has reported, unless the disk has changed since. */
   known: LogStatus["corrupt"];
   /** Fetches that it has accepted since that report. */
@@ -43,7 +43,13 @@ export class ReportedDamage implements Observer {
 
   nodeStarted(node: Computer): void {
     const [created, fetches] = [new Set<string>(), new Set<number>()];
-    this.#lives.set(node, { hasFailed: false, created, mayHaveRebuilt: false, known: [], fetches });
+    this.#lives.set(node, {
+      hasFailed: false,
+      created,
+      mayHaveRepaired: false,
+      known: [],
+      fetches,
+    });
   }
 
   bitsRotted(node: Computer): void {
@@ -83,7 +89,9 @@ export class ReportedDamage implements Observer {
       if (operation.kind.startsWith("sync")) this.#damaged.add(node);
     } else if (operation.kind === "create") life.created.add(operation.file);
     else if (operation.kind === "sync" && baseOfIndex(operation.file) !== null)
-      life.mayHaveRebuilt = true;
+      life.mayHaveRepaired = true;
+    else if (operation.kind === "read-at" && indexOfCheckpoint(operation.file) !== null)
+      life.mayHaveRepaired = true;
     // The entries of a copy are at other positions.
     else if (operation.kind === "rename" && life.known.some(({ file }) => file === operation.to))
       this.#forgetCorrupt(node);
@@ -91,9 +99,10 @@ export class ReportedDamage implements Observer {
 
   afterTurn(node: Computer): void {
     const life = this.#lives.get(node);
-    if (life?.mayHaveRebuilt !== true) return;
-    life.mayHaveRebuilt = false;
-    const base = node.host?.log().lastRebuilt ?? null;
+    if (life?.mayHaveRepaired !== true) return;
+    life.mayHaveRepaired = false;
+    const { lastRebuilt: base = null, droppedCheckpoints = 0 } = node.host?.log() ?? {};
+    if (droppedCheckpoints > 0) this.#checkDamaged(node, "takes a checkpoint for corrupt");
     if (base === null || !life.created.has(storeFile(base))) return;
     this.#checkDamaged(node, `rebuilds the index of ${storeFile(base)}`);
   }

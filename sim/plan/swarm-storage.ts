@@ -30,6 +30,7 @@ const WRITER = 190;
 const TRIMMER = 191;
 const READER = 192;
 const APPOINTER = 193;
+const FILLER = 194;
 /** No other client uses them. Topics with odd numbers are compacted. */
 const COMPACTED_TOPIC = 7;
 const DELETED_TOPIC = 6;
@@ -98,6 +99,7 @@ export function drawStorage(prng: Prng, rest: Rest): Parts {
     ...early,
     ...maybe("files", 2, drawFileFaults),
     ...maybe("reads", 6, drawCorruptReads),
+    ...maybe("full stop", 5, drawStopWhileFull),
     ...(stops.chance(1, 2) ? [drawStopsInTrouble(stops, mishaps)] : []),
   ];
   return {
@@ -139,6 +141,20 @@ function drawStopsInTrouble(prng: Prng, mishaps: readonly MishapDraft[]): Parts 
     ];
   });
   return { operations: [], mishaps: stops };
+}
+
+/** A disk stays full until entries wait for room, and then its node is stopped. */
+function drawStopWhileFull(prng: Prng, { founders, healAtMs }: Rest): Parts {
+  const node = prng.below(founders);
+  const atMs = 1500 + prng.below(healAtMs - 3000);
+  const full = { kind: "disk-error", error: "full", failPerMille: 1000, restartMs: 200 } as const;
+  return {
+    operations: [{ kind: "append", client: FILLER, atMs, times: 8, everyMs: 40, bytes: 1400 }],
+    mishaps: [
+      { ...full, node, atMs, forMs: 700 },
+      { kind: "stop", node, atMs: atMs + 600, downMs: 150 },
+    ],
+  };
 }
 
 /** Records become corrupt on a node that cannot reach its peers, and clients read there. */

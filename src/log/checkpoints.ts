@@ -17,6 +17,7 @@ export class Checkpoints {
    * others, few of which matter.
    */
   readonly #points = new Map<LogIndex, LogPoint>();
+  #droppedCount = 0;
 
   constructor(indexes: readonly LogIndex[]) {
     this.#indexes = indexes.slice();
@@ -96,8 +97,14 @@ export class Checkpoints {
     return surplus;
   }
 
-  /** Forgets one checkpoint. */
+  /** How many checkpoints could not be read since the start. */
+  get droppedCount(): number {
+    return this.#droppedCount;
+  }
+
+  /** Forgets a checkpoint that cannot be read. */
   drop(index: LogIndex): void {
+    this.#droppedCount++;
     this.#indexes = this.#indexes.filter((known) => known !== index);
     this.#points.delete(index);
   }

@@ -273,6 +273,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
       scrub: opened?.scrub.status ?? NEVER_SCRUBBED,
       freedBytes: this.freedBytes,
       cleanPasses: this.cleanPasses,
+      droppedCheckpoints: opened?.maintenance.droppedCheckpoints ?? 0,
       lastRebuilt: opened?.reader.lastRebuilt ?? null,
       corrupt: this.corruptEntries.map(({ segment, position }) => ({
         file: segment.store,

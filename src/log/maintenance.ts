@@ -136,6 +136,10 @@ export class Maintenance {
     return this.#newestIndex;
   }
 
+  get droppedCheckpoints(): number {
+    return this.#parts.checkpoints.droppedCount;
+  }
+
   /** Whether a trim waits for a checkpoint that includes it, and none was requested. */
   get awaitsCheckpoint(): boolean {
     if (!isBeyond(this.#trimmed, this.#asked)) return false;

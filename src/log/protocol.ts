@@ -429,6 +429,8 @@ export interface LogStatus {
   readonly cleanPasses: number;
   /** The first entry of the last segment whose index or topic file a read found wrong; or null. */
   readonly lastRebuilt: LogIndex | null;
+  /** Checkpoints that were found unreadable while the log was open. */
+  readonly droppedCheckpoints: number;
   /** Where the entries are that are known to be corrupt. */
   readonly corrupt: readonly Pick<Damage, "file" | "position">[];
 }
