@@ -138,9 +138,8 @@ export class Fetches {
   }
 
   /**
-   * Whether records from the start of a fetch on are gone, and later ones are there: they were
-   * trimmed while the fetch waited, or this node lacks them. Gaps that compaction leaves do not
-   * count.
+   * Whether records from the start of a fetch on are gone: they were trimmed while the fetch
+   * waited, or this node lacks them. Gaps that compaction leaves do not count.
    */
   #lacksFirst(
     { from, notBefore }: Fetch,
@@ -148,8 +147,8 @@ export class Fetches {
     [first]: readonly Entry[],
   ): boolean {
     if (notBefore !== undefined || !("id" in readable) || readable.isCompacted) return false;
-    if (first === undefined) return from < readable.endOffset && this.#mayLack(readable);
     const isGone = from < readable.startOffset || this.#mayLack(readable);
+    if (first === undefined) return from < readable.endOffset && isGone;
     return isGone && first.partition !== undefined && first.partition.offset > from;
   }
 

@@ -299,6 +299,15 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     find: 'if (this.#leaderCommit === NO_INDEX && this.#raft?.role !== "leader") return true;',
     replace: "",
   },
+  {
+    name: "reader-waits-for-trimmed-records",
+    breaks: "A reader that waits is not told that its records were trimmed, until later ones come.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/node/fetches.test.ts"] },
+    file: "src/node/fetches.ts",
+    find: "return from < readable.endOffset && isGone;",
+    replace: "return from < readable.endOffset && this.#mayLack(readable);",
+  },
   // ---- reading one partition ----
   {
     name: "partition-part-left-out",

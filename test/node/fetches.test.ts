@@ -198,6 +198,19 @@ test.each([true, false])(
   },
 );
 
+test("a fetch that waits is told that its records were trimmed, also if no later ones exist", () => {
+  const orders = { id: 3, keptFrom: 30, startOffset: 0, endOffset: 6 };
+  const topic = { name: "orders", partition: 0 };
+  topics.set("orders", orders as unknown as ReadablePartition);
+  fetches.request(NOW, { requestId, from: 6 as Offset, bytesMax: 1000, wait: true, topic });
+  const trimmed = { ...orders, keptFrom: 40, startOffset: 7, endOffset: 7 };
+  topics.set("orders", trimmed as unknown as ReadablePartition);
+  fetches.advanced(NOW);
+  log.giveRead(found());
+  const fault = { code: "offset-out-of-range", offset: 6, startOffset: 7 };
+  expect(answers()).toMatchObject([{ fault }]);
+});
+
 test("a node that is behind does not skip records that others have removed", () => {
   const orders = { id: 3, keptFrom: 30, commitIndex: 100, startOffset: 0, endOffset: 6 };
   const topic = { name: "orders", partition: 0 };
