@@ -603,7 +603,9 @@ export class Checkers implements Observer {
       }
       // Segments with records of topics stay until those are trimmed, too.
       if (this.#hasTopicRecords(raft.commitIndex)) continue;
-      const file = isIntact ? this.#disk(name).needlessStore(startOffset) : null;
+      // A node does without a checkpoint that it has misread, until it starts again.
+      const file =
+        isIntact && !disk.hasMisread ? this.#disk(name).needlessStore(startOffset) : null;
       if (file === null) continue;
       const first = `${name} knows that all records before offset ${startOffset} are trimmed`;
       const facts = [first, `it keeps ${file}, and has a checkpoint to begin behind it`];

@@ -34,7 +34,14 @@ import { Timeline } from "../world/timeline.ts";
 export function backupOf(image: DiskImage, lastIndex: LogIndex): readonly Entry[] | null {
   const written = () => image;
   const is = () => true;
-  const state = { crashes: 0, isDamaged: false, hasLied: false, isBusy: false, files: [] };
+  const state = {
+    crashes: 0,
+    isDamaged: false,
+    hasLied: false,
+    hasMisread: false,
+    isBusy: false,
+    files: [],
+  };
   const view = { ...state, has: is, survivesPowerLoss: is };
   const watch = new DiskWatch(
     { ...view, durableImage: written, writtenImage: written },

@@ -280,6 +280,10 @@ export class SimDisk implements Disk, DiskView {
     return this.losses.hasStruck;
   }
 
+  get hasMisread(): boolean {
+    return this.errors.misread > 0;
+  }
+
   #isVital(file: string): boolean {
     return this.#files.isVital(file, this.#names.seen.keys());
   }

@@ -246,9 +246,11 @@ describe("a disk that returns wrong bytes", () => {
       const right = bytesOf("abcdef");
       return result.bytes.reduce((off, byte, at) => off + bitsOf(byte ^ (right[at] ?? 0)), 0);
     };
+    expect(bench.disk.hasMisread).toBe(false);
     bench.disk.errors.begin(spell);
     expect(bitsOff()).toBe(1);
     expect(bench.disk.errors.misread).toBe(1);
+    expect(bench.disk.hasMisread).toBe(true);
     bench.disk.errors.end(spell);
     expect(bitsOff()).toBe(0);
     expect(bench.image()).toEqual({ a: "abcdef" });
