@@ -480,7 +480,7 @@ export class Checkers implements Observer {
       checkFences(calls, ofDefaultTopic(heads), log) ??
       (this.#topics === null ? null : checkTopicAppends(calls, batches, this.#topics)) ??
       this.#topicRetention?.findEarlyTrim() ??
-      (this.#isExcused ? null : this.#topicRetention?.findExcess(stage.now)) ??
+      (this.#isExcused ? null : this.#topicRetention?.findExcess(stage.now, votersOf(stage))) ??
       (this.#topicAnswers && this.#topicRetention?.findLostKey(this.#topicAnswers)) ??
       checkGroupWork(calls, this.#groups?.renumbered) ??
       this.#groupMembers?.findWrongGeneration() ??
@@ -675,4 +675,15 @@ export class Checkers implements Observer {
       throw new Error("attach comes first");
     return { stage, safety, promises };
   }
+}
+
+/** The places of the voters that run, by the latest committed members. */
+function votersOf({ nodes }: Pick<Stage, "nodes">): number[] {
+  const running = nodes.filter(({ isOutside }) => !isOutside);
+  const known = running.flatMap(({ raft }) => raft ?? []);
+  const [latest] = known.toSorted((a, b) => b.commitIndex - a.commitIndex);
+  const voters = latest?.committedMembership.voters ?? [];
+  return running
+    .filter(({ raft }) => voters.some((id) => id === raft?.self))
+    .map(({ place }) => place);
 }

@@ -62,6 +62,19 @@ function wrongClocksMax({ mishaps }: Plan): number {
   return new Set(set.filter((node) => node !== "leader")).size + leaders;
 }
 
+/**
+ * Whether half of the clocks of these nodes, or more, may have been set far back. A leader uses the
+ * median of its voters' clocks, of two the earlier one, so its time may then be behind.
+ */
+export function mayTimeBeBehind({ mishaps }: Plan, places: readonly number[]): boolean {
+  const set = mishaps.flatMap((each) => {
+    return each.kind === "wall-step" && each.byMs < -TOLERANCE_MS ? [each.node] : [];
+  });
+  const leaders = set.filter((node) => node === "leader").length;
+  const behind = places.filter((place) => set.includes(place)).length + leaders;
+  return behind > 0 && 2 * behind >= places.length;
+}
+
 /** How wrong the clocks of a majority may be. */
 export function clockErrorMs(plan: Plan): number {
   const { wallAheadMs, mishaps, driftPpm, healAtMs, settleMs } = plan;

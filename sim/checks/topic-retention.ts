@@ -12,7 +12,7 @@ import type { Plan } from "../plan/plan.ts";
 import { WALL_AT_START_MS } from "../world/sim-clock.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import type { CompactedTopics } from "./compacted-topics.ts";
-import { areMostClocksRight, clockErrorMs } from "./retention.ts";
+import { areMostClocksRight, clockErrorMs, mayTimeBeBehind } from "./retention.ts";
 import {
   boundsAt,
   describePartition,
@@ -41,6 +41,7 @@ interface Proposed {
 export class TopicRetention {
   readonly #model: TopicModel;
   readonly #committed: CommittedLog;
+  readonly #plan: Plan;
   readonly #segmentBytesMax: number;
   /** Null: the clocks may be too wrong for any statement about ages. */
   readonly #clockErrorMs: number | null;
@@ -56,6 +57,7 @@ export class TopicRetention {
   constructor(model: TopicModel, committed: CommittedLog, plan: Plan) {
     this.#model = model;
     this.#committed = committed;
+    this.#plan = plan;
     this.#segmentBytesMax = plan.options.segmentBytesMax;
     this.#clockErrorMs = areMostClocksRight(plan) ? clockErrorMs(plan) : null;
   }
@@ -178,10 +180,14 @@ export class TopicRetention {
     return (now - (this.#leading?.since ?? now)) / 1000;
   }
 
-  /** Finds a partition that still has records which its limits remove. */
-  findExcess(now: Instant): Finding | null {
+  /**
+   * Finds a partition that still has records which its limits remove. `voters` are the places of
+   * the voters that run.
+   */
+  findExcess(now: Instant, voters: readonly number[]): Finding | null {
     const leadingMs = this.leadingMs(now);
     if (leadingMs < PATIENCE_MS) return null;
+    const isTimeBehind = mayTimeBeBehind(this.#plan, voters);
     const last = this.#committed.lastIndex;
     for (const { partitions, settings } of this.#model.topicsAt(last)) {
       if (settings.cleanup !== "delete") continue;
@@ -189,7 +195,7 @@ export class TopicRetention {
         const { startOffset } = boundsAt(partition, last);
         const kept = partition.batches.filter(({ end }) => end > startOffset);
         const bytes = this.#bytesOf(kept);
-        const oldMs = this.#oldest(kept, now, settings, leadingMs);
+        const oldMs = isTimeBehind ? null : this.#oldest(kept, now, settings, leadingMs);
         const { retentionBytes } = settings;
         const bytesMax = SEGMENTS_MAX * this.#segmentBytesMax + (retentionBytes ?? 0);
         if (oldMs === null && (retentionBytes === null || bytes <= bytesMax)) continue;

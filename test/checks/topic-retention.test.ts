@@ -14,7 +14,8 @@ import { headsOf, NODE } from "./entries.ts";
 
 const SECOND = 1_000_000;
 const plan = planOf({
-  ...{ format: 1, seed: "limits", nodes: 3, operations: [], mishaps: [], healAtMs: 9000 },
+  ...{ format: 1, seed: "limits", nodes: 3, operations: [], healAtMs: 9000 },
+  mishaps: [{ kind: "wall-step", node: 1, atMs: 100, byMs: -600_000 }],
   options: { segmentBytesMax: 3072 },
 });
 const P1 = 1 as PartitionId;
@@ -75,7 +76,7 @@ test("Records beyond the limit do not stay while one node leads for seconds", ()
       const raft = { role: "leader", term } as unknown as RaftStatus;
       retention.changed(raft, ((term - 1) * 99 * SECOND) as Instant);
     }
-    return retention.findExcess((100 * SECOND) as Instant)?.property ?? null;
+    return retention.findExcess((100 * SECOND) as Instant, [0, 1, 2])?.property ?? null;
   };
   const applied = "topic-retention-applied";
   expect([excessOf({ retentionBytes: 1 }), excessOf({ retentionMs: 1 })]).toEqual([
@@ -84,4 +85,15 @@ test("Records beyond the limit do not stay while one node leads for seconds", ()
   ]);
   expect([excessOf({}), excessOf({ retentionBytes: 9000 })]).toEqual([null, null]);
   expect(excessOf({ retentionBytes: 1 }, 2)).toBeNull();
+});
+
+test("Old records may stay while half of the voters have clocks that are behind", () => {
+  const excessOf = (limits: Partial<TopicSettings>, voters: readonly number[]) => {
+    const retention = trimmed(limits, null);
+    retention.changed({ role: "leader", term: 1 } as unknown as RaftStatus, 0 as Instant);
+    return retention.findExcess((100 * SECOND) as Instant, voters)?.property ?? null;
+  };
+  expect(excessOf({ retentionMs: 1 }, [0, 1])).toBeNull();
+  expect(excessOf({ retentionMs: 1 }, [0, 2])).toBe("topic-retention-applied");
+  expect(excessOf({ retentionBytes: 1 }, [0, 1])).toBe("topic-retention-applied");
 });
