@@ -30,7 +30,9 @@ interface Sent {
   readonly heard: Map<string, { readonly at: number; readonly unaskedAt: number }>;
 }
 
-/** A member has had the same partitions in one generation and leadership, and was asked for none. */
+/**
+ * A member has had the same partitions in one generation and leadership, and was asked for none.
+ */
 interface Steady {
   readonly key: string;
   readonly partitions: readonly PartitionId[];
