@@ -40,6 +40,9 @@ interface TracedLog {
   transferTo: MemberId | null;
 }
 
+/** A process that pauses again so soon is shown as paused all the time. */
+const SAME_PAUSE_MICROS = 1000;
+
 /** Collects the rows of `npm run sim`. Pass it to `runPlan`, and read `lines` afterwards. */
 export class Trace implements Observer {
   readonly #rows: Row[] = [];
@@ -49,6 +52,7 @@ export class Trace implements Observer {
   /** The log that changed last. */
   #log = this.#logOf(1);
   readonly #lastIndexes = new Map<NodeId, number>();
+  readonly #resumedAt = new Map<NodeId, number>();
 
   attach(stage: Stage): void {
     this.#stage = stage;
@@ -104,10 +108,17 @@ export class Trace implements Observer {
   }
 
   nodePaused(node: Computer): void {
-    this.#add(4, `${node.name} is paused`, "=", [node.name]);
+    // A busy process pauses hundreds of times, which would hide all other rows.
+    const resumedAt = this.#resumedAt.get(node.name) ?? Number.NEGATIVE_INFINITY;
+    if ((this.#stage?.now ?? 0) - resumedAt < SAME_PAUSE_MICROS) {
+      const at = this.#rows.findLastIndex(({ what }) => what === `${node.name} resumes`);
+      if (at >= 0) this.#rows.splice(at, 1);
+      this.#resumedAt.delete(node.name);
+    } else this.#add(4, `${node.name} is paused`, "=", [node.name]);
   }
 
   nodeResumed(node: Computer): void {
+    this.#resumedAt.set(node.name, this.#stage?.now ?? 0);
     this.#add(2, `${node.name} resumes`, ".", [node.name]);
   }
 
