@@ -139,6 +139,22 @@ export class CompactedTopics {
     return all === null ? null : returned(partition, byKey, all, last, lastFor, isGone);
   }
 
+  /** Whether a node may have no record from `from` to `endOffset`, by the rules for answers. */
+  mayHaveNone(partition: PartitionModel, range: Omit<Fetched, "startOffset">): boolean {
+    const { node, from, endOffset, last, tombstoneMs, goneBefore, compactAfterMs } = range;
+    const { records, byKey } = this.#follow(partition);
+    for (let offset = from; offset < endOffset; offset++) {
+      const placed = records[offset] ?? null;
+      if (placed === null) return false;
+      const isReceived = this.#received.get(node)?.has(placed.batch.index) === true;
+      if (isReceived && offset < goneBefore) continue;
+      if (this.#isTooYoung(placed, compactAfterMs)) return false;
+      const known = isReceived ? this.#committed.lastIndex : last;
+      if (!this.#mayMiss(byKey, placed, known, tombstoneMs)) return false;
+    }
+    return true;
+  }
+
   #isTooYoung(placed: Placed | null, compactAfterMs: number): boolean {
     if (placed === null || compactAfterMs === 0 || this.#committed.hasSetBack) return false;
     const time = this.#committed.at(this.#committed.lastIndex)?.timestamp ?? 0;

@@ -251,7 +251,7 @@ export class Promises {
     if (index > committed.lastIndex) return;
     const second = `a reader there still waits for ${request.from}`;
     if (request.topic !== undefined) {
-      const why = taken === null ? null : this.#topics.whyAnswered(request, taken, index);
+      const why = taken === null ? null : this.#topics.whyAnswered(node, request, taken, index);
       if (why !== null) this.#found("reader-hears", node, why, second);
       return;
     }

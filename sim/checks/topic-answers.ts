@@ -103,16 +103,28 @@ export class TopicAnswers {
    * Why a waiting read should have been answered by now; null if it is right to wait. The node took
    * the request after the entry `taken`.
    */
-  whyAnswered({ topic, from }: RequestOf<"fetch">, taken: number, index: number): string | null {
+  whyAnswered(
+    node: NodeId,
+    { topic, from }: RequestOf<"fetch">,
+    taken: number,
+    index: number,
+  ): string | null {
     if (topic === undefined || index > this.#committed.lastIndex) return null;
     const partition = this.#placeAt(topic, taken);
     if (partition === null || partition !== this.#placeAt(topic, index)) {
       return `there is no ${placeOf(topic)} any more, or another one`;
     }
     const { startOffset, endOffset } = boundsAt(partition, index);
-    // A read of a compacted topic begins at the start at the earliest, and waits there.
-    const isCompacted = this.#model.topicAt(topic.name, index)?.settings.cleanup !== "delete";
-    if (isCompacted && startOffset === endOffset) return null;
+    const settings = this.#model.topicAt(topic.name, index)?.settings;
+    if (settings !== undefined && settings.cleanup !== "delete") {
+      // Such a read skips what is trimmed or replaced, and waits if nothing is left.
+      const isDeleted = this.#placeAt(topic, this.#committed.lastIndex) !== partition;
+      const goneBefore = isDeleted ? endOffset : this.#trimmedBefore(partition);
+      const { tombstoneMs, compactAfterMs } = settings;
+      const range = { node, from: Math.max(from, startOffset), endOffset, goneBefore, last: index };
+      if (this.#compacted.mayHaveNone(partition, { ...range, tombstoneMs, compactAfterMs }))
+        return null;
+    }
     return from < endOffset ? `${describePartition(partition)} ends at offset ${endOffset}` : null;
   }
 

@@ -17,7 +17,9 @@ import type {
   PartitionId,
   RequestId,
   Term,
+  WallMs,
 } from "../../src/base/ids.ts";
+import { draftOf } from "../../src/base/record-batch.ts";
 import { TOPIC_SETTINGS, type TopicChange } from "../../src/base/topics.ts";
 import { headsOf, NODE } from "./entries.ts";
 
@@ -142,11 +144,35 @@ test("A reader may wait before the start only of a compacted partition that is e
       records(1, 0, 4),
       { kind: "trim", control } as Part,
     );
-    return answers.whyAnswered(request, 3, 3);
+    return answers.whyAnswered(NODE, request, 3, 3);
   };
   expect(whyAnswered("compact", 4)).toBeNull();
   expect(whyAnswered("compact", 3)).toMatch(/ends at offset 4/);
   expect(whyAnswered("delete", 4)).toMatch(/ends at offset 4/);
+});
+
+test("A reader may wait on a node that got the last records already compacted", () => {
+  const topic = { name: "a", partition: 0 };
+  const requestId = 1 as RequestId;
+  const place = { topic, from: 0 as Offset, bytesMax: 1, wait: true };
+  const whyAnswered = (isReceived: boolean, laterKey: number) => {
+    const drafts = [1, laterKey].map((key, nth) => {
+      return draftOf([{ key: Uint8Array.of(key), value: Uint8Array.of(nth) }], 0 as WallMs);
+    });
+    const settings = { ...TOPIC_SETTINGS, cleanup: "compact", compactAfterMs: 0 } as const;
+    const { answers } = modelOf(
+      change({ kind: "create", name: "a", partitions: 1, settings }),
+      ...drafts.map(({ bodyCrc }, offset) => ({ ...records(1, offset), bodyCrc })),
+    );
+    for (const draft of drafts) {
+      answers.asked({ kind: "append", requestId, topic, draft, expectedEndOffset: null });
+    }
+    answers.received(NODE, [{ index: 2, isCompacted: isReceived } as unknown as EntryHead]);
+    return answers.whyAnswered(NODE, { kind: "fetch", requestId, ...place }, 2, 2);
+  };
+  expect(whyAnswered(true, 1)).toBeNull();
+  expect(whyAnswered(false, 1)).toMatch(/ends at offset 1/);
+  expect(whyAnswered(true, 2)).toMatch(/ends at offset 1/);
 });
 
 test("An append is at its offset, in its partition, and only once", () => {
