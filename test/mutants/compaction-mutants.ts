@@ -135,4 +135,22 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     find: "for (const offset of latest.offsets.values()) if (offset < first) first = offset;",
     replace: "first = latest.end;",
   },
+  {
+    name: "first-keyless-record-overwritten",
+    breaks: "The trim after a compaction removes records without a key.",
+    properties: ["compaction-keeps"],
+    file: "src/node/latest-records.ts",
+    find: "latest.firstPlain ??= offset;",
+    replace: "latest.firstPlain = offset;",
+    knownSeed: 50,
+  },
+  {
+    name: "compaction-lag-uses-tombstone-time",
+    breaks: "Compaction ignores how long a topic wants its records kept uncompacted.",
+    properties: ["compaction-keeps"],
+    file: "src/node/compacting.ts",
+    find: "job.time - chosen.topic.settings.compactAfterMs;",
+    replace: "job.time - chosen.topic.settings.tombstoneMs;",
+    knownSeed: 19,
+  },
 ];

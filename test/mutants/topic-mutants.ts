@@ -448,4 +448,32 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     replace: "          if (hasCorrupt && corruptEntries.at(index) !== null) continue;",
     knownSeed: 14,
   },
+  {
+    name: "retention-skips-segment-of-topic-start",
+    breaks: "Retention ignores the segment in which a partition's kept records begin.",
+    properties: ["topic-retention-applied"],
+    file: "src/log/partition-retention.ts",
+    find: "if (segment.lastIndex < since) continue;",
+    replace: "if (segment.baseIndex < since) continue;",
+    knownSeed: 12,
+  },
+  {
+    name: "undecided-topic-trim-stays-busy",
+    breaks: "A node never applies the retention of topics again after one of its trims failed.",
+    properties: ["topic-retention-applied"],
+    file: "src/node/topic-retaining.ts",
+    find: "this.#replica.propose(now, draft, (_, then) => {\n",
+    replace:
+      'this.#replica.propose(now, draft, (verdict, then) => {\n        if (verdict.kind !== "committed") return;\n',
+    knownSeed: 197,
+  },
+  {
+    name: "checkpoint-writes-changed-index-as-topic-id",
+    breaks: "A topic that was configured gets another id after a restore from a checkpoint.",
+    properties: ["state-agrees", "refusal-true"],
+    file: "src/state/topic-pages.ts",
+    find: "writer.varint(topic.createdIndex);",
+    replace: "writer.varint(topic.changedIndex);",
+    knownSeed: 12,
+  },
 ];
