@@ -45,6 +45,8 @@ export class FoundingTracker implements Observer, FoundingLookup {
   readonly #points = new Map<string, Founding>();
   readonly #members = new Map<Founding, readonly MemberId[]>();
   readonly #copies = new Set<Computer>();
+  /** Nodes that have no log because an operator deleted its files. */
+  readonly #withoutFiles = new Set<Computer>();
   /** Nodes that have stopped to give up their log for that of another founding. */
   readonly #givingUp = new Set<Computer>();
   /** Nodes that were restored from a backup of this founding, and have not been checked since. */
@@ -88,7 +90,16 @@ export class FoundingTracker implements Observer, FoundingLookup {
     }
   }
 
+  /** A member whose segments were all deleted is still that member, and owes their entries. */
+  diskTampered(node: Computer): void {
+    if (this.#copies.has(node)) return;
+    const { disk } = this.#state(node);
+    disk.reload();
+    if (!disk.hasLog) this.#withoutFiles.add(node);
+  }
+
   diskReplaced(node: Computer): void {
+    this.#withoutFiles.delete(node);
     const state = this.#state(node);
     const { founding } = state;
     state.founding = null;
@@ -171,7 +182,8 @@ export class FoundingTracker implements Observer, FoundingLookup {
   /** Without a log the node belongs to no founding: it lost its first entry, or gave up its log. */
   #look(node: Computer): void {
     const state = this.#state(node);
-    if (state.founding !== null && !state.disk.hasLog) state.founding = null;
+    if (state.disk.hasLog) this.#withoutFiles.delete(node);
+    else if (!this.#withoutFiles.has(node)) state.founding = null;
   }
 
   // ---- what is written ----

@@ -68,6 +68,16 @@ function foundTwo(): void {
 }
 
 describe("a log", () => {
+  it("stays that of a node whose files were deleted, until its disk is replaced", () => {
+    foundTwo();
+    for (const node of nodes) Object.assign(node.disk, { writtenImage: () => new Map() });
+    foundings.diskTampered(one());
+    for (const node of [one(), two()]) foundings.nodeCrashed(node);
+    expect([foundings.of(one())?.number, foundings.of(two())]).toEqual([1, null]);
+    foundings.diskReplaced(one());
+    expect(foundings.of(one())).toBeNull();
+  });
+
   it("may be founded beside another one, and nodes without a log join it", () => {
     foundTwo();
     foundings.wrote(one(), entry(2, 2));
