@@ -101,15 +101,16 @@ function withAgeing(plan: Plan): PlanDraft {
 function withLeap(plan: Plan): PlanDraft {
   const atMs = plan.healAtMs;
   const leaps = Array.from({ length: plan.nodes }, (_, node): MishapDraft => {
-    return { kind: "wall-step", node, atMs: atMs + 1000, byMs: 365 * DAY_MS };
+    return { kind: "wall-step", node, atMs: atMs + 1600, byMs: 365 * DAY_MS };
   });
   const append = { kind: "append", client: WRITER, atMs, times: 12, everyMs: 100 } as const;
   const right = rightClocks(plan);
   return {
     ...plan,
     ...right,
-    options: { ...plan.options, retentionMs: 3000, clockPatienceMs: 600 },
-    operations: [...plan.operations, append],
+    options: { ...plan.options, retentionMs: 3000, clockPatienceMs: 600, segmentBytesMax: 3072 },
+    // Several segments: the leader looks when the first one is old, and the others are still young.
+    operations: [...plan.operations, { ...append, bytes: 1200 }],
     mishaps: [...right.mishaps, ...leaps],
     healAtMs: atMs + ENDING_MS,
   };

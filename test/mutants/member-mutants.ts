@@ -262,4 +262,13 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     find: 'if (!view.isCommitted && (step.kind === "done" || step.kind === "refused")) {',
     replace: 'if (!view.isCommitted && step.kind === "refused") {',
   },
+  {
+    name: "leap-hold-starts-from-leapt-time",
+    breaks: "Retention deletes all records an hour after the clocks leap ahead.",
+    properties: ["retention-in-time"],
+    file: "src/node/retaining.ts",
+    find: "this.#begun = { newest: this.#offset + now / 1000, at: now };",
+    replace: "this.#begun = { newest: offset + now / 1000, at: now };",
+    knownSeed: 45,
+  },
 ];
