@@ -177,6 +177,8 @@ export interface Draft {
   readonly count: number;
   /** Only for "topic-records". */
   readonly partition?: PartitionSpan;
+  /** A trim that goes no further than one in the log, so it makes no room. */
+  readonly isRepeated?: boolean;
   /** The proposer's wall clock. */
   readonly timestamp: WallMs;
   readonly bodyCrc: number;

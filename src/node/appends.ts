@@ -95,6 +95,7 @@ export class Appends {
     }
     const commitIndex = replica.state.committed.index;
     let ordinal: number | null = null;
+    let trimmedTo: Offset | null = null;
     if (topic !== undefined) {
       const found = replica.state.topics.lastPartition(topic, request);
       if ("fault" in found) {
@@ -108,6 +109,11 @@ export class Appends {
       }
       draft = draftFor(draft, found, kept?.from);
       ordinal = found.ordinal;
+      trimmedTo = found.startOffset;
+    }
+    if (draft.control?.kind === "trim") {
+      trimmedTo ??= replica.state.startOffsetAt(replica.state.end.index);
+      if (draft.control.startOffset <= trimmedTo) draft = { ...draft, isRepeated: true };
     }
     const admission = replica.state.admit(draft, request);
     if (admission.kind === "duplicate") {

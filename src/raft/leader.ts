@@ -163,7 +163,9 @@ export class Leader {
     // Entries of earlier terms do not count for a trim: they may be waiting for the room it makes.
     const from = isTrim ? Math.max(commitIndex, this.#firstIndex - 1) : commitIndex;
     const uncommitted = log.bytesBetween(from as LogIndex, log.lastIndex);
-    const bytesMax = options.uncommittedBytesMax * (isTrim ? TRIM_EXCESS : 1);
+    // Clients repeat trims that wait. These must not use up the excess before the one that helps.
+    const mayExceed = isTrim && draft.isRepeated !== true;
+    const bytesMax = options.uncommittedBytesMax * (mayExceed ? TRIM_EXCESS : 1);
     // A single draft may exceed the limit; otherwise it could never be appended.
     if (uncommitted > 0 && uncommitted + draft.bytes.length > bytesMax) {
       this.#refuse(proposalId, "overloaded");

@@ -426,6 +426,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "!topics.isChanging(topic)",
     replace: "topic !== null",
   },
+  {
+    name: "repeated-trims-use-up-the-excess",
+    breaks: "Repeated trims fill the log of a leader, which then refuses the trim that makes room.",
+    ...foundBy("test/raft/full-disks.test.ts"),
+    file: "src/raft/leader.ts",
+    find: "isTrim && draft.isRepeated !== true;",
+    replace: "isTrim;",
+  },
 ];
 
 function foundBy(file: string): Pick<Mutant, "properties" | "hunt"> {

@@ -116,6 +116,19 @@ describe("a leader", () => {
     expect(refused()).toBe(before);
   });
 
+  test("keeps room for a trim that goes further, however often others are repeated", () => {
+    const leader = new Subject("a", { options: { uncommittedBytesMax: 4000 } }).lead("b", "c");
+    const draft = controlDraft({ kind: "trim", startOffset: 3 as Offset }, 0 as WallMs);
+    for (let proposalId = 1; proposalId <= 99; proposalId++) {
+      const repeated = controlDraft({ kind: "trim", startOffset: 2 as Offset }, 0 as WallMs);
+      leader.step({ kind: "proposed", proposalId, draft: { ...repeated, isRepeated: true } });
+    }
+    const { lastIndex } = leader.status;
+    expect(lastIndex).toBeLessThan(99);
+    leader.step({ kind: "proposed", proposalId: 100, draft });
+    expect(leader.status.lastIndex).toBe(lastIndex + 1);
+  });
+
   test("accepts a trim and a deletion of a topic however many entries it has from others", () => {
     const options = { uncommittedBytesMax: 400 };
     const log = Array.from({ length: 20 }, () => 1);
