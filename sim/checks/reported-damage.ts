@@ -110,7 +110,11 @@ export class ReportedDamage implements Observer {
   noticed(node: Computer, { what, facts }: Notice): void {
     const life = this.#lives.get(node);
     if (life === undefined) return;
-    if (COMPLAINTS.has(what)) this.#checkDamaged(node, `reports ${what}`);
+    // A checkpoint is verified before it is sent, but bits may flip while its parts are read.
+    const isFromDamaged =
+      what === "snapshot-broken" &&
+      [...this.#damaged].some(({ raft }) => raft !== null && raft.self === facts["from"]);
+    if (COMPLAINTS.has(what) && !isFromDamaged) this.#checkDamaged(node, `reports ${what}`);
     const why = what === "peer-message-dropped" ? String(facts["why"]) : "";
     if (why.startsWith("another frame"))
       this.#report(node, `ignores a peer's reply: ${why}`, "peers send only committed entries");

@@ -65,6 +65,16 @@ test("a refusal because of damage needs a damaged disk", () => {
   expect(found).toEqual(["damage-real"]);
 });
 
+test("a broken snapshot needs a damaged disk, which may be that of its sender", () => {
+  const checker = started(new ReportedDamage());
+  checker.bitsRotted({ name: N2, raft: { self: "n2/a" } } as unknown as Computer);
+  for (const from of ["n2/a", "n3/b"]) {
+    const notice = { level: "warn", what: "snapshot-broken", facts: { from } } as const;
+    checker.noticed(node, notice);
+    expect(found).toEqual(from === "n2/a" ? [] : ["damage-real"]);
+  }
+});
+
 test("a node reports no more of a snapshot than it has written", () => {
   const checker = started(new ReportedProgress());
   const write = { kind: "write-at", file: incomingFile(INDEX), position: 0 };
