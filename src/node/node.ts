@@ -661,6 +661,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     }
     // The machine has thrown.
     if (this.#ending !== null) return;
+    const wasStopped = this.#phase === "stopping";
     this.#phase = "serving";
     this.#links = this.#makeLinks(opened.identity.instanceId);
     this.#founders.serves(this.#now);
@@ -697,6 +698,8 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
       tornBytes: opened.tornBytes,
     });
     this.#isRecovering = hardState.loss !== undefined;
+    // It was told to stop while it opened. It has reported what it found, and its log is closing.
+    if (wasStopped) this.#stop();
   }
 
   #makeSnapshots(links: Links): Snapshots {

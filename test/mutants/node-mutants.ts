@@ -22,6 +22,15 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replace: "if (current === null) return NEVER;",
   },
   {
+    name: "stop-forgotten-while-opening",
+    breaks: "A node that is stopped while it opens its log serves until the log is closed.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/node/stopping.test.ts"] },
+    file: "src/node/node.ts",
+    find: "if (wasStopped) this.#stop();",
+    replace: "void wasStopped;",
+  },
+  {
     name: "change-spins-before-it-gives-up",
     breaks: "A leader wakes up again and again before the last attempt of a membership change.",
     properties: [],
