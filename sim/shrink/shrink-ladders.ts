@@ -268,11 +268,13 @@ function moved(row: Row, placeOf: (target: Target) => Target | null): Row[] {
   return [changed];
 }
 
-/** Shorter limits for recovery, no final power loss, and no final changes of members. */
+/** Shorter limits for recovery; no calm time, final power loss or final changes of members. */
 export function withLessSettling(plan: Plan): Row[] {
   const shorter = SETTLE_MS.filter((ms) => ms < plan.settleMs);
   const waits = shorter.map((settleMs): Row => ({ ...plan, settleMs }));
   const { finalChanges, ...unchanged } = plan;
   if (finalChanges !== undefined) waits.unshift(unchanged);
+  const { calmAtMs, ...rough } = plan;
+  if (calmAtMs !== undefined) waits.unshift(rough);
   return plan.finalBlackout ? [{ ...plan, finalBlackout: false }, ...waits] : waits;
 }

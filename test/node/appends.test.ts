@@ -18,7 +18,7 @@ const RECORDS: Draft = { ...TRIM, kind: "records", count: 1 };
 const change = { kind: "delete", name: "orders" } as const;
 const DELETION = controlDraft({ kind: "topic", change }, 0 as WallMs);
 
-function leaderWith(full: Fault | null) {
+function leaderWith(full: Fault | null, startOffset = 0) {
   const log = new Asked();
   const proposed: string[] = [];
   const found = { kind: "partition", id: 1, startOffset: 0, endOffset: 9, keptFrom: 2 };
@@ -28,12 +28,14 @@ function leaderWith(full: Fault | null) {
       membership: { voters: ["a", "b", "c"] },
       end: { timestamp: 0, index: 20 },
       committed: { index: 0 },
+      startOffsetAt: () => startOffset,
       admit: () => ({ kind: "new" }),
       topics: { lastPartition: () => found },
     },
     settleEvents: () => {},
     read: log.read,
-    propose: (_: Instant, { kind }: Draft) => void proposed.push(kind),
+    propose: (_: Instant, { kind, isRepeated }: Draft) =>
+      void proposed.push(isRepeated ? `repeated ${kind}` : kind),
   };
   const protection = { refusal: () => full, trimRefusal: () => null };
   const clocks = { stamp: (_: Instant, made: WallMs) => made };
@@ -62,6 +64,12 @@ test("a trim and a deletion of a topic are accepted on a full disk", () => {
   for (const [nth, draft] of [RECORDS, TRIM, DELETION].entries()) request(nth, draft);
   expect(proposed).toEqual(["trim", "topic"]);
   expect(answers()).toMatchObject([{ requestId: 0, fault: { code: "disk-full" } }]);
+});
+
+test("a trim that goes no further than one in the log is proposed as repeated", () => {
+  const { request, proposed } = leaderWith(null, 5);
+  request(1, TRIM);
+  expect(proposed).toEqual(["repeated trim"]);
 });
 
 test("a trim of a topic for which the log is read is answered when leadership is lost", () => {
