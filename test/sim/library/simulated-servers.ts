@@ -383,7 +383,7 @@ class Connection {
         served.end();
       }
     };
-    if (method.kind === "unary") method.serve(caller, served as never, respond as never);
+    if (method.kind === "unary") method.serve(caller, served.request as UnaryRequest, respond);
     else method.serve(caller, served as never);
     call.whenArrived = (bytes) => {
       if (bytes === null) served.emit("end");
