@@ -49,6 +49,8 @@ export class SealedIndexes {
   readonly #blockSlots: number;
   readonly #blocks: BlockCache;
   readonly #hints = new Map<LogIndex, Position>();
+  /** Rebuilt indexes for which the disk had no room. They are read instead of their files. */
+  readonly #unwritten = new WeakMap<Segment, Uint8Array>();
   readonly #mutex = new Mutex();
   readonly #identity: Identity;
   readonly #corruptEntries: CorruptEntries;
@@ -58,7 +60,7 @@ export class SealedIndexes {
   /** How often segments have changed. */
   #changes = 0;
 
-  /** `failed` is called if the disk fails to write the index. */
+  /** `failed` is called if the disk fails to write the index, unless it is only full. */
   constructor(
     identity: Identity,
     corruptEntries: CorruptEntries,
@@ -188,7 +190,9 @@ export class SealedIndexes {
     const slots = Math.min(this.#blockSlots, segment.count - firstSlot);
     const length = slots * INDEX_SLOT_BYTES;
     const position = firstSlot * INDEX_SLOT_BYTES;
-    const block = yield* readAt(segment.indexName, position, length);
+    const block =
+      this.#unwritten.get(segment)?.slice(position, position + length) ??
+      (yield* readAt(segment.indexName, position, length));
     if (block.length < length) {
       throw new IndexMismatch(segment, SEGMENT_HEADER_BYTES as Position, "the index is short");
     }
@@ -223,15 +227,21 @@ export class SealedIndexes {
       // The segment may be gone, and its index file with it. The caller finds its entry again.
       if (changes !== this.#changes) return;
       const file = segment.indexName;
-      const parts = [table.used.slice()];
+      const slots = table.used.slice();
       try {
         yield* perform(
-          { kind: "write-at", file, position: 0 as Position, parts },
+          { kind: "write-at", file, position: 0 as Position, parts: [slots] },
           { kind: "sync", file },
         );
+        this.#unwritten.delete(segment);
       } catch (thrown) {
-        if (thrown instanceof DiskError) this.#failed(thrown);
-        throw thrown;
+        if (!(thrown instanceof DiskError)) throw thrown;
+        if (!thrown.isFull) {
+          this.#failed(thrown);
+          throw thrown;
+        }
+        // The file may stay wrong: the next start finds that out in the same way.
+        this.#unwritten.set(segment, slots);
       }
       if (segment.hasTopics) segment.topics = topics;
       this.#lastRebuilt = segment.baseIndex;

@@ -286,6 +286,15 @@ describe("an index file of a sealed segment with any content", () => {
     expect(again.refused).toMatchObject({ kind: "damaged", damage: { file } });
   });
 
+  test("is rebuilt in memory if the disk is full, and reads continue", () => {
+    const driver = reopened(image, SMALL);
+    for (const file of indexes) spoil(driver, file, 0, new Uint8Array(240).fill(9));
+    driver.disk.failure = { when: ({ kind }) => kind === "write-at", code: "ENOSPC" };
+    for (const entry of ENTRIES) expect(driver.entriesFrom(entry.index, 1)).toEqual([entry]);
+    expect(driver.allEntries()).toEqual(ENTRIES);
+    expect(driver.poisoned).toBeNull();
+  });
+
   test("is rebuilt only once for many readers at a time", () => {
     const driver = reopened(image, SMALL);
     for (const file of indexes) spoil(driver, file, 0, new Uint8Array(240).fill(9));

@@ -104,4 +104,13 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     find: 'first?.kind === "marker" ? headIn(bytes, MARKER_BYTES) : first',
     replace: "first",
   },
+  {
+    name: "rebuilt-index-needs-room",
+    breaks: "A read that rebuilds an index stops the node if the disk is full.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/log/sealed-reads.test.ts"] },
+    file: "src/log/sealed-index.ts",
+    find: "if (!thrown.isFull) {",
+    replace: "if (thrown instanceof DiskError) {",
+  },
 ];
