@@ -253,8 +253,10 @@ export class SimDisk implements Disk, DiskView {
     files.delete(file);
     if (kept !== null && content !== undefined) {
       const left = new SimFile();
-      left.write(0, [content.read(0, kept)]);
+      left.write(0, [content.cachedBytes().subarray(0, kept)]);
       left.sync();
+      // Corrupt bits stay damage. They must not become what the node wrote.
+      left.overlay(0, content.read(0, kept));
       files.set(file, left);
     }
     this.#names.replace(files);

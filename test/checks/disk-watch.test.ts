@@ -455,6 +455,19 @@ it("has the checkpoint that covers lost files (seed 1300508)", () => {
   expect([kept(1), kept(8), kept(9), kept(10)]).toEqual([3, 3, 4, null]);
 });
 
+it("still has a corrupt entry after its file was cut short behind it", () => {
+  const bench = new Bench();
+  bench.begin();
+  const end = bench.append(SEGMENT_HEADER_BYTES, first(1, 3, 0));
+  bench.append(end, entry(2, 3));
+  bench.sync(STORE);
+  bench.disk.forge(STORE, SEGMENT_HEADER_BYTES, Uint8Array.of(0xee));
+  bench.disk.crash("process");
+  bench.disk.tamper(STORE, end, false);
+  bench.watch.reload();
+  expect([bench.term(1), bench.term(2)]).toEqual([3, null]);
+});
+
 it("has the snapshot that covers files from before a loss (seed 1300680)", () => {
   const bench = new Bench();
   bench.begin();
