@@ -107,6 +107,16 @@ export class GroupModel {
       if (head === null) return;
       this.#index++;
       if (head.control?.kind === "group") this.#change(head.control.change, head);
+      else if (head.kind === "clock") this.#setBack(head);
+    }
+  }
+
+  /** A group is idle from the new log time on, so it expires when that time is a week old. */
+  #setBack({ index, timestamp }: EntryHead): void {
+    for (const versions of this.#groups.values()) {
+      const last = versions.at(-1)?.value ?? null;
+      if (last !== null && last.timestamp > timestamp)
+        versions.push({ index, value: { ...last, timestamp } });
     }
   }
 

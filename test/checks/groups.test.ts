@@ -87,6 +87,25 @@ test("Two owners in a generation, and one that begins again, are found", () => {
   expect(again.found()).toEqual(["group-owners"]);
 });
 
+test("A group expires a week after the time to which log time was set back", () => {
+  const week = 7 * 24 * 3_600_000;
+  const foundAfter = (setBackTo: number) => {
+    const found: string[] = [];
+    const report = ({ property }: Finding) => void found.push(property);
+    const committed = new CommittedLog(report);
+    const heads = headsOf(
+      { time: 2 * week, control: { kind: "group", change: generation(3, {}) } },
+      { time: setBackTo, isClock: true },
+      { time: 2 * week, control: { kind: "group", change: generation(1, { a: [0] }) } },
+    );
+    for (const head of heads) committed.extend(head, NODE, 1 as Term);
+    new GroupModel(committed, new TopicModel(committed, report), report).follow();
+    return found;
+  };
+  expect(foundAfter(week)).toEqual([]);
+  expect(foundAfter(week + 1)).toEqual(["group-owners"]);
+});
+
 test("Only the owner commits, and only in the last generation", () => {
   const [first, second] = [generation(1, { a: [0] }), generation(2, { a: [], b: [0] })];
   expect(modelOf(first, commit("a", 1, 5), second, commit("b", 2, 7)).found()).toEqual([]);
