@@ -24,6 +24,7 @@ import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import { type BackupContext, checkBackups } from "./backups.ts";
 import { Bounds } from "./bounds.ts";
 import { CommittedRecords } from "./committed-records.ts";
+import { copiesIn } from "./compacted-topics.ts";
 import { checkCursors } from "./cursors.ts";
 import { findOldRecords } from "./default-retention.ts";
 import { DiskWatch } from "./disk-watch.ts";
@@ -188,7 +189,10 @@ export class Checkers implements Observer {
       },
       checkpointed: (checkpoint, isInstall) => {
         if (isInstall) this.#installs(name, checkpoint);
-        else meaning?.checkpointed(name, checkpoint);
+        else {
+          meaning?.checkpointed(name, checkpoint);
+          this.#topicAnswers?.checkpointed(name, checkpoint.at.index);
+        }
       },
       leaves: (head, frame) => archive?.leaves(head, frame),
       trimmed: (base) => {
@@ -322,6 +326,7 @@ export class Checkers implements Observer {
       return;
     }
     if (operation.kind === "rename") this.#rest?.renamed(node, operation);
+    if (operation.kind === "read-at") this.#rest?.read(node, operation.file, operation.position);
     const isLess = disk.completed(operation);
     if ("file" in operation && operation.file === HARD_STATE_FILE) this.#losses?.noted(node, disk);
     if (isLess) safety.auditCommitted();
@@ -345,6 +350,10 @@ export class Checkers implements Observer {
     if (message === null) {
       this.#snapshots?.sent(from.name, to, frame, this.#parts().stage.now);
       this.#ledTerms?.frameSent(from, to, frame);
+      this.#topicAnswers?.received(
+        to,
+        copiesIn(frame, this.#parts().stage.plan.options.batchBytesMax),
+      );
       return;
     }
     this.#silence?.sent(from, to, message);

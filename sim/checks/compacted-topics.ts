@@ -2,10 +2,13 @@
 // that a later one replaces, or that deleted their key long ago; and a deleted key never comes
 // back.
 
+import type { FrozenBytes } from "../../src/base/bytes.ts";
 import type { ClientRequest } from "../../src/base/client-requests.ts";
 import { bodyOf, type Entry, type EntryHead, FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
 import { type Instant, type LogIndex, millis, type NodeId } from "../../src/base/ids.ts";
 import { decodeBatch } from "../../src/base/record-batch.ts";
+import { decodeFrame, FRAME_LIMITS } from "../../src/log/frame.ts";
+import { decodeMessage } from "../../src/node/wire.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import { describePartition, type PartitionModel, type TopicBatch } from "./topic-model.ts";
 import type { Finding } from "./violation.ts";
@@ -59,8 +62,10 @@ export class CompactedTopics {
   readonly #partitions = new Map<PartitionModel, Followed>();
   /** By node and partition. */
   readonly #readings = new Map<string, Reading>();
-  /** Entries that each node got from a leader that had compacted them. */
+  /** Entries that each node got from a peer that had compacted them. */
   readonly #received = new Map<NodeId, Set<LogIndex>>();
+  /** The newest checkpoint that each node ever wrote. */
+  readonly #checkpoints = new Map<NodeId, LogIndex>();
   readonly #now: () => Instant;
 
   constructor(committed: CommittedLog, now: () => Instant) {
@@ -81,7 +86,7 @@ export class CompactedTopics {
   }
 
   /**
-   * A node gets entries. Its leader may have compacted them because of later records, which this
+   * A node gets entries. Their sender may have compacted them because of later records, which this
    * node does not have yet.
    */
   received(node: NodeId, entries: readonly EntryHead[]): void {
@@ -92,6 +97,21 @@ export class CompactedTopics {
     }
   }
 
+  /** A node has written a checkpoint, and may compact its log by all entries up to `index`. */
+  checkpointed(node: NodeId, index: LogIndex): void {
+    if (index > (this.#checkpoints.get(node) ?? 0)) this.#checkpoints.set(node, index);
+  }
+
+  /**
+   * Whether entries after `last` may have removed this record on the node: a peer compacted its
+   * entry, or the node itself did before it lost its newest checkpoint.
+   */
+  #isAhead(node: NodeId, placed: Placed | null, last: number): boolean {
+    if (placed === null) return false;
+    if ((this.#checkpoints.get(node) ?? 0) > last) return true;
+    return this.#received.get(node)?.has(placed.batch.index) === true;
+  }
+
   /** What is wrong with the records of an answer from offset `from` on; null if nothing is. */
   faultOf(
     partition: PartitionModel,
@@ -99,16 +119,13 @@ export class CompactedTopics {
     entries: readonly Entry[],
   ): Pick<Finding, "property" | "facts"> | null {
     const { node, from, last, tombstoneMs, goneBefore } = fetched;
-    const received = this.#received.get(node);
     // The last entry that may have replaced this record.
-    const lastFor = (placed: Placed | null) => {
-      const isReceived = placed !== null && received?.has(placed.batch.index) === true;
-      return isReceived ? this.#committed.lastIndex : last;
-    };
+    const lastFor = (placed: Placed | null) =>
+      this.#isAhead(node, placed, last) ? this.#committed.lastIndex : last;
     // The leader sends entries without the records that were trimmed since, or deleted with their
     // topic. A node that does not know of that yet cannot tell such a gap from a compacted one.
     const isGone = (placed: Placed | null) =>
-      placed !== null && placed.offset < goneBefore && received?.has(placed.batch.index) === true;
+      placed !== null && placed.offset < goneBefore && this.#isAhead(node, placed, last);
     const { records, byKey } = this.#follow(partition);
     const present = new Set<number>();
     for (const entry of entries) {
@@ -146,10 +163,10 @@ export class CompactedTopics {
     for (let offset = from; offset < endOffset; offset++) {
       const placed = records[offset] ?? null;
       if (placed === null) return false;
-      const isReceived = this.#received.get(node)?.has(placed.batch.index) === true;
-      if (isReceived && offset < goneBefore) continue;
+      const isAhead = this.#isAhead(node, placed, last);
+      if (isAhead && offset < goneBefore) continue;
       if (this.#isTooYoung(placed, compactAfterMs)) return false;
-      const known = isReceived ? this.#committed.lastIndex : last;
+      const known = isAhead ? this.#committed.lastIndex : last;
       if (!this.#mayMiss(byKey, placed, known, tombstoneMs)) return false;
     }
     return true;
@@ -237,6 +254,17 @@ export class CompactedTopics {
     }
     return known;
   }
+}
+
+/** The entries that a message brings to a node that repairs a corrupt entry or refills a gap. */
+export function copiesIn(frame: FrozenBytes, batchBytesMax: number): readonly EntryHead[] {
+  const decoded = decodeMessage(frame, batchBytesMax);
+  if (decoded.kind !== "refill" && decoded.kind !== "frame") return [];
+  const { message } = decoded;
+  if (message.kind === "entries-reply") return message.entries;
+  if (message.kind !== "frame-reply" || typeof message.frame === "string") return [];
+  const found = decodeFrame(message.frame, 0, FRAME_LIMITS);
+  return found.kind === "entry" ? [found.entry] : [];
 }
 
 function latestOf(byKey: Followed["byKey"], key: string, last: number): Placed | null {

@@ -24,12 +24,21 @@ const SPARE = 300;
  */
 const TURNS_A_COPY = 60;
 
+/**
+ * Compaction reads the topic files for each partition, and again if the cache is too small for
+ * them. These reads may take additional turns, up to this many for each block on average.
+ */
+const READS_A_BLOCK = 8;
+
 interface Resting {
   readonly term: Term;
   frames: number;
   turns: number;
   /** Segments that were copied. */
   readonly copied: Set<string>;
+  /** Blocks of topic files that were read, and the number of these reads. */
+  readonly blocks: Set<string>;
+  reads: number;
 }
 
 export class IdleCluster {
@@ -58,7 +67,14 @@ export class IdleCluster {
     this.#areDisksFull = this.#stage.nodes.some(({ host }) => host?.status().disk.room === "full");
     for (const { name, raft, isLost, isOutside } of this.#stage.nodes)
       if (raft !== null && !isLost && !isOutside && (members?.has(name) ?? true))
-        this.#resting.set(name, { term: raft.term, frames: 0, turns: 0, copied: new Set() });
+        this.#resting.set(name, {
+          term: raft.term,
+          frames: 0,
+          turns: 0,
+          copied: new Set(),
+          blocks: new Set(),
+          reads: 0,
+        });
   }
 
   /** Removed nodes are not checked. Null while there is no leader. */
@@ -83,6 +99,13 @@ export class IdleCluster {
     if (from.endsWith(".store.tmp")) this.#resting?.get(name)?.copied.add(to);
   }
 
+  read({ name }: Computer, file: string, position: number): void {
+    const resting = this.#resting?.get(name);
+    if (resting === undefined || !file.endsWith(".topics")) return;
+    resting.blocks.add(`${file} ${position}`);
+    resting.reads++;
+  }
+
   afterTurn({ name, raft }: Computer): void {
     const resting = this.#resting?.get(name);
     if (resting === undefined) return;
@@ -98,9 +121,10 @@ export class IdleCluster {
     const { plan, now } = this.#stage;
     const heartbeats = (now - this.#since) / (plan.options.heartbeatIntervalMs * 1000);
     const most = (each: number) => Math.ceil(heartbeats * (plan.nodes - 1) * each) + SPARE;
-    for (const [name, { frames, turns, copied }] of this.#resting ?? []) {
+    for (const [name, { frames, turns, copied, blocks, reads }] of this.#resting ?? []) {
       this.#check(name, "frames", frames, most(FRAMES_A_HEARTBEAT));
-      this.#check(name, "turns", turns, most(TURNS_A_HEARTBEAT) + TURNS_A_COPY * copied.size);
+      const compacting = TURNS_A_COPY * copied.size + Math.min(reads, READS_A_BLOCK * blocks.size);
+      this.#check(name, "turns", turns, most(TURNS_A_HEARTBEAT) + compacting);
     }
   }
 

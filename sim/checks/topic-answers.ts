@@ -79,7 +79,12 @@ export class TopicAnswers {
     return this.#compacted.firstNeeded(...of);
   }
 
-  /** A node gets entries from its leader. */
+  /** As `CompactedTopics.checkpointed`. */
+  checkpointed(node: NodeId, index: LogIndex): void {
+    this.#compacted.checkpointed(node, index);
+  }
+
+  /** A node gets entries from a peer. */
   received(node: NodeId, entries: readonly EntryHead[]): void {
     this.#compacted.received(node, entries);
   }

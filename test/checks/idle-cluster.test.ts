@@ -91,6 +91,17 @@ describe("an idle cluster", () => {
     expect(findings[0]?.facts[0]).toContain("840 turns are enough");
   });
 
+  it("may read topic files for compaction, but not for ever", () => {
+    rest.recovered();
+    const [n1] = nodes as unknown as [Computer];
+    for (let left = 100; left > 0; left--) rest.read(n1, "1.topics", 0);
+    rest.read(n1, "1.store", 0);
+    for (let left = 789; left > 0; left--) rest.afterTurn(n1);
+    now = 1_000_000;
+    rest.atEnd();
+    expect(findings[0]?.facts[0]).toContain("788 turns are enough");
+  });
+
   it("is reported if its term keeps growing", () => {
     rest.recovered();
     const [n1] = nodes as unknown as [Computer & { raft: Computer["raft"] }];

@@ -155,7 +155,7 @@ test("A reader may wait on a node that got the last records already compacted", 
   const topic = { name: "a", partition: 0 };
   const requestId = 1 as RequestId;
   const place = { topic, from: 0 as Offset, bytesMax: 1, wait: true };
-  const whyAnswered = (isReceived: boolean, laterKey: number) => {
+  const whyAnswered = (isReceived: boolean, laterKey: number, checkpoint = 2) => {
     const drafts = [1, laterKey].map((key, nth) => {
       return draftOf([{ key: Uint8Array.of(key), value: Uint8Array.of(nth) }], 0 as WallMs);
     });
@@ -167,12 +167,16 @@ test("A reader may wait on a node that got the last records already compacted", 
     for (const draft of drafts) {
       answers.asked({ kind: "append", requestId, topic, draft, expectedEndOffset: null });
     }
+    answers.checkpointed(NODE, checkpoint as LogIndex);
     answers.received(NODE, [{ index: 2, isCompacted: isReceived } as unknown as EntryHead]);
     return answers.whyAnswered(NODE, { kind: "fetch", requestId, ...place }, 2, 2);
   };
   expect(whyAnswered(true, 1)).toBeNull();
   expect(whyAnswered(false, 1)).toMatch(/ends at offset 1/);
   expect(whyAnswered(true, 2)).toMatch(/ends at offset 1/);
+  // Or it compacted them itself, and then lost its newest checkpoint.
+  expect(whyAnswered(false, 1, 3)).toBeNull();
+  expect(whyAnswered(false, 2, 3)).toMatch(/ends at offset 1/);
 });
 
 test("An append is at its offset, in its partition, and only once", () => {
