@@ -32,11 +32,13 @@ interface OpenChange {
 /** An append without an answer. */
 interface OpenAppend {
   /** Null for an append that cannot be recognized in the log. */
-  readonly batch: string | null;
+  readonly batch: Batch | null;
   /** The node has taken it from its mailbox. */
   isTaken: boolean;
   /** The append's entry, if it was in the log already: then the request is a repeated one. */
   original: EntryHead | null;
+  /** An uncommitted entry of a later epoch of its producer, for which the refusal waits; or 0. */
+  fencedAt: number;
 }
 
 /** A node has answered that an append is not in the log, although its entry was there. */
@@ -85,8 +87,9 @@ export class DueAnswers {
     const open = this.#open.get(name) ?? new Map<RequestId, OpenAppend>();
     // Each partition of a topic has producers of its own.
     const isKnown = request.draft.producerId !== 0 && request.topic === undefined;
-    const batch = isKnown ? nameOfBatch(request.draft) : null;
-    this.#open.set(name, open.set(request.requestId, { batch, isTaken: false, original: null }));
+    const batch = isKnown ? request.draft : null;
+    const append: OpenAppend = { batch, isTaken: false, original: null, fencedAt: 0 };
+    this.#open.set(name, open.set(request.requestId, append));
   }
 
   afterTurn(node: Computer): void {
@@ -124,10 +127,10 @@ export class DueAnswers {
     for (const append of open.values()) {
       if (!append.isTaken && !isEmpty) continue;
       const { batch } = append;
-      if (!append.isTaken && batch !== null) append.original = this.#findUncommitted(raft, batch);
+      if (!append.isTaken && batch !== null) this.#take(append, batch, raft);
       append.isTaken = true;
-      const index = batch === null ? null : this.#committedAt(batch);
-      if (index === null || index > raft.commitIndex) continue;
+      const index = batch === null ? null : this.#committedAt(nameOfBatch(batch));
+      if (index === null || Math.max(index, append.fencedAt) > raft.commitIndex) continue;
       const first = `${name} has committed ${this.#committed.describe(index)}`;
       const second = "the client that appended it still waits for the answer";
       this.#report({ property: "answer-prompt", facts: [first, second], node: name });
@@ -156,12 +159,22 @@ export class DueAnswers {
     }
   }
 
-  /** The batch in the uncommitted part of a node's log. */
-  #findUncommitted({ lastIndex, lastTerm, commitIndex }: RaftStatus, batch: string) {
+  #take(append: OpenAppend, { producerId, epoch, sequence }: Batch, raft: RaftStatus): void {
+    const find = (isIt: (head: EntryHead) => boolean) =>
+      this.#findUncommitted(raft, (head) => head.producerId === producerId && isIt(head));
+    append.original = find((head) => head.epoch === epoch && head.sequence === sequence);
+    append.fencedAt = find((head) => head.epoch > epoch)?.index ?? 0;
+  }
+
+  /** The last such batch in the uncommitted part of a node's log. */
+  #findUncommitted(
+    { lastIndex, lastTerm, commitIndex }: RaftStatus,
+    isIt: (head: EntryHead) => boolean,
+  ) {
     for (let index = lastIndex; index > commitIndex; index--) {
       const term = this.#lineage.termAt(index, lastTerm);
       const head = term === null ? null : this.#lineage.find(index, term);
-      if (head !== null && hasBatch(head) && nameOfBatch(head) === batch) return head;
+      if (head !== null && hasBatch(head) && isIt(head)) return head;
     }
     return null;
   }

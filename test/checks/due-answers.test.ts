@@ -10,7 +10,7 @@ import type { Computer } from "../../sim/observe/observer.ts";
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import type { FaultCode } from "../../src/base/faults.ts";
 import { after, type Instant, millis, type RequestId, type Term } from "../../src/base/ids.ts";
-import { first, N1, status } from "./cluster.ts";
+import { entry, first, N1, status } from "./cluster.ts";
 
 const BATCH = { producerId: 7, epoch: 1, sequence: 0 };
 const { frame: _, ...HEAD } = { ...first(1, 1, 0), ...BATCH };
@@ -68,6 +68,17 @@ test("no append waits where everything is committed", () => {
   answers.afterTurn(node(1));
   expect(found()).toEqual([]);
   answers.afterTurn(node(2));
+  expect(found()).toEqual(["answer-prompt"]);
+});
+
+test("a late copy of an append waits for the entry that fences its producer", () => {
+  const { frame: __, ...fencing } = { ...entry(2, 1), ...BATCH, epoch: 2 };
+  lineage.see(fencing, N1, "sent");
+  committed.extend(HEAD, N1, 1 as Term);
+  asks(1);
+  answers.afterTurn(node(1));
+  expect(found()).toEqual([]);
+  answers.afterTurn(node(2, 1));
   expect(found()).toEqual(["answer-prompt"]);
 });
 
