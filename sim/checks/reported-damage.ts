@@ -2,11 +2,16 @@
 // rebuilds an index, or gets an entry or a snapshot again. That would hide code which writes or
 // reads the wrong bytes.
 
+import type { FrozenBytes } from "../../src/base/bytes.ts";
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
+import type { NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { baseOfIndex, indexOfCheckpoint, storeFile } from "../../src/log/file-names.ts";
 import type { LogStatus } from "../../src/log/protocol.ts";
+import { isFrameType } from "../../src/node/frame-wire.ts";
+import { decodeMessage } from "../../src/node/wire.ts";
+import type { Lane } from "../../src/ports/network.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 
 /** Events that only a damaged disk explains. */
@@ -121,6 +126,12 @@ export class ReportedDamage implements Observer {
     if (what !== "log-has-holes" && what !== "holes-filled") return;
     life.fetches.clear();
     life.known = node.host?.log().corrupt ?? [];
+  }
+
+  /** The receiver cannot tell a frame that left damaged from one that the network damaged. */
+  frameSent(from: Computer, to: NodeId, _lane: Lane, frame: FrozenBytes): void {
+    if (!isFrameType(frame[1] ?? 0) || decodeMessage(frame, 0).kind !== "malformed") return;
+    this.#report(from, `sends ${to} a damaged frame`, "peers send only intact entries");
   }
 
   offered(node: Computer, request: ClientRequest): void {

@@ -3,6 +3,7 @@
 
 import { type FrozenBytes, getU64, writeU64 } from "../base/bytes.ts";
 import { isCount, type LogIndex, type Term } from "../base/ids.ts";
+import { decodeFrame, FRAME_LIMITS } from "../log/frame.ts";
 import { beginHead, type RouteBytes, sealHead } from "./wire-head.ts";
 
 export type FrameMessage =
@@ -43,7 +44,7 @@ export function isFrameType(type: number): boolean {
   return type === FRAME_REQUEST || type === FRAME_REPLY;
 }
 
-/** The message; null when it is malformed. Its frame is a view and was not checked. */
+/** The message; null when it is malformed. Its frame is a view. */
 export function decodeFrameMessage(
   type: number,
   fields: DataView,
@@ -59,6 +60,13 @@ export function decodeFrameMessage(
   if (state > FOLLOWS || (state !== FOLLOWS && bytes.length !== headLength)) return null;
   if (isRequest) return { kind: "frame-request", index, term };
   const follows = bytes.subarray(headLength) as FrozenBytes;
+  if (state === FOLLOWS && !isIntact(follows)) return null;
   const frame = state === FOLLOWS ? follows : state === LATER ? "later" : "trimmed";
   return { kind: "frame-reply", index, term, frame };
+}
+
+/** The checksum of the message's head does not cover the frame, so its own checksums must. */
+function isIntact(frame: FrozenBytes): boolean {
+  const decoded = decodeFrame(frame, 0, FRAME_LIMITS);
+  return decoded.kind === "entry" && decoded.length === frame.length;
 }

@@ -12,11 +12,13 @@ import { planOf } from "../../sim/plan/plan.ts";
 import { concat, freeze } from "../../src/base/bytes.ts";
 import type { Answer } from "../../src/base/client-requests.ts";
 import type { DiskOperation } from "../../src/base/disk.ts";
-import type { Instant, LogIndex } from "../../src/base/ids.ts";
+import type { Instant, LogIndex, Term } from "../../src/base/ids.ts";
 import { incomingFile, topicFile } from "../../src/log/file-names.ts";
+import { encodeFrame } from "../../src/node/frame-wire.ts";
 import { encodeSnapshot } from "../../src/node/snapshot-wire.ts";
 import { RouteBytes } from "../../src/node/wire-head.ts";
-import { N1, N2 } from "./cluster.ts";
+import { entry, N1, N2 } from "./cluster.ts";
+import { frameOf } from "./frames.ts";
 
 const DONE = { kind: "done" } as const;
 const INDEX = 7 as LogIndex;
@@ -72,6 +74,17 @@ test("a broken snapshot needs a damaged disk, which may be that of its sender", 
     const notice = { level: "warn", what: "snapshot-broken", facts: { from } } as const;
     checker.noticed(node, notice);
     expect(found).toEqual(from === "n2/a" ? [] : ["damage-real"]);
+  }
+});
+
+test("a node sends only intact frames to a peer that repairs an entry", () => {
+  const checker = started(new ReportedDamage());
+  const route = new RouteBytes({ clusterId: "0".repeat(32), from: N1, to: N2 });
+  const intact = freeze(frameOf(entry(7, 3)));
+  for (const frame of [intact, freeze(intact.slice(0, -1))]) {
+    const parts = encodeFrame(route, { kind: "frame-reply", index: INDEX, term: 3 as Term, frame });
+    checker.frameSent(node, N2, "bulk", freeze(concat(parts)));
+    expect(found).toEqual(frame === intact ? [] : ["damage-real"]);
   }
 });
 

@@ -101,7 +101,7 @@ function peerFrames(): Uint8Array[] {
       ...{ kind: "digest", firstIndex: index(5), lastIndex: index(9), digest: 7, asks: true },
     }),
     encodeFrame(route, { kind: "frame-request", index: index(9), term: term(2) }),
-    ...(["later", "trimmed", freeze(new Uint8Array(40))] as const).map((frame) =>
+    ...(["later", "trimmed", entryBytes().frame] as const).map((frame) =>
       encodeFrame(route, { kind: "frame-reply", index: index(9), term: term(2), frame }),
     ),
   ].map((parts) => concat(parts));

@@ -255,6 +255,15 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     knownSeed: 1,
   },
   {
+    name: "frame-reply-not-verified",
+    breaks: "A frame that the network damaged is reported as a wrong message of its sender.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/node/wire.test.ts"] },
+    file: "src/node/frame-wire.ts",
+    find: "  if (state === FOLLOWS && !isIntact(follows)) return null;\n",
+    replace: "",
+  },
+  {
     name: "founded-before-all-greeted",
     breaks: "A founder does not wait for nodes that have not greeted it yet.",
     source: "two clusters of one list",

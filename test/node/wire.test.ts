@@ -239,14 +239,17 @@ test.each<FrameMessage>([
     kind: "frame-reply",
     index: 7 as LogIndex,
     term: 3 as Term,
-    frame: freeze(new Uint8Array(40).fill(7)),
+    frame: entryAfter(LOG_START, "a record").frame,
   },
 ])("a message about one entry's frame is decoded as it was encoded: %#", (message) => {
   const frame = freeze(concat(encodeFrame(route, message)));
   expect(decodeMessage(frame, 0)).toEqual({ kind: "frame", route: route.route, message });
   const longer = freeze(concat([frame, Uint8Array.of(1)]));
-  const isFrame = message.kind === "frame-reply" && typeof message.frame !== "string";
-  expect(decodeMessage(longer, 0).kind).toBe(isFrame ? "frame" : "malformed");
+  expect(decodeMessage(longer, 0).kind).toBe("malformed");
+  for (let at = 0; at < frame.length; at++) {
+    const damaged = freeze(frame.map((byte, nth) => (nth === at ? byte ^ 1 : byte)));
+    expect(decodeMessage(damaged, 0).kind, `byte ${at}`).toBe("malformed");
+  }
 });
 
 test("a hello has versions, instance, lane, address and whether its sender waits", () => {
