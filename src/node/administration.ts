@@ -107,7 +107,7 @@ export class Administration {
   dialMembers(now: Instant, links: Links): void {
     const { membership } = this.#replica.state;
     this.#changes.follow(membership);
-    links.setMembers(now, [...addressesOf(membership), ...this.#changes.addresses]);
+    links.setMembers(now, addressesOf(membership), this.#changes.addresses);
   }
 
   #transferred(requestId: RequestId, verdict: TransferVerdict): void {

@@ -139,6 +139,8 @@ export class Links {
   readonly #doubles = new DuplicateProcesses();
   #contacts: readonly MemberAddress[];
   #members: readonly MemberAddress[] = [];
+  /** Addresses at which a change of members waits for an answer. */
+  #awaited: readonly MemberAddress[] = [];
   #hints: readonly MemberAddress[] = [];
   #isClosed = false;
   #nextLink = 2;
@@ -245,10 +247,18 @@ export class Links {
     }
   }
 
-  /** Dials the addresses of this membership from now on, and no longer those of the last. */
-  setMembers(now: Instant, members: readonly MemberAddress[]): void {
-    if (isSame(members, this.#members)) return;
+  /**
+   * Dials the addresses of this membership from now on, and no longer those of the last. `awaited`
+   * are those at which a change of members waits for an answer.
+   */
+  setMembers(
+    now: Instant,
+    members: readonly MemberAddress[],
+    awaited: readonly MemberAddress[] = [],
+  ): void {
+    if (isSame(members, this.#members) && isSame(awaited, this.#awaited)) return;
     this.#members = members;
+    this.#awaited = awaited;
     this.#follow(now);
   }
 
@@ -445,7 +455,7 @@ export class Links {
     this.#deadline = null;
     if (this.#isClosed) return;
     const { self, unknownDialersMax } = this.#options;
-    const known = [...this.#contacts, ...this.#members, ...this.#hints];
+    const known = [...this.#contacts, ...this.#members, ...this.#awaited, ...this.#hints];
     const unknownDialers = this.#accepted.addresses.filter((dialer) => !includes(known, dialer));
     const wanted = [...known, ...unknownDialers.slice(0, unknownDialersMax)].filter(
       ({ id, address }) => {
@@ -486,9 +496,14 @@ export class Links {
     }));
   }
 
-  /** Whether the node that last answered at this address now has a link at another one. */
+  /**
+   * Whether a link at another address, to the node that last answered here, makes this one
+   * needless. That node keeps one link of each lane, so two would replace each other in turn.
+   */
   #isElsewhere({ peer, lane, target }: Outgoing): boolean {
     if (peer === null) return false;
+    // A change of members needs a hello from this very address, on the control lane.
+    if (lane === "control" && includes(this.#awaited, target)) return false;
     return this.#outgoing.some((other) => {
       const isUp = other.state === "up" && other.peer === peer && other.lane === lane;
       return isUp && other.target !== target;

@@ -264,6 +264,15 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replace: "",
   },
   {
+    name: "awaited-address-not-dialed",
+    breaks: "A node cannot be added at an address while it is linked at another one.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/node/links.test.ts"] },
+    file: "src/node/links.ts",
+    find: '    if (lane === "control" && includes(this.#awaited, target)) return false;\n',
+    replace: "",
+  },
+  {
     name: "founded-before-all-greeted",
     breaks: "A founder does not wait for nodes that have not greeted it yet.",
     source: "two clusters of one list",

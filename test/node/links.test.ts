@@ -414,6 +414,24 @@ describe("an address that is dialed", () => {
       take(links).dials.filter(({ peer, address }) => peer === b && address === "b:1"),
     ).toEqual([]);
   });
+
+  test("that a change of members waits for is dialed although the member is linked at another", () => {
+    const links = linksOfA();
+    const dialedAt = (ms: number) => {
+      links.alarm(at(ms));
+      const dials = take(links).dials.filter(({ peer }) => peer === b);
+      return dials.map(({ address, lane }) => `${address} ${lane}`);
+    };
+    answer(links, 0, HELLO);
+    const former = [links.routeTo(memberB, "control"), links.routeTo(memberB, "bulk")];
+    const members = [{ id: b, address: "b:2" }];
+    links.setMembers(at(1), members);
+    answer(links, 1, HELLO);
+    for (const route of former) links.closed(at(2), route?.link as LinkId, "replaced");
+    expect(dialedAt(30)).toEqual([]);
+    links.setMembers(at(31), members, [{ id: b, address: "b:1" }]);
+    expect(dialedAt(70)).toEqual(["b:1 control"]);
+  });
 });
 
 describe("a hello", () => {
