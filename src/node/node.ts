@@ -698,7 +698,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
       tornBytes: opened.tornBytes,
     });
     this.#isRecovering = hardState.loss !== undefined;
-    // It was told to stop while it opened. It has reported what it found, and its log is closing.
+    // It was asked to stop while it opened. It has reported what it found, and its log is closing.
     if (wasStopped) this.#stop();
   }
 

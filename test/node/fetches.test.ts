@@ -198,7 +198,7 @@ test.each([true, false])(
   },
 );
 
-test("a fetch that waits is told that its records were trimmed, also if no later ones exist", () => {
+test("a fetch that waits fails when its records are trimmed, also if no later ones exist", () => {
   const orders = { id: 3, keptFrom: 30, startOffset: 0, endOffset: 6 };
   const topic = { name: "orders", partition: 0 };
   topics.set("orders", orders as unknown as ReadablePartition);

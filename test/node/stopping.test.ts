@@ -1,4 +1,4 @@
-// A node that is told to stop takes no more requests, whatever it was doing.
+// A node that was asked to stop takes no more requests, whatever it was doing.
 
 import { expect, test } from "vitest";
 import type { Micros, RequestId } from "../../src/base/ids.ts";
