@@ -129,6 +129,7 @@ export class SeedRunnerProcess {
         if (seconds === this.#patienceSeconds) fall(ENDLESS, `no end in ${seconds} s`);
       }, 1000);
       const fall = (property: string, message: string) => {
+        settle();
         this.stop();
         reject(new Fallen(property, message));
       };
@@ -138,7 +139,6 @@ export class SeedRunnerProcess {
         child.stderr?.off("data", listen);
       };
       const died = (code: number | null) => {
-        settle();
         fall(
           FALLEN,
           /^\w*(?:Error|Violation).*$/m.exec(said)?.[0] ?? `exit ${code ?? "by signal"}`,
