@@ -362,6 +362,11 @@ export class Log implements Machine<LogEvent, LogOutput> {
     return Math.max(sealedIndex, newestIndex, lastOfTopic) as LogIndex;
   }
 
+  /** Frame bytes that wait for the disk. */
+  get backlogBytes(): number {
+    return this.#opened?.writer.backlogBytes ?? 0;
+  }
+
   /** Whether there is room for more entries. */
   get room(): LogRoom {
     return this.#room;

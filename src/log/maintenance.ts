@@ -292,11 +292,13 @@ export class Maintenance {
       const checkpoint = this.#nextCheckpoint;
       if (checkpoint !== null) yield* this.#writeCheckpoint(checkpoint);
       if (this.#parts.space.isFull) yield* this.#maybeNoteTrim();
+      const start = this.#start;
       const base = yield* this.#nextBase();
       if (base !== null) yield* this.#trim(base);
       yield* this.#dropTrimmed();
       if (this.#installing === 0) yield* this.#removeRemains();
       if (this.#installing === 0) yield* this.#removeSurplus();
+      if (checkpoint !== null && this.#start !== start) yield* this.#maybeWriteAgain(checkpoint);
       if (this.#installing === 0 && !this.#parts.isAmidCopies())
         yield* this.#parts.catalogue.update();
       if (this.#installing === 0) yield* this.#saveCaches();
@@ -316,8 +318,19 @@ export class Maintenance {
     yield* saveTopics(segments);
   }
 
+  /**
+   * A trim has freed space, so a checkpoint that found no room may fit now. A newer one cannot take
+   * its place, because it may cover records that are not trimmed.
+   */
+  *#maybeWriteAgain(checkpoint: Checkpoint): Flow<void> {
+    const isWritten = checkpoint.at.index <= this.#parts.checkpoints.newestIndex;
+    if (isWritten || this.#installing > 0 || !this.#freesSegment(checkpoint.at)) return;
+    yield* this.#writeCheckpoint(checkpoint);
+    this.#hasWork = true;
+  }
+
   *#writeCheckpoint(checkpoint: Checkpoint): Flow<void> {
-    this.#nextCheckpoint = null;
+    if (this.#nextCheckpoint === checkpoint) this.#nextCheckpoint = null;
     const { options, checkpoints, segments } = this.#parts;
     const { at, state } = checkpoint;
     const known = trimmedIn(options, state);

@@ -4,13 +4,16 @@
 import { assert } from "../base/assert.ts";
 import { concat, type FrozenBytes, freeze } from "../base/bytes.ts";
 import { bodyOf } from "../base/entry.ts";
-import { type LogIndex, NO_INDEX } from "../base/ids.ts";
+import { after, type Instant, type LogIndex, millis, NEVER, NO_INDEX } from "../base/ids.ts";
 import type { LogOpened, LogRead } from "../log/protocol.ts";
 import { checkBytes, checkNothing, type StateMachine } from "../state/state-machine.ts";
 import type { ReadPlace } from "./replica.ts";
 
 /** Frame bytes applied in one turn, so that a turn does not take too long. */
 const APPLY_BYTES_MAX = 256 * 1024;
+
+/** Time until a read that failed is repeated. */
+const AGAIN_AFTER = millis(250);
 
 /**
  * Precedes the machine's own bytes in a checkpoint; without a machine there are no bytes at all.
@@ -24,8 +27,10 @@ export class Applier {
   readonly #machine: StateMachine;
   readonly #failed: MachineFailed;
   #appliedIndex: LogIndex = NO_INDEX;
-  /** Stays true when a committed entry could not be read, so that the machine never skips one. */
   #isReading = false;
+  #isStopped = false;
+  #isWaiting = false;
+  #againAt: Instant = NEVER;
   /** The read under way is older than the snapshot that replaced the machine. */
   #skipping = false;
 
@@ -39,9 +44,24 @@ export class Applier {
     return this.#appliedIndex;
   }
 
+  /** Whether the last read has failed. The machine never skips an entry, so it waits for it. */
+  get isWaiting(): boolean {
+    return this.#isWaiting;
+  }
+
+  /** When a read that failed is repeated. */
+  get deadline(): Instant {
+    return this.#againAt;
+  }
+
+  alarm(now: Instant): void {
+    if (now >= this.#againAt) this.#againAt = NEVER;
+  }
+
   /** The next entries to read; null when all committed ones are applied or being read. */
   nextRead(commitIndex: LogIndex): ReadPlace | null {
     if (this.#isReading || this.#appliedIndex >= commitIndex) return null;
+    if (this.#isStopped || this.#againAt !== NEVER) return null;
     this.#skipping = false;
     this.#isReading = true;
     return {
@@ -52,10 +72,15 @@ export class Applier {
   }
 
   /** Applies the entries of the last read. */
-  apply(read: LogRead): void {
-    if (read.kind === "failed" && !this.#skipping) return;
+  apply(read: LogRead, now: Instant): void {
     this.#isReading = false;
-    if (this.#skipping || read.kind === "failed") return;
+    if (this.#skipping || this.#isStopped) return;
+    this.#isWaiting = read.kind === "failed";
+    if (read.kind === "failed") {
+      // The log may be busy, or a peer may restore the entry.
+      this.#againAt = after(now, AGAIN_AFTER);
+      return;
+    }
     for (const entry of read.entries) {
       assert(entry.index === this.#appliedIndex + 1, "entries are applied in order", entry.index);
       const isApplied =
@@ -90,8 +115,7 @@ export class Applier {
 
   /** Stops applying, because entries are missing for good. */
   stop(): void {
-    this.#isReading = true;
-    this.#skipping = false;
+    this.#isStopped = true;
   }
 
   /** The machine as of `appliedIndex`, for a checkpoint; null when it failed. */

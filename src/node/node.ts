@@ -191,7 +191,8 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
 
   get deadline(): Instant {
     if (this.#phase !== "serving") return NEVER;
-    return earlier(this.#background.deadline, this.#replica.deadline);
+    const deadline = earlier(this.#background.deadline, this.#replica.deadline);
+    return this.#applier === null ? deadline : earlier(deadline, this.#applier.deadline);
   }
 
   step(now: Instant, event: NodeEvent): void {
@@ -238,6 +239,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
         if (this.#phase !== "serving") return;
         this.#background.alarm(now);
         this.#replica.alarm(now);
+        this.#applier?.alarm(now);
         return;
       case "wall":
         this.#clocks.ownReported(now, event.wall, this.#replica.state.membership);
@@ -618,6 +620,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
   /** Reads what the user's state machine has not applied yet, one read at a time. */
   #apply(applier: Applier): void {
     if (this.#phase !== "serving") return;
+    this.#replica.maybeWriteCheckpoint();
     // A checkpoint holds the state and the user's state machine as of the same entry.
     const awaits = this.#replica.checkpointAwaits;
     if (awaits === applier.appliedIndex) {
@@ -625,9 +628,17 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
       if (saved === null) return;
       this.#replica.finishCheckpoint(saved);
     }
-    const upTo = this.#replica.checkpointAwaits ?? this.#replica.state.committed.index;
-    const place = applier.nextRead(upTo);
-    if (place !== null) this.#replica.read(this.#now, place, (read) => applier.apply(read));
+    const place = applier.nextRead(this.#replica.applyUpTo());
+    if (place === null) return;
+    this.#replica.read(this.#now, place, (read, now) => {
+      const { isWaiting } = applier;
+      applier.apply(read, now);
+      if (applier.isWaiting === isWaiting) return;
+      const index = applier.appliedIndex + 1;
+      if (isWaiting) this.#output.notice("info", "machine-goes-on", {});
+      else if (read.kind === "failed")
+        this.#output.notice("warn", "machine-waits", { index, why: read.fault.code });
+    });
   }
 
   checkpointTaken(): void {

@@ -182,6 +182,10 @@ export class Replica {
   #checkpointIndex: LogIndex = NO_INDEX;
   /** The state of a checkpoint that waits until the user's state machine has applied as much. */
   #awaited: StateAt | null = null;
+  /** A checkpoint with the user's state machine that waits until its entries are durable here. */
+  #held: Extract<LogEvent, { kind: "checkpoint" }> | null = null;
+  /** The user's state machine may have applied the entries up to here. */
+  #applicableIndex = NO_INDEX;
   /** Whether a user's own state machine applies the log. */
   readonly hasMachine: boolean;
   readonly #diskPatience: Micros;
@@ -698,6 +702,7 @@ export class Replica {
     this.#follow(restored.committedMembership);
     this.#checkpointIndex = at.index;
     this.#awaited = null;
+    this.#held = null;
     this.#trimmedOffset = restored.startOffset;
     this.#keptFrom = restored.topics.keptFrom;
     this.#listener.stateReplaced(restored);
@@ -737,11 +742,11 @@ export class Replica {
 
   #maybeCheckpoint(): void {
     const isDue = this.#checkpointDue || this.#log.awaitsCheckpoint;
-    if (!isDue || this.#awaited !== null) return;
-    const index = this.#checkpointableIndex;
+    if (!isDue || this.#awaited !== null || this.#held !== null) return;
+    // The user's state machine may already have applied entries that are not durable here. A disk
+    // that is always behind would never get a checkpoint if this waited for it.
+    const index = Math.max(this.#checkpointableIndex, this.#applicableIndex) as LogIndex;
     if (index <= this.#checkpointIndex) return;
-    // The user's state machine may already have applied entries that are not durable here.
-    if (this.hasMachine && index < this.#state.committed.index) return;
     this.#checkpointDue = false;
     this.#checkpointIndex = index;
     this.#awaited = this.#state.stateAt(index);
@@ -778,13 +783,34 @@ export class Replica {
     return this.#awaited?.at.index ?? null;
   }
 
+  /**
+   * The last entry that the user's state machine may apply now. It stays near the disk: a machine
+   * cannot go back, so on a full disk no checkpoint could cover the segments between the two.
+   */
+  applyUpTo(): LogIndex {
+    if (this.#awaited !== null) return this.#awaited.at.index;
+    const isNear = this.#log.backlogBytes <= this.#options.segmentBytesMax / 2;
+    const index = isNear ? this.#state.committed.index : this.#checkpointableIndex;
+    if (index > this.#applicableIndex) this.#applicableIndex = index;
+    return this.#applicableIndex;
+  }
+
   /** `machine` is the user's state machine as of `checkpointAwaits`. */
   finishCheckpoint(machine: FrozenBytes): void {
     const awaited = this.#awaited;
     assert(awaited !== null, "a checkpoint is finished once");
     this.#awaited = null;
     const state = encodeStateAt(awaited, machine);
-    this.#log.step(this.#now, { kind: "checkpoint", at: awaited.at, state });
+    this.#held = { kind: "checkpoint", at: awaited.at, state };
+    this.maybeWriteCheckpoint();
+  }
+
+  /** Hands a finished checkpoint to the log once the entries that it covers are durable. */
+  maybeWriteCheckpoint(): void {
+    const held = this.#held;
+    if (held === null || held.at.index > this.#log.durableIndex) return;
+    this.#held = null;
+    this.#log.step(this.#now, held);
     this.#listener.checkpointTaken();
   }
 

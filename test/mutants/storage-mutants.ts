@@ -434,6 +434,31 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "isTrim && draft.isRepeated !== true;",
     replace: "isTrim;",
   },
+  {
+    name: "large-checkpoint-not-tried-after-a-trim",
+    breaks: "A checkpoint does not get the room that a trim has freed, and trimmed segments stay.",
+    ...foundBy("test/node/machine-and-trims.test.ts"),
+    file: "src/log/maintenance.ts",
+    find: "if (isWritten || this.#installing > 0",
+    replace: "if (isWritten || this.#installing >= 0",
+  },
+  {
+    name: "machine-stops-at-a-failed-read",
+    breaks: "After one failed read a state machine gets no more entries, and no trim frees space.",
+    ...foundBy("test/node/machine-and-trims.test.ts"),
+    file: "src/node/applier.ts",
+    find: "this.#againAt = after(now, AGAIN_AFTER);",
+    replace: "this.#isStopped = true;",
+  },
+  {
+    name: "no-checkpoint-while-the-disk-is-behind",
+    breaks:
+      "A member with a state machine takes no checkpoint while it catches up, and stays full.",
+    ...foundBy("test/sim/full-disk-machine.test.ts"),
+    file: "src/node/replica.ts",
+    find: "const isNear = this.#log.backlogBytes <= this.#options.segmentBytesMax / 2;",
+    replace: "const isNear = true;",
+  },
 ];
 
 function foundBy(file: string): Pick<Mutant, "properties" | "hunt"> {

@@ -4,11 +4,12 @@ import { describe, expect, test } from "vitest";
 
 import { freeze } from "../../src/base/bytes.ts";
 import { LOG_START } from "../../src/base/entry.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
+import type { Instant, LogIndex } from "../../src/base/ids.ts";
 import { Applier } from "../../src/node/applier.ts";
 import type { StateMachine } from "../../src/state/state-machine.ts";
 import { entriesAfter } from "../log/driver.ts";
 
+const NOW = 0 as Instant;
 /** The second and the third have records. */
 const ENTRIES = entriesAfter(LOG_START, 1, 3);
 const sound: StateMachine = {
@@ -30,7 +31,7 @@ test("a machine that a snapshot replaces during a read gets no entry of that rea
   const { applier } = withMachine({ apply: ({ index }) => void received.push(index) });
   expect(applier.nextRead(3 as LogIndex)).not.toBeNull();
   expect(applier.maybeRestore(5 as LogIndex, freeze(Uint8Array.of(1, 0)))).toBe(true);
-  applier.apply({ kind: "entries", readId: 1, entries: ENTRIES });
+  applier.apply({ kind: "entries", readId: 1, entries: ENTRIES }, NOW);
   expect([received, applier.appliedIndex]).toEqual([[], 5]);
   expect(applier.nextRead(7 as LogIndex)).toMatchObject({ from: { index: 6 }, lastIndex: 7 });
 });
@@ -45,7 +46,7 @@ describe("a machine that", () => {
       },
     });
     expect(applier.nextRead(3 as LogIndex)).not.toBeNull();
-    applier.apply({ kind: "entries", readId: 1, entries: ENTRIES });
+    applier.apply({ kind: "entries", readId: 1, entries: ENTRIES }, NOW);
     expect([received, failures, applier.appliedIndex]).toEqual([[2], ["apply: no"], 2]);
     expect(applier.nextRead(3 as LogIndex)).toBeNull();
   });
@@ -53,7 +54,7 @@ describe("a machine that", () => {
   test("returns a promise from apply is refused", () => {
     const apply = (async () => undefined) as unknown as StateMachine["apply"];
     const { applier, failures } = withMachine({ apply });
-    applier.apply({ kind: "entries", readId: 1, entries: ENTRIES });
+    applier.apply({ kind: "entries", readId: 1, entries: ENTRIES }, NOW);
     expect(failures).toMatchObject([expect.stringMatching(/^apply: it returned a promise/)]);
   });
 

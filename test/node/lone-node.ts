@@ -11,6 +11,7 @@ import { createNode } from "../../src/node/create-node.ts";
 import type { NodeHost, Recorder } from "../../src/node/ports.ts";
 import type { NodeOptions } from "../../src/node/protocol.ts";
 import type { Disk } from "../../src/ports/disk.ts";
+import type { StateMachine } from "../../src/state/state-machine.ts";
 import { SETTINGS } from "./node-options.ts";
 
 const self = "a" as NodeId;
@@ -28,12 +29,14 @@ export interface LoneNode {
   readonly recorder?: Recorder;
   /** Called before the node starts. */
   readonly before?: (host: NodeHost) => void;
+  readonly machine?: StateMachine;
   readonly micros?: number;
   readonly options?: Partial<NodeOptions>;
 }
 
 /** It founds its cluster and elects itself within the first second, if nothing prevents that. */
-export function runAlone({ wrap, recorder, before, micros = 1_000_000, options }: LoneNode) {
+export function runAlone(node: LoneNode) {
+  const { wrap, recorder, before, machine = null, micros = 1_000_000, options } = node;
   const timeline = new Timeline();
   const profile = { operationMeanMicros: 40, syncMeanMicros: 1000, slowPerMille: 0 };
   const disk = new SimDisk(timeline, { ...profile, capacityBytes: 0 }, new Prng("disk"), {
@@ -61,7 +64,7 @@ export function runAlone({ wrap, recorder, before, micros = 1_000_000, options }
       prng: new Prng("node"),
       recorder: recorder ?? null,
       crashPoints: null,
-      machine: null,
+      machine,
       stopped: () => undefined,
     },
   );
