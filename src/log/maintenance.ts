@@ -315,7 +315,8 @@ export class Maintenance {
       yield* saveIndexes(segments.ended, newestIndex);
       segments.release(newestIndex);
     }
-    yield* saveTopics(segments);
+    // What is left of a released reserve is needed for trims.
+    if (!this.#parts.space.lacksReserve) yield* saveTopics(segments);
   }
 
   /**

@@ -166,13 +166,12 @@ export class LogProtection {
   /**
    * A trim makes room, so it is accepted on a full disk when it can be written: with the log's
    * reserve, or because other members have room. A second trim is refused when it could only wait
-   * behind the first.
+   * behind the first. Other entries are no reason: without a reserve they wait for a trim.
    */
   trimRefusal(): Fault | null {
     const { room, state, self } = this.#replica;
     if (room !== "full" || hasOtherVoters(state.membership, self)) return null;
-    const isWaiting = state.end.index > state.committed.index;
-    const mayWait = !isWaiting || this.#replica.logStatus().isReserved;
+    const mayWait = !this.#replica.isFreeing || this.#replica.logStatus().isReserved;
     return mayWait ? null : { code: "disk-full" };
   }
 

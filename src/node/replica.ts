@@ -6,7 +6,7 @@ import { assert } from "../base/assert.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../base/bytes.ts";
 import type { TopicPlace } from "../base/client-requests.ts";
 import { type Membership, memberId, NO_MEMBERS } from "../base/cluster-members.ts";
-import { controlDraft } from "../base/control.ts";
+import { controlDraft, makesRoom } from "../base/control.ts";
 import {
   type Draft,
   type Entry,
@@ -196,6 +196,8 @@ export class Replica {
   #mayTrim = false;
   /** The last entry without which the cluster cannot continue; see blockedUrgentIndex. */
   #urgentIndex = NO_INDEX;
+  /** The last entry that frees space, such as a trim. */
+  #freeingIndex = NO_INDEX;
   /** The log was requested to drop the records before this offset. */
   #trimmedOffset = 0 as Offset;
   /** The log keeps the entries from here on, because topics need them; null without topics. */
@@ -347,6 +349,11 @@ export class Replica {
     // Raft's value, which does not include unfinished writes.
     const durableIndex = this.#raft?.status().durableIndex ?? NO_INDEX;
     return index > durableIndex && this.#state.committed.index <= durableIndex ? index : null;
+  }
+
+  /** Whether an entry that frees space is not committed yet. */
+  get isFreeing(): boolean {
+    return this.#freeingIndex > this.#state.committed.index;
   }
 
   get scrubPasses(): number {
@@ -650,9 +657,11 @@ export class Replica {
     const { timestamp } = this.#state.end;
     if (write.install !== undefined) this.#install(write.install);
     if (write.truncateFrom !== null) this.#state.truncate(write.truncateFrom);
+    if (this.#freeingIndex > this.#state.end.index) this.#freeingIndex = NO_INDEX;
     for (const entry of write.entries) {
       if (entry.index > this.#state.end.index) this.#state.append(entry);
       if (entry.kind === "noop" || entry.kind === "membership") this.#urgentIndex = entry.index;
+      else if (makesRoom(entry)) this.#freeingIndex = entry.index;
     }
     if (this.#state.end.timestamp !== timestamp) this.#logTimeSince = this.#now;
     const writeId = (write.writeId + this.#writeIdBase) as WriteId;

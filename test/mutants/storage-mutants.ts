@@ -459,6 +459,22 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "const isNear = this.#log.backlogBytes <= this.#options.segmentBytesMax / 2;",
     replace: "const isNear = true;",
   },
+  {
+    name: "trim-refused-behind-any-entry",
+    breaks: "A single voter without a reserve refuses all trims once a group's entry waits.",
+    ...foundBy("test/node/topic-trims.test.ts"),
+    file: "src/node/log-protection.ts",
+    find: "!this.#replica.isFreeing ||",
+    replace: "state.end.index === state.committed.index ||",
+  },
+  {
+    name: "topic-files-use-the-reserve",
+    breaks: "Topic files fill the room of a released reserve, and the next trim does not fit.",
+    ...foundBy("test/node/topic-trims.test.ts"),
+    file: "src/log/maintenance.ts",
+    find: "if (!this.#parts.space.lacksReserve) yield* saveTopics(segments);",
+    replace: "yield* saveTopics(segments);",
+  },
 ];
 
 function foundBy(file: string): Pick<Mutant, "properties" | "hunt"> {

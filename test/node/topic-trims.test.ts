@@ -128,3 +128,43 @@ test("A full disk without room for a checkpoint has room once all records of top
   expect(node.host.status().disk).toMatchObject({ room: "plenty", segments: 2 });
   expect(node.append(two())).toMatchObject({ kind: "appended" });
 });
+
+/** A node whose reserve was used for a trim that freed nothing. */
+function withoutReserve() {
+  let disk: SimDisk | undefined;
+  const wrap = (simulated: Disk) => {
+    disk = simulated as SimDisk;
+    return simulated;
+  };
+  const sizes = { segmentBytesMax: 3072, indexEntriesMax: 64, reserveEntriesBytes: 16_384 };
+  const node = startNode(sizes, wrap);
+  for (let n = 0; n < 200; n++) node.append(two(), { topic });
+  disk?.fill(0, 0);
+  node.append(trim(1), { topic });
+  expect(node.host.status().disk.room).toBe("full");
+  return { ...node, files: () => disk?.files ?? [] };
+}
+
+test("A trim is accepted behind an entry that waits for a new reserve", () => {
+  const node = withoutReserve();
+  const from = { group: "g", member: "m", instance: null };
+  const timeouts = { sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 0 };
+  const request = { kind: "join", ...from, ...timeouts, topics: ["orders"] } as const;
+  node.host.offer({ kind: "group-member", requestId: 9000 as RequestId, request });
+  node.timeline.advanceTo(node.timeline.now + 1_000_000);
+  const { lastIndex, commitIndex } = node.host.status();
+  expect(lastIndex).toBeGreaterThan(commitIndex);
+  expect(node.append(trim(400), { topic })).toMatchObject({ kind: "appended" });
+  node.timeline.advanceTo(node.timeline.now + 10_000_000);
+  expect(node.host.status().disk.room).toBe("plenty");
+});
+
+test("Topic files do not take the room of the reserve from trims", () => {
+  const node = withoutReserve();
+  const count = (ending: string) => node.files().filter((file) => file.endsWith(ending)).length;
+  const [stores, tables] = [count(".store"), count(".topics")];
+  for (let n = 0; count(".store") < stores + 2 && n < 100; n++) {
+    expect(node.append(trim(1), { topic })).toMatchObject({ kind: "appended" });
+  }
+  expect(count(".topics")).toBe(tables);
+});
