@@ -62,7 +62,7 @@ export interface CleanerParts {
   readonly mutex: Mutex;
   readonly catalogue: Catalogue;
   /** Called when the entries of a segment have moved to other positions. */
-  readonly moved: () => void;
+  readonly moved: (segment: Segment) => void;
   /**
    * Called after segments were copied. The files of seals and tables do not describe the copies
    * yet.
@@ -210,7 +210,7 @@ export class Cleaner {
       segments.replace(old, segment);
       corruptEntries.forget((index) => index >= old.baseIndex && index <= old.lastIndex);
       for (const entry of corrupt) corruptEntries.add(entry);
-      this.#parts.moved();
+      this.#parts.moved(segment);
       this.#freedBytes += old.end - segment.end;
       yield* perform({ kind: "sync-dir" });
       const seal = segment.sealAs(last, hardState.current.sequence);

@@ -487,7 +487,12 @@ export class Log implements Machine<LogEvent, LogOutput> {
     const scanning = { identity, chunkBytes: options.sizes?.scanChunkBytes };
     const scrub = new Scrub({ ...scanning, runner, segments, corruptEntries, damaged, differs });
     const changed = {
-      moved: () => reader.segmentsChanged(),
+      moved: ({ lastIndex }: Segment) => {
+        // The cache still has the removed records. A reader would get a deleted key from there,
+        // and not its deletion, once that is removed.
+        resident.evict(lastIndex, 0);
+        reader.segmentsChanged();
+      },
       copied: () => maintenance.cachesChanged(),
     };
     const cleaner = new Cleaner({ ...shared, checkpoints, mutex, catalogue, ...changed });

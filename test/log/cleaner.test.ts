@@ -91,6 +91,13 @@ describe("the cleaner", () => {
     expect(again.disk.performed.slice(performed).some(({ kind }) => kind === "rename")).toBe(false);
   });
 
+  test("leaves no removed record in the cache", () => {
+    const driver = openedLog({ ...SMALL, cacheBytesMax: 1_000_000 });
+    driver.write({ entries: ENTRIES }).checkpoint(driver.log.status().end).run();
+    clean(driver).run();
+    checkEntries(driver, false);
+  });
+
   test("continues where its budget ended, and waits for a checkpoint", () => {
     const driver = openedLog(SMALL);
     for (let n = 0; n < 64; n += 8) driver.write({ entries: ENTRIES.slice(n, n + 8) });

@@ -475,6 +475,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "if (!this.#parts.space.lacksReserve) yield* saveTopics(segments);",
     replace: "yield* saveTopics(segments);",
   },
+  {
+    name: "cache-keeps-compacted-records",
+    breaks: "Reads get replaced records from the cache, so a deleted key comes back.",
+    ...foundBy("test/log/cleaner.test.ts"),
+    file: "src/log/log.ts",
+    find: "resident.evict(lastIndex, 0);",
+    replace: "resident.evict(lastIndex, Number.MAX_SAFE_INTEGER);",
+  },
 ];
 
 function foundBy(file: string): Pick<Mutant, "properties" | "hunt"> {
