@@ -48,6 +48,7 @@ export class OsClock implements Clock {
   /** The alarm for which the timer was set. */
   #timerAt: Instant = NEVER;
   #immediate: NodeJS.Immediate | null = null;
+  #beforeRing: (() => void) | null = null;
   #closed = false;
 
   now(): Instant {
@@ -82,6 +83,13 @@ export class OsClock implements Clock {
     queueMicrotask(() => this.#ringAtOnce());
   }
 
+  /** As `wakeSoon`, and runs `run` once before the node's turn. It replaces an earlier `run`. */
+  beforeTurn(run: () => void): void {
+    this.#beforeRing = run;
+    if (this.#closed) this.#runBeforeRing();
+    else this.wakeSoon();
+  }
+
   /** Stops the clock for good and lets the process end. Call it after the node has stopped. */
   close(): void {
     this.#closed = true;
@@ -90,6 +98,7 @@ export class OsClock implements Clock {
     this.#stopTimer();
     if (this.#immediate !== null) clearImmediate(this.#immediate);
     this.#immediate = null;
+    this.#runBeforeRing();
   }
 
   /** Runs in a microtask, after the caller of `wakeSoon` has returned. */
@@ -135,7 +144,7 @@ export class OsClock implements Clock {
     this.#dueSeen = true;
     this.#checkLater();
     if (this.#inbox?.fellDue === undefined) return;
-    this.#countAskers();
+    this.#beginTurn();
     this.#inbox.fellDue();
   }
 
@@ -165,14 +174,23 @@ export class OsClock implements Clock {
   }
 
   #ring(): void {
-    this.#countAskers();
+    this.#beginTurn();
     assert(this.#inbox !== null, "a clock rings for its inbox: attach one first");
     this.#inbox.alarm();
   }
 
+  #runBeforeRing(): void {
+    const run = this.#beforeRing;
+    this.#beforeRing = null;
+    run?.();
+  }
+
   /** Updates #underLoad and starts to count anew. */
-  #countAskers(): void {
-    if (this.#askers > LONE_MAX) this.#underLoad = RINGS_UNDER_LOAD;
+  #beginTurn(): void {
+    const askers = this.#askers;
+    // It may fail a request, whose stream then gives it the next one.
+    while (this.#beforeRing !== null) this.#runBeforeRing();
+    if (askers > LONE_MAX) this.#underLoad = RINGS_UNDER_LOAD;
     else if (this.#underLoad > 0) this.#underLoad--;
     this.#askers = 0;
     this.#soonAsked = false;

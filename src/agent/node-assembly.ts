@@ -88,7 +88,13 @@ export class NodeAssembly {
     });
     this.#service = new LogService(
       { ...serviceBoundsOf(config), anonymousSubject, indexKind: parts.index.kind },
-      { authorizer, clock: this.clock, packing: GZIP_PACKING, telemetry },
+      {
+        authorizer,
+        clock: this.clock,
+        packing: GZIP_PACKING,
+        telemetry,
+        beforeTurn: (run) => this.clock.beforeTurn(run),
+      },
     );
     const { serverTls: tls, watchers } = parts;
     this.servers = new ClientServers(config, this.#service, { tls, telemetry, watchers });

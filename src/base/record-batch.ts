@@ -52,6 +52,35 @@ const HEADERS_FIELD = 0x32; // RecordEntry.headers = 6
 const HEADER_NAME_FIELD = 0x0a;
 const HEADER_VALUE_FIELD = 0x12;
 
+/** For encoders that do not have records as objects. */
+export const BATCH_TAGS = {
+  row: TABLE_FIELD,
+  values: VALUES_FIELD,
+  offsetDelta: OFFSET_DELTA_FIELD,
+  key: KEY_FIELD,
+  length: LENGTH_FIELD,
+  header: HEADERS_FIELD,
+} as const;
+
+/** What limits and topics need to know of the records of a batch. */
+export interface BatchFacts {
+  readonly count: number;
+  /** The size of the largest record: its value, key and headers together. */
+  readonly recordBytes: number;
+  /** The same for all records. */
+  readonly totalBytes: number;
+  /** Whether all records have a key. */
+  readonly isKeyed: boolean;
+}
+
+export interface EncodedBatch extends BatchFacts {
+  /** FRAME_HEADER_BYTES of room, followed by the body. */
+  readonly bytes: Uint8Array;
+  readonly firstKey: Uint8Array | null;
+  /** Whether all records have the key of the first one, or none has a key. */
+  readonly hasOneKey: boolean;
+}
+
 /** An entry with these records, ready to be proposed. There must be at least one record. */
 export function draftOf(
   records: readonly NewRecord[],
@@ -59,12 +88,26 @@ export function draftOf(
   producer: ProducerStamp = NO_PRODUCER,
 ): Draft {
   assert(records.length > 0, "a batch holds at least one record");
-  const bytes = encodeBatch(records, FRAME_HEADER_BYTES);
+  return draftOfBytes(
+    encodeBatch(records, FRAME_HEADER_BYTES),
+    records.length,
+    timestamp,
+    producer,
+  );
+}
+
+/** The same for `count` records that are encoded already, after the room for a header. */
+export function draftOfBytes(
+  bytes: Uint8Array,
+  count: number,
+  timestamp: WallMs,
+  producer: ProducerStamp,
+): Draft {
   return {
     kind: "records",
     codec: 0,
     critical: true,
-    count: records.length,
+    count,
     timestamp,
     bodyCrc: crc32c(bytes, 0, FRAME_HEADER_BYTES),
     rawLength: bytes.length - FRAME_HEADER_BYTES,
@@ -84,19 +127,20 @@ export function withRecords(views: readonly RecordView[]): Uint8Array {
 export function encodeBatch(records: readonly NewRecord[], room = 0): Uint8Array {
   let valuesLength = 0;
   let tableLength = 0;
-  const rowLengths = new Array<number>(records.length);
-  for (const [ordinal, record] of records.entries()) {
+  // PERF: `entries()` would allocate a pair for each record.
+  for (let ordinal = 0; ordinal < records.length; ordinal++) {
+    const record = records[ordinal] as NewRecord;
     valuesLength += record.value.length;
     const length = rowLength(record, ordinal);
-    rowLengths[ordinal] = length;
     tableLength += 1 + varintLength(length) + length;
   }
   const total = room + tableLength + 1 + varintLength(valuesLength) + valuesLength;
   const bytes = new Uint8Array(total);
   let at = room;
-  for (const [ordinal, record] of records.entries()) {
+  for (let ordinal = 0; ordinal < records.length; ordinal++) {
+    const record = records[ordinal] as NewRecord;
     bytes[at++] = TABLE_FIELD;
-    at = putVarint(bytes, at, rowLengths[ordinal] as number);
+    at = putVarint(bytes, at, rowLength(record, ordinal));
     at = putRow(bytes, at, record, ordinal);
   }
   bytes[at++] = VALUES_FIELD;
@@ -119,7 +163,7 @@ function rowLength(record: NewRecord, ordinal: number): number {
     length += 1 + varintLength(record.key.length) + record.key.length;
   }
   if (record.value.length > 0) length += 1 + varintLength(record.value.length);
-  for (const header of record.headers ?? []) {
+  for (const header of record.headers ?? NO_HEADERS) {
     const inner = headerLength(header);
     length += 1 + varintLength(inner) + inner;
   }
@@ -143,7 +187,7 @@ function putRow(bytes: Uint8Array, from: number, record: NewRecord, ordinal: num
     bytes[at++] = LENGTH_FIELD;
     at = putVarint(bytes, at, record.value.length);
   }
-  for (const header of record.headers ?? []) {
+  for (const header of record.headers ?? NO_HEADERS) {
     bytes[at++] = HEADERS_FIELD;
     at = putVarint(bytes, at, headerLength(header));
     at = putBytes(bytes, at, HEADER_NAME_FIELD, encodeUtf8(header.name));

@@ -1,7 +1,7 @@
 // Requests of clients, and some answers of the service. The codecs (src/proto), the service and the
 // client share these types.
 
-import type { NewRecord } from "./record-batch.ts";
+import type { EncodedBatch, NewRecord } from "./record-batch.ts";
 import type { TopicSettings } from "./topics.ts";
 
 /**
@@ -25,6 +25,8 @@ export interface AppendRequest {
   /** Absent: the default topic. */
   readonly topic?: TopicTarget;
   readonly records: readonly NewRecord[];
+  /** Instead of records, in a server: the same records as the body of an entry. */
+  readonly batch?: EncodedBatch;
   /** Instead of records: a gzip stream of an encoded RecordBatch. */
   readonly gzip: Uint8Array | null;
   /** 0 for an append that is not idempotent; epoch and sequence are then 0, too. */

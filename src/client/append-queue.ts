@@ -12,7 +12,9 @@ export interface Conditions {
   readonly fencingToken: string | null;
 }
 
-const NO_CONDITIONS: Conditions = { expectedEndOffset: null, fencingToken: null };
+export const NO_CONDITIONS: Conditions = { expectedEndOffset: null, fencingToken: null };
+
+function ignore(): void {}
 
 /** One call of `append`. */
 export class PendingAppend {
@@ -28,8 +30,8 @@ export class PendingAppend {
   /** The batch that it was taken into; null while it waits. */
   batch: Batch | null = null;
   isSettled = false;
-  #resolve: (result: AppendResult) => void = () => {};
-  #reject: (error: CairnError) => void = () => {};
+  #resolve: (result: AppendResult) => void = ignore;
+  #reject: (error: CairnError) => void = ignore;
 
   constructor(
     records: readonly NewRecord[],
@@ -54,7 +56,7 @@ export class PendingAppend {
   }
 
   /** Stops listening to the abort signal. */
-  settled: () => void = () => {};
+  settled: () => void = ignore;
 
   resolve(result: AppendResult): void {
     this.isSettled = true;

@@ -15,7 +15,13 @@ import {
   encodeAppendRequest,
 } from "../proto/cairn-append.ts";
 import { onAbort } from "./abort-signals.ts";
-import { AppendQueue, Batch, PendingAppend, type WaitingBytes } from "./append-queue.ts";
+import {
+  AppendQueue,
+  Batch,
+  NO_CONDITIONS,
+  PendingAppend,
+  type WaitingBytes,
+} from "./append-queue.ts";
 import { callOptions, maybeCount, maybeText } from "./arguments.ts";
 import type { AppendResult } from "./calls.ts";
 import { UNSENT } from "./channel.ts";
@@ -184,7 +190,8 @@ export class Producer {
   /** The bytes of the records must not change until the promise settles. */
   append(records: readonly NewRecord[], options: AppendOptions): Promise<AppendResult> {
     const { expectedEndOffset = null, fencingToken = null, signal } = options;
-    const conditions = { expectedEndOffset, fencingToken };
+    const isPlain = expectedEndOffset === null && fencingToken === null;
+    const conditions = isPlain ? NO_CONDITIONS : { expectedEndOffset, fencingToken };
     const { timeoutMs } = this.#options;
     const append = new PendingAppend(records, conditions, this.#time.now(), timeoutMs);
     const refusal = this.#refusal(append, signal);

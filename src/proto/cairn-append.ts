@@ -52,6 +52,12 @@ const RECORD_VALUE = 0x0a;
 const RECORD_KEY = 0x12;
 const RECORD_HEADERS = 0x1a;
 const RECORD_FIELDS = [RECORD_VALUE, RECORD_KEY, RECORD_HEADERS];
+export const RECORD_TAGS = {
+  record: APPEND_RECORDS,
+  value: RECORD_VALUE,
+  key: RECORD_KEY,
+  header: RECORD_HEADERS,
+} as const;
 const APPENDED_OFFSET = 0x08;
 const APPENDED_TERM = 0x10;
 const APPENDED_DUPLICATE = 0x18;
@@ -67,11 +73,10 @@ export const APPEND_RECORDS_MAX = 65_536;
 const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 export function encodeAppendRequest(request: AppendRequest): Buffer {
-  const lengths = request.records.map(recordLength);
   const { expectedEndOffset: expected, gzip } = request;
   let total = uintLength(request.producerId) + uintLength(request.epoch);
   total += uintLength(request.sequence) + (expected === null ? 0 : 1 + varintLength(expected));
-  for (const length of lengths) total += bytesLength(length);
+  for (const record of request.records) total += bytesLength(recordLength(record));
   if (gzip !== null) total += bytesLength(gzip.length);
   const fence = request.fencingToken === null ? null : encodeUtf8(request.fencingToken);
   if (fence !== null) total += bytesLength(fence.length);
@@ -82,8 +87,8 @@ export function encodeAppendRequest(request: AppendRequest): Buffer {
   total += uintLength(id);
   const bytes = Buffer.allocUnsafe(total);
   let at = 0;
-  for (const [ordinal, record] of request.records.entries()) {
-    at = putLength(bytes, at, APPEND_RECORDS, lengths[ordinal] ?? 0);
+  for (const record of request.records) {
+    at = putLength(bytes, at, APPEND_RECORDS, recordLength(record));
     at = putRecord(bytes, at, record);
   }
   at = putUint(bytes, at, APPEND_PRODUCER, request.producerId);
@@ -107,14 +112,14 @@ export function encodeAppendRequest(request: AppendRequest): Buffer {
 function recordLength(record: NewRecord): number {
   let length = record.value.length === 0 ? 0 : bytesLength(record.value.length);
   if (record.key !== undefined) length += bytesLength(record.key.length);
-  return length + headersLength(record.headers ?? []);
+  return record.headers === undefined ? length : length + headersLength(record.headers);
 }
 
 function putRecord(bytes: Uint8Array, from: number, record: NewRecord): number {
   let at = from;
   if (record.value.length > 0) at = putBytes(bytes, at, RECORD_VALUE, record.value);
   if (record.key !== undefined) at = putBytes(bytes, at, RECORD_KEY, record.key);
-  return putHeaders(bytes, at, RECORD_HEADERS, record.headers ?? []);
+  return record.headers === undefined ? at : putHeaders(bytes, at, RECORD_HEADERS, record.headers);
 }
 
 /** The records are views of `bytes`. The service refuses a request without records. */

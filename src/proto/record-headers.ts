@@ -4,8 +4,8 @@ import type { RecordHeader } from "../base/record-batch.ts";
 import { encodeUtf8, utf8Length } from "../base/utf8.ts";
 import { bytesLength, type MessageReader, putBytes, putLength } from "./fields.ts";
 
-const HEADER_NAME = 0x0a;
-const HEADER_VALUE = 0x12;
+export const HEADER_NAME = 0x0a;
+export const HEADER_VALUE = 0x12;
 const HEADER_FIELDS = [HEADER_NAME, HEADER_VALUE];
 const NO_BYTES: Uint8Array = new Uint8Array(0);
 

@@ -6,7 +6,14 @@ import { crc32c } from "../base/crc32c.ts";
 import { type Draft, FRAME_HEADER_BYTES, GZIP_CODEC } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import { isCount, type WallMs } from "../base/ids.ts";
-import { decodeBatch, draftOf, type NewRecord, type RecordView } from "../base/record-batch.ts";
+import {
+  type BatchFacts,
+  decodeBatch,
+  draftOfBytes,
+  encodeBatch,
+  type NewRecord,
+  type RecordView,
+} from "../base/record-batch.ts";
 import type { AppendRequest } from "../base/rpc-messages.ts";
 import type { Packing } from "../ports/packing.ts";
 
@@ -17,14 +24,8 @@ export interface BatchBounds {
   readonly batchBytesMax: number;
 }
 
-export interface RecordFacts {
-  /** The size of the largest record, as limits count it. */
-  readonly recordBytes: number;
-  /** Whether all records have a key. */
-  readonly isKeyed: boolean;
-}
-
-export interface AdmittedBatch extends RecordFacts {
+export interface AdmittedBatch {
+  readonly facts: BatchFacts;
   readonly draft: Draft;
 }
 
@@ -41,19 +42,21 @@ export class BatchAdmission {
     this.#packing = packing;
   }
 
-  /** The bytes of the records are copied. */
+  /** Records are copied; a batch that is encoded already becomes the draft. */
   batch(request: AppendRequest, wall: WallMs): AdmittedBatch | Fault {
     if (request.gzip !== null) return this.#compressed(request, request.gzip, wall);
-    const { records } = request;
-    const fault = this.#checkProducer(request, records.length) ?? this.#checkSizes(records);
-    return fault ?? { draft: draftOf(records, wall, request), ...factsOf(records) };
+    const { records, batch } = request;
+    const facts = batch ?? factsOf(records);
+    const fault = this.#checkProducer(request, facts.count) ?? this.#checkSizes(facts);
+    if (fault !== null) return fault;
+    const bytes = batch?.bytes ?? encodeBatch(records, FRAME_HEADER_BYTES);
+    return { draft: draftOfBytes(bytes, facts.count, wall, request), facts };
   }
 
-  /** One record alone. */
-  single(value: Uint8Array, wall: WallMs): Draft | Fault {
+  /** Null if a record with only this value may be appended. */
+  refusalOfValue(value: Uint8Array): Fault | null {
     const { recordBytesMax } = this.#bounds;
-    if (value.length > recordBytesMax) return tooLarge(value.length, recordBytesMax);
-    return draftOf([{ value }], wall);
+    return value.length > recordBytesMax ? tooLarge(value.length, recordBytesMax) : null;
   }
 
   #compressed(request: AppendRequest, gzip: Uint8Array, timestamp: WallMs): AdmittedBatch | Fault {
@@ -67,7 +70,8 @@ export class BatchAdmission {
     if (records === null || !areConsecutive(records)) {
       return malformed("gzip: not a RecordBatch whose offset_delta are 0, 1, 2 and so on");
     }
-    const fault = this.#checkProducer(request, records.length) ?? this.#checkSizes(records);
+    const facts = factsOf(records);
+    const fault = this.#checkProducer(request, facts.count) ?? this.#checkSizes(facts);
     if (fault !== null) return fault;
     const bytes = new Uint8Array(FRAME_HEADER_BYTES + gzip.length);
     bytes.set(gzip, FRAME_HEADER_BYTES);
@@ -85,7 +89,7 @@ export class BatchAdmission {
       sequence,
       bytes,
     };
-    return { draft, ...factsOf(records) };
+    return { draft, facts };
   }
 
   #checkProducer({ producerId, epoch, sequence }: AppendRequest, count: number): Fault | null {
@@ -99,14 +103,9 @@ export class BatchAdmission {
     return null;
   }
 
-  #checkSizes(records: readonly (NewRecord | RecordView)[]): Fault | null {
+  #checkSizes({ recordBytes, totalBytes: total }: BatchFacts): Fault | null {
     const { recordBytesMax, batchBytesMax } = this.#bounds;
-    let total = 0;
-    for (const record of records) {
-      const bytes = recordBytes(record);
-      if (bytes > recordBytesMax) return tooLarge(bytes, recordBytesMax);
-      total += bytes;
-    }
+    if (recordBytes > recordBytesMax) return tooLarge(recordBytes, recordBytesMax);
     if (total > batchBytesMax)
       return malformed(`a batch of ${total} bytes is too large, the most is ${batchBytesMax}`);
     return null;
@@ -118,15 +117,17 @@ function areConsecutive(records: readonly RecordView[]): boolean {
   return records.every(({ offsetDelta }, ordinal) => offsetDelta === ordinal);
 }
 
-/** The properties of records for which topics have rules. */
-function factsOf(records: readonly (NewRecord | RecordView)[]): RecordFacts {
+function factsOf(records: readonly (NewRecord | RecordView)[]): BatchFacts {
   let largest = 0;
+  let totalBytes = 0;
   let isKeyed = true;
   for (const record of records) {
-    largest = Math.max(largest, recordBytes(record));
+    const bytes = recordBytes(record);
+    largest = Math.max(largest, bytes);
+    totalBytes += bytes;
     isKeyed &&= (record.key ?? null) !== null;
   }
-  return { recordBytes: largest, isKeyed };
+  return { count: records.length, recordBytes: largest, totalBytes, isKeyed };
 }
 
 function recordBytes({ value, key, headers }: NewRecord | RecordView): number {

@@ -27,6 +27,8 @@ interface Waiting {
   readonly request: ClientRequest;
   /** NEVER for reads that wait at the end of the log. */
   readonly deadline: Instant;
+  /** How many requests of clients it stands for. */
+  readonly count: number;
   /** Null once it was cancelled; the node may still hold it. */
   respond: Respond | null;
 }
@@ -40,6 +42,7 @@ export class InFlight {
   #host: NodeHost | null = null;
   #closing = false;
   #nextId = 1;
+  #size = 0;
   #appendBytes = 0;
   /** Appends that the node does not have yet, in their order. */
   readonly #queued = new Map<RequestId, Waiting>();
@@ -58,22 +61,31 @@ export class InFlight {
   }
 
   get size(): number {
-    return this.#waiting.size;
+    return this.#size;
+  }
+
+  /** How many more requests it accepts. */
+  get room(): number {
+    return this.#bounds.requestsMax - this.#size;
   }
 
   nextId(): RequestId {
     return this.#nextId++ as RequestId;
   }
 
-  /** Sends a request to the node. `respond` is called exactly once, perhaps before this returns. */
-  ask(request: ClientRequest, deadline: Instant, respond: Respond): void {
+  /**
+   * Sends a request to the node, for `count` requests of clients. `respond` is called exactly once,
+   * perhaps before this returns.
+   */
+  ask(request: ClientRequest, deadline: Instant, respond: Respond, count = 1): void {
     const { requestId } = request;
     const fault = this.#refusal(request);
     if (fault !== null) {
       respond({ kind: "fault", requestId, fault });
       return;
     }
-    const waiting: Waiting = { request, deadline, respond };
+    const waiting: Waiting = { request, deadline, count, respond };
+    this.#size += count;
     this.#waiting.set(requestId, waiting);
     this.#appendBytes += bytesOf(request);
     if (this.#mustQueue(request)) this.#queued.set(requestId, waiting);
@@ -112,8 +124,8 @@ export class InFlight {
   #refusal(request: ClientRequest): Fault | null {
     if (this.#host === null) return { code: "not-serving", state: "opening" };
     if (this.#closing) return { code: "not-serving", state: "stopping" };
-    const { requestsMax, appendBytesMax } = this.#bounds;
-    if (this.#waiting.size >= requestsMax) return overloaded("requests in flight");
+    const { appendBytesMax } = this.#bounds;
+    if (this.room <= 0) return overloaded("requests in flight");
     const bytes = bytesOf(request);
     if (bytes > 0 && this.#appendBytes + bytes > appendBytesMax && this.#appendBytes > 0) {
       return overloaded(APPEND_BYTES);
@@ -177,6 +189,7 @@ export class InFlight {
     const waiting = this.#waiting.get(requestId);
     if (waiting === undefined) return undefined;
     this.#waiting.delete(requestId);
+    this.#size -= waiting.count;
     this.#uncancelled.delete(requestId);
     const bytes = bytesOf(waiting.request);
     this.#appendBytes -= bytes;

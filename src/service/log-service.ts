@@ -25,6 +25,7 @@ import { BatchAdmission } from "./batch-admission.ts";
 import { type Batches, BatchReads, type BatchSink, endOf } from "./batch-reads.ts";
 import type { Caller } from "./caller.ts";
 import { CursorRequests } from "./cursor-requests.ts";
+import { type BeforeTurn, GatheredRecords } from "./gathered-records.ts";
 import { GroupRequests } from "./group-requests.ts";
 import type { Respond } from "./in-flight.ts";
 import { type Faulted, faulted, NO_TIMEOUT, NodeRequests, type Tail } from "./node-requests.ts";
@@ -83,6 +84,8 @@ export interface LogServicePorts {
   readonly packing: Packing;
   /** Receives the audit log: denials and administrative calls. */
   readonly telemetry: Telemetry;
+  /** Without it, each single record becomes an entry at once. */
+  readonly beforeTurn?: BeforeTurn;
 }
 
 /** How long the id of the node's cluster is cached. */
@@ -95,6 +98,7 @@ export class LogService implements Clients {
   readonly #node: NodeRequests;
   readonly #batchReads: BatchReads;
   readonly #admission: BatchAdmission;
+  readonly #gathered: GatheredRecords;
   readonly cursors: CursorRequests;
   readonly topics: TopicRequests;
   readonly groups: GroupRequests;
@@ -113,7 +117,7 @@ export class LogService implements Clients {
 
   constructor(
     options: LogServiceOptions,
-    { authorizer, clock, packing, telemetry }: LogServicePorts,
+    { authorizer, clock, packing, telemetry, beforeTurn = (run) => run() }: LogServicePorts,
   ) {
     this.#options = options;
     this.#packing = packing;
@@ -123,6 +127,7 @@ export class LogService implements Clients {
     const { requestTimeout, indexKind } = options;
     const node = new NodeRequests(options, clock, this.#access, requestTimeout);
     this.#node = node;
+    this.#gathered = new GatheredRecords(node, clock, beforeTurn, options.batchBytesMax);
     this.#batchReads = new BatchReads(options, node);
     this.cursors = new CursorRequests(node, this.#access);
     this.topics = new TopicRequests(node, this.#access);
@@ -185,6 +190,7 @@ export class LogService implements Clients {
 
   /** Refuses new requests and ends the consume streams; appends in flight continue. */
   close(): void {
+    this.#gathered.append();
     this.#node.inFlight.close();
   }
 
@@ -197,7 +203,7 @@ export class LogService implements Clients {
     return this.#access.refusalOfMethod(caller, method);
   }
 
-  /** Appends one record, without a producer. `value` is copied. */
+  /** Appends one record, without a producer. `value` must not change until the answer. */
   produce(caller: Caller, value: Uint8Array): Promise<Appended | Faulted> {
     const fault = this.#access.refusal(caller, PRODUCE);
     if (fault !== null) return Promise.resolve({ kind: "fault", fault });
@@ -252,7 +258,7 @@ export class LogService implements Clients {
     return stream;
   }
 
-  /** Appends a batch as one entry. Its bytes are copied. */
+  /** Appends a batch as one entry. Its `records` are copied. */
   append(caller: Caller, request: AppendRequest): Promise<Appended | Faulted> {
     const fault = this.#access.refusal(caller, needFor(request.topic, "produce"));
     if (fault !== null) return Promise.resolve({ kind: "fault", fault });
@@ -404,10 +410,14 @@ export class LogService implements Clients {
   }
 
   #produceOne(caller: Caller | null, value: Uint8Array, respond: Respond): void {
-    this.#node.append(caller, this.#admission.single(value, this.#clock.wall()), {}, respond);
+    const fault = this.#admission.refusalOfValue(value);
+    if (fault === null) this.#gathered.add(caller, value, respond);
+    else this.#node.append(caller, fault, {}, respond);
   }
 
   #appendBatch(caller: Caller | null, request: AppendRequest, respond: Respond): void {
+    // Appends get their offsets in the order in which they arrive.
+    this.#gathered.append();
     const place = appendPlaceOf(request, this.#turn);
     if (place !== null && "code" in place) {
       respond({ kind: "fault", requestId: this.#node.inFlight.nextId(), fault: place });
@@ -418,13 +428,13 @@ export class LogService implements Clients {
       this.#node.append(caller, admitted, {}, respond);
       return;
     }
-    const { draft, recordBytes, isKeyed } = admitted;
+    const { recordBytes, isKeyed } = admitted.facts;
     const { fencingToken } = request;
     const expectedEndOffset = request.expectedEndOffset as Offset | null;
     const fence = fencingToken === null ? {} : { fencingToken };
     if (place?.partition === null) this.#turn++;
     const topic = place === null ? {} : { topic: place, recordBytes, isKeyed };
-    this.#node.append(caller, draft, { expectedEndOffset, ...fence, ...topic }, respond);
+    this.#node.append(caller, admitted.draft, { expectedEndOffset, ...fence, ...topic }, respond);
   }
 }
 

@@ -19,7 +19,7 @@ import type { NodeHost } from "../node/ports.ts";
 import type { Clock } from "../ports/clock.ts";
 import { type Access, needFor } from "./access.ts";
 import { isDraft } from "./batch-admission.ts";
-import type { Caller } from "./caller.ts";
+import type { Caller, CallSpan } from "./caller.ts";
 import { InFlight, type InFlightBounds, type Respond } from "./in-flight.ts";
 
 export type Done = { readonly kind: "done" };
@@ -98,9 +98,16 @@ export class NodeRequests {
       respond({ kind: "fault", requestId, fault: draft });
       return;
     }
-    const anywhere = { expectedEndOffset: null };
-    const request: ClientRequest = { kind: "append", requestId, draft, ...anywhere, ...conditions };
+    const anywhere = { kind: "append", requestId, draft, expectedEndOffset: null } as const;
+    const request: ClientRequest = Object.assign(anywhere, conditions);
     this.#send(caller, request, after(this.#clock.now(), this.timeout), respond);
+  }
+
+  /** Appends an entry with one record for each of several requests. */
+  appendForMany(draft: Draft, respond: Respond): void {
+    const requestId = this.inFlight.nextId();
+    const request: ClientRequest = { kind: "append", requestId, draft, expectedEndOffset: null };
+    this.inFlight.ask(request, after(this.#clock.now(), this.timeout), respond, draft.count);
   }
 
   /** Appends a control entry. */
@@ -175,20 +182,22 @@ export class NodeRequests {
     caller.whenDisconnected(() => this.inFlight.cancel(request.requestId, { code: "cancelled" }));
     this.inFlight.ask(request, deadline, (answer) => {
       caller.whenDisconnected(null);
-      this.#trace(caller, answer);
+      traceAppend(caller.origin.span, answer, this.#clock);
       respond(answer);
     });
   }
+}
 
-  /** Records in the trace when the append was on the leader's disk, and when a majority had it. */
-  #trace({ origin: { span } }: Caller, answer: Answer): void {
-    if (span === null || answer.kind !== "appended") return;
-    const { durableAt } = answer;
-    if (durableAt !== null) {
-      span.event("sync", Math.max(0, this.#clock.now() - durableAt) as Micros);
-    }
-    span.event("replicate", 0 as Micros);
-  }
+/** Records in the trace when the append was on the leader's disk, and when a majority had it. */
+export function traceAppend(
+  span: CallSpan | null,
+  answer: Answer,
+  clock: Pick<Clock, "now">,
+): void {
+  if (span === null || answer.kind !== "appended") return;
+  const { durableAt } = answer;
+  if (durableAt !== null) span.event("sync", Math.max(0, clock.now() - durableAt) as Micros);
+  span.event("replicate", 0 as Micros);
 }
 
 /** Why a request failed that has no answer of this kind. */

@@ -24,13 +24,13 @@ export function placeOf(topic: TopicTarget | undefined): TopicPlace | Fault | nu
  * `turn` if they have no key.
  */
 export function appendPlaceOf(request: AppendRequest, turn: number): TopicPlace | Fault | null {
-  const { topic, records, gzip } = request;
+  const { topic, records, batch, gzip } = request;
   if (topic === undefined || topic.name === DEFAULT_TOPIC) return placeOf(topic);
   const { name, partition } = topic;
   if (partition !== null) return { name, partition, ...idOf(topic) };
   if (gzip !== null) return { code: "malformed", what: "partition: needed together with gzip" };
-  const key = records[0]?.key;
-  if (!records.every((record) => isSameKey(record, key))) {
+  const key = batch?.firstKey ?? records[0]?.key;
+  if (!(batch?.hasOneKey ?? records.every((record) => isSameKey(record, key)))) {
     const what = "partition: needed for records with different keys";
     return { code: "malformed", what };
   }

@@ -65,10 +65,32 @@ describe("the link decoder", () => {
     );
   });
 
-  test("a large frame that is in one chunk is not copied", () => {
-    const chunk = streamOf([prng.bytes(60_000)]);
-    const [frame] = framesIn(new LinkDecoder(100_000), chunk);
-    expect(frame?.buffer).toBe(chunk.buffer);
+  test("frames are the same if the socket reads into the decoder's space", () => {
+    const sizes = fc.array(fc.oneof(fc.nat(9), fc.nat(70_000)), { maxLength: 6 });
+    const reads = fc.array(fc.integer({ min: 1, max: 40_000 }), { minLength: 1 });
+    fc.assert(
+      fc.property(sizes, reads, (frameSizes, counts) => {
+        const sent = frameSizes.map((size) => prng.bytes(size));
+        const stream = streamOf(sent);
+        const decoder = new LinkDecoder(100_000);
+        for (let [at, nth] = [0, 0]; at < stream.length; nth++) {
+          const space = decoder.space();
+          const read = stream.subarray(at, at + Math.min(space.length, counts[nth] ?? 20_000));
+          space.set(read);
+          decoder.filled(space, read.length);
+          at += read.length;
+        }
+        expectEqual(framesIn(decoder, new Uint8Array(0)), sent);
+      }),
+    );
+  });
+
+  test("the rest of a long frame is read into its own memory", () => {
+    const decoder = new LinkDecoder(100_000);
+    decoder.push(streamOf([new Uint8Array(60_000)]).subarray(0, 1004));
+    const space = decoder.space();
+    decoder.filled(space, 59_000);
+    expect((decoder.next() as FrozenBytes).buffer).toBe(space.buffer);
   });
 
   test("a small frame does not pin the chunk it came in", () => {

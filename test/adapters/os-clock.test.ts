@@ -67,6 +67,32 @@ describe("the clock of a paused process", () => {
     expect(received).toEqual(["due", "first", "alarm"]);
   });
 
+  test("runs what was gathered once, before the turn", async () => {
+    const run = () => void received.push("gathered");
+    clock.beforeTurn(run);
+    clock.beforeTurn(run);
+    expect(received).toEqual([]);
+    await until(() => received.includes("alarm"));
+    expect(received).toEqual(["gathered", "alarm"]);
+  });
+
+  test("runs it also before the turn of a due alarm, and when it is closed", async () => {
+    clock.close();
+    clock.beforeTurn(() => void received.push("after the end"));
+    clock = new OsClock();
+    const fellDue = () => {
+      received.push("due");
+      clock.wakeAt(inMillis(60_000));
+    };
+    clock.attach({ alarm: () => void received.push("alarm"), fellDue });
+    clock.wakeAt(inMillis(-5));
+    clock.beforeTurn(() => void received.push("gathered"));
+    await until(() => received.includes("due"));
+    clock.beforeTurn(() => void received.push("at the end"));
+    clock.close();
+    expect(received).toEqual(["after the end", "gathered", "due", "at the end"]);
+  });
+
   test("handles it before an alarm that was already due when it was set", async () => {
     far[0]?.on("data", () => {
       // Inside the poll phase: what comes now is found by the next poll only.

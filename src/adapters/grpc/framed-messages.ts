@@ -37,3 +37,17 @@ export function putMessageHeader(bytes: Buffer, at: number, length: number): num
   bytes[at] = 0;
   return bytes.writeUInt32BE(length, at + 1);
 }
+
+/** Copies short messages into one buffer, each behind its header. */
+export function frameAll(messages: readonly Buffer[]): Buffer {
+  let length = 0;
+  for (const message of messages) length += MESSAGE_HEADER_BYTES + message.length;
+  const bytes = Buffer.allocUnsafe(length);
+  let at = 0;
+  for (const message of messages) {
+    at = putMessageHeader(bytes, at, message.length);
+    bytes.set(message, at);
+    at += message.length;
+  }
+  return bytes;
+}

@@ -19,6 +19,7 @@ import { CLUSTER_METADATA } from "../../base/rpc-messages.ts";
 import { Caller, type CallOrigin, type CallSpan } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
 import { subjectOf } from "../subject.ts";
+import { gatherWrites } from "./gathered-writes.ts";
 import type { BegunCall, CallGuard, Connection } from "./grpc-interceptor.ts";
 import { grpcStatusOf, REQUEST_ID } from "./grpc-status.ts";
 
@@ -27,9 +28,12 @@ import { grpcStatusOf, REQUEST_ID } from "./grpc-status.ts";
  * is sent, and would keep its bytes, too.
  */
 export class UnaryRequest {
+  /** If not 0, the request and so many bytes before it may be overwritten and kept. */
+  readonly room: number;
   #bytes: Buffer | null;
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, room = 0) {
+    this.room = room;
     this.#bytes = bytes;
   }
 
@@ -44,7 +48,26 @@ export class UnaryRequest {
 
 type UnaryCall = ServerUnaryCall<UnaryRequest, Buffer>;
 export type WritableCall = ServerWritableStream<Buffer, Buffer>;
-export type DuplexCall = ServerDuplexStream<Buffer, Buffer>;
+type DuplexStream = ServerDuplexStream<Buffer, Buffer>;
+
+/** A stream of requests and responses, as its method sees it. */
+export interface DuplexCall {
+  /** False if no more should be written until `drained`. */
+  write(response: Buffer): boolean;
+  /** No request comes until `resume`. */
+  pause(): void;
+  resume(): void;
+  /** Ends the call after the responses, with a status or with null for OK. */
+  end(status: StatusObject | null): void;
+}
+
+export interface DuplexListener {
+  /** `room` is as in UnaryRequest. */
+  request(bytes: Buffer, room: number): void;
+  /** The client has sent its last request. */
+  ended(): void;
+  drained(): void;
+}
 
 /** Ends a unary call with a status, or with null and the answer. */
 export type Respond = (status: StatusObject | null, answer?: Buffer) => void;
@@ -54,6 +77,12 @@ export interface UnaryMethod {
   readonly serve: (caller: Caller, request: UnaryRequest, respond: Respond) => void;
 }
 
+export interface DuplexMethod {
+  readonly kind: "duplex";
+  /** Null if it has ended the call at once. */
+  readonly serve: (caller: Caller, call: DuplexCall) => DuplexListener | null;
+}
+
 /** A method by its kind. It runs only if the client may call it. */
 export type ServedMethod =
   | UnaryMethod
@@ -61,7 +90,7 @@ export type ServedMethod =
       readonly kind: "server-stream";
       readonly serve: (caller: Caller, call: WritableCall) => void;
     }
-  | { readonly kind: "duplex"; readonly serve: (caller: Caller, call: DuplexCall) => void };
+  | DuplexMethod;
 
 /** By gRPC path. */
 export type ServedMethods = Readonly<Record<string, ServedMethod>>;
@@ -92,22 +121,37 @@ function definitionOf(path: string, { kind }: ServedMethod): MethodDefinition<un
 }
 
 function gate(service: LogService, path: string, method: ServedMethod): UntypedHandleCall {
-  const handle = (call: UnaryCall | WritableCall | DuplexCall, respond: Respond) => {
+  const handle = (call: UnaryCall | WritableCall | DuplexStream, respond: Respond) => {
     const caller = callerOf(call, call.metadata, path, Number(call.getDeadline()));
     (call as UnaryCall).on("cancelled", () => caller.leave());
     const refused = service.refusal(caller, path);
     if (refused === null) {
       if (method.kind === "unary") method.serve(caller, (call as UnaryCall).request, respond);
-      else method.serve(caller, call as never);
+      else if (method.kind === "duplex") serveDuplex(method, caller, call as DuplexStream);
+      else method.serve(caller, call as WritableCall);
       return;
     }
     const status = grpcStatusOf(refused, caller.origin.requestId);
     if (method.kind === "unary") respond(status);
     else call.emit("error", status);
     // Requests that are not read would keep the stream open.
-    if (method.kind === "duplex") (call as DuplexCall).resume();
+    if (method.kind === "duplex") (call as DuplexStream).resume();
   };
   return handle as UntypedHandleCall;
+}
+
+/** Serves a method on a stream of grpc-js. */
+export function serveDuplex(method: DuplexMethod, caller: Caller, stream: DuplexStream): void {
+  gatherWrites(stream);
+  const listener = method.serve(caller, {
+    write: (response) => stream.write(response),
+    pause: () => stream.pause(),
+    resume: () => stream.resume(),
+    end: (status) => (status === null ? stream.end() : stream.emit("error", status)),
+  });
+  stream.on("drain", () => listener?.drained());
+  stream.on("data", (bytes: Buffer) => listener?.request(bytes, 0));
+  stream.on("end", () => listener?.ended());
 }
 
 /** Refuses calls that are for another cluster. */

@@ -9,11 +9,11 @@ import type {
 } from "../../base/client-requests.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { ReadResponse } from "../../base/rpc-messages.ts";
+import { decodeAppendInPlace } from "../../proto/append-in-place.ts";
 import * as messages from "../../proto/cairn-admin.ts";
 import {
   checkTailRequest,
   checkTailResponse,
-  decodeAppendRequest,
   encodeAppendResponse,
   targetOf,
 } from "../../proto/cairn-append.ts";
@@ -42,9 +42,9 @@ import type { Faulted } from "../../service/node-requests.ts";
 import { type ProduceSink, ProduceStream } from "../../service/produce-stream.ts";
 import type { ConsumedRecord } from "../../service/records.ts";
 import { FramedMessages, MESSAGE_HEADER_BYTES, putMessageHeader } from "./framed-messages.ts";
-import { gatherWrites } from "./gathered-writes.ts";
 import type {
   DuplexCall,
+  DuplexListener,
   Respond,
   ServedMethod,
   ServedMethods,
@@ -124,13 +124,13 @@ function frameConsumed(forLoghouse: boolean): Frame<ConsumedRecord> {
 export function cairnV1Methods(service: LogService, unread: UnreadAnswers): ServedMethods {
   return {
     "/cairn.v1.Log/Append": unary(
-      decodeAppendRequest,
+      decodeAppendInPlace,
       (caller, request) => service.append(caller, request),
       encodeAppendResponse,
     ),
     "/cairn.v1.Log/AppendStream": inOrder(
       (caller, sink) => service.appendStream(caller, sink),
-      decodeAppendRequest,
+      decodeAppendInPlace,
       encodeAppendResponse,
     ),
     "/cairn.v1.Log/Read": large(
@@ -400,13 +400,13 @@ function malformed({ what }: Malformed): Fault {
  * stops the process. grpc-js would catch an exception, answer UNKNOWN and continue.
  */
 function unary<Request, Answer>(
-  decode: (bytes: Buffer) => Request | Malformed,
+  decode: (bytes: Buffer, room: number) => Request | Malformed,
   run: (caller: Caller, request: Request) => Promise<Answer | Faulted>,
   encode: (answer: Answer) => Buffer,
 ): ServedMethod {
   // PERF: apart from `serve`, which would keep the decoded request in memory until the answer.
   const start = (caller: Caller, bytes: UnaryRequest): Promise<Answer | Faulted> | Faulted => {
-    const request = decode(bytes.take());
+    const request = decode(bytes.take(), bytes.room);
     return request instanceof Malformed
       ? { kind: "fault", fault: malformed(request) }
       : run(caller, request);
@@ -474,32 +474,28 @@ function serverStream<Request>(
 /** A stream whose responses come in the order of its requests. */
 function inOrder<Request, Response>(
   open: (caller: Caller, sink: ProduceSink<Response>) => ProduceStream<Request, Response> | Fault,
-  decode: (bytes: Buffer) => Request | Malformed,
+  decode: (bytes: Buffer, room: number) => Request | Malformed,
   encode: (response: Response) => Buffer,
 ): ServedMethod {
-  const serve = (caller: Caller, call: DuplexCall) => {
-    gatherWrites(call);
-    const fail = (fault: Fault) => void call.emit("error", grpcStatusOf(fault));
+  const serve = (caller: Caller, call: DuplexCall): DuplexListener | null => {
     const opened = open(caller, {
       produced: (response) => call.write(encode(response)),
       resume: () => call.resume(),
-      ended: (fault) => {
-        if (fault === null) call.end();
-        else fail(fault);
-      },
+      ended: (fault) => call.end(fault === null ? null : grpcStatusOf(fault)),
     });
     if (!(opened instanceof ProduceStream)) {
-      fail(opened);
-      call.resume();
-      return;
+      call.end(grpcStatusOf(opened));
+      return null;
     }
-    call.on("drain", () => opened.drained());
-    call.on("data", (bytes: Buffer) => {
-      const request = decode(bytes);
-      if (request instanceof Malformed) opened.pushFault(malformed(request));
-      else if (!opened.push(request)) call.pause();
-    });
-    call.on("end", () => opened.finish());
+    return {
+      request: (bytes, room) => {
+        const request = decode(bytes, room);
+        if (request instanceof Malformed) opened.pushFault(malformed(request));
+        else if (!opened.push(request)) call.pause();
+      },
+      ended: () => opened.finish(),
+      drained: () => opened.drained(),
+    };
   };
   return { kind: "duplex", serve };
 }

@@ -10,12 +10,12 @@ import type { LogService } from "../../service/log-service.ts";
 import { RefusalLog } from "../refusal-log.ts";
 import { SharedInterval } from "../shared-interval.ts";
 import { type ServerTls, TlsAcceptor } from "../tls-acceptor.ts";
+import { serveDirectly } from "./direct-calls.ts";
 import { widenWindows } from "./gathered-writes.ts";
 import { clusterGuardOf, guardOf, serveMethods } from "./grpc-gate.ts";
 import { type CallGuard, type CallWatcher, watchCalls } from "./grpc-interceptor.ts";
 import { adminV1Methods, cairnV1Methods, logV1Methods, UnreadAnswers } from "./grpc-methods.ts";
 import { STANDARD_PATHS, StandardServices } from "./grpc-standard.ts";
-import { serveUnaryCalls } from "./unary-calls.ts";
 
 export interface GrpcServerOptions {
   /** Null for plaintext; the option `anonymousSubject` of the service applies then. */
@@ -103,7 +103,7 @@ export class GrpcServer {
     };
     serveMethods(this.#server, service, methods);
     const { watchers = [], messageBytesMax } = options;
-    serveUnaryCalls(this.#server, { service, methods, guard: isOurs, watchers, messageBytesMax });
+    serveDirectly(this.#server, methods, { service, guard: isOurs, watchers, messageBytesMax });
     this.#standard = new StandardServices(this.#server, service);
     this.methods = [...Object.keys(methods), ...STANDARD_PATHS];
     // TlsAcceptor does the TLS handshake before grpc-js gets the connection; `getAuthContext` works

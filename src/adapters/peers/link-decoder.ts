@@ -1,12 +1,16 @@
 // Splits a stream of bytes into frames: a big-endian u32 with the length, then that many bytes.
 // src/node/wire.ts decodes the frames.
+//
+// Each frame gets memory of its own. The socket reads most of a long frame straight into it, and
+// all other bytes into one buffer that is used again, so receiving leaves no garbage.
 
-import { assert } from "../../base/assert.ts";
-import { EMPTY_BYTES, type FrozenBytes, freeze } from "../../base/bytes.ts";
+import { type FrozenBytes, freeze } from "../../base/bytes.ts";
 
 export const LENGTH_BYTES = 4;
-/** Smaller frames are always copied. A view would keep the whole chunk in memory. */
-const VIEW_BYTES_MIN = 4096;
+/** The most that TLS delivers at once. */
+const CHUNK_BYTES = 16 * 1024;
+/** Shared by all links: its bytes are copied before the next read. */
+const CHUNK = new Uint8Array(CHUNK_BYTES);
 
 /** The peer announced a frame over the limit. The rest of the stream cannot be read. */
 export interface Oversized {
@@ -16,12 +20,11 @@ export interface Oversized {
 
 export class LinkDecoder {
   readonly #frameBytesMax: number;
-  /** The last chunk, and how far it has been read. */
-  #chunk: Uint8Array = EMPTY_BYTES;
-  #at = 0;
+  /** Complete frames that `next` has not returned yet. */
+  readonly #frames: FrozenBytes[] = [];
   #lengthBytes = 0;
   #length = 0;
-  /** A frame that spans several chunks. Null until its first byte arrives. */
+  /** The frame that is arriving. Null until its first byte is there. */
   #body: Uint8Array | null = null;
   #bodyBytes = 0;
 
@@ -29,74 +32,58 @@ export class LinkDecoder {
     this.#frameBytesMax = frameBytesMax;
   }
 
-  /** Takes a chunk that is not written to again. Call it only after `next` has returned null. */
-  push(chunk: Uint8Array): void {
-    assert(this.#at === this.#chunk.length, "a chunk was pushed before the last one was read");
-    // Not a Buffer, because Buffer.slice() does not copy.
-    this.#chunk = new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length);
-    this.#at = 0;
+  /** Where the next bytes should be read to. Pass it to `filled` afterwards. */
+  space(): Uint8Array {
+    if (this.#body === null || this.#length - this.#bodyBytes < CHUNK_BYTES) return CHUNK;
+    return this.#body.subarray(this.#bodyBytes);
   }
 
-  /**
-   * The next frame, or null if more bytes are needed. A frame keeps at most twice its size in
-   * memory.
-   */
-  next(): FrozenBytes | Oversized | null {
-    if (!this.#readLength()) return null;
-    if (this.#length > this.#frameBytesMax) return { kind: "oversized", length: this.#length };
-    const here = this.#chunk.length - this.#at;
-    if (this.#body === null && here >= this.#length) return this.#whole();
-    if (here === 0) return null;
-    return this.#collected(here);
+  /** The first `count` bytes of the last `space` were read. */
+  filled(space: Uint8Array, count: number): void {
+    if (space === CHUNK) this.push(CHUNK, count);
+    else this.#grew(count);
   }
 
-  /** True when the length of the next frame is known. */
-  #readLength(): boolean {
-    while (this.#lengthBytes < LENGTH_BYTES) {
-      const byte = this.#chunk[this.#at];
-      if (byte === undefined) return false;
-      this.#length = this.#length * 256 + byte;
-      this.#lengthBytes++;
-      this.#at++;
+  /** Copies bytes that were read elsewhere. */
+  push(chunk: Uint8Array, end = chunk.length): void {
+    for (let at = 0; at < end && !this.#isOversized; ) {
+      if (this.#lengthBytes < LENGTH_BYTES) {
+        this.#length = this.#length * 256 + (chunk[at++] as number);
+        if (++this.#lengthBytes === LENGTH_BYTES) this.#grew(0);
+        continue;
+      }
+      const part = Math.min(end - at, this.#length - this.#bodyBytes);
+      this.#body ??= allocate(this.#length);
+      this.#body.set(chunk.subarray(at, at + part), this.#bodyBytes);
+      at += part;
+      this.#grew(part);
     }
-    return true;
   }
 
-  #whole(): FrozenBytes {
-    const start = this.#at;
-    this.#at += this.#length;
-    const view = this.#chunk.subarray(start, this.#at);
-    const pins = this.#chunk.buffer.byteLength;
-    const isWorthPinning = view.length >= VIEW_BYTES_MIN && view.length * 2 >= pins;
-    this.#reset();
-    return freeze(isWorthPinning ? view : view.slice());
+  /** The next frame, or null if more bytes are needed. */
+  next(): FrozenBytes | Oversized | null {
+    const frame = this.#frames.shift();
+    if (frame !== undefined) return frame;
+    return this.#isOversized ? { kind: "oversized", length: this.#length } : null;
   }
 
-  #collected(here: number): FrozenBytes | null {
-    const body = this.#body ?? allocate(this.#length);
-    const part = Math.min(here, this.#length - this.#bodyBytes);
-    body.set(this.#chunk.subarray(this.#at, this.#at + part), this.#bodyBytes);
-    this.#at += part;
-    this.#bodyBytes += part;
-    this.#body = body;
-    if (this.#bodyBytes < this.#length) return null;
-    this.#reset();
-    return freeze(body);
+  get #isOversized(): boolean {
+    return this.#lengthBytes === LENGTH_BYTES && this.#length > this.#frameBytesMax;
   }
 
-  #reset(): void {
+  #grew(count: number): void {
+    this.#bodyBytes += count;
+    if (this.#bodyBytes < this.#length) return;
+    this.#frames.push(freeze(this.#body ?? new Uint8Array(0)));
     this.#lengthBytes = 0;
     this.#length = 0;
     this.#body = null;
     this.#bodyBytes = 0;
-    // Releases a chunk that has been read to its end.
-    if (this.#at < this.#chunk.length) return;
-    this.#chunk = EMPTY_BYTES;
-    this.#at = 0;
   }
 }
 
-/** Neither pooled nor zeroed. It is returned only after every byte has been written. */
+/** Not pooled. A long one is not zeroed: it is returned only after every byte has been written. */
 function allocate(length: number): Uint8Array {
+  if (length < CHUNK_BYTES) return new Uint8Array(length);
   return new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
 }

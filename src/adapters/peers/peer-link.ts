@@ -10,6 +10,7 @@ import type { Socket } from "node:net";
 import { assert } from "../../base/assert.ts";
 import type { FrozenBytes } from "../../base/bytes.ts";
 import { LENGTH_BYTES, LinkDecoder } from "./link-decoder.ts";
+import { readInto } from "./socket-reads.ts";
 
 export interface LinkLimits {
   /** Longer frames close the link. */
@@ -64,14 +65,32 @@ export class PeerLink {
     socket.on("close", () => this.#end());
   }
 
-  /** Starts to read. Frames are delivered from the next round of the event loop on. */
+  /** Starts to read. Frames are delivered after this call has returned. */
   listen(): void {
-    this.#socket.on("data", (chunk: Buffer) => {
+    const socket = this.#socket;
+    const decoder = this.#decoder;
+    // Bytes may have arrived together with the first one of the connection.
+    for (let early = socket.read(); early !== null; early = socket.read()) decoder.push(early);
+    const filled = (space: Uint8Array, count: number): void => {
       if (this.#isClosed) return;
-      this.receivedMs = performance.now();
-      this.#decoder.push(chunk);
-      this.#offer();
-    });
+      decoder.filled(space, count);
+      this.#received();
+    };
+    const push = (chunk: Buffer): void => {
+      if (this.#isClosed) return;
+      decoder.push(chunk);
+      this.#received();
+    };
+    if (readInto(socket, { space: () => decoder.space(), filled })) socket.resume();
+    else socket.on("data", push);
+    process.nextTick(() => this.#received());
+  }
+
+  #received(): void {
+    this.receivedMs = performance.now();
+    if (this.#refused === null) this.#offer();
+    // A `resume` that was still due starts the socket again.
+    else this.#socket.pause();
   }
 
   /** True while the link does not read because the owner has no room for frames. */

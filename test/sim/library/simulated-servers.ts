@@ -6,7 +6,11 @@ import { type Client, connectivityState, Metadata, status as Status } from "@grp
 
 import type { Computer, Observer } from "../../../sim/observe/observer.ts";
 import { FramedMessages } from "../../../src/adapters/grpc/framed-messages.ts";
-import { type ServedMethods, UnaryRequest } from "../../../src/adapters/grpc/grpc-gate.ts";
+import {
+  type ServedMethods,
+  serveDuplex,
+  UnaryRequest,
+} from "../../../src/adapters/grpc/grpc-gate.ts";
 import {
   cairnV1Methods,
   logV1Methods,
@@ -384,6 +388,7 @@ class Connection {
       }
     };
     if (method.kind === "unary") method.serve(caller, served.request as UnaryRequest, respond);
+    else if (method.kind === "duplex") serveDuplex(method, caller, served as never);
     else method.serve(caller, served as never);
     call.whenArrived = (bytes) => {
       if (bytes === null) served.emit("end");

@@ -1,11 +1,13 @@
-// Unary calls are served without grpc-js, except compressed ones. Both ways must look the same to a
-// client, so each case runs on both.
+// Unary calls and streams of appends are served without grpc-js, except compressed ones. Both ways
+// must look the same to a client, so each case runs on both.
 
 import { type ClientHttp2Session, connect, constants, type OutgoingHttpHeaders } from "node:http2";
+import { setTimeout as sleep } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import type { CallWatcher } from "../../src/adapters/grpc/grpc-interceptor.ts";
-import { encodeProduceRequest } from "../../src/proto/log-v1.ts";
+import { encodeAppendRequest } from "../../src/proto/cairn-append.ts";
+import { encodeProduceRequest, encodeProduceResponse } from "../../src/proto/log-v1.ts";
 import { TestServer } from "./grpc-harness.ts";
 import { MemoryCluster } from "./memory-node.ts";
 import { until } from "./stock-client.ts";
@@ -68,7 +70,9 @@ function open(headers: OutgoingHttpHeaders) {
   stream.on("error", () => undefined);
   stream.on("response", (head) => Object.assign(seen, { head, status: head["grpc-status"] }));
   stream.on("trailers", (trailers) => Object.assign(seen, { status: trailers["grpc-status"] }));
-  stream.on("data", (bytes: Buffer) => Object.assign(seen, { body: bytes.toString("hex") }));
+  stream.on("data", (bytes: Buffer) => {
+    seen.body += bytes.toString("hex");
+  });
   const answer = new Promise<typeof seen>((resolve) => stream.on("end", () => resolve(seen)));
   return { stream, answer };
 }
@@ -80,11 +84,13 @@ async function call(headers: OutgoingHttpHeaders, ...pieces: Buffer[]) {
   return answer;
 }
 
-describe.each([
+const WAYS: [string, OutgoingHttpHeaders][] = [
   ["directly", {}],
   // A call with this header may still send messages that are not compressed.
   ["by grpc-js", { "grpc-encoding": "gzip" }],
-])("a unary call that is served %s", (how, way) => {
+];
+
+describe.each(WAYS)("a unary call that is served %s", (how, way) => {
   test("is answered with the cluster's id, and watched", async () => {
     await call(way, produce("a"));
     const answer = await call(way, produce("b"));
@@ -146,6 +152,90 @@ describe.each([
     stream.close(constants.NGHTTP2_CANCEL);
     await expect.poll(() => server.node.offered.at(-1)?.kind).toBe("cancel");
     expect(watched).toEqual(["received", "ended 1"]);
+  });
+});
+
+describe.each(WAYS)("a stream of appends that is served %s", (how, encoding) => {
+  const way = { ...encoding, ":path": "/log.v1.Log/ProduceStream" };
+  const offsets = (count: number) =>
+    Array.from({ length: count }, (_, offset) => framed(encodeProduceResponse(offset)))
+      .map((response) => response.toString("hex"))
+      .join("");
+
+  test("is answered in order, and watched", async () => {
+    const answer = await call(way, Buffer.concat([produce("a"), produce("b")]), produce("c"));
+    expect(answer).toMatchObject({ status: "0", body: offsets(3) });
+    expect(answer.head).toMatchObject({ "cairn-cluster": CLUSTER });
+    expect(cluster.texts).toEqual(["a", "b", "c"]);
+    const each = (what: string) => [what, what, what];
+    expect(watched.toSorted()).toEqual(["ended 0", ...each("received"), ...each("sent")]);
+    expect(isInGrpcJs).toBe(how === "by grpc-js");
+  });
+
+  test("may arrive byte by byte, or be empty", async () => {
+    const pieces = [...produce("abc"), ...produce("d")].map((byte) => Buffer.of(byte));
+    expect(await call(way, ...pieces)).toMatchObject({ status: "0", body: offsets(2) });
+    expect(await call(way)).toMatchObject({ status: "0", body: "" });
+  });
+
+  test("is answered completely if more than its window arrives with its end", async () => {
+    const requests = Array.from({ length: 3000 }, (_, at) => produce(`${at}`));
+    const answer = await call(way, Buffer.concat(requests));
+    expect(answer).toMatchObject({ status: "0", body: offsets(3000) });
+    expect(cluster.texts).toEqual(requests.map((_, at) => `${at}`));
+  });
+
+  test("answers the requests before a malformed one", async () => {
+    const answer = await call(way, Buffer.concat([produce("a"), framed(Buffer.of(0xff))]));
+    expect(answer).toMatchObject({ status: "3", body: offsets(1) });
+  });
+
+  test("ends when a request is too large, before all of it has arrived", async () => {
+    const { stream, answer } = open(way);
+    stream.write(produce("a".repeat(MESSAGE_BYTES_MAX)).subarray(0, 100));
+    expect(await answer).toMatchObject({ status: "8" });
+  });
+
+  test("ends at its deadline", async () => {
+    const { stream, answer } = open({ ...way, "grpc-timeout": "50m" });
+    stream.write(produce("a"));
+    expect(await answer).toMatchObject({ status: "4" });
+  });
+
+  test("ends when the client cancels it", async () => {
+    server.node.mishaps.push("lose-answer");
+    const { stream } = open(way);
+    stream.write(produce("a"));
+    await until(() => server.node.offered.length === 1);
+    stream.close(constants.NGHTTP2_CANCEL);
+    await expect.poll(() => watched).toEqual(["received", "ended 1"]);
+  });
+
+  test("takes no more requests while the client reads no responses", async () => {
+    const count = 50_000;
+    const { stream, answer } = open(way);
+    stream.pause();
+    stream.end(Buffer.concat(Array.from({ length: count }, () => produce("a"))));
+    for (let before = -1; before < cluster.endOffset || before === 0; await sleep(100))
+      before = cluster.endOffset;
+    expect(cluster.endOffset).toBeLessThan(count);
+    stream.resume();
+    expect(await answer).toMatchObject({ status: "0" });
+    expect(cluster.endOffset).toBe(count);
+  });
+
+  test("takes batches that span several chunks", async () => {
+    const texts = Array.from({ length: 300 }, (_, at) => `${at}`.padEnd(200, "."));
+    const records = texts.map((text) => ({ value: Buffer.from(text) }));
+    const none = { gzip: null, fencingToken: null, expectedEndOffset: null };
+    const request = encodeAppendRequest({ records, producerId: 0, epoch: 0, sequence: 0, ...none });
+    const path = { ":path": "/cairn.v1.Log/AppendStream" };
+    const answer = await call(
+      { ...way, ...path },
+      Buffer.concat([framed(request), framed(request)]),
+    );
+    expect(answer).toMatchObject({ status: "0" });
+    expect(cluster.texts).toEqual([...texts, ...texts]);
   });
 });
 

@@ -1,0 +1,108 @@
+// A stream of requests and responses, on its HTTP/2 stream. All requests of a chunk are passed on
+// at once, and all responses of one tick leave in one write.
+
+import { type CallParts, DirectCall, type OpenedStream } from "./direct-call.ts";
+import { frameAll, MESSAGE_HEADER_BYTES } from "./framed-messages.ts";
+import type { DuplexCall, DuplexListener, DuplexMethod } from "./grpc-gate.ts";
+import { within } from "./grpc-interceptor.ts";
+import type { SentStatus } from "./grpc-status.ts";
+
+/** More unsent bytes than this stop the responses, and so the requests. */
+const UNSENT_BYTES_MAX = 16 * 1024;
+
+export class DirectDuplexCall extends DirectCall implements DuplexCall {
+  readonly #method: DuplexMethod;
+  #listener: DuplexListener | null = null;
+  #isPaused = false;
+  /** The client has sent its last request, and the listener does not know it yet. */
+  #isEndDue = false;
+  /** The responses of this tick. */
+  #responses: Buffer[] = [];
+  /** Taken from the method, and not yet by the socket. */
+  #unsentBytes = 0;
+  #isDrainDue = false;
+
+  constructor(parts: CallParts, opened: OpenedStream, method: DuplexMethod) {
+    super(parts, opened);
+    this.#method = method;
+  }
+
+  override begin(): void {
+    super.begin();
+    if (this.isOver) return;
+    within(this.watches, () => {
+      const caller = this.admit();
+      if (caller !== null) this.#listener = this.#method.serve(caller, this);
+    });
+  }
+
+  write(response: Buffer): boolean {
+    if (this.isOver) return true;
+    for (const watch of this.watches) watch.sent?.(1);
+    if (this.#responses.push(response) === 1) process.nextTick(this.#flush);
+    this.#unsentBytes += MESSAGE_HEADER_BYTES + response.length;
+    this.#isDrainDue = this.#unsentBytes >= UNSENT_BYTES_MAX;
+    return !this.#isDrainDue;
+  }
+
+  pause(): void {
+    if (this.isOver) return;
+    this.#isPaused = true;
+    this.stream.pause();
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    this.stream.resume();
+    // The caller may be in the middle of a turn of the node.
+    process.nextTick(() => this.received());
+  }
+
+  end(status: SentStatus | null): void {
+    this.finish(status);
+  }
+
+  /** Responses that were written are sent before the status, also before that of a deadline. */
+  protected override finish(status: SentStatus | null): void {
+    this.#flush();
+    super.finish(status);
+  }
+
+  protected received(): void {
+    within(this.watches, this.#deliver);
+  }
+
+  protected requestsEnded(): void {
+    this.#isEndDue = true;
+    this.received();
+  }
+
+  readonly #deliver = (): void => {
+    while (!this.#isPaused && !this.isOver && !this.refuseLargeMessage()) {
+      const request = this.decoder.next();
+      if (request === null) {
+        if (this.#isEndDue) this.#listener?.ended();
+        this.#isEndDue = false;
+        return;
+      }
+      for (const watch of this.watches) watch.received?.();
+      this.#listener?.request(request, this.decoder.room);
+    }
+  };
+
+  readonly #flush = (): void => {
+    if (this.#responses.length === 0) return;
+    const framed = frameAll(this.#responses);
+    this.#responses = [];
+    if (this.isOver) return;
+    this.sendHeaders();
+    this.stream.write(framed, () => this.#sent(framed.length));
+  };
+
+  #sent(bytes: number): void {
+    this.#unsentBytes -= bytes;
+    if (!this.#isDrainDue || this.#unsentBytes >= UNSENT_BYTES_MAX) return;
+    this.#isDrainDue = false;
+    this.#listener?.drained();
+  }
+}
