@@ -62,7 +62,7 @@ async function startJetStream({ bed, step }: Run): Promise<JetStreamCluster | nu
   return JetStreamCluster.start(tool.program, folders, bed.pems);
 }
 
-function appendLoop(append: () => Promise<unknown>, loop: Loop): Promise<Load> {
+export function appendLoop(append: () => Promise<unknown>, loop: Loop): Promise<Load> {
   const nothing = Buffer.alloc(0);
   return closedLoop(loop, (done) => {
     append().then(

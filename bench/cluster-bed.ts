@@ -59,11 +59,13 @@ export async function onBed<Result>(
   hasEtcd: boolean,
   measure: (bed: Bed) => Promise<Result>,
   mainFile = MAIN_FILE,
+  nodeFlags: readonly string[] = [],
 ): Promise<Result> {
   const folder = mkdtempSync(path.join(tmpdir(), "cairn-bench-"));
   const local = await LocalCluster.create({
     folder,
     mainFile,
+    nodeFlags,
     clusterId: randomBytes(16).toString("hex"),
     electionTimeoutMs: ELECTION_TIMEOUT_MS,
     died: (_, line) => process.stderr.write(`${line}\n`),
@@ -76,11 +78,7 @@ export async function onBed<Result>(
   process.once("exit", killAll);
   try {
     const certificates = certificateFolder(folder);
-    const pem = (name: string) => readFileSync(path.join(certificates, name));
-    const [ca, cert, key] = ["ca.pem", "root-client.pem", "root-client-key.pem"].map(pem);
-    if (ca === undefined || cert === undefined || key === undefined)
-      throw new Error("no PEM files");
-    const pems: Pems = { ca, cert, key };
+    const pems = readPems(certificates);
     await local.startAll();
     const cairn = new CairnCluster(local, pems);
     await cairn.leader();
@@ -97,6 +95,12 @@ export async function onBed<Result>(
     process.off("exit", killAll);
     rmSync(folder, { recursive: true, force: true });
   }
+}
+
+/** The authority and the root client's certificate, from the folder of a local cluster. */
+export function readPems(certificates: string): Pems {
+  const pem = (name: string) => readFileSync(path.join(certificates, name));
+  return { ca: pem("ca.pem"), cert: pem("root-client.pem"), key: pem("root-client-key.pem") };
 }
 
 export class CairnCluster implements Struck {

@@ -31,6 +31,11 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     hasLong: true,
     parts: async () => (await import("./cluster.ts")).CLUSTER_PARTS,
   },
+  profile: {
+    what: "CPU time per record in the leader, a follower and the client; needs Linux's perf",
+    load: async () => (await import("./profile.ts")).runProfileBench,
+    page: "performance.md",
+  },
   raft: {
     what: "the consensus core of three nodes in one process, no disk, no sockets",
     load: async () => sized((await import("./raft.ts")).runRaftBench),

@@ -31,6 +31,8 @@ export interface LocalClusterOptions {
   readonly mainFile: string;
   /** The Node.js that runs the agents. Default: the one of this process. */
   readonly nodeProgram?: string;
+  /** Flags for Node.js itself. */
+  readonly nodeFlags?: readonly string[];
   readonly clusterId: string;
   readonly electionTimeoutMs: number;
   /** Called when an agent exits unexpectedly. */
@@ -115,14 +117,18 @@ export class LocalCluster {
     const member = this.#member(name);
     if (member.child !== null) throw new CommandError(`${name} is already running`);
     const log = openSync(member.logFile, "a");
-    const { mainFile, nodeProgram = process.execPath } = this.#options;
-    const child = spawn(nodeProgram, [mainFile, ...this.#flags(member), ...moreFlags], {
-      stdio: ["ignore", log, log, "ipc"],
-      // In a process group of its own, so that Ctrl-C reaches only this process, which stops the
-      // agents.
-      detached: true,
-      env: withoutCairnNames(process.env),
-    });
+    const { mainFile, nodeProgram = process.execPath, nodeFlags = [] } = this.#options;
+    const child = spawn(
+      nodeProgram,
+      [...nodeFlags, mainFile, ...this.#flags(member), ...moreFlags],
+      {
+        stdio: ["ignore", log, log, "ipc"],
+        // In a process group of its own, so that Ctrl-C reaches only this process, which stops the
+        // agents.
+        detached: true,
+        env: withoutCairnNames(process.env),
+      },
+    );
     closeSync(log);
     member.child = child;
     member.ending = false;
