@@ -70,6 +70,8 @@ export class CasbinAuthorizer implements Authorizer {
   readonly #enforcer: Enforcer;
   readonly #lines: readonly PolicyLine[];
   readonly #decisions = new Map<string, boolean>();
+  /** PERF: a stream asks the same for each message, and a key of the cache must be built first. */
+  readonly #last = { subject: "", object: "", action: "", decision: false };
   /** What is valid in a policy, but probably a mistake. */
   readonly warnings: readonly string[];
 
@@ -102,6 +104,17 @@ export class CasbinAuthorizer implements Authorizer {
   }
 
   allows(subject: string, object: string, action: string): boolean {
+    const last = this.#last;
+    if (subject !== last.subject || object !== last.object || action !== last.action) {
+      last.decision = this.#cached(subject, object, action);
+      last.subject = subject;
+      last.object = object;
+      last.action = action;
+    }
+    return last.decision;
+  }
+
+  #cached(subject: string, object: string, action: string): boolean {
     // The lengths come first, so that no two different questions have the same key.
     const question = `${subject.length}:${object.length}:${subject}${object}${action}`;
     const known = this.#decisions.get(question);

@@ -49,6 +49,8 @@ export class OsClock implements Clock {
   #timerAt: Instant = NEVER;
   #immediate: NodeJS.Immediate | null = null;
   #beforeRing: (() => void) | null = null;
+  /** What the node gets now is handled by this turn, and needs no other one. */
+  #isTurnBeginning = false;
   #closed = false;
 
   now(): Instant {
@@ -74,7 +76,7 @@ export class OsClock implements Clock {
   }
 
   wakeSoon(): void {
-    if (this.#closed) return;
+    if (this.#closed || this.#isTurnBeginning) return;
     this.#soonAsked = true;
     this.#askers++;
     this.#checkLater();
@@ -187,10 +189,11 @@ export class OsClock implements Clock {
 
   /** Updates #underLoad and starts to count anew. */
   #beginTurn(): void {
-    const askers = this.#askers;
-    // It may fail a request, whose stream then gives it the next one.
+    this.#isTurnBeginning = true;
+    // It may fail a request, whose caller then sends the next one.
     while (this.#beforeRing !== null) this.#runBeforeRing();
-    if (askers > LONE_MAX) this.#underLoad = RINGS_UNDER_LOAD;
+    this.#isTurnBeginning = false;
+    if (this.#askers > LONE_MAX) this.#underLoad = RINGS_UNDER_LOAD;
     else if (this.#underLoad > 0) this.#underLoad--;
     this.#askers = 0;
     this.#soonAsked = false;

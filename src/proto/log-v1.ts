@@ -60,6 +60,10 @@ export function encodeProduceRequest(value: Uint8Array): Buffer {
 
 /** The value of the record, as a view. Its other fields are ignored. */
 export function decodeProduceRequest(bytes: Uint8Array): Uint8Array | Malformed {
+  // PERF: the usual request has nothing but a value, and needs no readers.
+  const recordAt = startOfLastField(bytes, 0, PRODUCE_RECORD);
+  const valueAt = recordAt === null ? null : startOfLastField(bytes, recordAt, RECORD_VALUE);
+  if (valueAt !== null) return bytes.subarray(valueAt);
   const reader = MessageReader.over("ProduceRequest", bytes, [PRODUCE_RECORD]);
   let value: Uint8Array | null = null;
   while (reader.next() !== 0) {
@@ -70,6 +74,18 @@ export function decodeProduceRequest(bytes: Uint8Array): Uint8Array | Malformed 
   }
   if (value === null) reader.refuse("field 1, the record, is missing");
   return reader.malformed ?? value ?? bytes.subarray(0, 0);
+}
+
+/** Where the bytes of the field at `from` begin, if it has this tag and ends with the message. */
+function startOfLastField(bytes: Uint8Array, from: number, tag: number): number | null {
+  if (bytes[from] !== tag) return null;
+  let length = 0;
+  for (let at = from + 1, shift = 0; at < bytes.length && shift < 28; shift += 7) {
+    const byte = bytes[at++] as number;
+    length |= (byte & 127) << shift;
+    if (byte < 128) return at + length === bytes.length ? at : null;
+  }
+  return null;
 }
 
 export function encodeProduceResponse(offset: number): Buffer {

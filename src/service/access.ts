@@ -244,9 +244,9 @@ export class Access {
   allows(caller: Caller, { object, action }: Need): boolean {
     const subject = this.#subjectOf(caller);
     if (subject === null) return false;
-    return IMPLIED_BY[action].some((sufficient) => {
-      return this.#authorizer.allows(subject, object, sufficient);
-    });
+    for (const sufficient of IMPLIED_BY[action])
+      if (this.#authorizer.allows(subject, object, sufficient)) return true;
+    return false;
   }
 
   #unauthenticated(caller: Caller, need: { object: string; action: string }): Fault | null {

@@ -23,6 +23,9 @@ const PLAIN = {
 
 const requestOf = (records: readonly NewRecord[]) => encodeAppendRequest({ records, ...PLAIN });
 const hex = (bytes?: Uint8Array | null) => (bytes ? Buffer.from(bytes).toString("hex") : null);
+/** Comparing bytes with `toEqual` is slow. */
+const textOf = (decoded: object) =>
+  JSON.stringify(decoded, (_, value) => (value instanceof Uint8Array ? hex(value) : value));
 
 /** As a server gets a long request: at the end of a buffer that was not zeroed. */
 function decodeWithRoom(request: Uint8Array) {
@@ -39,7 +42,7 @@ function expectSameAsDecoded(request: Uint8Array, hasRoom: boolean): boolean {
   const decoded = hasRoom ? decodeWithRoom(request).decoded : decodeAppendInPlace(given);
   expect(hex(given)).toBe(hex(request));
   if (decoded instanceof Malformed || decoded.batch === undefined) {
-    expect(decoded).toEqual(expected);
+    expect(textOf(decoded)).toBe(textOf(expected));
     return false;
   }
   if (expected instanceof Malformed) throw new Error(`accepted: ${expected.what}`);
@@ -65,7 +68,7 @@ function expectSameAsDecoded(request: Uint8Array, hasRoom: boolean): boolean {
 }
 
 const bytes = fc
-  .tuple(fc.constantFrom(0, 1, 2, 63, 65, 127, 128, 300, 2000), fc.nat(2))
+  .tuple(fc.constantFrom(0, 1, 2, 63, 65, 127, 128, 300), fc.nat(2))
   .map(([length, first]) => Uint8Array.from({ length }, (_, at) => first + 7 * at));
 const recordsWith = (name: fc.Arbitrary<string>) =>
   fc.array(

@@ -250,3 +250,19 @@ describe("malformed bytes", () => {
     expect(read.what).toBe("Header field 1, byte 7: the text is not UTF-8");
   });
 });
+
+test("a ProduceRequest is read the same with and without an unknown field at its end", () => {
+  const byte = fc.constantFrom(0x0a, 0x0a, 0, 1, 2, 3, 4, 0x10, 0x80, 0x81);
+  const body = fc.array(byte, { maxLength: 6 });
+  const read = (bytes: number[]) => {
+    const value = decodeProduceRequest(Uint8Array.from(bytes));
+    return value instanceof Malformed ? "malformed" : [...value];
+  };
+  fc.assert(
+    fc.property(body, (record) => {
+      const request = [0x0a, record.length, ...record];
+      expect(read(request)).toEqual(read([...request, 0x78, 1]));
+    }),
+    { numRuns: 5000 },
+  );
+});
