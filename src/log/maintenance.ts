@@ -252,7 +252,12 @@ export class Maintenance {
 
   /** A new segment has begun. The one before can be removed if all its records are trimmed. */
   rolled(): void {
-    if (this.#parts.segments.first.lastIndex <= this.#start.index) this.#maybeWork();
+    const { segments, checkpoints } = this.#parts;
+    if (segments.first.lastIndex <= this.#start.index) this.#maybeWork();
+    // While there was one segment only, it was not worth moving the start to the newest checkpoint.
+    else if (segments.count === 2 && segments.first.lastIndex <= checkpoints.newestIndex) {
+      if (isTrimmed(this.#removable)) this.#maybeWork();
+    }
   }
 
   /** Continues what was left undone when the directory was last used. */

@@ -650,3 +650,11 @@ describe("a crash at any effect", () => {
     expect(crashes.images).toBeGreaterThan(150);
   });
 });
+
+test("the only segment is removed if its checkpoint was written before it ended", () => {
+  const driver = openedLog();
+  driver.write({ entries: entriesAfter(LOG_START, 1, 5) });
+  const { end } = driver.log.status();
+  driver.checkpoint(end).run().trim(end.endOffset).run();
+  expect(driver.log.status()).toMatchObject({ startIndex: 6, segments: 1 });
+});

@@ -483,6 +483,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "resident.evict(lastIndex, 0);",
     replace: "resident.evict(lastIndex, Number.MAX_SAFE_INTEGER);",
   },
+  {
+    name: "only-segment-stays-after-its-checkpoint",
+    breaks: "A trimmed segment stays if its checkpoint was written before the next segment began.",
+    ...foundBy("test/log/maintenance.test.ts"),
+    file: "src/log/maintenance.ts",
+    find: "if (isTrimmed(this.#removable)) this.#maybeWork();",
+    replace: "",
+  },
 ];
 
 function foundBy(file: string): Pick<Mutant, "properties" | "hunt"> {
