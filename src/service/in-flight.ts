@@ -79,7 +79,7 @@ export class InFlight {
    */
   ask(request: ClientRequest, deadline: Instant, respond: Respond, count = 1): void {
     const { requestId } = request;
-    const fault = this.#refusal(request);
+    const fault = this.#refusal(request, count);
     if (fault !== null) {
       respond({ kind: "fault", requestId, fault });
       return;
@@ -121,11 +121,11 @@ export class InFlight {
     }
   }
 
-  #refusal(request: ClientRequest): Fault | null {
+  #refusal(request: ClientRequest, count: number): Fault | null {
     if (this.#host === null) return { code: "not-serving", state: "opening" };
     if (this.#closing) return { code: "not-serving", state: "stopping" };
     const { appendBytesMax } = this.#bounds;
-    if (this.room <= 0) return overloaded("requests in flight");
+    if (this.room < count) return overloaded("requests in flight");
     const bytes = bytesOf(request);
     if (bytes > 0 && this.#appendBytes + bytes > appendBytesMax && this.#appendBytes > 0) {
       return overloaded(APPEND_BYTES);

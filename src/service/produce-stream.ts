@@ -31,6 +31,7 @@ export class ProduceStream<Request, Response> {
   #isFull = false;
   #isBlocked = false;
   #isFinished = false;
+  #isFailing = false;
   #hasEnded = false;
 
   /** At most `windowMax` requests are in flight; `append` answers each exactly once. */
@@ -48,7 +49,7 @@ export class ProduceStream<Request, Response> {
 
   /** Appends a request. False: the window is full, push no more until the sink's `resume`. */
   push(request: Request): boolean {
-    if (this.#hasEnded) return true;
+    if (this.#hasEnded || this.#isFailing) return true;
     const slot: Slot = { answer: null };
     this.#slots.push(slot);
     this.#append(request, (answer) => {
@@ -59,8 +60,10 @@ export class ProduceStream<Request, Response> {
     return !this.#isFull;
   }
 
-  /** Ends the stream with `fault` once all earlier requests are answered. */
+  /** Ends the stream with `fault` once all earlier requests are answered. Takes no more. */
   pushFault(fault: Fault): void {
+    if (this.#isFailing) return;
+    this.#isFailing = true;
     this.#slots.push({ answer: { kind: "fault", requestId: 0 as Answer["requestId"], fault } });
     this.#release();
   }

@@ -49,3 +49,13 @@ test("the length of a message is known before its bytes arrive", () => {
   decoder.push(Buffer.of(0, 0xff, 0xff, 0xff, 0xff));
   expect([decoder.length, decoder.next()]).toEqual([0xffff_ffff, null]);
 });
+
+test("a message that arrives byte by byte does not keep its chunks", () => {
+  const stream = frameAll([Buffer.alloc(5000, 1)]);
+  const decoder = new MessageDecoder();
+  for (let at = 0; at < stream.length - 1; at++) decoder.push(stream.subarray(at, at + 1));
+  // Bytes that are still views of the stream change with it.
+  stream.fill(2);
+  decoder.push(Buffer.of(1));
+  expect(decoder.next()?.filter((byte) => byte === 2).length).toBeLessThan(10);
+});

@@ -4,8 +4,9 @@
 import { type ClientHttp2Session, connect, constants, type OutgoingHttpHeaders } from "node:http2";
 import { setTimeout as sleep } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { CallWatcher } from "../../src/adapters/grpc/grpc-interceptor.ts";
+import { MessageDecoder } from "../../src/adapters/grpc/message-decoder.ts";
 import { encodeAppendRequest } from "../../src/proto/cairn-append.ts";
 import { encodeProduceRequest, encodeProduceResponse } from "../../src/proto/log-v1.ts";
 import { TestServer } from "./grpc-harness.ts";
@@ -185,11 +186,6 @@ describe.each(WAYS)("a stream of appends that is served %s", (how, encoding) => 
     expect(cluster.texts).toEqual(requests.map((_, at) => `${at}`));
   });
 
-  test("answers the requests before a malformed one", async () => {
-    const answer = await call(way, Buffer.concat([produce("a"), framed(Buffer.of(0xff))]));
-    expect(answer).toMatchObject({ status: "3", body: offsets(1) });
-  });
-
   test("ends when a request is too large, before all of it has arrived", async () => {
     const { stream, answer } = open(way);
     stream.write(produce("a".repeat(MESSAGE_BYTES_MAX)).subarray(0, 100));
@@ -224,6 +220,23 @@ describe.each(WAYS)("a stream of appends that is served %s", (how, encoding) => 
     expect(cluster.endOffset).toBe(count);
   });
 
+  test("ends when the client resets it while its requests wait", async () => {
+    server.node.mishaps.push("lose-answer");
+    const { stream } = open(way);
+    const requests = Buffer.concat(Array.from({ length: 5000 }, () => produce("a")));
+    await new Promise((resolve) => stream.write(requests, resolve));
+    await until(() => watched.length >= 256);
+    stream.destroy();
+    await expect.poll(() => watched.at(-1)).toBe("ended 1");
+  });
+
+  test("appends nothing after a malformed request", async () => {
+    const malformed = framed(Buffer.of(0xff));
+    const answer = await call(way, Buffer.concat([produce("a"), malformed, produce("b")]));
+    expect(answer).toMatchObject({ status: "3", body: offsets(1) });
+    expect(cluster.texts).toEqual(["a"]);
+  });
+
   test("takes batches that span several chunks", async () => {
     const texts = Array.from({ length: 300 }, (_, at) => `${at}`.padEnd(200, "."));
     const records = texts.map((text) => ({ value: Buffer.from(text) }));
@@ -247,4 +260,19 @@ test("a compressed request is served", async () => {
 
 test("an invalid timeout is refused", async () => {
   expect(await call({ "grpc-timeout": "soon" }, produce("a"))).toMatchObject({ status: "13" });
+});
+
+test("a stream of short records reads a chunk only when it has taken those before it", async () => {
+  const push = MessageDecoder.prototype.push;
+  let unreadMax = 0;
+  const spy = vi.spyOn(MessageDecoder.prototype, "push");
+  spy.mockImplementation(function (this: MessageDecoder, chunk) {
+    unreadMax = Math.max(unreadMax, this.bytes);
+    push.call(this, chunk);
+  });
+  const requests = Buffer.concat(Array.from({ length: 20_000 }, () => produce("a")));
+  const answer = await call({ ":path": "/log.v1.Log/ProduceStream" }, requests);
+  spy.mockRestore();
+  expect(answer).toMatchObject({ status: "0" });
+  expect(unreadMax).toBeLessThan(produce("a").length);
 });

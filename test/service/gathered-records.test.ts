@@ -81,6 +81,16 @@ test("each record counts toward the limit of requests", async () => {
   expect(service.inFlight).toBe(3);
 });
 
+test("the limit of requests holds if another request takes the room of gathered ones", async () => {
+  const { service, node, produce, turn } = start({ requestsMax: 2 });
+  node.mishaps.push("lose-answer", "lose-answer");
+  const answers = [produce("a"), produce("b")];
+  void service.checkTail(new Caller("root"));
+  turn();
+  expect(service.inFlight).toBe(1);
+  expect(await Promise.all(answers)).toEqual(["overloaded", "overloaded"]);
+});
+
 test("a batch does not overtake records that arrived before it", async () => {
   const { service, cluster, produce, turn } = start();
   const single = produce("a");

@@ -49,7 +49,7 @@ export class TestServer {
     const telemetry = { notice: (notice: Notice) => void this.notices.push(notice) };
     const authorizer = options.authorizer ?? EVERYBODY;
     const ports = { authorizer, clock, packing: GZIP_PACKING, telemetry };
-    this.service = new LogService(serviceOptions, ports);
+    this.service = new LogService(serviceOptions, { ...ports, beforeTurn: queueMicrotask });
     this.node = new MemoryNode(cluster, name, this.service);
     this.service.attach(this.node);
     this.grpc = new GrpcServer(this.service, {

@@ -28,6 +28,8 @@ export function serveDirectly(server: object, served: ServedMethods, parts: Call
     const method = methods.get(headers[":path"] ?? "");
     const timeoutMs = timeoutMsOf(headers["grpc-timeout"]);
     const { session } = stream;
+    // Node.js would not close a paused stream that its client has reset.
+    if (method?.kind === "duplex") stream.on("aborted", () => stream.destroy());
     const isKnown = method !== undefined && method.kind !== "server-stream";
     if (!isKnown || timeoutMs === null || !isPlain(headers) || !session) {
       usual.call(server, extra, stream, headers);

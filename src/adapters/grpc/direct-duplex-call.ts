@@ -53,7 +53,6 @@ export class DirectDuplexCall extends DirectCall implements DuplexCall {
 
   resume(): void {
     this.#isPaused = false;
-    this.stream.resume();
     // The caller may be in the middle of a turn of the node.
     process.nextTick(() => this.received());
   }
@@ -81,6 +80,8 @@ export class DirectDuplexCall extends DirectCall implements DuplexCall {
     while (!this.#isPaused && !this.isOver && !this.refuseLargeMessage()) {
       const request = this.decoder.next();
       if (request === null) {
+        // Only now: a chunk may have more requests than the method takes before its next pause.
+        this.stream.resume();
         if (this.#isEndDue) this.#listener?.ended();
         this.#isEndDue = false;
         return;

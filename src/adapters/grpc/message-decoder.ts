@@ -4,6 +4,9 @@
 import { roomFor } from "../../proto/append-in-place.ts";
 import { MESSAGE_HEADER_BYTES } from "./framed-messages.ts";
 
+/** Short chunks are joined, because each takes 200 bytes of memory besides its own. */
+const JOINED_BYTES_MAX = 1024;
+
 export class MessageDecoder {
   /** The length of the next message; null until its header has arrived. */
   length: number | null = null;
@@ -21,7 +24,10 @@ export class MessageDecoder {
 
   push(chunk: Buffer): void {
     if (chunk.length === 0) return;
-    this.#chunks.push(chunk);
+    const chunks = this.#chunks;
+    const last = chunks.length > 1 ? chunks.at(-1) : undefined;
+    if (last === undefined || last.length + chunk.length > JOINED_BYTES_MAX) chunks.push(chunk);
+    else chunks[chunks.length - 1] = Buffer.concat([last, chunk]);
     this.#bytes += chunk.length;
     this.#readHeader();
   }
