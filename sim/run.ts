@@ -3,9 +3,11 @@
 import type { NodeId } from "../src/base/ids.ts";
 import type { StateMachine } from "../src/state/state-machine.ts";
 import { CompletedChanges } from "./checks/completed-changes.ts";
+import { CountingMachines } from "./checks/counting-machine.ts";
 import { DiscoveryWatch } from "./checks/discovery-watch.ts";
 import { checkersFor } from "./checks/founding-checkers.ts";
 import { LeftoverFiles } from "./checks/leftover-files.ts";
+import { LeftoverWork } from "./checks/leftover-work.ts";
 import { LostFiles } from "./checks/lost-files.ts";
 import { LostMajority, mayLoseMajority } from "./checks/lost-majority.ts";
 import { whyEmpty } from "./checks/non-vacuity.ts";
@@ -79,7 +81,7 @@ export function runPlan<M extends StateMachine>(
       excuse = proof;
     };
     const values = own?.values ?? PLAIN_VALUES;
-    const machines = own === null ? null : new MachineWatch(own);
+    const machines = own === null ? machinesOf(plan) : new MachineWatch(own);
     const discovery = plan.discovery === null ? [] : [new DiscoveryWatch()];
     const limitMs = leastRetentionMs(plan);
     const losesFiles = plan.mishaps.some(({ kind }) => kind === "lose-file");
@@ -90,6 +92,7 @@ export function runPlan<M extends StateMachine>(
       ...(limitMs === null ? [] : [new RetentionWatch(limitMs - clockErrorMs(plan))]),
       new OpenRequests(),
       new CompletedChanges(),
+      ...(plan.bounded ? [new LeftoverWork()] : []),
       ...(plan.bounded ? [new LeftoverFiles(), new ReportedDamage(), new ReportedProgress()] : []),
       tally,
       marks,
@@ -116,4 +119,8 @@ export function runPlan<M extends StateMachine>(
       marks: marks.counts,
     };
   });
+}
+
+function machinesOf({ hasMachine }: Plan): CountingMachines | null {
+  return hasMachine === true ? new CountingMachines() : null;
 }

@@ -87,6 +87,7 @@ export class World implements Stage {
   readonly #clientPath: ClientPath;
   readonly #clusters: readonly SimCluster[];
   readonly #mishaps: Mishaps;
+  readonly #interruptions: Interruptions;
   /** Null in bounded plans, whose disks never lose more than the cluster can survive. */
   readonly #losses: UnboundedLosses | null;
   #verdict: Verdict | null = null;
@@ -105,8 +106,8 @@ export class World implements Stage {
     tape?.begin(this.#digest);
     this.#losses = plan.bounded ? null : new UnboundedLosses();
     this.foundings = mayFoundAgain(plan) ? new FoundingTracker() : null;
-    const interruptions = new Interruptions((mishap) => this.#mishaps.beginSoon(mishap));
-    const own = [this.#losses, this.foundings, interruptions].filter(
+    this.#interruptions = new Interruptions((mishap) => this.#mishaps.beginSoon(mishap));
+    const own = [this.#losses, this.foundings, this.#interruptions].filter(
       (observer) => observer !== null,
     );
     this.#observers = new Observers([...own, ...observers], plan.options.batchBytesMax);
@@ -210,6 +211,9 @@ export class World implements Stage {
 
   #calm(): void {
     this.#mishaps.calm();
+    for (const computer of this.#computers) computer.maybeStart();
+    this.#interruptions.healed();
+    for (const { workload } of this.#clusters) workload.skipTo(this.plan.calmAtMs ?? 0);
     this.#network.calm();
     this.#clientPath.isRough = false;
   }
@@ -229,7 +233,7 @@ export class World implements Stage {
       workload.close();
       if (computers.some(({ disk }) => disk.isBounded)) workload.makeRoom();
       workload.probe();
-      workload.finishGroups();
+      workload.finishGroups(this.plan.groupsEmptyFirst === true);
     }
     this.#observers.notify("healed");
     this.#continue(this.#steps());

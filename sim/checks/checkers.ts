@@ -28,12 +28,14 @@ import { copiesIn } from "./compacted-topics.ts";
 import { checkCursors } from "./cursors.ts";
 import { findOldRecords } from "./default-retention.ts";
 import { DiskWatch } from "./disk-watch.ts";
+import { type DoubtedLeaps, doubtedLeapsFor } from "./doubted-leaps.ts";
 import { DueAnswers } from "./due-answers.ts";
 import { Elections } from "./elections.ts";
 import { checkFences } from "./fences.ts";
 import { FreedSpace } from "./freed-space.ts";
 import { GroupMembers } from "./group-members.ts";
 import { GroupModel } from "./group-model.ts";
+import { type GroupProgress, groupProgressFor } from "./group-progress.ts";
 import { checkGroupWork, GroupAnswers } from "./groups.ts";
 import { checkHistory } from "./history.ts";
 import { IdleCluster } from "./idle-cluster.ts";
@@ -44,6 +46,7 @@ import { checkLogTime } from "./log-time.ts";
 import { LostEntries } from "./lost-entries.ts";
 import { MessagesBeforeTimeouts } from "./messages-before-timeouts.ts";
 import { NeedlessTurns } from "./needless-turns.ts";
+import { MemoryWatch } from "./node-memory.ts";
 import { PoisonedNodes } from "./poisoned-nodes.ts";
 import { checkBySearch } from "./porcupine.ts";
 import { PreVotes } from "./pre-votes.ts";
@@ -60,6 +63,7 @@ import { TopicAnswers } from "./topic-answers.ts";
 import { checkTopicAppends } from "./topic-appends.ts";
 import { describePartition, ofDefaultTopic, TopicModel } from "./topic-model.ts";
 import { TopicRetention } from "./topic-retention.ts";
+import { UncommittedBytes } from "./uncommitted-bytes.ts";
 import type { Finding } from "./violation.ts";
 import { type Vote, voteOf } from "./vote.ts";
 
@@ -93,6 +97,8 @@ export class Checkers implements Observer {
   #elections: Elections | null = null;
   #preVotes: PreVotes | null = null;
   #bounds: Bounds | null = null;
+  #memory: MemoryWatch | null = null;
+  #uncommitted: UncommittedBytes | null = null;
   #rest: IdleCluster | null = null;
   #needless: NeedlessTurns | null = null;
   #leaderless: Leaderless | null = null;
@@ -109,6 +115,8 @@ export class Checkers implements Observer {
   #freedSpace: FreedSpace | null = null;
   #groups: GroupModel | null = null;
   #groupMembers: GroupMembers | null = null;
+  #groupProgress: GroupProgress | null = null;
+  #leaps: DoubtedLeaps | null = null;
   #archive: CommittedRecords | null = null;
   /** The offset at which each node's log had to begin when that was last checked. */
   readonly #starts = new Map<NodeId, number>();
@@ -154,6 +162,8 @@ export class Checkers implements Observer {
     this.#elections = new Elections(stage.plan, report);
     this.#preVotes = new PreVotes(stage.plan, report);
     this.#bounds = new Bounds(stage.plan, report);
+    this.#memory = new MemoryWatch(stage.plan, report);
+    this.#uncommitted = new UncommittedBytes(stage.plan, report);
     this.#rest = new IdleCluster(stage, report);
     this.#needless = new NeedlessTurns(report);
     this.#leaderless = new Leaderless(stage, report);
@@ -168,6 +178,8 @@ export class Checkers implements Observer {
     const groups = new GroupAnswers(safety.committed, model, report);
     this.#groups = model;
     this.#groupMembers = new GroupMembers(model, topics, report);
+    this.#groupProgress = groupProgressFor(stage.plan, model, topics, report);
+    this.#leaps = doubtedLeapsFor(stage.plan, safety.committed, report);
     const truth = { safety, meaning, topics: answers, groups };
     this.#promises = new Promises(truth, durability, report);
     this.#silence = new PoisonedNodes(report);
@@ -237,6 +249,7 @@ export class Checkers implements Observer {
     // A node that stopped cleanly did not crash, so its end is handled now.
     if (node.life > 1 && !this.#down.has(node.name)) this.#wentDown(node);
     this.#down.delete(node.name);
+    this.#topicRetention?.nodeStarted(this.#parts().stage.now);
   }
 
   nodeCrashed(node: Computer): void {
@@ -285,6 +298,8 @@ export class Checkers implements Observer {
     this.#messagesFirst?.afterTurn(node, this.#voteOn(node.name));
     this.#elections?.afterTurn(node, this.#parts().stage.now);
     this.#bounds?.afterTurn(node);
+    this.#uncommitted?.afterTurn(node, this.#disk(node.name));
+    this.#memory?.afterTurn(node, this.#disk(node.name));
     this.#freedSpace?.afterTurn(node, this.#parts().stage.now);
     this.#rest?.afterTurn(node);
     this.#needless?.afterTurn(node, this.#parts().stage.now);
@@ -293,6 +308,8 @@ export class Checkers implements Observer {
     this.#retiring?.afterTurn(node, this.#parts().stage.now);
     this.#incompleteLogs?.afterTurn(node.name, node.raft);
     this.#promptness?.afterTurn(node);
+    this.#groupProgress?.afterTurn(node, this.#parts().stage.now);
+    this.#leaps?.afterTurn(node, this.#parts().stage.now);
     this.#answers?.afterTurn(node);
     this.#promises?.afterTurn(node);
     this.#looked = null;
@@ -321,6 +338,7 @@ export class Checkers implements Observer {
     const disk = this.#disk(node.name);
     if (result.kind === "failed") {
       this.#snapshots?.readFailed(node.name);
+      this.#memory?.failed(node);
       disk.failed();
       if (result.code === "ENOSPC") this.#rest?.diskFull();
       return;
@@ -330,6 +348,7 @@ export class Checkers implements Observer {
     const isLess = disk.completed(operation);
     if ("file" in operation && operation.file === HARD_STATE_FILE) this.#losses?.noted(node, disk);
     if (isLess) safety.auditCommitted();
+    if (isLess || operation.kind === "unlink") this.#memory?.lookSoon(node);
     const leftover = disk.takeLeftover();
     if (leftover !== null) safety.truncated(node.name, leftover);
     if (operation.kind === "sync" && operation.file === HARD_STATE_FILE) {
@@ -403,6 +422,7 @@ export class Checkers implements Observer {
 
   noticed(node: Computer, notice: Notice): void {
     this.#incompleteLogs?.noticed(node.name, notice);
+    if (!notice.what.startsWith("peer-")) this.#memory?.lookSoon(node);
     const { what, facts } = notice;
     if (what === "backup-began") this.#backingUp.add(node.name);
     else if (what.startsWith("backup-")) this.#backingUp.delete(node.name);
@@ -422,6 +442,7 @@ export class Checkers implements Observer {
     this.#answers?.offered(node, request);
     this.#requestedTrims?.offered(request);
     this.#groupMembers?.offered(node, request, this.#parts().stage.now);
+    this.#groupProgress?.offered(node, request);
     this.#topicRetention?.offered(request, this.#parts().stage.now);
     if (request.kind === "change-membership")
       this.#parts().safety.memberships.wished(request.change);
@@ -473,6 +494,7 @@ export class Checkers implements Observer {
       this.#checkTrims();
     }
     this.#checkStates();
+    for (const node of stage.nodes) this.#memory?.look(node, this.#disk(node.name));
     this.#groups?.follow();
     const all = [...this.#disks.values()].map(({ watch }) => watch);
     const batches = this.#archive?.byIndex(this.#wholeDisks(), all) ?? new Map();

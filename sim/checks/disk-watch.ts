@@ -413,6 +413,11 @@ export class DiskWatch {
     return `a power loss now could bring back bytes ${from} to ${to} of ${file}`;
   }
 
+  /** Null if there is no such file. */
+  file(name: string): WatchedFile | null {
+    return this.#files.get(name) ?? null;
+  }
+
   /** The entry at `index`, durable or not. */
   find(index: LogIndex): Framed | null {
     for (let at = this.#stores.length - 1; at >= 0; at--) {

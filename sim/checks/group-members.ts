@@ -24,6 +24,8 @@ interface Sent {
   readonly joins: JoinRequest[];
   hasLeft: boolean;
   steady: Steady | null;
+  /** The last answer that it got, and from which leadership. */
+  told: { readonly leadership: string; readonly assigned: Assigned } | null;
   /** The last generation in which it gave up each partition. */
   readonly released: Map<PartitionId, number>;
   /** By leadership: when the last answered request came, and the last one that had no `givesUp`. */
@@ -96,6 +98,7 @@ export class GroupMembers {
       const isAsked = answer.answer.givesUp.length > 0;
       const unaskedAt = isAsked ? (sent.heard.get(leadership)?.unaskedAt ?? -Infinity) : at;
       sent.heard.set(leadership, { at, unaskedAt });
+      this.#checkKept(node, open, sent, answer.answer);
       if (!isAsked) this.#checkShares(node, open, answer.answer, now);
       this.#checkStarving(node, open, sent, answer.answer, now);
     } else if (answer.kind === "fault" && request.kind === "heartbeat") {
@@ -105,6 +108,21 @@ export class GroupMembers {
       const facts = [`${node.name} refuses ${request.member}: ${code}`, second] as const;
       this.#report({ property: "group-member-stays", facts, node: node.name });
     }
+  }
+
+  /** A member that was told to go on with a partition keeps it, unless it releases it. */
+  #checkKept({ name }: Computer, open: Open, sent: Sent, assigned: Assigned): void {
+    const { request, leadership } = open;
+    const { told } = sent;
+    sent.told = { leadership, assigned };
+    if (told?.leadership !== leadership || told.assigned.since !== assigned.since) return;
+    const released = request.kind === "heartbeat" ? request.released : [];
+    const known = [...assigned.partitions, ...told.assigned.givesUp, ...released];
+    const taken = told.assigned.partitions.find((id) => !known.includes(id));
+    if (taken === undefined) return;
+    const first = `${name} told ${request.member} to go on with partition number ${taken}`;
+    const second = `its next answer, in generation ${assigned.generation}, takes it away`;
+    this.#report({ property: "group-shares", facts: [first, second], node: name });
   }
 
   #contradict(code: string, sent: Sent, leadership: string, now: Instant): string | null {
@@ -249,7 +267,7 @@ export class GroupMembers {
     const key = `${group} ${member}`;
     const known = this.#sent.get(key);
     if (known !== undefined) return known;
-    const nothing = { joins: [], hasLeft: false, steady: null };
+    const nothing = { joins: [], hasLeft: false, steady: null, told: null };
     const sent: Sent = { group, ...nothing, released: new Map(), heard: new Map() };
     this.#sent.set(key, sent);
     return sent;

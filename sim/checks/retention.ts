@@ -42,7 +42,7 @@ export function areMostClocksRight(plan: Plan): boolean {
  * When all clocks leap ahead together, if they are right otherwise; else null. Nodes that run at
  * that time know that their records have not become older.
  */
-function commonLeapAtMs({ mishaps, nodes }: Plan): number | null {
+export function commonLeapAtMs({ mishaps, nodes }: Plan): number | null {
   const steps = mishaps.filter((each) => each.kind === "wall-step");
   const [first] = steps;
   if (first === undefined || first.byMs < LEAP_MS_MIN || steps.length !== nodes) return null;

@@ -5,14 +5,14 @@
 
 import type { ClientRequest } from "../../src/base/client-requests.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
-import type { Instant, LogIndex, Term } from "../../src/base/ids.ts";
+import { earlier, type Instant, type LogIndex, NEVER, type Term } from "../../src/base/ids.ts";
 import type { TopicSettings } from "../../src/base/topics.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { Plan } from "../plan/plan.ts";
 import { WALL_AT_START_MS } from "../world/sim-clock.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import type { CompactedTopics } from "./compacted-topics.ts";
-import { areMostClocksRight, clockErrorMs, mayTimeBeBehind } from "./retention.ts";
+import { areMostClocksRight, clockErrorMs, commonLeapAtMs, mayTimeBeBehind } from "./retention.ts";
 import {
   boundsAt,
   describePartition,
@@ -45,6 +45,10 @@ export class TopicRetention {
   readonly #segmentBytesMax: number;
   /** Null: the clocks may be too wrong for any statement about ages. */
   readonly #clockErrorMs: number | null;
+  /** When all clocks leap ahead; null if they do not. */
+  readonly #leapAtMs: number | null;
+  /** Until then all nodes know that no record got older by that leap. */
+  #leapKnownUntil: Instant = NEVER;
   /** When the records of a batch were first sent to a node, by their checksum. */
   readonly #offeredAt = new Map<number, Instant>();
   /** Trims that clients have requested. */
@@ -60,6 +64,13 @@ export class TopicRetention {
     this.#plan = plan;
     this.#segmentBytesMax = plan.options.segmentBytesMax;
     this.#clockErrorMs = areMostClocksRight(plan) ? clockErrorMs(plan) : null;
+    this.#leapAtMs = commonLeapAtMs(plan);
+  }
+
+  /** A node that starts after a leap of all clocks may not know of it. */
+  nodeStarted(now: Instant): void {
+    if (now / 1000 >= (this.#leapAtMs ?? 0))
+      this.#leapKnownUntil = earlier(this.#leapKnownUntil, now);
   }
 
   offered(request: ClientRequest, now: Instant): void {
@@ -171,8 +182,10 @@ export class TopicRetention {
   /** The highest age in ms that a batch may have had by the clocks of the nodes. */
   #ageOf(batch: TopicBatch | undefined, now: Instant): number {
     const offeredAt = this.#offeredAt.get(batch?.bodyCrc ?? 0);
-    if (this.#clockErrorMs === null || offeredAt === undefined) return Number.POSITIVE_INFINITY;
-    return Math.ceil((now - offeredAt) / 1000) + this.#clockErrorMs;
+    const isKnownLeap = this.#leapAtMs !== null && now < this.#leapKnownUntil;
+    const errorMs = isKnownLeap ? clockErrorMs(this.#plan) : this.#clockErrorMs;
+    if (errorMs === null || offeredAt === undefined) return Number.POSITIVE_INFINITY;
+    return Math.ceil((now - offeredAt) / 1000) + errorMs;
   }
 
   /** How long the last leader has led. */

@@ -61,6 +61,10 @@ export const PROPERTIES = {
   "snapshot-once": "A leader does not begin a snapshot again while its receiver answers.",
   "snapshot-forward": "A snapshot replaces only a log that does not have its last entry.",
   "state-agrees": "Nodes that have applied the same entries have the same state.",
+  "memory-agrees": "Raft, the log and the state of a node agree on its entries.",
+  "memory-true": "What a node remembers about its files is what its disk has.",
+  "work-ends": "Work in a node ends when there is nothing left to wait for.",
+  "machine-fed": "A user's state machine gets every committed record, once and in order.",
   "trimmed-read": "Reads return all records from the start of the log on, and none before it.",
   "partition-owned":
     "Records are appended to the partition that a client named, of a topic that exists.",
@@ -71,6 +75,8 @@ export const PROPERTIES = {
   "group-told": "Members and readers only learn what is committed about a consumer group.",
   "group-member-stays": "A member stays in its group as it joined, until it leaves or times out.",
   "group-shares": "Members get even shares of their topics, and lose only what they give up.",
+  "group-moves-on":
+    "A leader removes silent members of a group, and gives each partition an owner.",
   "group-skips": "A consumer group processes all records of a partition, in their order.",
   "compaction-keeps":
     "Compaction removes only records that a later one with the same key replaces.",
@@ -85,6 +91,7 @@ export const PROPERTIES = {
   "refusal-true": "An append is only refused for a reason that is committed.",
   "reader-hears": "A node returns new records to waiting readers as soon as it has them.",
   "log-time-monotonic": "Log time only goes back with an entry that sets it back.",
+  "leap-doubted": "Log time follows a leap of all clocks only after the time of doubt.",
   "log-time-right": "Log time does not stay far ahead once most clocks are right.",
   "mail-before-time": "A node handles waiting messages before its alarms.",
   "pre-vote-due": "A node grants a pre-vote unless it hears a leader or has a longer log.",

@@ -5,8 +5,7 @@ import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import type { Offset, PartitionId } from "../../src/base/ids.ts";
 import type { RequestMaker } from "./client-path.ts";
 import { freshnessOf } from "./client-reads.ts";
-import { nameOf } from "./client-topics.ts";
-import { GroupMember, type PlannedMember } from "./group-member.ts";
+import { GroupMember, namesOf, type PlannedMember } from "./group-member.ts";
 import { ATTEMPT_MICROS, type Caller } from "./sim-caller.ts";
 
 const LOOK_AGAIN_MICROS = 150_000;
@@ -16,29 +15,47 @@ export class GroupFinisher {
   readonly #group: string;
   readonly #topics: readonly string[];
   readonly #isQuiet: () => boolean;
-  readonly #member: GroupMember;
+  readonly #planned: PlannedMember;
+  /** Null until it joins. */
+  #member: GroupMember | null = null;
   #isDone = false;
 
   /** `isQuiet` says whether no other client can append any more. */
   constructor(caller: Caller, group: number, topics: readonly number[], isQuiet: () => boolean) {
     this.#caller = caller;
     this.#group = `group-${group}`;
-    this.#topics = topics.map(nameOf);
+    this.#topics = namesOf(topics);
     this.#isQuiet = isQuiet;
-    const planned: PlannedMember = {
+    this.#planned = {
       kind: "group-member",
       ...{ client: caller.id, group, topics: [...topics], sessionMs: 3000, workMs: 0, forMs: 0 },
       ...{ atMs: 0, times: 1, everyMs: 0, isStatic: false, pauseMs: 0, leaves: true },
     };
-    this.#member = new GroupMember(caller, planned, "last", () => {
+  }
+
+  join(): void {
+    this.#member = new GroupMember(this.#caller, this.#planned, "last", () => {
       this.#isDone = true;
     });
     this.#lookLater();
   }
 
+  /** A request of a new member would remind the leader of work that it has forgotten. */
+  joinWhenEmpty(): void {
+    const names = [this.#group];
+    this.#ask(
+      (requestId) => ({ kind: "read-groups", requestId, names }),
+      (answer) => {
+        if (answer?.kind === "groups" && (answer.groups[0]?.members.length ?? 0) === 0) this.join();
+        else this.#caller.after(2 * LOOK_AGAIN_MICROS, () => this.joinWhenEmpty());
+      },
+    );
+  }
+
   /** Why it goes on, in a sentence; null if it has ended. */
   get why(): string | null {
     if (this.#isDone) return null;
+    if (this.#member === null) return `${this.#group} still lists members that have died`;
     return `the last member of ${this.#group} has not processed all records of its topics`;
   }
 
@@ -54,7 +71,7 @@ export class GroupFinisher {
       (requestId) => ({ kind: "read-topics", requestId, names: this.#topics }),
       (answer) => {
         const ends = answer?.kind === "topics" ? endsIn(answer) : null;
-        if (ends === null || !this.#member.hasDone(ends)) this.#lookLater();
+        if (ends === null || this.#member?.hasDone(ends) !== true) this.#lookLater();
         else this.#lookAtMembers();
       },
     );
@@ -67,7 +84,7 @@ export class GroupFinisher {
       (requestId) => ({ kind: "read-groups", requestId, names }),
       (answer) => {
         const isAlone = answer?.kind === "groups" && (answer.groups[0]?.members.length ?? 0) < 2;
-        if (isAlone) this.#member.leave();
+        if (isAlone) this.#member?.leave();
         else this.#lookLater();
       },
     );
@@ -79,7 +96,8 @@ export class GroupFinisher {
   ) {
     const leader = this.#caller.believedLeader();
     const answered = (answer: Answer | null) => {
-      if (answer === null) this.#caller.lookElsewhere();
+      const isLate = answer?.kind === "fault" && answer.fault.code === "deadline-exceeded";
+      if (answer === null || isLate) this.#caller.lookElsewhere();
       else if (answer.kind === "fault") this.#caller.learnFrom(answer.fault);
       then(answer);
     };

@@ -10,8 +10,9 @@ import type { GroupRequest } from "../../src/base/group-requests.ts";
 import { GroupShare } from "../../src/base/group-share.ts";
 import type { GroupCommit } from "../../src/base/groups.ts";
 import type { Offset, PartitionId } from "../../src/base/ids.ts";
+import { DEFAULT_TOPIC } from "../../src/base/topics.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
-import type { RequestMaker } from "./client-path.ts";
+import type { Reply, RequestMaker } from "./client-path.ts";
 import { freshnessOf } from "./client-reads.ts";
 import { endOf, nameOf } from "./client-topics.ts";
 import type { Question } from "./history.ts";
@@ -54,6 +55,8 @@ export class GroupMember {
   readonly #work = new Map<PartitionId, Work>();
   /** The last heartbeat. Answers to earlier ones do not count. */
   #beats = 0;
+  /** Cancels the last request about its membership, as the end of a connection does. */
+  #cancel: () => void = () => undefined;
   #isOver = false;
   /** While the process is paused, everything waits until then. */
   #awakeAt = 0;
@@ -63,7 +66,7 @@ export class GroupMember {
     this.#caller = caller;
     this.#planned = planned;
     this.#group = `group-${planned.group}`;
-    this.#topics = planned.topics.map(nameOf);
+    this.#topics = namesOf(planned.topics);
     this.#name = name;
     this.#ended = ended;
     this.#join();
@@ -111,6 +114,7 @@ export class GroupMember {
   die(): void {
     if (this.#isOver) return;
     this.#isOver = true;
+    this.#cancel();
     this.#ended();
   }
 
@@ -141,7 +145,11 @@ export class GroupMember {
   ): void {
     const make: RequestMaker = (requestId) => ({ ...request, requestId }) as ClientRequest;
     const computer = this.#caller.believedLeader();
-    this.#caller.ask(computer, make, patience, (reply) => then(reply?.answer ?? null), first);
+    const answered = (reply: Reply | null) => then(reply?.answer ?? null);
+    const requestId = this.#caller.ask(computer, make, patience, answered, first);
+    if (request.kind !== "group-member") return;
+    const cancel: RequestMaker = () => ({ kind: "cancel", requestId });
+    this.#cancel = () => void this.#caller.context.path.ask(computer, cancel, () => undefined);
   }
 
   /** Whether the request has to be repeated, perhaps on another node. */
@@ -257,7 +265,11 @@ export class GroupMember {
     const { topic: name, partition } = work.place;
     const make: RequestMaker = (requestId) => {
       const request = { kind: "fetch", requestId, from, bytesMax: FETCH_BYTES_MAX } as const;
-      return { ...request, wait: true, topic: { name, partition } };
+      return {
+        ...request,
+        wait: true,
+        ...(name !== DEFAULT_TOPIC && { topic: { name, partition } }),
+      };
     };
     const isNear = this.#caller.prng.chance(1, 2);
     const computer = isNear ? this.#caller.believedLeader() : this.#caller.bystander();
@@ -272,8 +284,10 @@ export class GroupMember {
 
   #received(work: Work, from: Offset, answer: Answer | null): void {
     // Another topic may have the name by now. The server will take the partition away.
-    if (answer?.kind === "fetched" && answer.entries[0]?.partition?.id === work.place.id) {
-      this.#process(work, from, answer.entries);
+    const entries = answer?.kind === "fetched" ? answer.entries : [];
+    const [first] = entries;
+    if (first !== undefined && (first.partition?.id ?? 0) === work.place.id) {
+      this.#process(work, from, entries);
       return;
     }
     const fault = answer?.kind === "fault" ? answer.fault : null;
@@ -286,7 +300,8 @@ export class GroupMember {
 
   #process(work: Work, from: Offset, entries: readonly Entry[]): void {
     const { context, id } = this.#caller;
-    const end = endOf(entries, from);
+    const { partition, offset, count } = entries.at(-1) as Entry;
+    const end = partition === undefined ? ((offset + count) as Offset) : endOf(entries, from);
     const question: WorkQuestion = {
       kind: "group-work",
       group: this.#group,
@@ -332,6 +347,11 @@ export class GroupMember {
     if (!this.#isElsewhere(answer)) this.#beat();
     this.#again(work, () => this.#commit(work, offset));
   }
+}
+
+/** The names of a member's topics. */
+export function namesOf(topics: readonly number[]): string[] {
+  return topics.length === 0 ? [DEFAULT_TOPIC] : topics.map(nameOf);
 }
 
 /** Refusals that another node would repeat. */

@@ -129,6 +129,12 @@ export class Operator {
     this.#try({ make, attemptMicros: TRIM_MICROS, ended });
   }
 
+  #skip(): void {
+    this.#line++;
+    this.#repetition = 0;
+    this.#next(0);
+  }
+
   #next(notBefore: number): void {
     const planned = this.#script[this.#line];
     if (planned === undefined) {
@@ -139,6 +145,7 @@ export class Operator {
     const due = Math.max(planned.atMs * 1000, notBefore, timeline.now);
     timeline.at(due, () => {
       if (this.#context.isClosing) this.#isDone = true;
+      else if (planned.atMs < (this.#context.beginsAtMs ?? 0)) this.#skip();
       else if (this.#isTooEarly(planned)) this.#next(timeline.now + LOOK_AGAIN_MICROS);
       else this.#run(planned);
     });

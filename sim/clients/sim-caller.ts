@@ -42,6 +42,8 @@ export interface ClientContext {
   readonly hasOthers: boolean;
   /** From here on no client begins a call. */
   isClosing: boolean;
+  /** Calls that were planned for an earlier time are late, and are left out. */
+  beginsAtMs?: number;
   /** Whether an operator would rely on the node: it works, and its disk is intact. */
   isSound(computer: SimComputer): boolean;
   /** The computer that a plan means. */

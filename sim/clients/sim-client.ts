@@ -79,6 +79,12 @@ export class SimClient {
     });
   }
 
+  #skip(): void {
+    this.#line++;
+    this.#repetition = 0;
+    this.#next(0);
+  }
+
   /** Begins the next call of the script, but not before `notBefore`. */
   #next(notBefore: number): void {
     const planned = this.#script[this.#line];
@@ -90,6 +96,7 @@ export class SimClient {
     const due = Math.max(planned.atMs * 1000, notBefore, timeline.now);
     timeline.at(due, () => {
       if (this.#context.isClosing) this.#isDone = true;
+      else if (planned.atMs < (this.#context.beginsAtMs ?? 0)) this.#skip();
       else this.#call(planned);
     });
   }

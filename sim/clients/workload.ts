@@ -87,6 +87,11 @@ export class Workload {
     for (const operator of this.#operators) operator.begin();
   }
 
+  /** Clients that are behind their scripts leave out what was planned before `atMs`. */
+  skipTo(atMs: number): void {
+    this.#context.beginsAtMs = atMs;
+  }
+
   /** From here on no client begins a call. Open calls go on until they are answered. */
   close(): void {
     this.#context.isClosing = true;
@@ -94,12 +99,15 @@ export class Workload {
   }
 
   /** Another member of each consumer group processes what is left. */
-  finishGroups(): void {
+  finishGroups(awaitsEmpty: boolean): void {
     for (const [group, topics] of this.#groups) {
       const id = FINISHER + (this.#context.computers[0]?.place ?? 0) * 8 + group;
       const caller = new Caller(id, this.#context, this.#prng.fork(`finishes group ${group}`));
       const isQuiet = () => this.#areCallsAnswered;
-      this.#finishers.push(new GroupFinisher(caller, group, [...topics], isQuiet));
+      const finisher = new GroupFinisher(caller, group, [...topics], isQuiet);
+      this.#finishers.push(finisher);
+      if (awaitsEmpty) finisher.joinWhenEmpty();
+      else finisher.join();
     }
   }
 

@@ -35,7 +35,7 @@ type PlannedMoment = Extract<PlannedMishap, { kind: "crash-at-moment" }>;
 
 type DiskMishap = Extract<
   PlannedMishap,
-  { kind: "disk-error" | "bit-rot" | "disk-hang" | "lost-write" }
+  { kind: "disk-error" | "bit-rot" | "disk-hang" | "disk-stall" | "slow-reads" | "lost-write" }
 >;
 
 type Mistake = Extract<
@@ -299,6 +299,8 @@ export class Mishaps {
       case "disk-error":
       case "bit-rot":
       case "disk-hang":
+      case "disk-stall":
+      case "slow-reads":
       case "lost-write":
         this.#worsenDisk(mishap);
         return;
@@ -445,6 +447,14 @@ export class Mishaps {
     });
   }
 
+  #delayReads(mishap: Extract<PlannedMishap, { kind: "slow-reads" }>): void {
+    const { disk } = this.find(mishap.node);
+    disk.readDelayMicros = mishap.byMs * 1000;
+    this.#common.endLater(mishap, () => {
+      disk.readDelayMicros = 0;
+    });
+  }
+
   #crash(computer: SimComputer, how: CrashKind, downMs: number): void {
     // A process that is down cannot crash, but a disk without a node can still lose its power.
     if (computer.host === null && how === "process") return;
@@ -456,6 +466,9 @@ export class Mishaps {
     if (mishap.kind === "disk-error") this.#beginErrors(mishap);
     else if (mishap.kind === "bit-rot") this.#rot(mishap);
     else if (mishap.kind === "disk-hang") this.#beginHang(mishap);
+    else if (mishap.kind === "slow-reads") this.#delayReads(mishap);
+    else if (mishap.kind === "disk-stall")
+      this.#common.endLater(mishap, this.find(mishap.node).disk.stall());
     else this.find(mishap.node).disk.losses.arm(mishap.how, mishap.nth);
   }
 }

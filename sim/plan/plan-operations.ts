@@ -26,7 +26,8 @@ const groupMember = z.strictObject({
   everyMs: count.default(0),
   /** Number 1 is the group "group-1". */
   group: count.max(7),
-  topics: z.array(topic).min(1),
+  /** None: it processes the default topic. */
+  topics: z.array(topic),
   /** It has a name of its own, and gets its partitions back if it returns within its session. */
   isStatic: z.boolean().default(false),
   sessionMs: z.int().min(1000).default(1000),

@@ -351,6 +351,16 @@ const mishap = z.discriminatedUnion("kind", [
     forMs: count,
     downMs: count,
   }),
+  /** Each read of a store takes up to `byMs` longer, so that the log changes meanwhile. */
+  z.strictObject({
+    kind: z.literal("slow-reads"),
+    node: target,
+    byMs: z.int().min(1).max(1000),
+    atMs: count,
+    forMs: count,
+  }),
+  /** The disk completes nothing for `forMs`, and then goes on. Nobody kills the node. */
+  z.strictObject({ kind: z.literal("disk-stall"), node: target, atMs: count, forMs: count }),
   /**
    * Durable bits flip. The damage is limited, so that a quorum keeps every entry
    * (sim/cluster/disk-damage.ts).
@@ -543,12 +553,19 @@ const planForm = z
      * `outside`.
      */
     healAtMs: count,
-    /** Faults that last or wait for their moment end here already. Later ones still strike. */
+    /**
+     * Faults that last or wait for their moment end here already, nodes that are down start, and
+     * clients leave out the calls that are late. Later faults still strike.
+     */
     calmAtMs: count.optional(),
     /** Nodes that fail for good at `healAtMs`. They are a minority. */
     outside: z.array(outsider).default([]),
     /** Whether all nodes lose their power once more after recovery, before their logs are read. */
     finalBlackout: z.boolean().default(false),
+    /** Each node runs a state machine of the simulator, unless the run is given another one. */
+    hasMachine: z.boolean().optional(),
+    /** After healing, the last member of a group joins only when the dead ones were removed. */
+    groupsEmptyFirst: z.boolean().optional(),
     /** After recovery the nth voter is demoted or removed, gets its vote back, and leads. */
     finalChanges: z.strictObject({ voter: count, how: z.enum(["demote", "remove"]) }).optional(),
     /**

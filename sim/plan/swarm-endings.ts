@@ -1,10 +1,11 @@
 // Draws situations that a crash would undo, because they are about what a running node remembers:
 // a node leads again after it was deposed in the middle of its work, records grow old under one
-// leader, or all clocks leap ahead. Most plans have crashes until healing, so these situations get
-// time of their own after all faults.
+// leader, all clocks leap ahead, or a consumer group changes together with the leader. Most plans
+// have crashes until healing, so these situations get time of their own after all faults.
 
 import type { Prng } from "../../src/base/prng.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf } from "./plan.ts";
+import { withRebalance } from "./swarm-rebalances.ts";
 
 type OperationDraft = PlanDraft["operations"][number];
 type MishapDraft = PlanDraft["mishaps"][number];
@@ -13,6 +14,7 @@ const APPOINTER = 175;
 const WRITER = 176;
 const TOPIC_WRITER = 177;
 const MEMBER = 178;
+const TRIMMER = 174;
 /** No other client uses them. */
 const TOPIC = 8;
 const GROUP = 3;
@@ -31,11 +33,24 @@ export function withEnding(prng: Prng, plan: Plan): Plan {
   const calmAtMs = plan.healAtMs;
   const calmed = { ...plan, calmAtMs, mishaps: mishaps.filter(({ atMs }) => atMs < calmAtMs) };
   const isAged = options.retentionMs !== null;
-  if (isAged && prng.fork("leap").chance(1, 2)) return planOf(withLeap(calmed));
-  if (isAged && prng.fork("ageing").chance(1, 2)) return planOf(withAgeing(calmed));
   const hasTopics = operations.some(({ kind }) => kind === "create-topic");
+  if (isAged && prng.fork("leap").chance(1, 2)) return planOf(withLeap(calmed, hasTopics));
+  if (isAged && prng.fork("ageing").chance(1, 2)) return planOf(withAgeing(calmed));
   const own = prng.fork("comeback");
-  return own.chance(1, hasTopics ? 4 : 16) ? planOf(withComeback(own, calmed, hasTopics)) : plan;
+  if (own.chance(1, hasTopics ? 4 : 16)) return planOf(withComeback(own, calmed, hasTopics));
+  // Such a disk stays full until healing.
+  if (mishaps.some(({ kind }) => kind === "disk-filled")) return plan;
+  const [group, clocks] = [prng.fork("rebalance"), prng.fork("clocks")];
+  if (hasTopics && group.chance(3, 5)) return planOf(withRebalance(group, calmed, ELECTION_MS));
+  if (hasTopics && clocks.chance(1, 2)) return planOf(withLeap(calmed, hasTopics));
+  // Records of topics would keep the log from being trimmed, and retention by age is checked.
+  const mayTrim = !hasTopics && !isAged && options.segmentBytesMax <= 8192;
+  const lagging = prng.fork("lagging machine");
+  if (mayTrim && lagging.chance(1, 4)) return planOf(withLaggingMachine(lagging, calmed));
+  if (clocks.chance(1, 12)) return planOf(withLeapAndBack(clocks, calmed));
+  const rot = prng.fork("spreading rot");
+  const mayRot = mayTrim && options.cacheBytesMax <= 4096;
+  return mayRot && rot.chance(1, 3) ? planOf(withSpreadingRot(rot, calmed)) : plan;
 }
 
 /** A leader is cut off while it has work to do, and gets the leadership back from its successor. */
@@ -77,6 +92,69 @@ function drawTopicWork(prng: Prng, atMs: number, cutAtMs: number): OperationDraf
   ];
 }
 
+/**
+ * A snapshot reaches a node whose state machine lags, because its disk reads slowly. In some plans
+ * the node crashes while it installs the snapshot.
+ */
+function withLaggingMachine(prng: Prng, plan: Plan): PlanDraft {
+  const atMs = plan.healAtMs + ELECTION_MS;
+  const founders = plan.founders ?? plan.nodes;
+  const node = prng.below(founders);
+  const append = { kind: "append", client: WRITER, atMs, bytes: 1400 } as const;
+  const own = prng.fork("crash");
+  const [how, nth] = [own.pick(["process", "power"] as const), own.between(1, 14)];
+  const effect = { nth, of: "unlink", edge: "after" } as const;
+  const crash = { kind: "crash", node, how, effect, atMs: atMs + 1600, downMs: 20 } as const;
+  return {
+    ...plan,
+    hasMachine: true,
+    options: { ...plan.options, cacheBytesMax: 0, segmentBytesMax: 4096 },
+    operations: [
+      ...plan.operations,
+      { kind: "transfer", client: APPOINTER, atMs: atMs - 200, to: (node + 1) % founders },
+      { ...append, times: 50, everyMs: 25 },
+      { kind: "trim", client: TRIMMER, atMs: atMs + 1100, times: 4, everyMs: 120, keep: 0 },
+    ],
+    mishaps: [
+      ...plan.mishaps,
+      { kind: "slow-reads", node, byMs: 900, atMs, forMs: 2500 },
+      { kind: "partition", side: [node], atMs: atMs + 800, forMs: 800 },
+      ...(own.chance(1, 3) ? [crash] : []),
+    ],
+    healAtMs: atMs + 2500,
+  };
+}
+
+/** A node that is cut off finds corrupt records again and again, and cannot repair any yet. */
+function withSpreadingRot(prng: Prng, plan: Plan): PlanDraft {
+  const atMs = plan.healAtMs + ELECTION_MS;
+  const cutAtMs = atMs + 900;
+  const node = prng.below(plan.founders ?? plan.nodes);
+  const seeks = Array.from({ length: 24 }, (_, nth): OperationDraft => {
+    const place = { node, by: "last", count: prng.between(8, 30) } as const;
+    return { kind: "seek", client: TOPIC_WRITER, atMs: cutAtMs + 25 * nth, ...place };
+  });
+  const rots = [0, 200, 400].map((afterMs): MishapDraft => {
+    return { kind: "bit-rot", node, file: "records", bits: 10, atMs: cutAtMs + afterMs };
+  });
+  return {
+    ...plan,
+    operations: [
+      ...plan.operations,
+      // Damage is spread over all stores, so few should be left.
+      { kind: "trim", client: TRIMMER, atMs, keep: 0 },
+      { kind: "append", client: WRITER, atMs, times: 30, everyMs: 20, bytes: 700 },
+      ...seeks,
+    ],
+    mishaps: [
+      ...plan.mishaps,
+      { kind: "partition", side: [node], atMs: cutAtMs, forMs: 700 },
+      ...rots,
+    ],
+    healAtMs: cutAtMs + 700,
+  };
+}
+
 /** Errors of clocks would hide that records are removed too early or too late. */
 function rightClocks(plan: Plan): Pick<PlanDraft, "mishaps" | "wallAheadMs" | "driftPpm"> {
   const mishaps = plan.mishaps.filter(({ kind }) => kind !== "wall-step" && kind !== "frozen-wall");
@@ -97,21 +175,63 @@ function withAgeing(plan: Plan): PlanDraft {
   };
 }
 
+function leapsOf({ nodes }: Plan, atMs: number, byMs: number): MishapDraft[] {
+  return Array.from({ length: nodes }, (_, node) => ({ kind: "wall-step", node, atMs, byMs }));
+}
+
 /** All clocks leap ahead, and stay there after the nodes have accepted it. */
-function withLeap(plan: Plan): PlanDraft {
+function withLeap(plan: Plan, hasTopics: boolean): PlanDraft {
   const atMs = plan.healAtMs;
-  const leaps = Array.from({ length: plan.nodes }, (_, node): MishapDraft => {
-    return { kind: "wall-step", node, atMs: atMs + 1600, byMs: 365 * DAY_MS };
-  });
-  const append = { kind: "append", client: WRITER, atMs, times: 12, everyMs: 100 } as const;
+  const often = { atMs, times: 12, everyMs: 100, bytes: 1200 };
+  const place = { client: TOPIC_WRITER, topic: TOPIC };
+  const ofTopic: OperationDraft[] = [
+    { kind: "create-topic", ...place, atMs, retentionMs: 3000 },
+    { kind: "topic-append", ...place, ...often, partition: 0 },
+  ];
   const right = rightClocks(plan);
+  const retentionMs = plan.options.retentionMs === null ? null : 3000;
   return {
     ...plan,
     ...right,
-    options: { ...plan.options, retentionMs: 3000, clockPatienceMs: 600, segmentBytesMax: 3072 },
-    // Several segments: the leader looks when the first one is old, and the others are still young.
-    operations: [...plan.operations, { ...append, bytes: 1200 }],
-    mishaps: [...right.mishaps, ...leaps],
+    options: { ...plan.options, retentionMs, clockPatienceMs: 600, segmentBytesMax: 3072 },
+    operations: [
+      ...plan.operations,
+      // Several segments: the leader looks when the first one is old, and the others are young.
+      { kind: "append", client: WRITER, ...often },
+      { kind: "append", client: WRITER, atMs: atMs + 1700, times: 4, everyMs: 100 },
+      ...(hasTopics ? ofTopic : []),
+    ],
+    mishaps: [...right.mishaps, ...leapsOf(plan, atMs + 1600, 365 * DAY_MS)],
     healAtMs: atMs + ENDING_MS,
+  };
+}
+
+/**
+ * All clocks are corrected after the nodes have accepted a leap. The leader that sets log time back
+ * cannot commit that, and its entry is truncated.
+ */
+function withLeapAndBack(prng: Prng, plan: Plan): PlanDraft {
+  const atMs = plan.healAtMs + ELECTION_MS;
+  const backAtMs = atMs + 1100;
+  const right = rightClocks(plan);
+  const unsent = { kind: "rule", message: "append-request", verdict: "drop" } as const;
+  const seek = { kind: "seek", client: TOPIC_WRITER, by: "shared-time" } as const;
+  return {
+    ...plan,
+    ...right,
+    options: { ...plan.options, clockPatienceMs: 600 },
+    operations: [
+      ...plan.operations,
+      { kind: "append", client: WRITER, atMs: atMs + 700, times: 3, everyMs: 100 },
+      { ...seek, node: prng.below(plan.nodes), atMs: backAtMs + 1700, times: 5, everyMs: 50 },
+    ],
+    mishaps: [
+      ...right.mishaps,
+      ...leapsOf(plan, atMs, 365 * DAY_MS),
+      ...leapsOf(plan, backAtMs, -365 * DAY_MS),
+      { ...unsent, from: ["leader"], atMs: backAtMs, forMs: 300 },
+      { kind: "partition", side: ["leader"], atMs: backAtMs + 250, forMs: 1300 },
+    ],
+    healAtMs: backAtMs + 2000,
   };
 }

@@ -89,6 +89,8 @@ export function drawStorage(prng: Prng, rest: Rest): Parts {
     ...(rest.mayTrim && !rest.hasTopics ? maybe("snapshots", 3, drawHinderedSnapshots) : []),
     ...(rest.hasTopics ? maybe("cleaning", 2, drawHinderedCleaning) : []),
   ];
+  if (early.length === 0 && rest.mayTrim && !rest.hasTopics)
+    early.push(...maybe("refill", 3, drawOvertakenRefill));
   const mishaps = rest.mishaps.map((mishap) => {
     const mayDisturb = early.length > 0 && mishap.atMs < CALM_MS;
     return mayDisturb ? { ...mishap, atMs: mishap.atMs + POSTPONED_MS } : mishap;
@@ -169,6 +171,8 @@ function drawCorruptReads(prng: Prng, { founders, healAtMs }: Rest): Parts {
     mishaps: [
       { kind: "partition", side: [node], atMs, forMs: 700 },
       { kind: "bit-rot", node, file: "records", bits: 8, atMs: atMs + 10 },
+      // The node knows of the first damage by now, and cannot repair it yet.
+      { kind: "bit-rot", node, file: "records", bits: 8, atMs: atMs + 300 },
     ],
   };
 }
@@ -194,6 +198,21 @@ function drawHinderedSnapshots(prng: Prng, { founders }: Rest): Parts {
       { kind: "partition", side: [node], atMs: atMs + 500, forMs: 600 },
       { ...slow, node, atMs: atMs + 1100, forMs: 1000 },
     ],
+  };
+}
+
+/** A node loses several stores, and the others trim some of those records before it asks. */
+function drawOvertakenRefill(prng: Prng, { founders }: Rest): Parts {
+  const node = prng.below(founders);
+  const atMs = BEGIN_MS + 1100;
+  const lost = { kind: "lose-file", node, file: "middle-store", downMs: 300 } as const;
+  return {
+    operations: [
+      { kind: "append", client: WRITER, atMs: BEGIN_MS, times: 30, everyMs: 30, bytes: 1400 },
+      { kind: "trim", client: TRIMMER, atMs: atMs - 300, keep: 100_000 },
+      { kind: "trim", client: TRIMMER, atMs: atMs + 20, keep: prng.pick([30, 60, 100]) },
+    ],
+    mishaps: [0, 1, 2, 3].map((nth) => ({ ...lost, atMs: atMs + nth })),
   };
 }
 

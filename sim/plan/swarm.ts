@@ -6,6 +6,7 @@ import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf, type Target } from "
 import type { Profile } from "./profiles.ts";
 import { drawConsumers } from "./swarm-consumers.ts";
 import { withEnding } from "./swarm-endings.ts";
+import { withExtras } from "./swarm-extras.ts";
 import { drawGroups } from "./swarm-groups.ts";
 import { drawMishaps, drawTarget, places } from "./swarm-mishaps.ts";
 import { drawRestarts, withMistakes } from "./swarm-mistakes.ts";
@@ -111,7 +112,8 @@ export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan 
 
 /** What comes after all other faults and operations. */
 function withLastParts(root: Prng, plan: Plan): Plan {
-  return withFinalChanges(root.fork("final changes"), withEnding(root.fork("ending"), plan));
+  const ended = withEnding(root.fork("ending"), withExtras(root.fork("extras"), plan));
+  return withFinalChanges(root.fork("final changes"), ended);
 }
 
 const TRIMMING: ReadonlySet<string> = new Set(["disk-filled", "shorten-retention"]);

@@ -118,10 +118,15 @@ export class SimDisk implements Disk, DiskView {
   #life = 0;
   /** How many times longer each operation takes. */
   slowdown = 1;
+  /** Each read of a store takes up to this much longer. */
+  readDelayMicros = 0;
   /** Only files with this ending are slow; undefined: all are. */
   slowFiles: string | undefined = undefined;
   /** Names whose operations do not complete until the next crash; "all" stands for every name. */
   readonly #stuck = new Set<string>();
+  /** Operations that are due, and wait until a stall ends. */
+  #held: Pending[] = [];
+  #stalls = 0;
   /** The next change never completes. */
   #hangsNext = false;
   /** Operations that fail at the moment. */
@@ -180,13 +185,21 @@ export class SimDisk implements Disk, DiskView {
     this.#witness.submitted(operation);
     const pending: Pending = { operation, changesBefore: this.#names.changed };
     this.#pending.push(pending);
-    const instant = this.#freeAt(operation) + this.#drawDuration(operation);
+    const instant = this.#delayed(operation) + this.#drawDuration(operation);
     if (operation.kind === "rename") this.#busyUntil.set(operation.from, instant);
     this.#busyUntil.set(nameOf(operation), instant);
     const life = this.#life;
     this.#timeline.at(instant, () => {
       if (life === this.#life) this.#complete(pending);
     });
+  }
+
+  /** When it begins. Delays of reads do not add up, or they would last long after their mishap. */
+  #delayed(operation: DiskOperation): number {
+    const free = this.#freeAt(operation);
+    const isDelayed = this.readDelayMicros > 0 && operation.kind === "read-at";
+    if (!isDelayed || !isOnFiles(operation, ".store")) return free;
+    return Math.max(free, this.#timeline.now + this.#prng.below(this.readDelayMicros));
   }
 
   /** When all earlier operations on its names are complete. */
@@ -204,6 +217,16 @@ export class SimDisk implements Disk, DiskView {
   hang(what: "all" | "next-change"): void {
     if (what === "all") this.#stuck.add(ALL_NAMES);
     else this.#hangsNext = true;
+  }
+
+  /** Nothing completes until the returned function is called. */
+  stall(): () => void {
+    this.#stalls++;
+    return () => {
+      this.#stalls--;
+      const life = this.#life;
+      for (const pending of this.#held.splice(0)) if (life === this.#life) this.#complete(pending);
+    };
   }
 
   get isBusy(): boolean {
@@ -357,6 +380,7 @@ export class SimDisk implements Disk, DiskView {
     if (kind === "power") loss = this.#losePower(loss);
     else for (const content of this.#names.seen.values()) content.loseProcess(this.#prng);
     this.#pending = [];
+    this.#held = [];
     this.#busyUntil.clear();
     this.#stuck.clear();
     this.#lookForForgotten();
@@ -376,6 +400,10 @@ export class SimDisk implements Disk, DiskView {
 
   #complete(pending: Pending): void {
     const { operation } = pending;
+    if (this.#stalls > 0) {
+      this.#held.push(pending);
+      return;
+    }
     if (this.#getsStuck(operation)) return;
     if (!this.#witness.reached(operation)) return;
     this.#pending.splice(this.#pending.indexOf(pending), 1);

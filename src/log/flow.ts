@@ -39,12 +39,17 @@ export class Mutex {
   readonly #gate = new Gate();
   #taken = false;
 
+  get isTaken(): boolean {
+    return this.#taken;
+  }
+
   *lock(): Flow<void> {
     while (this.#taken) yield this.#gate;
     this.#taken = true;
   }
 
   unlock(): void {
+    assert(this.#taken, "a mutex has one owner at a time");
     this.#taken = false;
     this.#gate.open();
   }

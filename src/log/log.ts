@@ -43,6 +43,7 @@ import type { HardStateFile } from "./hard-state.ts";
 import { IncomingCheckpoint } from "./incoming-checkpoint.ts";
 import { Maintenance } from "./maintenance.ts";
 import { type Difference, describeDifference, encodeManifest } from "./manifest.ts";
+import type { LogMemory } from "./memory.ts";
 import { type OpenDirectory, openDirectory, openedOf } from "./opening.ts";
 import type {
   Identity,
@@ -279,6 +280,24 @@ export class Log implements Machine<LogEvent, LogOutput> {
         file: segment.store,
         position,
       })),
+    };
+  }
+
+  /** Null unless the log is open. */
+  memory(): LogMemory | null {
+    if (this.#opened === null || this.#state !== "open") return null;
+    const { segments, termRuns, hardState, writer, reader, cleaner, maintenance } = this.#opened;
+    const { checkpoints, work, isPinned } = maintenance.memory();
+    const writing = !writer.idle || writer.backlogBytes !== 0;
+    return {
+      start: maintenance.start,
+      end: this.#end,
+      termRuns: termRuns.list(),
+      segments: [...segments.ended, segments.active],
+      checkpoints,
+      hardState: hardState.current.hardState,
+      work: { writing, reading: !reader.idle, cleaning: cleaner.isRunning, ...work },
+      isPinned,
     };
   }
 

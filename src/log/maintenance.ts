@@ -34,6 +34,7 @@ import {
 } from "./flow.ts";
 import type { HardStateFile } from "./hard-state.ts";
 import type { IncomingCheckpoint } from "./incoming-checkpoint.ts";
+import type { LogMemory } from "./memory.ts";
 import type { LogEvent, LogOptions } from "./protocol.ts";
 import { type Refill, removeSegments } from "./refill.ts";
 import { replaceFile } from "./replace-file.ts";
@@ -134,6 +135,13 @@ export class Maintenance {
   /** Index of the newest requested checkpoint, durable or not; nothing before it is truncated. */
   get newestIndex(): LogIndex {
     return this.#newestIndex;
+  }
+
+  memory(): Pick<LogMemory, "checkpoints" | "work" | "isPinned"> {
+    const { checkpoints, mutex } = this.#parts;
+    const [maintenance, installation] = [this.#isWorking, this.#installing > 0];
+    const work = { maintenance, installation, lock: mutex.isTaken };
+    return { checkpoints: checkpoints.list(), work, isPinned: this.#pinnedFrom !== null };
   }
 
   get droppedCheckpoints(): number {

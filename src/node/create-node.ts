@@ -11,6 +11,7 @@ import type { DiskInbox } from "../ports/disk.ts";
 import type { NetworkInbox } from "../ports/network.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
 import { Mailbox, type MailClass } from "./mailbox.ts";
+import type { NodeMemory } from "./memory.ts";
 import { Node } from "./node.ts";
 import type { NodeHost, NodePorts } from "./ports.ts";
 import type { Finding, NodeEvent, NodeOptions, NodeOutput } from "./protocol.ts";
@@ -107,6 +108,10 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox {
 
   latestState(): EncodedState | null {
     return this.#node.latestState();
+  }
+
+  memory(): NodeMemory | null {
+    return this.#node.memory();
   }
 
   checkTurn(): void {

@@ -50,6 +50,7 @@ import { Links } from "./links.ts";
 import { LogClock } from "./log-clock.ts";
 import { LogProtection } from "./log-protection.ts";
 import { lostVoters } from "./members.ts";
+import type { NodeMemory } from "./memory.ts";
 import {
   describeLoss,
   describeLostMajority,
@@ -275,6 +276,8 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     if (this.#background.isAwake || deadline <= this.#now) return;
     this.#background.wake();
     assert(this.deadline === deadline, "the deadline is known", this.deadline, deadline);
+    const { committed } = this.#replica.state;
+    this.#reads.committed(committed.index, committed.endOffset);
     const output = this.takeOutput();
     assert(output === null, "a turn calls every part that it concerns", JSON.stringify(output));
   }
@@ -299,6 +302,15 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
 
   logStatus(): LogStatus {
     return this.#replica.logStatus();
+  }
+
+  /** Null unless the node serves. */
+  memory(): NodeMemory | null {
+    const own = this.#phase === "serving" ? this.#replica.memory() : null;
+    if (own === null) return null;
+    const appliedIndex = this.#applier?.appliedIndex ?? null;
+    const readsAgain = this.#applier?.isWaiting === true;
+    return { appliedIndex, readsAgain, isBackingUp: this.#backups.awaitsEntries, ...own };
   }
 
   topicMetrics(): TopicMetrics {

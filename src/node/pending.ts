@@ -10,6 +10,10 @@ export class Pending {
   readonly #waiting = new Map<number, Then<never>>();
   #nextId = 1;
 
+  get size(): number {
+    return this.#waiting.size;
+  }
+
   /** Returns the number for a request whose result is passed to `then`. */
   add<Result>(then: Then<Result>): number {
     const id = this.#nextId++;

@@ -15,6 +15,7 @@ import type { Telemetry } from "../ports/telemetry.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { MailClass } from "./mailbox.ts";
+import type { NodeMemory } from "./memory.ts";
 import type { Finding, NodeEvent, NodeOutput, Stopped } from "./protocol.ts";
 import type { EncodedState } from "./replica.ts";
 import type { TopicMetrics } from "./topic-metrics.ts";
@@ -66,6 +67,8 @@ export interface NodeHost {
   committedState(): EncodedState | null;
   /** The state after all entries, including uncommitted ones. */
   latestState(): EncodedState | null;
+  /** For the simulator; null unless the node serves. */
+  memory(): NodeMemory | null;
   /** For the simulator: see Node.checkTurn. */
   checkTurn(): void;
   /** Events that wait, by class. */

@@ -67,6 +67,7 @@ import { keptFromIn, startOffsetIn } from "../state/checkpoint.ts";
 import { encodeStateAt, State, type StateAt } from "../state/state.ts";
 import { NOTHING_KEPT } from "../state/topic.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
+import type { ReplicaMemory } from "./memory.ts";
 import { Pending, type Then } from "./pending.ts";
 import type { NodeOptions } from "./protocol.ts";
 import { hasOtherVoters, mayRepair } from "./repairable.ts";
@@ -467,6 +468,15 @@ export class Replica {
 
   latestState(): EncodedState {
     return { index: this.#state.end.index, bytes: this.#state.encodeLatest() };
+  }
+
+  /** Null unless Raft runs on an open log. */
+  memory(): ReplicaMemory | null {
+    const [log, raft] = [this.#log.memory(), this.#raft];
+    if (log === null || raft === null) return null;
+    const { end, committed } = this.#state;
+    const { checkpointAwaits } = this;
+    return { log, raft, end, committed, pendingCount: this.#pending.size, checkpointAwaits };
   }
 
   logStatus(): LogStatus {

@@ -137,6 +137,16 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     return this.#server.isUnread;
   }
 
+  /** The log begins after this index. */
+  get startIndex(): LogIndex {
+    return this.#server.log.startIndex;
+  }
+
+  /** Whether the disk counted as hung at the last step. */
+  get isDiskStuck(): boolean {
+    return this.#server.disk.isStuck(this.#now);
+  }
+
   /** The term of the entry at `index`; null if the log does not have it, or no longer. */
   termAt(index: LogIndex): Term | null {
     return this.#server.log.termAt(index);

@@ -81,7 +81,8 @@ class PaperComputer implements Computer {
     const mail = () => new Mailbox(1).sizes();
     const committedState = () => null;
     const latestState = () => null;
-    return { raft, log, mail, status: whole, committedState, latestState } as Computer["host"];
+    const states = { committedState, latestState, memory: () => null };
+    return { raft, log, mail, status: whole, ...states } as Computer["host"];
   }
 
   do(...operations: readonly Facts[]): void {

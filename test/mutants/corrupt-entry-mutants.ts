@@ -102,4 +102,13 @@ export const CORRUPT_ENTRY_MUTANTS: readonly Mutant[] = [
     replace: "return corruptEntries.length >= 0 && membership.voters.includes(member);",
     hunt: RECOVER_TESTS,
   },
+  {
+    name: "known-corrupt-entry-added-again",
+    breaks: "A second corrupt entry in a segment crashes the node while the first is not restored.",
+    properties: ["keeps-running"],
+    file: "src/log/corrupt-entries.ts",
+    find: "if (this.at(entry.head.index) === null) this.add(entry);",
+    replace: "this.add(entry);",
+    knownSeed: 9,
+  },
 ];

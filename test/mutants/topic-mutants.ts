@@ -476,4 +476,13 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     replace: "writer.varint(topic.changedIndex);",
     knownSeed: 12,
   },
+  {
+    name: "topic-ages-ignore-clock-hold",
+    breaks: "Retention deletes all records of topics after a start with clocks far ahead.",
+    properties: ["topic-retention-keeps"],
+    file: "src/node/retaining.ts",
+    find: "return isCompared && hold === null;",
+    replace: "return isCompared;",
+    knownSeed: 26,
+  },
 ];

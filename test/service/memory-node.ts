@@ -233,6 +233,10 @@ export class MemoryNode implements NodeHost {
     // Nothing is discovered here.
   }
 
+  memory(): null {
+    return null;
+  }
+
   checkTurn(): void {}
 
   latestState(): null {

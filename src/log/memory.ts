@@ -1,0 +1,22 @@
+// What an open log keeps in memory about its files. The simulator compares it with the disk: a
+// wrong value here does harm only in rare situations, and is gone after the next start.
+
+import type { HardState, LogPoint, TermRun } from "../base/entry.ts";
+import type { LogIndex } from "../base/ids.ts";
+import type { Segment } from "./segment.ts";
+
+/** Valid until the log gets its next event. */
+export interface LogMemory {
+  readonly start: LogPoint;
+  /** With everything that was requested, durable or not. */
+  readonly end: LogPoint;
+  readonly termRuns: readonly TermRun[];
+  /** Ascending; the last one is active. */
+  readonly segments: readonly Readonly<Segment>[];
+  readonly checkpoints: readonly LogIndex[];
+  readonly hardState: HardState;
+  /** Whether each kind of work is in progress. Such work waits only for the disk, or for room. */
+  readonly work: Readonly<Record<string, boolean>>;
+  /** Whether files are kept for a backup. */
+  readonly isPinned: boolean;
+}
