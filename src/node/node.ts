@@ -500,6 +500,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     for (const id of this.#reads.takeConfirmed()) this.#backups.begin(this.#now, id);
     if (this.#links !== null) this.#founders.maybeFound(this.#now, this.#links);
     this.#settleConflict();
+    this.#forgetLostMajority();
     this.#watchMajority();
     this.#protection.advance(this.#now);
     this.#retaining.advance(this.#now);
@@ -783,6 +784,14 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
       awaits,
     };
     return new Links({ ...who, ...bounds, redialMin, redialMax }, this.#now);
+  }
+
+  /** A leader has a majority, so this node knew only earlier members when it reported a loss. */
+  #forgetLostMajority(): void {
+    const { raft, self } = this.#replica;
+    if (this.#lost === null || raft?.leader == null || raft.leader === self) return;
+    this.#lost = null;
+    this.#linksSeen = -1;
   }
 
   /** Called when a node starts or stops to answer. */

@@ -621,4 +621,13 @@ export const NODE_MUTANTS: readonly Mutant[] = [
       "return Math.max(sizes.uncommittedBytesMax, entriesBytes - Math.floor(entriesBytes / 8));",
     knownSeed: 8,
   },
+  {
+    name: "lost-majority-stays-reported",
+    breaks: "A member that has caught up still reports that the majority is lost.",
+    properties: ["work-ends"],
+    file: "src/node/node.ts",
+    find: "    this.#forgetLostMajority();\n",
+    replace: "",
+    knownSeed: 372,
+  },
 ];
