@@ -3,11 +3,13 @@
 // has the index rebuilt if that is another entry.
 
 import { getU64, viewOf } from "../base/bytes.ts";
+import { FRAME_HEADER_BYTES } from "../base/entry.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
 import type { LogSizes } from "../base/log-sizes.ts";
 import { BlockCache } from "./block-cache.ts";
 import type { CorruptEntries } from "./corrupt-entries.ts";
 import { DiskError, type Flow, Mutex, perform, readAt } from "./flow.ts";
+import { paddedLength } from "./frame.ts";
 import { INDEX_SLOT_BYTES, IndexTable } from "./index-file.ts";
 import type { Identity } from "./protocol.ts";
 import type { Segment } from "./segment.ts";
@@ -223,9 +225,14 @@ export class SealedIndexes {
       if (generation !== this.#rebuilt) return;
       const changes = this.#changes;
       const topics = new TopicTable();
-      const table = yield* tableOf(segment, this.#identity, this.#corruptEntries, topics);
+      const { table, end } = yield* tableOf(segment, this.#identity, this.#corruptEntries, topics);
       // The segment may be gone, and its index file with it. The caller finds its entry again.
       if (changes !== this.#changes) return;
+      // If the disk lost the rename of a compacted copy, its seal stands beside the longer store.
+      if (end > segment.end) {
+        segment.end = end;
+        segment.storeFileBytes = Math.max(segment.storeFileBytes, end);
+      }
       const file = segment.indexName;
       const slots = table.used.slice();
       try {
@@ -277,32 +284,34 @@ function slotIn(block: Uint8Array, slot: number): Slot {
 }
 
 /**
- * The index according to the store, which must contain every entry of the segment. Adds those with
- * records of topics to `topics`.
+ * The index according to the store, which must contain every entry of the segment, and where the
+ * last one ends. Adds those with records of topics to `topics`.
  */
 function* tableOf(
   segment: Segment,
   identity: Identity,
   corruptEntries: CorruptEntries,
   topics: TopicTable,
-): Flow<IndexTable> {
+): Flow<{ readonly table: IndexTable; readonly end: Position }> {
   const file = segment.store;
   const header = yield* readSealedHeader(segment, identity);
   if (typeof header === "string") throw damagedAt(file, 0, header);
   const table = new IndexTable();
+  let end = SEGMENT_HEADER_BYTES as Position;
   const scan = new StoreScan({
     header,
     truncateFrom: (segment.lastIndex + 1) as LogIndex,
     mayBeCorrupt: ({ index }) => corruptEntries.at(index) !== null,
     visit: (entry, position) => {
       table.append(entry.offset - segment.baseOffset, position);
+      end = (position + paddedLength(FRAME_HEADER_BYTES + entry.bodyLength)) as Position;
       if (entry.partition !== undefined) topics.append(entry.partition, entry, position);
     },
   });
   for (let wanted = scan.wanted; wanted !== null; wanted = scan.wanted) {
     scan.take(yield* readAt(file, wanted.position, wanted.length));
   }
-  if (table.count >= segment.count) return table;
+  if (table.count >= segment.count) return { table, end };
   const what = `entry ${segment.baseIndex + table.count} cannot be read`;
   throw damagedAt(file, scan.end, what);
 }

@@ -98,6 +98,17 @@ describe("the cleaner", () => {
     checkEntries(driver, false);
   });
 
+  test("loses nothing if the disk forgets that a copy has replaced its store", () => {
+    const driver = written();
+    const before = driver.disk.killImage();
+    const image = clean(driver).run().disk.killImage();
+    for (const [file, bytes] of before) if (baseOfStore(file) !== null) image.set(file, bytes);
+    const again = reopened(image, SMALL);
+    checkEntries(again);
+    // Now the indexes are those of the old stores, and the seals still those of the copies.
+    checkEntries(reopened(again.disk.killImage(), SMALL));
+  });
+
   test("continues where its budget ended, and waits for a checkpoint", () => {
     const driver = openedLog(SMALL);
     for (let n = 0; n < 64; n += 8) driver.write({ entries: ENTRIES.slice(n, n + 8) });

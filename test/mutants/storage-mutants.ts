@@ -491,6 +491,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "if (isTrimmed(this.#removable)) this.#maybeWork();",
     replace: "",
   },
+  {
+    name: "seal-of-a-copy-cuts-its-store",
+    breaks: "If the rename of a compacted copy is lost, the end of the old store cannot be read.",
+    ...foundBy("test/log/cleaner.test.ts"),
+    file: "src/log/sealed-index.ts",
+    find: "        segment.end = end;\n",
+    replace: "",
+  },
 ];
 
 function foundBy(file: string): Pick<Mutant, "properties" | "hunt"> {
