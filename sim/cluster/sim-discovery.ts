@@ -194,7 +194,8 @@ export class SimDiscovery {
       return { name: node, status, tags: Object.fromEntries(tags) };
     });
     const view = { status: host.status(), raft: host.raft(), gossip };
-    const { tags, findings, change, notices } = this.#discovery.look(clock.now(), view);
+    const { tags, findings, change, notices, joinsAgain } = this.#discovery.look(clock.now(), view);
+    if (joinsAgain === true) this.#askContacts();
     for (const notice of notices) telemetry.notice(notice);
     for (const one of findings) host.discovered(one);
     if (tags !== null) {
@@ -212,9 +213,13 @@ export class SimDiscovery {
   }
 
   #joinContacts(): void {
+    this.#join = this.#askContacts();
+  }
+
+  #askContacts(): number {
     const { place, contacts } = this.#life;
     const others = contacts.filter((contact) => contact !== place);
-    this.#join = this.#ask({ kind: "join", addresses: others.map(gossipAddress) });
+    return this.#ask({ kind: "join", addresses: others.map(gossipAddress) });
   }
 
   #gossipAnswered({ requestId, ...answer }: GossipAnswer): void {

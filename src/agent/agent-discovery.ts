@@ -97,7 +97,9 @@ export class AgentDiscovery {
         },
         onNotice: (notice) => ports.telemetry.notice(notice),
       });
-      discovery = new DiscoveryLoop(options, { ...ports, membership });
+      // If no contact answers, discovery asks for this again.
+      const joinAgain = () => void membership.join(gossip.startJoinAddrs).catch(() => undefined);
+      discovery = new DiscoveryLoop(options, { ...ports, membership, joinAgain });
       const facts = { address: membership.localAddr };
       ports.telemetry.notice({ level: "info", what: "gossiping", facts });
       return new AgentDiscovery(membership, discovery, keyring, feed);

@@ -31,6 +31,8 @@ const POSTPONED_FOR: Micros = millis(5000);
 const REMOVED_WITHIN: Micros = millis(30_000);
 /** Within this time after the first answer of a contact, an existing cluster becomes known. */
 const ASKING_TIME: Micros = millis(1000);
+/** How often a node that knows no cluster asks its contacts again. */
+const ASK_AGAIN: Micros = millis(10_000);
 
 export interface DiscoveryOptions {
   /** host:port at which members and clients reach this node. */
@@ -68,6 +70,8 @@ export interface DiscoveryOutput {
   /** A change to request from this node, the leader. Call `changed` with the result. */
   readonly change: NamedChange | null;
   readonly notices: readonly Notice[];
+  /** Gossip is to join the contacts once more. */
+  readonly joinsAgain?: true;
 }
 
 type NamedChange = Extract<MembershipChange, { name: NodeId }>;
@@ -90,6 +94,7 @@ export class Discovery {
   readonly #postponed = new Map<string, Instant>();
   readonly #operatorChanges = new OperatorChanges();
   #metSince: Instant | null = null;
+  #askedAt: Instant | null = null;
   /** Null: the tags have to be sent again. */
   #lastTags: string | null;
   #hinted = "[]";
@@ -121,7 +126,20 @@ export class Discovery {
     if (founders !== null) findings.push({ kind: "founders", members: founders });
     if (hints !== null) findings.push({ kind: "addresses", members: hints });
     const notices = founders === null ? [] : [foundersNotice(founders)];
-    return { tags: this.#tell(status, self), findings, change, notices };
+    const output = { tags: this.#tell(status, self), findings, change, notices };
+    return this.#maybeAskAgain(now, candidates) ? { ...output, joinsAgain: true } : output;
+  }
+
+  /**
+   * A join ends when one contact answers. New nodes that reached only each other would never learn
+   * of the cluster, nor the cluster of them.
+   */
+  #maybeAskAgain(now: Instant, candidates: readonly Candidate[]): boolean {
+    const since = this.#askedAt ?? this.#metSince;
+    if (since === null || now < after(since, ASK_AGAIN) || !this.#options.hasContacts) return false;
+    if (candidates.some(({ stage }) => stage === "member")) return false;
+    this.#askedAt = now;
+    return true;
   }
 
   /** The tags could not be sent: the next look returns them again. */

@@ -15,6 +15,8 @@ export interface DiscoveryPorts {
   readonly membership: Pick<Membership, "members" | "setTags">;
   readonly clock: Pick<Clock, "now">;
   readonly telemetry: Telemetry;
+  /** Joins the contacts once more. */
+  readonly joinAgain: () => void;
   /** Resolves with null when the whole change is committed. */
   readonly change: (change: MembershipChange) => Promise<Fault | null>;
 }
@@ -64,7 +66,8 @@ export class DiscoveryLoop {
       raft: host.raft(),
       gossip: membership.members(),
     };
-    const { tags, findings, change, notices } = this.#discovery.look(clock.now(), view);
+    const { tags, findings, change, notices, joinsAgain } = this.#discovery.look(clock.now(), view);
+    if (joinsAgain === true) this.#ports.joinAgain();
     if (tags !== null || findings.length > 0 || change !== null) this.#idleLooks = 0;
     for (const notice of notices) telemetry.notice(notice);
     for (const one of findings) host.discovered(one);

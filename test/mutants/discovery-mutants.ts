@@ -186,6 +186,14 @@ const BY_TESTS: readonly Mutant[] = [
     ...byTests("test/node/discovery.test.ts"),
   },
   {
+    name: "contacts-asked-once",
+    breaks: "New nodes that reached only each other at their start never join the cluster.",
+    file: "src/node/discovery.ts",
+    find: "const since = this.#askedAt ?? this.#metSince;",
+    replace: "const since = this.#askedAt;",
+    ...byTests("test/node/discovery.test.ts"),
+  },
+  {
     name: "incarnation-restarts-at-one",
     breaks: "A restarted member begins at the first incarnation, below what others know.",
     source: "memberlist #311",

@@ -264,3 +264,15 @@ test("a member that an operator removed is added again once it is restarted, and
   expect(look(500, gossip(7))).toBeNull();
   expect(look(750, gossip(8))).toMatchObject({ kind: "add", name: "d" });
 });
+
+test("a new node that has met only other new nodes asks its contacts again", () => {
+  const other = seen("b" as NodeId);
+  const empty = { ...other, tags: { ...other.tags, stage: "empty" } };
+  const alone = { role: "follower", lastIndex: 0, members: [] };
+  const discovery = new Discovery(options, {});
+  const asks = (ms: number, gossip: Seen[]) =>
+    discovery.look(at(ms), view({ ...alone, gossip })).joinsAgain === true;
+  const answers = [0, 9000, 10_000, 11_000, 20_000].map((ms) => asks(ms, [empty]));
+  expect(answers).toEqual([false, false, true, false, true]);
+  expect(asks(40_000, [empty, seen("c" as NodeId)])).toBe(false);
+});
