@@ -506,12 +506,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
     const scanning = { identity, chunkBytes: options.sizes?.scanChunkBytes };
     const scrub = new Scrub({ ...scanning, runner, segments, corruptEntries, damaged, differs });
     const changed = {
-      moved: ({ lastIndex }: Segment) => {
-        // The cache still has the removed records. A reader would get a deleted key from there,
-        // and not its deletion, once that is removed.
-        resident.evict(lastIndex, 0);
-        reader.segmentsChanged();
-      },
+      moved: (segment: Segment) => forgetCopied(segment, resident, reader),
       copied: () => maintenance.cachesChanged(),
     };
     const cleaner = new Cleaner({ ...shared, checkpoints, mutex, catalogue, ...changed });
@@ -859,4 +854,13 @@ function* closeDirectory(parts: Opened): Flow<void> {
     // Nothing is lost: the next opening recovers as after a crash.
     if (!isFull(thrown)) throw thrown;
   }
+}
+
+/**
+ * A copy has replaced a segment. The cache still has the removed records: a reader would get a
+ * deleted key from there, and not its deletion, once that is removed.
+ */
+function forgetCopied({ lastIndex }: Segment, resident: ResidentTail, reader: Reader): void {
+  resident.evict(lastIndex, 0);
+  reader.segmentsChanged();
 }
