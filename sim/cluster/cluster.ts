@@ -5,9 +5,11 @@ import { isJoint, nameOf } from "../../src/base/cluster-members.ts";
 import type { Entry } from "../../src/base/entry.ts";
 import type { Offset } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
+import { reserveBytesOf } from "../../src/node/reserve.ts";
 import { findFalselyAlive, findFalselyDead } from "../checks/discovery-watch.ts";
 import { proveUnelectable } from "../checks/electable.ts";
 import type { FoundingTracker } from "../checks/foundings.ts";
+import { proveTooFull } from "../checks/full-quorum.ts";
 import type { ClientPath } from "../clients/client-path.ts";
 import { FinalChanges } from "../clients/final-changes.ts";
 import type { Call, History } from "../clients/history.ts";
@@ -197,7 +199,7 @@ export class SimCluster {
 
   /**
    * Why the cluster does not have to recover: too few nodes are left, or, once its time is up, no
-   * node that is left can win an election.
+   * node that is left can win an election, or those that are left cannot commit a trim.
    */
   excuse(isLate: boolean): string | null {
     const { founders } = this.clusterPlan;
@@ -213,7 +215,7 @@ export class SimCluster {
     // In bounded plans only nodes fail that the others can do without.
     const quorum = Math.floor(founders / 2) + 1;
     if (left.length >= quorum || this.quorums.hasQuorum(isLeft))
-      return isLate ? proveUnelectable(left) : null;
+      return isLate ? (proveUnelectable(left) ?? this.#proveTooFull()) : null;
     const gone = [
       { what: "damaged", computers: lost },
       { what: "failed for good", computers: outside },
@@ -222,6 +224,11 @@ export class SimCluster {
       return `${computers.map(({ name }) => name).join(" ")} ${what}`;
     });
     return `${names.join(" and ")}: ${left.length} left, and a quorum is ${quorum}`;
+  }
+
+  #proveTooFull(): string | null {
+    const reserveBytes = reserveBytesOf(this.#parts.plan.options);
+    return proveTooFull(this.computers, reserveBytes, (counts) => this.quorums.hasQuorum(counts));
   }
 
   /**
