@@ -443,7 +443,8 @@ export class Checkers implements Observer {
     this.#requestedTrims?.offered(request);
     this.#groupMembers?.offered(node, request, this.#parts().stage.now);
     this.#groupProgress?.offered(node, request);
-    this.#topicRetention?.offered(request, this.#parts().stage.now);
+    const { stage } = this.#parts();
+    this.#topicRetention?.offered(request, stage.now, () => votersOf(stage));
     if (request.kind === "change-membership")
       this.#parts().safety.memberships.wished(request.change);
     if (request.kind !== "append" || request.topic !== undefined) return;

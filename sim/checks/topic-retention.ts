@@ -45,12 +45,15 @@ export class TopicRetention {
   readonly #segmentBytesMax: number;
   /** Null: the clocks may be too wrong for any statement about ages. */
   readonly #clockErrorMs: number | null;
+  readonly #hasSteps: boolean;
   /** When all clocks leap ahead; null if they do not. */
   readonly #leapAtMs: number | null;
   /** Until then all nodes know that no record got older by that leap. */
   #leapKnownUntil: Instant = NEVER;
   /** When the records of a batch were first sent to a node, by their checksum. */
   readonly #offeredAt = new Map<number, Instant>();
+  /** Batches that were sent while half of the running voters' clocks were behind. */
+  readonly #stampedBehind = new Set<number>();
   /** Trims that clients have requested. */
   readonly #requested = new Set<string>();
   /** The highest of them for each place. */
@@ -65,6 +68,7 @@ export class TopicRetention {
     this.#segmentBytesMax = plan.options.segmentBytesMax;
     this.#clockErrorMs = areMostClocksRight(plan) ? clockErrorMs(plan) : null;
     this.#leapAtMs = commonLeapAtMs(plan);
+    this.#hasSteps = plan.mishaps.some(({ kind }) => kind === "wall-step");
   }
 
   /** A node that starts after a leap of all clocks may not know of it. */
@@ -73,11 +77,15 @@ export class TopicRetention {
       this.#leapKnownUntil = earlier(this.#leapKnownUntil, now);
   }
 
-  offered(request: ClientRequest, now: Instant): void {
+  /** `voters` returns the places of the voters that run. */
+  offered(request: ClientRequest, now: Instant, voters: () => readonly number[] = () => []): void {
     if (request.kind !== "append" || request.topic === undefined) return;
     const { draft, topic } = request;
     if (draft.kind === "records" && !this.#offeredAt.has(draft.bodyCrc)) {
       this.#offeredAt.set(draft.bodyCrc, now);
+    }
+    if (draft.kind === "records" && this.#hasSteps && mayTimeBeBehind(this.#plan, voters())) {
+      this.#stampedBehind.add(draft.bodyCrc);
     }
     if (draft.control?.kind !== "trim") return;
     this.#requested.add(trimName(topic.name, topic.partition ?? 0, draft.control.startOffset));
@@ -185,7 +193,10 @@ export class TopicRetention {
     const isKnownLeap = this.#leapAtMs !== null && now < this.#leapKnownUntil;
     const errorMs = isKnownLeap ? clockErrorMs(this.#plan) : this.#clockErrorMs;
     if (errorMs === null || offeredAt === undefined) return Number.POSITIVE_INFINITY;
-    return Math.ceil((now - offeredAt) / 1000) + errorMs;
+    const ageMs = Math.ceil((now - offeredAt) / 1000) + errorMs;
+    if (batch === undefined || !this.#stampedBehind.has(batch.bodyCrc)) return ageMs;
+    // Log time then went on from the newest record, and missed the time until the leader's start.
+    return Math.max(ageMs, Math.ceil(WALL_AT_START_MS + now / 1000 - batch.timestamp) + errorMs);
   }
 
   /** How long the last leader has led. */

@@ -21,7 +21,12 @@ const plan = planOf({
 const P1 = 1 as PartitionId;
 
 /** Ten records of 1000 bytes in a topic with these limits, one each second, and then a trim. */
-function trimmed(limits: Partial<TopicSettings>, startOffset: number | null, isRequested = false) {
+function trimmed(
+  limits: Partial<TopicSettings>,
+  startOffset: number | null,
+  isRequested = false,
+  voters = [0, 1, 2],
+) {
   const committed = new CommittedLog(() => undefined);
   const retention = new TopicRetention(new TopicModel(committed, () => undefined), committed, plan);
   const heads = headsOf(...Array.from({ length: 12 }, (_, at) => ({ time: at + 1 })));
@@ -37,7 +42,7 @@ function trimmed(limits: Partial<TopicSettings>, startOffset: number | null, isR
   for (let offset = 0; offset < 10; offset++) {
     const draft = { kind: "records", bodyCrc: offset + 1 };
     const request = { kind: "append", topic, draft } as unknown as ClientRequest;
-    retention.offered(request, (offset * SECOND) as Instant);
+    retention.offered(request, (offset * SECOND) as Instant, () => voters);
     const partition = { id: P1, offset: offset as Offset, count: 1 };
     const records = { kind: "topic-records", partition, bodyLength: 904, bodyCrc: offset + 1 };
     add(heads[offset + 1], records as Partial<EntryHead>, offset * SECOND);
@@ -96,4 +101,10 @@ test("Old records may stay while half of the voters have clocks that are behind"
   expect(excessOf({ retentionMs: 1 }, [0, 1])).toBeNull();
   expect(excessOf({ retentionMs: 1 }, [0, 2])).toBe("topic-retention-applied");
   expect(excessOf({ retentionBytes: 1 }, [0, 1])).toBe("topic-retention-applied");
+});
+
+test("A record counts by its log time if half of the clocks were behind when it was sent", () => {
+  const foundWith = (voters: number[]) =>
+    trimmed({ retentionMs: 4001 }, 7, false, voters).findEarlyTrim()?.property ?? null;
+  expect([foundWith([0, 1]), foundWith([0, 2])]).toEqual([null, "topic-retention-keeps"]);
 });
