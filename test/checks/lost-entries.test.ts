@@ -130,3 +130,15 @@ test("a disk whose files an operator removed owes what was trimmed before, too (
   const owed = [4, 7, 8, 9].map((index) => losses.owedTermAt(N1, index as LogIndex, termBefore));
   expect(owed).toEqual([1, 2, 2, null]);
 });
+
+test("a node owes the entries of a store whose name its disk has lost, and no others", () => {
+  const store = "00000000000000000008.store";
+  const owedWith = (files: string[]) => {
+    const { losses } = new Stage();
+    const disk = { hasLied: true, files, writtenImage: () => new Map([[store, null]]) };
+    const watch = { noted: null, base: null, certainHeads: () => [{ index: 8, term: 2 }] };
+    losses.wentDown({ name: N1, disk } as unknown as Computer, watch as unknown as DiskWatch);
+    return losses.owedTermAt(N1, 8 as LogIndex);
+  };
+  expect([owedWith([]), owedWith([store])]).toEqual([2, null]);
+});
