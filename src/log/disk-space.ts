@@ -13,6 +13,8 @@ export class DiskSpace {
   readonly #reserveBytes: number;
   readonly #gate = new Gate();
   #isFull = false;
+  /** Flows that wait for room. They are only tried again while the disk counts as full. */
+  #waiterCount = 0;
   #isScarce = false;
   #mayMakeReserve = true;
   #isReserved: boolean;
@@ -28,7 +30,7 @@ export class DiskSpace {
 
   /** Whether entries wait for room. */
   get isFull(): boolean {
-    return this.#isFull || this.#lacksReserve;
+    return this.#isFull || this.#lacksReserve || this.#waiterCount > 0;
   }
 
   /**
@@ -101,7 +103,9 @@ export class DiskSpace {
   *wait(): Flow<void> {
     this.#isFull = true;
     this.#waits();
+    this.#waiterCount++;
     yield this.#gate;
+    this.#waiterCount--;
   }
 
   /** The operation that waited has succeeded. */

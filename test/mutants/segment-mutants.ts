@@ -415,4 +415,13 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     replace: "        begin = later;",
     knownSeed: 71,
   },
+  {
+    name: "waiter-for-room-forgotten",
+    breaks: "Entries that wait for room are not tried again after a smaller write has found room.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/log/room-waiters.test.ts"] },
+    file: "src/log/disk-space.ts",
+    find: " || this.#waiterCount > 0",
+    replace: "",
+  },
 ];
