@@ -458,7 +458,8 @@ export class Checkers implements Observer {
     this.#needless?.worked(node);
     this.#silence?.answered(node, answer);
     this.#groupMembers?.answered(node, answer, this.#parts().stage.now);
-    this.#parts().promises.answered(node.name, answer);
+    const stoppedAt = node.raft === null ? node.host?.status().commitIndex : NO_INDEX;
+    this.#parts().promises.answered(node.name, answer, stoppedAt);
     this.#answers?.answered(node, answer);
   }
 

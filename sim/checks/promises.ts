@@ -261,12 +261,16 @@ export class Promises {
     this.#found("reader-hears", node, first, second);
   }
 
-  answered(node: NodeId, answer: Answer): void {
+  /**
+   * `stoppedAt`: the last entry that the node had committed when its Raft stopped. If both happened
+   * in one turn, nothing else shows that commit.
+   */
+  answered(node: NodeId, answer: Answer, stoppedAt = NO_INDEX): void {
     const asked = this.#asked.get(node)?.get(answer.requestId) ?? null;
     const isCancelled = answer.kind === "fault" && answer.fault.code === "cancelled";
     if (isCancelled && asked?.cancelled != null) this.#checkWaiting(node, asked, asked.cancelled);
     const isForTopic = asked !== null && isAboutTopics(asked.request);
-    if (isForTopic) this.#checkTopics(node, answer, asked);
+    if (isForTopic) this.#checkTopics(node, answer, asked, stoppedAt);
     switch (answer.kind) {
       case "appended":
         this.#checkAppended(node, answer, asked);
@@ -301,9 +305,9 @@ export class Promises {
     this.#asked.get(node)?.delete(answer.requestId);
   }
 
-  #checkTopics(node: NodeId, answer: Answer, of: Asked): void {
+  #checkTopics(node: NodeId, answer: Answer, of: Asked, stoppedAt: LogIndex): void {
     const { request, commitIndex, lastIndex, taken } = of;
-    const now = this.#safety.lastSeen(node)?.commitIndex ?? NO_INDEX;
+    const now = Math.max(this.#safety.lastSeen(node)?.commitIndex ?? 0, stoppedAt) as LogIndex;
     const asked = { request, own: commitIndex, taken: taken ?? now, all: lastIndex };
     this.#topics.answered(node, asked, answer, now);
     this.#groups.answered(node, asked, answer, Math.min(now, this.#safety.committed.lastIndex));

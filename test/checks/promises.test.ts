@@ -4,6 +4,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { LogIndex, Offset, RequestId, Term, WallMs } from "../../src/base/ids.ts";
+import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
 import {
   appendReply,
   entry,
@@ -395,4 +396,20 @@ describe("an append that is refused", () => {
     cluster.promises.answered(N1, reasonAt(9));
     expect(cluster.found?.property).toBe("refusal-true");
   });
+});
+
+it.each([
+  [0, "refusal-true"],
+  [2, undefined],
+])("a node whose Raft stopped at commit %i may know of the topic of entry 2", (index, property) => {
+  const change = { kind: "create", name: "t", partitions: 1, settings: TOPIC_SETTINGS } as const;
+  const created = { ...entry(2, 1), kind: "topic", control: { kind: "topic", change } } as const;
+  cluster.elect(1, [0, 0]);
+  cluster.store([first(1, 1, 0), created], N1, N2);
+  cluster.look(N1, { role: "leader", term: 1, vote: N1, last: [2, 1], commit: 2 });
+  const request = { kind: "fetch", requestId: REQUEST, topic: { name: "t", partition: 3 } };
+  cluster.promises.asked(N2, request as ClientRequest);
+  const fault = { code: "unknown-partition", topic: "t", partitions: 1 } as Fault;
+  cluster.promises.answered(N2, { kind: "fault", requestId: REQUEST, fault }, index as LogIndex);
+  expect(cluster.found?.property).toBe(property);
 });
