@@ -24,6 +24,8 @@ const CHANGE_PATIENCE: Micros = millis(1000);
 const TURNS_MIN = 10;
 
 interface OpenChange {
+  /** Requests that may still stand before it in the mailbox. Each turn takes one at least. */
+  ahead: number;
   /** Turns without leadership, and when the first was. */
   turns: number;
   since: Instant;
@@ -76,10 +78,11 @@ export class DueAnswers {
     this.#changes.delete(node);
   }
 
-  offered({ name }: Computer, request: ClientRequest): void {
+  offered({ name, host }: Computer, request: ClientRequest): void {
     if (request.kind === "change-membership") {
       const changes = this.#changes.get(name) ?? new Map<RequestId, OpenChange>();
-      this.#changes.set(name, changes.set(request.requestId, { turns: 0, since: this.#now() }));
+      const change = { ahead: host?.mail()["client-write"] ?? 0, turns: 0, since: this.#now() };
+      this.#changes.set(name, changes.set(request.requestId, change));
     }
     if (request.kind !== "append") return;
     // The answer to a trim of a topic may take longer, because the node first reads its disk.
@@ -102,6 +105,7 @@ export class DueAnswers {
     if (changes === undefined || raft === null) return;
     const now = this.#now();
     for (const change of changes.values()) {
+      if (change.ahead-- > 0) continue;
       if (raft.role === "leader") change.turns = 0;
       if (change.turns === 0) change.since = now;
       if (raft.role !== "leader") change.turns++;

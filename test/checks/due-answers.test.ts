@@ -117,3 +117,20 @@ test("a change of members is answered soon after its node stops leading", () => 
   turns(follower as Computer, 20);
   expect(findings[0]).toMatchObject({ property: "answer-prompt", node: N1 });
 });
+
+test("a change of members may wait behind the requests in the mailbox, and no longer", () => {
+  const request = { kind: "change-membership", requestId: 1 as RequestId };
+  const raft = status(N1, { role: "follower", term: 2, last: [2, 1] });
+  const follower = { ...node(1, 30), raft } as Computer;
+  answers.offered(follower, request as ClientRequest);
+  const turns = (count: number) => {
+    for (let turn = 0; turn < count; turn++) {
+      answers.afterTurn(follower);
+      now = after(now, millis(2000));
+    }
+  };
+  turns(35);
+  expect(findings).toEqual([]);
+  turns(10);
+  expect(findings[0]).toMatchObject({ property: "answer-prompt", node: N1 });
+});
