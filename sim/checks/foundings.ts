@@ -163,8 +163,12 @@ export class FoundingTracker implements Observer, FoundingLookup {
     if (this.#copies.has(node)) return;
     const before = this.#restored.get(node);
     if (before !== undefined && this.#restored.delete(node)) {
-      const lastIndex = lastIndexIn(node.disk) as LogIndex;
-      this.#state(node).founding = this.#begin(node, { founding: before, lastIndex });
+      const heads = headsIn(node.disk);
+      const lastIndex = heads.reduce((last, { index }) => Math.max(last, index), 0) as LogIndex;
+      // The nodes may have had the logs of several foundings, so the entries say whose this is.
+      const known = heads.map((head) => this.#entries.get(printOf(head)));
+      const founding = known.findLast((each) => each !== undefined) ?? before;
+      this.#state(node).founding = this.#begin(node, { founding, lastIndex });
     }
     this.#state(node).lastReceived = null;
     this.#state(node).disk.reload();
@@ -330,15 +334,11 @@ function isMadeOf({ madeOf }: Founding, other: Founding, index: LogIndex): boole
   return madeOf.founding === other || isMadeOf(madeOf.founding, other, index);
 }
 
-/** The end of the log on a disk. */
-function lastIndexIn(disk: Computer["disk"]): number {
-  let last = 0;
-  const wrote = ({ index }: EntryHead) => {
-    last = Math.max(last, index);
-  };
-  const watch = new DiskWatch(disk, { wrote });
-  watch.reload();
-  return last;
+/** The entries on a disk. */
+function headsIn(disk: Computer["disk"]): readonly EntryHead[] {
+  const heads: EntryHead[] = [];
+  new DiskWatch(disk, { wrote: (head) => void heads.push(head) }).reload();
+  return heads.sort((a, b) => a.index - b.index);
 }
 
 /**

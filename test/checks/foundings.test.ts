@@ -7,9 +7,10 @@ import { History } from "../../sim/clients/history.ts";
 import type { Computer, Stage, Violation } from "../../sim/observe/observer.ts";
 import type { Answer } from "../../src/base/client-requests.ts";
 import { memberId, membershipOf } from "../../src/base/cluster-members.ts";
-import type { Control, Entry } from "../../src/base/entry.ts";
+import { type Control, type Entry, LOG_START } from "../../src/base/entry.ts";
 import type { Instant, MemberId, NodeId, RequestId } from "../../src/base/ids.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
+import { entriesAfter, openedLog } from "../log/driver.ts";
 import { appendReply, entry, first, N1, N2, N3, status, voteReply } from "./cluster.ts";
 import { appendedAt, asked } from "./entries.ts";
 
@@ -192,4 +193,19 @@ describe("a client", () => {
       ],
     ]);
   });
+});
+
+it("a restored log is made of the founding of its entries, not of the oldest one", () => {
+  foundTwo();
+  const entries = entriesAfter(LOG_START, 1, 3);
+  for (const written of entries) foundings.wrote(two(), written);
+  const driver = openedLog().write({ entries });
+  const image = driver.disk.killImage();
+  Object.assign(two().disk, { writtenImage: () => image, survivesPowerLoss: () => true });
+  const source = foundings.of(two());
+  foundings.clusterRestored(two(), nodes);
+  foundings.diskReplaced(two());
+  foundings.nodeCrashed(two());
+  expect(foundings.of(two())?.madeOf).toEqual({ founding: source, lastIndex: 3 });
+  expect(found()).toEqual([]);
 });
