@@ -76,7 +76,7 @@ export class StoreScan {
   #stop = "the file ends";
   #rest = 0;
   #lastNonZero = -1;
-  /** The bytes at which the valid frames end, until they have been read again. */
+  /** The bytes at which the valid frames end, as they were first read. */
   #stopped: Uint8Array | null = null;
   #durableIndex = 0 as LogIndex;
   #verdict: StoreVerdict = { kind: "clean" };
@@ -148,8 +148,8 @@ export class StoreScan {
    * misread must not turn acknowledged entries into a torn write.
    */
   #isSeenAgain(bytes: Uint8Array): boolean {
-    const stopped = this.#stopped;
-    this.#stopped = null;
+    // A frame may be longer than a chunk, so the wrong byte may be in a later one.
+    const stopped = this.#stopped?.subarray(this.#rest - this.#end) ?? null;
     if (stopped === null) return true;
     const length = Math.min(stopped.length, bytes.length);
     return equalBytes(stopped.subarray(0, length), bytes.subarray(0, length));

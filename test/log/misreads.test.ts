@@ -8,7 +8,15 @@ import type { DiskOperation } from "../../src/base/disk.ts";
 import { LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
 import { encodeSlot, SLOT_POSITIONS } from "../../src/log/hard-state.ts";
-import { entriesAfter, hardStateOf, LogDriver, OPTIONS, openedLog, reopened } from "./driver.ts";
+import {
+  entriesAfter,
+  hardStateOf,
+  LogDriver,
+  OPTIONS,
+  openedLog,
+  reopened,
+  topicsAfter,
+} from "./driver.ts";
 import { type Completion, type DiskImage, FakeDisk } from "./fake-disk.ts";
 
 const STORE = "00000000000000000001.store";
@@ -85,6 +93,20 @@ describe("a byte that is read wrong once", () => {
     for (let position = groupAt; position < end; position += 5)
       for (let nth = 1; nth <= 4; nth++) outcomes.add(openMisreading(STORE, position, nth));
     expect(outcomes).toContain("refused");
+  });
+
+  test("in an entry that is longer than a chunk of the scan costs none either", () => {
+    const options = { ...OPTIONS, sizes: { scanChunkBytes: 128 } };
+    const long = topicsAfter(LOG_START, 1, 4, 600);
+    const written = openedLog(options).write({ hardState: hardStateOf(2, "n2"), entries: long });
+    const left = written.disk.killImage();
+    for (let position = 512; position < written.log.status().storeBytes; position += 37) {
+      for (let nth = 1; nth <= 2; nth++) {
+        const disk = new MisreadingDisk(left, STORE, position, nth);
+        new LogDriver(disk, options).open();
+        expect(reopened(disk.killImage(), options).opened?.end.index).toBe(4);
+      }
+    }
   });
 
   test("in the last group twice, with different results, costs no acknowledged entry either", () => {

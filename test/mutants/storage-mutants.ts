@@ -499,6 +499,15 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "        segment.end = end;\n",
     replace: "",
   },
+  {
+    name: "only-first-chunk-read-twice",
+    breaks:
+      "One misread far inside a long entry cuts it from the log, although it was acknowledged.",
+    ...foundBy("test/log/misreads.test.ts"),
+    file: "src/log/store-scan.ts",
+    find: "if (this.#isSeenAgain(bytes))",
+    replace: "if (this.#rest > this.#end || this.#isSeenAgain(bytes))",
+  },
 ];
 
 function foundBy(file: string): Pick<Mutant, "properties" | "hunt"> {
