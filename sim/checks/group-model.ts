@@ -44,6 +44,8 @@ export class GroupModel {
   readonly #groups = new Map<string, Since[]>();
   readonly #generations: Begun[] = [];
   #index = 0;
+  /** The log time at which a group was last created, if that was after the last setting back. */
+  #createdAt = 0;
 
   constructor(committed: CommittedLog, topics: TopicModel, report: Report) {
     this.#committed = committed;
@@ -111,13 +113,18 @@ export class GroupModel {
     }
   }
 
-  /** A group is idle from the new log time on, so it expires when that time is a week old. */
+  /**
+   * A group is idle from the new log time on, so it expires when that time is a week old. Groups
+   * that had expired when another one was created are gone, and do not come back.
+   */
   #setBack({ index, timestamp }: EntryHead): void {
     for (const versions of this.#groups.values()) {
       const last = versions.at(-1)?.value ?? null;
-      if (last !== null && last.timestamp > timestamp)
-        versions.push({ index, value: { ...last, timestamp } });
+      if (last === null) continue;
+      if (hasExpired(last, this.#createdAt)) versions.push({ index, value: null });
+      else if (last.timestamp > timestamp) versions.push({ index, value: { ...last, timestamp } });
     }
+    this.#createdAt = 0;
   }
 
   #change(change: GroupChange, head: EntryHead): void {
@@ -133,6 +140,7 @@ export class GroupModel {
       versions.push({ index, value: null });
       return;
     }
+    if (before === null) this.#createdAt = timestamp;
     let { generation = NO_GENERATION } = before ?? {};
     let offsets = before?.offsets ?? new Map<PartitionId, number>();
     if (change.kind === "generation") {

@@ -106,6 +106,26 @@ test("A group expires a week after the time to which log time was set back", () 
   expect(foundAfter(week + 1)).toEqual(["group-owners"]);
 });
 
+test("A group that had expired when another one was created stays gone after a setting back", () => {
+  const foundAfter = (createdAt: number) => {
+    const found: string[] = [];
+    const report = ({ property }: Finding) => void found.push(property);
+    const committed = new CommittedLog(report);
+    const other = { ...generation(1, {}), group: "other" };
+    const heads = headsOf(
+      { time: 1000, control: { kind: "group", change: generation(3, {}) } },
+      { time: createdAt, control: { kind: "group", change: other } },
+      { time: 2000, isClock: true },
+      { time: 3000, control: { kind: "group", change: generation(1, { a: [0] }) } },
+    );
+    for (const head of heads) committed.extend(head, NODE, 1 as Term);
+    new GroupModel(committed, new TopicModel(committed, report), report).follow();
+    return found;
+  };
+  const week = 7 * 24 * 3_600_000;
+  expect([foundAfter(week + 1000), foundAfter(week + 999)]).toEqual([[], ["group-owners"]]);
+});
+
 test("Only the owner commits, and only in the last generation", () => {
   const [first, second] = [generation(1, { a: [0] }), generation(2, { a: [], b: [0] })];
   expect(modelOf(first, commit("a", 1, 5), second, commit("b", 2, 7)).found()).toEqual([]);
