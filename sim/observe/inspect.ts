@@ -4,6 +4,7 @@
 import { nameOf } from "../../src/base/cluster-members.ts";
 import { type Instant, type MemberId, millis } from "../../src/base/ids.ts";
 import { MAIL_CLASSES } from "../../src/node/mailbox.ts";
+import { CountingMachines } from "../checks/counting-machine.ts";
 import { checkersFor } from "../checks/founding-checkers.ts";
 import type { Plan } from "../plan/plan.ts";
 import { type Verdict, World } from "../world.ts";
@@ -55,7 +56,9 @@ export function inspectRun(
   return withDeterminismGuard(() => {
     const watch = checkersFor(plan);
     const disks = new DisksBusy();
-    const world = new World(plan, [...observers, disks, watch]);
+    const machines = plan.hasMachine === true ? [new CountingMachines()] : [];
+    const all = [...observers, disks, ...machines, watch];
+    const world = new World(plan, all, (name) => machines[0]?.make(name) ?? null);
     const verdict = world.runUntil(millis(atMs) as number as Instant);
     const at = verdict === null ? (millis(atMs) as number as Instant) : world.now;
     const nodes = world.nodes.map((node): NodePicture => {

@@ -195,3 +195,8 @@ describe("the command line", () => {
     expect(lines.some((line) => line.startsWith("> "))).toBe(true);
   });
 });
+
+test("a run with state machines is the same run when it is inspected", () => {
+  const plan = { ...PLAN, hasMachine: true, options: { ...PLAN.options, cacheBytesMax: 0 } };
+  expect(inspectRun(plan, 1_000_000).events).toBe(runPlan(plan).events);
+});
