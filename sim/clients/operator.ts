@@ -13,6 +13,7 @@ import { takesPart, voterNames } from "../cluster/quorums.ts";
 import type { PlannedOperation, Target } from "../plan/plan.ts";
 import type { RequestMaker } from "./client-path.ts";
 import type { ClientContext } from "./sim-caller.ts";
+import { needsRoom } from "./topic-room.ts";
 
 const CHANGES = [
   "add-member",
@@ -113,7 +114,7 @@ export class Operator {
       const isFull = (computer: SimComputer) => {
         const isMember = led === null || takesPart(computer, led);
         const isThere = isMember && !computer.isOutside && !computer.isLost;
-        return isThere && computer.host?.status().disk.room === "full";
+        return isThere && needsRoom(computer);
       };
       const fault = answer?.kind === "fault" ? answer.fault : null;
       const end = fault?.code === "offset-out-of-range" ? fault.endOffset : undefined;

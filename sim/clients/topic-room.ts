@@ -2,6 +2,7 @@
 // Operator.makeRoom does the same for the default topic.
 
 import type { Answer, TopicInfo } from "../../src/base/client-requests.ts";
+import type { SimComputer } from "../cluster/computer.ts";
 import type { ClientTopics } from "./client-topics.ts";
 import type { ClientContext } from "./sim-caller.ts";
 
@@ -20,7 +21,7 @@ export class TopicRoom {
   make(): void {
     const again = () => this.#context.timeline.after(LOOK_AGAIN_MICROS, () => this.make());
     const { computers, target } = this.#context;
-    if (!computers.some(({ host }) => host?.status().disk.room === "full")) again();
+    if (!computers.some(needsRoom)) again();
     else this.#topics.list(target("leader"), null, (answer) => this.#trim(topicsIn(answer), again));
   }
 
@@ -43,4 +44,15 @@ export class TopicRoom {
 
 function topicsIn(answer: Answer | null): readonly TopicInfo[] {
   return answer?.kind === "topics" ? answer.topics : [];
+}
+
+/**
+ * Whether the disk is full, or too full for the copy of a segment that repairs a corrupt entry.
+ */
+export function needsRoom({ host, raft, disk }: SimComputer): boolean {
+  if (host?.status().disk.room === "full") return true;
+  if (raft?.isHoled !== true || host === null) return false;
+  const files = host.log().corrupt.map(({ file }) => file);
+  const image = files.length === 0 ? null : disk.writtenImage();
+  return files.some((file) => !disk.hasRoomFor(image?.get(file)?.length ?? 0));
 }

@@ -165,6 +165,11 @@ export class SimDisk implements Disk, DiskView {
     return this.#capacityBytes > 0;
   }
 
+  /** Whether files can grow by so many bytes. */
+  hasRoomFor(bytes: number): boolean {
+    return !this.isBounded || this.#usedBytes() + bytes <= this.#capacityBytes;
+  }
+
   #usedBytes(): number {
     let bytes = 0;
     for (const content of this.#names.seen.values()) bytes += content.length;
