@@ -268,7 +268,10 @@ function moved(row: Row, placeOf: (target: Target) => Target | null): Row[] {
   return [changed];
 }
 
-/** Shorter limits for recovery; no calm time, final power loss or final changes of members. */
+/**
+ * Shorter limits for recovery; no calm time, state machine, wait for empty groups, final power loss
+ * or final changes of members.
+ */
 export function withLessSettling(plan: Plan): Row[] {
   const shorter = SETTLE_MS.filter((ms) => ms < plan.settleMs);
   const waits = shorter.map((settleMs): Row => ({ ...plan, settleMs }));
@@ -276,5 +279,9 @@ export function withLessSettling(plan: Plan): Row[] {
   if (finalChanges !== undefined) waits.unshift(unchanged);
   const { calmAtMs, ...rough } = plan;
   if (calmAtMs !== undefined) waits.unshift(rough);
+  const { hasMachine, ...withoutMachine } = plan;
+  if (hasMachine !== undefined) waits.unshift(withoutMachine);
+  const { groupsEmptyFirst, ...joiningAtOnce } = plan;
+  if (groupsEmptyFirst !== undefined) waits.unshift(joiningAtOnce);
   return plan.finalBlackout ? [{ ...plan, finalBlackout: false }, ...waits] : waits;
 }
