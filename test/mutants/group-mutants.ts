@@ -361,7 +361,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "released-partition-stays-in-members-list",
-    breaks: "A member is told that it still owns a partition that it has just released.",
+    breaks: "A member gets an assignment with a partition that it has just released.",
     properties: ["group-shares"],
     file: "src/groups/server-assigned.ts",
     find: "      member.owned.delete(partition);\n",
@@ -379,7 +379,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "unknown-verdict-begins-generation",
-    breaks: "Members are told of a generation whose entry was never committed.",
+    breaks: "Members get a generation whose entry was never committed.",
     properties: ["group-told"],
     file: "src/node/consumer-groups.ts",
     find: 'step(then, kind === "committed" ? "begun" : "not-begun");',

@@ -111,7 +111,7 @@ test("records that arrived before a stop are still appended", async () => {
   expect(await Promise.all([before, after])).toEqual([0, "not-serving"]);
 });
 
-test("each caller is told the offset of its record, and shared entries stay small", async () => {
+test("each caller gets the offset of its record, and shared entries stay small", async () => {
   const step = fc.tuple(fc.constantFrom(0, 1, 200, 5000, 20_000), fc.nat(5));
   const limit = fc.constantFrom(500, 1 << 20);
   await fc.assert(
