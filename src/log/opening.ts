@@ -175,16 +175,17 @@ function* recoverOrCut(facts: RecoveryFacts): Flow<RecoveredSegments | LostEnd> 
 
 /**
  * Tries to open the log from the first segment after a loss, so that readable entries are not
- * removed because an older file is damaged. That part must be intact, and peers must be able to
- * refill what is before it. Otherwise returns null.
+ * removed because an older file is damaged. That part must be intact apart from corrupt bodies, and
+ * peers must be able to refill what is before it. Otherwise returns null.
  */
 function* recoverAfter(facts: RecoveryFacts, lost: LostEnd): Flow<RecoveredSegments | null> {
   if (facts.options.mayRepair === undefined) return null;
+  let { durableThrough = NO_INDEX } = facts;
   for (let loss = lost; ; ) {
     const beginsWith = segmentAfter(facts, loss);
     if (beginsWith === null) return null;
     try {
-      const recovered = yield* recoverSegments({ ...facts, beginsWith });
+      const recovered = yield* recoverSegments({ ...facts, beginsWith, durableThrough });
       const known = knownTrim(facts.options, facts.checkpoints.newest?.state ?? null, facts.state);
       // The cluster has trimmed everything before this segment: an interrupted trim has left the
       // files.
@@ -193,7 +194,9 @@ function* recoverAfter(facts: RecoveryFacts, lost: LostEnd): Flow<RecoveredSegme
     } catch (thrown) {
       if (!(thrown instanceof Refused)) throw thrown;
       if (!(thrown instanceof LostEnd)) return null;
-      loss = thrown;
+      // The loss proves nothing about the entries behind it. They need evidence of their own.
+      if (thrown.provenIndex > durableThrough) durableThrough = thrown.provenIndex;
+      else loss = thrown;
     }
   }
 }

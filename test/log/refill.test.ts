@@ -2,14 +2,21 @@
 // missing records are named, and the log is complete again once peers have sent them.
 import { describe, expect, test } from "vitest";
 
+import { scanStore } from "../../sim/checks/scanned-store.ts";
 import { assert } from "../../src/base/assert.ts";
 import { type FrozenBytes, freeze, getU64, putU64, viewOf } from "../../src/base/bytes.ts";
 import { NO_MEMBERS } from "../../src/base/cluster-members.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
+import {
+  type Entry,
+  FRAME_HEADER_BYTES,
+  LOG_START,
+  type LogPoint,
+  pointAfter,
+} from "../../src/base/entry.ts";
 import type { Founding } from "../../src/base/founding.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { baseOfStore, HARD_STATE_FILE } from "../../src/log/file-names.ts";
+import { baseOfStore, checkpointFile, HARD_STATE_FILE } from "../../src/log/file-names.ts";
 import { decodeHardState, encodeSlot, SLOT_POSITIONS } from "../../src/log/hard-state.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { sameFrame } from "./crash-model.ts";
@@ -237,6 +244,24 @@ test("several files that were lost at once are refilled, and a restart in betwee
   refill(again, whole.entries);
   expectWhole(again, whole.entries);
   expectWhole(reopened(again.disk.killImage(), ALONE), whole.entries);
+});
+
+test("a corrupt entry behind lost files costs none of the entries around it", () => {
+  const [behind = "", last = ""] = stores.slice(-2);
+  const bytes = (whole.image.get(behind) as FrozenBytes).slice();
+  const { entries = [] } = scanStore(freeze(bytes.slice())) ?? {};
+  const corrupt = entries.find(({ entry }) => entry.kind === "records");
+  assert(corrupt !== undefined, "the segment has records");
+  const at = corrupt.position + FRAME_HEADER_BYTES;
+  bytes[at] = (bytes[at] as number) ^ 1;
+  // Without its checkpoint the log cannot begin with the last segment.
+  const checkpoint = checkpointFile(((baseOfStore(last) ?? 0) - 1) as LogIndex);
+  const left = without(whole.image, digitsOf(stores.at(-3) ?? ""), checkpoint, "catalogue");
+  const image = new Map([...left, [behind, freeze(bytes)]]);
+  const driver = reopened(image, { ...ALONE, mayRepair: () => true });
+  expect(driver.opened?.lost).toBeNull();
+  expect(driver.opened?.base).toEqual(whole.starts.at(-2));
+  expect(driver.opened?.end).toEqual(pointAfter(whole.entries.at(-1) as Entry));
 });
 
 test("a trimmed log that lost files begins where the logs of its peers do", () => {

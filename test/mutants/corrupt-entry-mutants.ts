@@ -111,4 +111,13 @@ export const CORRUPT_ENTRY_MUTANTS: readonly Mutant[] = [
     replace: "this.add(entry);",
     knownSeed: 9,
   },
+  {
+    name: "log-cut-before-corrupt-entry-behind-loss",
+    breaks: "A corrupt entry behind lost files makes a node remove all entries behind these files.",
+    properties: [],
+    file: "src/log/opening.ts",
+    find: "{ ...facts, beginsWith, durableThrough }",
+    replace: "{ ...facts, beginsWith }",
+    hunt: testsIn("test/log/refill.test.ts"),
+  },
 ];
