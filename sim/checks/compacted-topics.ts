@@ -153,7 +153,11 @@ export class CompactedTopics {
       return { property: "compaction-keeps", facts };
     }
     const all = this.#allRead(partition, fetched, present, end);
-    return all === null ? null : returned(partition, byKey, all, last, lastFor, isGone);
+    if (all === null) return null;
+    // The node may have committed more records in the turn in which it answered.
+    const later = partition.batches.find(({ offset }) => offset >= fetched.endOffset);
+    const answered = Math.min(last, (later?.index ?? Number.POSITIVE_INFINITY) - 1);
+    return returned(partition, byKey, all, answered, lastFor, isGone);
   }
 
   /** Whether a node may have no record from `from` to `endOffset`, by the rules for answers. */

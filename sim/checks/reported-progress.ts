@@ -31,6 +31,15 @@ interface Life {
   hasGivenUp: boolean;
 }
 
+/** No read returns a record before the offset, or one in an entry before the index. */
+export interface Start {
+  readonly offset: number;
+  /** It passes records that the leader's compaction has removed, and other nodes may still have. */
+  readonly index: number;
+}
+
+const UNTRIMMED: Start = { offset: 0, index: 0 };
+
 export class ReportedProgress implements Observer {
   #stage: Stage | null = null;
   readonly #lives = new Map<Computer, Life>();
@@ -39,7 +48,7 @@ export class ReportedProgress implements Observer {
   #reports = 0;
 
   /** Where a partition begins at the latest, by the trims that leaders have sent. */
-  readonly #starts = new Map<PartitionId, number>();
+  readonly #starts = new Map<PartitionId, Start>();
 
   attach(stage: Stage): void {
     this.#stage = stage;
@@ -83,8 +92,10 @@ export class ReportedProgress implements Observer {
   #noteTrims(entries: readonly Entry[]): void {
     for (const { control } of entries) {
       if (control?.kind !== "trim" || control.partition === undefined) continue;
-      const { id } = control.partition;
-      this.#starts.set(id, Math.max(control.startOffset, this.#starts.get(id) ?? 0));
+      const { id, keptFrom } = control.partition;
+      const known = this.#starts.get(id) ?? UNTRIMMED;
+      const offset = Math.max(control.startOffset, known.offset);
+      this.#starts.set(id, { offset, index: Math.max(keptFrom, known.index) });
     }
   }
 
@@ -119,9 +130,9 @@ export class ReportedProgress implements Observer {
   }
 
   /** A leader without followers sends its trims to nobody. */
-  #startOf(id: PartitionId, entries: readonly Entry[]): number {
+  #startOf(id: PartitionId, entries: readonly Entry[]): Start {
     this.#noteTrims(entries);
-    return this.#starts.get(id) ?? 0;
+    return this.#starts.get(id) ?? UNTRIMMED;
   }
 
   #report(property: Property, { name }: Computer, first: string, second: string): void {
@@ -147,14 +158,14 @@ function entriesOn({ disk, host }: Computer): Entry[] {
     .sort((a, b) => a.index - b.index);
 }
 
-/** Describes a record from `startOffset` on that a later one replaces; null if there is none. */
-function findReplaced(entries: readonly Entry[], startOffset: number): string | null {
+/** Describes a record from `start` on that a later one replaces; null if there is none. */
+export function findReplaced(entries: readonly Entry[], start: Start): string | null {
   const offsets = new Map<string, number>();
   for (const entry of entries) {
-    if (isEmptied(entry)) continue;
+    if (isEmptied(entry) || entry.index < start.index) continue;
     for (const { key, offsetDelta } of decodeBatch(bodyOf(entry)) ?? []) {
       const offset = (entry.partition?.offset ?? 0) + offsetDelta;
-      if (key === null || offset < startOffset) continue;
+      if (key === null || offset < start.offset) continue;
       const older = offsets.get(key.join());
       if (older !== undefined) return `offset ${older}, which offset ${offset} replaces`;
       offsets.set(key.join(), offset);

@@ -1,12 +1,18 @@
-// Entries that peers send outside of Raft, which may be compacted already.
+// The checks of compacted topics, with entries and answers made by hand.
 
 import { expect, test } from "vitest";
-import { copiesIn } from "../../sim/checks/compacted-topics.ts";
+import type { CommittedLog } from "../../sim/checks/committed-log.ts";
+import { CompactedTopics, copiesIn } from "../../sim/checks/compacted-topics.ts";
+import { findReplaced } from "../../sim/checks/reported-progress.ts";
+import type { PartitionModel } from "../../sim/checks/topic-model.ts";
 import { concat, freeze } from "../../src/base/bytes.ts";
-import type { NodeId } from "../../src/base/ids.ts";
+import type { ClientRequest } from "../../src/base/client-requests.ts";
+import type { Entry } from "../../src/base/entry.ts";
+import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
+import { draftOf } from "../../src/base/record-batch.ts";
 import { encodeFrame, type FrameMessage } from "../../src/node/frame-wire.ts";
 import { RouteBytes } from "../../src/node/wire-head.ts";
-import { entry } from "./cluster.ts";
+import { entry, N1 } from "./cluster.ts";
 import { frameOf } from "./frames.ts";
 
 test("The frame that repairs a corrupt entry counts as received", () => {
@@ -24,4 +30,45 @@ test("The frame that repairs a corrupt entry counts as received", () => {
   ]);
   expect(indexesIn({ kind: "frame-reply", index, term, frame: "later" })).toEqual([]);
   expect(indexesIn({ kind: "frame-request", index, term })).toEqual([]);
+});
+
+/** Entries from index 1 on, each with one record of a key; no value deletes the key. */
+function keyed(...records: readonly (readonly [key: number, ...value: number[]])[]) {
+  return records.map(([key, ...value], offset) => {
+    const record = { key: Uint8Array.of(key), value: Uint8Array.from(value) };
+    const draft = draftOf([record], 0 as WallMs);
+    const place = { index: offset + 1, partition: { id: 1, offset, count: 1 } };
+    const head = { ...draft, ...place, bodyLength: draft.rawLength, frame: draft.bytes };
+    return { draft, entry: head as unknown as Entry };
+  });
+}
+
+test("An answer need not have a deletion that is behind its end", () => {
+  const all = keyed([1, 7], [1], [2, 7]);
+  const faultOf = (endOffset: number, ...offsets: number[]) => {
+    let now = 0 as Instant;
+    const checker = new CompactedTopics({ lastIndex: 3 } as CommittedLog, () => now);
+    for (const { draft } of all) {
+      checker.asked({ kind: "append", topic: {}, draft } as unknown as ClientRequest);
+    }
+    now = 9_000_000 as Instant;
+    const batches = all.map(({ entry: { index, bodyCrc } }, offset) => ({
+      index,
+      offset,
+      bodyCrc,
+    }));
+    const range = { from: 0, startOffset: 0, endOffset, goneBefore: 0 };
+    const fetched = { node: N1, ...range, last: 3, tombstoneMs: 1000, compactAfterMs: 0 };
+    const entries = offsets.map((offset) => all[offset]?.entry as Entry);
+    const partition = { id: 1, batches } as unknown as PartitionModel;
+    return checker.faultOf(partition, fetched, entries)?.property ?? null;
+  };
+  expect(faultOf(1, 0)).toBeNull();
+  expect(faultOf(3, 0, 2)).toBe("key-stays-deleted");
+});
+
+test("A replaced record may stay in an entry before the first one that reads look at", () => {
+  const entries = keyed([1, 7], [1, 8]).map((each) => each.entry);
+  expect(findReplaced(entries, { offset: 0, index: 1 })).toBe("offset 0, which offset 1 replaces");
+  expect(findReplaced(entries, { offset: 0, index: 2 })).toBeNull();
 });
