@@ -415,6 +415,9 @@ function* sealAgain(facts: RecoveryFacts, { segment, point, hardSequence }: Reco
   const seal = segment.sealAs(point, hardSequence);
   if (!isSealable(seal)) return;
   try {
+    // The store may be a copy that was renamed just before the process died. A power failure must
+    // not bring the old store back and keep this seal.
+    yield* perform({ kind: "sync-dir" });
     yield* perform(...writeSeal(seal));
     segment.isSealed = true;
   } catch (thrown) {

@@ -177,6 +177,21 @@ describe("the cleaner", () => {
     expect(sizes.size).toBeGreaterThan(1);
   });
 
+  test("seals a copy after a crash only once its name is durable", () => {
+    const driver = clean(written());
+    const isReplaced = () => {
+      const last = driver.disk.performed.at(-1);
+      return last?.kind === "rename" && baseOfStore(last.to) !== null;
+    };
+    while (!isReplaced()) expect(driver.perform()).toBe(true);
+    const { performed } = reopened(driver.disk.killImage(), SMALL).disk;
+    const sealed = performed.findIndex((each) => {
+      return each.kind === "create" && baseOfSeal(each.file) !== null;
+    });
+    expect(sealed).toBeGreaterThan(0);
+    expect(performed.slice(0, sealed).map(({ kind }) => kind)).toContain("sync-dir");
+  });
+
   test("gives up on a full disk, and leaves nothing behind", () => {
     const driver = written();
     const files = [...driver.disk.killImage().keys()];
