@@ -86,9 +86,14 @@ export class Cleaning {
     if (this.#next === NEVER && this.#passesBefore === null) this.#rest(now);
   }
 
-  /** Peers have sent missing or corrupt entries, which they may not have compacted. */
-  refilled(): void {
+  /**
+   * Peers have sent missing or corrupt entries, which they may not have cleaned or compacted. And
+   * a segment could not be cleaned while it had a corrupt entry.
+   */
+  refilled(now: Instant): void {
     this.#compacting.reset();
+    if (this.#replica.state.topics.isUsed) this.#hasTrims = true;
+    if (this.#next === NEVER && this.#passesBefore === null) this.#rest(now);
   }
 
   /** Another member says how far it has compacted topics. */

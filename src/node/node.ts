@@ -365,7 +365,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     else if (payload.kind === "frame") {
       const fault = this.#protection.frameReceived(now, from, payload.message);
       if (fault !== null) this.#links.dropped(now, from, fault);
-      else if (payload.message.kind === "frame-reply") this.#cleaning.refilled();
+      else if (payload.message.kind === "frame-reply") this.#cleaning.refilled(now);
     } else if (payload.kind === "refill") {
       this.#protection.entriesReceived(now, from, payload.message);
     } else if (payload.kind === "compacted") this.#cleaning.received(from, payload.message);
@@ -592,7 +592,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
       this.#replica.hardStatePersisted(this.#now, output.hardStateOf);
     if (output.persisted !== null) this.#replica.persisted(this.#now, output.persisted);
     this.#protection.afterLogOutput(this.#now, output);
-    if (output.refilled !== null) this.#cleaning.refilled();
+    if (output.refilled !== null) this.#cleaning.refilled(this.#now);
     if (output.room === "full") this.#backups.giveUp(DISK_FULL);
     for (const read of output.bases) this.#replica.settleRead(this.#now, read);
     for (const received of output.received) {

@@ -153,4 +153,24 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     replace: "job.time - chosen.topic.settings.tombstoneMs;",
     knownSeed: 19,
   },
+  {
+    name: "copy-sealed-before-its-name-is-durable",
+    breaks:
+      "After a crash and then a power failure, a segment has its old store with the seal of its copy.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/log/cleaner.test.ts"] },
+    file: "src/log/segment-recovery.ts",
+    find: '    yield* perform({ kind: "sync-dir" });\n    yield* perform(...writeSeal(seal));\n',
+    replace: "    yield* perform(...writeSeal(seal));\n",
+  },
+  {
+    name: "repaired-segment-not-cleaned",
+    breaks:
+      "A segment that had a corrupt entry keeps the space of removed records after its repair.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/node/cleaning.test.ts"] },
+    file: "src/node/cleaning.ts",
+    find: "    if (this.#replica.state.topics.isUsed) this.#hasTrims = true;\n",
+    replace: "",
+  },
 ];

@@ -79,3 +79,12 @@ test("a log that cannot be cleaned yet, as on a full disk, is asked again only a
 test("a node that was stopped before it had cleaned does it after the start", () => {
   expect(setUp(true).cleaning.deadline).toBe(at(60));
 });
+
+test("the log is cleaned again after a repair, because a corrupt entry keeps its segment", () => {
+  const { cleaning, topics } = setUp();
+  cleaning.refilled(at(1));
+  expect(cleaning.deadline).toBe(NEVER);
+  topics.isUsed = true;
+  cleaning.refilled(at(2));
+  expect(cleaning.deadline).toBe(at(62));
+});
