@@ -119,7 +119,8 @@ export class PartitionReader {
   }
 
   /** If the log changes meanwhile, the result is invalid, and the caller repeats the read. */
-  *read({ from, lastIndex, bytesMax }: PartitionRequest): Flow<PartitionAnswer> {
+  *read(request: PartitionRequest): Flow<PartitionAnswer> {
+    const { from, lastIndex, bytesMax } = request;
     const { resident, segments } = this.#parts;
     const last = Math.min(lastIndex, this.#parts.end().index) as LogIndex;
     const first = yield* this.#firstIndex(from, last);
@@ -138,9 +139,11 @@ export class PartitionReader {
     const place = yield* this.#placeOf(search);
     const collected = place === null ? NOTHING : yield* this.#collect(search, place);
     if (collected === "missing") return collected;
+    const isOutdated = this.#isOutdated(search);
+    if (isOutdated && collected.found.length === 0) return yield* this.read(request);
     const onDisk = collected.found.filter(({ index }) => index < resident.firstIndex);
     const inMemory = collected.found.slice(onDisk.length).map(({ index }) => resident.at(index));
-    if (collected.isAll) this.#addUnwritten(search, collected.found, inMemory);
+    if (collected.isAll && !isOutdated) this.#addUnwritten(search, collected.found, inMemory);
     const entries = yield* this.#readAll(onDisk);
     if (entries.length === onDisk.length) entries.push(...inMemory);
     this.#hint(entries.at(-1));
@@ -148,6 +151,15 @@ export class PartitionReader {
     const hasGap = begin > (search.offset ?? begin) || entries.length === 0;
     // Without the start of the log, the node does not know whether there were records in the gap.
     return hasGap && this.#parts.lacksStart() ? "missing" : entries;
+  }
+
+  /**
+   * Whether entries after `written` became durable and left the memory while the search read the
+   * disk. It has not looked for them in the segments, so it must not go on behind them.
+   */
+  #isOutdated({ first, written, last }: Search): boolean {
+    const lastEvicted = Math.min(last, this.#parts.durable(), this.#parts.resident.firstIndex - 1);
+    return lastEvicted > written && lastEvicted >= first;
   }
 
   /** The first entry that the read may need; null if it needs none. */

@@ -104,6 +104,28 @@ describe("a read of a partition", () => {
     checkAll(driver.run(), all);
   });
 
+  test.each([
+    ["among the sealed entries", () => ofPartition(2)[3]],
+    ["with an entry that is not written yet", (more: readonly Entry[]) => ofPartition(2, more)[0]],
+  ])("that begins %s skips none that leave the memory meanwhile", (_, beginIn) => {
+    // The last segment has no topics, so every search needs a topic file.
+    const others = entriesAfter(pointAfter(ENTRIES.at(-1) as Entry), 1, 21);
+    const driver = sealed({ ...SMALL, cacheBytesMax: 1000 }, [...ENTRIES, ...others]);
+    driver.submit({ entries: entriesAfter(driver.log.status().end, 1, 1) });
+    const more = topicsAfter(driver.log.status().end, 1, 24);
+    driver.submit({ entries: more });
+    const begin = beginIn(more) as Entry;
+    const from = { kind: "partition", partition: 2, offset: begin.partition?.offset, since: 1 };
+    const readId = driver.askRead(from as ReadFrom);
+    // The read waits for a topic file until all entries are durable.
+    const nextOther = () => driver.disk.waiting.find((file) => baseOfTopics(file) === null) ?? null;
+    while (driver.perform(nextOther()));
+    expect(driver.answers.has(readId)).toBe(false);
+    const found = entriesOf(driver.run().answers.get(readId) as LogRead);
+    const all = ofPartition(2, [...ENTRIES, ...more]).filter(({ index }) => index >= begin.index);
+    expectSame(found, all.slice(0, Math.max(1, found.length)));
+  });
+
   test("that ends early leaves out no entry before its last one", () => {
     // More segments than one read looks at, and small entries that are not written yet.
     const entries = topicsAfter(LOG_START, 1, 400, 150);

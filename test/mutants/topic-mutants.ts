@@ -318,6 +318,22 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     replace: "return { found, isAll: true };",
   },
   {
+    name: "partition-skips-evicted-entries",
+    breaks: "A read skips the entries that leave the memory while it searches the disk.",
+    ...foundByReads,
+    file: "src/log/partition-reader.ts",
+    find: "if (collected.isAll && !isOutdated) this",
+    replace: "if (collected.isAll) this",
+  },
+  {
+    name: "partition-search-not-repeated",
+    breaks: "A read finds nothing if its first entry leaves the memory while it searches the disk.",
+    ...foundByReads,
+    file: "src/log/partition-reader.ts",
+    find: "if (isOutdated && collected.found.length === 0) return yield* this.read(request);",
+    replace: "",
+  },
+  {
     name: "partition-hint-of-another-offset",
     breaks: "A read of older records begins where the last read has ended.",
     ...foundByReads,
