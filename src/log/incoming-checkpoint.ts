@@ -19,6 +19,7 @@ import {
   encodeCheckpointHeader,
 } from "./checkpoint.ts";
 import { readCheckpoint } from "./checkpoint-files.ts";
+import type { Checkpoints } from "./checkpoints.ts";
 import { type DiskSpace, isFull } from "./disk-space.ts";
 import { incomingFile, indexOfIncoming } from "./file-names.ts";
 import {
@@ -35,6 +36,8 @@ import {
 import type { LogEvent, LogOptions } from "./protocol.ts";
 import type { FileNames } from "./refusal.ts";
 import type { Reports } from "./reports.ts";
+import { removeIndex } from "./segment-files.ts";
+import type { Segments } from "./segments.ts";
 
 /**
  * Bytes that may wait for the disk, and bytes that may be written but not synced, unless the
@@ -53,6 +56,8 @@ export interface IncomingCheckpointParts {
   readonly options: LogOptions;
   readonly runner: FlowRunner;
   readonly space: DiskSpace;
+  readonly segments: Segments;
+  readonly checkpoints: Checkpoints;
   readonly reports: Reports;
   readonly resumable: Resumable | null;
   readonly failed: (error: DiskError) => void;
@@ -189,7 +194,7 @@ export class IncomingCheckpoint {
     this.#begun = null;
     if (wanted === null) return;
     const create: Operation = { kind: "create", file: incomingFile(wanted.at.index) };
-    yield* this.#parts.space.withReserve(() => perform(create));
+    yield* this.#withAllRoom(create);
     this.#begun = wanted;
     yield* perform({ kind: "sync-dir" });
   }
@@ -208,7 +213,7 @@ export class IncomingCheckpoint {
     const position = (isFirst ? 0 : CHECKPOINT_HEADER_BYTES + start) as Position;
     this.#waiting = [];
     const write: Operation = { kind: "write-at", file, position, parts };
-    yield* this.#parts.space.withReserve(() => perform(write));
+    yield* this.#withAllRoom(write);
     if (this.#wanted !== wanted) return;
     this.#waitingBytes -= length;
     this.#writtenBytes = start + length;
@@ -217,6 +222,28 @@ export class IncomingCheckpoint {
       base: wanted,
       position: this.#writtenBytes,
     });
+  }
+
+  /**
+   * Performs an operation that needs room. The reserve may be used up. Then the index files that
+   * are still in memory give way: no trim frees segments that no checkpoint covers, so only this
+   * checkpoint can make room.
+   */
+  *#withAllRoom(operation: Operation): Flow<void> {
+    const { space, segments, checkpoints } = this.#parts;
+    try {
+      yield* space.withReserve(() => perform(operation));
+      return;
+    } catch (thrown) {
+      if (!isFull(thrown)) throw thrown;
+    }
+    for (const segment of segments.ended) {
+      // The log may have changed since the last removal. Covered segments belong to maintenance.ts.
+      const isEnded = segments.has(segment) && segment !== segments.active;
+      const isCovered = segment.isReleased || segment.lastIndex <= checkpoints.newestIndex;
+      if (isEnded && !isCovered && segment.hasIndexFile) yield* removeIndex(segment);
+    }
+    yield* perform(operation);
   }
 
   /** Synced first, because installing it only renames the file; then read back from the disk. */
@@ -239,7 +266,7 @@ export class IncomingCheckpoint {
     });
   }
 
-  /** The disk has no room for it, even without the reserve. */
+  /** The disk has no room for it, even without the reserve and the index files. */
   *#giveUp(wanted: CheckpointHeader | null): Flow<void> {
     if (this.#begun !== null) yield* attempt(unlink(this.#begun));
     this.#begun = null;

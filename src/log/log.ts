@@ -474,7 +474,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
     const space = new DiskSpace(options.reserveBytes ?? 0, directory.isReserved);
     const basic = { options, runner, space, reports: this.#reports, failed };
     const shared = { ...basic, segments, corruptEntries, hardState };
-    const incoming = new IncomingCheckpoint({ ...basic, resumable });
+    const incoming = new IncomingCheckpoint({ ...basic, segments, checkpoints, resumable });
     const catalogue = new Catalogue(segments, identity, directory.catalogue, options.sizes);
     const trimmed = knownTrim(options, found.newest?.state ?? null, hardState.current);
     const refill = this.#makeRefill(

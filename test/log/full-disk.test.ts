@@ -266,6 +266,22 @@ describe("after entries that wait for room", () => {
     expect(driver.log.status()).toMatchObject({ startIndex: 901, durableIndex: 900 });
     expect(driver.persisted).toBe(4);
   });
+
+  test("a snapshot takes the room of index files if there is no reserve", () => {
+    const driver = openedLog({ ...RESERVED, reserveBytes: 0, indexEntriesMax: 100 });
+    const entries = entriesAfter(LOG_START, 1, 60);
+    driver.write({ entries });
+    const at = { ...endOf(entries), index: 900 as LogIndex };
+    const snapshot = { at, membership: NO_MEMBERS, state: stateAt(at.index, 1000) };
+    driver.disk.room = 0;
+    driver.receive(snapshot, 0, 1000).run();
+    expect(driver.received.at(-1)?.kind).toBe("whole");
+    // The log does without these files, also after a restart.
+    expect(driver.allEntries().length).toBe(60);
+    expect(reopened(driver.disk.killImage(), RESERVED).allEntries().length).toBe(60);
+    driver.write({ truncateFrom: 3 as LogIndex }).write({ install: snapshot });
+    expect(driver.log.status()).toMatchObject({ startIndex: 901, durableIndex: 900 });
+  });
 });
 
 describe("after the reserve was released", () => {

@@ -220,6 +220,15 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     replace: "const from = Math.max(written + 2, first, resident.firstIndex);",
   },
   {
+    name: "snapshot-leaves-index-files",
+    breaks:
+      "A full member without a reserve never has room for the snapshot that would free its disk.",
+    ...foundBy(["test/log/full-disk.test.ts"]),
+    file: "src/log/incoming-checkpoint.ts",
+    find: "if (isEnded && !isCovered && segment.hasIndexFile) yield* removeIndex(segment);",
+    replace: "if (isEnded && isCovered && segment.count < 0) yield* removeIndex(segment);",
+  },
+  {
     name: "newest-checkpoint-removed",
     breaks: "The newest checkpoint is removed if no segment begins with it.",
     properties: ["checkpoint-newest"],
