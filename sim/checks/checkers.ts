@@ -26,7 +26,7 @@ import { Bounds } from "./bounds.ts";
 import { CommittedRecords } from "./committed-records.ts";
 import { copiesIn } from "./compacted-topics.ts";
 import { checkCursors } from "./cursors.ts";
-import { findOldRecords } from "./default-retention.ts";
+import { findOldRecords, findTooManyBytes } from "./default-retention.ts";
 import { DiskWatch } from "./disk-watch.ts";
 import { type DoubtedLeaps, doubtedLeapsFor } from "./doubted-leaps.ts";
 import { DueAnswers } from "./due-answers.ts";
@@ -249,6 +249,7 @@ export class Checkers implements Observer {
     // A node that stopped cleanly did not crash, so its end is handled now.
     if (node.life > 1 && !this.#down.has(node.name)) this.#wentDown(node);
     this.#down.delete(node.name);
+    this.#rest?.nodeStarted(node);
     this.#topicRetention?.nodeStarted(this.#parts().stage.now);
   }
 
@@ -615,12 +616,10 @@ export class Checkers implements Observer {
 
   /** Each running node has removed the files that the trims allow it to remove. */
   #checkTrims(): void {
-    const { stage } = this.#parts();
-    const { retentionBytes, segmentBytesMax } = stage.plan.options;
+    const { stage, safety } = this.#parts();
+    const members = safety.memberships.committed?.members ?? null;
     // A checkpoint that became corrupt does not count.
     const isIntact = !stage.plan.mishaps.some(({ kind }) => CORRUPTING.has(kind));
-    // Whole segments are removed, and the last one stays.
-    const bytesMax = (retentionBytes ?? Number.POSITIVE_INFINITY) + 3 * segmentBytesMax;
     for (const { name, host, raft, isOutside, disk } of stage.nodes) {
       // A trim by age may be so new that the node is still removing files.
       if (host === null || raft === null || isOutside || disk.isBusy) continue;
@@ -628,10 +627,10 @@ export class Checkers implements Observer {
       const startOffset = this.#meaning?.startOffsetAt(raft.commitIndex) ?? (0 as Offset);
       // Trimmed records stay until there is a checkpoint behind them.
       const entryBytes = this.#disk(name).entryBytesFrom(startOffset);
-      if (entryBytes > bytesMax && this.#topics?.isUsed !== true) {
-        const first = `the log may have ${retentionBytes} bytes, in segments of ${segmentBytesMax}`;
-        const facts = [first, `${name} has ${entryBytes} bytes that are not trimmed`];
-        stage.report({ property: "retention-applied", facts, node: name, at: stage.now });
+      const isMember = members === null || members.some(({ id }) => id === raft.self);
+      const excess = findTooManyBytes(stage.plan, name, entryBytes, isMember);
+      if (excess !== null && this.#topics?.isUsed !== true) {
+        stage.report({ ...excess, at: stage.now });
         return;
       }
       // Segments with records of topics stay until those are trimmed, too.

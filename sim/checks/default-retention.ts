@@ -1,7 +1,8 @@
-// Checks that the default topic does not keep records that are too old. retention.ts checks that
-// none are removed too young.
+// Checks that the default topic does not keep records that are too old or too many. retention.ts
+// checks that none are removed too young.
 
 import { type EntryHead, FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
+import type { NodeId } from "../../src/base/ids.ts";
 import { mayFoundAgain, type Plan } from "../plan/plan.ts";
 import { WALL_AT_START_MS } from "../world/sim-clock.ts";
 import { clockErrorMs } from "./retention.ts";
@@ -42,6 +43,23 @@ export function findOldRecords(
     return { property: "retention-applied", facts: [first, second], node: null };
   }
   return null;
+}
+
+/** Judges the `bytes` of a node's segments with records that it does not know to be trimmed. */
+export function findTooManyBytes(
+  { options }: Plan,
+  node: NodeId,
+  bytes: number,
+  isMember: boolean,
+): Finding | null {
+  const { retentionBytes, segmentBytesMax } = options;
+  // A removed node does not hear of later trims.
+  if (retentionBytes === null || !isMember) return null;
+  // Whole segments are removed, and the last one stays.
+  if (bytes <= retentionBytes + 3 * segmentBytesMax) return null;
+  const first = `the log may have ${retentionBytes} bytes, in segments of ${segmentBytesMax}`;
+  const second = `${node} has ${bytes} bytes that are not trimmed`;
+  return { property: "retention-applied", facts: [first, second], node };
 }
 
 /** Where the entry lets the default topic begin; 0 if it is no trim of it. */

@@ -51,6 +51,8 @@ export class IdleCluster {
   #isLedFromOutside = false;
   /** Disks are full. An operator still makes room, and a leader with a full disk hands over. */
   #areDisksFull = false;
+  /** A member has found old damage and started again. It opens its log, and peers refill it. */
+  #hasRestarted = false;
 
   constructor(stage: Stage, report: Report) {
     this.#stage = stage;
@@ -90,6 +92,10 @@ export class IdleCluster {
     this.#areDisksFull = true;
   }
 
+  nodeStarted({ name }: Computer): void {
+    this.#hasRestarted ||= this.#resting?.has(name) === true;
+  }
+
   sent({ name }: Computer): void {
     const resting = this.#resting?.get(name);
     if (resting !== undefined) resting.frames++;
@@ -118,6 +124,7 @@ export class IdleCluster {
   }
 
   atEnd(): void {
+    if (this.#hasRestarted) return;
     const { plan, now } = this.#stage;
     const heartbeats = (now - this.#since) / (plan.options.heartbeatIntervalMs * 1000);
     const most = (each: number) => Math.ceil(heartbeats * (plan.nodes - 1) * each) + SPARE;

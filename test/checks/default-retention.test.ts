@@ -1,10 +1,11 @@
 // The check of the default topic's retention, with committed entries made by hand.
 
 import { expect, test } from "vitest";
-import { findOldRecords } from "../../sim/checks/default-retention.ts";
+import { findOldRecords, findTooManyBytes } from "../../sim/checks/default-retention.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
+import { N1 } from "./cluster.ts";
 
 function planWith(limits: object) {
   const empty = { format: 1, seed: "limits", nodes: 3, operations: [], mishaps: [] };
@@ -29,4 +30,12 @@ test("Old records do not stay while one node leads for seconds", () => {
     null,
     null,
   ]);
+});
+
+test("A member stays near the limit of size, but a removed node need not", () => {
+  const plan = planWith({ retentionBytes: 3072 });
+  const judge = (bytes: number, isMember: boolean) =>
+    findTooManyBytes(plan, N1, bytes, isMember)?.property ?? null;
+  expect(judge(12_289, true)).toBe("retention-applied");
+  expect([judge(12_288, true), judge(12_289, false)]).toEqual([null, null]);
 });

@@ -78,6 +78,20 @@ describe("an idle cluster", () => {
     expect(findings[0]?.facts[1]).toBe("it took 781 turns");
   });
 
+  it.each([
+    ["is not idle if a member starts again", true, []],
+    ["is idle in spite of a start before it had recovered", false, ["quiet-when-idle"]],
+  ])("%s", (_, isLate, properties) => {
+    const [n1] = nodes as unknown as [Computer];
+    rest.nodeStarted(n1);
+    rest.recovered();
+    if (isLate) rest.nodeStarted(n1);
+    for (let left = 781; left > 0; left--) rest.afterTurn(n1);
+    now = 1_000_000;
+    rest.atEnd();
+    expect(findings.map(({ property }) => property)).toEqual(properties);
+  });
+
   it("may copy segments, each once", () => {
     rest.recovered();
     const [n1] = nodes as unknown as [Computer];
