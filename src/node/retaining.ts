@@ -100,6 +100,8 @@ export class Retaining {
     if (isLeader && this.#clocks.hasChanged) this.#followClocks();
     const hasLimits = bytesMax !== null || ageMsMax !== null;
     const hasTopics = this.#replica.state.topics.isUsed;
+    // A leader may lose its leadership and the only entries of topics in the same turn.
+    if (!hasTopics) this.#topics.stop();
     if (!hasLimits && !hasTopics) return;
     this.#watchLeaps(now);
     if (hasTopics) this.#retainTopics(now, isLeader);

@@ -78,6 +78,7 @@ export class TopicRetaining {
   stop(): void {
     this.#isLeader = false;
     this.#next = NEVER;
+    this.#sealedIndex = NO_INDEX;
   }
 
   /**

@@ -36,6 +36,7 @@ class Leader {
   readonly said: string[] = [];
   readonly clocks = new Clocks();
   membership = MEMBERS;
+  hasTopics = false;
   readonly retaining: Retaining;
 
   constructor(newestAgeMs: number, aheadMs = 0) {
@@ -44,15 +45,15 @@ class Leader {
     const leader = this;
     const replica = {
       get raft() {
-        return { role: leader.role };
+        return { role: leader.role, term: 1 };
       },
       get state() {
         const endOffset = leader.endOffset as Offset;
         return {
-          topics: { isUsed: false },
+          topics: { isUsed: leader.hasTopics, limited: [] },
           startOffset: leader.startOffset,
           membership: leader.membership,
-          committed: { endOffset: leader.committedOffset ?? endOffset },
+          committed: { endOffset: leader.committedOffset ?? endOffset, term: 1 },
           end: { timestamp: newest },
         };
       },
@@ -102,6 +103,18 @@ class Leader {
 }
 
 describe("a leader", () => {
+  test("sleeps after a new leader has replaced its only entries of topics", () => {
+    const leader = new Leader(600_000);
+    leader.hasTopics = true;
+    leader.passes(10);
+    leader.role = "follower";
+    leader.hasTopics = false;
+    leader.passes(10);
+    leader.retaining.rolled(leader.now);
+    leader.retaining.advance(leader.now);
+    expect(leader.retaining.deadline).toBe(NEVER);
+  });
+
   test("trims old records when they are due, and then has nothing to do", () => {
     const leader = new Leader(600_000);
     expect(leader.passes(2_999_999)).toBeLessThan(3);
