@@ -722,8 +722,9 @@ export class Replica {
     this.#checkpointIndex = at.index;
     this.#awaited = null;
     this.#held = null;
-    this.#trimmedOffset = restored.startOffset;
-    this.#keptFrom = restored.topics.keptFrom;
+    // The log forgets all trims with an installation, so it is told those of the snapshot.
+    this.#trimmedOffset = 0 as Offset;
+    this.#keptFrom = null;
     this.#listener.stateReplaced(restored);
   }
 
