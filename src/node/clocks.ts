@@ -81,6 +81,14 @@ export class Clocks {
     return true;
   }
 
+  /**
+   * Other clocks count from now on. A member reports its clock while it is a learner, and steady
+   * clocks cause no later report that would count. A new voter does not confirm a leap.
+   */
+  votersChanged(now: Instant, membership: Membership): void {
+    this.#believe(now, membership, this.#witnesses > 0);
+  }
+
   /** This machine's wall clock, for the other members; 0 while it is not known. */
   own(now: Instant): WallMs {
     return (this.#own === null ? 0 : Math.max(0, Math.round(this.#own + millisOf(now)))) as WallMs;
@@ -156,7 +164,7 @@ export class Clocks {
     });
   }
 
-  #believe(now: Instant, { voters }: Membership): void {
+  #believe(now: Instant, { voters }: Membership, doubtsLeap = false): void {
     const reported = voters
       .map((id) => this.#others.get(id))
       .filter((found) => found !== undefined);
@@ -175,7 +183,7 @@ export class Clocks {
     this.#mayBeAhead = isTooFew(notBehind.length);
     this.#hasChanged = true;
     // A median of more clocks is better than one of fewer.
-    if (set.length > this.#witnesses) this.#believed = middle;
+    if (set.length > this.#witnesses && !doubtsLeap) this.#believed = middle;
     this.#witnesses = set.length;
     this.#settle(now);
   }

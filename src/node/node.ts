@@ -535,7 +535,10 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
       const { index, endOffset } = this.#replica.state.committed;
       this.#reads.committed(index, endOffset);
     }
-    if (output.membership !== null) this.#dialMembers();
+    if (output.membership !== null) {
+      this.#clocks.votersChanged(this.#now, this.#replica.state.membership);
+      this.#dialMembers();
+    }
     for (const send of output.sends) this.#performSend(send);
   }
 

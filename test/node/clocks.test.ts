@@ -15,7 +15,7 @@ const MONTHS = 200 * LEAP_MS;
 /** A node that leads `members`, an hour after it was started; `at` is in ms since then. */
 class Leader {
   readonly clocks = new Clocks();
-  readonly #membership;
+  #membership;
   at = HOUR;
 
   constructor(members = 3) {
@@ -35,6 +35,13 @@ class Leader {
   hears(member: number, aheadMs: number | null): this {
     const wall = aheadMs === null ? undefined : ((TRUE + this.at + aheadMs) as WallMs);
     this.clocks.peerReported(this.now, MEMBERS[member] as MemberId, wall, this.#membership);
+    return this;
+  }
+
+  /** The first `members` are the voters from now on. */
+  hasVoters(members: number): this {
+    this.#membership = membershipOf(MEMBERS.slice(0, members).map((id) => ({ id, address: "" })));
+    this.clocks.votersChanged(this.now, this.#membership);
     return this;
   }
 
@@ -61,6 +68,22 @@ class Leader {
 }
 
 describe("a leader's time", () => {
+  test("counts the clock of a learner once it votes", () => {
+    const leader = new Leader(2).own(0).hears(1, -HOUR).hears(2, 0);
+    expect(leader.error).toBe(-HOUR);
+    expect(leader.hasVoters(3).error).toBe(0);
+  });
+
+  test("does not count the clock of a voter that was removed", () => {
+    expect(new Leader(2).own(0).hears(1, -HOUR).hasVoters(1).error).toBe(0);
+  });
+
+  test("does not leap sooner because of a new voter", () => {
+    const leader = new Leader(2).own(0).hears(1, 0).hears(2, 0);
+    leader.own(MONTHS).hears(1, MONTHS).hears(2, MONTHS);
+    expect(leader.hasVoters(3).error).toBe(0);
+  });
+
   test.each([
     ["its own clock, months ahead", [MONTHS, 5, 9], 9],
     ["its own clock, at 1970", [-TRUE, 5, 9], 5],

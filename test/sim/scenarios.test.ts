@@ -64,6 +64,8 @@ class Dangers implements Observer {
   takenInAgain = 0;
   readonly #removedAt = new Map<string, number>();
   readonly #backAtOnce = new Set<string>();
+  /** Snapshots that were received completely. */
+  snapshots = 0;
   /** Clusters that were founded, restored ones left out. */
   founded = 0;
   /** Foundings that were given up for another. */
@@ -146,6 +148,7 @@ class Dangers implements Observer {
     if (what === "discovery-change" && facts["kind"] === "remove")
       this.#removedAt.set(member, this.#stage?.now ?? 0);
     else if (what === "discovery-change" && this.#backAtOnce.delete(member)) this.takenInAgain++;
+    if (what === "snapshot-received") this.snapshots++;
     if (what === "log-mended") this.recoveredLogs++;
     if (what === "log-refilled" && Number(facts["startOffset"]) > 0) this.trimsWhileRefilling++;
     if (what === "log-has-holes") this.#incomplete.add(name);
@@ -458,6 +461,12 @@ const OCCURRED: Readonly<
   },
   "back-just-when-it-is-removed": ({ takenInAgain }, { counts }) => {
     expect([takenInAgain, counts.crashes]).toEqual([1, 1]);
+  },
+  "snapshot-brings-the-last-trim": ({ snapshots }) => {
+    expect(snapshots).toBeGreaterThan(0);
+  },
+  "new-voter-outvotes-a-wrong-clock": (_, { counts }) => {
+    expect(counts.disksReplaced).toBe(1);
   },
   "backup-while-the-log-is-trimmed": ({ backupsGivenUp, pinnedBases }, { marks }) => {
     expect(marks["backup-of-trimmed"]).toBeGreaterThan(3);
