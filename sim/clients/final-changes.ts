@@ -3,6 +3,7 @@
 
 import type { MembershipChange } from "../../src/base/client-requests.ts";
 import type { NodeId } from "../../src/base/ids.ts";
+import { OLD_LOG_REMEDY } from "../../src/node/old-logs.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import { voterNames } from "../cluster/quorums.ts";
 import type { Plan } from "../plan/plan.ts";
@@ -49,6 +50,8 @@ export class FinalChanges {
         const fault = reply?.answer.kind === "fault" ? reply.answer.fault : null;
         this.#lastAnswer = fault === null ? "no answer" : JSON.stringify(fault);
         if (reply !== null && (fault === null || this.#isRemoved(step))) this.#steps.shift();
+        // Simulated topics keep deletions so briefly that a moment outside can be too long.
+        if (this.#lastAnswer.includes(OLD_LOG_REMEDY)) this.#steps.length = 0;
         timeline.after(fault === null ? 0 : RETRY_MICROS, () => this.#ask());
       });
   }

@@ -154,6 +154,12 @@ export class SimCluster {
     });
   }
 
+  /** The node stays outside until an operator empties its directory. */
+  #hasOldLog(computer: SimComputer): boolean {
+    const isRefused = this.computers.some((each) => each.refusedOldLogs.has(computer.member));
+    return isRefused && (computer.raft?.lastIndex ?? 0) > 0 && this.#isNoMember(computer);
+  }
+
   /** Too few nodes know the members to elect a leader. */
   get isUnfounded(): boolean {
     const knowing = this.computers.filter(({ raft }) => (raft?.lastIndex ?? 0) > 0);
@@ -168,7 +174,8 @@ export class SimCluster {
     // Nodes that gossip become members by themselves, also those that never were.
     const isGossiping = this.#parts.plan.discovery !== null;
     const isNobody = (computer: SimComputer) => {
-      return isGossiping ? this.#isRemoved(computer) : this.#isNoMember(computer);
+      if (!isGossiping) return this.#isNoMember(computer);
+      return this.#isRemoved(computer) || this.#hasOldLog(computer);
     };
     const core = this.#ours.filter((computer) => {
       return !computer.isLost && !computer.isOutside && !isNobody(computer);

@@ -11,6 +11,7 @@ import type { Notice } from "../../src/base/notice.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { GossipStatus } from "../../src/gossip/protocol.ts";
 import { createNode } from "../../src/node/create-node.ts";
+import { OLD_LOG_REMEDY } from "../../src/node/old-logs.ts";
 import type { NodeHost, NodePorts, Recorder } from "../../src/node/ports.ts";
 import type {
   BackupFinding,
@@ -106,6 +107,8 @@ export class SimComputer extends SimServer implements Computer {
   #discovery: SimDiscovery | null = null;
   #keptGossip: KeptGossip = { remembered: null };
   #isLost = false;
+  /** Names of nodes that its discovery could not add, because they have old logs. */
+  readonly refusedOldLogs = new Set<string>();
   /** An operator has stopped the node and will start it later. */
   isHeld = false;
   /** The last state of Raft in an earlier life on this disk. */
@@ -294,6 +297,9 @@ export class SimComputer extends SimServer implements Computer {
   #noticed(notice: Notice): void {
     this.#parts.digest.mixText(notice.what);
     if (notice.what === "founded-twice") this.#isDisputed = true;
+    const { member, why } = notice.facts;
+    if (notice.what === "discovery-change-refused" && String(why).includes(OLD_LOG_REMEDY))
+      this.refusedOldLogs.add(String(member));
     this.#parts.observers.notify("noticed", this, notice);
   }
 

@@ -10,6 +10,7 @@ import { Changes } from "./changes.ts";
 import type { Founders } from "./founding.ts";
 import type { Links } from "./links.ts";
 import { addressesOf } from "./members.ts";
+import { OldLogs } from "./old-logs.ts";
 import type { AnswerOutput } from "./output.ts";
 import type { NodeOptions } from "./protocol.ts";
 import type { Replica } from "./replica.ts";
@@ -37,6 +38,7 @@ export class Administration {
   readonly #founders: Founders;
   readonly #replica: Replica;
   readonly #changes: Changes;
+  readonly #oldLogs: OldLogs;
   readonly #transfers = new Set<RequestId>();
 
   constructor(
@@ -51,6 +53,7 @@ export class Administration {
     this.#founders = founders;
     this.#replica = replica;
     this.#changes = new Changes(options.autoReplaceWiped, output);
+    this.#oldLogs = new OldLogs(replica);
   }
 
   get deadline(): Instant {
@@ -80,6 +83,7 @@ export class Administration {
     const { self, raft, state } = this.#replica;
     if (raft === null || self === null) return;
     this.#changes.follow(state.membership);
+    this.#oldLogs.follow(now);
     const isLeader = raft.role === "leader";
     const seen = 2 * links.changes + (isLeader ? 1 : 0);
     if (!this.#changes.isDue(now, seen)) return;
@@ -96,6 +100,7 @@ export class Administration {
       greetings,
       refusalAt,
       startOf,
+      hindranceOf: (entrant) => this.#oldLogs.hindranceOf(now, entrant, links),
       newFounding,
       notLeader: this.#notLeader,
       propose: (target, then) => this.#replica.proposeMembership(now, target, then),

@@ -37,6 +37,8 @@ interface View {
   readonly refusalAt: (address: string) => string | null;
   /** See Links.startOf. */
   readonly startOf: (member: MemberId) => number;
+  /** See OldLogs.hindranceOf. */
+  readonly hindranceOf: (entrant: MemberId) => ChangeStep | null;
 }
 
 const DONE: ChangeStep = { kind: "done" };
@@ -50,7 +52,7 @@ export function isOtherInstance(one: MemberId, other: MemberId): boolean {
 export function planChange(change: Change, view: View, isBegun: boolean): ChangeStep {
   const step = planStep(change, view, isBegun);
   if (step.kind !== "propose") return step;
-  const lack = lackOfMajority(step.target, view);
+  const lack = lackOfMajority(step.target, view) ?? hindranceIn(step.target, view);
   if (lack !== null || view.membership.founding === undefined) return lack ?? step;
   const leftToOperator = leftToOperatorAfter(change, step.target, view);
   return { kind: "propose", target: { ...step.target, leftToOperator } };
@@ -99,6 +101,16 @@ function lackOfMajority({ voters }: MembershipTarget, view: View): ChangeStep | 
   const names = (ids: readonly MemberId[]) => ids.map(nameOf).join(" and ");
   const what = `without ${names(leaving)} there would be no majority while ${names(down)} does not answer`;
   return { kind: "waits", what };
+}
+
+/** Why one of the nodes that are no members yet cannot become one; null if all can. */
+function hindranceIn({ voters, learners }: MembershipTarget, view: View): ChangeStep | null {
+  const { members } = view.membership;
+  const entrants = [...voters, ...learners].filter(({ id }) => {
+    return members.every((member) => member.id !== id);
+  });
+  // All are looked at, so that all are asked at the same time.
+  return entrants.map(({ id }) => view.hindranceOf(id)).find((step) => step !== null) ?? null;
 }
 
 function planStep(change: Change, view: View, isBegun: boolean): ChangeStep {

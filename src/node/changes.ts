@@ -19,7 +19,7 @@ import {
   type RequestId,
 } from "../base/ids.ts";
 import type { MembershipTarget, Verdict } from "../raft/protocol.ts";
-import { type Change, isOtherInstance, planChange } from "./change-plan.ts";
+import { type Change, type ChangeStep, isOtherInstance, planChange } from "./change-plan.ts";
 import type { Greeting } from "./links.ts";
 import type { AnswerOutput } from "./output.ts";
 import type { Then } from "./pending.ts";
@@ -55,6 +55,8 @@ export interface ChangeView {
   readonly refusalAt: (address: string) => string | null;
   /** As Links.startOf. */
   readonly startOf: (member: MemberId) => number;
+  /** As OldLogs.hindranceOf. */
+  readonly hindranceOf: (entrant: MemberId) => ChangeStep | null;
   /** Makes an identity for a log that has none. */
   readonly newFounding: () => Founding;
   readonly propose: (target: MembershipTarget, then: Then<Verdict>) => void;

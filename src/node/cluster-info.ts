@@ -7,7 +7,7 @@
 // sends it the first entry. While a leader sends it messages, it ignores those of other clusters.
 
 import type { Founding } from "../base/founding.ts";
-import type { NodeId } from "../base/ids.ts";
+import type { LogIndex, NodeId, Term } from "../base/ids.ts";
 import { utcText } from "../base/utc.ts";
 
 /** What a node says about itself in a hello. */
@@ -21,6 +21,15 @@ export interface ClusterInfo {
   readonly founding: Founding | null;
   /** The members in its log. */
   readonly members: readonly NodeId[];
+  /** Absent from older releases. */
+  readonly reach?: LogReach;
+}
+
+/** How far a log reaches; zeros for an empty one. */
+export interface LogReach {
+  readonly commitIndex: LogIndex;
+  readonly lastIndex: LogIndex;
+  readonly lastTerm: Term;
 }
 
 /**

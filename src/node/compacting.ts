@@ -188,7 +188,10 @@ export class Compacting {
       through = Math.min(through, this.#others.get(member)?.get(id) ?? 0) as LogIndex;
     }
     const known = this.#deletions.get(id) ?? { through, since: now, before: NO_INDEX };
-    const isDue = now - known.since >= millis(settings.tombstoneMs);
+    // A node that is cut off or behind may not know of a member that was added again (old-logs.ts).
+    const { raft, isBehind } = this.#replica;
+    const knowsMembers = raft?.leader !== null && !isBehind;
+    const isDue = knowsMembers && now - known.since >= millis(settings.tombstoneMs);
     // After a loss of data, a member may have compacted less than it had before.
     const before = Math.min(isDue ? known.through : known.before, through) as LogIndex;
     const next = isDue ? { through, since: now } : known;

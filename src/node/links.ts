@@ -24,7 +24,7 @@ import {
 import type { Notice } from "../base/notice.ts";
 import type { Lane } from "../ports/network.ts";
 import { AcceptedLinks, type Dialer } from "./accepted-links.ts";
-import { type ClusterInfo, clusterMismatch } from "./cluster-info.ts";
+import { type ClusterInfo, clusterMismatch, type LogReach } from "./cluster-info.ts";
 import { DuplicateProcesses } from "./duplicate-processes.ts";
 import { greetingFault, isBound, notBound } from "./identity.ts";
 import { PeerFaults } from "./peer-faults.ts";
@@ -43,6 +43,9 @@ import { type Route, RouteBytes } from "./wire-head.ts";
 
 /** A link without a hello is closed after this time. */
 export const GREETING_TIME: Micros = millis(5000);
+
+/** What a hello says about a log counts for this long. Changes of members look more often. */
+const REACH_TIME: Micros = millis(200);
 
 const LANES: readonly Lane[] = ["control", "bulk"];
 
@@ -121,6 +124,8 @@ interface Outgoing {
   givesEntries: boolean;
   knowsTopics: boolean;
   clusterInfo: HelloClusterInfo | undefined;
+  /** When the last hello arrived. */
+  greetedAt: Instant;
   /** Why the last node that answered there is refused; null when it is not. */
   refusal: string | null;
   /** While waiting, when to dial again; while dialing or greeting, when to close the link. */
@@ -418,6 +423,21 @@ export class Links {
     });
   }
 
+  /**
+   * How far the log of that node reaches; null if its release does not say. "asked": no recent
+   * hello says it. A link may be weeks old, so a new hello is sent, which the node answers.
+   */
+  reachOf(now: Instant, member: MemberId): LogReach | "asked" | null {
+    const outgoing = this.#outgoing.find(({ peer, lane, state }) => {
+      return peer === member && lane === "control" && state === "up";
+    });
+    if (outgoing === undefined) return "asked";
+    const reach = outgoing.clusterInfo?.reach ?? null;
+    if (reach === null || now <= after(outgoing.greetedAt, REACH_TIME)) return reach;
+    this.#greet(outgoing);
+    return "asked";
+  }
+
   /** A message of that member was dropped because no correct peer sends it. */
   dropped(now: Instant, from: MemberId, why: string): void {
     this.#warn(now, "peer-message-dropped", from, { from, why });
@@ -490,6 +510,7 @@ export class Links {
       givesEntries: false,
       knowsTopics: false,
       clusterInfo: undefined,
+      greetedAt: due,
       refusal: null,
       due,
       backoff: redialMin,
@@ -588,6 +609,7 @@ export class Links {
     } else if (outgoing.state === "up") {
       outgoing.awaits = hello.awaits;
       outgoing.clusterInfo = hello.clusterInfo;
+      outgoing.greetedAt = now;
       this.#changes++;
     } else if (route.from !== target.id) {
       this.#giveUp(
@@ -607,6 +629,7 @@ export class Links {
       outgoing.peer = peer;
       outgoing.refusal = null;
       outgoing.clusterInfo = hello.clusterInfo;
+      outgoing.greetedAt = now;
       outgoing.awaits = hello.awaits;
       outgoing.givesEntries = hello.givesEntries;
       outgoing.knowsTopics = hello.knowsTopics === true;

@@ -823,12 +823,14 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
 
   #clusterInfo(): ClusterInfo {
     const { clusterId, founding, hasLog, state } = this.#replica;
+    const { committed, end } = state;
     return {
       clusterId,
       isClusterIdGiven: this.#options.isClusterIdDerived !== true,
       hasLog,
       founding,
       members: state.membership.members.map(({ id }) => nameOf(id)),
+      reach: { commitIndex: committed.index, lastIndex: end.index, lastTerm: end.term },
     };
   }
 

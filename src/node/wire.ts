@@ -6,19 +6,22 @@ import { assert } from "../base/assert.ts";
 import {
   concat,
   type FrozenBytes,
+  getU64,
   hexOf,
   putHex,
   readU32,
+  viewOf,
   writeU16,
   writeU32,
+  writeU64,
 } from "../base/bytes.ts";
 import { ADDRESS_BYTES_MAX } from "../base/cluster-members.ts";
 import { FOUNDING_BYTES, getFounding, putFounding } from "../base/founding.ts";
-import type { NodeId } from "../base/ids.ts";
+import { isCount, type LogIndex, type NodeId, type Term } from "../base/ids.ts";
 import { decodeUtf8, encodeUtf8 } from "../base/utf8.ts";
 import type { Lane } from "../ports/network.ts";
 import type { RaftMessage } from "../raft/protocol.ts";
-import type { ClusterInfo } from "./cluster-info.ts";
+import type { ClusterInfo, LogReach } from "./cluster-info.ts";
 import { COMPACTED, type CompactionMessage, decodeCompacted } from "./compaction-wire.ts";
 import { DIGEST, type DigestMessage, decodeDigest } from "./digest-wire.ts";
 import { decodeFrameMessage, type FrameMessage, isFrameType } from "./frame-wire.ts";
@@ -115,6 +118,7 @@ export type DecodedMessage = PeerMessage | { readonly kind: "malformed"; readonl
 const HELLO_BYTES = 25;
 /** Members that a hello names, for log messages; the others are left out. */
 const NAMES_MAX = 16;
+const REACH_BYTES = 24;
 const HAS_LOG = 1;
 const ID_GIVEN = 2;
 const LISTS_YOU = 4;
@@ -147,7 +151,10 @@ function featuresOf({ awaits, givesEntries, toCopy, knowsTopics }: Hello): numbe
   return (awaits ? FEATURE_AWAITS : 0) | frames | topics | (toCopy === true ? FEATURE_COPY : 0);
 }
 
-/** u8 flags, the identity if there is one, u8 names, each with its length before it. */
+/**
+ * u8 flags, the identity if there is one, u8 names, each with its length before it, and how far the
+ * log reaches.
+ */
 function encodeClusterInfo(clusterInfo: HelloClusterInfo | undefined): Uint8Array {
   if (clusterInfo === undefined) return new Uint8Array(0);
   const { founding, members } = clusterInfo;
@@ -162,7 +169,28 @@ function encodeClusterInfo(clusterInfo: HelloClusterInfo | undefined): Uint8Arra
   const begin = new Uint8Array(founding === null ? 1 : 1 + FOUNDING_BYTES);
   begin[0] = flags;
   if (founding !== null) putFounding(begin, 1, founding);
-  return concat([begin, new Uint8Array([names.length]), ...named]);
+  return concat([begin, new Uint8Array([names.length]), ...named, encodeReach(clusterInfo.reach)]);
+}
+
+function encodeReach(reach: LogReach | undefined): Uint8Array {
+  if (reach === undefined) return new Uint8Array(0);
+  const bytes = new Uint8Array(REACH_BYTES);
+  writeU64(bytes, 0, reach.commitIndex);
+  writeU64(bytes, 8, reach.lastIndex);
+  writeU64(bytes, 16, reach.lastTerm);
+  return bytes;
+}
+
+/** Null if the sender's release does not send it. */
+function decodeReach(bytes: Uint8Array): LogReach | null {
+  if (bytes.length < REACH_BYTES) return null;
+  const view = viewOf(bytes);
+  const reach = {
+    commitIndex: getU64(view, 0) as LogIndex,
+    lastIndex: getU64(view, 8) as LogIndex,
+    lastTerm: getU64(view, 16) as Term,
+  };
+  return Object.values(reach).every(isCount) ? reach : null;
 }
 
 /**
@@ -267,7 +295,9 @@ function decodeClusterInfo(bytes: Uint8Array, clusterId: string): HelloClusterIn
     members.push(name as NodeId);
     at = end;
   }
+  const reach = decodeReach(bytes.subarray(at));
   return {
+    ...(reach === null ? {} : { reach }),
     clusterId,
     isClusterIdGiven: (flags & ID_GIVEN) !== 0,
     hasLog: (flags & HAS_LOG) !== 0,

@@ -99,7 +99,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     breaks: "A reader that has seen a key never sees its deletion.",
     ...BY_NODE,
     file: "src/node/compacting.ts",
-    find: "const isDue = now - known.since >= millis(settings.tombstoneMs);",
+    find: "const isDue = knowsMembers && now - known.since >= millis(settings.tombstoneMs);",
     replace: "const isDue = true;",
   },
   {
@@ -172,5 +172,22 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     file: "src/node/cleaning.ts",
     find: "    if (this.#replica.state.topics.isUsed) this.#hasTrims = true;\n",
     replace: "",
+  },
+  {
+    name: "old-log-is-added-again",
+    breaks: "A removed node returns with its old log, and serves keys that were deleted meanwhile.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/sim/old-logs.test.ts"] },
+    file: "src/node/change-plan.ts",
+    find: " ?? hindranceIn(step.target, view);",
+    replace: ";",
+  },
+  {
+    name: "cut-off-node-removes-deletions",
+    breaks: "A node that is cut off removes deletions that a returning member still needs.",
+    ...BY_NODE,
+    file: "src/node/compacting.ts",
+    find: "const isDue = knowsMembers && now",
+    replace: "const isDue = now",
   },
 ];

@@ -22,7 +22,14 @@ const pendingVote: Member = { ...wiped, isOwedVote: true };
 function plan(change: Change, voters: Member[], learners: Member[], answering: Member[]) {
   const membership = membershipOf(voters, learners);
   const greetings = answering.map(({ id, address }) => ({ member: id, address, awaits: false }));
-  const view = { self: a.id, membership, greetings, refusalAt: () => null, startOf: () => 7 };
+  const view = {
+    self: a.id,
+    membership,
+    greetings,
+    refusalAt: () => null,
+    hindranceOf: () => null,
+    startOf: () => 7,
+  };
   return planChange(change, view, false);
 }
 
@@ -205,7 +212,14 @@ describe("a membership says what is left to the operator:", () => {
   ])("%s", (_, change, voters, learners, before, after) => {
     const membership = membershipOf(voters, learners, founding, of(...before));
     const greetings = [b, c, d].map(({ id, address }) => ({ member: id, address, awaits: false }));
-    const view = { self: a.id, membership, greetings, refusalAt: () => null, startOf: () => 7 };
+    const view = {
+      self: a.id,
+      membership,
+      greetings,
+      refusalAt: () => null,
+      hindranceOf: () => null,
+      startOf: () => 7,
+    };
     const step = planChange(change, view, false);
     expect(step.kind === "propose" && step.target.leftToOperator).toEqual(of(...after));
   });
@@ -214,7 +228,13 @@ describe("a membership says what is left to the operator:", () => {
     const membership = membershipOf([a, b, c], [], founding, of(d));
     const greetings = [b, c, d].map(({ id, address }) => ({ member: id, address, awaits: false }));
     const stepOf = (change: Change, start: number) => {
-      const view = { self: a.id, membership, greetings, refusalAt: () => null };
+      const view = {
+        self: a.id,
+        membership,
+        greetings,
+        refusalAt: () => null,
+        hindranceOf: () => null,
+      };
       return planChange(change, { ...view, startOf: () => start }, false).kind;
     };
     expect(stepOf({ ...add, byDiscovery: true }, 7)).toBe("refused");

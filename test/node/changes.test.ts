@@ -34,6 +34,7 @@ const founding: Founding = {
 const asked = {
   isCommitted: true,
   refusalAt: () => null,
+  hindranceOf: () => null,
   startOf: () => 7,
   newFounding: () => founding,
   notLeader: () => NOT_LEADER,

@@ -35,6 +35,7 @@ class OnePartition {
   isUnreadable = false;
   readonly compacting: Compacting;
   role = "leader";
+  leader: MemberId | null = N1;
   startOffset = 0;
   changedIndex = 1;
   members = [N1, N2];
@@ -55,6 +56,9 @@ class OnePartition {
       raft: {
         get role() {
           return self.role;
+        },
+        get leader() {
+          return self.leader;
         },
       },
       state: {
@@ -160,6 +164,17 @@ test("the deletion of a key goes when all members have removed what it deletes, 
   one.members.push("n3" as MemberId);
   expect(goOn(75, "a", "-")).toBe("10,29,32");
   expect(goOn(95)).toBe("10,29,35");
+});
+
+test("a node without a leader keeps deletions, because it may not know all members", () => {
+  const one = new OnePartition().append([...UPDATES, "c"]);
+  one.members = [N1];
+  one.leader = null;
+  one.compacting.begin(at(0));
+  const goOn = (minutes: number) => one.append(["c", "c", "c"]).compact(at(minutes));
+  expect([10, 20, 30].map(goOn)).toEqual(["10,11,15", "10,11,18", "10,11,21"]);
+  one.leader = N1;
+  expect([40, 50].map(goOn).at(-1)).toBe("10,27");
 });
 
 test("the last record stays, also if it deletes a key, so that readers find the end", () => {

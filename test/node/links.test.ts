@@ -115,6 +115,24 @@ describe("a node with peers", () => {
     expect(links.routeTo(otherB, "control")).toBeNull();
   });
 
+  test("asks again how far a log reaches, unless the peer's release does not say", () => {
+    const links = linksOfA();
+    links.alarm(at(0));
+    const link = take(links).dials[0]?.link as LinkId;
+    links.opened(at(1), link, true, [peerIdentity(b)]);
+    const clusterInfo = { ...CLUSTER_INFO, claim: "none" } as const;
+    links.frame(at(2), link, helloOf(b, a, { ...HELLO, clusterInfo }));
+    expect(links.reachOf(at(1000), memberB)).toBeNull();
+    const reach = { commitIndex: 5 as LogIndex, lastIndex: 7 as LogIndex, lastTerm: 2 as Term };
+    const hello = helloOf(b, a, { ...HELLO, clusterInfo: { ...clusterInfo, reach } });
+    links.frame(at(1000), link, hello);
+    take(links);
+    expect(links.reachOf(at(2000), memberB)).toBe("asked");
+    expect(take(links).sends.map((send) => send.link)).toEqual([link]);
+    links.frame(at(2010), link, hello);
+    expect(links.reachOf(at(2100), memberB)).toEqual(reach);
+  });
+
   test("redials later after each failure, up to a bound, and soon again after a success", () => {
     const links = linksOfA();
     const dialOfB = () => take(links).dials.find(({ peer }) => peer === b)?.link;
