@@ -2,14 +2,14 @@
 // is older than what was durable. Such a node could break promises that it has made.
 // sim/cluster/computer.ts decides what happens to it.
 
-import { freeze } from "../../src/base/bytes.ts";
+import { equalBytes, freeze } from "../../src/base/bytes.ts";
 import type { EntryHead } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
 import { baseOfStore, HARD_STATE_FILE, MANIFEST_FILE } from "../../src/log/file-names.ts";
 import { decodeHardState, type HardStateSlot } from "../../src/log/hard-state.ts";
 import { isZeroFrom } from "../../src/log/store-scan.ts";
 import type { DiskImage } from "../world/disk-view.ts";
-import type { FileRules } from "../world/sim-disk.ts";
+import type { CopiedDamage, FileRules } from "../world/sim-disk.ts";
 import { drawPlaceOfRot, isVitalFile, type RotKind, rotKindOf, VITAL_KINDS } from "./bit-rot.ts";
 import { scanStore } from "./scanned-store.ts";
 
@@ -20,7 +20,21 @@ export const NODE_FILES: FileRules = {
   isVital: isVitalFile,
   drawPlaceOfRot: (kind, image, prng) => drawPlaceOfRot(kind as RotKind, image, prng),
   forgottenIn,
+  copiedDamage,
 };
+
+/** A copy that restores one corrupt entry of a store takes over the other ones as they are. */
+function copiedDamage(copy: Uint8Array, read: Uint8Array, written: Uint8Array): CopiedDamage[] {
+  const originals = scanStore(freeze(written))?.entries ?? [];
+  const copies = scanStore(freeze(copy), null, () => true)?.entries ?? [];
+  return copies.flatMap(({ entry, position }, nth) => {
+    const original = originals[nth];
+    if (original === undefined) return [];
+    const right = original.entry.frame;
+    const wrong = read.subarray(original.position, original.position + right.length);
+    return equalBytes(entry.frame, wrong) && !equalBytes(wrong, right) ? [{ position, right }] : [];
+  });
+}
 
 /**
  * What a node would have lost without noticing if it started on `read` instead of `written`, in

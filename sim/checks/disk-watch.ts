@@ -457,6 +457,9 @@ export class DiskWatch {
     const base = baseOfStore(file);
     const watch = this.#files.get(file);
     if (base === null || watch === undefined) return;
+    // The disk knows the right bytes of corrupt entries that were copied.
+    const written = this.#view.isDamaged ? this.#view.writtenImage().get(file) : undefined;
+    if (written !== undefined) watch.write(0, [written]);
     this.#lower(base);
     this.#parse(watch);
   }

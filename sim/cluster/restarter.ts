@@ -57,7 +57,9 @@ export class Restarter {
    * log at the next start.
    */
   stopped(computer: SimComputer, why: string): boolean {
-    const isDamaged = computer.disk.isDamaged && why.includes("damaged");
+    // A disk that lost a name counts as damaged only until the next start.
+    const isMissed = computer.disk.lostFiles.some((file) => why.includes(`damaged in ${file} `));
+    const isDamaged = isMissed || (computer.disk.isDamaged && why.includes("damaged"));
     if (isDamaged && computer.raft === null) {
       computer.retire();
       computer.lose();

@@ -57,6 +57,14 @@ export interface FileRules<Kind = string> {
   drawPlaceOfRot(kind: Kind, image: Uint8Array, prng: Prng): PlaceOfRot | null;
   /** What a program that starts on `read` would lose without noticing, in words; null: nothing. */
   forgottenIn(read: DiskImage, written: DiskImage): string | null;
+  /** The wrong parts that a copy has taken over from a file, which reads as `read`. */
+  copiedDamage?(copy: Uint8Array, read: Uint8Array, written: Uint8Array): readonly CopiedDamage[];
+}
+
+/** A part of a copy, and the bytes that it would have if the original had been intact. */
+export interface CopiedDamage {
+  readonly position: number;
+  readonly right: Uint8Array;
 }
 
 const NO_RULES: FileRules = {
@@ -114,6 +122,7 @@ export class SimDisk implements Disk, DiskView {
   #forgotten: string | null = null;
   /** Files that the node needs and that an operator removed, until the node makes them again. */
   readonly #tampered = new Set<string>();
+  readonly #lostFiles = new Set<string>();
   /** Operations of earlier lives are ignored. */
   #life = 0;
   /** How many times longer each operation takes. */
@@ -310,6 +319,11 @@ export class SimDisk implements Disk, DiskView {
     return this.losses.hasStruck;
   }
 
+  /** Files whose confirmed names a power loss took, until a node makes them again. */
+  get lostFiles(): readonly string[] {
+    return [...this.#lostFiles];
+  }
+
   get hasMisread(): boolean {
     return this.errors.misread > 0;
   }
@@ -343,6 +357,7 @@ export class SimDisk implements Disk, DiskView {
     this.#names.replace(new Map(files));
     this.#capacityBytes = this.#profile.capacityBytes;
     this.#tampered.clear();
+    this.#lostFiles.clear();
     this.#written = null;
     this.#forgotten = null;
   }
@@ -533,12 +548,28 @@ export class SimDisk implements Disk, DiskView {
     if (this.#names.seen.has(file)) return failed("EEXIST", `${file} exists`);
     this.#names.create(file, new SimFile());
     this.#tampered.delete(file);
+    this.#lostFiles.delete(file);
     return DONE;
   }
 
   #rename(from: string, to: string): DiskResult {
     this.#tampered.delete(to);
+    this.#lostFiles.delete(to);
+    this.#keepDamage(this.#names.seen.get(from), this.#names.seen.get(to));
     return this.#names.rename(from, to) ? DONE : failed("ENOENT", `${from} does not exist`);
+  }
+
+  /** Corrupt bits stay damage in a copy that replaces their file, as if they had flipped there. */
+  #keepDamage(copy: SimFile | undefined, old: SimFile | undefined): void {
+    if (old?.isWrong !== true || copy?.survivesPowerLoss(0, copy.length) !== true) return;
+    const read = old.read(0, old.length);
+    const parts = this.#files.copiedDamage?.(copy.cachedBytes(), read, old.cachedBytes()) ?? [];
+    for (const { position, right } of parts) {
+      const wrong = copy.read(position, right.length);
+      copy.write(position, [right]);
+      copy.sync();
+      copy.overlay(position, wrong);
+    }
   }
 
   #unlink(file: string): DiskResult {
@@ -596,6 +627,7 @@ export class SimDisk implements Disk, DiskView {
       return this.#files.isOfVitalKind(file) && found.get(file) !== durable.get(file);
     });
     if (isVitalWrong) this.#written = durable;
+    for (const file of durable.keys()) if (!found.has(file)) this.#lostFiles.add(file);
     return { lostBytes, tornWrites, lostNames };
   }
 

@@ -5,13 +5,17 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { NODE_FILES } from "../../sim/checks/disk-memory.ts";
+import { scanStore } from "../../sim/checks/scanned-store.ts";
 import type { CrashKind } from "../../sim/world/disk-view.ts";
 import { SimDisk } from "../../sim/world/sim-disk.ts";
 import { SECTOR_BYTES } from "../../sim/world/sim-file.ts";
 import { Timeline } from "../../sim/world/timeline.ts";
+import { freeze } from "../../src/base/bytes.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
+import { FRAME_HEADER_BYTES, LOG_START } from "../../src/base/entry.ts";
 import type { OpId, Position } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { entriesAfter, openedLog } from "../log/driver.ts";
 
 type WithoutId<T> = T extends unknown ? Omit<T, "opId"> : never;
 type Order = WithoutId<DiskOperation>;
@@ -334,6 +338,48 @@ describe("a disk that does not do what it acknowledged", () => {
     const read = [...images].map((image) => JSON.parse(image) as Record<string, string>);
     expect(new Set(read.map((image) => image["manifest"]))).toEqual(new Set(["one", "two"]));
     expect(new Set(read.map((image) => STORE in image))).toEqual(new Set([true, false]));
+  });
+
+  test("knows a file whose name it has lost, until a node makes it again", () => {
+    const lost = new Set<boolean>();
+    for (let draw = 0; draw < 30; draw++) {
+      const bench = lossy(`lost name ${draw}`);
+      bench.disk.losses.arm("names", 1);
+      bench.perform(create("hard-state"), syncDir);
+      bench.crash("power");
+      const isLost = !bench.disk.files.includes("hard-state");
+      lost.add(isLost);
+      expect(bench.disk.lostFiles).toEqual(isLost ? ["hard-state"] : []);
+      bench.perform(create("hard-state"));
+      expect(bench.disk.lostFiles).toEqual([]);
+    }
+    expect(lost).toEqual(new Set([true, false]));
+  });
+
+  test("keeps a corrupt entry as damage in a copy of its store, but no other wrong bytes", () => {
+    const image = openedLog()
+      .write({ entries: entriesAfter(LOG_START, 1, 3) })
+      .disk.killImage();
+    const right = image.get(STORE) as Uint8Array;
+    const body = (scanStore(freeze(right))?.entries[1]?.position ?? 0) + FRAME_HEADER_BYTES;
+    const flipped = (bit: number) => right.map((byte, at) => (at === body ? byte ^ bit : byte));
+    const afterCopy = (copy: Uint8Array) => {
+      const bench = new Bench("copy");
+      const file = `${STORE}.tmp`;
+      for (const [name, bytes] of [
+        [STORE, right],
+        [file, copy],
+      ] as const) {
+        const writing = { ...write(name, 0, ""), parts: [bytes] };
+        bench.perform(create(name), writing, sync(name));
+      }
+      bench.disk.forge(STORE, 0, flipped(1));
+      bench.perform({ kind: "rename", from: file, to: STORE });
+      return [bench.disk.isDamaged, bench.disk.writtenImage().get(STORE)?.[body]];
+    };
+    expect(afterCopy(flipped(1))).toEqual([true, right[body]]);
+    expect(afterCopy(flipped(2))).toEqual([false, flipped(2)[body]]);
+    expect(afterCopy(right)).toEqual([false, right[body]]);
   });
 
   test("reports names as durable after a failed sync, and some are not", () => {
