@@ -158,8 +158,8 @@ export class FoundingCheckers implements Observer {
 
   /** As `Checkers.certainIndexOf`. */
   certainIndexOf(node: NodeId): LogIndex {
-    for (const [{ name }, watch] of this.#checkers)
-      if (name === node) return watch.certainIndexOf(node);
+    for (const [{ name, member }, watch] of this.#checkers)
+      if (name === node) return watch.certainIndexOf(member);
     return NO_INDEX;
   }
 

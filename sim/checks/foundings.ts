@@ -170,8 +170,9 @@ export class FoundingTracker implements Observer, FoundingLookup {
       const founding = known.findLast((each) => each !== undefined) ?? before;
       this.#state(node).founding = this.#begin(node, { founding, lastIndex });
     }
-    this.#state(node).lastReceived = null;
+    // The crash may have completed the write of the first entries that the node received.
     this.#state(node).disk.reload();
+    this.#state(node).lastReceived = null;
     this.#look(node);
   }
 

@@ -10,7 +10,7 @@ import { memberId, membershipOf } from "../../src/base/cluster-members.ts";
 import { type Control, type Entry, LOG_START } from "../../src/base/entry.ts";
 import type { Instant, MemberId, NodeId, RequestId } from "../../src/base/ids.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
-import { entriesAfter, openedLog } from "../log/driver.ts";
+import { entriesAfter, entryAfter, openedLog } from "../log/driver.ts";
 import { appendReply, entry, first, N1, N2, N3, status, voteReply } from "./cluster.ts";
 import { appendedAt, asked } from "./entries.ts";
 
@@ -208,4 +208,18 @@ it("a restored log is made of the founding of its entries, not of the oldest one
   foundings.nodeCrashed(two());
   expect(foundings.of(two())?.madeOf).toEqual({ founding: source, lastIndex: 3 });
   expect(found()).toEqual([]);
+});
+
+it("a node whose crash completes its first write joins the restored log, not its source", () => {
+  const entries = [entryAfter(LOG_START, 1, 2, 40)];
+  for (const written of entries) foundings.wrote(one(), written);
+  const image = openedLog().write({ entries }).disk.killImage();
+  for (const { disk } of nodes)
+    Object.assign(disk, { writtenImage: () => image, survivesPowerLoss: () => true });
+  foundings.clusterRestored(one(), nodes);
+  foundings.diskReplaced(one());
+  foundings.nodeCrashed(one());
+  foundings.frameTaken(two(), N1, { kind: "append-request" } as RaftMessage);
+  foundings.nodeCrashed(two());
+  expect([foundings.of(one())?.number, foundings.of(two())?.number]).toEqual([2, 2]);
 });
