@@ -454,6 +454,7 @@ export class World implements Stage {
       effect: (computer, operation, edge) => this.#mishaps.effect(computer, operation, edge),
       reachedCrashPoint: (computer, point) => this.#mishaps.reachedCrashPoint(computer, point),
       tookTurn: (computer) => this.#mishaps.tookTurn(computer),
+      disputed: () => this.#mishaps.disputed(),
       stopped: (computer, how) => this.#stopped(computer, how),
       wentDown: (computer) => this.#clientPath.broke(computer),
     };

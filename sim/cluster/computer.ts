@@ -3,6 +3,7 @@
 
 import { assert } from "../../src/base/assert.ts";
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
+import { nameOf as nameOfMember } from "../../src/base/cluster-members.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { Entry } from "../../src/base/entry.ts";
 import type { Founding } from "../../src/base/founding.ts";
@@ -75,6 +76,8 @@ export interface ComputerParts extends ServerParts {
   readonly wentDown: (computer: SimComputer) => void;
   /** A turn changed the state of Raft, and the node is still up. */
   readonly tookTurn: (computer: SimComputer) => void;
+  /** A node reports that it is a member of two clusters. */
+  readonly disputed: () => void;
   /** A node stopped, cleanly or because it cannot go on. */
   readonly stopped: (computer: SimComputer, how: Stopped) => void;
 }
@@ -157,6 +160,10 @@ export class SimComputer extends SimServer implements Computer {
     return this.#isLost;
   }
 
+  get isDisputed(): boolean {
+    return this.#isDisputed;
+  }
+
   /** Adds a wrong address to the settings, from the next start on. */
   setWrongAddress(wrongAddress: WrongAddress): void {
     this.#wrongAddress.push(wrongAddress);
@@ -167,7 +174,26 @@ export class SimComputer extends SimServer implements Computer {
    * next start on. False if no node reports one.
    */
   maybeCorrect(): boolean {
-    const right = this.#wrongAddress.filter(({ toward }) => !toward.#isDisputed);
+    return this.#correct((toward) => toward.#isDisputed);
+  }
+
+  /**
+   * The same for a conflict that cannot end by itself, because the member for which a node is taken
+   * does not run on any of `computers`. Both ends of a link say hello, so either may be that node.
+   */
+  maybeCorrectLasting(computers: readonly SimComputer[]): boolean {
+    const lasts = (disputed: SimComputer, { known }: SimComputer) => {
+      const meant = known?.membership.members.find(
+        ({ id }) => nameOfMember(id) === disputed.member,
+      );
+      if (!disputed.#isDisputed || meant === undefined) return false;
+      return computers.every(({ raft, isOutside }) => isOutside || raft?.self !== meant.id);
+    };
+    return this.#correct((toward) => lasts(toward, this) || lasts(this, toward));
+  }
+
+  #correct(isFound: (toward: SimComputer) => boolean): boolean {
+    const right = this.#wrongAddress.filter(({ toward }) => !isFound(toward));
     if (right.length === this.#wrongAddress.length) return false;
     this.#wrongAddress.splice(0, this.#wrongAddress.length, ...right);
     return true;
@@ -296,7 +322,10 @@ export class SimComputer extends SimServer implements Computer {
 
   #noticed(notice: Notice): void {
     this.#parts.digest.mixText(notice.what);
-    if (notice.what === "founded-twice") this.#isDisputed = true;
+    if (notice.what === "founded-twice") {
+      this.#isDisputed = true;
+      this.#parts.disputed();
+    }
     const { member, why } = notice.facts;
     if (notice.what === "discovery-change-refused" && String(why).includes(OLD_LOG_REMEDY))
       this.refusedOldLogs.add(String(member));

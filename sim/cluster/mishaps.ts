@@ -26,6 +26,9 @@ import { Restarter } from "./restarter.ts";
 /** Many entries are committed, and half of the bytes of an entry are its header. */
 const PLACES_TRIED = 40;
 
+/** How long an operator needs to correct a wrong address. */
+const CORRECTION_MICROS = 2_000_000;
+
 /** Connections to this name are refused. */
 const NO_COMPUTER = "nowhere" as NodeId;
 
@@ -226,6 +229,19 @@ export class Mishaps {
       if (this.#isNeeded(computer)) this.#observers.notify("nodeSpared", computer);
       else this.#leaveOutside(computer, how);
     }
+    if (this.#computers.some(({ isDisputed }) => isDisputed)) this.disputed();
+  }
+
+  /** After healing, an operator corrects a wrong address whose conflict would last for ever. */
+  disputed(): void {
+    if (!this.#isHealed) return;
+    // By then the nodes that healing has started have opened their logs.
+    this.#timeline.after(CORRECTION_MICROS, () => {
+      for (const computer of this.#computers) {
+        if (computer.isOutside || !computer.maybeCorrectLasting(this.#computers)) continue;
+        this.#crash(computer, "process", 0);
+      }
+    });
   }
 
   #takeAway(computer: SimComputer): void {

@@ -77,6 +77,28 @@ test("a cluster that was mistaken for another one's lost member serves again onc
   expect(counts.lost).toBe(0);
 });
 
+test.each([
+  ["a member of the other cluster", { node: 1, toward: 3 }],
+  ["its own node", { node: 3, toward: 1 }],
+])("a conflict after healing ends, too, if %s has the wrong address", (_, wrong) => {
+  const draft = planned({
+    nodes: 4,
+    second: { nodes: 1, sameNames: true, operations: [{ ...append, client: 1 }] },
+    mishaps: [
+      { kind: "crash", node: 0, how: "power", atMs: 1500, downMs: 9000 },
+      { kind: "wrong-address", ...wrong, atMs: 4900, downMs: 1000 },
+    ],
+    outside: [{ node: 0, how: "power" }],
+    settleMs: 60_000,
+  });
+  const reported: string[] = [];
+  const noticed: Observer["noticed"] = ({ name }, { what }) => {
+    if (what === "founded-twice") reported.push(name);
+  };
+  const { verdict, violation } = runPlan(planOf(draft), [{ noticed }]);
+  expect([verdict, violation, reported]).toEqual(["pass", null, ["n3"]]);
+});
+
 test("a node that lost its disk stays with its own slow cluster when another one adds it", () => {
   const logs = new Logs();
   const entries = { message: "append-request", verdict: "drop", skip: 1 } as const;
