@@ -46,7 +46,11 @@ function away(fromMs: number, toMs: number): PlanDraft["operations"] {
 }
 
 test("A node that may have missed deletions for good is not added again", () => {
-  expect(run({ operations: away(3700, 11_000) })).toEqual({ refusals: [REFUSAL], voters: 2 });
+  // With so many records, a deleted key would come back on the node.
+  const operations = away(3700, 14_000).map((each) => {
+    return each.kind === "topic-append" ? { ...each, times: 200 } : each;
+  });
+  expect(run({ operations, healAtMs: 15_000 })).toEqual({ refusals: [REFUSAL], voters: 2 });
 });
 
 test("Leaders that were restarted meanwhile refuse it, too", () => {
