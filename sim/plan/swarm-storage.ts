@@ -66,6 +66,12 @@ export function drawLogSizes(prng: Prng, { segmentBytesMax = 65_536 }: Options):
     largeGroupBytes: [500],
     slackMin: [1, 16],
     surplusSealsMax: [0],
+    applyBytesMax: [1, 1500],
+    digestReadBytes: [1500],
+    compactReadBytes: [1, 1500],
+    compactRecordsMin: [20],
+    keysBytesMax: [400, 1500],
+    blockRecords: [1, 8],
   };
   const some = Object.entries(all).flatMap(([name, sizes]) => {
     const own = prng.fork(name);

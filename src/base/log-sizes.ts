@@ -1,6 +1,6 @@
 // Sizes of the pieces in which the log reads, writes and caches. They change how many steps its
 // work takes, and never the result or a format. The simulator makes them small, so that its short
-// logs need many steps, too. Each default is a constant in its file of src/log.
+// logs need many steps, too. Each default is a constant in the file that uses it.
 
 export const LOG_SIZE_NAMES = [
   // Bytes of a store that a scan or a copy reads at once: a multiple of 8, and at least a sector.
@@ -30,6 +30,14 @@ export const LOG_SIZE_NAMES = [
   "slackMin",
   // catalogue.ts
   "surplusSealsMax",
+  // src/node/applier.ts and digests.ts
+  "applyBytesMax",
+  "digestReadBytes",
+  // src/node/compacting.ts and latest-records.ts
+  "compactReadBytes",
+  "compactRecordsMin",
+  "keysBytesMax",
+  "blockRecords",
 ] as const;
 
 /** A size that is absent has its default. */

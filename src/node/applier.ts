@@ -5,6 +5,7 @@ import { assert } from "../base/assert.ts";
 import { concat, type FrozenBytes, freeze } from "../base/bytes.ts";
 import { bodyOf } from "../base/entry.ts";
 import { after, type Instant, type LogIndex, millis, NEVER, NO_INDEX } from "../base/ids.ts";
+import type { LogSizes } from "../base/log-sizes.ts";
 import type { LogOpened, LogRead } from "../log/protocol.ts";
 import { checkBytes, checkNothing, type StateMachine } from "../state/state-machine.ts";
 import type { ReadPlace } from "./replica.ts";
@@ -26,6 +27,7 @@ export type MachineFailed = (method: keyof StateMachine, error: unknown) => void
 export class Applier {
   readonly #machine: StateMachine;
   readonly #failed: MachineFailed;
+  readonly #bytesMax: number;
   #appliedIndex: LogIndex = NO_INDEX;
   #isReading = false;
   #isStopped = false;
@@ -34,7 +36,8 @@ export class Applier {
   /** The read under way is older than the snapshot that replaced the machine. */
   #skipping = false;
 
-  constructor(machine: StateMachine, failed: MachineFailed) {
+  constructor(machine: StateMachine, failed: MachineFailed, sizes: LogSizes = {}) {
+    this.#bytesMax = sizes.applyBytesMax ?? APPLY_BYTES_MAX;
     this.#failed = failed;
     this.#machine = machine;
   }
@@ -67,7 +70,7 @@ export class Applier {
     return {
       from: { kind: "index", index: (this.#appliedIndex + 1) as LogIndex },
       lastIndex: commitIndex,
-      bytesMax: APPLY_BYTES_MAX,
+      bytesMax: this.#bytesMax,
     };
   }
 

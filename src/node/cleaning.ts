@@ -4,6 +4,7 @@
 // itself is in src/log/cleaner.ts. Nodes clean at different times.
 
 import { after, type Instant, type MemberId, type Micros, millis, NEVER } from "../base/ids.ts";
+import type { LogSizes } from "../base/log-sizes.ts";
 import type { Packing } from "../ports/packing.ts";
 import type { State } from "../state/state.ts";
 import { Compacting } from "./compacting.ts";
@@ -46,11 +47,12 @@ export class Cleaning {
     notice: ReportNotice,
     packing: Packing | null = null,
     patience: Micros = PATIENCE,
+    sizes: LogSizes = {},
   ) {
     this.#replica = replica;
     this.#patience = patience;
     this.#slice = Math.ceil(patience / SEGMENTS) as Micros;
-    this.#compacting = new Compacting(replica, notice, packing, patience);
+    this.#compacting = new Compacting(replica, notice, packing, patience, sizes);
   }
 
   get deadline(): Instant {

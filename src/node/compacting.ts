@@ -20,6 +20,7 @@ import {
   type PartitionId,
   type WallMs,
 } from "../base/ids.ts";
+import type { LogSizes } from "../base/log-sizes.ts";
 import type { LogRead } from "../log/protocol.ts";
 import type { Packing } from "../ports/packing.ts";
 import type { Topic } from "../state/topic.ts";
@@ -108,13 +109,21 @@ export class Compacting {
   readonly #notice: ReportNotice;
   readonly #packing: Packing | null;
   readonly #patience: Micros;
+  readonly #sizes: LogSizes;
   #known = new Map<PartitionId, Known>();
   #deletions = new Map<PartitionId, Deletions>();
   /** How far each other member has compacted. */
   readonly #others = new Map<MemberId, Map<PartitionId, LogIndex>>();
   #job: Job | null = null;
 
-  constructor(replica: Replica, notice: ReportNotice, packing: Packing | null, patience: Micros) {
+  constructor(
+    replica: Replica,
+    notice: ReportNotice,
+    packing: Packing | null,
+    patience: Micros,
+    sizes: LogSizes = {},
+  ) {
+    this.#sizes = sizes;
     this.#replica = replica;
     this.#notice = notice;
     this.#packing = packing;
@@ -151,7 +160,7 @@ export class Compacting {
     );
     if (waiting.length === 0) return false;
     this.#job = {
-      latest: new LatestRecords(this.#packing),
+      latest: new LatestRecords(this.#packing, this.#sizes.blockRecords),
       upTo: NO_INDEX,
       time: state.committed.timestamp,
       changedIndex: state.topics.topicsChangedIndex,
@@ -173,7 +182,7 @@ export class Compacting {
     const isEnough =
       changes > 0 &&
       changes >= found.keys * (1 - waited / WAIT_FOR_KEYS) &&
-      changes >= RECORDS_MIN * (1 - waited / WAIT_FOR_RECORDS);
+      changes >= (this.#sizes.compactRecordsMin ?? RECORDS_MIN) * (1 - waited / WAIT_FOR_RECORDS);
     if (!isEnough && rest === null) return null;
     const from = Math.max(rest?.from ?? 0, startOffset) as Offset;
     return { id, topic, from, deletionsBefore, end: from, lastIndex: NO_INDEX, state: "reading" };
@@ -219,7 +228,8 @@ export class Compacting {
     if (next.end === next.from) job.latest.begin(next.id, next.from, next.deletionsBefore);
     const offset = Math.max(next.end, startOffset) as Offset;
     const from = { kind: "partition", partition: next.id, offset, since } as const;
-    const place = { from, lastIndex: job.upTo, bytesMax: READ_BYTES };
+    const { compactReadBytes: bytesMax = READ_BYTES } = this.#sizes;
+    const place = { from, lastIndex: job.upTo, bytesMax };
     this.#replica.read(now, place, (read, at) => {
       if (this.#job === job) this.#hasRead(job, next, read);
       then(at);
@@ -227,7 +237,9 @@ export class Compacting {
   }
 
   #hasRead(job: Job, chosen: Chosen, read: LogRead): void {
-    chosen.state = read.kind === "failed" ? "failed" : take(job, chosen, read.entries);
+    const { keysBytesMax = KEYS_BYTES_MAX } = this.#sizes;
+    chosen.state =
+      read.kind === "failed" ? "failed" : take(job, chosen, read.entries, keysBytesMax);
     if (chosen.state === "reading") return;
     job.waiting.shift();
     job.read.push(chosen);
@@ -307,7 +319,12 @@ function earlierOf(index: LogIndex, other = index): LogIndex {
 }
 
 /** Takes entries that were read, in order; none if there are no more. */
-function take(job: Job, chosen: Chosen, entries: readonly Entry[]): Chosen["state"] {
+function take(
+  job: Job,
+  chosen: Chosen,
+  entries: readonly Entry[],
+  keysBytesMax: number,
+): Chosen["state"] {
   const youngest = job.time - chosen.topic.settings.compactAfterMs;
   for (const entry of entries) {
     if (entry.timestamp > youngest) return "whole";
@@ -315,7 +332,7 @@ function take(job: Job, chosen: Chosen, entries: readonly Entry[]): Chosen["stat
     chosen.end = endOf(entry);
     chosen.lastIndex = entry.index;
   }
-  if (job.latest.bytes > KEYS_BYTES_MAX) return "rest";
+  if (job.latest.bytes > keysBytesMax) return "rest";
   if (entries.length > 0) return "reading";
   chosen.lastIndex = job.upTo;
   return "whole";

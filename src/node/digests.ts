@@ -7,6 +7,7 @@
 import { controlDraft } from "../base/control.ts";
 import type { EntryHead, SegmentDigest } from "../base/entry.ts";
 import type { Instant, LogIndex, MemberId, WallMs } from "../base/ids.ts";
+import type { LogSizes } from "../base/log-sizes.ts";
 import { takeAll } from "../base/machine.ts";
 import { digestAfter, NO_DIGEST } from "../log/digest.ts";
 import type { LogRead } from "../log/protocol.ts";
@@ -40,6 +41,7 @@ export interface DigestCounts {
 export class Digests {
   readonly #replica: Replica;
   readonly #disputes: Disputes;
+  readonly #readBytes: number;
   readonly #waiting: Claim[] = [];
   /** Last entries of sealed segments whose digests wait for room on the disk. */
   readonly #unsent: LogIndex[] = [];
@@ -47,7 +49,8 @@ export class Digests {
   #checked = 0;
   #unchecked = 0;
 
-  constructor(replica: Replica, disputes: Disputes) {
+  constructor(replica: Replica, disputes: Disputes, sizes: LogSizes = {}) {
+    this.#readBytes = sizes.digestReadBytes ?? READ_BYTES;
     this.#replica = replica;
     this.#disputes = disputes;
   }
@@ -164,7 +167,7 @@ export class Digests {
     const { next: index, claim } = reading;
     const from = { kind: "index", index } as const;
     const { lastIndex } = claim;
-    this.#replica.read(now, { from, lastIndex, bytesMax: READ_BYTES }, (read, then) => {
+    this.#replica.read(now, { from, lastIndex, bytesMax: this.#readBytes }, (read, then) => {
       this.#hasRead(then, reading, read);
     });
   }

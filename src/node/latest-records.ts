@@ -40,9 +40,11 @@ interface Latest {
 export class LatestRecords implements Compaction {
   readonly #partitions = new Map<PartitionId, Latest>();
   readonly #packing: Packing | null;
+  readonly #blockOf: (offset: Offset) => number;
   #bytes = 0;
 
-  constructor(packing: Packing | null) {
+  constructor(packing: Packing | null, blockRecords: number = BLOCK_RECORDS) {
+    this.#blockOf = (offset) => Math.floor(offset / blockRecords);
     this.#packing = packing;
   }
 
@@ -67,7 +69,7 @@ export class LatestRecords implements Compaction {
     if (latest === undefined) return null;
     let first: number = latest.firstPlain ?? Number.POSITIVE_INFINITY;
     for (const offset of latest.offsets.values()) if (offset < first) first = offset;
-    const index = latest.entries.get(blockOf(first as Offset));
+    const index = latest.entries.get(this.#blockOf(first as Offset));
     return index === undefined ? null : { offset: first as Offset, index };
   }
 
@@ -91,6 +93,7 @@ export class LatestRecords implements Compaction {
     if (partition === undefined || latest === undefined) return false;
     const records = recordsIn(entry, bodyOf(entry), this.#packing);
     if (records === null) return false;
+    const blockOf = this.#blockOf;
     for (const { offsetDelta, key, value } of records) {
       const offset = (partition.offset + offsetDelta) as Offset;
       latest.end = (offset + 1) as Offset;
@@ -116,6 +119,7 @@ export class LatestRecords implements Compaction {
     if (latest === undefined) return false;
     if (offset < latest.from) return true;
     const { replaced } = latest;
+    const blockOf = this.#blockOf;
     const [first, last] = [blockOf(offset), blockOf((endOffset - 1) as Offset)];
     if (last - first > replaced.size) {
       for (const block of replaced) if (block >= first && block <= last) return true;
@@ -162,10 +166,6 @@ function recordsIn(
   if (codec === 0) return decodeBatch(body);
   const plain = codec === GZIP_CODEC ? (packing?.unpack(body, FRAME_BODY_BYTES_MAX) ?? null) : null;
   return plain === null ? null : decodeBatch(plain);
-}
-
-function blockOf(offset: Offset): number {
-  return Math.floor(offset / BLOCK_RECORDS);
 }
 
 /** One character for each byte, so that different keys have different texts. */

@@ -52,7 +52,7 @@ export class LogProtection {
     this.#replica = replica;
     this.#output = output;
     this.#disputes = new Disputes(replica, output);
-    this.#digests = new Digests(replica, this.#disputes);
+    this.#digests = new Digests(replica, this.#disputes, options.logSizes);
     this.#scrubbing = new Scrubbing(options, replica);
     this.#handover = new DiskHandover(replica);
     this.#patience = options.electionTimeoutMax;

@@ -36,7 +36,7 @@ import type { StateMachine } from "../state/state-machine.ts";
 import { Administration } from "./administration.ts";
 import { AppendSender } from "./append-sender.ts";
 import { Appends } from "./appends.ts";
-import { Applier } from "./applier.ts";
+import { Applier, type MachineFailed } from "./applier.ts";
 import { Background } from "./background.ts";
 import { Backups, DISK_FULL, LOG_REPLACED } from "./backups.ts";
 import { Cleaning } from "./cleaning.ts";
@@ -144,10 +144,8 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     packing: Packing | null = null,
   ) {
     this.#crashPoints = crashPoints === null ? null : new CrashPointWatch(crashPoints);
-    this.#applier =
-      machine === null
-        ? null
-        : new Applier(machine, (method, error) => this.#machineFailed(method, error));
+    const failed: MachineFailed = (method, error) => this.#machineFailed(method, error);
+    this.#applier = machine === null ? null : new Applier(machine, failed, options.logSizes);
     this.#options = options;
     const instanceId = hexOf(prng.fork("node.instance").bytes(16));
     this.#start = prng.fork("node.start").below(65_535) + 1;
@@ -166,7 +164,13 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
       notLeader,
     );
     const notice = this.#output.notice.bind(this.#output);
-    this.#cleaning = new Cleaning(this.#replica, notice, packing, options.cleanAfter);
+    this.#cleaning = new Cleaning(
+      this.#replica,
+      notice,
+      packing,
+      options.cleanAfter,
+      options.logSizes,
+    );
     this.#groups = new ConsumerGroups(this.#replica, this.#output, this, this.#clocks);
     this.#protection = new LogProtection(options, this.#replica, this.#output);
     const { protection, clocks } = { protection: this.#protection, clocks: this.#clocks };
