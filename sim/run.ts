@@ -6,12 +6,15 @@ import { CompletedChanges } from "./checks/completed-changes.ts";
 import { CountingMachines } from "./checks/counting-machine.ts";
 import { DiscoveryWatch } from "./checks/discovery-watch.ts";
 import { checkersFor } from "./checks/founding-checkers.ts";
+import { FullAdmission, mayFillDisks } from "./checks/full-admission.ts";
 import { LeftoverFiles } from "./checks/leftover-files.ts";
 import { LeftoverWork } from "./checks/leftover-work.ts";
+import { LoneClocks } from "./checks/lone-clocks.ts";
 import { LostFiles } from "./checks/lost-files.ts";
 import { LostMajority, mayLoseMajority } from "./checks/lost-majority.ts";
 import { whyEmpty } from "./checks/non-vacuity.ts";
 import { OpenRequests } from "./checks/open-requests.ts";
+import { RefusalReasons } from "./checks/refusal-reasons.ts";
 import { ReportedDamage } from "./checks/reported-damage.ts";
 import { ReportedProgress } from "./checks/reported-progress.ts";
 import { clockErrorMs, leastRetentionMs, RetentionWatch } from "./checks/retention.ts";
@@ -92,6 +95,9 @@ export function runPlan<M extends StateMachine>(
       ...(limitMs === null ? [] : [new RetentionWatch(limitMs - clockErrorMs(plan))]),
       new OpenRequests(),
       new CompletedChanges(),
+      new RefusalReasons(),
+      new LoneClocks(),
+      ...(mayFillDisks(plan) ? [new FullAdmission()] : []),
       ...(plan.bounded ? [new LeftoverWork()] : []),
       ...(plan.bounded ? [new LeftoverFiles(), new ReportedDamage(), new ReportedProgress()] : []),
       tally,

@@ -41,6 +41,7 @@ function findForgottenRemoval(before: Membership, next: Membership): NodeId | nu
   if (kept.length >= LEFT_TO_OPERATOR_MAX) return null;
   const forgotten = before.leftToOperator?.find(({ id }) => {
     if (kept.some((each) => each.id === id)) return false;
+    if (before.learners.includes(id) && next.learners.includes(id)) return true;
     // The end of a joint membership is no new decision of an operator.
     return isJoint(before) || next.members.every((member) => nameOf(member.id) !== nameOf(id));
   });

@@ -23,3 +23,9 @@ test("A learner gets a vote, or another address, only if an operator asks for th
   const moved = membershipOf([one], [{ ...two, address: "elsewhere" }]);
   expect(findUnasked(before, moved, [add])).toContain("n2 at elsewhere");
 });
+
+test("A demotion by an operator is not forgotten while the node is a learner", () => {
+  const next = membershipOf([one], [two]);
+  const before = { ...next, leftToOperator: [{ id: two.id, start: 7 }] };
+  expect(findUnasked(before, next, [])).toContain("removed or demoted n2");
+});

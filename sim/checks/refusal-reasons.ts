@@ -1,0 +1,148 @@
+// Checks refusals that name the node's own condition, for every kind of request: that it does not
+// lead, does not serve, has a full or failed disk, or ran out of time. Clients repeat such requests
+// or give up, so no other checker notices that the reason was false. refusals.ts checks the reasons
+// that rest on the log.
+
+import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
+import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
+import type { Fault } from "../../src/base/faults.ts";
+import type { RequestId } from "../../src/base/ids.ts";
+import type { Notice } from "../../src/base/notice.ts";
+import { indexOfIncoming } from "../../src/log/file-names.ts";
+import { DISK_FULL, LOG_REPLACED } from "../../src/node/backups.ts";
+import type { RaftStatus } from "../../src/raft/protocol.ts";
+import type { Computer, Observer, Stage } from "../observe/observer.ts";
+
+/** A time limit may pass sooner by this factor, because the clock of a node may be fast. */
+const FAST_CLOCK = 0.85;
+
+interface Open {
+  readonly request: ClientRequest;
+  readonly offeredAt: number;
+  /** `Life.unsettled` at that time; -1 if the node was no settled leader. */
+  readonly unsettled: number;
+  readonly wasOpening: boolean;
+}
+
+/** One life of a node. */
+interface Life {
+  readonly open: Map<RequestId, Open>;
+  readonly cancelled: Set<RequestId>;
+  /** Counts the states of Raft in which it was no settled leader, or had a new term. */
+  unsettled: number;
+  term: number;
+  hasFailed: boolean;
+  hasSnapshot: boolean;
+}
+
+export class RefusalReasons implements Observer {
+  #stage: Stage | null = null;
+  /** By place. */
+  readonly #lives: Life[] = [];
+  /** A disk had no room, or a node lost entries: a leader does not count the room of that one. */
+  #mayLackRoom = false;
+
+  attach(stage: Stage): void {
+    this.#stage = stage;
+  }
+
+  nodeStarted({ place }: Computer): void {
+    const facts = { unsettled: 0, term: 0, hasFailed: false, hasSnapshot: false };
+    this.#lives[place] = { open: new Map(), cancelled: new Set(), ...facts };
+  }
+
+  raftChanged({ place }: Computer, raft: RaftStatus): void {
+    const life = this.#lives[place];
+    this.#mayLackRoom ||= raft.isMending;
+    if (life === undefined) return;
+    if (!isSettled(raft) || raft.term !== life.term) life.unsettled++;
+    life.term = raft.term;
+  }
+
+  operationCompleted({ place }: Computer, operation: DiskOperation, result: DiskResult): void {
+    const life = this.#lives[place];
+    if (life === undefined) return;
+    if (result.kind === "failed") {
+      life.hasFailed = true;
+      this.#mayLackRoom ||= result.code === "ENOSPC";
+    } else if (operation.kind === "sync" && !life.hasSnapshot)
+      life.hasSnapshot = indexOfIncoming(operation.file) !== null;
+  }
+
+  offered({ place, raft }: Computer, request: ClientRequest): void {
+    const life = this.#lives[place];
+    if (life === undefined) return;
+    if (request.kind === "cancel") {
+      life.cancelled.add(request.requestId);
+      return;
+    }
+    const unsettled = isSettled(raft) ? life.unsettled : -1;
+    const offeredAt = this.#stage?.now ?? 0;
+    life.open.set(request.requestId, { request, offeredAt, unsettled, wasOpening: raft === null });
+  }
+
+  answered(node: Computer, answer: Answer): void {
+    const life = this.#lives[node.place];
+    const open = life?.open.get(answer.requestId);
+    if (life === undefined || open === undefined) return;
+    life.open.delete(answer.requestId);
+    if (answer.kind !== "fault") return;
+    const second = this.#contradict(answer.fault, open, life, node);
+    if (second === null) return;
+    const first = `${node.name} refuses "${open.request.kind}" with ${JSON.stringify(answer.fault)}`;
+    this.#report(node, first, second);
+  }
+
+  /** A backup mostly ends between two requests, and its client learns no reason. */
+  noticed(node: Computer, { what, facts }: Notice): void {
+    if (what !== "backup-ended") return;
+    const life = this.#lives[node.place];
+    const first = `${node.name} ends a backup: ${facts["why"]}`;
+    if (facts["why"] === LOG_REPLACED && life?.hasSnapshot === false)
+      this.#report(node, first, "it has received no snapshot");
+    if (facts["why"] === DISK_FULL && life?.hasFailed === false)
+      this.#report(node, first, "its disk has refused nothing");
+  }
+
+  /** What contradicts the reason; null if nothing does. */
+  #contradict(fault: Fault, open: Open, life: Life, { raft, host }: Computer): string | null {
+    const { request } = open;
+    switch (fault.code) {
+      case "not-leader":
+      case "outcome-unknown": {
+        // A leader takes over the groups only with its first commit.
+        if (request.kind === "group-member" || open.unsettled !== life.unsettled) return null;
+        const leads = isSettled(raft) && raft?.term === life.term;
+        return leads && host?.status().state === "serving" ? "it has led all the time" : null;
+      }
+      case "not-serving":
+        if (fault.state === "mending" || fault.state === "founded-twice") return null;
+        return !open.wasOpening && host?.status().state === "serving" ? "it serves" : null;
+      case "deadline-exceeded": {
+        const waited = (this.#stage?.now ?? 0) - open.offeredAt;
+        const limit = "within" in request ? request.within : undefined;
+        const isDue = limit !== undefined && waited >= limit * FAST_CLOCK;
+        return isDue ? null : `the request has waited ${waited} of ${limit} microseconds`;
+      }
+      case "cancelled": {
+        const whole = request.kind === "read-backup" ? request.backupId : request.requestId;
+        const isCancelled = life.cancelled.has(request.requestId) || life.cancelled.has(whole);
+        return isCancelled ? null : "no client has cancelled it";
+      }
+      case "disk-failed":
+        return life.hasFailed ? null : "its disk has refused nothing";
+      case "disk-full":
+        return this.#mayLackRoom ? null : "every disk has had room";
+      default:
+        return null;
+    }
+  }
+
+  #report({ name }: Computer, ...facts: [string, string]): void {
+    this.#stage?.report({ property: "refusal-true", facts, at: this.#stage.now, node: name });
+  }
+}
+
+function isSettled(raft: RaftStatus | null): boolean {
+  return raft?.role === "leader" && raft.isVoter && raft.transferTo === null;
+}
