@@ -1,5 +1,6 @@
 // An operator of a recovered cluster takes the vote from a member, gives it back, and makes that
-// member the leader. While faults last any of these may be refused; now each has to succeed.
+// member the leader; or lets it begin again with an empty disk, so that it has to get the whole
+// log. While faults last any of these may be refused; now each has to succeed.
 
 import type { MembershipChange } from "../../src/base/client-requests.ts";
 import type { NodeId } from "../../src/base/ids.ts";
@@ -11,7 +12,10 @@ import type { RequestMaker } from "./client-path.ts";
 import type { ClientContext } from "./sim-caller.ts";
 
 type PlannedChanges = NonNullable<Plan["finalChanges"]>;
-type Step = MembershipChange | { readonly kind: "transfer"; readonly name: NodeId };
+type Step =
+  | MembershipChange
+  | { readonly kind: "transfer"; readonly name: NodeId }
+  | { readonly kind: "empty"; readonly place: number };
 
 /** A slow sync can still make an attempt fail. */
 const RETRY_MICROS = 100_000;
@@ -38,6 +42,14 @@ export class FinalChanges {
     const [step] = this.#steps;
     if (step === undefined) return;
     const { path, timeline, target } = this.#context;
+    if (step.kind === "empty") {
+      const computer = target(step.place);
+      computer.replaceDisk(new Map(), null);
+      computer.maybeStart();
+      this.#steps.shift();
+      timeline.after(RETRY_MICROS, () => this.#ask());
+      return;
+    }
     const make: RequestMaker = (requestId) =>
       step.kind === "transfer"
         ? { kind: "transfer-leadership", requestId, to: step.name }
@@ -71,12 +83,13 @@ function stepsOf({ voter, how }: PlannedChanges, context: ClientContext): Step[]
   const working = computers.filter((computer) => {
     return works(computer) && voters.some((id) => id === computer.raft?.self);
   });
-  const chosen = working[voter % working.length];
+  const eligible = working.filter(({ raft }) => how !== "renew" || raft?.role !== "leader");
+  const chosen = eligible[voter % eligible.length];
   if (chosen === undefined || 2 * working.length <= voters.length) return [];
-  const { member: name, address } = chosen;
+  const { member: name, address, place } = chosen;
   const transfer: Step = { kind: "transfer", name };
-  if (2 * (working.length - 1) <= voters.length - 1) return [transfer];
-  const back: Step =
-    how === "demote" ? { kind: "promote", name } : { kind: "add", name, address, asVoter: true };
-  return [{ kind: how, name }, back, transfer];
+  if (2 * (working.length - 1) <= voters.length - 1) return how === "renew" ? [] : [transfer];
+  const add: Step = { kind: "add", name, address, asVoter: true };
+  if (how === "renew") return [{ kind: "remove", name }, { kind: "empty", place }, add];
+  return [{ kind: how, name }, how === "demote" ? { kind: "promote", name } : add, transfer];
 }

@@ -406,7 +406,9 @@ export class Mishaps {
     const flipped =
       file === "uncommitted" || file === "records" || file === "topic-records"
         ? rotBodies(computer, file, bits, mayDamage)
-        : disk.rot(file, bits, mayDamage);
+        : file === "last-header"
+          ? rotLastHeaders(computer, bits, mayDamage)
+          : disk.rot(file, bits, mayDamage);
     if (flipped > 0) this.#observers.notify("bitsRotted", computer, flipped);
     if (flipped > 0) computer.rottedWhileDown();
   }
@@ -505,6 +507,27 @@ function rotBodies(
     left--;
     return true;
   });
+}
+
+/** Flips up to `bits` bits in headers of records in the last store, before the last commit. */
+function rotLastHeaders(
+  { disk, raft }: SimComputer,
+  bits: number,
+  mayDamage: (place: PlaceOfRot) => boolean,
+): number {
+  let left = bits;
+  const mayRot = (place: PlaceOfRot) => {
+    const isHeader = place.kind?.endsWith("records") === true && place.isInBody === false;
+    const isCommitted = (place.index ?? 0) < (raft?.commitIndex ?? 0);
+    if (left === 0 || !isHeader || !isCommitted || !mayDamage(place)) return false;
+    left--;
+    return true;
+  };
+  const last = fileOf("last-store", disk.files.toSorted()) ?? "";
+  // Headers are a small part of large entries.
+  for (let tries = 4 * PLACES_TRIED; tries > 0 && left > 0; tries--)
+    disk.rot("store", 1, mayRot, last);
+  return bits - left;
 }
 
 /** For checkpoints, the hard state, and a snapshot that is being received. */

@@ -150,6 +150,9 @@ const FRAME_KINDS = [
   "append-reply",
   "timeout-now",
   "snapshot",
+  // Repairs of corrupt entries, and of lost files.
+  "frame",
+  "refill",
 ] as const;
 
 /**
@@ -371,12 +374,14 @@ const mishap = z.discriminatedUnion("kind", [
     /**
      * "uncommitted": in the bodies of entries that the node does not know to be committed.
      * "records", "topic-records": in the bodies of batches of the default topic, or of others.
+     * "last-header": in the header of an entry of the last store, which a start then cuts off.
      */
     file: z.enum([
       "store",
       "uncommitted",
       "records",
       "topic-records",
+      "last-header",
       "index",
       "checkpoint",
       "manifest",
@@ -566,8 +571,13 @@ const planForm = z
     hasMachine: z.boolean().optional(),
     /** After healing, the last member of a group joins only when the dead ones were removed. */
     groupsEmptyFirst: z.boolean().optional(),
-    /** After recovery the nth voter is demoted or removed, gets its vote back, and leads. */
-    finalChanges: z.strictObject({ voter: count, how: z.enum(["demote", "remove"]) }).optional(),
+    /**
+     * After recovery the nth voter is demoted or removed, gets its vote back, and leads. "renew": a
+     * follower is removed, and added again with an empty disk.
+     */
+    finalChanges: z
+      .strictObject({ voter: count, how: z.enum(["demote", "remove", "renew"]) })
+      .optional(),
     /**
      * Whether the damage to disks is limited (sim/cluster/disk-damage.ts). In an unbounded plan a
      * cluster may lose acknowledged records. The run then explains the violations that follow from

@@ -5,6 +5,7 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf } from "./plan.ts";
+import { places } from "./swarm-mishaps.ts";
 import { withRebalance } from "./swarm-rebalances.ts";
 
 type OperationDraft = PlanDraft["operations"][number];
@@ -30,12 +31,14 @@ const DAY_MS = 24 * 3_600_000;
 export function withEnding(prng: Prng, plan: Plan): Plan {
   const { mishaps, operations, options } = plan;
   if (mishaps.some(({ kind }) => FOUNDING_AGAIN.has(kind))) return plan;
-  const calmAtMs = plan.healAtMs;
-  const calmed = { ...plan, calmAtMs, mishaps: mishaps.filter(({ atMs }) => atMs < calmAtMs) };
+  const { healAtMs, calmAtMs = healAtMs } = plan;
+  const calmed = { ...plan, calmAtMs, mishaps: mishaps.filter(({ atMs }) => atMs < healAtMs) };
   const isAged = options.retentionMs !== null;
   const hasTopics = operations.some(({ kind }) => kind === "create-topic");
   if (isAged && prng.fork("leap").chance(1, 2)) return planOf(withLeap(calmed, hasTopics));
-  if (isAged && prng.fork("ageing").chance(1, 2)) return planOf(withAgeing(calmed));
+  const ageing = prng.fork("ageing");
+  if (isAged && ageing.chance(3, 4))
+    return planOf(ageing.chance(1, 2) ? withAgeing(calmed) : withAgeingAfterStart(calmed));
   const own = prng.fork("comeback");
   if (own.chance(1, hasTopics ? 4 : 16)) return planOf(withComeback(own, calmed, hasTopics));
   // Such a disk stays full until healing.
@@ -171,6 +174,23 @@ function withAgeing(plan: Plan): PlanDraft {
     options: { ...plan.options, retentionMs: 500, segmentBytesMax: 3072 },
     operations: [...plan.operations, { ...append, bytes: 1200 }],
     healAtMs: atMs + ENDING_MS,
+    outside: [],
+  };
+}
+
+/** All nodes restart after the last append, so that only time can make the next leader look. */
+function withAgeingAfterStart(plan: Plan): PlanDraft {
+  const atMs = plan.healAtMs + ELECTION_MS;
+  const right = rightClocks(plan);
+  const stop = { kind: "stop", atMs: atMs + 800, downMs: 20 } as const;
+  const append = { kind: "append", client: WRITER, atMs, times: 12, bytes: 1200 } as const;
+  return {
+    ...plan,
+    ...right,
+    options: { ...plan.options, retentionMs: 1500, segmentBytesMax: 3072 },
+    operations: [...plan.operations, append],
+    mishaps: [...right.mishaps, ...places(plan.nodes).map((node) => ({ ...stop, node }))],
+    healAtMs: atMs + ENDING_MS + LEADING_MS,
     outside: [],
   };
 }

@@ -1,5 +1,6 @@
 // Draws what changes a whole default plan with few rows: a user's state machine, a disk that stalls
-// and goes on, slow reads, crashes in installations, and a consumer group on the default topic.
+// and goes on, slow reads, crashes in installations and first starts, a backup for an empty disk, a
+// clock that is ahead, and a consumer group on the default topic.
 
 import type { Prng } from "../../src/base/prng.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, type PlannedMishap, planOf } from "./plan.ts";
@@ -24,10 +25,12 @@ export function withExtras(prng: Prng, plan: Plan): Plan {
     ...(prng.fork("machine").chance(1, 4) ? { hasMachine: true } : {}),
     ...(prng.fork("empty groups").chance(1, 2) ? { groupsEmptyFirst: true } : {}),
     mishaps: [
-      ...plan.mishaps,
+      ...withBackups(prng.fork("backups"), plan.mishaps),
       ...(stall.chance(1, 4) ? [drawStall(stall, plan)] : []),
       ...(reads.chance(1, 4) ? [drawSlowReads(reads, plan)] : []),
       ...drawInstallCrashes(prng.fork("install crashes"), plan),
+      ...drawEarlyClock(prng.fork("early clock"), plan),
+      ...drawFirstCrashes(prng.fork("first crashes"), plan),
     ],
   };
   // PERF: `planOf` takes milliseconds, and only members need its defaults.
@@ -58,6 +61,30 @@ function drawInstallCrashes(prng: Prng, { nodes }: Plan): PlannedMishap[] {
   return places(nodes).map((node) => {
     const how = prng.pick(["process", "power"] as const);
     return { kind: "crash", node, how, effect, atMs: 500, downMs: 20 };
+  });
+}
+
+/** Nodes crash while they create their directories, or write their first entries. */
+function drawFirstCrashes(prng: Prng, { nodes }: Plan): PlannedMishap[] {
+  if (!prng.chance(1, 3)) return [];
+  return places(nodes).map((node) => {
+    const how = prng.pick(["process", "process", "power"] as const);
+    const effect = { nth: prng.between(1, 24), of: "any", edge: "after" } as const;
+    return { kind: "crash", node, how, effect, atMs: 0, downMs: 10 };
+  });
+}
+
+/** One clock is ahead in all elections, by too little for a node to doubt it. */
+function drawEarlyClock(prng: Prng, { nodes, mishaps }: Plan): PlannedMishap[] {
+  if (mishaps.some(({ kind }) => kind === "wall-step") || !prng.chance(1, 4)) return [];
+  return [{ kind: "wall-step", node: prng.below(nodes), atMs: 0, byMs: 7_200_000 }];
+}
+
+/** Some nodes that return with an empty disk load a backup. */
+function withBackups(prng: Prng, mishaps: readonly PlannedMishap[]): PlannedMishap[] {
+  return mishaps.map((mishap) => {
+    if (mishap.kind !== "wipe" || !mishap.returns || !prng.chance(1, 3)) return mishap;
+    return { ...mishap, backupAgeMs: prng.pick([100, 700]) };
   });
 }
 

@@ -153,15 +153,16 @@ const LASTING: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The same plan, in some seeds with changes of members after recovery. They end with a new leader,
- * so they are left out where the last leader's work on topics or retention is checked.
+ * The same plan, in some seeds with changes of members after recovery. Only "renew" keeps the
+ * leader, so it is drawn where the last leader's work on topics or retention is checked.
  */
 export function withFinalChanges(prng: Prng, plan: Plan): Plan {
   const { options, operations, mishaps, outside, discovery } = plan;
   const isRetained = options.retentionBytes !== null || options.retentionMs !== null;
-  if (isRetained || outside.length > 0 || discovery !== null) return plan;
-  if (operations.some(({ kind }) => kind === "create-topic")) return plan;
+  if (outside.length > 0 || discovery !== null) return plan;
+  const keepsLeader = isRetained || operations.some(({ kind }) => kind === "create-topic");
   if (mishaps.some(({ kind }) => LASTING.has(kind)) || !prng.chance(2, 3)) return plan;
-  const finalChanges = { voter: prng.below(5), how: prng.pick(["demote", "remove"] as const) };
-  return planOf({ ...plan, finalChanges });
+  const voter = prng.below(5);
+  const how = keepsLeader ? "renew" : prng.pick(["demote", "remove", "renew"] as const);
+  return planOf({ ...plan, finalChanges: { voter, how } });
 }

@@ -1,5 +1,6 @@
-// Draws a change of a stable consumer group that meets a change of the leader. A leader needs a
-// tenth of a second for the next generation, so independent faults hardly ever strike in that time.
+// Draws a change of a stable consumer group that meets another one, or a change of the leader. A
+// leader needs a tenth of a second for the next generation, so independent faults hardly ever
+// strike in that time.
 
 import type { Prng } from "../../src/base/prng.ts";
 import type { Plan, PlanDraft } from "./plan.ts";
@@ -8,12 +9,17 @@ import { places } from "./swarm-mishaps.ts";
 type OperationDraft = PlanDraft["operations"][number];
 type MishapDraft = PlanDraft["mishaps"][number];
 
+const TOPIC_GROWER = 163;
 const TOPIC_MAKER = 164;
 const APPOINTER = 165;
 const FIRST_MEMBER = 166;
 /** No other client uses them. */
 const TOPIC = 20;
 const GROUP = 4;
+
+const CHANGES = ["grows", "grows", "joins", "leaves", "restarts"] as const;
+/** Changes that the growth of the topic meets. */
+const MET_CHANGES = ["joins", "leaves", "leaves", "restarts"] as const;
 
 /** The time that the first members get to share the partitions. */
 const SETTLING_MS = 900;
@@ -24,18 +30,26 @@ const AFTERMATH_MS = 2000;
 export function withRebalance(prng: Prng, plan: Plan, afterMs: number): PlanDraft {
   const atMs = plan.healAtMs + afterMs;
   const changeAtMs = atMs + SETTLING_MS;
-  const deposal = drawDeposal(prng.fork("deposal"), plan, changeAtMs);
+  const slow = prng.fork("slow commits");
+  const isSlow = slow.chance(1, 3);
+  const change = isSlow ? slow.pick(MET_CHANGES) : prng.pick(CHANGES);
+  const deposal = isSlow
+    ? drawSecondChange(slow, changeAtMs)
+    : drawDeposal(prng.fork("deposal"), plan, changeAtMs);
   return {
     ...plan,
-    operations: [...plan.operations, ...drawGroup(prng, atMs, changeAtMs), ...deposal.operations],
+    operations: [...plan.operations, ...groupOf(change, atMs, changeAtMs), ...deposal.operations],
     mishaps: [...plan.mishaps, ...deposal.mishaps],
     healAtMs: changeAtMs + AFTERMATH_MS,
   };
 }
 
 /** At `changeAtMs` the topic grows, or a member joins, leaves or restarts. */
-function drawGroup(prng: Prng, atMs: number, changeAtMs: number): OperationDraft[] {
-  const change = prng.pick(["grows", "grows", "joins", "leaves", "restarts"] as const);
+function groupOf(
+  change: (typeof CHANGES)[number],
+  atMs: number,
+  changeAtMs: number,
+): OperationDraft[] {
   const topic = { client: TOPIC_MAKER, topic: TOPIC };
   const member = (nth: number, fromMs: number, forMs = SETTLING_MS + 2 * AFTERMATH_MS) => {
     const life = { client: FIRST_MEMBER + nth, atMs: fromMs, forMs, sessionMs: 2500 };
@@ -52,6 +66,24 @@ function drawGroup(prng: Prng, atMs: number, changeAtMs: number): OperationDraft
     ...(change === "joins" ? [member(2, changeAtMs)] : []),
     ...(change === "grows" ? [grows] : []),
   ];
+}
+
+/** The leader stays, and commits so slowly that another change meets the next generation. */
+function drawSecondChange(
+  prng: Prng,
+  changeAtMs: number,
+): Pick<PlanDraft, "operations" | "mishaps"> {
+  const atMs = changeAtMs + prng.between(10, 130);
+  const grows = { kind: "configure-topic", client: TOPIC_GROWER, topic: TOPIC } as const;
+  const late = { kind: "rule", message: "append-reply", verdict: "deliver-after" } as const;
+  return {
+    // The first request shows the client where the leader is.
+    operations: [
+      { ...grows, atMs: changeAtMs - 400 },
+      { ...grows, atMs, partitions: 5 },
+    ],
+    mishaps: [{ ...late, afterMs: 100, atMs: changeAtMs, forMs: 500 }],
+  };
 }
 
 function drawDeposal(

@@ -17,12 +17,14 @@ import {
   drawRemoval,
   withFinalChanges,
 } from "./swarm-operators.ts";
+import { withOverlaps } from "./swarm-overlaps.ts";
 import { drawSettings } from "./swarm-settings.ts";
 import { drawSituations } from "./swarm-situations.ts";
 import { drawLogSizes, drawStorage } from "./swarm-storage.ts";
 import { withTails } from "./swarm-tails.ts";
 import { drawTopics } from "./swarm-topics.ts";
 import { optionsForTurns, withTurns } from "./swarm-turns.ts";
+import { withWideTopic } from "./swarm-widths.ts";
 
 type OperationDraft = PlanDraft["operations"][number];
 
@@ -112,7 +114,8 @@ export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan 
 
 /** What comes after all other faults and operations. */
 function withLastParts(root: Prng, plan: Plan): Plan {
-  const ended = withEnding(root.fork("ending"), withExtras(root.fork("extras"), plan));
+  const extended = withOverlaps(root.fork("overlaps"), withExtras(root.fork("extras"), plan));
+  const ended = withWideTopic(root.fork("wide"), withEnding(root.fork("ending"), extended));
   return withFinalChanges(root.fork("final changes"), ended);
 }
 

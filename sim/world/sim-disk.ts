@@ -256,11 +256,14 @@ export class SimDisk implements Disk, DiskView {
    * Flips up to `count` bits of files of this kind; in vital files only where `mayRot` allows it.
    * Returns how many flipped.
    */
-  rot(kind: string, count: number, mayRot: (place: PlaceOfRot) => boolean): number {
+  rot(kind: string, count: number, mayRot: (place: PlaceOfRot) => boolean, only?: string): number {
     const { seen, durable } = this.#names;
     const files = [...durable].filter(
       ([file, content]) =>
-        this.#files.kindOf(file) === kind && seen.get(file) === content && content.length > 0,
+        (only ?? file) === file &&
+        this.#files.kindOf(file) === kind &&
+        seen.get(file) === content &&
+        content.length > 0,
     );
     let flipped = 0;
     for (let left = files.length === 0 ? 0 : count; left > 0; left--) {
