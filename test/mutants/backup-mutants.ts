@@ -48,4 +48,13 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     find: "} else if (next <= cut.index) {",
     replace: "} else if (next < cut.index) {",
   },
+  {
+    name: "backup-reads-past-its-cut",
+    breaks: "A backup fails when records are committed while it is under way.",
+    properties: ["refusal-true"],
+    file: "src/node/backups.ts",
+    find: "{ from, lastIndex: cut.index, bytesMax }",
+    replace: "{ from, lastIndex: this.#replica.state.committed.index, bytesMax }",
+    knownSeed: 6,
+  },
 ];

@@ -190,4 +190,14 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     find: "const isDue = knowsMembers && now",
     replace: "const isDue = now",
   },
+  {
+    name: "replaced-mark-on-new-record",
+    breaks:
+      "Compaction leaves a replaced record in an older segment, and the key comes back when its deletion is removed.",
+    properties: ["compaction-done", "key-stays-deleted"],
+    file: "src/node/latest-records.ts",
+    find: "else latest.replaced.add(blockOf(before));",
+    replace: "else latest.replaced.add(blockOf(offset));",
+    knownSeed: 19,
+  },
 ];

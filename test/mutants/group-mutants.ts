@@ -386,4 +386,14 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     replace: 'step(then, kind === "refused" ? "not-begun" : "begun");',
     knownSeed: 83,
   },
+  {
+    name: "topic-change-ignored-while-generation-pending",
+    breaks:
+      "A change of topics is ignored while a generation waits for its commit, so new partitions get no owner.",
+    properties: ["group-moves-on"],
+    file: "src/groups/server-assigned.ts",
+    find: "{\n    this.#changed(now);",
+    replace: "{\n    if (this.#next === null) this.#changed(now);",
+    knownSeed: 83,
+  },
 ];

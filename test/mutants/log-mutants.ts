@@ -474,4 +474,13 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     find: "yield* remove((file) => file === segment.topicName);",
     replace: "",
   },
+  {
+    name: "unfinished-directory-keeps-temporary-manifest",
+    breaks: "A node that crashed during its very first start can never start again.",
+    properties: ["keeps-running"],
+    file: "src/log/opening.ts",
+    find: "if (isOfSegment(file) || isFixed || isLeftover(file)) ours.push(file);",
+    replace: "if (isOfSegment(file) || isFixed) ours.push(file);",
+    knownSeed: 9,
+  },
 ];

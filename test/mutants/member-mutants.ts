@@ -271,4 +271,14 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     replace: "this.#begun = { newest: offset + now / 1000, at: now };",
     knownSeed: 45,
   },
+  {
+    name: "demotion-forgotten-at-next-change",
+    breaks:
+      "Discovery promotes a member again that an operator demoted, as soon as any other change of the members is made.",
+    properties: ["membership-kept"],
+    file: "src/node/change-plan.ts",
+    find: "return !isNamed || isDemoted;",
+    replace: "return !isNamed;",
+    knownSeed: 19,
+  },
 ];

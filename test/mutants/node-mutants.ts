@@ -657,4 +657,34 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replace: "",
     knownSeed: 372,
   },
+  {
+    name: "median-of-two-takes-later-clock",
+    breaks:
+      "With an even number of known clocks the later middle one is used, so a single clock that is ahead sets log time.",
+    properties: ["clock-outvoted"],
+    file: "src/node/clocks.ts",
+    find: "const middle = known[(known.length - 1) >>> 1];",
+    replace: "const middle = known[known.length >>> 1];",
+    knownSeed: 11,
+  },
+  {
+    name: "appends-accepted-on-full-quorum",
+    breaks:
+      "When the followers' disks are full and the leader's is not, appends hang instead of being refused with disk-full.",
+    properties: ["full-refuses"],
+    file: "src/node/log-protection.ts",
+    find: 'if (raft?.isQuorumFull === true) return { code: "disk-full" };',
+    replace: 'if (raft?.isQuorumFull === true && room === "full") return { code: "disk-full" };',
+    knownSeed: 42,
+  },
+  {
+    name: "unsure-leader-never-looks-again",
+    breaks:
+      "A new leader that had not compared clocks at its first check does not apply the age limit until the next segment is sealed.",
+    properties: ["retention-applied"],
+    file: "src/node/retaining.ts",
+    find: "this.#next = isUnsure ? after(now, AGAIN_AFTER) : this.#nextLook(now, time, dueAt);",
+    replace: "this.#next = this.#nextLook(now, time, dueAt);",
+    knownSeed: 353,
+  },
 ];

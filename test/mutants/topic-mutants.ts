@@ -501,4 +501,13 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     replace: "return isCompared;",
     knownSeed: 26,
   },
+  {
+    name: "topic-rows-read-past-block",
+    breaks: "Rows in the next block of a topic file are taken from the current block.",
+    properties: ["damage-real", "readable-after-healing", "poll-skip"],
+    file: "src/log/topic-lookup.ts",
+    find: "      if (place.block !== first.block) break;\n",
+    replace: "",
+    knownSeed: 138,
+  },
 ];
