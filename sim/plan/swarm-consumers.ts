@@ -14,8 +14,9 @@ export function drawConsumers(
   nodes: number,
   healAtMs: number,
   client: number,
+  most: number,
 ): OperationDraft[] {
-  const consumers = prng.between(1, 2);
+  const consumers = prng.between(1, Math.min(2, most));
   const operations: OperationDraft[] = [];
   for (let nth = 0; nth < consumers; nth++)
     operations.push(...drawConsumer(prng.fork(`consumer ${nth}`), client + nth, nodes, healAtMs));

@@ -5,6 +5,7 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf } from "./plan.ts";
+import type { Focus } from "./swarm-focus.ts";
 import { places } from "./swarm-mishaps.ts";
 import { withRebalance } from "./swarm-rebalances.ts";
 
@@ -28,7 +29,7 @@ const LEADING_MS = 700;
 const DAY_MS = 24 * 3_600_000;
 
 /** The same plan, in some seeds with such a situation before healing. */
-export function withEnding(prng: Prng, plan: Plan): Plan {
+export function withEnding(prng: Prng, plan: Plan, focus: Focus): Plan {
   const { mishaps, operations, options } = plan;
   if (mishaps.some(({ kind }) => FOUNDING_AGAIN.has(kind))) return plan;
   const { healAtMs, calmAtMs = healAtMs } = plan;
@@ -49,7 +50,8 @@ export function withEnding(prng: Prng, plan: Plan): Plan {
   // Records of topics would keep the log from being trimmed, and retention by age is checked.
   const mayTrim = !hasTopics && !isAged && options.segmentBytesMax <= 8192;
   const lagging = prng.fork("lagging machine");
-  if (mayTrim && lagging.chance(1, 4)) return planOf(withLaggingMachine(lagging, calmed));
+  if (mayTrim && lagging.chance(focus === "storage" ? 2 : 1, 4))
+    return planOf(withLaggingMachine(lagging, calmed));
   if (clocks.chance(1, 12)) return planOf(withLeapAndBack(clocks, calmed));
   const rot = prng.fork("spreading rot");
   const mayRot = mayTrim && options.cacheBytesMax <= 4096;
@@ -115,7 +117,7 @@ function withLaggingMachine(prng: Prng, plan: Plan): PlanDraft {
     operations: [
       ...plan.operations,
       { kind: "transfer", client: APPOINTER, atMs: atMs - 200, to: (node + 1) % founders },
-      { ...append, times: 50, everyMs: 25 },
+      { ...append, times: 32, everyMs: 40 },
       { kind: "trim", client: TRIMMER, atMs: atMs + 1100, times: 4, everyMs: 120, keep: 0 },
     ],
     mishaps: [

@@ -4,6 +4,7 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, type PlannedMishap, planOf } from "./plan.ts";
+import type { Focus } from "./swarm-focus.ts";
 import { drawTarget, places } from "./swarm-mishaps.ts";
 
 type OperationDraft = PlanDraft["operations"][number];
@@ -15,14 +16,14 @@ const DEFAULT_GROUP = 5;
 const STALL_TIMEOUTS = 4.5;
 
 /** The same plan, with some of these. */
-export function withExtras(prng: Prng, plan: Plan): Plan {
+export function withExtras(prng: Prng, plan: Plan, focus: Focus): Plan {
   const [stall, reads] = [prng.fork("stall"), prng.fork("slow reads")];
   const group = prng.fork("default group");
   const mayHaveGroups = plan.mishaps.every(({ kind }) => !FOUNDING_AGAIN.has(kind));
   const members = mayHaveGroups && group.chance(1, 10) ? drawDefaultGroup(group) : [];
   const extended: Plan = {
     ...plan,
-    ...(prng.fork("machine").chance(1, 4) ? { hasMachine: true } : {}),
+    ...(prng.fork("machine").chance(focus === "consensus" ? 2 : 6, 8) ? { hasMachine: true } : {}),
     ...(prng.fork("empty groups").chance(1, 2) ? { groupsEmptyFirst: true } : {}),
     mishaps: [
       ...withBackups(prng.fork("backups"), plan.mishaps),

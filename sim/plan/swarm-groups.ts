@@ -3,6 +3,7 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 import type { PlanDraft } from "./plan.ts";
+import type { Focus } from "./swarm-focus.ts";
 
 type OperationDraft = PlanDraft["operations"][number];
 
@@ -21,10 +22,12 @@ export function drawGroups(
   prng: Prng,
   operations: readonly OperationDraft[],
   healAtMs: number,
+  focus: Focus,
 ): OperationDraft[] {
   const members = drawMembers(prng, operations, healAtMs);
   const own = prng.fork("specialists");
-  const specialists = operations.length > 0 && own.chance(1, 2) ? drawSpecialists(own) : [];
+  const specialists =
+    operations.length > 0 && own.chance(focus === "topics" ? 7 : 4, 8) ? drawSpecialists(own) : [];
   const groups = [
     ...(members.length > 0 ? [0] : []),
     ...(specialists.length > 0 ? [SPECIALISTS] : []),

@@ -12,6 +12,7 @@ import {
   drawShorterRetention,
   drawWrongClocks,
 } from "./swarm-files.ts";
+import type { Subject } from "./swarm-focus.ts";
 
 type MishapDraft = PlanDraft["mishaps"][number];
 type PlannedMomentDraft = Extract<MishapDraft, { kind: "crash-at-moment" }>;
@@ -153,6 +154,66 @@ export function drawMishaps(
   if (profile === "unbounded")
     for (const [at, row] of mishaps.entries()) mishaps[at] = returned(row);
   return mishaps.sort((a, b) => a.atMs - b.atMs);
+}
+
+/** A plan with this focus has two of these kinds. */
+const TYPICAL: Readonly<Record<Subject, readonly MishapMaker[]>> = {
+  consensus: [
+    drawOneWay,
+    drawPairs,
+    drawRule,
+    drawPause,
+    drawCrashAtMoment,
+    drawCrashAtSite,
+    drawReplacement,
+  ],
+  storage: [
+    drawFilledDisks,
+    drawBitRot,
+    drawLostFile,
+    drawDiskError,
+    drawMisreads,
+    drawCrashInMaintenance,
+    drawPowerAtEffect,
+  ],
+  topics: [
+    drawFilledDisks,
+    drawBitRot,
+    drawLostFile,
+    drawBlackout,
+    drawLastBlackout,
+    drawCrashInMaintenance,
+  ],
+};
+/** Each other kind is this many times rarer than in a stormy plan. */
+const RARER = 5;
+const FOCUSED_SPAN_MS_MAX = 1000;
+
+/** Few and short mishaps, between which the cluster can work. */
+export function drawFocusedMishaps(
+  prng: Prng,
+  nodes: number,
+  healAtMs: number,
+  focus: Subject,
+): MishapDraft[] {
+  const typical = prng.shuffled(TYPICAL[focus]).slice(0, 2);
+  const certain = new Set([drawCrashMidWrite, ...typical]);
+  const spanMs = healAtMs - QUIET_MS - FOCUSED_SPAN_MS_MAX;
+  const mishaps = MISHAPS.flatMap(({ make, in32 }, at) => {
+    const own = prng.fork(`kind ${at}`);
+    if (!certain.has(make) && !own.chance(in32, 32 * RARER)) return [];
+    return make(own, nodes, drawInstant(own, spanMs, false), healAtMs);
+  });
+  return mishaps.map(shortened).sort((a, b) => a.atMs - b.atMs);
+}
+
+function shortened(mishap: MishapDraft): MishapDraft {
+  const cut = (ms: number) => (ms > FOCUSED_SPAN_MS_MAX ? Math.floor(ms / 6) : ms);
+  return {
+    ...mishap,
+    ...("forMs" in mishap && mishap.forMs !== undefined ? { forMs: cut(mishap.forMs) } : {}),
+    ...("downMs" in mishap && mishap.downMs !== undefined ? { downMs: cut(mishap.downMs) } : {}),
+  };
 }
 
 /** If a cluster is to be bootstrapped, half of the mishaps come before that. */

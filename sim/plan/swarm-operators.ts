@@ -2,6 +2,7 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf, type Target } from "./plan.ts";
+import type { Focus } from "./swarm-focus.ts";
 import { drawTarget, places } from "./swarm-mishaps.ts";
 
 type OperationDraft = PlanDraft["operations"][number];
@@ -13,15 +14,20 @@ const MOVER = 202;
 const KEEPER = 203;
 const HASTY_MOVER = 204;
 
-/**
- * In half of the seeds the log is trimmed: by an operator, by size, or by age. These plans have
- * small segments, so that there is something to remove.
- */
+/** Who or what trims the log, by the focus of the plan. */
+const TRIMMED_BY = {
+  others: ["nobody", "nobody", "nobody", "asked", "asked", "size", "age"],
+  consensus: ["nobody", "nobody", "asked"],
+  storage: ["asked", "asked", "asked", "asked", "size", "age"],
+} as const;
+
+/** Plans whose log is trimmed have small segments, so that there is something to remove. */
 export function drawMaintenance(
   prng: Prng,
   healAtMs: number,
+  focus: Focus,
 ): { options: PlanDraft["options"]; operations: OperationDraft[] } {
-  const why = prng.pick(["nobody", "nobody", "nobody", "asked", "asked", "size", "age"] as const);
+  const why = prng.pick(TRIMMED_BY[focus === null || focus === "topics" ? "others" : focus]);
   if (why === "nobody") return { options: {}, operations: [] };
   const segmentBytesMax = prng.pick([3072, 4096, 8192]);
   const options = { segmentBytesMax, preallocateBytes: prng.pick([0, 512, 4096]) };
@@ -38,9 +44,14 @@ export function drawMaintenance(
   return { options, operations: [trim] };
 }
 
-/** In a third of the seeds a client takes backups, of any node and at any speed. */
-export function drawBackups(prng: Prng, nodes: number, healAtMs: number): OperationDraft[] {
-  if (!prng.chance(1, 3)) return [];
+/** In some seeds a client takes backups, of any node and at any speed. */
+export function drawBackups(
+  prng: Prng,
+  nodes: number,
+  healAtMs: number,
+  focus: Focus,
+): OperationDraft[] {
+  if (!prng.chance(focus === "storage" ? 2 : 1, 3)) return [];
   return Array.from({ length: prng.between(2, 5) }, () => ({
     kind: "backup",
     client: KEEPER,
@@ -54,25 +65,27 @@ export function drawBackups(prng: Prng, nodes: number, healAtMs: number): Operat
 }
 
 /** The members and leaders that were drawn. */
-interface Changes {
+export interface Changes {
   /** Including nodes that are no members at first. */
   readonly nodes: number;
   readonly hasMembers: boolean;
   readonly operations: OperationDraft[];
 }
 
-/** In this share of the seeds the members change; in a third leadership is transferred. */
+/** In this share of the seeds the members change. In some, leadership is transferred. */
 export function drawChanges(
   prng: Prng,
   founders: number,
   healAtMs: number,
   share: readonly [number, number],
+  focus: Focus,
 ): Changes {
   const hasMembers = prng.chance(...share);
   const nodes = hasMembers ? founders + prng.pick([0, 1, 1, 2]) : founders;
   const operations = hasMembers ? drawMembers(prng.fork("changes"), nodes, founders, healAtMs) : [];
   const own = prng.fork("transfers");
-  if (own.chance(1, 3)) operations.push(...drawTransfers(own, nodes, healAtMs));
+  if (own.chance(focus === "consensus" ? 3 : 1, 3))
+    operations.push(...drawTransfers(own, nodes, healAtMs));
   const hasty = prng.fork("hasty transfers");
   if (hasty.chance(4, 5)) operations.push(...drawHastyTransfers(hasty, operations));
   return { nodes, hasMembers, operations };

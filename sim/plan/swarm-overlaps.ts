@@ -5,6 +5,7 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf } from "./plan.ts";
+import type { Focus } from "./swarm-focus.ts";
 import { places } from "./swarm-mishaps.ts";
 
 type OperationDraft = PlanDraft["operations"][number];
@@ -60,12 +61,12 @@ interface Round {
 }
 
 /** The same plan, in some seeds with such situations after its other faults. */
-export function withOverlaps(prng: Prng, plan: Plan): Plan {
+export function withOverlaps(prng: Prng, plan: Plan, focus: Focus): Plan {
   const { healAtMs: calmAtMs, mishaps } = plan;
   // A filled disk stays full until healing.
   if (mishaps.some(({ kind }) => FOUNDING_AGAIN.has(kind) || kind === "disk-filled")) return plan;
   // What takes time comes together, so that most seeds take little.
-  const count = calmAtMs > LONG_MS ? 2 : prng.pick([0, 0, 1]);
+  const count = calmAtMs > LONG_MS ? 2 : prng.pick(focus === "topics" ? [0, 1, 1] : [0, 0, 1]);
   if (count === 0) return plan;
   const rounds: Round[] = [];
   let healAtMs = calmAtMs;

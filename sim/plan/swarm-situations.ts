@@ -4,6 +4,7 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 import type { PlanDraft } from "./plan.ts";
+import type { Focus } from "./swarm-focus.ts";
 
 type OperationDraft = PlanDraft["operations"][number];
 type MishapDraft = PlanDraft["mishaps"][number];
@@ -35,18 +36,21 @@ interface Cluster {
   /** Whether other operators change the members, too. */
   readonly hasMembers: boolean;
   readonly mishaps: readonly MishapDraft[];
+  readonly focus: Focus;
 }
 
 /** A node that comes back without its log can only be recognized at its old address. */
 const EMPTYING: ReadonlySet<string> = new Set(["wipe", "older-image", "restart"]);
 
 export function drawSituations(prng: Prng, cluster: Cluster, healAtMs: number): Situations {
-  const { founders: nodes, hasMembers, mishaps } = cluster;
+  const { founders: nodes, hasMembers, mishaps, focus } = cluster;
   const parts: Situations[] = [];
   const [cut, full, move] = [prng.fork("lost tail"), prng.fork("full"), prng.fork("move")];
   const drawAtMs = (own: Prng) => 2000 + own.below(healAtMs - 5000);
-  if (cut.chance(1, 4)) parts.push(drawLostTail(cut, cluster, drawAtMs(cut)));
-  if (full.chance(1, 4)) parts.push(drawFullCatchUp(full, nodes, drawAtMs(full)));
+  if (cut.chance(focus === "storage" ? 2 : 3, 4))
+    parts.push(drawLostTail(cut, cluster, drawAtMs(cut)));
+  if (full.chance(focus === "storage" ? 4 : 1, 8))
+    parts.push(drawFullCatchUp(full, nodes, drawAtMs(full)));
   const isEmptied = mishaps.some(({ kind }) => EMPTYING.has(kind));
   if (hasMembers && !isEmptied && move.chance(1, 2))
     parts.push(drawMove(move, nodes, drawAtMs(move)));
@@ -84,7 +88,7 @@ function drawLostTail(
     operations.push({ kind: "demote-member", ...change, atMs: cutAtMs + 10 });
     operations.push({ kind: "promote-member", ...change, atMs: cutAtMs + 2500 });
   }
-  const forMs = prng.pick([700, 1500, 2500]);
+  const forMs = prng.pick([700, 700, 1500]);
   return { operations, mishaps: [{ kind: "partition", side: ["leader"], atMs: cutAtMs, forMs }] };
 }
 
@@ -95,7 +99,7 @@ function drawFullCatchUp(prng: Prng, nodes: number, atMs: number): Situations {
   const full = { kind: "disk-error", node, error: "full", failPerMille, restartMs: 20 } as const;
   return {
     operations: [
-      { kind: "append-stream", client: HURRIED_WRITER, atMs: atMs + 100, batches: 120, bytes: 60 },
+      { kind: "append-stream", client: HURRIED_WRITER, atMs: atMs + 100, batches: 40, bytes: 60 },
     ],
     mishaps: [
       { kind: "partition", side: [node], atMs, forMs },

@@ -5,6 +5,7 @@
 import type { LogSizes } from "../../src/base/log-sizes.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { FileEnding, PlanDraft } from "./plan.ts";
+import type { Focus } from "./swarm-focus.ts";
 
 type OperationDraft = PlanDraft["operations"][number];
 type MishapDraft = PlanDraft["mishaps"][number];
@@ -22,6 +23,7 @@ interface Rest {
   /** Whether an operator may trim the log. */
   readonly mayTrim: boolean;
   readonly hasTopics: boolean;
+  readonly focus: Focus;
   readonly mishaps: readonly MishapDraft[];
 }
 
@@ -86,9 +88,10 @@ export function drawLogSizes(prng: Prng, { segmentBytesMax = 65_536 }: Options):
 
 /** The mishaps that are returned include those of `rest`. */
 export function drawStorage(prng: Prng, rest: Rest): Parts {
+  const often = rest.focus === "consensus" ? 1 : 2;
   const maybe = (name: string, oneIn: number, draw: (own: Prng, rest: Rest) => Parts) => {
     const own = prng.fork(name);
-    return own.chance(1, oneIn) ? [draw(own, rest)] : [];
+    return own.chance(often, oneIn) ? [draw(own, rest)] : [];
   };
   const early = [
     // Records of topics would keep the log from being trimmed.
@@ -194,7 +197,7 @@ function drawHinderedSnapshots(prng: Prng, { founders }: Rest): Parts {
   const slow = { kind: "slow-disk", files: ".incoming", times: prng.pick([300, 1000]) } as const;
   return {
     operations: [
-      { kind: "append", client: WRITER, atMs, times: 55, everyMs: 35, bytes: 1400 },
+      { kind: "append", client: WRITER, atMs, times: 38, everyMs: 50, bytes: 1400 },
       { kind: "trim", client: TRIMMER, atMs: atMs + 500, times: 20, everyMs: 75, keep: 5 },
       // Each leader has other checkpoints.
       { kind: "transfer", client: APPOINTER, atMs: atMs + 1300, times: 4, everyMs: 150, to: null },

@@ -3,6 +3,7 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 import type { PlanDraft } from "./plan.ts";
+import type { Focus } from "./swarm-focus.ts";
 import { drawTarget } from "./swarm-mishaps.ts";
 
 type OperationDraft = PlanDraft["operations"][number];
@@ -21,9 +22,11 @@ export function drawTopics(
   healAtMs: number,
   mishaps: PlanDraft["mishaps"],
   share: readonly [number, number],
+  focus: Focus,
 ): OperationDraft[] {
   if (!prng.chance(...share)) return [];
   const topics = prng.between(1, 3);
+  const often = focus === "topics" ? 2 : 1;
   let client = FIRST_CLIENT;
   const operations = drawAdmin(prng.fork("admin"), client++, topics, healAtMs);
   for (let left = prng.between(1, 3); left > 0; left--) {
@@ -36,9 +39,9 @@ export function drawTopics(
   const everyMs = Math.floor((healAtMs - 1000) / (times + 1));
   const place = { topic: 0, partition: 0 };
   operations.push({ kind: "topic-tail", client: TAIL_READER, atMs: 900, times, everyMs, ...place });
-  if (prng.fork("rivals").chance(1, 3))
+  if (prng.fork("rivals").chance(often, 3))
     operations.push(...drawRivals(prng.fork("rivalry"), RIVAL, healAtMs));
-  if (prng.fork("churn").chance(1, 3)) {
+  if (prng.fork("churn").chance(often, 3)) {
     // A leader that is cut off goes on appending what will be truncated.
     const cut = mishaps.find(({ kind, atMs }) => kind === "partition" && atMs < healAtMs - 2500);
     const atMs = Math.max(700, (cut?.atMs ?? prng.fork("when").below(healAtMs - 4000)) - 500);
@@ -50,7 +53,7 @@ export function drawTopics(
     return "topic" in operation ? { ...operation, topic: operation.topic + first } : operation;
   });
   const limited = first + (first % 2);
-  if (limited >= first + topics || !prng.fork("limits").chance(1, 4)) return placed;
+  if (limited >= first + topics || !prng.fork("limits").chance(often, 4)) return placed;
   return [...placed, ...drawLimits(prng.fork("limiting"), LIMITER, limited, healAtMs)];
 }
 

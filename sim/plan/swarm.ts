@@ -7,10 +7,12 @@ import type { Profile } from "./profiles.ts";
 import { drawConsumers } from "./swarm-consumers.ts";
 import { withEnding } from "./swarm-endings.ts";
 import { withExtras } from "./swarm-extras.ts";
+import { type Focus, focusOf, type Size, type Subject, sizeOf, USUAL_SIZE } from "./swarm-focus.ts";
 import { drawGroups } from "./swarm-groups.ts";
-import { drawMishaps, drawTarget, places } from "./swarm-mishaps.ts";
+import { drawFocusedMishaps, drawMishaps, drawTarget, places } from "./swarm-mishaps.ts";
 import { drawRestarts, withMistakes } from "./swarm-mistakes.ts";
 import {
+  type Changes,
   drawBackups,
   drawChanges,
   drawMaintenance,
@@ -29,12 +31,17 @@ import { withWideTopic } from "./swarm-widths.ts";
 type OperationDraft = PlanDraft["operations"][number];
 
 /**
- * The plan that the commands run for a seed. A few default plans are those of the profile
- * "operator", because no others have a single founder, a second cluster or a restored backup.
+ * The plan that the commands run for a seed. A few default plans are those of other profiles,
+ * because no others have gossip, a single founder, a second cluster or a restored backup. They take
+ * as long as plans with topics, so they take some of their turns.
  */
 export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
-  const isMistaken = new Prng(seed).fork("plan").fork("mistaken").chance(1, 20);
-  return drawUnmixedPlan(seed, profile === "swarm" && isMistaken ? "operator" : profile);
+  const root = new Prng(seed).fork("plan");
+  if (profile === "swarm" && focusOf(seed, root.fork("focus")) === "topics") {
+    if (root.fork("mistaken").chance(1, 8)) return drawUnmixedPlan(seed, "operator");
+    if (root.fork("gossiping").chance(1, 16)) return drawUnmixedPlan(seed, "discovery");
+  }
+  return drawUnmixedPlan(seed, profile);
 }
 
 /**
@@ -44,79 +51,129 @@ export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
 export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan {
   if (profile === "operator") return drawMistakenPlan(seed);
   const root = new Prng(seed).fork("plan");
-  const size = profile === "swarm" ? root.fork("size").pick(SWARM_SIZES) : USUAL_SIZE;
+  const focus = profile === "swarm" ? focusOf(seed, root.fork("focus")) : null;
+  const outline = drawOutline(root, profile, focus);
+  const { size, founders, healAtMs, changes } = outline;
+  const { nodes } = changes;
+  const plan = planOf({
+    format: 1,
+    seed,
+    nodes,
+    ...(nodes > founders ? { founders } : {}),
+    network: profile === "calm" ? {} : drawNetwork(root.fork("network"), profile, size),
+    disk: drawDisk(root.fork("disk")),
+    wallAheadMs: drawWalls(root.fork("walls"), nodes),
+    driftPpm: drawDrifts(root.fork("drifts"), nodes),
+    ...(focus === null ? drawProfiled(root, outline, profile) : drawFocused(root, outline, focus)),
+    healAtMs,
+    ...(profile === "discovery"
+      ? drawDiscovery(root.fork("discovery"), founders, nodes > founders)
+      : {}),
+    bounded: profile !== "unbounded",
+    ...settlingOf(profile, changes.hasMembers),
+    outside: profile === "calm" ? [] : drawOutside(root.fork("outside"), founders),
+  });
+  return focus === null ? plan : withLastParts(root, plan, focus);
+}
+
+/** What plans of all profiles have: a cluster, its options, and the work on the default topic. */
+interface Outline {
+  readonly size: Size;
+  readonly founders: number;
+  readonly healAtMs: number;
+  readonly changes: Changes;
+  readonly options: NonNullable<PlanDraft["options"]>;
+  readonly operations: readonly OperationDraft[];
+  /** Whether an operator or retention trims the log. */
+  readonly isTrimmed: boolean;
+}
+
+/** What differs between default plans and those of other profiles. */
+interface Contents extends Pick<PlanDraft, "options" | "network"> {
+  readonly operations: readonly OperationDraft[];
+  readonly mishaps: readonly PlanDraft["mishaps"][number][];
+}
+
+function drawOutline(root: Prng, profile: Profile, focus: Focus): Outline {
+  const size = sizeOf(root.fork("size"), focus);
   const cluster = root.fork("cluster");
-  const nodes = cluster.pick(size.nodes);
-  const isLong = profile === "long";
+  const founders = cluster.pick(size.nodes);
   const healAtMs = cluster.between(...(HEAL_MS[profile] ?? size.healMs));
   const hasOperators = profile !== "discovery";
-  const maintenance = drawMaintenance(root.fork("upkeep"), healAtMs);
+  const maintenance = drawMaintenance(root.fork("upkeep"), healAtMs, focus);
   const changes = hasOperators
-    ? drawChanges(root.fork("members"), nodes, healAtMs, size.changes)
-    : drawJoined(root, nodes, healAtMs);
-  const options = { ...drawOptions(root.fork("options"), size), ...maintenance.options };
-  if (profile === "swarm") Object.assign(options, optionsForTurns(root.fork("turns"), nodes));
-  const scripts = drawOperations(root.fork("operations"), nodes, healAtMs, size);
-  const isSwarm = profile === "swarm";
-  if (isSwarm) Object.assign(options, drawLogSizes(root.fork("log sizes"), options));
-  const mishaps = [
-    ...drawMishaps(root.fork("mishaps"), changes.nodes, healAtMs, profile),
-    ...(isSwarm ? drawRestarts(root.fork("restarts"), nodes, healAtMs) : []),
-  ];
-  const isTrimmed =
-    maintenance.options?.segmentBytesMax !== undefined ||
-    mishaps.some(({ kind }) => TRIMMING.has(kind));
-  // Retention by age is checked, so no operator may trim then.
-  const mayTrim = isTrimmed && (maintenance.options?.retentionMs ?? null) === null;
-  const topics = drawTopics(root.fork("topics"), nodes, healAtMs, mishaps, size.topics);
-  const parts = { founders: nodes, ...changes, mayTrim, hasTopics: topics.length > 0, mishaps };
-  const situations = isSwarm ? drawSituations(root.fork("situations"), parts, healAtMs) : null;
-  const storage = isSwarm ? drawStorage(root.fork("storage"), { ...parts, healAtMs }) : null;
-  const all = [...(storage?.mishaps ?? mishaps), ...(situations?.mishaps ?? [])];
-  // A group that meets a second cluster begins again, which the checks of its work do not know.
-  const mayHaveGroups = isSwarm && !all.some(({ kind }) => FOUNDING_AGAIN.has(kind));
+    ? drawChanges(root.fork("members"), founders, healAtMs, size.changes, focus)
+    : drawJoined(root, founders, healAtMs);
+  const scripts = drawOperations(root.fork("operations"), founders, healAtMs, size);
   const operations = [
     ...(hasOperators ? scripts : withSomebodyPatient(scripts)),
     ...maintenance.operations,
     ...changes.operations,
-    ...(hasOperators ? drawBackups(root.fork("backups"), changes.nodes, healAtMs) : []),
-    ...topics,
-    ...(mayHaveGroups ? drawGroups(root.fork("groups"), topics, healAtMs) : []),
-    ...(isSwarm && topics.length > 0 ? drawSettings(root.fork("settings"), nodes, healAtMs) : []),
-    ...(situations?.operations ?? []),
-    ...(storage?.operations ?? []),
+    ...(hasOperators ? drawBackups(root.fork("backups"), changes.nodes, healAtMs, focus) : []),
   ];
-  const drawn = { operations, mishaps: all };
-  const frame = { founders: nodes, nodes: changes.nodes, healAtMs };
-  const events = isSwarm ? withTurns(root.fork("turns"), frame, drawn) : drawn;
-  const rest = { founders: nodes, nodes: changes.nodes, options };
-  const plan = planOf({
-    format: 1,
-    seed,
-    nodes: changes.nodes,
-    ...(changes.nodes > nodes ? { founders: nodes } : {}),
-    options: isLong ? { ...options, ...UNHURRIED } : options,
-    network: profile === "calm" ? {} : drawNetwork(root.fork("network"), profile),
-    disk: drawDisk(root.fork("disk")),
-    wallAheadMs: drawWalls(root.fork("walls"), changes.nodes),
-    driftPpm: drawDrifts(root.fork("drifts"), changes.nodes),
-    ...(isSwarm ? withTails(root.fork("log end"), rest, events) : events),
-    healAtMs,
-    ...(profile === "discovery"
-      ? drawDiscovery(root.fork("discovery"), nodes, changes.nodes > nodes)
-      : {}),
-    bounded: profile !== "unbounded",
-    ...settlingOf(profile, changes.hasMembers),
-    outside: profile === "calm" ? [] : drawOutside(root.fork("outside"), nodes),
-  });
-  return isSwarm ? withLastParts(root, plan) : plan;
+  const options = { ...drawOptions(root.fork("options"), size), ...maintenance.options };
+  const isTrimmed = maintenance.options?.segmentBytesMax !== undefined;
+  return { size, founders, healAtMs, changes, options, operations, isTrimmed };
+}
+
+function drawProfiled(root: Prng, outline: Outline, profile: Profile): Contents {
+  const { size, founders, healAtMs, changes, options, operations } = outline;
+  const mishaps = drawMishaps(root.fork("mishaps"), changes.nodes, healAtMs, profile);
+  const topics = drawTopics(root.fork("topics"), founders, healAtMs, mishaps, size.topics, null);
+  return {
+    options: profile === "long" ? { ...options, ...UNHURRIED } : options,
+    operations: [...operations, ...topics],
+    mishaps,
+  };
+}
+
+/** Default plans also have consumer groups, and situations that need several things at once. */
+function drawFocused(root: Prng, outline: Outline, focus: Subject): Contents {
+  const { size, founders, healAtMs, changes } = outline;
+  const { nodes } = changes;
+  const options = {
+    ...outline.options,
+    ...optionsForTurns(root.fork("turns"), founders),
+    ...drawLogSizes(root.fork("log sizes"), outline.options),
+  };
+  const random = [
+    ...(root.fork("stormy").chance(...size.stormy)
+      ? drawMishaps(root.fork("mishaps"), nodes, healAtMs, "swarm")
+      : drawFocusedMishaps(root.fork("mishaps"), nodes, healAtMs, focus)),
+    ...drawRestarts(root.fork("restarts"), founders, healAtMs),
+  ];
+  const isTrimmed = outline.isTrimmed || random.some(({ kind }) => TRIMMING.has(kind));
+  // Retention by age is checked, so no operator may trim then.
+  const mayTrim = isTrimmed && (options.retentionMs ?? null) === null;
+  const topics = drawTopics(root.fork("topics"), founders, healAtMs, random, size.topics, focus);
+  const hasTopics = topics.length > 0;
+  const parts = { ...changes, founders, mayTrim, hasTopics, mishaps: random, focus, healAtMs };
+  const situations = drawSituations(root.fork("situations"), parts, healAtMs);
+  const storage = drawStorage(root.fork("storage"), parts);
+  const mishaps = [...storage.mishaps, ...situations.mishaps];
+  // A group that meets a second cluster begins again, which the checks of its work do not know.
+  const mayHaveGroups = !mishaps.some(({ kind }) => FOUNDING_AGAIN.has(kind));
+  const operations = [
+    ...outline.operations,
+    ...topics,
+    ...(mayHaveGroups ? drawGroups(root.fork("groups"), topics, healAtMs, focus) : []),
+    ...(hasTopics ? drawSettings(root.fork("settings"), founders, healAtMs) : []),
+    ...situations.operations,
+    ...storage.operations,
+  ];
+  const frame = { founders, nodes, healAtMs, options };
+  const events = withTurns(root.fork("turns"), frame, { operations, mishaps });
+  return withTails(root.fork("log end"), frame, events);
 }
 
 /** What comes after all other faults and operations. */
-function withLastParts(root: Prng, plan: Plan): Plan {
-  const extended = withOverlaps(root.fork("overlaps"), withExtras(root.fork("extras"), plan));
-  const ended = withWideTopic(root.fork("wide"), withEnding(root.fork("ending"), extended));
-  return withFinalChanges(root.fork("final changes"), ended);
+function withLastParts(root: Prng, plan: Plan, focus: Focus): Plan {
+  const extras = withExtras(root.fork("extras"), plan, focus);
+  const extended = withOverlaps(root.fork("overlaps"), extras, focus);
+  // One of the two is enough for a quick plan.
+  const isComplete = extended !== extras && focus !== "topics";
+  const ended = isComplete ? extended : withEnding(root.fork("ending"), extended, focus);
+  return withFinalChanges(root.fork("final changes"), withWideTopic(root.fork("wide"), ended));
 }
 
 const TRIMMING: ReadonlySet<string> = new Set(["disk-filled", "shorten-retention"]);
@@ -160,51 +217,6 @@ function settlingOf(profile: Profile, hasMembers: boolean): Pick<PlanDraft, "set
   return { settleMs: profile === "long" ? 240_000 : 120_000 };
 }
 
-/** How much there is in a plan, which decides how long its run takes. */
-interface Size {
-  readonly nodes: readonly number[];
-  /**
-   * Long enough for a fault, its consequences and the next one, and short enough for many seeds.
-   * Longer runs find mutants no sooner (docs/simulation.md).
-   */
-  readonly healMs: readonly [number, number];
-  /** How often a client appends in one burst, and the time between two appends. */
-  readonly burst: readonly [number, number];
-  readonly everyMs: readonly number[];
-  readonly turnEventsMax: readonly number[];
-  /** How many plans have topics, and changes of members: 2 of 5, for example. */
-  readonly topics: readonly [number, number];
-  readonly changes: readonly [number, number];
-}
-
-const USUAL_SIZE: Size = {
-  nodes: [3, 3, 5],
-  healMs: [10_000, 18_000],
-  burst: [20, 80],
-  everyMs: [30, 100, 200, 400],
-  turnEventsMax: [1, 8, 64],
-  topics: [2, 5],
-  changes: [2, 5],
-};
-const SMALL: Size = {
-  nodes: [3, 3, 3, 3, 3, 5],
-  healMs: [8000, 11_000],
-  burst: [20, 50],
-  everyMs: [30, 100, 150],
-  turnEventsMax: [1, 8, 8, 64, 64],
-  topics: [3, 10],
-  changes: [1, 4],
-};
-const LARGE: Size = {
-  ...USUAL_SIZE,
-  nodes: [3, 5],
-  turnEventsMax: [1, 1, 8, 64],
-  topics: [3, 5],
-  changes: [17, 20],
-};
-/** What takes much time comes together in every fourth seed, so that most take little. */
-const SWARM_SIZES: readonly Size[] = [SMALL, SMALL, SMALL, LARGE];
-
 const HEAL_MS: Partial<Record<Profile, readonly [number, number]>> = {
   // Half of the time most messages are lost, or the nodes have not met yet.
   network: [18_000, 24_000],
@@ -239,11 +251,11 @@ function drawOutside(prng: Prng, nodes: number): PlanDraft["outside"] {
 const WAYS_OUT = ["power", "pause", "cut", "deaf", "silent"] as const;
 
 function drawOptions(prng: Prng, size = USUAL_SIZE): PlanDraft["options"] {
-  const electionTimeoutMinMs = prng.pick([150, 200, 300]);
+  const electionTimeoutMinMs = prng.pick(size.electionMs);
   return {
     electionTimeoutMinMs,
     electionTimeoutMaxMs: electionTimeoutMinMs * prng.pick([2, 2, 3]),
-    heartbeatIntervalMs: prng.pick([30, 50, 60]),
+    heartbeatIntervalMs: prng.pick(size.heartbeatMs),
     appendBytesMax: prng.pick([1024, 8192, 65_536]),
     appendsInFlightMax: prng.pick([1, 2, 8, 32]),
     uncommittedBytesMax: prng.pick([32_768, 4_194_304]),
@@ -298,7 +310,7 @@ function drawDiscovery(
   return { discovery, settleMs: 180_000 };
 }
 
-function drawNetwork(prng: Prng, profile: Profile): PlanDraft["network"] {
+function drawNetwork(prng: Prng, profile: Profile, size = USUAL_SIZE): PlanDraft["network"] {
   /** Each seed has about half of these faults; in the network profile three quarters. */
   const without = profile === "network" ? 4 : 2;
   const maybe = (perMilles: readonly number[]) =>
@@ -315,8 +327,11 @@ function drawNetwork(prng: Prng, profile: Profile): PlanDraft["network"] {
     overflow: prng.fork("overflow").pick(["oldest", "newest"] as const),
     clientDropPerMille: maybe([5, 20, 60]),
     clientLatePerMille: maybe([5, 20, 60]),
+    ...(prng.fork("lossy").chance(...size.lossy) ? {} : LOSSLESS),
   };
 }
+
+const LOSSLESS = { dropPerMille: 0, transitFramesMax: 0, clientDropPerMille: 0 } as const;
 
 function drawDisk(prng: Prng): PlanDraft["disk"] {
   return {
@@ -349,16 +364,16 @@ function drawOperations(
 ): OperationDraft[] {
   const operations: OperationDraft[] = [];
   let client = 0;
-  for (let left = prng.between(4, 6); left > 0; left--)
+  for (let left = prng.between(...size.writers); left > 0; left--)
     operations.push(...drawBursts(prng, client++, healAtMs, size));
-  for (let left = prng.between(1, 2); left > 0; left--) {
+  for (let left = prng.between(1, Math.min(2, size.readersMax)); left > 0; left--) {
     const times = prng.between(10, 40);
     const everyMs = Math.floor(healAtMs / (times + 1));
     operations.push({ kind: "check-tail", client: client++, atMs: 500, times, everyMs });
   }
-  for (let left = prng.between(1, 3); left > 0; left--)
+  for (let left = prng.between(1, size.readersMax); left > 0; left--)
     operations.push(...drawReads(prng, client++, nodes, healAtMs));
-  for (const node of prng.shuffled(places(nodes)).slice(0, prng.between(1, 3))) {
+  for (const node of prng.shuffled(places(nodes)).slice(0, prng.between(1, size.readersMax))) {
     const fromPerMille = prng.pick([0, 0, 500, 1000]);
     operations.push({
       kind: "stream",
@@ -368,7 +383,9 @@ function drawOperations(
       fromPerMille,
     });
   }
-  operations.push(...drawConsumers(prng.fork("consumers"), nodes, healAtMs, client));
+  operations.push(
+    ...drawConsumers(prng.fork("consumers"), nodes, healAtMs, client, size.readersMax),
+  );
   operations.push(...drawStreams(prng.fork("pipeline"), healAtMs));
   return operations;
 }

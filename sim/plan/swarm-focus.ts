@@ -1,0 +1,104 @@
+// The focus and the size of a plan. The focus of a default plan is the subject whose features and
+// faults it nearly always has; seeds take turns. Most plans have few other faults, because a cluster
+// that is down most of the time compacts nothing and completes no change of members.
+
+import type { Prng } from "../../src/base/prng.ts";
+
+const SUBJECTS = ["consensus", "storage", "topics"] as const;
+export type Subject = (typeof SUBJECTS)[number];
+
+/** Null in other profiles than `swarm`. */
+export type Focus = Subject | null;
+
+/** A seed that is not a number gets a random subject. */
+export function focusOf(seed: string, prng: Prng): Subject {
+  if (!/^\d{1,15}$/.test(seed)) return prng.pick(SUBJECTS);
+  return SUBJECTS[Number(seed) % SUBJECTS.length] as Subject;
+}
+
+/** So many of so many plans: 2 of 5, for example. */
+type Share = readonly [number, number];
+/** The least and the most. */
+type Range = readonly [number, number];
+
+/** How much there is in a plan, which decides how long its run takes. */
+export interface Size {
+  readonly nodes: readonly number[];
+  /** Long enough for a fault, its consequences and the next one, and short enough for many seeds. */
+  readonly healMs: Range;
+  /** The shortest election timeout. */
+  readonly electionMs: readonly number[];
+  readonly heartbeatMs: readonly number[];
+  readonly turnEventsMax: readonly number[];
+  /** The clients that append to the default topic, and the most of each kind that read it. */
+  readonly writers: Range;
+  readonly readersMax: number;
+  /** How often a client appends in one burst, and the time between two appends. */
+  readonly burst: Range;
+  readonly everyMs: readonly number[];
+  /** The plans with topics, and with changes of members. */
+  readonly topics: Share;
+  readonly changes: Share;
+  /** The plans with many faults of all kinds, and those whose network may always lose messages. */
+  readonly stormy: Share;
+  readonly lossy: Share;
+}
+
+export const USUAL_SIZE: Size = {
+  nodes: [3, 3, 5],
+  healMs: [10_000, 18_000],
+  electionMs: [150, 200, 300],
+  heartbeatMs: [30, 50, 60],
+  turnEventsMax: [1, 8, 64],
+  writers: [4, 6],
+  readersMax: 3,
+  burst: [20, 80],
+  everyMs: [30, 100, 200, 400],
+  topics: [2, 5],
+  changes: [2, 5],
+  stormy: [1, 1],
+  lossy: [1, 1],
+};
+
+const SMALL: Size = {
+  nodes: [3],
+  healMs: [6100, 6800],
+  electionMs: [150, 150, 200],
+  heartbeatMs: [60],
+  turnEventsMax: [8, 64, 64],
+  writers: [2, 2],
+  readersMax: 1,
+  burst: [6, 16],
+  everyMs: [30, 100, 200],
+  topics: [0, 1],
+  changes: [1, 6],
+  stormy: [1, 6],
+  lossy: [1, 4],
+};
+
+const FOCUSED_SIZES: Readonly<Record<Subject, Size>> = {
+  consensus: { ...SMALL, nodes: [3, 3, 3, 3, 5], changes: [5, 6], stormy: [1, 3], lossy: [1, 2] },
+  storage: SMALL,
+  topics: {
+    ...SMALL,
+    healMs: [7000, 9000],
+    turnEventsMax: [1, 8, 64, 64],
+    topics: [1, 1],
+    changes: [1, 4],
+  },
+};
+
+/** All subjects meet, with many clients and faults. */
+const LARGE: Size = {
+  ...USUAL_SIZE,
+  nodes: [3, 5],
+  turnEventsMax: [1, 1, 8, 64],
+  topics: [3, 5],
+  changes: [17, 20],
+};
+
+/** Plans with topics take longest. So large plans take their turn, and the other seeds are quick. */
+export function sizeOf(prng: Prng, focus: Focus): Size {
+  if (focus === null) return USUAL_SIZE;
+  return focus === "topics" && prng.chance(1, 6) ? LARGE : FOCUSED_SIZES[focus];
+}
