@@ -146,6 +146,7 @@ describe("a shrunk plan", () => {
           nodes >= 3 && operations.some((row) => row.kind === "append" && row.times >= times)
             ? 0
             : null;
+        fc.pre(fails(plan) !== null);
         const { plan: small } = shrink(plan, fails, ENOUGH);
         expect(small.operations).toMatchObject([{ times, everyMs: 0, records: 1, guarded: false }]);
         expect(small.mishaps).toEqual([]);
