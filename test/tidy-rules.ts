@@ -63,7 +63,7 @@ const mayImportToo: Readonly<Record<string, readonly string[]>> = {
   "sim/commands/replay.ts": ["adapters"],
   // Files are lost by name, and disks are made as `cairn restore` makes them.
   "sim/cluster/mishaps.ts": ["log"],
-  "sim/cluster/restored-disk.ts": ["log"],
+  "sim/cluster/restored-disk.ts": ["log", "service"],
 };
 
 /** Folders whose code may name neither Node nor a package; the exceptions are named here. */

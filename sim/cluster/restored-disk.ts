@@ -25,6 +25,7 @@ import { hardStateUpTo } from "../../src/log/hard-state.ts";
 import { Log } from "../../src/log/log.ts";
 import type { Identity, LogEvent, LogOptions, LogOutput } from "../../src/log/protocol.ts";
 import { foundingAfter, refoundingEntries } from "../../src/node/refounding.ts";
+import { hasTopicRecords, makesCompacted } from "../../src/service/backup-files.ts";
 import { DiskWatch } from "../checks/disk-watch.ts";
 import type { DiskImage } from "../world/disk-view.ts";
 import { SimDisk } from "../world/sim-disk.ts";
@@ -101,10 +102,12 @@ export function restoredDisk(entries: readonly Entry[], as: RestoredAs): DiskIma
  */
 export function loadedDisk(
   image: DiskImage,
-  entries: readonly Entry[],
+  backup: readonly Entry[],
   founding: Founding,
   nodeName: NodeId,
 ): DiskImage {
+  const firstLeftOut = backup.some(makesCompacted) ? backup.findIndex(hasTopicRecords) : -1;
+  const entries = firstLeftOut === -1 ? backup : backup.slice(0, firstLeftOut);
   // The directory has its own instance.
   const identity = { clusterId: founding.clusterId, nodeName, instanceId: founding.id };
   const log = new QuickLog({ ...SIZES, identity, isClusterIdDerived: true }, image);
@@ -113,7 +116,7 @@ export function loadedDisk(
     own = opened?.hardState ?? own;
     return opened !== null;
   });
-  const hardState = hardStateUpTo(own, entries.at(-1)?.term ?? NO_TERM);
+  const hardState = hardStateUpTo(own, backup.at(-1)?.term ?? NO_TERM);
   log.write({ hardState, founding, truncateFrom: null, entries });
   log.until({ kind: "close" }, ({ closed }) => closed);
   return log.disk.durableImage();

@@ -4,24 +4,39 @@
 //
 // Committed entries are the same on all members, and the names of objects contain a checksum. So
 // backups of different members continue each other, and two at once write the same files.
+//
+// Only the records of topics change later: members remove them from their entries. A compacted
+// entry may have lost the deletion of a key that an earlier segment in the bucket still has. So if
+// the node sends one, the backup reads the log again from the first segment with records of topics.
+// Segments end where they did before, so that only those that have changed are uploaded.
 
 import { createHash } from "node:crypto";
 import type { StoredObject } from "../adapters/object-store.ts";
 import { concat, freeze } from "../base/bytes.ts";
-import { LOG_START, type LogPoint } from "../base/entry.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../base/entry.ts";
 import type { LogIndex } from "../base/ids.ts";
 import type { BackupHead } from "../base/rpc-messages.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
 import { decodeCheckpoint } from "../log/checkpoint.ts";
-import { decodeSegmentHeader, encodeSegmentHeader } from "../log/segment-header.ts";
+import { storeFile } from "../log/file-names.ts";
+import { paddedLength } from "../log/frame.ts";
+import {
+  decodeSegmentHeader,
+  encodeSegmentHeader,
+  SEGMENT_HEADER_BYTES,
+} from "../log/segment-header.ts";
 import {
   BACKUP_STORE_BYTES,
   BackupDamage,
   BackupReader,
+  hasTopicRecords,
   type KnownBackup,
+  makesCompacted,
   NOTHING_KNOWN,
 } from "../service/backup-files.ts";
 import type { BackupMessage } from "../service/backup-requests.ts";
+import { PRODUCERS_MAX } from "../state/producers.ts";
+import { State } from "../state/state.ts";
 import { BACKUP_MS_MAX, type BackupBucket } from "./backup-bucket.ts";
 import { encrypted } from "./backup-keys.ts";
 import {
@@ -71,15 +86,24 @@ export interface TakenBackup {
 export async function takeBackup(options: BucketBackupOptions): Promise<TakenBackup> {
   const run = new BackupRun(options, await options.bucket.files());
   await run.begin();
-  for (;;) {
+  // Each failed attempt must get further than the last one: to read the log again is no progress.
+  for (let failedAt = 0; ; ) {
     const before = run.lastIndex;
     try {
-      return await run.attempt();
+      const taken = await run.attempt();
+      if (taken !== null) return taken;
     } catch (error) {
-      if (run.lastIndex === before || !options.mayContinue(error)) throw error;
+      const isFurther = run.lastIndex > Math.max(before, failedAt);
+      if (!isFurther || !options.mayContinue(error)) throw error;
+      failedAt = run.lastIndex;
     }
   }
 }
+
+/** What a manifest says about the content of a file. */
+type FileFacts = Required<Pick<BucketFile, "isFull" | "hasTopics" | "compacts">> & {
+  readonly end: LogPoint;
+};
 
 class BackupRun {
   readonly #options: BucketBackupOptions;
@@ -89,6 +113,17 @@ class BackupRun {
   #files: BucketFile[] = [];
   /** How many of them are in the stored progress. */
   #noted = 0;
+  /** The last entries of the full segments that the bucket had. */
+  readonly #ends = new Set<number>();
+  /** The objects of the newest backup. They are not deleted while this one runs. */
+  readonly #kept = new Set<string>();
+  /** The node must have the log up to this entry. */
+  #lastIndexMin = 0;
+  /** The files up to this entry are not from the current stream. */
+  #knownIndex = 0;
+  /** The entries that were received after the last file, and the size of their segment. */
+  #entries: Entry[] = [];
+  #entriesBytes = SEGMENT_HEADER_BYTES;
   #head: BackupHead | null = null;
   #timeMs = 0;
   readonly #uploads = new Set<Promise<unknown>>();
@@ -118,6 +153,21 @@ class BackupRun {
     this.#files = this.#usable(complete);
     const further = isRecent ? this.#usable(unfinished) : [];
     if ((further.at(-1)?.end.index ?? 0) > this.lastIndex) this.#files = further;
+    this.#lastIndexMin = this.lastIndex;
+    for (const { object, end, isFull } of complete?.files ?? []) {
+      this.#kept.add(object);
+      if (isFull) this.#ends.add(end.index);
+    }
+    // Earlier releases did not say what a file has, and may have missed a deletion.
+    this.#goBackTo(({ hasTopics }) => hasTopics === undefined);
+  }
+
+  /** Leaves out the first such file and all after it, so that they are read again. */
+  #goBackTo(isFirst: (file: BucketFile) => boolean): void {
+    const first = this.#files.findIndex(isFirst);
+    if (first === -1) return;
+    for (const { end } of this.#files.splice(first)) this.#ends.add(end.index);
+    this.#noted = Math.min(this.#noted, first);
   }
 
   /**
@@ -134,10 +184,13 @@ class BackupRun {
     return isUsable ? files : [];
   }
 
-  async attempt(): Promise<TakenBackup> {
+  /** Null if earlier segments must be read again, which needs a new stream. */
+  async attempt(): Promise<TakenBackup | null> {
     const { bucket, open, now, random, received } = this.#options;
     this.#timeMs = now();
     this.#head = null;
+    this.#knownIndex = this.lastIndex;
+    this.#takeEntries();
     let parts: Uint8Array[] = [];
     for await (const message of open(this.#known())) {
       if (message.kind === "head") await this.#began(message.head);
@@ -145,10 +198,13 @@ class BackupRun {
         parts.push(message.bytes);
         if (this.#head !== null) await received?.(message.bytes.length, this.#head);
       } else if (message.kind === "file") {
-        await this.#take(message.file.name, concat(parts));
+        const { name } = message.file;
+        if (name.endsWith(".checkpoint")) await this.#takeBase(name, concat(parts));
+        else if (!(await this.#takeSegment(name, concat(parts)))) return null;
         parts = [];
       }
     }
+    await this.#endSegment(false);
     await Promise.all(this.#uploads);
     const backup = this.#manifest();
     this.#check(backup);
@@ -184,17 +240,11 @@ class BackupRun {
     this.#head = head;
     const { founding, clusterId, lastIndex, node } = head;
     await this.#options.bucket.claim({ version: 1, founding, clusterId });
-    if (lastIndex >= this.lastIndex) return;
+    const stored = Math.max(this.lastIndex, this.#lastIndexMin);
+    if (lastIndex >= stored) return;
     throw new CommandError(
-      `${this.#options.bucket.name} has the log up to entry ${this.lastIndex}, but ${node} only up to ${lastIndex}`,
+      `${this.#options.bucket.name} has the log up to entry ${stored}, but ${node} only up to ${lastIndex}`,
     );
-  }
-
-  async #take(name: string, bytes: Uint8Array): Promise<void> {
-    if (name.endsWith(".checkpoint")) await this.#takeBase(name, bytes);
-    else await this.#takeSegment(name, bytes);
-    const { length } = this.#files;
-    if (length - this.#noted >= Math.max(NOTED_FILES_MIN, length / 8)) await this.#note();
   }
 
   /**
@@ -204,44 +254,97 @@ class BackupRun {
   async #takeBase(name: string, bytes: Uint8Array): Promise<void> {
     const checkpoint = decodeCheckpoint(freeze(bytes));
     if (checkpoint === null) throw new CommandError(`${name}: it cannot be read`);
-    const { at } = checkpoint;
+    const { at, state } = checkpoint;
+    const compacts = State.restore(PRODUCERS_MAX, at, state)?.topics.compacted.length !== 0;
+    const facts = { end: at, isFull: true, hasTopics: false, compacts };
     const later = this.#files.filter((file) => isSegment(file) && file.end.index > at.index);
-    this.#files = [await this.#upload(name, bytes, at, true), ...later];
+    this.#files = [await this.#upload(name, bytes, facts), ...later];
     this.#noted = Math.min(this.#noted, this.#files.length);
   }
 
-  async #takeSegment(name: string, bytes: Uint8Array): Promise<void> {
+  /** False if it was not taken, because earlier segments must be read again. */
+  async #takeSegment(name: string, bytes: Uint8Array): Promise<boolean> {
     const { segmentBytes = BACKUP_STORE_BYTES } = this.#options;
+    const entries = this.#entriesIn(name, bytes);
+    const mayBeStale = ({ hasTopics, end }: BucketFile) => {
+      return hasTopics === true && end.index <= this.#knownIndex;
+    };
+    if (entries.some(isCompacted) && this.#files.some(mayBeStale)) {
+      this.#goBackTo(mayBeStale);
+      return false;
+    }
+    for (const entry of entries) {
+      this.#entries.push(entry);
+      this.#entriesBytes += paddedLength(entry.frame.length);
+      const isFull = this.#entriesBytes >= segmentBytes || this.#ends.has(entry.index);
+      if (isFull) await this.#endSegment(true);
+    }
+    return true;
+  }
+
+  /** Verifies a segment that the node has sent. */
+  #entriesIn(name: string, bytes: Uint8Array): readonly Entry[] {
     const { clusterId, instanceId } = this.#headNow();
     const decoded = decodeSegmentHeader(bytes);
-    const before = this.#files.at(-1)?.end ?? LOG_START;
+    const last = this.#entries.at(-1);
+    const before = last === undefined ? this.#end : pointAfter(last);
     const isNext = decoded.kind === "header" && isSame(decoded.header.before, before);
     if (!isNext) throw new CommandError(`${name}: it does not follow entry ${before.index}`);
-    const reader = new BackupReader({ clusterId, instanceId }, decoded.header.before);
     try {
-      reader.read(name, freeze(bytes));
+      const content = new BackupReader({ clusterId, instanceId }, before).read(name, freeze(bytes));
+      return content.kind === "entries" ? content.entries : [];
     } catch (error) {
       throw error instanceof BackupDamage ? new CommandError(error.message) : error;
     }
-    bytes.set(encodeSegmentHeader({ ...decoded.header, instanceId: NO_INSTANCE }));
-    const isFull = bytes.length >= segmentBytes;
-    this.#files.push(await this.#upload(name, bytes, reader.point, isFull));
+  }
+
+  /** The position after the last file. */
+  get #end(): LogPoint {
+    return (this.#files.at(-1)?.end ?? LOG_START) as LogPoint;
+  }
+
+  #takeEntries(): readonly Entry[] {
+    this.#entriesBytes = SEGMENT_HEADER_BYTES;
+    return this.#entries.splice(0);
+  }
+
+  /** Uploads the entries after the last file as a segment, if there are any. */
+  async #endSegment(isFull: boolean): Promise<void> {
+    const size = this.#entriesBytes;
+    const entries = this.#takeEntries();
+    const last = entries.at(-1);
+    if (last === undefined) return;
+    const before = this.#end;
+    const { clusterId } = this.#headNow();
+    const bytes = new Uint8Array(size);
+    bytes.set(encodeSegmentHeader({ before, clusterId, instanceId: NO_INSTANCE }));
+    let at = SEGMENT_HEADER_BYTES;
+    for (const { frame } of entries) {
+      bytes.set(frame, at);
+      at += paddedLength(frame.length);
+    }
+    const file = await this.#upload(storeFile((before.index + 1) as LogIndex), bytes, {
+      end: pointAfter(last),
+      // Otherwise each later backup would get the compacted entry, and read the log again.
+      isFull: isFull || entries.some(isCompacted),
+      hasTopics: entries.some(hasTopicRecords),
+      compacts: entries.some(makesCompacted),
+    });
+    const length = this.#files.push(file);
+    if (length - this.#noted >= Math.max(NOTED_FILES_MIN, length / 8)) await this.#note();
   }
 
   /** Resolves when the upload has begun, which waits while too many others are in progress. */
-  async #upload(
-    name: string,
-    content: Uint8Array,
-    end: LogPoint,
-    isFull: boolean,
-  ): Promise<BucketFile> {
+  async #upload(name: string, content: Uint8Array, facts: FileFacts): Promise<BucketFile> {
     const { bucket, now } = this.#options;
     const key = bucket.keys?.first ?? null;
     const bytes = key === null ? content : encrypted(key, name, content);
     const sha256 = createHash("sha256").update(bytes).digest("hex");
     const object = `${FILES_PREFIX}${name}-${sha256.slice(0, 16)}`;
     const stored = this.#stored.get(object);
-    const isStored = stored?.bytes === bytes.length && now() - stored.writtenMs < BACKUP_MS_MAX;
+    const isStored =
+      stored?.bytes === bytes.length &&
+      (this.#kept.has(object) || now() - stored.writtenMs < BACKUP_MS_MAX);
     if (!isStored) {
       while (this.#uploads.size >= UPLOADS_MAX) await Promise.race(this.#uploads);
       const upload = bucket.store.put(object, bytes).then(() => {
@@ -254,7 +357,7 @@ class BackupRun {
       upload.catch(() => undefined);
       this.#uploads.add(upload);
     }
-    return { name, object, bytes: bytes.length, sha256, keyId: key?.id ?? null, end, isFull };
+    return { name, object, bytes: bytes.length, sha256, keyId: key?.id ?? null, ...facts };
   }
 
   #check({ end, files, startOffset, nodeName }: BucketBackup): void {
@@ -281,13 +384,14 @@ class BackupRun {
       cairn: this.#options.version,
       time: new Date(this.#timeMs).toISOString(),
       ...{ founding, clusterId, nodeName: node, address, term, hasMachine, startOffset },
-      end: this.#files.at(-1)?.end ?? LOG_START,
+      end: this.#end,
       files: this.#files,
     };
   }
 }
 
 const isSegment = ({ name }: BucketFile) => name.endsWith(".store");
+const isCompacted = (entry: Entry) => entry.isCompacted === true;
 
 function isSame(one: BucketFile["end"], other: BucketFile["end"]): boolean {
   return (

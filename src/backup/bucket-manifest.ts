@@ -41,6 +41,10 @@ const file = z.object({
   end: point,
   /** A later backup continues after it. The last segment of a backup is usually not full. */
   isFull: z.boolean(),
+  /** It has records of a topic besides the default one. Absent in backups of earlier releases. */
+  hasTopics: z.boolean().optional(),
+  /** It has a compacted topic, or an entry that makes one. Absent as `hasTopics` is. */
+  compacts: z.boolean().optional(),
 });
 
 const backup = z.object({

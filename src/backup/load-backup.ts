@@ -1,6 +1,9 @@
 // Loads the newest backup into the directory of a node that joins its cluster with an empty log, so
 // that the leader sends only the rest. The node keeps its own identity, term and vote: this is the
 // log that the leader would have sent, from another place.
+//
+// If a topic is compacted, the node loads only the entries before the first record of a topic. The
+// members may have removed the deletion of a key since the backup. Then the leader cannot send it.
 
 import { randomBytes } from "node:crypto";
 import { open, readdir } from "node:fs/promises";
@@ -8,7 +11,7 @@ import path from "node:path";
 import { FileDisk } from "../adapters/disk/file-disk.ts";
 import { readFully } from "../adapters/disk/file-transfer.ts";
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
-import { FRAME_HEADER_BYTES } from "../base/entry.ts";
+import { FRAME_HEADER_BYTES, type LogPoint, pointAfter } from "../base/entry.ts";
 import type { Founding } from "../base/founding.ts";
 import type { LogIndex, NodeId, Term } from "../base/ids.ts";
 import { decodeUtf8 } from "../base/utf8.ts";
@@ -19,7 +22,7 @@ import { SEGMENT_HEADER_BYTES } from "../log/segment-header.ts";
 import { BackupCheck } from "../offline/backup-check.ts";
 import { BACKUP_MANIFEST_FILE, decodeBackupManifest } from "../offline/backup-manifest.ts";
 import { OfflineLog, offlineOptions } from "../offline/offline-log.ts";
-import type { BackupContent } from "../service/backup-files.ts";
+import { type BackupContent, hasTopicRecords } from "../service/backup-files.ts";
 import type { BackupBucket } from "./backup-bucket.ts";
 import type { BucketBackup } from "./bucket-manifest.ts";
 import { bucketSource, chosenBackup } from "./bucket-source.ts";
@@ -50,11 +53,18 @@ export interface EmptyNode {
   readonly founding: Founding;
 }
 
+export interface LoadedBackup {
+  /** When the backup began. */
+  readonly time: string;
+  /** The position after the last entry that was loaded. */
+  readonly end: LogPoint;
+}
+
 /**
  * Rejects if the backup is of another cluster, damaged or out of reach. The log then has the
  * entries that were verified before, and the node can continue with them.
  */
-export async function loadBackup(bucket: BackupBucket, node: EmptyNode): Promise<BucketBackup> {
+export async function loadBackup(bucket: BackupBucket, node: EmptyNode): Promise<LoadedBackup> {
   const backup = await chosenBackup(bucket, null);
   const { directory, nodeName, clusterId, founding } = node;
   if (backup.founding !== founding.id) {
@@ -68,16 +78,21 @@ export async function loadBackup(bucket: BackupBucket, node: EmptyNode): Promise
     if (opened.end.index > 0) throw new CommandError(`${directory}: the log is not empty`);
     const hardState = hardStateUpTo(opened.hardState, backup.end.term as Term);
     await log.write({ hardState, founding, truncateFrom: null, entries: [] });
-    await fill(log, bucket, backup);
+    const end = await fill(log, bucket, backup);
     // After an error it is not closed: the next opening recovers it as after a crash.
     await log.close();
+    return { time: backup.time, end };
   } finally {
     await disk.close();
   }
-  return backup;
 }
 
-async function fill(log: OfflineLog, bucket: BackupBucket, backup: BucketBackup): Promise<void> {
+async function fill(
+  log: OfflineLog,
+  bucket: BackupBucket,
+  backup: BucketBackup,
+): Promise<LogPoint> {
+  const mayCompact = backup.files.some(({ compacts }) => compacts !== false);
   const check = new BackupCheck(null);
   let hasEntries = false;
   for await (const { name, bytes } of bucketSource(bucket, backup).files) {
@@ -85,7 +100,15 @@ async function fill(log: OfflineLog, bucket: BackupBucket, backup: BucketBackup)
       check.end(decodeBackupManifest(decodeUtf8(bytes) ?? ""));
       continue;
     }
+    const before = check.point;
     const content = check.file(name, bytes);
+    if (mayCompact && content.kind === "entries" && content.entries.some(hasTopicRecords)) {
+      const entries = content.entries.slice(0, content.entries.findIndex(hasTopicRecords));
+      const last = entries.at(-1);
+      if (last === undefined) return before;
+      await write(log, { kind: "entries", entries }, check);
+      return pointAfter(last);
+    }
     hasEntries = content.kind === "entries";
     await write(log, content, check);
   }
@@ -93,6 +116,7 @@ async function fill(log: OfflineLog, bucket: BackupBucket, backup: BucketBackup)
   if (hasEntries && !backup.hasMachine) {
     log.checkpoint({ at: check.point, state: check.state.encodeCommitted() });
   }
+  return check.point;
 }
 
 async function write(log: OfflineLog, content: BackupContent, check: BackupCheck): Promise<void> {

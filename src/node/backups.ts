@@ -7,7 +7,7 @@
 //   3. each request gets the next part, and the pin moves on to the entries after it
 //
 // A trim that is committed meanwhile applies to all readers at once, but this member keeps the
-// files until the backup has them.
+// files until the backup has them. It removes no records from its entries either (cleaning.ts).
 
 import type { BackupBase, BackupPart, ClientRequest } from "../base/client-requests.ts";
 import { instanceOf } from "../base/cluster-members.ts";
@@ -41,6 +41,7 @@ const BUSY_RETRY_MS = 1000;
 export const DISK_FULL =
   "the member's disk is full, and had no room for the files that the backup needs";
 export const LOG_REPLACED = "the member fell behind, and its log was replaced by a snapshot";
+export const ENTRY_REPAIRED = "a corrupt entry was repaired, and its copy may lack records";
 
 type ReadBackup = Extract<ClientRequest, { kind: "read-backup" }>;
 

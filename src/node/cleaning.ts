@@ -141,6 +141,8 @@ export class Cleaning {
       this.#passesBefore = null;
       this.#rest(now);
     } else if (this.#replica.isCleaning) this.#pause(now);
+    // A backup would lose records that were trimmed or replaced only after its last entry.
+    else if (this.#replica.isPinned) this.#next = after(now, this.#slice);
     else {
       const startOf = state.topics.startsAsOf(at);
       const { latest: compaction } = this.#compacting;

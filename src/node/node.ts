@@ -38,10 +38,11 @@ import { AppendSender } from "./append-sender.ts";
 import { Appends } from "./appends.ts";
 import { Applier, type MachineFailed } from "./applier.ts";
 import { Background } from "./background.ts";
-import { Backups, DISK_FULL, LOG_REPLACED } from "./backups.ts";
+import { Backups, DISK_FULL, ENTRY_REPAIRED, LOG_REPLACED } from "./backups.ts";
 import { Cleaning } from "./cleaning.ts";
 import { Clocks } from "./clocks.ts";
 import { type ClusterInfo, describeClusterInfo } from "./cluster-info.ts";
+import { hasCompactedEntry } from "./compacted-entries.ts";
 import { ConsumerGroups } from "./consumer-groups.ts";
 import { CrashPointWatch } from "./crash-point-watch.ts";
 import { Fetches } from "./fetches.ts";
@@ -354,6 +355,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
       if (this.#isRivalOfLeader(from)) return;
       this.#rememberCluster(from);
     }
+    if (hasCompactedEntry(payload)) this.#reads.refuseBackups();
     if (payload.kind === "raft") {
       if (payload.message.kind === "append-reply") {
         const { membership } = this.#replica.state;
@@ -370,6 +372,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
       const fault = this.#protection.frameReceived(now, from, payload.message);
       if (fault !== null) this.#links.dropped(now, from, fault);
       else if (payload.message.kind === "frame-reply") this.#cleaning.refilled(now);
+      if (hasCompactedEntry(payload)) this.#backups.giveUp(ENTRY_REPAIRED);
     } else if (payload.kind === "refill") {
       this.#protection.entriesReceived(now, from, payload.message);
     } else if (payload.kind === "compacted") this.#cleaning.received(from, payload.message);

@@ -102,6 +102,17 @@ export class Reads {
     return takeAll(this.#confirmed);
   }
 
+  /**
+   * A peer has sent a compacted entry. Its records may have been removed because of entries after
+   * the index that a backup waits for. That backup would have neither them nor what replaces them.
+   */
+  refuseBackups(): void {
+    const waiting = [...this.#waiting].filter(([, { of }]) => of === "backup").map(([id]) => id);
+    for (const requestId of [...waiting, ...this.takeConfirmed()]) {
+      this.#refuse(requestId, { code: "not-serving", state: "mending" });
+    }
+  }
+
   /** True when a backup was about to begin; it is answered as cancelled. */
   maybeCancel(requestId: RequestId): boolean {
     if (this.#waiting.get(requestId)?.of !== "backup") return false;

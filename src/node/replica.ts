@@ -212,6 +212,7 @@ export class Replica {
   #logTimeSince = 0 as Instant;
   /** The last entry that a leader has reported as committed since the start. */
   #leaderCommit = NO_INDEX;
+  #isPinned = false;
 
   constructor(
     options: NodeOptions,
@@ -430,7 +431,13 @@ export class Replica {
 
   /** Keeps the files of entries from `from` on, also when they are trimmed; null releases them. */
   pin(from: LogIndex | null): void {
+    this.#isPinned = from !== null;
     this.stepLog(this.#now, { kind: "pin", from });
+  }
+
+  /** Whether a backup is reading the log. */
+  get isPinned(): boolean {
+    return this.#isPinned;
   }
 
   proposeMembership(now: Instant, target: MembershipTarget, then: Then<Verdict>): void {

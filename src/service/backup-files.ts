@@ -8,7 +8,15 @@
 import { type FrozenBytes, viewOf } from "../base/bytes.ts";
 import type { BackupBase, BackupPart } from "../base/client-requests.ts";
 import { crc32c } from "../base/crc32c.ts";
-import { brokenLink, type Entry, LOG_START, type LogPoint, pointAfter } from "../base/entry.ts";
+import {
+  brokenLink,
+  type Entry,
+  type EntryHead,
+  isEmptied,
+  LOG_START,
+  type LogPoint,
+  pointAfter,
+} from "../base/entry.ts";
 import type { LogIndex } from "../base/ids.ts";
 import type { BackupFile } from "../base/rpc-messages.ts";
 import { type Checkpoint, decodeCheckpoint, encodeCheckpointHeader } from "../log/checkpoint.ts";
@@ -45,6 +53,17 @@ export interface KnownBackup {
 }
 
 export const NOTHING_KNOWN: KnownBackup = { baseIndex: 0 as LogIndex, lastIndex: 0 as LogIndex };
+
+/** Whether the entry has records of a topic, which members may remove from it later. */
+export function hasTopicRecords(entry: EntryHead): boolean {
+  return entry.kind === "topic-records" && !isEmptied(entry);
+}
+
+/** Whether the entry creates a compacted topic, or makes a topic compacted. */
+export function makesCompacted({ control }: EntryHead): boolean {
+  if (control?.kind !== "topic" || control.change.kind === "delete") return false;
+  return (control.change.settings.cleanup ?? "delete") !== "delete";
+}
 
 /** Turns the parts of a backup from the node into files. */
 export class BackupWriter {

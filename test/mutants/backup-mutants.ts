@@ -1,4 +1,4 @@
-// Bugs of backups, in src/node/backups.ts and in the part of src/log that keeps their files.
+// Bugs of backups, in src/backup, src/node and the part of src/log that keeps their files.
 
 import type { Mutant } from "./mutant.ts";
 
@@ -56,5 +56,59 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     find: "{ from, lastIndex: cut.index, bytesMax }",
     replace: "{ from, lastIndex: this.#replica.state.committed.index, bytesMax }",
     knownSeed: 6,
+  },
+  {
+    name: "backup-keeps-deleted-key",
+    breaks: "A backup reuses a segment with a key whose deletion the node has removed.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/backup/compacted-topics.test.ts"] },
+    file: "src/backup/bucket-backup.ts",
+    find: "if (entries.some(isCompacted) && this.#files.some(mayBeStale)) {",
+    replace: "if (false) {",
+  },
+  {
+    name: "backup-trusts-earlier-release",
+    breaks: "A backup reuses the segments of a release that could miss a deletion.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/backup/compacted-topics.test.ts"] },
+    file: "src/backup/bucket-backup.ts",
+    find: "this.#goBackTo(({ hasTopics }) => hasTopics === undefined);",
+    replace: "",
+  },
+  {
+    name: "backup-moves-segment-ends",
+    breaks: "A segment that has shrunk makes a backup upload all later ones again.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/backup/compacted-topics.test.ts"] },
+    file: "src/backup/bucket-backup.ts",
+    find: " || this.#ends.has(entry.index);",
+    replace: ";",
+  },
+  {
+    name: "backup-reads-again-each-time",
+    breaks: "After a compaction, each backup reads the log again until its last segment is full.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/backup/compacted-topics.test.ts"] },
+    file: "src/backup/bucket-backup.ts",
+    find: "isFull: isFull || entries.some(isCompacted),",
+    replace: "isFull,",
+  },
+  {
+    name: "cleaning-during-backup",
+    breaks: "A backup lacks records that were replaced or deleted only after its end.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/backup/compacted-topics.test.ts"] },
+    file: "src/node/cleaning.ts",
+    find: "else if (this.#replica.isPinned)",
+    replace: "else if (false)",
+  },
+  {
+    name: "empty-node-loads-compacted-topic",
+    breaks: "An empty node loads keys from a backup whose deletions the members may have removed.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/backup/compacted-topics.test.ts"] },
+    file: "src/backup/load-backup.ts",
+    find: "backup.files.some(({ compacts }) => compacts !== false);",
+    replace: "false;",
   },
 ];

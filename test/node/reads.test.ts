@@ -97,3 +97,17 @@ test("a read whose index is never reached here ends at its deadline", () => {
   const fault = { code: "deadline-exceeded" };
   expect(answers()).toEqual([{ kind: "fault", requestId, fault }]);
 });
+
+test("a compacted entry from a peer refuses the backups that have not begun, and no read", () => {
+  const reads = asked(1000);
+  const [waiting, confirmed] = [8, 9] as [RequestId, RequestId];
+  for (const id of [waiting, confirmed]) {
+    reads.request(at(100), { kind: "begin-backup", requestId: id, within: 1000 as Micros });
+  }
+  raft.indexes[2]?.then({ kind: "ready", readId: 0, readIndex: index(10) }, at(100));
+  reads.committed(index(10), end);
+  reads.refuseBackups();
+  const fault = { code: "not-serving", state: "mending" };
+  expect(answers()).toMatchObject([waiting, confirmed].map((id) => ({ requestId: id, fault })));
+  expect(reads.takeConfirmed()).toEqual([]);
+});

@@ -1,0 +1,297 @@
+// A backup has the keys that the node had at one moment, whatever the node removes from its log
+// before or meanwhile. The node is a real one on the simulator's clock and disk.
+
+import { mkdirSync } from "node:fs";
+import path from "node:path";
+import { beforeEach, describe, expect, test } from "vitest";
+import { messagesOf } from "../../src/agent/agent-backups.ts";
+import { BackupBucket } from "../../src/backup/backup-bucket.ts";
+import { takeBackup } from "../../src/backup/bucket-backup.ts";
+import { type BucketBackup, encodeObject } from "../../src/backup/bucket-manifest.ts";
+import { bucketSource, chosenBackup } from "../../src/backup/bucket-source.ts";
+import { loadBackup } from "../../src/backup/load-backup.ts";
+import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
+import { controlDraft } from "../../src/base/control.ts";
+import { bodyOf, type Draft, type Entry, isEmptied } from "../../src/base/entry.ts";
+import type { Founding } from "../../src/base/founding.ts";
+import { millis, type NodeId, type RequestId, type WallMs } from "../../src/base/ids.ts";
+import { decodeBatch, draftOf } from "../../src/base/record-batch.ts";
+import { TOPIC_SETTINGS, type TopicChange } from "../../src/base/topics.ts";
+import { decodeUtf8, encodeUtf8 } from "../../src/base/utf8.ts";
+import { BackupCheck } from "../../src/offline/backup-check.ts";
+import { BACKUP_MANIFEST_FILE } from "../../src/offline/backup-manifest.ts";
+import { BackupRequests } from "../../src/service/backup-requests.ts";
+import { temporaryFolder } from "../cli/temporary.ts";
+import { runAlone } from "../node/lone-node.ts";
+import { MemoryStore } from "./memory-store.ts";
+
+const NOW = 5 as WallMs;
+const SEGMENT_BYTES = 3000;
+/** So large that its segment has room for more entries without it. */
+const APPLE = "2".repeat(1200);
+const folder = temporaryFolder();
+
+let node: ReturnType<typeof runAlone>;
+let store: MemoryStore;
+let bucket: BackupBucket;
+/** The last entry that the bucket had, for each stream that was opened. */
+let streams: number[];
+let serial = 0;
+
+beforeEach(() => {
+  const logSizes = { compactRecordsMin: 1, readBytesMax: 1024 };
+  node = runAlone({ options: { segmentBytesMax: 4096, cleanAfter: millis(100), logSizes } });
+  store = new MemoryStore();
+  bucket = new BackupBucket(store, null);
+  streams = [];
+});
+
+const wait = (ms: number) => node.timeline.advanceTo(node.timeline.now + millis(ms));
+
+function ask(request: object): Answer {
+  const requestId = ++serial as RequestId;
+  node.host.offer({ ...request, requestId } as ClientRequest);
+  for (;;) {
+    const answer = node.answers.find((found) => found.requestId === requestId);
+    if (answer !== undefined) return answer;
+    wait(1);
+  }
+}
+
+function append(draft: Draft, place = {}): void {
+  // With such small segments, the node refuses an append while a digest is not committed.
+  wait(5);
+  const answer = ask({ kind: "append", draft, expectedEndOffset: null, ...place });
+  expect(answer.kind === "fault" ? answer.fault : null).toBeNull();
+}
+
+const change = (what: TopicChange) => append(controlDraft({ kind: "topic", change: what }, NOW));
+
+function create(cleanup: "compact" | "delete" = "compact"): void {
+  const settings = { ...TOPIC_SETTINGS, cleanup, tombstoneMs: 100 };
+  change({ kind: "create", name: "prices", partitions: 1, settings });
+}
+
+/** An empty value deletes the key. */
+function put(key: string, value: string): void {
+  const draft = draftOf([{ key: encodeUtf8(key), value: encodeUtf8(value) }], NOW);
+  append(draft, { topic: { name: "prices", partition: 0 } });
+}
+
+/** Fills segments with records of the default topic. */
+function fill(count = 20): void {
+  for (let n = 0; n < count; n++) append(draftOf([{ value: new Uint8Array(400) }], NOW));
+}
+
+/** The first key stays, so that the node cannot simply trim the partition. */
+function begin(cleanup?: "compact" | "delete"): void {
+  fill();
+  create(cleanup);
+  put("fig", "1");
+  fill();
+  put("apple", APPLE);
+  fill();
+}
+
+/** Gives the node time to remove the record, and then its deletion. */
+function deleteApple(): void {
+  put("apple", "");
+  for (const value of ["3", "4", "5"]) {
+    put("pear", value);
+    fill();
+    wait(2000);
+  }
+}
+
+/** `atFile` is called after each file of a stream, with their number so far. */
+function take(atFile: (files: number, name: string) => void = () => undefined) {
+  const release = (requestId: RequestId) => void node.host.offer({ kind: "cancel", requestId });
+  const asked = { status: () => node.host.status(), release };
+  const requests = new BackupRequests(
+    { ...asked, ask: async (_: unknown, request: object) => ask(request) },
+    { refusal: () => null },
+    millis(1000),
+    SEGMENT_BYTES,
+  );
+  let files = 0;
+  streams = [];
+  return takeBackup({
+    bucket,
+    version: "0.1.0",
+    open: async function* (known) {
+      streams.push(known.lastIndex);
+      for await (const message of messagesOf(requests, known)) {
+        yield message;
+        if (message.kind === "file") atFile(++files, message.file.name);
+      }
+    },
+    mayContinue: (error) => String(error).includes("broken off"),
+    now: () => store.nowMs,
+    random: () => String(++serial).padStart(8, "0"),
+    segmentBytes: SEGMENT_BYTES,
+  });
+}
+
+async function restoredEntries(): Promise<Entry[]> {
+  const check = new BackupCheck(null);
+  const entries: Entry[] = [];
+  const { files } = bucketSource(bucket, await chosenBackup(bucket, null));
+  for await (const { name, bytes } of files) {
+    const content = name === BACKUP_MANIFEST_FILE ? null : check.file(name, bytes);
+    if (content?.kind === "entries") entries.push(...content.entries);
+  }
+  return entries;
+}
+
+/** What a reader of the topic gets from the newest backup. */
+async function restoredKeys(): Promise<Record<string, string>> {
+  const values = new Map<string, string>();
+  for (const entry of await restoredEntries()) {
+    if (entry.partition === undefined || isEmptied(entry)) continue;
+    for (const { key, value } of decodeBatch(bodyOf(entry)) ?? []) {
+      values.set(decodeUtf8(key ?? new Uint8Array()) ?? "", decodeUtf8(value) ?? "");
+    }
+  }
+  return Object.fromEntries([...values].filter(([, value]) => value !== ""));
+}
+
+/** Writes a manifest as the releases did that knew nothing of the topics in a file. */
+async function asOfEarlierRelease(key: string, backup: BucketBackup): Promise<void> {
+  const files = backup.files.map(({ hasTopics: _, compacts: __, ...file }) => file);
+  await store.put(key, Buffer.from(encodeObject({ ...backup, files }, null)));
+}
+
+describe("a deletion that comes and goes", () => {
+  test("between two backups is not missed, and only changed segments are uploaded", async () => {
+    begin();
+    const first = await take();
+    expect(await restoredKeys()).toEqual({ fig: "1", apple: APPLE });
+    deleteApple();
+    store.nowMs += 48 * 3_600_000;
+    const { backup, files } = await take();
+    expect(await restoredKeys()).toEqual({ fig: "1", pear: "5" });
+    const objects = new Set(backup.files.map(({ object }) => object));
+    const replaced = first.backup.files.filter((file) => file.isFull && !objects.has(file.object));
+    expect(replaced).toHaveLength(1);
+    const kept = first.backup.files.filter(({ object }) => objects.has(object));
+    expect(files).toBe(backup.files.length - kept.length);
+    // The segments before the first record of a topic are not read again.
+    expect(streams).toHaveLength(2);
+    expect(streams[1]).toBeGreaterThan(10);
+  });
+
+  test("while a backup is interrupted is not missed", async () => {
+    begin();
+    fill();
+    let isBroken = false;
+    await take((files) => {
+      if (isBroken || files < 10) return;
+      isBroken = true;
+      // The node ends the backup of a silent client.
+      wait(61_000);
+      deleteApple();
+      throw new Error("broken off");
+    });
+    expect(await restoredKeys()).toEqual({ fig: "1", pear: "5" });
+  });
+
+  test("is found in the backups of an earlier release that has missed it", async () => {
+    begin();
+    const before = await take();
+    deleteApple();
+    const { key, backup } = await take();
+    const stale = before.backup.files.filter(({ isFull }) => isFull);
+    const files = [...stale, ...backup.files.slice(stale.length)];
+    await asOfEarlierRelease(key, { ...backup, files });
+    expect(await restoredKeys()).toHaveProperty("apple");
+    expect((await take()).files).toBe(0);
+    expect(await restoredKeys()).toEqual({ fig: "1", pear: "5" });
+  });
+});
+
+test("the log is read again once after a compaction, and not by each later backup", async () => {
+  begin();
+  await take();
+  // These entries fill a segment of the node, but not one of the backup once they are compacted.
+  for (const letter of "abcd") put("pear", letter.repeat(1500));
+  put("pear", "3");
+  wait(2000);
+  await take();
+  expect(streams).toHaveLength(2);
+  expect((await take()).files).toBe(0);
+  expect(streams).toHaveLength(1);
+});
+
+test("a backup gives up if it is broken off each time that it reads the log again", async () => {
+  begin();
+  const { commitIndex } = node.host.status();
+  deleteApple();
+  const breaks = (_: number, name: string) => {
+    if (Number.parseInt(name, 10) > commitIndex - 15) throw new Error("broken off");
+  };
+  await expect(take(breaks)).rejects.toThrow("broken off");
+});
+
+describe("while a backup is read, the node keeps", () => {
+  /** Makes the log longer than what the node reads ahead. */
+  function beginLate(cleanup?: "compact" | "delete"): void {
+    fill(600);
+    begin(cleanup);
+  }
+
+  test("a record that is replaced after its end", async () => {
+    beginLate();
+    await take((files) => files === 1 && deleteApple());
+    expect(await restoredKeys()).toEqual({ fig: "1", apple: APPLE });
+    wait(5000);
+    await take();
+    expect(await restoredKeys()).toEqual({ fig: "1", pear: "5" });
+  });
+
+  test("the records of a topic that is deleted after its end", async () => {
+    beginLate("delete");
+    const large = "x".repeat(1500);
+    put("plum", large);
+    fill();
+    await take((files) => {
+      if (files !== 1) return;
+      change({ kind: "delete", name: "prices" });
+      fill();
+      wait(2000);
+    });
+    expect(await restoredKeys()).toEqual({ fig: "1", apple: APPLE, plum: large });
+  });
+});
+
+describe("an empty node", () => {
+  async function load(): Promise<number> {
+    const directory = path.join(folder, `n${++serial}`);
+    mkdirSync(directory);
+    const { founding, clusterId } = node.host.status();
+    const empty = { directory, nodeName: "b" as NodeId, clusterId, founding: founding as Founding };
+    return (await loadBackup(bucket, empty)).end.index;
+  }
+
+  const beforeTopics = async () =>
+    (await restoredEntries()).findIndex(({ partition }) => partition !== undefined);
+
+  test("loads no record of a topic if one is compacted: its deletion may be gone", async () => {
+    begin("delete");
+    change({
+      kind: "configure",
+      name: "prices",
+      partitions: null,
+      settings: { cleanup: "compact" },
+    });
+    await take();
+    expect(await load()).toBe(await beforeTopics());
+  });
+
+  test("loads other topics, unless the backup does not say whether one is compacted", async () => {
+    begin("delete");
+    const { key, backup } = await take();
+    expect(await load()).toBe(backup.end.index);
+    await asOfEarlierRelease(key, backup);
+    expect(await load()).toBe(await beforeTopics());
+  });
+});
