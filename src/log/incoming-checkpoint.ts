@@ -225,9 +225,9 @@ export class IncomingCheckpoint {
   }
 
   /**
-   * Performs an operation that needs room. The reserve may be used up. Then the index files that
-   * are still in memory give way: no trim frees segments that no checkpoint covers, so only this
-   * checkpoint can make room.
+   * Performs an operation that needs room. If the reserve is used up, it deletes the files of
+   * indexes that are still in memory. A trim frees only segments that a checkpoint covers, so the
+   * disk stays full without this checkpoint.
    */
   *#withAllRoom(operation: Operation): Flow<void> {
     const { space, segments, checkpoints } = this.#parts;

@@ -82,8 +82,8 @@ export class Clocks {
   }
 
   /**
-   * Other clocks count from now on. A member reports its clock while it is a learner, and steady
-   * clocks cause no later report that would count. A new voter does not confirm a leap.
+   * Takes the median again, with the clocks of the new voters. They have reported them as learners,
+   * and a report that shows no change is ignored. A new voter does not confirm a leap.
    */
   votersChanged(now: Instant, membership: Membership): void {
     this.#believe(now, membership, this.#witnesses > 0);
