@@ -209,11 +209,12 @@ describe("a deletion that comes and goes", () => {
   });
 });
 
-test("the log is read again once after a compaction, and not by each later backup", async () => {
+// The number of records decides how full the last segment is.
+test.each([3, 4, 5, 6])("one backup reads again after a compaction: %i", async (puts) => {
   begin();
-  await take();
+  while ((await take()).backup.files.at(-1)?.isFull !== true) fill(1);
   // These entries fill a segment of the node, but not one of the backup once they are compacted.
-  for (const letter of "abcd") put("pear", letter.repeat(1500));
+  for (let n = 0; n < puts; n++) put("pear", "x".repeat(1500));
   put("pear", "3");
   wait(2000);
   await take();
