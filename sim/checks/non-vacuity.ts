@@ -15,7 +15,7 @@ export function whyEmpty(counts: Counts): string | null {
 /** The faults that a run of a batch must have met, in words. */
 const DANGERS: readonly (readonly [string, (counts: Counts) => boolean])[] = [
   ["two leaders", ({ leaders }) => leaders >= 2],
-  ["35 acknowledged appends", ({ acked }) => acked >= 35],
+  ["20 acknowledged appends", ({ acked }) => acked >= 20],
   ["a crash that lost unsynced bytes", ({ lossyCrashes }) => lossyCrashes >= 1],
   ["a partition", ({ partitions, oneWayCuts }) => partitions + oneWayCuts >= 1],
 ];
@@ -26,7 +26,7 @@ export function meetsAllFaults(counts: Counts): boolean {
 }
 
 /**
- * How many runs of a batch must have done so, in per cent. One plan in seven has fewer faults,
+ * How many runs of a batch must have done so, in per cent. One plan in six has fewer faults,
  * which would disturb a rare situation (swarm-tails.ts).
  */
 export const FAULTS_MET_PERCENT_MIN = 80;

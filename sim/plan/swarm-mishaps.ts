@@ -204,7 +204,11 @@ export function drawFocusedMishaps(
     if (!certain.has(make) && !own.chance(in32, 32 * RARER)) return [];
     return make(own, nodes, drawInstant(own, spanMs, false), healAtMs);
   });
-  return mishaps.map(shortened).sort((a, b) => a.atMs - b.atMs);
+  // Not every crash loses unsynced data, and a run should do that at least once.
+  const early = drawCrashMidWrite(prng, nodes, QUIET_MS + prng.below(spanMs >> 1));
+  return [...mishaps, ...early.map((crash) => ({ ...crash, downMs: 20 }))]
+    .map(shortened)
+    .sort((a, b) => a.atMs - b.atMs);
 }
 
 function shortened(mishap: MishapDraft): MishapDraft {

@@ -89,7 +89,12 @@ function drawLostTail(
     operations.push({ kind: "promote-member", ...change, atMs: cutAtMs + 2500 });
   }
   const forMs = prng.pick([700, 700, 1500]);
-  return { operations, mishaps: [{ kind: "partition", side: ["leader"], atMs: cutAtMs, forMs }] };
+  const mishaps: MishapDraft[] = [{ kind: "partition", side: ["leader"], atMs: cutAtMs, forMs }];
+  if (prng.chance(1, 4)) {
+    const how = prng.pick(["process", "power"] as const);
+    mishaps.push({ kind: "crash-at-moment", moment: "truncation", how, atMs: cutAtMs, downMs: 20 });
+  }
+  return { operations, mishaps };
 }
 
 /** A follower returns after many appends, and its disk takes only some of what it missed. */

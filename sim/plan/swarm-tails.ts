@@ -6,6 +6,7 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 import type { PlanDraft } from "./plan.ts";
+import type { Focus } from "./swarm-focus.ts";
 
 type OperationDraft = PlanDraft["operations"][number];
 type MishapDraft = PlanDraft["mishaps"][number];
@@ -21,6 +22,7 @@ interface Rest {
   readonly founders: number;
   readonly nodes: number;
   readonly options: PlanDraft["options"];
+  readonly focus: Focus;
 }
 
 /** Clients and operators of these situations. */
@@ -58,10 +60,10 @@ const SMALL_SEGMENTS = {
 /** These parts of a plan, and in a few plans such a situation before them. */
 export function withTails(
   prng: Prng,
-  { founders, nodes, options }: Rest,
+  { founders, nodes, options, focus }: Rest,
   parts: Parts,
 ): Parts & Pick<PlanDraft, "options" | "network"> {
-  const isTail = prng.chance(1, 12);
+  const isTail = prng.chance(1, focus === "consensus" ? 5 : 16);
   const own = prng.fork("other situations");
   if (!isTail && !own.chance(1, 16)) return { options, ...parts };
   // Retention by age is checked, so no operator may trim then.

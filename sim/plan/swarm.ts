@@ -161,7 +161,7 @@ function drawFocused(root: Prng, outline: Outline, focus: Subject): Contents {
     ...situations.operations,
     ...storage.operations,
   ];
-  const frame = { founders, nodes, healAtMs, options };
+  const frame = { founders, nodes, healAtMs, options, focus };
   const events = withTurns(root.fork("turns"), frame, { operations, mishaps });
   return withTails(root.fork("log end"), frame, events);
 }

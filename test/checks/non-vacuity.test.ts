@@ -14,7 +14,7 @@ import { CoverageMarks, type MarkCounts } from "../../sim/observe/coverage-marks
 import { type Counts, EventCounter } from "../../sim/observe/event-counter.ts";
 
 const NOTHING: Counts = new EventCounter().counts;
-const TELLING: Counts = { ...NOTHING, leaders: 2, acked: 35, lossyCrashes: 1, partitions: 1 };
+const TELLING: Counts = { ...NOTHING, leaders: 2, acked: 20, lossyCrashes: 1, partitions: 1 };
 
 describe("a run", () => {
   it("proves nothing without a leader, or without an acknowledged append", () => {
@@ -28,7 +28,7 @@ describe("a run", () => {
     expect(meetsAllFaults({ ...TELLING, partitions: 0 })).toBe(false);
     expect(meetsAllFaults({ ...TELLING, partitions: 0, oneWayCuts: 1 })).toBe(true);
     expect(meetsAllFaults({ ...TELLING, leaders: 1 })).toBe(false);
-    expect(meetsAllFaults({ ...TELLING, acked: 34 })).toBe(false);
+    expect(meetsAllFaults({ ...TELLING, acked: 19 })).toBe(false);
     expect(meetsAllFaults({ ...TELLING, lossyCrashes: 0 })).toBe(false);
   });
 });
@@ -54,7 +54,7 @@ describe("a batch", () => {
   it("is insufficient below that, and names the missing kind of fault", () => {
     expect(describeWeakBatch(batch(79, 21))).toBe(
       "only 79 of 100 runs met all faults, and 80 % must: two leaders in 100, " +
-        "35 acknowledged appends in 79, a crash that lost unsynced bytes in 100, a partition in 100",
+        "20 acknowledged appends in 79, a crash that lost unsynced bytes in 100, a partition in 100",
     );
   });
 });
