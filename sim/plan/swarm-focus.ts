@@ -1,6 +1,6 @@
 // The focus and the size of a plan. The focus of a default plan is the subject whose features and
-// faults it nearly always has; seeds take turns. Most plans have few other faults, because a cluster
-// that is down most of the time compacts nothing and completes no change of members.
+// faults it nearly always has; seeds take turns. Most plans have few other faults: a cluster that
+// is down most of the time compacts nothing and completes no change of members.
 
 import type { Prng } from "../../src/base/prng.ts";
 
@@ -24,7 +24,7 @@ type Range = readonly [number, number];
 /** How much there is in a plan, which decides how long its run takes. */
 export interface Size {
   readonly nodes: readonly number[];
-  /** Long enough for a fault, its consequences and the next one, and short enough for many seeds. */
+  /** Long enough for a fault, its effects and the next one, and short enough for many seeds. */
   readonly healMs: Range;
   /** The shortest election timeout. */
   readonly electionMs: readonly number[];
@@ -97,7 +97,7 @@ const LARGE: Size = {
   changes: [17, 20],
 };
 
-/** Plans with topics take longest. So large plans take their turn, and the other seeds are quick. */
+/** Plans with topics take longest. Large plans take their turn, so other seeds are quick. */
 export function sizeOf(prng: Prng, focus: Focus): Size {
   if (focus === null) return USUAL_SIZE;
   return focus === "topics" && prng.chance(1, 6) ? LARGE : FOCUSED_SIZES[focus];
