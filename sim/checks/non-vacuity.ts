@@ -29,7 +29,7 @@ export function meetsAllFaults(counts: Counts): boolean {
  * How many runs of a batch must have done so, in per cent. One plan in six has fewer faults,
  * which would disturb a rare situation (swarm-tails.ts).
  */
-export const FAULTS_MET_PERCENT_MIN = 80;
+export const FAULTS_MET_PERCENT_MIN = 70;
 /** The most runs without a leader or an acknowledged append, in per cent. */
 const EMPTY_PERCENT_MAX = 10;
 

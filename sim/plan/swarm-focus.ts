@@ -36,6 +36,8 @@ export interface Size {
   /** How often a client appends in one burst, and the time between two appends. */
   readonly burst: Range;
   readonly everyMs: readonly number[];
+  /** The bursts whose appends have a producer. The others may be appended twice. */
+  readonly producers: Share;
   /** The plans with topics, and with changes of members. */
   readonly topics: Share;
   readonly changes: Share;
@@ -54,6 +56,7 @@ export const USUAL_SIZE: Size = {
   readersMax: 3,
   burst: [20, 80],
   everyMs: [30, 100, 200, 400],
+  producers: [4, 5],
   topics: [2, 5],
   changes: [2, 5],
   stormy: [1, 1],
@@ -70,6 +73,7 @@ const SMALL: Size = {
   readersMax: 1,
   burst: [6, 16],
   everyMs: [30, 100, 200],
+  producers: [1, 2],
   topics: [0, 1],
   changes: [1, 6],
   stormy: [1, 6],

@@ -195,6 +195,13 @@ function drawHinderedSnapshots(prng: Prng, { founders }: Rest): Parts {
   const atMs = BEGIN_MS;
   const full = { kind: "disk-error", error: "full", failPerMille: 1000, restartMs: 20 } as const;
   const slow = { kind: "slow-disk", files: ".incoming", times: prng.pick([300, 1000]) } as const;
+  const crash = {
+    kind: "crash-at-moment",
+    moment: "install",
+    how: "power",
+    atMs,
+    downMs: 20,
+  } as const;
   return {
     operations: [
       { kind: "append", client: WRITER, atMs, times: 38, everyMs: 50, bytes: 1400 },
@@ -206,6 +213,7 @@ function drawHinderedSnapshots(prng: Prng, { founders }: Rest): Parts {
       { ...full, node, files: ".checkpoint.tmp", atMs, forMs: 1100 },
       { kind: "partition", side: [node], atMs: atMs + 500, forMs: 600 },
       { ...slow, node, atMs: atMs + 1100, forMs: 1000 },
+      ...(prng.chance(1, 3) ? [{ ...crash, nth: prng.between(1, 12) }] : []),
     ],
   };
 }

@@ -439,7 +439,7 @@ function drawBursts(prng: Prng, client: number, healAtMs: number, size: Size): O
       records,
       // Larger batches would fill several segments each, and take most of the time.
       bytes: Math.min(bytes, Math.floor(BATCH_BYTES_MAX / records)),
-      producer: prng.chance(4, 5),
+      producer: prng.chance(...size.producers),
       guarded: prng.chance(1, 8),
       gap: prng.fork(`gap ${burst}`).chance(1, 6),
       repeated: prng.fork(`repeated ${burst}`).chance(1, 2),

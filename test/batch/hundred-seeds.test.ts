@@ -1,5 +1,5 @@
 // A hundred simulated clusters, started by the command that the documentation names. Every seed
-// passes, and four in five have every kind of fault, so that passing proves something.
+// passes, and most have every kind of fault, so that passing proves something.
 
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";

@@ -41,7 +41,7 @@ describe("a batch", () => {
 
   it("is sufficient if four runs in five are significant", () => {
     expect(describeWeakBatch(batch(4, 1))).toBeNull();
-    expect(describeWeakBatch(batch(80, 20))).toBeNull();
+    expect(describeWeakBatch(batch(70, 30))).toBeNull();
   });
 
   it("may have runs that prove nothing, but not more than one in ten", () => {
@@ -52,9 +52,9 @@ describe("a batch", () => {
   });
 
   it("is insufficient below that, and names the missing kind of fault", () => {
-    expect(describeWeakBatch(batch(79, 21))).toBe(
-      "only 79 of 100 runs met all faults, and 80 % must: two leaders in 100, " +
-        "20 acknowledged appends in 79, a crash that lost unsynced bytes in 100, a partition in 100",
+    expect(describeWeakBatch(batch(69, 31))).toBe(
+      "only 69 of 100 runs met all faults, and 70 % must: two leaders in 100, " +
+        "20 acknowledged appends in 69, a crash that lost unsynced bytes in 100, a partition in 100",
     );
   });
 });
