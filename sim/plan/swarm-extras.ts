@@ -23,7 +23,9 @@ export function withExtras(prng: Prng, plan: Plan, focus: Focus): Plan {
   const members = mayHaveGroups && group.chance(1, 10) ? drawDefaultGroup(group) : [];
   const extended: Plan = {
     ...plan,
-    ...(prng.fork("machine").chance(focus === "consensus" ? 2 : 6, 8) ? { hasMachine: true } : {}),
+    ...(prng.fork("machine").chance(focus === "storage" || focus === "topics" ? 3 : 1, 4)
+      ? { hasMachine: true }
+      : {}),
     ...(prng.fork("empty groups").chance(1, 2) ? { groupsEmptyFirst: true } : {}),
     mishaps: [
       ...withBackups(prng.fork("backups"), plan.mishaps),

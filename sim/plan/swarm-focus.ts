@@ -4,7 +4,7 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 
-const SUBJECTS = ["consensus", "storage", "topics"] as const;
+const SUBJECTS = ["faults", "storage", "topics", "consensus"] as const;
 export type Subject = (typeof SUBJECTS)[number];
 
 /** Null in other profiles than `swarm`. */
@@ -36,13 +36,16 @@ export interface Size {
   /** How often a client appends in one burst, and the time between two appends. */
   readonly burst: Range;
   readonly everyMs: readonly number[];
+  /** How many appends a streaming client has in flight. */
+  readonly batches: readonly number[];
   /** The bursts whose appends have a producer. The others may be appended twice. */
   readonly producers: Share;
   /** The plans with topics, and with changes of members. */
   readonly topics: Share;
   readonly changes: Share;
-  /** The plans with many faults of all kinds, and those whose network may always lose messages. */
-  readonly stormy: Share;
+  /** Whether there are many faults of all kinds. */
+  readonly isStormy: boolean;
+  /** The plans whose network may lose messages all the time. */
   readonly lossy: Share;
 }
 
@@ -56,10 +59,11 @@ export const USUAL_SIZE: Size = {
   readersMax: 3,
   burst: [20, 80],
   everyMs: [30, 100, 200, 400],
+  batches: [10, 40, 256],
   producers: [4, 5],
   topics: [2, 5],
   changes: [2, 5],
-  stormy: [1, 1],
+  isStormy: true,
   lossy: [1, 1],
 };
 
@@ -73,15 +77,26 @@ const SMALL: Size = {
   readersMax: 1,
   burst: [6, 16],
   everyMs: [30, 100, 200],
+  batches: [10, 40],
   producers: [1, 2],
   topics: [0, 1],
   changes: [1, 6],
-  stormy: [1, 6],
+  isStormy: false,
   lossy: [1, 4],
 };
 
 const FOCUSED_SIZES: Readonly<Record<Subject, Size>> = {
-  consensus: { ...SMALL, nodes: [3, 3, 3, 3, 5], changes: [5, 6], stormy: [1, 3], lossy: [1, 2] },
+  consensus: { ...SMALL, nodes: [3, 3, 3, 3, 5], changes: [5, 6], lossy: [1, 2] },
+  faults: {
+    ...SMALL,
+    nodes: [3, 3, 3, 5],
+    healMs: [7000, 9000],
+    writers: [3, 4],
+    burst: [10, 30],
+    producers: [4, 5],
+    isStormy: true,
+    lossy: [1, 1],
+  },
   storage: SMALL,
   topics: {
     ...SMALL,

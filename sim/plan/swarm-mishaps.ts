@@ -158,6 +158,7 @@ export function drawMishaps(
 
 /** A plan with this focus has two of these kinds. */
 const TYPICAL: Readonly<Record<Subject, readonly MishapMaker[]>> = {
+  faults: MISHAPS.map(({ make }) => make),
   consensus: [
     drawOneWay,
     drawPairs,

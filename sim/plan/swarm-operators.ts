@@ -27,7 +27,9 @@ export function drawMaintenance(
   healAtMs: number,
   focus: Focus,
 ): { options: PlanDraft["options"]; operations: OperationDraft[] } {
-  const why = prng.pick(TRIMMED_BY[focus === null || focus === "topics" ? "others" : focus]);
+  const why = prng.pick(
+    TRIMMED_BY[focus === "consensus" || focus === "storage" ? focus : "others"],
+  );
   if (why === "nobody") return { options: {}, operations: [] };
   const segmentBytesMax = prng.pick([3072, 4096, 8192]);
   const options = { segmentBytesMax, preallocateBytes: prng.pick([0, 512, 4096]) };

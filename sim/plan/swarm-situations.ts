@@ -47,7 +47,7 @@ export function drawSituations(prng: Prng, cluster: Cluster, healAtMs: number): 
   const parts: Situations[] = [];
   const [cut, full, move] = [prng.fork("lost tail"), prng.fork("full"), prng.fork("move")];
   const drawAtMs = (own: Prng) => 2000 + own.below(healAtMs - 5000);
-  if (cut.chance(focus === "storage" ? 2 : 3, 4))
+  if (cut.chance(focus === "consensus" || focus === "topics" ? 3 : 2, 4))
     parts.push(drawLostTail(cut, cluster, drawAtMs(cut)));
   if (full.chance(focus === "storage" ? 4 : 1, 8))
     parts.push(drawFullCatchUp(full, nodes, drawAtMs(full)));

@@ -88,7 +88,7 @@ export function drawLogSizes(prng: Prng, { segmentBytesMax = 65_536 }: Options):
 
 /** The mishaps that are returned include those of `rest`. */
 export function drawStorage(prng: Prng, rest: Rest): Parts {
-  const often = rest.focus === "consensus" ? 1 : 2;
+  const often = rest.focus === "storage" || rest.focus === "topics" ? 2 : 1;
   const maybe = (name: string, oneIn: number, draw: (own: Prng, rest: Rest) => Parts) => {
     const own = prng.fork(name);
     return own.chance(often, oneIn) ? [draw(own, rest)] : [];

@@ -137,7 +137,7 @@ function drawFocused(root: Prng, outline: Outline, focus: Subject): Contents {
     ...drawLogSizes(root.fork("log sizes"), outline.options),
   };
   const random = [
-    ...(root.fork("stormy").chance(...size.stormy)
+    ...(size.isStormy
       ? drawMishaps(root.fork("mishaps"), nodes, healAtMs, "swarm")
       : drawFocusedMishaps(root.fork("mishaps"), nodes, healAtMs, focus)),
     ...drawRestarts(root.fork("restarts"), founders, healAtMs),
@@ -169,6 +169,8 @@ function drawFocused(root: Prng, outline: Outline, focus: Subject): Contents {
 /** What comes after all other faults and operations. */
 function withLastParts(root: Prng, plan: Plan, focus: Focus): Plan {
   const extras = withExtras(root.fork("extras"), plan, focus);
+  // These plans are about the faults before, so they stay short.
+  if (focus === "faults") return withFinalChanges(root.fork("final changes"), extras);
   const extended = withOverlaps(root.fork("overlaps"), extras, focus);
   // One of the two is enough for a quick plan.
   const isComplete = extended !== extras && focus !== "topics";
@@ -386,7 +388,7 @@ function drawOperations(
   operations.push(
     ...drawConsumers(prng.fork("consumers"), nodes, healAtMs, client, size.readersMax),
   );
-  operations.push(...drawStreams(prng.fork("pipeline"), healAtMs));
+  operations.push(...drawStreams(prng.fork("pipeline"), healAtMs, size));
   return operations;
 }
 
@@ -408,13 +410,13 @@ function withSomebodyPatient(operations: readonly OperationDraft[]): readonly Op
 const STREAMING_CLIENT = 255;
 
 /** In some plans a client has many appends in flight. */
-function drawStreams(prng: Prng, healAtMs: number): OperationDraft[] {
+function drawStreams(prng: Prng, healAtMs: number, size: Size): OperationDraft[] {
   if (!prng.chance(1, 8)) return [];
   return [0, 1, 2].map((third) => ({
     kind: "append-stream",
     client: STREAMING_CLIENT,
     atMs: 700 + prng.below(500) + third * Math.floor((healAtMs - 1500) / 3),
-    batches: prng.pick([10, 40, 256]),
+    batches: prng.pick(size.batches),
     records: prng.pick([1, 1, 3]),
   }));
 }
