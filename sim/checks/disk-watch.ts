@@ -327,9 +327,11 @@ export class DiskWatch {
     return this.#wholeSlots()[0]?.state ?? null;
   }
 
-  /** The durable entries, even if a truncation is removing them. */
+  /** The durable entries, also those behind lost files, even if a truncation is removing them. */
   *certainHeads(): Generator<EntryHead> {
-    for (const { head } of this.entries()) if (head.index <= this.#certainIndex) yield head;
+    for (const { head } of this.entries()) {
+      if (head.index <= this.#certainIndex || this.#isBehindLoss(head.index)) yield head;
+    }
   }
 
   /** An operation failed, and may be partly done. */

@@ -455,6 +455,21 @@ it("has the checkpoint that covers lost files (seed 1300508)", () => {
   expect([kept(1), kept(8), kept(9), kept(10)]).toEqual([3, 3, 4, null]);
 });
 
+it("lists the durable entries behind lost files, which a node owes if it cuts them", () => {
+  const bench = new Bench();
+  bench.begin();
+  bench.append(SEGMENT_HEADER_BYTES, first(1, 3, 0));
+  bench.sync(STORE);
+  const at = pointAfter(entry(9, 4));
+  const certain = () => [...bench.watch.certainHeads()].map(({ index }) => index);
+  bench.beginStore(at, first(10, 5, 4));
+  // Without a checkpoint the log cannot open behind the loss.
+  expect(certain()).toEqual([1]);
+  bench.checkpoint(at);
+  bench.do({ kind: "sync-dir" });
+  expect(certain()).toEqual([1, 10]);
+});
+
 it("still has a corrupt entry after its file was cut short behind it", () => {
   const bench = new Bench();
   bench.begin();
