@@ -423,6 +423,7 @@ export class Checkers implements Observer {
 
   noticed(node: Computer, notice: Notice): void {
     this.#incompleteLogs?.noticed(node.name, notice);
+    this.#freedSpace?.noticed(node, notice, this.#parts().stage.now);
     if (!notice.what.startsWith("peer-")) this.#memory?.lookSoon(node);
     const { what, facts } = notice;
     if (what === "backup-began") this.#backingUp.add(node.name);

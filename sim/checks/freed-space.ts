@@ -5,6 +5,7 @@ import { freeze } from "../../src/base/bytes.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import { type Entry, isEmptied } from "../../src/base/entry.ts";
 import { type Instant, type LogIndex, millis, NO_INDEX } from "../../src/base/ids.ts";
+import type { Notice } from "../../src/base/notice.ts";
 import { baseOfStore, indexOfCheckpoint, indexOfInstall } from "../../src/log/file-names.ts";
 import type { Computer } from "../observe/observer.ts";
 import type { CommittedLog } from "./committed-log.ts";
@@ -36,6 +37,8 @@ interface Life {
   activeAt: Instant;
   /** What a disk refuses is tried again only after the next trim. */
   hasFailed: boolean;
+  /** A node removes no records while it gives a backup, and waits a minute for a silent client. */
+  isBackingUp: boolean;
 }
 
 export class FreedSpace {
@@ -73,6 +76,13 @@ export class FreedSpace {
     }
   }
 
+  noticed(node: Computer, { what }: Pick<Notice, "what">, now: Instant): void {
+    if (what !== "backup-began" && what !== "backup-ended") return;
+    const life = this.#lifeOf(node, now);
+    life.isBackingUp = what === "backup-began";
+    life.activeAt = now;
+  }
+
   /** Nodes that were paused go on now. */
   healed(now: Instant): void {
     for (const life of this.#lives.values()) life.activeAt = now;
@@ -80,11 +90,11 @@ export class FreedSpace {
 
   /** At the end of a run: a node that is at rest and keeps what it should have freed. */
   findKept(now: Instant): Finding | null {
-    for (const [node, { life, trim, activeAt, hasFailed }] of this.#lives) {
+    for (const [node, { life, trim, activeAt, hasFailed, isBackingUp }] of this.#lives) {
       const { name, host, disk } = node;
       if (trim === null || life !== node.life || hasFailed || node.isOutside) continue;
       if (now - activeAt < QUIET_MICROS || disk.isBusy || disk.isDamaged || disk.hasLied) continue;
-      if (host?.status().state !== "serving") continue;
+      if (isBackingUp || host?.status().state !== "serving") continue;
       const kept =
         host.log().cleanPasses > trim.passes
           ? this.#findDead(node, trim.checkpointIndex)
@@ -142,7 +152,7 @@ export class FreedSpace {
     const known = this.#lives.get(node);
     if (known?.life === node.life) return known;
     const begun = { commitIndex: null, checkpointIndex: NO_INDEX, trim: null, hasFailed: false };
-    const life: Life = { life: node.life, activeAt: now, ...begun };
+    const life: Life = { life: node.life, activeAt: now, isBackingUp: false, ...begun };
     this.#lives.set(node, life);
     return life;
   }

@@ -100,7 +100,8 @@ test("a node reports no more of a snapshot than it has written", () => {
   }
 });
 
-test("a node cleans its log after a topic with records is deleted", () => {
+/** The node has committed the deletion of a topic with records, at time 0. */
+function afterDeletion(): FreedSpace {
   const control = { kind: "topic", change: { kind: "delete", name: "a" } };
   const committed = { at: () => ({ control }) } as unknown as CommittedLog;
   const topics = { topicAt: () => ({ partitions: [{ batches: [{}] }] }) } as unknown as TopicModel;
@@ -108,6 +109,20 @@ test("a node cleans its log after a topic with records is deleted", () => {
   checker.afterTurn(node, 0 as Instant);
   raft.commitIndex = 1;
   checker.afterTurn(node, 0 as Instant);
+  return checker;
+}
+
+test("a node need not clean its log during a backup, but must after it", () => {
+  const checker = afterDeletion();
+  checker.noticed(node, { what: "backup-began" }, 0 as Instant);
+  expect(checker.findKept(2_000_000 as Instant)).toBeNull();
+  checker.noticed(node, { what: "backup-ended" }, 2_000_000 as Instant);
+  expect(checker.findKept(2_500_000 as Instant)).toBeNull();
+  expect(checker.findKept(4_000_000 as Instant)?.property).toBe("space-freed");
+});
+
+test("a node cleans its log after a topic with records is deleted", () => {
+  const checker = afterDeletion();
   expect(checker.findKept(500_000 as Instant)).toBeNull();
   expect(checker.findKept(2_000_000 as Instant)?.property).toBe("space-freed");
   cleanPasses = 1;
