@@ -19,6 +19,11 @@ type Step =
 
 /** A slow sync can still make an attempt fail. */
 const RETRY_MICROS = 100_000;
+/**
+ * The time in which the leader sees the links of a killed node close. Before that it would add the
+ * old instance again, and then rightly refuse the new one.
+ */
+const CLOSING_MICROS = 500_000;
 
 export class FinalChanges {
   readonly #context: ClientContext;
@@ -44,10 +49,10 @@ export class FinalChanges {
     const { path, timeline, target } = this.#context;
     if (step.kind === "empty") {
       const computer = target(step.place);
-      computer.replaceDisk(new Map(), null);
+      computer.replaceDisk(new Map(), null, "process");
       computer.maybeStart();
       this.#steps.shift();
-      timeline.after(RETRY_MICROS, () => this.#ask());
+      timeline.after(CLOSING_MICROS, () => this.#ask());
       return;
     }
     const make: RequestMaker = (requestId) =>

@@ -362,10 +362,11 @@ export class SimComputer extends SimServer implements Computer {
 
   /**
    * Cuts the power and replaces the disk: by an empty one, or by its own state of `ageMs` before.
+   * With `how` "process" the node is killed first, so its peers notice at once that it is gone.
    */
-  replaceDisk(image: DiskImage, ageMs: number | null): void {
+  replaceDisk(image: DiskImage, ageMs: number | null, how: CrashKind = "power"): void {
     const { observers } = this.#parts;
-    if (this.#host !== null) this.#unplug("power");
+    if (this.#host !== null) this.#unplug(how);
     const loss = this.disk.crash("power");
     this.disk.replace(image);
     this.#keptGossip = { remembered: null };
