@@ -120,7 +120,14 @@ export class PartitionReader {
 
   /** If the log changes meanwhile, the result is invalid, and the caller repeats the read. */
   *read(request: PartitionRequest): Flow<PartitionAnswer> {
-    const { from, lastIndex, bytesMax } = request;
+    for (;;) {
+      const answer = yield* this.#attempt(request);
+      if (answer !== "outdated") return answer;
+    }
+  }
+
+  /** "outdated": it has found nothing, but may have missed entries (see `#isOutdated`). */
+  *#attempt({ from, lastIndex, bytesMax }: PartitionRequest): Flow<PartitionAnswer | "outdated"> {
     const { resident, segments } = this.#parts;
     const last = Math.min(lastIndex, this.#parts.end().index) as LogIndex;
     const first = yield* this.#firstIndex(from, last);
@@ -140,7 +147,7 @@ export class PartitionReader {
     const collected = place === null ? NOTHING : yield* this.#collect(search, place);
     if (collected === "missing") return collected;
     const isOutdated = this.#isOutdated(search);
-    if (isOutdated && collected.found.length === 0) return yield* this.read(request);
+    if (isOutdated && collected.found.length === 0) return "outdated";
     const onDisk = collected.found.filter(({ index }) => index < resident.firstIndex);
     const inMemory = collected.found.slice(onDisk.length).map(({ index }) => resident.at(index));
     if (collected.isAll && !isOutdated) this.#addUnwritten(search, collected.found, inMemory);

@@ -330,7 +330,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     breaks: "A read finds nothing if its first entry leaves the memory while it searches the disk.",
     ...foundByReads,
     file: "src/log/partition-reader.ts",
-    find: "if (isOutdated && collected.found.length === 0) return yield* this.read(request);",
+    find: 'if (isOutdated && collected.found.length === 0) return "outdated";',
     replace: "",
   },
   {
