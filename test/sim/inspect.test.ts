@@ -65,6 +65,15 @@ describe("a run that is stopped", () => {
     expect(atOnce.nodes.some(({ files }) => files.some((file) => file.unsafeBytes > 0))).toBe(true);
   });
 
+  test("shows the disk of each node when two clusters use the same names", () => {
+    const operations = [{ kind: "append", client: 2, atMs: 1000, times: 9, everyMs: 10 }] as const;
+    const second = { nodes: 3, sameNames: true, operations: [...operations] };
+    const { nodes } = inspectRun(planOf({ ...PLAN, nodes: 6, second }), 1450);
+    const certain = nodes.map(({ certainIndex }) => certainIndex);
+    expect(certain).toEqual(nodes.map(({ log }) => log?.durableIndex));
+    expect(certain[3]).toBeGreaterThan(certain[0] ?? 0);
+  });
+
   test("shows the end if it ended before", () => {
     const text = describeInspection(inspectRun(PLAN, 3_600_000));
     expect(text[1]).toBe("the run had ended before: pass");
