@@ -7,6 +7,7 @@ import { CountingMachines } from "./checks/counting-machine.ts";
 import { DiscoveryWatch } from "./checks/discovery-watch.ts";
 import { checkersFor } from "./checks/founding-checkers.ts";
 import { FullAdmission, mayFillDisks } from "./checks/full-admission.ts";
+import { FullLeaders } from "./checks/full-leaders.ts";
 import { LeftoverFiles } from "./checks/leftover-files.ts";
 import { LeftoverWork } from "./checks/leftover-work.ts";
 import { LoneClocks } from "./checks/lone-clocks.ts";
@@ -14,6 +15,7 @@ import { LostFiles } from "./checks/lost-files.ts";
 import { LostMajority, mayLoseMajority } from "./checks/lost-majority.ts";
 import { whyEmpty } from "./checks/non-vacuity.ts";
 import { OpenRequests } from "./checks/open-requests.ts";
+import { RecoveryTargets } from "./checks/recovery-targets.ts";
 import { RefusalReasons } from "./checks/refusal-reasons.ts";
 import { ReportedDamage } from "./checks/reported-damage.ts";
 import { ReportedProgress } from "./checks/reported-progress.ts";
@@ -88,16 +90,18 @@ export function runPlan<M extends StateMachine>(
     const discovery = plan.discovery === null ? [] : [new DiscoveryWatch()];
     const limitMs = leastRetentionMs(plan);
     const losesFiles = plan.mishaps.some(({ kind }) => kind === "lose-file");
+    const hasRot = plan.mishaps.some(({ kind }) => kind === "bit-rot");
     const all = [
       ...discovery,
       ...(losesFiles && plan.bounded ? [new LostFiles()] : []),
       ...(mayLoseMajority(plan) ? [new LostMajority()] : []),
       ...(limitMs === null ? [] : [new RetentionWatch(limitMs - clockErrorMs(plan))]),
+      ...(losesFiles || hasRot ? [new RecoveryTargets()] : []),
       new OpenRequests(),
       new CompletedChanges(),
       new RefusalReasons(),
       new LoneClocks(),
-      ...(mayFillDisks(plan) ? [new FullAdmission()] : []),
+      ...(mayFillDisks(plan) ? [new FullAdmission(), new FullLeaders()] : []),
       ...(plan.bounded ? [new LeftoverWork()] : []),
       ...(plan.bounded ? [new LeftoverFiles(), new ReportedDamage(), new ReportedProgress()] : []),
       tally,

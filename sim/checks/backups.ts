@@ -46,7 +46,7 @@ export function checkBackups(calls: readonly Call[], context: BackupContext): Fi
     if (call.outcome !== "ok" || facts?.kind !== "backup") continue;
     const what = brokenCopy(facts, context.committed) ?? missing(call, facts, calls);
     if (what !== null) return found(call, what);
-    restore(facts, context);
+    if (facts.skippedTo === undefined) restore(facts, context);
   }
   return null;
 }
@@ -58,10 +58,11 @@ function brokenCopy(facts: BackupFacts, committed: readonly EntryHead[]): string
   const at = base?.at ?? LOG_START;
   const before = at.index === 0 ? LOG_START : pointOf(committed, at.index);
   if (!isSame(at, before)) return `its base is at ${describe(at)}, the log has ${describe(before)}`;
-  const last = at.index + heads.length;
+  const start = facts.skippedTo ?? at.index;
+  const last = start + heads.length;
   if (last !== cut.index) return `it ends at index ${last} and should end at index ${cut.index}`;
   for (const [nth, head] of heads.entries()) {
-    const own = committed[at.index + nth];
+    const own = committed[start + nth];
     if (own === undefined) return `it contains index ${head.index}, where nothing is committed`;
     if (!isSameHead(own, head)) {
       return `it has ${printOf(head)}, the committed log ${printOf(own)}`;

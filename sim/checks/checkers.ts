@@ -23,6 +23,7 @@ import { PLAIN_VALUES, type RecordValues } from "../clients/sim-record.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import { type BackupContext, checkBackups } from "./backups.ts";
 import { Bounds } from "./bounds.ts";
+import { ClassicGroups } from "./classic-groups.ts";
 import { CommittedRecords } from "./committed-records.ts";
 import { copiesIn } from "./compacted-topics.ts";
 import { checkCursors } from "./cursors.ts";
@@ -52,6 +53,7 @@ import { checkBySearch } from "./porcupine.ts";
 import { PreVotes } from "./pre-votes.ts";
 import { Promises } from "./promises.ts";
 import { PromptLeaders } from "./prompt-leaders.ts";
+import { RefusedLogs } from "./refused-logs.ts";
 import { RepeatedSnapshots } from "./repeated-snapshots.ts";
 import { checkReplay } from "./replayed-state.ts";
 import { ReplicatedState } from "./replicated-state.ts";
@@ -112,9 +114,11 @@ export class Checkers implements Observer {
   #topicAnswers: TopicAnswers | null = null;
   #requestedTrims: RequestedTrims | null = null;
   #topicRetention: TopicRetention | null = null;
+  #refusedLogs: RefusedLogs | null = null;
   #freedSpace: FreedSpace | null = null;
   #groups: GroupModel | null = null;
   #groupMembers: GroupMembers | null = null;
+  #classicGroups: ClassicGroups | null = null;
   #groupProgress: GroupProgress | null = null;
   #leaps: DoubtedLeaps | null = null;
   #archive: CommittedRecords | null = null;
@@ -150,6 +154,7 @@ export class Checkers implements Observer {
     const meaning = new ReplicatedState(safety.committed, stage.plan.options.producersMax, report);
     const topics = new TopicModel(safety.committed, report);
     this.#topics = topics;
+    this.#refusedLogs = new RefusedLogs(topics, report);
     this.#freedSpace = new FreedSpace(safety.committed, topics);
     this.#requestedTrims = new RequestedTrims(topics, safety.committed);
     this.#topicRetention = new TopicRetention(topics, safety.committed, stage.plan);
@@ -178,6 +183,7 @@ export class Checkers implements Observer {
     const groups = new GroupAnswers(safety.committed, model, report);
     this.#groups = model;
     this.#groupMembers = new GroupMembers(model, topics, report);
+    this.#classicGroups = new ClassicGroups(model, report);
     this.#groupProgress = groupProgressFor(stage.plan, model, topics, report);
     this.#leaps = doubtedLeapsFor(stage.plan, safety.committed, report);
     const truth = { safety, meaning, topics: answers, groups };
@@ -250,6 +256,7 @@ export class Checkers implements Observer {
     if (node.life > 1 && !this.#down.has(node.name)) this.#wentDown(node);
     this.#down.delete(node.name);
     this.#rest?.nodeStarted(node);
+    this.#refusedLogs?.nodeStarted(node);
     this.#topicRetention?.nodeStarted(this.#parts().stage.now);
   }
 
@@ -444,6 +451,7 @@ export class Checkers implements Observer {
     this.#answers?.offered(node, request);
     this.#requestedTrims?.offered(request);
     this.#groupMembers?.offered(node, request, this.#parts().stage.now);
+    this.#classicGroups?.offered(node, request, this.#parts().stage.now);
     this.#groupProgress?.offered(node, request);
     const { stage } = this.#parts();
     this.#topicRetention?.offered(request, stage.now, () => votersOf(stage));
@@ -460,6 +468,10 @@ export class Checkers implements Observer {
     this.#needless?.worked(node);
     this.#silence?.answered(node, answer);
     this.#groupMembers?.answered(node, answer, this.#parts().stage.now);
+    this.#classicGroups?.answered(node, answer, this.#parts().stage.now);
+    this.#groupProgress?.answered(node, answer);
+    if (answer.kind === "fault" && answer.fault.code === "change-refused")
+      this.#refusedLogs?.refused(node, answer.fault.what, this.#parts().stage.now);
     const stoppedAt = node.raft === null ? node.host?.status().commitIndex : NO_INDEX;
     this.#parts().promises.answered(node.name, answer, stoppedAt);
     this.#answers?.answered(node, answer);
@@ -511,6 +523,7 @@ export class Checkers implements Observer {
       checkHistory(calls, log) ??
       checkSeeks(calls, heads, this.#meaning?.furthestStart ?? 0) ??
       checkBackups(calls, this.#backupContext(heads)) ??
+      this.#topicAnswers?.findWrongBackup(calls) ??
       checkCursors(calls, heads) ??
       checkFences(calls, ofDefaultTopic(heads), log) ??
       (this.#topics === null ? null : checkTopicAppends(calls, batches, this.#topics)) ??
@@ -544,6 +557,7 @@ export class Checkers implements Observer {
     safety.observe(node.name, node.life, raft);
     if (raft !== before) {
       this.#checkLatest(node, before, raft);
+      this.#refusedLogs?.changed(node, raft, this.#parts().stage.now);
       this.#topicRetention?.changed(raft, this.#parts().stage.now);
     }
     this.#checkStart(node, raft.commitIndex);

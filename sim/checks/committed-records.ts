@@ -1,10 +1,10 @@
 // Collects the committed records of a run for sim/checks/history.ts, including those that were
 // trimmed: they are remembered before their file is removed.
 
-import { type EntryHead, FRAME_HEADER_BYTES, recordCount } from "../../src/base/entry.ts";
+import { type EntryHead, recordCount } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
-import { decodeBatch } from "../../src/base/record-batch.ts";
 import type { RecordId } from "../clients/history.ts";
+import { recordsIn } from "../clients/sim-packing.ts";
 import { type RecordValues, recordIdOf } from "../clients/sim-record.ts";
 import { type ClientLog, MISSING } from "./client-log.ts";
 import type { CommittedLog } from "./committed-log.ts";
@@ -33,7 +33,8 @@ export class CommittedRecords {
     const { index, term, isCompacted } = head;
     if (isCompacted === true) return;
     if (recordCount(head) === 0 || this.#records.has(index)) return;
-    if (this.#committed.at(index)?.term === term) this.#records.set(index, this.#read(frame));
+    if (this.#committed.at(index)?.term === term)
+      this.#records.set(index, this.#read(frame, head.codec));
   }
 
   /**
@@ -64,7 +65,8 @@ export class CommittedRecords {
       const count = head === null ? 0 : recordCount(head);
       if (count === 0) continue;
       const frame = kept.get(index);
-      const own = frame === undefined ? this.#records.get(index) : this.#read(frame);
+      const own =
+        frame === undefined ? this.#records.get(index) : this.#read(frame, head?.codec ?? 0);
       batches.set(index, own ?? new Array<RecordId>(count).fill(MISSING));
     }
     return batches;
@@ -82,8 +84,8 @@ export class CommittedRecords {
     return { records, batchEnds };
   }
 
-  #read(frame: Uint8Array): RecordId[] {
-    const batch = decodeBatch(frame.subarray(FRAME_HEADER_BYTES)) ?? [];
+  #read(frame: Uint8Array, codec: number): RecordId[] {
+    const batch = recordsIn(frame, codec);
     return batch.map((view) => recordIdOf(this.#values, view) ?? UNREADABLE);
   }
 }

@@ -4,11 +4,11 @@
 
 import type { FrozenBytes } from "../../src/base/bytes.ts";
 import type { ClientRequest } from "../../src/base/client-requests.ts";
-import { bodyOf, type Entry, type EntryHead, FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
+import type { Entry, EntryHead } from "../../src/base/entry.ts";
 import { type Instant, type LogIndex, millis, type NodeId } from "../../src/base/ids.ts";
-import { decodeBatch } from "../../src/base/record-batch.ts";
 import { decodeFrame, FRAME_LIMITS } from "../../src/log/frame.ts";
 import { decodeMessage } from "../../src/node/wire.ts";
+import { recordsIn } from "../clients/sim-packing.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import { describePartition, type PartitionModel, type TopicBatch } from "./topic-model.ts";
 import type { Finding } from "./violation.ts";
@@ -78,7 +78,7 @@ export class CompactedTopics {
     if (request.kind !== "append" || request.topic === undefined) return;
     const { draft } = request;
     if (draft.kind !== "records" || this.#sent.has(draft.bodyCrc)) return;
-    const views = decodeBatch(draft.bytes.subarray(FRAME_HEADER_BYTES)) ?? [];
+    const views = recordsIn(draft.bytes, draft.codec);
     const records = views.map(({ key, value }) => {
       return key === null ? null : { key: key.join(), isDeletion: value.length === 0 };
     });
@@ -129,7 +129,7 @@ export class CompactedTopics {
     const { records, byKey } = this.#follow(partition);
     const present = new Set<number>();
     for (const entry of entries) {
-      for (const { offsetDelta, key } of decodeBatch(bodyOf(entry)) ?? []) {
+      for (const { offsetDelta, key } of recordsIn(entry.frame, entry.codec)) {
         const offset = (entry.partition?.offset ?? 0) + offsetDelta;
         const placed = records[offset];
         present.add(offset);
@@ -158,6 +158,44 @@ export class CompactedTopics {
     const later = partition.batches.find(({ offset }) => offset >= fetched.endOffset);
     const answered = Math.min(last, (later?.index ?? Number.POSITIVE_INFINITY) - 1);
     return returned(partition, byKey, all, answered, lastFor, isGone);
+  }
+
+  /**
+   * What is wrong with the records of a partition in a backup that ends with the entry `last`; null
+   * if it has the keys of that moment. Records before `from` do not count.
+   */
+  faultOfBackup(
+    partition: PartitionModel,
+    {
+      from,
+      endOffset,
+      last,
+      tombstoneMs,
+    }: Pick<Fetched, "from" | "endOffset" | "last" | "tombstoneMs">,
+    entries: readonly Entry[],
+  ): Pick<Finding, "property" | "facts"> | null {
+    const { records, byKey } = this.#follow(partition);
+    const present = new Set<number>();
+    for (const entry of entries) {
+      if (entry.partition?.id !== partition.id) continue;
+      const { offset } = entry.partition;
+      for (const { offsetDelta } of recordsIn(entry.frame, entry.codec))
+        if (offset + offsetDelta >= from) present.add(offset + offsetDelta);
+    }
+    for (let offset = from; offset < endOffset; offset++) {
+      if (present.has(offset) || this.#mayMiss(byKey, records[offset] ?? null, last, tombstoneMs))
+        continue;
+      const first = `nothing up to entry ${last} replaces offset ${offset} of ${describePartition(partition)}`;
+      return { property: "backup-whole", facts: [first, "a backup that ends there lacks it"] };
+    }
+    return returned(
+      partition,
+      byKey,
+      present,
+      last,
+      () => last,
+      () => false,
+    );
   }
 
   /** Whether a node may have no record from `from` to `endOffset`, by the rules for answers. */

@@ -160,8 +160,11 @@ export class GroupModel {
     versions.push({ index, value: { name: change.group, generation, offsets, timestamp } });
   }
 
-  #checkGeneration(head: EntryHead, last: Generation, { number, members }: Generation): void {
-    if (number <= last.number) {
+  #checkGeneration(head: EntryHead, last: Generation, next: Generation): void {
+    const { number, members, protocol } = next;
+    // A static member of the classic protocol restarts with a new id, and the others go on.
+    const isRestart = protocol !== null && namesIn(next) === namesIn(last);
+    if (number < last.number || (number === last.number && !isRestart)) {
       this.#found("group-owners", head, `the group was in generation ${last.number} already`);
     }
     const owned = members.flatMap(({ partitions }) => partitions);
@@ -172,7 +175,7 @@ export class GroupModel {
 
   #checkCommit(
     head: EntryHead,
-    { number, members }: Generation,
+    { number, members, protocol }: Generation,
     { by, offsets }: GroupCommit,
   ): void {
     if (by === null) {
@@ -180,7 +183,11 @@ export class GroupModel {
       return;
     }
     const owned = members.find(({ id }) => id === by.member)?.partitions ?? [];
-    const isOwner = offsets.every(({ partition }) => owned.includes(partition));
+    // The server does not know what members of the classic protocol own.
+    const isOwner =
+      protocol === null
+        ? offsets.every(({ partition }) => owned.includes(partition))
+        : members.some(({ id }) => id === by.member);
     if (by.generation === number && isOwner) return;
     const says = `${by.member} commits in generation ${by.generation}`;
     const has = `in generation ${number}, the last one, it owns ${owned.join(", ") || "nothing"}`;
@@ -190,6 +197,11 @@ export class GroupModel {
   #found(property: Property, head: EntryHead, second: string): void {
     this.#report({ property, facts: [printOf(head), second], node: null });
   }
+}
+
+function namesIn({ members }: Generation): string {
+  const names = members.map(({ id, instance }) => instance ?? id);
+  return names.sort().join();
 }
 
 export function hasExpired(

@@ -2,9 +2,10 @@
 // silent, and gives an owner to each partition that members want. The next request of a new member
 // would hide that it has forgotten to. Only time counts in which nothing hinders the leader.
 
-import type { ClientRequest } from "../../src/base/client-requests.ts";
+import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
+import type { Assigned } from "../../src/base/group-requests.ts";
 import type { Generation } from "../../src/base/groups.ts";
-import type { Instant, LogIndex } from "../../src/base/ids.ts";
+import type { Instant, LogIndex, RequestId } from "../../src/base/ids.ts";
 import type { Computer } from "../observe/observer.ts";
 import type { Plan } from "../plan/plan.ts";
 import type { GroupModel } from "./group-model.ts";
@@ -17,6 +18,11 @@ const PLANNING_MICROS = 900_000;
 const DRIFT_FACTOR = 1.2;
 /** A longer time between two turns of a leader is a pause of its process. */
 const TURN_GAP_MICROS_MAX = 70_000;
+/**
+ * In the classic protocol a silent member stays while its join waits, and is listed until the
+ * others have joined again or their sessions have ended.
+ */
+const CLASSIC_MICROS = 3_000_000;
 const LOOK_MICROS = 100_000;
 
 /** Times are sums of the microseconds in which this leader could work. */
@@ -28,6 +34,10 @@ interface Leadership {
   lookedAt: number;
   /** By the id of a member. */
   readonly heardAt: Map<string, number>;
+  /** The members whose heartbeats wait. */
+  readonly beating: Map<RequestId, string>;
+  /** The last answer to a heartbeat, by group and member. The log has no releases. */
+  readonly told: Map<string, Assigned>;
   /** By group, generation and partition. */
   unownedSince: Map<string, number>;
 }
@@ -62,6 +72,20 @@ export class GroupProgress {
     const leadership = this.#leaderships[place];
     const member = memberIn(request);
     if (member !== null) leadership?.heardAt.set(member, leadership.able);
+    if (request.kind === "group-member" && request.request.kind === "heartbeat")
+      leadership?.beating.set(
+        request.requestId,
+        `${request.request.group} ${request.request.member}`,
+      );
+  }
+
+  answered({ place }: Computer, answer: Answer): void {
+    const leadership = this.#leaderships[place];
+    const member = leadership?.beating.get(answer.requestId);
+    if (leadership === undefined || member === undefined) return;
+    leadership.beating.delete(answer.requestId);
+    if (answer.kind === "group-member" && answer.answer.kind === "assigned")
+      leadership.told.set(member, answer.answer);
   }
 
   afterTurn(node: Computer, now: Instant): void {
@@ -70,7 +94,8 @@ export class GroupProgress {
     let own = this.#leaderships[place];
     if (own?.life !== life || own.term !== raft.term) {
       const times = { lastTurnAt: now, able: 0, lookedAt: 0 };
-      own = { life, term: raft.term, ...times, heardAt: new Map(), unownedSince: new Map() };
+      const members = { heardAt: new Map(), beating: new Map(), told: new Map() };
+      own = { life, term: raft.term, ...times, ...members, unownedSince: new Map() };
       this.#leaderships[place] = own;
     }
     const gap = now - own.lastTurnAt;
@@ -90,12 +115,13 @@ export class GroupProgress {
     };
     const unownedSince = new Map<string, number>();
     for (const { name, generation } of this.#model.allAt(index)) {
+      const slack = PLANNING_MICROS + (generation.protocol === null ? 0 : CLASSIC_MICROS);
       for (const { id, sessionTimeoutMs } of generation.members) {
         const heardAt = own.heardAt.get(id) ?? 0;
-        const limit = sessionTimeoutMs * 1000 * DRIFT_FACTOR + PLANNING_MICROS;
+        const limit = sessionTimeoutMs * 1000 * DRIFT_FACTOR + slack;
         if (own.able - heardAt > limit) report(`${id} is silent, and stays in ${name}`, heardAt);
       }
-      for (const id of this.#unowned(generation, index)) {
+      for (const id of this.#unowned(name, generation, own, index)) {
         const what = `partition number ${id} has no owner in generation ${generation.number} of ${name}`;
         const since = own.unownedSince.get(what) ?? own.able;
         unownedSince.set(what, since);
@@ -105,9 +131,17 @@ export class GroupProgress {
     own.unownedSince = unownedSince;
   }
 
-  #unowned({ members, protocol }: Generation, index: LogIndex): number[] {
+  #unowned(
+    group: string,
+    { members, protocol, number }: Generation,
+    { told }: Leadership,
+    index: LogIndex,
+  ): number[] {
     if (protocol !== null) return [];
-    const owned = members.flatMap(({ partitions }) => partitions);
+    const owned = members.flatMap(({ id, partitions }) => {
+      const last = told.get(`${group} ${id}`);
+      return last?.generation === number ? last.partitions : partitions;
+    });
     const names = new Set(members.flatMap(({ topics }) => topics));
     const wanted = [...names].flatMap(
       (name) => this.#topics.topicAt(name, index)?.partitions ?? [],
@@ -118,7 +152,10 @@ export class GroupProgress {
 
 /** The member that shows by this request that it is alive. */
 function memberIn(request: ClientRequest): string | null {
-  if (request.kind === "group-member") return request.request.member;
+  if (request.kind === "group-member") {
+    const { request: asked } = request;
+    return asked.kind === "classic-join" ? asked.member || asked.newMember : asked.member;
+  }
   const control = request.kind === "append" ? request.draft.control : undefined;
   const change = control?.kind === "group" ? control.change : null;
   return change?.kind === "commit" ? (change.by?.member ?? null) : null;

@@ -22,6 +22,8 @@ interface Open {
   /** `Life.unsettled` at that time; -1 if the node was no settled leader. */
   readonly unsettled: number;
   readonly wasOpening: boolean;
+  /** `Life.failures` at that time. A read that rebuilds an index fails with its write. */
+  readonly failures: number;
 }
 
 /** One life of a node. */
@@ -31,7 +33,10 @@ interface Life {
   /** Counts the states of Raft in which it was no settled leader, or had a new term. */
   unsettled: number;
   term: number;
-  hasFailed: boolean;
+  /** The operations that its disk has refused. */
+  failures: number;
+  /** An operation other than a write or a sync has failed. */
+  hasFailedRead: boolean;
   hasSnapshot: boolean;
 }
 
@@ -47,7 +52,13 @@ export class RefusalReasons implements Observer {
   }
 
   nodeStarted({ place }: Computer): void {
-    const facts = { unsettled: 0, term: 0, hasFailed: false, hasSnapshot: false };
+    const facts = {
+      unsettled: 0,
+      term: 0,
+      failures: 0,
+      hasFailedRead: false,
+      hasSnapshot: false,
+    };
     this.#lives[place] = { open: new Map(), cancelled: new Set(), ...facts };
   }
 
@@ -63,7 +74,8 @@ export class RefusalReasons implements Observer {
     const life = this.#lives[place];
     if (life === undefined) return;
     if (result.kind === "failed") {
-      life.hasFailed = true;
+      life.failures++;
+      life.hasFailedRead ||= operation.kind !== "write-at" && operation.kind !== "sync";
       this.#mayLackRoom ||= result.code === "ENOSPC";
     } else if (operation.kind === "sync" && !life.hasSnapshot)
       life.hasSnapshot = indexOfIncoming(operation.file) !== null;
@@ -78,7 +90,8 @@ export class RefusalReasons implements Observer {
     }
     const unsettled = isSettled(raft) ? life.unsettled : -1;
     const offeredAt = this.#stage?.now ?? 0;
-    life.open.set(request.requestId, { request, offeredAt, unsettled, wasOpening: raft === null });
+    const known = { unsettled, wasOpening: raft === null, failures: life.failures };
+    life.open.set(request.requestId, { request, offeredAt, ...known });
   }
 
   answered(node: Computer, answer: Answer): void {
@@ -100,7 +113,7 @@ export class RefusalReasons implements Observer {
     const first = `${node.name} ends a backup: ${facts["why"]}`;
     if (facts["why"] === LOG_REPLACED && life?.hasSnapshot === false)
       this.#report(node, first, "it has received no snapshot");
-    if (facts["why"] === DISK_FULL && life?.hasFailed === false)
+    if (facts["why"] === DISK_FULL && life?.failures === 0)
       this.#report(node, first, "its disk has refused nothing");
   }
 
@@ -130,7 +143,10 @@ export class RefusalReasons implements Observer {
         return isCancelled ? null : "no client has cancelled it";
       }
       case "disk-failed":
-        return life.hasFailed ? null : "its disk has refused nothing";
+        // A node that cannot write still serves what is committed.
+        if (isPlainRead(request) && open.failures === life.failures && !life.hasFailedRead)
+          return "no read of its disk has failed";
+        return life.failures > 0 ? null : "its disk has refused nothing";
       case "disk-full":
         return this.#mayLackRoom ? null : "every disk has had room";
       default:
@@ -145,4 +161,9 @@ export class RefusalReasons implements Observer {
 
 function isSettled(raft: RaftStatus | null): boolean {
   return raft?.role === "leader" && raft.isVoter && raft.transferTo === null;
+}
+
+function isPlainRead(request: ClientRequest): boolean {
+  const { kind } = request;
+  return kind === "fetch" ? !request.wait : kind === "read-topics" || kind === "read-groups";
 }

@@ -4,9 +4,8 @@
 
 import { type FrozenBytes, freeze } from "../../src/base/bytes.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import { bodyOf, type Entry, isEmptied } from "../../src/base/entry.ts";
+import { type Entry, isEmptied } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId, PartitionId } from "../../src/base/ids.ts";
-import { decodeBatch } from "../../src/base/record-batch.ts";
 import { CHECKPOINT_HEADER_BYTES } from "../../src/log/checkpoint.ts";
 import { baseOfStore, incomingFile, indexOfIncoming } from "../../src/log/file-names.ts";
 import type { CompactionMessage } from "../../src/node/compaction-wire.ts";
@@ -14,6 +13,7 @@ import type { SnapshotMessage } from "../../src/node/snapshot-wire.ts";
 import { decodeMessage } from "../../src/node/wire.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
+import { recordsIn } from "../clients/sim-packing.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import { scanStore } from "./scanned-store.ts";
 import type { Property } from "./violation.ts";
@@ -163,7 +163,7 @@ export function findReplaced(entries: readonly Entry[], start: Start): string | 
   const offsets = new Map<string, number>();
   for (const entry of entries) {
     if (isEmptied(entry) || entry.index < start.index) continue;
-    for (const { key, offsetDelta } of decodeBatch(bodyOf(entry)) ?? []) {
+    for (const { key, offsetDelta } of recordsIn(entry.frame, entry.codec)) {
       const offset = (entry.partition?.offset ?? 0) + offsetDelta;
       if (key === null || offset < start.offset) continue;
       const older = offsets.get(key.join());

@@ -11,6 +11,7 @@ import type {
 import type { Entry, EntryHead } from "../../src/base/entry.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { Instant, LogIndex, NodeId, Offset } from "../../src/base/ids.ts";
+import type { Call } from "../clients/history.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import { CompactedTopics } from "./compacted-topics.ts";
 import { printOf } from "./lineage.ts";
@@ -23,7 +24,7 @@ import {
   type TopicVersion,
   valueAt,
 } from "./topic-model.ts";
-import type { Property, Report } from "./violation.ts";
+import type { Finding, Property, Report } from "./violation.ts";
 
 type RequestOf<Kind extends ClientRequest["kind"]> = Extract<ClientRequest, { kind: Kind }>;
 type AnswerOf<Kind extends Answer["kind"]> = Extract<Answer, { kind: Kind }>;
@@ -77,6 +78,26 @@ export class TopicAnswers {
   /** As `CompactedTopics.firstNeeded`. */
   firstNeeded(...of: Parameters<CompactedTopics["firstNeeded"]>): number | null {
     return this.#compacted.firstNeeded(...of);
+  }
+
+  /** Finds a backup that does not have the keys of a compacted topic as they were at its end. */
+  findWrongBackup(calls: readonly Call[]): Finding | null {
+    for (const { facts } of calls) {
+      if (facts?.kind !== "backup" || facts.skippedTo !== undefined) continue;
+      const { node, cut, heads } = facts;
+      const last = cut.index;
+      const entries = heads.filter((head): head is Entry => "frame" in head);
+      for (const { partitions, settings } of this.#model.topicsAt(last)) {
+        if (settings.cleanup === "delete") continue;
+        for (const partition of partitions) {
+          const { startOffset: from, endOffset } = boundsAt(partition, last);
+          const range = { from, endOffset, last, tombstoneMs: settings.tombstoneMs };
+          const found = this.#compacted.faultOfBackup(partition, range, entries);
+          if (found !== null) return { ...found, node };
+        }
+      }
+    }
+    return null;
   }
 
   /** As `CompactedTopics.checkpointed`. */

@@ -27,6 +27,7 @@ export const PROPERTIES = {
     "A node that has lost entries neither votes nor stands, and its replies report the loss.",
   "mended-whole":
     "A node that reports its log as recovered has all lost and all committed entries.",
+  "loss-heard": "A leader tells a follower how to recover from its latest loss.",
   "loss-reported": "A node that starts without records that clients may read reports it.",
   "majority-loss-reported":
     "If a majority of the voters lost its disks, every remaining node reports it.",
@@ -89,6 +90,7 @@ export const PROPERTIES = {
   "refusal-final": "An append that is in the log is not refused if it is committed later.",
   "checkpoint-newest": "A running node keeps its newest checkpoint.",
   "refusal-true": "A refusal names a true condition of the node, or a reason that is committed.",
+  "full-hands-over": "A leader whose disk fills up offers its leadership to a voter with room.",
   "full-refuses": "A leader takes no records while it knows that no majority has room for them.",
   "reader-hears": "A node returns new records to waiting readers as soon as it has them.",
   "log-time-monotonic": "Log time only goes back with an entry that sets it back.",

@@ -4,7 +4,7 @@
 import { concat, freeze } from "../../src/base/bytes.ts";
 import type { BackupBegun, BackupPart } from "../../src/base/client-requests.ts";
 import type { EntryHead } from "../../src/base/entry.ts";
-import type { Micros, RequestId } from "../../src/base/ids.ts";
+import type { LogIndex, Micros, RequestId } from "../../src/base/ids.ts";
 import type { Checkpoint } from "../../src/log/checkpoint.ts";
 import {
   BackupDamage,
@@ -39,6 +39,8 @@ interface UnderWay {
   readonly owner: BackupOwner;
   readonly writer: BackupWriter;
   readonly pieces: BackupPiece[];
+  /** Of an incremental backup, which makes no files. */
+  readonly parts: BackupPart[];
   readonly then: () => void;
 }
 
@@ -70,7 +72,16 @@ export class ClientBackups {
       const { backup } = answer;
       const owner = { clusterId: CLUSTER_ID, instanceId: backup.instanceId };
       const writer = new BackupWriter(owner, backup.base, STORE_BYTES);
-      const rest = { backupId, life: reply.life, backup, owner, writer, pieces: [], then };
+      const rest = {
+        backupId,
+        life: reply.life,
+        backup,
+        owner,
+        writer,
+        pieces: [],
+        parts: [],
+        then,
+      };
       this.#next({ call, computer, planned, ...rest });
     });
   }
@@ -79,8 +90,11 @@ export class ClientBackups {
     const { computer, planned, backupId, call } = way;
     const { isClosing } = this.#caller.context;
     const bytesMax = isClosing ? LAST_PART_BYTES : planned.partBytes;
+    const entriesBefore = (middleOf(way.backup) + 1) as LogIndex;
+    const isFirst = planned.incremental === true && way.parts.length === 0;
+    const skips = isFirst ? { skips: { base: true, entriesBefore } } : {};
     const make: RequestMaker = (requestId) => {
-      return { kind: "read-backup", requestId, backupId, bytesMax };
+      return { kind: "read-backup", requestId, backupId, bytesMax, ...skips };
     };
     this.#caller.after(isClosing ? 0 : planned.pauseMs * 1000, () => {
       this.#caller.ask(computer, make, ATTEMPT_MICROS, (reply) => {
@@ -97,12 +111,14 @@ export class ClientBackups {
   }
 
   #took(way: UnderWay, part: BackupPart): void {
-    way.pieces.push(...joined(way.writer.take(part)));
+    const isIncremental = way.planned.incremental === true;
+    if (isIncremental) way.parts.push(part);
+    else way.pieces.push(...joined(way.writer.take(part)));
     if (part.kind !== "end") {
       this.#next(way);
       return;
     }
-    this.#caller.finish(way.call, "ok", readBack(way));
+    this.#caller.finish(way.call, "ok", isIncremental ? incrementOf(way) : readBack(way));
     way.then();
   }
 
@@ -117,6 +133,18 @@ export class ClientBackups {
     this.#caller.context.path.ask(computer, make, () => undefined);
     this.#caller.finish(call, "fail", code === null ? null : { kind: "fault", code });
   }
+}
+
+function middleOf({ base, cut }: BackupBegun): number {
+  return Math.floor(((base?.at.index ?? 0) + cut.index) / 2);
+}
+
+function incrementOf({ computer, life, backup, parts }: UnderWay): BackupFacts {
+  const { cut, startOffset } = backup;
+  const heads = parts.flatMap((part) => (part.kind === "entries" ? part.entries : []));
+  const damage = parts.some(({ kind }) => kind === "state") ? "the base was not skipped" : null;
+  const range = { cut, startOffset, endOffset: cut.endOffset, skippedTo: middleOf(backup) };
+  return { kind: "backup", node: computer.name, life, ...range, base: null, heads, damage };
 }
 
 /** Reads the files as if they were in a directory. */

@@ -4,16 +4,17 @@
 
 import type { Answer, ClientRequest, TopicPlace } from "../../src/base/client-requests.ts";
 import { controlDraft } from "../../src/base/control.ts";
-import { type Entry, FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
+import type { Entry } from "../../src/base/entry.ts";
 import type { Fault, FaultCode } from "../../src/base/faults.ts";
 import type { Micros, Offset, WallMs } from "../../src/base/ids.ts";
-import { decodeBatch, draftOf } from "../../src/base/record-batch.ts";
+import { draftOf } from "../../src/base/record-batch.ts";
 import { TOPIC_SETTINGS, type TopicChange, type TopicSettings } from "../../src/base/topics.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { PlannedTopicTask } from "../plan/topic-operations.ts";
 import type { RequestMaker } from "./client-path.ts";
 import type { Call, Outcome, Question, RecordId } from "./history.ts";
 import { ATTEMPT_MICROS, type Caller, RETRY_FAULTS } from "./sim-caller.ts";
+import { packedDraft, recordsIn } from "./sim-packing.ts";
 import { keyedRecordOf, newRecordOf, recordIdOf } from "./sim-record.ts";
 
 type Planned<Kind extends PlannedTopicTask["kind"]> = Extract<PlannedTopicTask, { kind: Kind }>;
@@ -39,6 +40,7 @@ interface AppendUnderWay {
   readonly place: TopicPlace;
   readonly bytes: number;
   readonly isKeyed: boolean;
+  readonly isPacked: boolean;
   readonly sequence: Sequence | null;
   /** An earlier request may have appended the records already. */
   isUncertain: boolean;
@@ -112,7 +114,8 @@ export class ClientTopics {
     const place =
       partition === null ? { name, partition, hash: prng.below(1000) } : { name, partition };
     const isKeyed = isCompacted(name) && planned.keyless !== true;
-    this.#tryAppend({ call, question, place, bytes, isKeyed, sequence, isUncertain: false, then });
+    const form = { bytes, isKeyed, isPacked: planned.packed === true };
+    this.#tryAppend({ call, question, place, ...form, sequence, isUncertain: false, then });
   }
 
   #sequenceOf(key: string): Sequence {
@@ -131,7 +134,8 @@ export class ClientTopics {
     const sizes = values.map(({ key, value }) => (key?.length ?? 0) + value.length);
     const facts = { isKeyed, recordBytes: Math.max(...sizes) };
     const make: RequestMaker = (requestId, wall) => {
-      const draft = draftOf(values, wall, question);
+      const plain = draftOf(values, wall, question);
+      const draft = append.isPacked ? packedDraft(plain) : plain;
       return { kind: "append", requestId, draft, topic, expectedEndOffset, ...fence, ...facts };
     };
     call.attempts++;
@@ -230,7 +234,7 @@ export class ClientTopics {
   #see(entries: readonly Entry[], computer: SimComputer): void {
     const { context } = this.#caller;
     for (const entry of entries) {
-      const batch = decodeBatch(entry.frame.subarray(FRAME_HEADER_BYTES)) ?? [];
+      const batch = recordsIn(entry.frame, entry.codec);
       const isWhole = batch.length === entry.partition?.count || entry.isCompacted === true;
       const isKnown = batch.every((view) => recordIdOf(context.values, view) !== null);
       if (batch.length === 0 || !isWhole || !isKnown) context.altered(entry, computer);

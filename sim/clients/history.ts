@@ -158,6 +158,8 @@ export interface BackupFacts {
   readonly endOffset: Offset;
   readonly startOffset: Offset;
   readonly base: Checkpoint | null;
+  /** An incremental backup has no base, and only the entries after this one. */
+  readonly skippedTo?: number;
   readonly heads: readonly EntryHead[];
   /** Why the backup cannot be read; null if it can. */
   readonly damage: string | null;

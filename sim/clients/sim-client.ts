@@ -9,6 +9,7 @@ import { draftOf } from "../../src/base/record-batch.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
 import { isTopicTask } from "../plan/topic-operations.ts";
+import { ClassicMember } from "./classic-member.ts";
 import { ClientBackups } from "./client-backups.ts";
 import { ClientControls } from "./client-controls.ts";
 import type { RequestMaker } from "./client-path.ts";
@@ -44,7 +45,7 @@ export class SimClient {
   #sequence = 0;
   #tails = 0;
   /** The member of a consumer group that this client runs, or ran last. */
-  #member: GroupMember | null = null;
+  #member: GroupMember | ClassicMember | null = null;
   #members = 0;
 
   constructor(id: number, script: readonly PlannedOperation[], context: ClientContext, prng: Prng) {
@@ -145,7 +146,8 @@ export class SimClient {
         return;
       case "group-member": {
         const name = `m${this.#caller.id}-${++this.#members}`;
-        this.#member = new GroupMember(this.#caller, planned, name, then);
+        const Member = planned.isClassic === true ? ClassicMember : GroupMember;
+        this.#member = new Member(this.#caller, planned, name, then);
         this.#member.live();
         return;
       }

@@ -64,17 +64,19 @@ export function newRecordOf(values: RecordValues, record: RecordId, bytes: numbe
 }
 
 /**
- * The number of keys in a compacted topic. After KEY_RECORDS records there are new keys, so that
- * some old ones stay deleted.
+ * The keys of a compacted topic differ in one of these bytes. Some of them would be equal as UTF-8,
+ * as ASCII, or without case.
  */
-const KEYS = 7;
+const KEY_BYTES: readonly number[] = [0x00, 0x20, 0x41, 0x61, 0x80, 0xc1, 0xff];
+/** After so many records there are new keys, so that some old ones stay deleted. */
 const KEY_RECORDS = 200;
 /** One record in this many deletes its key. */
 const DELETIONS = 5;
 
 /** What a client sends to a compacted topic. */
 export function keyedRecordOf(values: RecordValues, record: RecordId, bytes: number): NewRecord {
-  const key = Uint8Array.of(0, record % KEYS, Math.floor(record / KEY_RECORDS));
+  const byte = KEY_BYTES[record % KEY_BYTES.length] ?? 0;
+  const key = Uint8Array.of(0, byte, Math.floor(record / KEY_RECORDS));
   if (record % DELETIONS !== 0) return { value: values.encode(record, bytes), key };
   const id = new Uint8Array(ID_BYTES);
   writeU64(id, 0, record);

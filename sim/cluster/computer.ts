@@ -24,6 +24,7 @@ import { foundingAfter } from "../../src/node/refounding.ts";
 import type { CrashPoint, CrashPoints } from "../../src/ports/crash-points.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import { NODE_FILES } from "../checks/disk-memory.ts";
+import { SIM_PACKING } from "../clients/sim-packing.ts";
 import type { Digest } from "../observe/digest.ts";
 import type { Computer } from "../observe/observer.ts";
 import type { Observers } from "../observe/observers.ts";
@@ -238,6 +239,7 @@ export class SimComputer extends SimServer implements Computer {
     this.clock = clock;
     const endpoint = network.plug(this.name, this.member);
     this.#host = createNode(nodeOptionsOf(plan, this, this.#configuredMembers()), {
+      packing: SIM_PACKING,
       clock,
       disk: this.disk,
       network: endpoint,

@@ -30,6 +30,8 @@ const groupMember = z.strictObject({
   topics: z.array(topic),
   /** It has a name of its own, and gets its partitions back if it returns within its session. */
   isStatic: z.boolean().default(false),
+  /** It speaks Kafka's classic protocol, and processes no records. */
+  isClassic: z.boolean().optional(),
   sessionMs: z.int().min(1000).default(1000),
   /** How long it works on a batch. */
   workMs: count.default(10),
@@ -121,6 +123,8 @@ export const operation = z.discriminatedUnion("kind", [
   /** Takes a backup of one node's log, part by part. */
   z.strictObject({
     kind: z.literal("backup"),
+    /** It leaves out the base and the first half of the entries, which an earlier backup has. */
+    incremental: z.boolean().optional(),
     client,
     atMs: count,
     times: z.int().min(1).default(1),

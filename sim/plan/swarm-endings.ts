@@ -19,6 +19,7 @@ const MEMBER = 178;
 const TRIMMER = 174;
 /** No other client uses them. */
 const TOPIC = 8;
+const COMPACTED_TOPIC = 29;
 const GROUP = 3;
 
 /** The time that the cluster gets to find a leader. */
@@ -45,7 +46,19 @@ export function withEnding(prng: Prng, plan: Plan, focus: Focus): Plan {
   // Such a disk stays full until healing.
   if (mishaps.some(({ kind }) => kind === "disk-filled")) return plan;
   const [group, clocks] = [prng.fork("rebalance"), prng.fork("clocks")];
-  if (hasTopics && group.chance(3, 5)) return planOf(withRebalance(group, calmed, ELECTION_MS));
+  const growth = prng.fork("growth");
+  if (hasTopics && growth.chance(1, 8)) return planOf(withGrowth(calmed));
+  const absence = prng.fork("absence");
+  const hasFounders = (plan.founders ?? plan.nodes) === plan.nodes;
+  if (hasTopics && hasFounders && absence.chance(1, 7))
+    return planOf(withShortAbsence(absence, calmed));
+  const backup = prng.fork("slow backup");
+  if (hasTopics && group.chance(3, 5)) {
+    const rebalanced = withRebalance(group, calmed, ELECTION_MS);
+    const hasBackup = options.segmentBytesMax <= 8192 && backup.chance(1, 2);
+    const more = hasBackup ? drawSlowBackup(backup, calmed) : [];
+    return planOf({ ...rebalanced, operations: [...rebalanced.operations, ...more] });
+  }
   if (hasTopics && clocks.chance(1, 2)) return planOf(withLeap(calmed, hasTopics));
   // Records of topics would keep the log from being trimmed, and retention by age is checked.
   const mayTrim = !hasTopics && !isAged && options.segmentBytesMax <= 8192;
@@ -53,6 +66,8 @@ export function withEnding(prng: Prng, plan: Plan, focus: Focus): Plan {
   if (mayTrim && lagging.chance(focus === "storage" ? 2 : 1, 4))
     return planOf(withLaggingMachine(lagging, calmed));
   if (clocks.chance(1, 12)) return planOf(withLeapAndBack(clocks, calmed));
+  const error = prng.fork("clock error");
+  if (error.chance(1, 16)) return planOf(withCorrectedClocks(error, calmed));
   const rot = prng.fork("spreading rot");
   const mayRot = mayTrim && options.cacheBytesMax <= 4096;
   return mayRot && rot.chance(1, 3) ? planOf(withSpreadingRot(rot, calmed)) : plan;
@@ -160,6 +175,61 @@ function withSpreadingRot(prng: Prng, plan: Plan): PlanDraft {
   };
 }
 
+/** A topic grows far beyond its size limit, and only new segments make the leader look. */
+function withGrowth(plan: Plan): PlanDraft {
+  const atMs = plan.healAtMs + ELECTION_MS;
+  const place = { client: TOPIC_WRITER, topic: TOPIC, atMs };
+  const often = { atMs: atMs + 1200, times: 12, everyMs: 20, bytes: 1400 };
+  // With an age limit anywhere, the leader looks at all topics again and again.
+  const ageless = plan.operations.map((each) => {
+    return "retentionMs" in each ? { ...each, retentionMs: null } : each;
+  });
+  return {
+    ...plan,
+    options: { ...plan.options, segmentBytesMax: 3072, retentionBytes: null, retentionMs: null },
+    operations: [
+      ...ageless,
+      { kind: "create-topic", ...place, retentionBytes: 1000 },
+      { kind: "topic-append", ...place, ...often, partition: 0 },
+    ],
+    healAtMs: atMs + ENDING_MS,
+    outside: [],
+  };
+}
+
+/** A node is removed, misses some keys, and returns with its log long before deletions expire. */
+function withShortAbsence(prng: Prng, plan: Plan): PlanDraft {
+  const atMs = plan.healAtMs + ELECTION_MS;
+  const place = { client: TOPIC_WRITER, topic: COMPACTED_TOPIC, atMs };
+  const change = { client: APPOINTER, node: prng.below(plan.nodes) };
+  return {
+    ...plan,
+    operations: [
+      ...plan.operations,
+      { kind: "transfer", client: APPOINTER, atMs: atMs - 200, to: (change.node + 1) % plan.nodes },
+      { kind: "create-topic", ...place, tombstoneMs: 60_000 },
+      { kind: "topic-append", ...place, partition: 0, times: 12, everyMs: 120, records: 3 },
+      { kind: "remove-member", ...change, atMs: atMs + 800 },
+      { kind: "add-member", ...change, atMs: atMs + 1500 },
+    ],
+    healAtMs: atMs + 2000,
+    outside: [],
+  };
+}
+
+/** Keys are replaced, and segments are sealed, while a backup has not read them yet. */
+function drawSlowBackup(prng: Prng, plan: Plan): OperationDraft[] {
+  const atMs = plan.healAtMs + ELECTION_MS;
+  const place = { client: TOPIC_WRITER, topic: COMPACTED_TOPIC, atMs };
+  const parts = { node: prng.below(plan.founders ?? plan.nodes), partBytes: 1024, pauseMs: 300 };
+  const often = { times: 16, everyMs: 80, records: 4, bytes: 350 };
+  return [
+    { kind: "create-topic", ...place },
+    { kind: "topic-append", ...place, partition: 0, ...often },
+    { kind: "backup", client: WRITER, atMs: atMs + 400, ...parts },
+  ];
+}
+
 /** Errors of clocks would hide that records are removed too early or too late. */
 function rightClocks(plan: Plan): Pick<PlanDraft, "mishaps" | "wallAheadMs" | "driftPpm"> {
   const mishaps = plan.mishaps.filter(({ kind }) => kind !== "wall-step" && kind !== "frozen-wall");
@@ -255,5 +325,26 @@ function withLeapAndBack(prng: Prng, plan: Plan): PlanDraft {
       { kind: "partition", side: ["leader"], atMs: backAtMs + 250, forMs: 1300 },
     ],
     healAtMs: backAtMs + 2000,
+  };
+}
+
+/** The clocks of all followers are wrong, and are corrected while the leader still doubts them. */
+function withCorrectedClocks(prng: Prng, plan: Plan): PlanDraft {
+  const atMs = plan.healAtMs + ELECTION_MS;
+  const leader = prng.below(plan.founders ?? plan.nodes);
+  const right = rightClocks(plan);
+  const steps = [...leapsOf(plan, atMs, 365 * DAY_MS), ...leapsOf(plan, atMs + 300, -365 * DAY_MS)];
+  return {
+    ...plan,
+    ...right,
+    options: { ...plan.options, clockPatienceMs: 600 },
+    operations: [
+      ...plan.operations,
+      { kind: "transfer", client: APPOINTER, atMs: atMs - 300, to: leader },
+      { kind: "append", client: WRITER, atMs: atMs + 700, times: 2, everyMs: 100 },
+    ],
+    mishaps: [...right.mishaps, ...steps.filter((each) => "node" in each && each.node !== leader)],
+    healAtMs: atMs + 1000,
+    outside: [],
   };
 }

@@ -30,6 +30,9 @@ const CONDITIONS = [
 ] as const;
 type Condition = (typeof CONDITIONS | typeof WORSE_DISKS)[number] | "cut";
 
+const REPEATED: ReadonlySet<Condition> = new Set(["lost end", "lost start", "full"]);
+const AGAIN_MS = 250;
+
 /** What happens to the leadership meanwhile. */
 const MOVES = ["none", "transfer", "crash", "stall", "stop"] as const;
 /** The leader is demoted, or a node is demoted before it is cut off. */
@@ -114,6 +117,15 @@ function drawRound(prng: Prng, plan: Plan, atMs: number): Round {
     ...mishapsOf(first, spell),
     ...(prng.chance(2, 3) ? mishapsOf(second, { ...spell, ...elsewhere }) : []),
   ];
+  // The condition comes again before the first one has ended. Another disk is full then.
+  if (
+    REPEATED.has(first) &&
+    move !== "stall" &&
+    prng.fork("again").chance(first === "full" ? 3 : 1, 3)
+  ) {
+    const again = { ...spell, atMs: atMs + AGAIN_MS, forMs: forMs - AGAIN_MS };
+    mishaps.push(...mishapsOf(first, first === "full" ? { ...again, node: leader } : again));
+  }
   const [movesAtMs, endsAtMs] = [atMs + NOTICING_MS, atMs + forMs];
   const operator = { client: ADMINISTRATOR, atMs: movesAtMs };
   if (move === "transfer")
@@ -174,7 +186,8 @@ function mishapsOf(condition: Condition, spell: Spell): MishapDraft[] {
 function drawRequests(prng: Prng, { node, atMs }: Spell): OperationDraft[] {
   const append = { kind: "append", client: WRITER, bytes: 1400 } as const;
   const backups = places(prng.pick([0, 0, 1, 2])).map((nth): OperationDraft => {
-    const parts = { partBytes: 4096, pauseMs: 40 };
+    const incremental = prng.fork(`incremental ${nth}`).chance(1, 3);
+    const parts = { partBytes: 4096, pauseMs: 40, ...(incremental ? { incremental } : {}) };
     const beginsAtMs = atMs + prng.pick([-100, NOTICING_MS]);
     return { kind: "backup", client: FIRST_KEEPER + nth, atMs: beginsAtMs, node, ...parts };
   });

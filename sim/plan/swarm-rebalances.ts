@@ -15,11 +15,15 @@ const APPOINTER = 165;
 const FIRST_MEMBER = 166;
 /** No other client uses them. */
 const TOPIC = 20;
+const OTHER_TOPIC = 30;
 const GROUP = 4;
 
 const CHANGES = ["grows", "grows", "joins", "leaves", "restarts"] as const;
 /** Changes that the growth of the topic meets. */
 const MET_CHANGES = ["joins", "leaves", "leaves", "restarts"] as const;
+/** Changes that nothing meets. A second change would make the leader plan again. */
+const LONE_CHANGES = ["joins", "switches"] as const;
+type Change = (typeof CHANGES | typeof LONE_CHANGES)[number];
 
 /** The time that the first members get to share the partitions. */
 const SETTLING_MS = 900;
@@ -30,6 +34,12 @@ const AFTERMATH_MS = 2000;
 export function withRebalance(prng: Prng, plan: Plan, afterMs: number): PlanDraft {
   const atMs = plan.healAtMs + afterMs;
   const changeAtMs = atMs + SETTLING_MS;
+  const healAtMs = changeAtMs + AFTERMATH_MS;
+  const lone = prng.fork("lone change");
+  if (lone.chance(1, 3)) {
+    const group = groupOf(lone.pick(LONE_CHANGES), atMs, changeAtMs);
+    return { ...plan, operations: [...plan.operations, ...group], healAtMs };
+  }
   const slow = prng.fork("slow commits");
   const isSlow = slow.chance(1, 3);
   const change = isSlow ? slow.pick(MET_CHANGES) : prng.pick(CHANGES);
@@ -40,31 +50,31 @@ export function withRebalance(prng: Prng, plan: Plan, afterMs: number): PlanDraf
     ...plan,
     operations: [...plan.operations, ...groupOf(change, atMs, changeAtMs), ...deposal.operations],
     mishaps: [...plan.mishaps, ...deposal.mishaps],
-    healAtMs: changeAtMs + AFTERMATH_MS,
+    healAtMs,
   };
 }
 
-/** At `changeAtMs` the topic grows, or a member joins, leaves or restarts. */
-function groupOf(
-  change: (typeof CHANGES)[number],
-  atMs: number,
-  changeAtMs: number,
-): OperationDraft[] {
+/** At `changeAtMs` the topic grows, or a member joins, leaves, restarts or switches its topic. */
+function groupOf(change: Change, atMs: number, changeAtMs: number): OperationDraft[] {
   const topic = { client: TOPIC_MAKER, topic: TOPIC };
   const member = (nth: number, fromMs: number, forMs = SETTLING_MS + 2 * AFTERMATH_MS) => {
     const life = { client: FIRST_MEMBER + nth, atMs: fromMs, forMs, sessionMs: 2500 };
     return { kind: "group-member" as const, group: GROUP, topics: [TOPIC], ...life };
   };
   const grows = { kind: "configure-topic", ...topic, atMs: changeAtMs, partitions: 4 } as const;
+  const former = { ...member(1, atMs, SETTLING_MS), isStatic: true, leaves: false };
+  const changing: Record<Change, OperationDraft[]> = {
+    grows: [member(1, atMs), grows],
+    joins: [member(1, atMs), member(2, changeAtMs)],
+    leaves: [member(1, atMs, SETTLING_MS)],
+    restarts: [{ ...former, times: 2 }],
+    switches: [former, { ...member(1, changeAtMs), isStatic: true, topics: [OTHER_TOPIC] }],
+  };
   return [
     { kind: "create-topic", ...topic, atMs, partitions: 3 },
     { kind: "topic-append", ...topic, atMs, times: 4, everyMs: 100 },
     member(0, atMs),
-    ...(change === "restarts"
-      ? [{ ...member(1, atMs, SETTLING_MS), isStatic: true, leaves: false, times: 2 }]
-      : [change === "leaves" ? member(1, atMs, SETTLING_MS) : member(1, atMs)]),
-    ...(change === "joins" ? [member(2, changeAtMs)] : []),
-    ...(change === "grows" ? [grows] : []),
+    ...changing[change],
   ];
 }
 

@@ -168,6 +168,7 @@ function drawWriter(
       producer,
       guarded: prng.chance(1, 8),
       fenced: prng.chance(1, 8),
+      ...(prng.fork(`packed ${burst}`).chance(1, 3) ? { packed: true } : {}),
     } as const;
   });
 }

@@ -4,6 +4,7 @@
 import { Prng } from "../../src/base/prng.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf, type Target } from "./plan.ts";
 import type { Profile } from "./profiles.ts";
+import { withClassicGroup } from "./swarm-classic-groups.ts";
 import { drawConsumers } from "./swarm-consumers.ts";
 import { withEnding } from "./swarm-endings.ts";
 import { withExtras } from "./swarm-extras.ts";
@@ -175,7 +176,8 @@ function withLastParts(root: Prng, plan: Plan, focus: Focus): Plan {
   // One of the two is enough for a quick plan.
   const isComplete = extended !== extras && focus !== "topics";
   const ended = isComplete ? extended : withEnding(root.fork("ending"), extended, focus);
-  return withFinalChanges(root.fork("final changes"), withWideTopic(root.fork("wide"), ended));
+  const grouped = withClassicGroup(root.fork("classic group"), ended);
+  return withFinalChanges(root.fork("final changes"), withWideTopic(root.fork("wide"), grouped));
 }
 
 const TRIMMING: ReadonlySet<string> = new Set(["disk-filled", "shorten-retention"]);

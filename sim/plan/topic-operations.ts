@@ -56,6 +56,8 @@ export const TOPIC_OPERATIONS = [
     fenced: z.boolean().default(false),
     /** Records have no key, although the number of the topic is odd. */
     keyless: z.boolean().optional(),
+    /** The batch is compressed. */
+    packed: z.boolean().optional(),
   }),
   /** One read from one node, or one after the other if the client follows the partition. */
   z.strictObject({

@@ -25,7 +25,9 @@ test.each([
   [[], 1500, ["group-moves-on"]],
 ])("a silent member that owns %j for %i ms violates %j", (partitions, forMs, expected) => {
   const members = [{ id: "m", sessionTimeoutMs: 1000, topics: ["t"], partitions }];
-  const model = { allAt: () => [{ name: "g", generation: { protocol: null, members } }] };
+  const model = {
+    allAt: () => [{ name: "g", generation: { number: 1, protocol: null, members } }],
+  };
   const topics = { topicAt: () => ({ partitions: [{ id: 1 }] }) };
   const found = violated((report) => {
     const progress = new GroupProgress(model as never, topics as never, report);

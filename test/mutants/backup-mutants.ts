@@ -111,4 +111,13 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     find: "backup.files.some(({ compacts }) => compacts !== false);",
     replace: "false;",
   },
+  {
+    name: "incremental-backup-misses-an-entry",
+    breaks: "An incremental backup leaves out the first entry that it needs.",
+    properties: ["backup-whole"],
+    file: "src/node/backups.ts",
+    find: "Math.max(session.next, skips.entriesBefore)",
+    replace: "Math.max(session.next, skips.entriesBefore + 1)",
+    knownSeed: 3,
+  },
 ];

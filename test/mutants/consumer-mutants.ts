@@ -113,4 +113,13 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     find: "if (!thrown.isFull) {",
     replace: "if (thrown instanceof DiskError) {",
   },
+  {
+    name: "poisoned-node-refuses-fetches",
+    breaks: "A node whose disk write has failed refuses reads of committed records.",
+    properties: ["refusal-true"],
+    file: "src/node/requests.ts",
+    find: "const fault = this.#parts.standing.notReading();",
+    replace: "const fault = this.#parts.standing.notServing();",
+    knownSeed: 34,
+  },
 ];

@@ -396,4 +396,32 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     replace: "{\n    if (this.#next === null) this.#changed(now);",
     knownSeed: 83,
   },
+  {
+    name: "release-does-not-plan",
+    breaks: "A partition that a member has given up is not handed to its new owner.",
+    properties: ["group-moves-on"],
+    file: "src/groups/server-assigned.ts",
+    find: "member.givesUpBy = after(now, millis(member.rebalanceTimeoutMs));\n    this.#changed(now);\n",
+    replace: "member.givesUpBy = after(now, millis(member.rebalanceTimeoutMs));\n",
+    knownSeed: 214,
+  },
+  {
+    name: "partition-of-unwilling-owner-unassigned",
+    breaks:
+      "A partition whose present owner is gone or no longer wants its topic is assigned to nobody.",
+    properties: ["group-moves-on"],
+    file: "src/groups/assignment.ts",
+    find: "return share === undefined;",
+    replace: "return owner === null;",
+    knownSeed: 86,
+  },
+  {
+    name: "classic-heartbeat-hides-rebalance",
+    breaks: "A member of the classic protocol is not told to join again, and is removed.",
+    properties: ["group-member-stays"],
+    file: "src/groups/member-assigned.ts",
+    find: "return isSettled ? null : REBALANCING;",
+    replace: "return null;",
+    knownSeed: 10,
+  },
 ];

@@ -152,4 +152,13 @@ export const LOST_ENTRY_MUTANTS: readonly Mutant[] = [
     replace: "if (!equalBytes(again, bytes) && base < 0) throw",
     hunt: { by: "tests", files: ["test/log/misreads.test.ts"] },
   },
+  {
+    name: "second-loss-taken-for-first",
+    breaks: "The leader takes a follower's second loss for the first, so it never recovers.",
+    properties: ["loss-heard"],
+    file: "src/raft/lost-entries.ts",
+    find: 'if (loss === this.#loss) return "recovering";',
+    replace: 'if (this.#loss !== 0) return "recovering";',
+    knownSeed: 83,
+  },
 ];

@@ -687,4 +687,22 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replace: "this.#next = this.#nextLook(now, time, dueAt);",
     knownSeed: 353,
   },
+  {
+    name: "peer-clock-set-back-ignored",
+    breaks: "The leader goes on using a member's wrong time after its clock was set back.",
+    properties: ["log-time-right"],
+    file: "src/node/clocks.ts",
+    find: "Math.abs(known - offset) < CHANGE_MS_MIN",
+    replace: "offset - known < CHANGE_MS_MIN",
+    knownSeed: 7,
+  },
+  {
+    name: "handover-needs-room-on-every-peer",
+    breaks: "A leader with a full disk hands over only if every peer is a voter with room.",
+    properties: ["full-hands-over"],
+    file: "src/node/disk-handover.ts",
+    find: "return peers.some(({ peer, isFull }) => !isFull && voters.includes(peer));",
+    replace: "return peers.every(({ peer, isFull }) => !isFull && voters.includes(peer));",
+    knownSeed: 241,
+  },
 ];

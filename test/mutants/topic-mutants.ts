@@ -510,4 +510,14 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     replace: "",
     knownSeed: 138,
   },
+  {
+    name: "topic-retention-misses-roll",
+    breaks: "The size limits of topics are applied only if the default topic has a limit, too.",
+    properties: ["topic-retention-applied"],
+    file: "src/node/retaining.ts",
+    find: "    if (this.#wasLeader) this.#next = now;\n    this.#topics.rolled(now);",
+    replace:
+      "    if (!this.#wasLeader) return;\n    this.#next = now;\n    this.#topics.rolled(now);",
+    knownSeed: 2,
+  },
 ];

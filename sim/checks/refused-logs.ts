@@ -1,0 +1,67 @@
+// Checks that a leader refuses the old log of a node only by the rule in docs/topics.md. Operators
+// give up after such a refusal, so no other checker notices a needless one.
+
+import type { Instant, NodeId } from "../../src/base/ids.ts";
+import type { RaftStatus } from "../../src/raft/protocol.ts";
+import type { Computer } from "../observe/observer.ts";
+import type { TopicModel } from "./topic-model.ts";
+import type { Report } from "./violation.ts";
+
+const REFUSAL = /(\S+) has an old log, and keys of the topic (\S+) /;
+/** The hello in which a node says where its log ends is younger than this. */
+const HELLO_MICROS = 700_000;
+/** The rule says about half of `tombstoneMs`. The rest covers fast clocks and a leader's notes. */
+const SURE_SHARE = 1 / 3;
+const NOTES_MICROS = 300_000;
+
+/** From `at` on, a node had committed the entries up to `index`. */
+interface Commit {
+  readonly at: Instant;
+  readonly index: number;
+  /** The term that it led; 0 if it did not. */
+  readonly ledTerm: number;
+}
+
+export class RefusedLogs {
+  readonly #topics: Pick<TopicModel, "topicAt">;
+  readonly #report: Report;
+  /** Of the present life of each node, by its name in the cluster. */
+  readonly #commits = new Map<NodeId, Commit[]>();
+
+  constructor(topics: Pick<TopicModel, "topicAt">, report: Report) {
+    this.#topics = topics;
+    this.#report = report;
+  }
+
+  nodeStarted({ member }: Computer): void {
+    this.#commits.set(member, []);
+  }
+
+  changed({ member }: Computer, { role, term, commitIndex: index }: RaftStatus, at: Instant): void {
+    const commits = this.#commits.get(member);
+    if (commits?.at(-1)?.index === index) return;
+    commits?.push({ at, index, ledTerm: role === "leader" ? term : 0 });
+  }
+
+  /** A node refuses a change of members, and says `why`. */
+  refused({ name, member, raft }: Computer, why: string, now: Instant): void {
+    const [, entrant = "", topic = ""] = REFUSAL.exec(why) ?? [];
+    if (raft === null || topic === "") return;
+    const theirs = this.#commits.get(entrant as NodeId) ?? [];
+    const has = theirs.findLast(({ at }) => at <= now - HELLO_MICROS)?.index ?? 0;
+    const version = this.#topics.topicAt(topic, raft.commitIndex);
+    if (version === null || version !== this.#topics.topicAt(topic, has)) return;
+    // The log must end within this leadership, because a leader knows no earlier times for sure.
+    const own = (this.#commits.get(member) ?? []).filter(({ ledTerm }) => ledTerm === raft.term);
+    const passedAt = own.findLast(({ index }) => index <= has + 1)?.at;
+    if (passedAt === undefined || passedAt - (own[0]?.at ?? now) < NOTES_MICROS) return;
+    const { tombstoneMs } = version.settings;
+    if (now - passedAt + NOTES_MICROS > tombstoneMs * 1000 * SURE_SHARE) return;
+    const behind = `its log is at most ${Math.round((now - passedAt) / 1000)} ms behind`;
+    const facts = [
+      `${name}: ${why}`,
+      `${behind}, and deletions stay for ${tombstoneMs} ms`,
+    ] as const;
+    this.#report({ property: "refusal-true", facts, node: name });
+  }
+}
