@@ -409,8 +409,13 @@ export class Mishaps {
         : file === "last-header"
           ? rotLastHeaders(computer, bits, mayDamage)
           : disk.rot(file, bits, mayDamage);
-    if (flipped > 0) this.#observers.notify("bitsRotted", computer, flipped);
-    if (flipped > 0) computer.rottedWhileDown();
+    if (flipped === 0) return;
+    this.#observers.notify("bitsRotted", computer, flipped);
+    // A node that is opening its log may not have read these bytes yet, so it would miss the damage
+    // like one that starts later. After a crash it is judged like that one.
+    const isOpening = computer.host?.status().state === "opening";
+    if (isOpening && disk.findForgotten() !== null) this.#crash(computer, "process", 0);
+    else computer.rottedWhileDown();
   }
 
   /** An operator changes a file or a setting of a node, and restarts it. */

@@ -411,9 +411,12 @@ export class SimDisk implements Disk, DiskView {
   }
 
   #lookForForgotten(): void {
-    this.#forgotten = this.isDamaged
-      ? this.#files.forgottenIn(this.#readImage(), this.writtenImage())
-      : null;
+    this.#forgotten = this.findForgotten();
+  }
+
+  /** Like `forgotten`, but also while a node runs. */
+  findForgotten(): string | null {
+    return this.isDamaged ? this.#files.forgottenIn(this.#readImage(), this.writtenImage()) : null;
   }
 
   /** What a node that starts now would read. */

@@ -193,3 +193,21 @@ test("a disk that loses a write before its node has recovered is no correct copy
   // Without it the cluster would depend on the disk that may lack an entry.
   expect(report.counts).toMatchObject({ writesLost: 1, spared: 1, outside: 0 });
 });
+
+test("a node stays down if its last entry becomes corrupt while it opens its log", () => {
+  const losses = new LostEntries();
+  const plan = planOf({
+    format: 1,
+    seed: "corrupt while opening",
+    nodes: 3,
+    operations: [{ ...append, atMs: 1200, times: 1 }],
+    mishaps: [
+      { kind: "slow-reads", node: 0, byMs: 200, atMs: 2290, forMs: 1000 },
+      { kind: "crash", node: 0, how: "process", atMs: 2300, downMs: 1 },
+      { kind: "bit-rot", node: 0, file: "records", bits: 8, atMs: 2320 },
+    ],
+    healAtMs: 4000,
+  });
+  const report = runPlan(plan, [losses]);
+  expect([report.violation, losses.disks]).toEqual([null, ["n0"]]);
+});
