@@ -10,7 +10,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     file: "src/node/backups.ts",
     find: "const { committed: cut, startOffset } = this.#replica.state;",
     replace: "const { end: cut, startOffset } = this.#replica.state;",
-    knownSeed: 6,
+    knownSeed: 5,
   },
   {
     name: "backup-without-read-index",
@@ -19,7 +19,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     file: "src/node/requests.ts",
     find: "else this.#findReadIndex(now, request);\n  }",
     replace: "else this.#parts.backups.begin(now, request.requestId);\n  }",
-    knownSeed: 6,
+    knownSeed: 5,
   },
   {
     name: "files-of-backup-trimmed",
@@ -28,7 +28,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     file: "src/node/backups.ts",
     find: "this.#replica.pin(from);",
     replace: "",
-    knownSeed: 6,
+    knownSeed: 65,
   },
   {
     name: "backup-begins-with-newest-checkpoint",
@@ -37,7 +37,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     file: "src/log/maintenance.ts",
     find: "const file = checkpointFile(start.index);",
     replace: "const file = checkpointFile(this.#parts.checkpoints.newestIndex);",
-    knownSeed: 1,
+    knownSeed: 5,
   },
   {
     name: "backup-without-its-last-entry",
@@ -55,7 +55,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     file: "src/node/backups.ts",
     find: "{ from, lastIndex: cut.index, bytesMax }",
     replace: "{ from, lastIndex: this.#replica.state.committed.index, bytesMax }",
-    knownSeed: 6,
+    knownSeed: 19,
   },
   {
     name: "backup-keeps-deleted-key",

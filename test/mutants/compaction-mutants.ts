@@ -142,7 +142,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     file: "src/node/latest-records.ts",
     find: "latest.firstPlain ??= offset;",
     replace: "latest.firstPlain = offset;",
-    knownSeed: 50,
+    knownSeed: 10,
   },
   {
     name: "compaction-lag-uses-tombstone-time",
@@ -151,7 +151,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     file: "src/node/compacting.ts",
     find: "job.time - chosen.topic.settings.compactAfterMs;",
     replace: "job.time - chosen.topic.settings.tombstoneMs;",
-    knownSeed: 19,
+    knownSeed: 34,
   },
   {
     name: "copy-sealed-before-its-name-is-durable",
@@ -198,7 +198,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     file: "src/node/latest-records.ts",
     find: "else latest.replaced.add(blockOf(before));",
     replace: "else latest.replaced.add(blockOf(offset));",
-    knownSeed: 19,
+    knownSeed: 2,
   },
   {
     name: "binary-keys-collide-in-compaction",

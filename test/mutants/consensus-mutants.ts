@@ -12,6 +12,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: "src/raft/candidate.ts",
     find: 'if (preVote !== (this.tally.kind === "pre-vote")) return;',
     replace: "",
+    knownSeed: 1,
   },
   {
     name: "pre-vote-refused-after-vote",
@@ -20,6 +21,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: "src/raft/server.ts",
     find: "if (request.term === term && votedFor !== null && votedFor !== candidate) return false;",
     replace: "if (votedFor !== null && votedFor !== candidate) return false;",
+    knownSeed: 3,
   },
   {
     name: "joint-change-not-answered",
@@ -38,7 +40,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: "src/raft/forwarded-reads.ts",
     find: "this.#sequence += 1;",
     replace: "",
-    knownSeed: 7,
+    knownSeed: 14,
   },
   {
     name: "returned-member-dropped",
@@ -66,7 +68,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: "src/raft/membership-change.ts",
     find: "kept([...learners, ...learnersNext])",
     replace: "kept(learners)",
-    knownSeed: 23,
+    knownSeed: 119,
   },
   {
     name: "last-term-survives-truncation",
@@ -75,7 +77,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: "src/raft/raft-log.ts",
     find: "this.#lastTerm = this.#runs.at(-1)?.term ?? this.#termAtFloor();",
     replace: "",
-    knownSeed: 4,
+    knownSeed: 1,
   },
   {
     name: "loss-not-reported-in-replies",
@@ -99,11 +101,11 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   {
     name: "reads-dropped-by-new-leader",
     breaks: "Reads that wait at a member are lost when it becomes leader.",
-    properties: ["reader-hears"],
+    properties: ["request-answered", "reader-hears"],
     file: "src/raft/raft.ts",
     find: 'for (const read of this.#server.reads.takeAll()) leader.requestRead({ kind: "here", ...read });',
     replace: "this.#server.reads.takeAll();",
-    knownSeed: 4,
+    knownSeed: 1,
   },
   {
     name: "any-lost-peer-is-the-leader",

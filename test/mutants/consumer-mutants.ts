@@ -29,7 +29,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     file: "src/state/state.ts",
     find: "const cursors = this.#cursorsAt(this.#committed.index);",
     replace: "const cursors = this.#cursors;",
-    knownSeed: 10,
+    knownSeed: 70,
   },
   {
     name: "expired-cursor-read",
@@ -56,7 +56,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     file: "src/state/state.ts",
     find: "const { token, index } = this.#fences.latest;",
     replace: "const { token, index } = this.#fences.at(this.#committed.index);",
-    knownSeed: 44,
+    knownSeed: 35,
   },
   {
     name: "read-before-leaders-index-applied",

@@ -109,7 +109,7 @@ export const CORRUPT_ENTRY_MUTANTS: readonly Mutant[] = [
     file: "src/log/corrupt-entries.ts",
     find: "if (this.at(entry.head.index) === null) this.add(entry);",
     replace: "this.add(entry);",
-    knownSeed: 9,
+    knownSeed: 190,
   },
   {
     name: "log-cut-before-corrupt-entry-behind-loss",

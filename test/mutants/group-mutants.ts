@@ -172,7 +172,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     file: "src/state/groups.ts",
     find: "if (by.generation !== last.number)",
     replace: "if (by.generation > last.number)",
-    knownSeed: 1021,
+    knownSeed: 14,
   },
   {
     name: "group-commit-by-another-member",
@@ -250,7 +250,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     file: "src/node/consumer-groups.ts",
     find: `const isLeader = raft?.role === "leader" && state.committed.term === raft.term;`,
     replace: `const isLeader = raft?.role === "leader";`,
-    knownSeed: 22,
+    knownSeed: 14,
   },
   {
     name: "new-partitions-without-owner",
@@ -300,7 +300,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     breaks:
       "A request to leave is never answered if the only member leaves before its first generation.",
     properties: ["request-answered"],
-    knownSeed: 7,
+    knownSeed: 14,
     file: "src/groups/server-assigned.ts",
     find: "return isEmpty && this.#next === null && this.#leaving.length === 0;",
     replace: "return isEmpty && this.#next === null;",
@@ -312,7 +312,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     file: "src/state/groups.ts",
     find: "return generation.members.length > 0 ? {",
     replace: "return generation.members.length > 1 ? {",
-    knownSeed: 7,
+    knownSeed: 78,
   },
   {
     name: "generation-records-own-number-as-since",
@@ -321,7 +321,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     file: "src/groups/server-assigned.ts",
     find: "since: since ?? number, topics",
     replace: "since: number, topics",
-    knownSeed: 7,
+    knownSeed: 2,
   },
   {
     name: "places-cache-not-reset-on-topic-change",
@@ -330,7 +330,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     file: "src/state/topics.ts",
     find: "    this.#places = null;\n",
     replace: "",
-    knownSeed: 7,
+    knownSeed: 2,
   },
   {
     name: "follow-keeps-led-groups",
@@ -339,7 +339,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     file: "src/groups/groups.ts",
     find: "    this.#groups.clear();\n",
     replace: "",
-    knownSeed: 164,
+    knownSeed: 46,
   },
   {
     name: "checkpoint-drops-groups-without-topics",
@@ -357,7 +357,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     file: "src/groups/server-assigned.ts",
     find: "released: new Set(), leaving: [] };\n    this.#changed(now);",
     replace: "released: new Set(), leaving: [] };",
-    knownSeed: 2,
+    knownSeed: 170,
   },
   {
     name: "released-partition-stays-in-members-list",
@@ -366,7 +366,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     file: "src/groups/server-assigned.ts",
     find: "      member.owned.delete(partition);\n",
     replace: "",
-    knownSeed: 19,
+    knownSeed: 2,
   },
   {
     name: "lead-sets-no-deadline",
@@ -375,7 +375,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     file: "src/groups/groups.ts",
     find: "    this.#deadline = earliest(this.#groups.values(), (group) => group.deadline);\n",
     replace: "",
-    knownSeed: 27,
+    knownSeed: 5,
   },
   {
     name: "unknown-verdict-begins-generation",
@@ -384,7 +384,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     file: "src/node/consumer-groups.ts",
     find: 'step(then, kind === "committed" ? "begun" : "not-begun");',
     replace: 'step(then, kind === "refused" ? "not-begun" : "begun");',
-    knownSeed: 83,
+    knownSeed: 170,
   },
   {
     name: "topic-change-ignored-while-generation-pending",
@@ -394,7 +394,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     file: "src/groups/server-assigned.ts",
     find: "{\n    this.#changed(now);",
     replace: "{\n    if (this.#next === null) this.#changed(now);",
-    knownSeed: 83,
+    knownSeed: 46,
   },
   {
     name: "release-does-not-plan",

@@ -83,7 +83,7 @@ export const LATE_MESSAGE_MUTANTS: readonly Mutant[] = [
     file: "src/raft/forwarded-reads.ts",
     find: "this.#isDue = true;",
     replace: "",
-    knownSeed: 5,
+    knownSeed: 50,
   },
   {
     name: "reply-to-earlier-read-accepted",
@@ -92,7 +92,7 @@ export const LATE_MESSAGE_MUTANTS: readonly Mutant[] = [
     file: "src/raft/forwarded-reads.ts",
     find: "if (term !== this.#term || sequence !== this.#sequence || readIndex === null) return [];",
     replace: "if (term !== this.#term || readIndex === null) return [];",
-    knownSeed: 7,
+    knownSeed: 78,
   },
   {
     name: "durable-index-survives-truncation",

@@ -102,7 +102,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: "src/log/writer.ts",
     find: "const stale = zeros(segment.end - cut);",
     replace: "const stale = zeros(0);",
-    knownSeed: 2,
+    knownSeed: 1,
   },
   {
     name: "truncation-not-synced",
@@ -111,7 +111,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: "src/log/writer.ts",
     find: '  yield* perform({ kind: "write-at", file, position, parts }, { kind: "sync", file });\n}',
     replace: '  yield* perform({ kind: "write-at", file, position, parts });\n}',
-    knownSeed: 2,
+    knownSeed: 1,
   },
   {
     name: "unsynced-bytes-trusted-at-restart",
@@ -120,7 +120,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: "src/log/segment-recovery.ts",
     find: '  yield* perform({ kind: "sync", file });\n  return facts',
     replace: "  return facts",
-    knownSeed: 4,
+    knownSeed: 40,
   },
   {
     name: "directory-not-synced",
@@ -206,6 +206,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     replace: `      const writing = this.#putHardState(begin);
       if (truncateFrom === null) this.#parts.runner.start(writing, this.#parts.failed);
       else yield* writing;`,
+    knownSeed: 1,
   },
   {
     name: "corruption-truncated-as-torn-write",
@@ -359,7 +360,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     name: "checkpoint-crc-not-chained",
     breaks: "A checkpoint larger than 64 KiB never passes verification.",
     properties: ["damage-real", "trim-applied", "stable-when-healed"],
-    knownSeed: 2,
+    knownSeed: 4,
     file: "src/log/checkpoint-files.ts",
     find: "crc = crc32c(piece, crc);",
     replace: "crc = crc32c(piece);",
@@ -377,7 +378,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     name: "only-leader-notices-trims-for-cleaning",
     breaks: "Followers never free the space of trimmed or replaced topic records.",
     properties: ["space-freed"],
-    knownSeed: 7,
+    knownSeed: 2,
     file: "src/node/node.ts",
     find: "if (hasCommitted && this.#background.isAwake) this.#cleaning.committed(this.#now);",
     replace:
@@ -387,7 +388,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     name: "repair-rejects-compacted-frame",
     breaks: "A corrupt entry is never repaired when the peers have compacted it differently.",
     properties: ["damage-real"],
-    knownSeed: 7,
+    knownSeed: 26,
     file: "src/node/entry-repair.ts",
     find: "const isRight = isFrameOf(corrupt.head, frame) || isVersionOf(corrupt.head, frame);",
     replace: "const isRight = isFrameOf(corrupt.head, frame);",
@@ -397,7 +398,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     breaks:
       "A compaction pass that could not copy a segment reports it as cleaned, so deleted keys come back.",
     properties: ["compaction-done"],
-    knownSeed: 12,
+    knownSeed: 18,
     file: "src/log/cleaner.ts",
     find: "      if (!isClean) this.#hasSkipped = true;\n",
     replace: "",
@@ -406,7 +407,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     name: "partition-read-joins-memory-after-short-disk-read",
     breaks: "A partition read leaves a gap when not all of its entries on disk were read.",
     properties: ["compaction-keeps", "poll-skip"],
-    knownSeed: 12,
+    knownSeed: 54,
     file: "src/log/partition-reader.ts",
     find: "if (entries.length === onDisk.length) entries.push(...inMemory);",
     replace: "entries.push(...inMemory);",
@@ -415,7 +416,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     name: "read-range-includes-corrupt-entry",
     breaks: "A read of intact entries before a known corrupt one fails as damaged.",
     properties: ["damage-real"],
-    knownSeed: 14,
+    knownSeed: 51,
     file: "src/log/reader.ts",
     find: "      firstCorrupt - 1,\n",
     replace: "      firstCorrupt,\n",
@@ -425,7 +426,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     breaks:
       "A half-written topic file survives a restart and fails the node when it is written again.",
     properties: ["no-leftovers"],
-    knownSeed: 16,
+    knownSeed: 10,
     file: "src/log/file-names.ts",
     find: "if (baseOfStore(whole) !== null || baseOfTopics(whole) !== null) return true;",
     replace: "if (baseOfStore(whole) !== null) return true;",
@@ -435,7 +436,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     breaks:
       "A checkpoint that waited when a snapshot was installed is written afterwards and crashes the node.",
     properties: ["keeps-running"],
-    knownSeed: 63,
+    knownSeed: 242,
     file: "src/log/maintenance.ts",
     find: "    this.#installing++;\n    this.#nextCheckpoint = null;",
     replace: "    this.#installing++;",

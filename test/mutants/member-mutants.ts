@@ -24,11 +24,11 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "answers-kept-after-leadership-ends",
     breaks: "Requests that wait at a former leader are answered by what another one commits.",
-    properties: ["refusal-true"],
+    properties: ["request-answered", "refusal-true"],
     file: "src/node/node.ts",
     find: "if (this.#ledTerm !== null) this.#appends.leadershipLost();",
     replace: "",
-    knownSeed: 5,
+    knownSeed: 1,
   },
   {
     name: "waiting-read-not-notified",
@@ -46,14 +46,16 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/fetches.ts",
     find: "else if (from >= readable.startOffset && from < readable.endOffset) {",
     replace: "else if (from < readable.endOffset) {",
+    knownSeed: 1,
   },
   {
     name: "checkpoint-of-entries-not-durable",
     breaks: "A checkpoint may be ahead of the entries on the disk.",
-    properties: ["keeps-running"],
+    properties: ["trim-applied", "keeps-running"],
     file: "src/node/replica.ts",
     find: "return Math.min(this.#state.committed.index, this.#log.durableIndex) as LogIndex;",
     replace: "return this.#state.committed.index;",
+    knownSeed: 12,
   },
   {
     name: "snapshot-continued-after-restart",
@@ -71,7 +73,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/change-plan.ts",
     find: "if (entrants.length > 0) return propose(membership, { drop: [], voters: [], learners: entrants });",
     replace: "",
-    knownSeed: 23,
+    knownSeed: 7,
   },
   {
     name: "replacement-votes-before-it-caught-up",
@@ -80,7 +82,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/change-plan.ts",
     find: "if (isVoter && !isKnown) {\n    return propose(membership, { drop: [], voters: [], learners: [entrant] });\n  }",
     replace: "",
-    knownSeed: 23,
+    knownSeed: 247,
   },
   {
     name: "retry-refused-while-original-uncommitted",
@@ -90,6 +92,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     find: 'const lost: Answer = { kind: "fault", requestId, fault: { code: "outcome-unknown" } };',
     replace:
       'const lost: Answer = { kind: "fault", requestId, fault: { code: "not-leader", leader: null, address: null } };',
+    knownSeed: 6,
   },
   {
     name: "retry-answered-one-commit-late",
@@ -116,7 +119,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/retaining.ts",
     find: "const startOffset = Math.min(offset, endOffset) as Offset;",
     replace: "const startOffset = offset;",
-    knownSeed: 6,
+    knownSeed: 56,
   },
   {
     name: "retention-wakes-while-it-waits",
@@ -125,7 +128,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/retaining.ts",
     find: "this.#isTrimming ? NEVER : this.#next",
     replace: "this.#next",
-    knownSeed: 17,
+    knownSeed: 5,
   },
   {
     name: "snapshots-outlive-their-leader",
@@ -134,6 +137,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/node.ts",
     find: "this.#snapshots?.keepTerm(ledTerm);",
     replace: "",
+    knownSeed: 5,
   },
   {
     name: "refill-asks-one-peer-only",
@@ -189,6 +193,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/append-sender.ts",
     find: 'return raft?.role === "leader" && raft.term === term;',
     replace: "return raft !== null && term <= raft.term;",
+    knownSeed: 17,
   },
   {
     name: "refill-served-four-times",
@@ -230,7 +235,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "abandon-leaves-proposed-change",
     breaks: "A node that quits does not answer the membership change whose step is proposed.",
     properties: ["request-answered"],
-    knownSeed: 1,
+    knownSeed: 34,
     file: "src/node/changes.ts",
     find: '    if (this.#current !== null) this.#end({ code: "outcome-unknown" });\n',
     replace: "",
@@ -248,7 +253,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "searching-trim-forgotten-when-deposed",
     breaks: "A trim of a topic is never answered when leadership is lost during its search.",
     properties: ["request-answered"],
-    knownSeed: 200,
+    knownSeed: 110,
     file: "src/node/appends.ts",
     find: "    for (const [requestId, notLeader] of this.#searching) this.refuse(requestId, notLeader());\n",
     replace: "",
@@ -269,7 +274,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/retaining.ts",
     find: "this.#begun = { newest: this.#offset + now / 1000, at: now };",
     replace: "this.#begun = { newest: offset + now / 1000, at: now };",
-    knownSeed: 45,
+    knownSeed: 26,
   },
   {
     name: "demotion-forgotten-at-next-change",
@@ -279,6 +284,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/change-plan.ts",
     find: "return !isNamed || isDemoted;",
     replace: "return !isNamed;",
-    knownSeed: 19,
+    knownSeed: 27,
   },
 ];

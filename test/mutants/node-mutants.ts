@@ -94,7 +94,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/appends.ts",
     find: "if (dependsOn <= commitIndex) {",
     replace: "if (dependsOn <= commitIndex || fault.code !== notLeader.code) {",
-    knownSeed: 2,
+    knownSeed: 3,
   },
   {
     name: "parts-sleep-through-commits",
@@ -167,7 +167,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/state/state.ts",
     find: "if (dropped.undo !== null) this.#producers.undo(dropped.undo);",
     replace: "",
-    knownSeed: 2,
+    knownSeed: 1,
   },
   {
     name: "duplicate-acknowledged-early",
@@ -176,7 +176,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/appends.ts",
     find: "if (index <= commitIndex) {",
     replace: "if (index >= commitIndex) {",
-    knownSeed: 2,
+    knownSeed: 1,
   },
   {
     name: "uncommitted-read",
@@ -205,7 +205,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     find: "for (const event of events) this.#node.step(now, event);",
     replace: `if (this.#node.deadline <= now) this.#node.step(now, { kind: "deadline" });
     for (const event of events) this.#node.step(now, event);`,
-    knownSeed: 25,
+    knownSeed: 35,
   },
   {
     name: "failed-disk-keeps-leading",
@@ -214,7 +214,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/node.ts",
     find: '"disk-poisoned", { fault: JSON.stringify(fault) });\n    this.#quit(fault);',
     replace: '"disk-poisoned", { fault: JSON.stringify(fault) });\n    this.#phase = "serving";',
-    knownSeed: 4,
+    knownSeed: 5,
   },
   {
     name: "unlimited-message-queue",
@@ -223,7 +223,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/mailbox.ts",
     find: "if (queue.isBounded && queue.size >= this.#eventsMax) return false;",
     replace: "",
-    knownSeed: 10,
+    knownSeed: 23,
   },
   {
     name: "connection-without-greeting-kept",
@@ -591,7 +591,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/reads.ts",
     find: "return this.#waiting.size > 0;",
     replace: "return [...this.#waiting.values()].some(({ readIndex }) => readIndex === null);",
-    knownSeed: 3,
+    knownSeed: 19,
   },
   {
     name: "applier-runs-past-waiting-checkpoint",
@@ -600,7 +600,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/replica.ts",
     find: "    if (this.#awaited !== null) return this.#awaited.at.index;\n",
     replace: "",
-    knownSeed: 9,
+    knownSeed: 5,
   },
   {
     name: "snapshot-leaves-waiting-checkpoint",
@@ -609,7 +609,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/replica.ts",
     find: "    this.#checkpointIndex = at.index;\n    this.#awaited = null;\n",
     replace: "    this.#checkpointIndex = at.index;\n",
-    knownSeed: 23,
+    knownSeed: 5,
   },
   {
     name: "raft-not-told-that-disk-answers-again",
@@ -618,7 +618,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/replica.ts",
     find: 'if (event.kind === "disk-done" && this.#isDiskHung) this.#reportDisk(false);',
     replace: 'if (event.kind === "disk-done" && this.#isDiskHung) this.#isDiskHung = false;',
-    knownSeed: 16,
+    knownSeed: 2,
   },
   {
     name: "applier-keeps-skipping-after-snapshot",
@@ -636,7 +636,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/clocks.ts",
     find: "if (set.length > this.#witnesses && !doubtsLeap) this.#believed = middle;",
     replace: "if (set.length >= this.#witnesses && !doubtsLeap) this.#believed = middle;",
-    knownSeed: 7,
+    knownSeed: 26,
   },
   {
     name: "uncommitted-limit-ignores-reserve",
@@ -646,7 +646,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     find: "return Math.min(sizes.uncommittedBytesMax, entriesBytes - Math.floor(entriesBytes / 8));",
     replace:
       "return Math.max(sizes.uncommittedBytesMax, entriesBytes - Math.floor(entriesBytes / 8));",
-    knownSeed: 8,
+    knownSeed: 22,
   },
   {
     name: "lost-majority-stays-reported",
@@ -665,7 +665,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/clocks.ts",
     find: "const middle = known[(known.length - 1) >>> 1];",
     replace: "const middle = known[known.length >>> 1];",
-    knownSeed: 11,
+    knownSeed: 3,
   },
   {
     name: "appends-accepted-on-full-quorum",
@@ -675,7 +675,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/log-protection.ts",
     find: 'if (raft?.isQuorumFull === true) return { code: "disk-full" };',
     replace: 'if (raft?.isQuorumFull === true && room === "full") return { code: "disk-full" };',
-    knownSeed: 42,
+    knownSeed: 31,
   },
   {
     name: "unsure-leader-never-looks-again",
@@ -685,7 +685,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/retaining.ts",
     find: "this.#next = isUnsure ? after(now, AGAIN_AFTER) : this.#nextLook(now, time, dueAt);",
     replace: "this.#next = this.#nextLook(now, time, dueAt);",
-    knownSeed: 353,
+    knownSeed: 345,
   },
   {
     name: "peer-clock-set-back-ignored",
@@ -703,6 +703,6 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/disk-handover.ts",
     find: "return peers.some(({ peer, isFull }) => !isFull && voters.includes(peer));",
     replace: "return peers.every(({ peer, isFull }) => !isFull && voters.includes(peer));",
-    knownSeed: 241,
+    knownSeed: 101,
   },
 ];

@@ -12,7 +12,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     find: "const granted = !isDisruptive && this.#server.wouldVoteFor(from, request);",
     replace: `const isFormer = preVote && this.#server.votedFor === from;
     const granted = !isDisruptive && !isFormer && this.#server.wouldVoteFor(from, request);`,
-    knownSeed: 2,
+    knownSeed: 6,
   },
   {
     name: "ack-before-fsync",
@@ -30,7 +30,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/leader.ts",
     find: "this.#peers.heldByQuorum(journal.durableIndex)",
     replace: "this.#peers.heldByQuorum(log.lastIndex)",
-    knownSeed: 2,
+    knownSeed: 1,
   },
   {
     name: "votes-not-persisted",
@@ -59,7 +59,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/server.ts",
     find: "return lastIndex < log.lastIndex;",
     replace: "return false;",
-    knownSeed: 2,
+    knownSeed: 1,
   },
   {
     name: "quorum-half",
@@ -89,7 +89,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
       server.truncate((verified + 1) as LogIndex);
     }
     this.#verify(verified);`,
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "commit-one-short",
@@ -107,7 +107,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/server.ts",
     find: "this.#commitIndex = restored.base.index;",
     replace: "this.#commitIndex = this.log.lastIndex;",
-    knownSeed: 2,
+    knownSeed: 1,
   },
   {
     name: "ack-own-last-index",
@@ -116,7 +116,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/follower.ts",
     find: "const verified = (prevIndex + entries.length) as LogIndex;",
     replace: "const verified = server.log.lastIndex;",
-    knownSeed: 2,
+    knownSeed: 1,
   },
   {
     name: "read-before-quorum-round",
@@ -125,7 +125,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/leader-reads.ts",
     find: "if (round > confirmedRound || readIndex > commitIndex) break;",
     replace: "if (readIndex > commitIndex) break;",
-    knownSeed: 15,
+    knownSeed: 161,
   },
   {
     name: "read-before-own-commit",
@@ -134,7 +134,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/leader.ts",
     find: "const readIndex = Math.max(commitIndex, this.#firstIndex) as LogIndex;",
     replace: "const readIndex = commitIndex;",
-    knownSeed: 7,
+    knownSeed: 3,
   },
   {
     name: "unknown-outcome-reported-as-failure",
@@ -144,7 +144,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     find: 'outbox.verdict({ kind: "unknown", proposalId });',
     replace:
       'outbox.verdict({ kind: "refused", proposalId, why: "not-leader", leader: successor });',
-    knownSeed: 4,
+    knownSeed: 3,
   },
   {
     name: "log-time-follows-wall-clock",
@@ -162,7 +162,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/raft.ts",
     find: "if (request.term < this.term) return this.#refuseStaleLeader(from);",
     replace: "",
-    knownSeed: 1,
+    knownSeed: 7,
   },
   {
     name: "vote-despite-live-leader",
@@ -171,7 +171,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/raft.ts",
     find: "return !transfer && this.#role.hasLiveLeader(this.#now);",
     replace: "return false && transfer;",
-    knownSeed: 19,
+    knownSeed: 59,
   },
   {
     name: "no-check-quorum",
@@ -180,7 +180,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/leader.ts",
     find: "this.#peers.reachedByQuorum(NEVER, contactAtOf) as Instant;",
     replace: "NEVER as Instant;",
-    knownSeed: 2,
+    knownSeed: 4,
   },
   {
     name: "heartbeat-every-millisecond",
@@ -281,7 +281,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/candidate.ts",
     find: 'after(now, server.drawElectionTimeout());\n    this.#round = new Round(server, "pre',
     replace: '(2 ** 50) as Instant;\n    this.#round = new Round(server, "pre',
-    knownSeed: 2,
+    knownSeed: 6,
   },
   {
     name: "lost-append-not-repeated",
@@ -290,7 +290,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/progress.ts",
     find: "if (now < after(this.#waitingSince, patience)) return null;",
     replace: "return null;",
-    knownSeed: 1,
+    knownSeed: 3,
   },
   {
     name: "same-term-stepdown-forgets-vote",
@@ -307,7 +307,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "match-indexes-unsorted",
     breaks: "The commit index is taken from match indexes that are not sorted.",
     source: "databendlabs/openraft#1802",
-    properties: ["commit-durable-quorum"],
+    properties: ["commit-prompt", "commit-durable-quorum"],
     file: "src/raft/quorum.ts",
     find: "place > 0 && (values[place - 1] as number) < value;",
     replace: "place > values.length && (values[place - 1] as number) < value;",
@@ -317,7 +317,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "vote-refused-for-equal-log",
     breaks: "A voter refuses a candidate whose log is as up to date as its own.",
     source: "paper, 5.4.1",
-    properties: ["recovers-after-healing"],
+    properties: ["pre-vote-due", "recovers-after-healing"],
     file: "src/raft/server.ts",
     find: "return lastIndex < log.lastIndex;",
     replace: "return lastIndex <= log.lastIndex;",
@@ -390,7 +390,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     breaks:
       "A truncation into written entries keeps the entries that were not handed to the disk yet.",
     properties: ["keeps-running"],
-    knownSeed: 311,
+    knownSeed: 188,
     file: "src/raft/journal.ts",
     find: "this.#diskEnd = lastKept;\n      this.#entries = [];",
     replace: "this.#diskEnd = lastKept;",
@@ -399,7 +399,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "leave-joint-forgets-operator-removals",
     breaks: "Leaving a joint configuration forgets which members an operator removed or demoted.",
     properties: ["membership-kept"],
-    knownSeed: 36,
+    knownSeed: 7,
     file: "src/raft/membership-change.ts",
     find: "return membershipOf(kept(voters), allLearners, founding, leftToOperator);",
     replace: "return membershipOf(kept(voters), allLearners, founding);",
@@ -408,7 +408,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "transfer-always-declined",
     breaks: "A leader refuses to transfer its leadership to a member that answers.",
     properties: ["changes-after-healing"],
-    knownSeed: 1,
+    knownSeed: 40,
     file: "src/raft/handover.ts",
     find: "} else if (to !== self && !this.#peers.answers(now, to)) {",
     replace: "} else if (to !== self && this.#peers.answers(now, to)) {",
@@ -417,7 +417,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "learner-never-caught-up",
     breaks: "A learner that has all entries is never promoted.",
     properties: ["changes-after-healing"],
-    knownSeed: 1,
+    knownSeed: 12,
     file: "src/raft/peers.ts",
     find: 'if (peer.isRecovering || peer.mode !== "replicate") return false;',
     replace: 'if (peer.isRecovering || peer.mode === "replicate") return false;',

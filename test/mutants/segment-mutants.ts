@@ -23,6 +23,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/resident-tail.ts",
     find: "while (this.#bytes > bytesMax && this.firstIndex <= durableIndex && this.count > 0) {",
     replace: "while (this.#bytes > bytesMax && this.count > 0) {",
+    knownSeed: 1,
   },
   {
     name: "large-entry-never-read",
@@ -32,7 +33,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/resident-tail.ts",
     find: "if (bytes > bytesMax && taken.length > 0) break;",
     replace: "if (bytes > bytesMax) break;",
-    knownSeed: 2,
+    knownSeed: 1,
   },
   {
     name: "truncation-removes-one-segment-too-many",
@@ -41,7 +42,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/writer.ts",
     find: "while (segments.active.baseIndex > from) yield* dropFiles(segments.pop());",
     replace: "while (segments.active.baseIndex >= from) yield* dropFiles(segments.pop());",
-    knownSeed: 4,
+    knownSeed: 1,
   },
   {
     name: "scrub-of-a-removed-segment",
@@ -64,7 +65,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/writer.ts",
     find: "      yield* mapIndex(segment);\n    }\n    this.#durable = point;",
     replace: "      yield* mapIndex(segment);\n    }",
-    knownSeed: 3,
+    knownSeed: 17,
   },
   {
     name: "retention-by-the-oldest-record",
@@ -91,7 +92,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/refill.ts",
     find: '    yield* perform({ kind: "sync", file });\n    yield* this.#exclusively(function* () {',
     replace: "    yield* this.#exclusively(function* () {",
-    knownSeed: 4,
+    knownSeed: 11,
   },
   {
     name: "digest-survives-truncation",
@@ -100,7 +101,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/segment.ts",
     find: "this.#digests.length = this.index.count;",
     replace: "",
-    knownSeed: 4,
+    knownSeed: 1,
   },
   {
     name: "topic-file-of-other-bytes",
@@ -141,7 +142,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/partition-retention.ts",
     find: "search.bytes >= bytesMax",
     replace: "search.bytes + bytes > bytesMax",
-    knownSeed: 50,
+    knownSeed: 2,
   },
   {
     name: "partition-retention-hides-newer-records",
@@ -235,6 +236,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/checkpoints.ts",
     find: "const needed = new Set<LogIndex>([this.newestIndex]);",
     replace: "const needed = new Set<LogIndex>();",
+    knownSeed: 1,
   },
   {
     name: "read-limit-counts-the-first-only",
@@ -327,7 +329,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/writer.ts",
     find: "const end = (current: HardStateSlot) => ({ ...current, truncateFrom: null, durableIndex });",
     replace: "const end = (current: HardStateSlot) => ({ ...current, truncateFrom: null });",
-    knownSeed: 30,
+    knownSeed: 27,
   },
   {
     name: "interrupted-truncation-taken-for-loss",
@@ -342,7 +344,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
   {
     name: "replacing-entries-dropped",
     breaks: "On a full disk a truncation also drops the entries that come with it.",
-    properties: ["keeps-running"],
+    properties: ["promise-append", "keeps-running"],
     file: "src/log/writer.ts",
     find: `      const kept = entries.findIndex(({ index }, place) => place >= taken && index >= cut);
       if (kept >= 0) {
@@ -365,7 +367,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/segments.ts",
     find: "return before.timestamp < time && before.index <= last;",
     replace: "return before.timestamp <= time && before.index <= last;",
-    knownSeed: 14,
+    knownSeed: 2,
   },
   {
     name: "refill-keeps-old-start-index",
@@ -375,7 +377,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/raft-log.ts",
     find: "this.#runs.push(run);\n    }\n    this.#startIndex = base.index;",
     replace: "this.#runs.push(run);\n    }",
-    knownSeed: 14,
+    knownSeed: 4,
   },
   {
     name: "truncation-keeps-term-runs",
@@ -385,7 +387,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/log.ts",
     find: "    opened.termRuns.truncate(from);\n",
     replace: "",
-    knownSeed: 16,
+    knownSeed: 1,
   },
   {
     name: "failed-preallocation-forgets-later-group",
@@ -394,7 +396,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/writer.ts",
     find: "segment.storeFileBytes = Math.max(before, segment.end);",
     replace: "segment.storeFileBytes = before;",
-    knownSeed: 86,
+    knownSeed: 58,
   },
   {
     name: "truncation-keeps-time-set-back",
@@ -403,7 +405,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/segment.ts",
     find: "    this.setBackTo = null;\n    this.#truncateTopics(from);",
     replace: "    this.#truncateTopics(from);",
-    knownSeed: 64,
+    knownSeed: 7,
   },
   {
     name: "mutex-admits-all-waiters",
@@ -412,7 +414,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/flow.ts",
     find: "while (this.#taken) yield this.#gate;",
     replace: "if (this.#taken) yield this.#gate;",
-    knownSeed: 57,
+    knownSeed: 62,
   },
   {
     name: "refill-keeps-segments-before-new-begin",
@@ -422,7 +424,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/refill.ts",
     find: "        begin = later;\n        found = [];",
     replace: "        begin = later;",
-    knownSeed: 71,
+    knownSeed: 77,
   },
   {
     name: "waiter-for-room-forgotten",

@@ -12,15 +12,16 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     file: "src/state/producers.ts",
     find: "if (append.sequence !== 0) return refuseGap(0, append.sequence, 0 as LogIndex);",
     replace: "",
+    knownSeed: 1,
   },
   {
     name: "batches-of-earlier-epoch-kept",
     breaks: "A repeated append gets the offset of a batch from an earlier epoch.",
-    properties: ["promise-answer"],
+    properties: ["state-agrees", "promise-answer"],
     file: "src/state/producers.ts",
     find: "const isSameEpoch = before !== null && before.epoch === epoch;",
     replace: "const isSameEpoch = before !== null;",
-    knownSeed: 5,
+    knownSeed: 1,
   },
   {
     name: "restored-producer-forgets-newest-batches",
@@ -29,6 +30,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     file: "src/state/producers.ts",
     find: "const last = batches.slice(-BATCHES_REMEMBERED);",
     replace: "const last = batches.slice(0, BATCHES_REMEMBERED);",
+    knownSeed: 1,
   },
   {
     name: "cursor-refused-for-uncommitted-entry",
@@ -37,7 +39,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     file: "src/state/state.ts",
     find: "return fault === null ? null : { fault, dependsOn: this.#end.index };",
     replace: "return fault === null ? null : { fault, dependsOn: this.#committed.index };",
-    knownSeed: 5,
+    knownSeed: 6,
   },
   {
     name: "truncated-trim-applied",
@@ -46,7 +48,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     file: "src/state/state.ts",
     find: "this.#starts.truncate(fromIndex);",
     replace: "",
-    knownSeed: 4,
+    knownSeed: 1,
   },
   {
     name: "checkpoint-with-later-producers",
@@ -56,6 +58,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     file: "src/state/state.ts",
     find: "for (const { undo, clockUndo } of later) {",
     replace: "for (const { undo, clockUndo } of later.slice(0, -1)) {",
+    knownSeed: 1,
   },
   {
     name: "checkpoint-with-later-cursors",
@@ -64,6 +67,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     file: "src/state/state.ts",
     find: "cursors: this.#cursorsAt(index).sorted(),",
     replace: "cursors: this.#cursors.sorted(),",
+    knownSeed: 1,
   },
   {
     name: "evicted-producer-not-restored",

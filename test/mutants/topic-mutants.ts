@@ -24,7 +24,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     find: "this.#put(change.name, null);",
     replace:
       "this.#put(change.name, null);\n      this.#nextPartition -= before?.partitions.length ?? 0;",
-    knownSeed: 7,
+    knownSeed: 2,
   },
   {
     name: "deleted-partition-keeps-its-records",
@@ -39,7 +39,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topics.ts",
     find: "        this.#putPartition(id, null);\n        return partition === undefined",
     replace: "        return partition === undefined",
-    knownSeed: 8,
+    knownSeed: 2,
   },
   {
     name: "truncated-records-count-in-partition",
@@ -48,7 +48,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topics.ts",
     find: "      this.#putPartition(undo.id, undo.before);\n",
     replace: "",
-    knownSeed: 19,
+    knownSeed: 2,
   },
   {
     name: "topic-table-of-uncommitted-entries-read",
@@ -66,7 +66,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topic-state.ts",
     find: "    return partitionIn(this.#topics, place, records);",
     replace: "    return partitionIn(this.#committedTopics, place, records);",
-    knownSeed: 7,
+    knownSeed: 2,
   },
   {
     name: "topic-producer-known-in-one-partition-only",
@@ -76,7 +76,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     find: "const known = this.#byKey.get(producerKey(append.producerId, append.partition?.id));",
     replace:
       "const known = this.#byKey.get(producerKey(append.producerId, append.partition && 1));",
-    knownSeed: 26,
+    knownSeed: 2,
   },
   {
     name: "more-partitions-replace-the-first",
@@ -86,7 +86,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     find: "const partitions = [...(before?.partitions ?? [])];",
     replace:
       "const partitions = change.partitions === null ? [...(before?.partitions ?? [])] : [];",
-    knownSeed: 7,
+    knownSeed: 2,
   },
   {
     name: "fence-of-partition-ignored",
@@ -95,7 +95,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topic-state.ts",
     find: "if (fencingToken !== undefined && fencingToken !== fence) {",
     replace: "if (fencingToken === null) {",
-    knownSeed: 21,
+    knownSeed: 14,
   },
   {
     name: "partition-end-not-compared",
@@ -132,7 +132,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topics.ts",
     find: "    if (isLowest) this.#keptFrom = index;\n",
     replace: "",
-    knownSeed: 128,
+    knownSeed: 114,
   },
   {
     name: "emptied-partition-keeps-its-old-first-entry",
@@ -141,7 +141,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topic.ts",
     find: "if (startOffset < endOffset && keptFrom < first) first = keptFrom;",
     replace: "if (keptFrom < first) first = keptFrom;",
-    knownSeed: 8,
+    knownSeed: 30,
   },
   {
     name: "trim-without-kept-topics-not-recorded",
@@ -159,7 +159,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/raft/replication.ts",
     find: "...(kept === null ? {} : { keptFrom: kept })",
     replace: "...{}",
-    knownSeed: 8,
+    knownSeed: 70,
   },
   {
     name: "empty-topics-keep-files",
@@ -196,7 +196,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topics.ts",
     find: "const dependsOn = known?.changedIndex ?? this.#changedIndex;",
     replace: "const dependsOn = 0 as LogIndex;",
-    knownSeed: 7,
+    knownSeed: 18,
   },
   {
     name: "segment-without-table-of-topics",
@@ -214,7 +214,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topics.ts",
     find: "settings: { ...(before?.settings ?? null), ...change.settings } as TopicSettings,",
     replace: "settings: change.settings as TopicSettings,",
-    knownSeed: 7,
+    knownSeed: 10,
   },
   // ---- truncations, trims and fences ----
   {
@@ -233,7 +233,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topics.ts",
     find: "      startOffset: Math.max(before.startOffset, startOffset) as Offset,\n",
     replace: "      startOffset,\n",
-    knownSeed: 21,
+    knownSeed: 2,
   },
   {
     name: "append-removes-fence",
@@ -242,7 +242,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topics.ts",
     find: "      fence,\n      fenceIndex,\n",
     replace: '      fence: "",\n      fenceIndex,\n',
-    knownSeed: 18,
+    knownSeed: 2,
   },
   {
     name: "configured-topic-counts-as-deleted",
@@ -411,7 +411,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/node/fetches.ts",
     find: 'if ("endOffset" in readable && fetch.from >= readable.endOffset) continue;',
     replace: 'if ("code" in readable || fetch.from >= readable.endOffset) continue;',
-    knownSeed: 1035,
+    knownSeed: 2,
   },
   {
     name: "partition-search-goes-the-wrong-way",
@@ -462,7 +462,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
             return found.length === 0 ? "missing" : { found, isAll: false };
           }`,
     replace: "          if (hasCorrupt && corruptEntries.at(index) !== null) continue;",
-    knownSeed: 14,
+    knownSeed: 296,
   },
   {
     name: "retention-skips-segment-of-topic-start",
@@ -471,7 +471,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/log/partition-retention.ts",
     find: "if (segment.lastIndex < since) continue;",
     replace: "if (segment.baseIndex < since) continue;",
-    knownSeed: 12,
+    knownSeed: 46,
   },
   {
     name: "undecided-topic-trim-stays-busy",
@@ -490,7 +490,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topic-pages.ts",
     find: "writer.varint(topic.createdIndex);",
     replace: "writer.varint(topic.changedIndex);",
-    knownSeed: 12,
+    knownSeed: 2,
   },
   {
     name: "topic-ages-ignore-clock-hold",
