@@ -74,6 +74,8 @@ export class MemberAssignedGroup implements LedGroup {
   #endsAt: Instant = NEVER;
   /** The members of the last generation, or of the one that is beginning. */
   #included: ReadonlySet<Member>;
+  /** The members of the last generation that is known to be in the log. */
+  #logged: ReadonlySet<Member>;
 
   constructor(now: Instant, name: string, host: GroupHost, last: Generation | null) {
     this.#name = name;
@@ -86,6 +88,7 @@ export class MemberAssignedGroup implements LedGroup {
     this.#type = this.#protocol?.type ?? "";
     this.#leader = last?.members[0]?.id ?? null;
     this.#included = new Set(this.#members.values());
+    this.#logged = this.#included;
   }
 
   get deadline(): Instant {
@@ -282,6 +285,7 @@ export class MemberAssignedGroup implements LedGroup {
     }
     if (this.#state !== "beginning" || generation !== this.#number + 1) return;
     this.#number = generation;
+    this.#logged = this.#included;
     for (const member of this.#included) member.since ??= generation;
     const members = [...this.#members.values()];
     const hasChanged =
@@ -303,6 +307,8 @@ export class MemberAssignedGroup implements LedGroup {
   notBegun(now: Instant, generation: number): void {
     if (this.#state === "stable" && generation === this.#number) this.#rebalance(now);
     if (this.#state !== "beginning" || generation !== this.#number + 1) return;
+    // The group is not over while the log has members, even if all have left.
+    this.#included = this.#logged;
     this.#state = "joining";
     this.#endsAt = after(now, millis(RETRY_MS));
   }

@@ -127,6 +127,18 @@ test("members that start together get one generation, and the first assigns", ()
   });
 });
 
+test("the generation without the last member is tried again if it could not be proposed", () => {
+  const [a, b, leader] = pair();
+  leader.isCommitting = false;
+  expect([a.leave(), b.leave()]).toEqual(["left", "left"]);
+  expect(leader.changes.splice(0)).toHaveLength(1);
+  leader.step({ kind: "not-begun", group: "g", generation: 2 });
+  leader.isCommitting = true;
+  leader.pass(500);
+  expect(leader.table.inUse()).toEqual([]);
+  expect(leader.groups.describe("g")).toBeNull();
+});
+
 test("a third member makes the others join again, and nobody becomes unknown", () => {
   const [a, b, leader] = pair();
   const c = new Client(leader, "c").join();

@@ -157,6 +157,15 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     replace: "false as boolean;",
   },
   {
+    name: "empty-generation-not-repeated",
+    breaks:
+      "The last member of a group stays in the log if it leaves during a transfer of leadership.",
+    ...MEMBERS,
+    file: "src/groups/member-assigned.ts",
+    find: "this.#included = this.#logged;",
+    replace: "",
+  },
+  {
     name: "dead-client-waits-for-ever",
     breaks: "A member whose connection ended while it joined is never removed.",
     ...MEMBERS,
