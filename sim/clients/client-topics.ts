@@ -286,7 +286,8 @@ export class ClientTopics {
     this.trimTo(place, Math.max(0, end - keep) as Offset, then);
   }
 
-  trimTo(place: TopicPlace, startOffset: Offset, then: () => void): void {
+  /** `then` learns whether the result is known. */
+  trimTo(place: TopicPlace, startOffset: Offset, then: (isKnown: boolean) => void): void {
     const make: RequestMaker = (requestId, wall) => {
       const draft = controlDraft({ kind: "trim", startOffset }, wall);
       return { kind: "append", requestId, draft, topic: place, expectedEndOffset: null };
@@ -308,13 +309,13 @@ export class ClientTopics {
   }
 
   /** Repeats a request until it is answered, or refused for good. */
-  #request(make: RequestMaker, then: () => void, attempts = 1): void {
+  #request(make: RequestMaker, then: (isKnown: boolean) => void, attempts = 1): void {
     this.#caller.ask(this.#caller.believedLeader(), make, ATTEMPT_MICROS, (reply) => {
       const answer = reply?.answer ?? null;
       const fault = answer?.kind === "fault" ? answer.fault : null;
       const isOver = answer !== null && (fault === null || !mayRetry(fault.code));
       if (isOver || attempts >= ATTEMPTS_MAX) {
-        then();
+        then(isOver);
         return;
       }
       this.#learn(fault);

@@ -1,7 +1,7 @@
 // After healing, an operator trims all partitions of all topics for as long as a disk is full.
 // Operator.makeRoom does the same for the default topic.
 
-import type { Answer, TopicInfo } from "../../src/base/client-requests.ts";
+import type { TopicInfo } from "../../src/base/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { ClientTopics } from "./client-topics.ts";
 import type { ClientContext } from "./sim-caller.ts";
@@ -11,6 +11,11 @@ const LOOK_AGAIN_MICROS = 1_000_000;
 export class TopicRoom {
   readonly #context: ClientContext;
   readonly #topics: ClientTopics;
+  /**
+   * A trim has no known result, and is repeated even if all disks have room. A full member may have
+   * removed its records already, and refuses to read them until the cluster has trimmed them.
+   */
+  #isUnsure = false;
 
   constructor(context: ClientContext, topics: ClientTopics) {
     this.#context = context;
@@ -21,8 +26,12 @@ export class TopicRoom {
   make(): void {
     const again = () => this.#context.timeline.after(LOOK_AGAIN_MICROS, () => this.make());
     const { computers, target } = this.#context;
-    if (!computers.some(needsRoom)) again();
-    else this.#topics.list(target("leader"), null, (answer) => this.#trim(topicsIn(answer), again));
+    if (!this.#isUnsure && !computers.some(needsRoom)) again();
+    else
+      this.#topics.list(target("leader"), null, (answer) => {
+        if (answer?.kind === "topics") this.#trim(answer.topics, again);
+        else again();
+      });
   }
 
   #trim(topics: readonly TopicInfo[], then: () => void): void {
@@ -33,17 +42,15 @@ export class TopicRoom {
     });
     // All at once: while a needed disk is full, no trim is answered before the last one is sent.
     let open = left.length;
+    this.#isUnsure = false;
     if (open === 0) then();
     for (const { place, endOffset } of left) {
-      this.#topics.trimTo(place, endOffset, () => {
+      this.#topics.trimTo(place, endOffset, (isKnown) => {
+        this.#isUnsure ||= !isKnown;
         if (--open === 0) then();
       });
     }
   }
-}
-
-function topicsIn(answer: Answer | null): readonly TopicInfo[] {
-  return answer?.kind === "topics" ? answer.topics : [];
 }
 
 /**
