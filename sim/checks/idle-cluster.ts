@@ -4,6 +4,7 @@
 import { nameOf } from "../../src/base/cluster-members.ts";
 import type { DiskOperation } from "../../src/base/disk.ts";
 import type { NodeId, Term } from "../../src/base/ids.ts";
+import { CATALOGUE_FILE } from "../../src/log/file-names.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { Computer, Stage } from "../observe/observer.ts";
 import type { Report } from "./violation.ts";
@@ -26,9 +27,15 @@ const TURNS_A_COPY = 60;
 
 /**
  * Compaction reads the topic files for each partition, and again if the cache is too small for
- * them. These reads may take additional turns, up to this many for each block on average.
+ * them. These reads may take additional turns, up to this many for each block and pass on average.
  */
 const READS_A_BLOCK = 8;
+
+/**
+ * Each further pass of compaction may copy a segment only to find that it has nothing to remove,
+ * and reads its seal for the catalogue.
+ */
+const TURNS_A_LOOK = 20;
 
 interface Resting {
   readonly term: Term;
@@ -36,9 +43,13 @@ interface Resting {
   turns: number;
   /** Segments that were copied. */
   readonly copied: Set<string>;
+  /** Stores that were read. */
+  readonly stores: Set<string>;
   /** Blocks of topic files that were read, and the number of these reads. */
   readonly blocks: Set<string>;
   reads: number;
+  /** The size of `copied` at the end of each pass. A pass that copies nothing new adds none. */
+  readonly passes: Set<number>;
 }
 
 export class IdleCluster {
@@ -74,8 +85,10 @@ export class IdleCluster {
           frames: 0,
           turns: 0,
           copied: new Set(),
+          stores: new Set(),
           blocks: new Set(),
           reads: 0,
+          passes: new Set(),
         });
   }
 
@@ -102,11 +115,15 @@ export class IdleCluster {
   }
 
   renamed({ name }: Computer, { from, to }: Extract<DiskOperation, { kind: "rename" }>): void {
-    if (from.endsWith(".store.tmp")) this.#resting?.get(name)?.copied.add(to);
+    const resting = this.#resting?.get(name);
+    if (from.endsWith(".store.tmp")) resting?.copied.add(to);
+    // Compaction needs several passes if the keys do not fit into its memory at once.
+    else if (to === CATALOGUE_FILE) resting?.passes.add(resting.copied.size);
   }
 
   read({ name }: Computer, file: string, position: number): void {
     const resting = this.#resting?.get(name);
+    if (file.endsWith(".store")) resting?.stores.add(file);
     if (resting === undefined || !file.endsWith(".topics")) return;
     resting.blocks.add(`${file} ${position}`);
     resting.reads++;
@@ -128,9 +145,13 @@ export class IdleCluster {
     const { plan, now } = this.#stage;
     const heartbeats = (now - this.#since) / (plan.options.heartbeatIntervalMs * 1000);
     const most = (each: number) => Math.ceil(heartbeats * (plan.nodes - 1) * each) + SPARE;
-    for (const [name, { frames, turns, copied, blocks, reads }] of this.#resting ?? []) {
+    for (const [name, { frames, turns, copied, stores, blocks, reads, passes }] of this.#resting ??
+      []) {
       this.#check(name, "frames", frames, most(FRAMES_A_HEARTBEAT));
-      const compacting = TURNS_A_COPY * copied.size + Math.min(reads, READS_A_BLOCK * blocks.size);
+      const further = Math.max(0, passes.size - 1);
+      const readsMax = READS_A_BLOCK * blocks.size * (1 + further);
+      const looking = TURNS_A_LOOK * stores.size * further;
+      const compacting = TURNS_A_COPY * copied.size + looking + Math.min(reads, readsMax);
       this.#check(name, "turns", turns, most(TURNS_A_HEARTBEAT) + compacting);
     }
   }

@@ -116,6 +116,19 @@ describe("an idle cluster", () => {
     expect(findings[0]?.facts[0]).toContain("788 turns are enough");
   });
 
+  it("may read them again in each pass that copies another segment", () => {
+    rest.recovered();
+    const [n1] = nodes as unknown as [Computer];
+    for (const to of ["1.store", "2.store", "2.store"].flatMap((store) => [store, "catalogue"]))
+      rest.renamed(n1, { kind: "rename", from: `${to}.tmp`, to } as never);
+    for (let left = 100; left > 0; left--) rest.read(n1, "1.topics", 0);
+    rest.read(n1, "3.store", 0);
+    for (let left = 937; left > 0; left--) rest.afterTurn(n1);
+    now = 1_000_000;
+    rest.atEnd();
+    expect(findings[0]?.facts[0]).toContain("936 turns are enough");
+  });
+
   it("is reported if its term keeps growing", () => {
     rest.recovered();
     const [n1] = nodes as unknown as [Computer & { raft: Computer["raft"] }];
