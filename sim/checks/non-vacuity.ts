@@ -26,7 +26,7 @@ export function meetsAllFaults(counts: Counts): boolean {
 }
 
 /**
- * How many runs of a batch must have done so, in per cent. One plan in six has fewer faults,
+ * How many runs of a batch must have done so, in per cent. Some plans have fewer faults,
  * which would disturb a rare situation (swarm-tails.ts).
  */
 export const FAULTS_MET_PERCENT_MIN = 70;
