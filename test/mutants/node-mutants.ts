@@ -655,7 +655,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/node.ts",
     find: "    this.#forgetLostMajority();\n",
     replace: "",
-    knownSeed: 372,
+    knownSeed: 2070,
   },
   {
     name: "median-of-two-takes-later-clock",

@@ -119,11 +119,11 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
   {
     name: "log-trimmed-without-topics",
     breaks: "A trim of the default topic removes the records of other topics in the same files.",
-    properties: ["recovers-after-healing", "trim-agreed"],
+    properties: ["trim-applied", "recovers-after-healing", "trim-agreed"],
     file: "src/node/replica.ts",
     find: "const kept = keptFrom === null ? {} :",
     replace: "const kept = keptFrom === null || next > 0 ? {} :",
-    knownSeed: 104,
+    knownSeed: 2790,
   },
   {
     name: "first-kept-entry-not-lowered",
@@ -481,7 +481,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     find: "this.#replica.propose(now, draft, (_, then) => {\n",
     replace:
       'this.#replica.propose(now, draft, (verdict, then) => {\n        if (verdict.kind !== "committed") return;\n',
-    knownSeed: 197,
+    knownSeed: 2801,
   },
   {
     name: "checkpoint-writes-changed-index-as-topic-id",
