@@ -18,7 +18,9 @@ const failures = plans.chain((plan) =>
   fc
     .record({
       operations: fc.subarray([...plan.operations.keys()], { maxLength: 3 }),
-      mishaps: fc.subarray([...plan.mishaps.keys()], { maxLength: 3 }),
+      mishaps: fc.subarray([...plan.mishaps.keys()], {
+        maxLength: Math.min(3, plan.mishaps.length),
+      }),
       records: fc.integer({ min: 1, max: 10 }),
       nodes: fc.constantFrom(1, 3),
     })
