@@ -16,9 +16,9 @@ export function focusOf(seed: string, prng: Prng): Subject {
   return SUBJECTS[Number(seed) % SUBJECTS.length] as Subject;
 }
 
-/** So many of so many plans: 2 of 5, for example. */
+/** A fraction, as numerator and denominator. */
 type Share = readonly [number, number];
-/** The least and the most. */
+/** The minimum and the maximum. */
 type Range = readonly [number, number];
 
 /** How much there is in a plan, which decides how long its run takes. */
@@ -116,7 +116,7 @@ const LARGE: Size = {
   changes: [17, 20],
 };
 
-/** Plans with topics take longest. Large plans take their turn, so other seeds are quick. */
+/** Large plans replace only plans with topics, which are slow too. Other seeds stay quick. */
 export function sizeOf(prng: Prng, focus: Focus): Size {
   if (focus === null) return USUAL_SIZE;
   return focus === "topics" && prng.chance(1, 6) ? LARGE : FOCUSED_SIZES[focus];

@@ -170,10 +170,10 @@ function drawFocused(root: Prng, outline: Outline, focus: Subject): Contents {
 /** What comes after all other faults and operations. */
 function withLastParts(root: Prng, plan: Plan, focus: Focus): Plan {
   const extras = withExtras(root.fork("extras"), plan, focus);
-  // These plans are about the faults before, so they stay short.
+  // Plans with this focus get no overlaps and no ending, to stay short.
   if (focus === "faults") return withFinalChanges(root.fork("final changes"), extras);
   const extended = withOverlaps(root.fork("overlaps"), extras, focus);
-  // One of the two is enough for a quick plan.
+  // Only plans with topics get both an overlap and an ending.
   const isComplete = extended !== extras && focus !== "topics";
   const ended = isComplete ? extended : withEnding(root.fork("ending"), extended, focus);
   const grouped = withClassicGroup(root.fork("classic group"), ended);

@@ -729,7 +729,7 @@ export class Replica {
     this.#checkpointIndex = at.index;
     this.#awaited = null;
     this.#held = null;
-    // The log forgets all trims with an installation, so it is told those of the snapshot.
+    // Installing a snapshot clears the log's trims. Reset these, so the snapshot's trims are sent.
     this.#trimmedOffset = 0 as Offset;
     this.#keptFrom = null;
     this.#listener.stateReplaced(restored);

@@ -71,7 +71,7 @@ test.each([
 test.each([
   [2, ["group-told"]],
   [3, []],
-])("a classic member of generation %i is told to go on in generation 3", (generation, expected) => {
+])("generation 3 accepts a classic heartbeat of generation %i", (generation, expected) => {
   const group = { generation: { number: 3, members: [{ id: "m", instance: null }] } };
   const groups = new ClassicGroups({ at: () => group as never }, report);
   const request = { kind: "classic-heartbeat", member: "m", instance: null, generation };
