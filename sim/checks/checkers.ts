@@ -385,6 +385,7 @@ export class Checkers implements Observer {
     }
     this.#silence?.sent(from, to, message);
     this.#ledTerms?.sent(from, to, message);
+    if (message.kind === "append-request") this.#snapshots?.roundSeen(from.name, message);
     this.#messagesFirst?.sent(from, message, this.#parts().stage.now);
     this.#elections?.sent(from, to, message, this.#parts().stage.now);
     this.#preVotes?.sent(from, to, message, this.#parts().stage.now);

@@ -18,10 +18,14 @@ interface Asked {
   isAnswered: boolean;
 }
 
-/** One time that Raft asked for a snapshot to be sent. Its parts all carry this term and round. */
-interface Attempt {
+/** A heartbeat round of a leader. */
+interface Round {
   readonly term: Term;
   readonly round: number;
+}
+
+/** One time that Raft asked for a snapshot to be sent. Its parts all carry this term and round. */
+interface Attempt extends Round {
   /** Raft took the receiver for unreachable, and will begin again when that answers a heartbeat. */
   isAbandoned: boolean;
 }
@@ -36,6 +40,10 @@ export class RepeatedSnapshots {
   readonly #asked = new Map<string, Asked>();
   /** The latest one, by sender and receiver. */
   readonly #attempts = new Map<string, Attempt>();
+  /** The latest round of each leader. */
+  readonly #rounds = new Map<NodeId, Round>();
+  /** The round in which a sender last took a receiver for unreachable. */
+  readonly #abandonedIn = new Map<string, Round>();
   /** The furthest position that a receiver has named for a snapshot. */
   readonly #furthest = new Map<string, number>();
 
@@ -60,12 +68,19 @@ export class RepeatedSnapshots {
     }
   }
 
+  /** A leader sent an append or a heartbeat. */
+  roundSeen(from: NodeId, { term, round }: Round): void {
+    const known = this.#rounds.get(from);
+    // An append that waited for the disk carries an earlier round.
+    if (known?.term !== term || known.round < round) this.#rounds.set(from, { term, round });
+  }
+
   /**
    * Messages on that link may be lost. No hello follows if the receiver has moved, and a link to
    * its other address is up already.
    */
   linkLost(from: NodeId, to: NodeId): void {
-    this.#abandon(`${from}>${to}`);
+    this.#abandon(from, to);
   }
 
   /** The leader's disk could not read the snapshot. */
@@ -75,16 +90,16 @@ export class RepeatedSnapshots {
 
   /** A node whose gossip takes a receiver for failed begins again once that has answered. */
   gossiped({ name, gossip }: Pick<Computer, "name" | "gossip">): void {
-    for (const way of this.#asked.keys()) {
-      if (!way.startsWith(`${name}>`)) continue;
-      const to = way.slice(name.length + 1);
-      const member = gossip?.members.find(({ node }) => node === to);
-      if (member?.status === "failed") this.#abandon(way);
-    }
+    if (!this.#rounds.has(name) && this.#asked.size === 0) return;
+    for (const { node, status } of gossip?.members ?? [])
+      if (status === "failed") this.#abandon(name, node);
   }
 
   /** Until Raft begins again, the old attempt goes on, and may ask and be answered once more. */
-  #abandon(way: string): void {
+  #abandon(from: NodeId, to: string): void {
+    const way = `${from}>${to}`;
+    const round = this.#rounds.get(from);
+    if (round !== undefined) this.#abandonedIn.set(way, round);
     this.#asked.delete(way);
     const attempt = this.#attempts.get(way);
     if (attempt !== undefined) attempt.isAbandoned = true;
@@ -101,7 +116,10 @@ export class RepeatedSnapshots {
     const { index } = name.at;
     const attempt = this.#attempts.get(`${from}>${to}`);
     if (attempt?.term !== term || attempt.round !== round) {
-      this.#attempts.set(`${from}>${to}`, { term, round, isAbandoned: false });
+      // Without a link or with a slow disk, an attempt can be abandoned before its first question.
+      const lost = this.#abandonedIn.get(`${from}>${to}`);
+      const isAbandoned = lost?.term === term && round <= lost.round;
+      this.#attempts.set(`${from}>${to}`, { term, round, isAbandoned });
       if (attempt?.isAbandoned === true) this.#asked.delete(`${from}>${to}`);
     }
     const last = this.#asked.get(`${from}>${to}`);

@@ -124,3 +124,25 @@ test("a snapshot may begin again after its sender has lost a link to the receive
   send(question(1, 7, 3));
   expect(found).toHaveLength(1);
 });
+
+test.each<[string, number, number]>([
+  ["an earlier round", 3, 1],
+  ["the same round", 4, 1],
+  ["a later round", 5, 2],
+])("a link is lost before the first question of an attempt of %s", (_, first, findings) => {
+  const plan = planOf({ format: 1, seed: "s", nodes: 3, operations: [], mishaps: [], healAtMs: 0 });
+  const found: Finding[] = [];
+  const checker = new RepeatedSnapshots(plan, (finding) => void found.push(finding));
+  const send = (message: SnapshotMessage, from = N1, to = N2) => {
+    const route = new RouteBytes({ clusterId: "0".repeat(32), from, to });
+    checker.sent(from, to, freeze(concat(encodeSnapshot(route, message))), 0 as Instant);
+  };
+  checker.roundSeen(N1, { term: 1 as Term, round: 4 });
+  checker.linkLost(N1, N2);
+  // Only an attempt that may have begun before the loss excuses the next one.
+  for (const round of [first, 6, 7]) {
+    send(question(1, 7, round));
+    send(answer(100), N2, N1);
+  }
+  expect(found).toHaveLength(findings);
+});
