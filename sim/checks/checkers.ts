@@ -213,7 +213,9 @@ export class Checkers implements Observer {
         }
       },
       leaves: (head, frame) => archive?.leaves(head, frame),
+      destroyed: (head, frame) => archive?.destroyed(head, frame),
       trimmed: (base) => {
+        archive?.trimmed(base.index);
         safety.trimmed(name, base, meaning?.furthestStart ?? base.endOffset);
         this.#checkKept(name, base.index);
       },
@@ -232,6 +234,7 @@ export class Checkers implements Observer {
     const standing = this.#disk(name).find(checkpoint.at.index)?.head ?? null;
     safety.installs(name, checkpoint.at, standing, this.#disk(name).base);
     // The entries before it are gone from this disk.
+    this.#archive?.trimmed(checkpoint.at.index);
     safety.trimmed(name, checkpoint.at, this.#meaning?.furthestStart ?? checkpoint.at.endOffset);
     this.#checkKept(name, checkpoint.at.index);
   }

@@ -1,5 +1,5 @@
 // Collects the committed records of a run for sim/checks/history.ts, including those that were
-// trimmed: they are remembered before their file is removed.
+// trimmed: they are remembered before their file is removed, or when a fault destroys it.
 
 import { type EntryHead, recordCount } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
@@ -22,6 +22,10 @@ export class CommittedRecords {
   readonly #values: RecordValues;
   /** Records of committed entries that some disk has removed, by index. */
   readonly #records = new Map<LogIndex, readonly RecordId[]>();
+  /** Records of committed entries that a fault took from some disk, by index. */
+  readonly #destroyed = new Map<LogIndex, readonly RecordId[]>();
+  /** Some disk has replaced the entries up to here by a checkpoint. */
+  #trimmedIndex = 0;
 
   constructor(committed: CommittedLog, values: RecordValues) {
     this.#committed = committed;
@@ -35,6 +39,22 @@ export class CommittedRecords {
     if (recordCount(head) === 0 || this.#records.has(index)) return;
     if (this.#committed.at(index)?.term === term)
       this.#records.set(index, this.#read(frame, head.codec));
+  }
+
+  /**
+   * A fault took an entry from a disk. Its records count only once the entry is trimmed: a node
+   * that got a snapshot instead never had it. Until then some other disk must have it.
+   */
+  destroyed(head: EntryHead, frame: Uint8Array): void {
+    if (head.isCompacted === true || recordCount(head) === 0) return;
+    const committed = this.#committed.at(head.index);
+    if (committed !== null && isSameHead(committed, head))
+      this.#destroyed.set(head.index, this.#read(frame, head.codec));
+  }
+
+  /** A disk replaces the entries up to `index` by a checkpoint. */
+  trimmed(index: LogIndex): void {
+    this.#trimmedIndex = Math.max(this.#trimmedIndex, index);
   }
 
   /**
@@ -66,7 +86,7 @@ export class CommittedRecords {
       if (count === 0) continue;
       const frame = kept.get(index);
       const own =
-        frame === undefined ? this.#records.get(index) : this.#read(frame, head?.codec ?? 0);
+        frame === undefined ? this.#remembered(index) : this.#read(frame, head?.codec ?? 0);
       batches.set(index, own ?? new Array<RecordId>(count).fill(MISSING));
     }
     return batches;
@@ -82,6 +102,11 @@ export class CommittedRecords {
       batchEnds.push(records.length);
     }
     return { records, batchEnds };
+  }
+
+  #remembered(index: LogIndex): readonly RecordId[] | undefined {
+    const isTrimmed = index <= this.#trimmedIndex;
+    return this.#records.get(index) ?? (isTrimmed ? this.#destroyed.get(index) : undefined);
   }
 
   #read(frame: Uint8Array, codec: number): RecordId[] {

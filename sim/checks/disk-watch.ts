@@ -40,6 +40,8 @@ export interface DiskListener {
   checkpointed?(checkpoint: Checkpoint, isInstall: boolean): void;
   /** An entry is about to be removed with its file. */
   leaves?(head: EntryHead, frame: Uint8Array): void;
+  /** An entry is gone after a crash or a fault of the disk. */
+  destroyed?(head: EntryHead, frame: Uint8Array): void;
   /** A file was removed whose entries all lie before `base`, where the log can begin. */
   trimmed?(base: LogPoint): void;
   /** A file was removed with a durable entry, and no checkpoint replaces it. */
@@ -206,6 +208,7 @@ export class DiskWatch {
     }
     const certain = this.#certainIndex;
     const known = this.#files;
+    const stores = this.#stores;
     this.#files = new Map();
     this.#stores = [];
     this.#slotStates = [];
@@ -223,6 +226,7 @@ export class DiskWatch {
         this.#write(file, 0, [bytes]);
       }
     }
+    this.#tellDestroyed(stores);
     this.#watchCut();
     this.#certainIndex = NO_INDEX;
     this.#settleBase();
@@ -234,6 +238,17 @@ export class DiskWatch {
     }
     this.#certainIndex = kept as LogIndex;
     return this.#lastKept(kept);
+  }
+
+  /** Reports the entries of these earlier stores that the disk does not have any more. */
+  #tellDestroyed(stores: readonly StoreWatch[]): void {
+    for (const { file, watch } of stores) {
+      if (this.#files.get(file) === watch) continue;
+      for (const { head, position, end } of watch.frames) {
+        if (this.find(head.index)?.head.term === head.term) continue;
+        this.#listener.destroyed?.(head, watch.bytes.subarray(position, end));
+      }
+    }
   }
 
   /** The last entry up to `kept` that the next life must find. */

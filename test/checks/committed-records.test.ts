@@ -6,7 +6,7 @@ import { CommittedLog } from "../../sim/checks/committed-log.ts";
 import { CommittedRecords, type KeptLog } from "../../sim/checks/committed-records.ts";
 import { PLAIN_VALUES } from "../../sim/clients/sim-record.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
-import type { Term, WallMs } from "../../src/base/ids.ts";
+import type { LogIndex, Term, WallMs } from "../../src/base/ids.ts";
 import { encodeBatch } from "../../src/base/record-batch.ts";
 import { headsOf, NODE } from "./entries.ts";
 
@@ -63,6 +63,24 @@ test("The archive has what was removed from a disk, and misses what was never se
   expect(logOf(archive(), [diskFrom(3)], [diskFrom(0)]).records).toEqual([0, 1, 2, 3, 4]);
   expect(logOf(archive(), [], [diskFrom(1), diskFrom(0)]).records).toEqual([0, 1, 2, 3, 4]);
   expect(logOf(archive(), []).records).toEqual(Array.from({ length: 5 }, () => MISSING));
+});
+
+test("Records that a fault destroyed are missing, unless their entry was trimmed", () => {
+  const records = archive();
+  for (const { head, frame } of diskFrom(0).entries()) records.destroyed(head, frame);
+  expect(logOf(records, []).records).toEqual(Array.from({ length: 5 }, () => MISSING));
+  records.trimmed(1 as LogIndex);
+  expect(logOf(records, [diskFrom(3)]).records).toEqual([0, 1, MISSING, 3, 4]);
+  records.trimmed(3 as LogIndex);
+  expect(logOf(records, [diskFrom(3)]).records).toEqual([0, 1, 2, 3, 4]);
+});
+
+test("A destroyed entry of another history does not stand for the committed one", () => {
+  const records = archive();
+  for (const { head, frame } of diskFrom(0).entries())
+    records.destroyed({ ...head, timestamp: 9 as WallMs }, frame);
+  records.trimmed(3 as LogIndex);
+  expect(logOf(records, [diskFrom(3)]).records).toEqual([MISSING, MISSING, MISSING, 3, 4]);
 });
 
 test("The archive takes no records of another history with the same terms", () => {

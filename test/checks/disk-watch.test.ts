@@ -43,6 +43,8 @@ class Bench {
   readonly seen: EntryHead[] = [];
   /** What became of files, one word each. */
   readonly reported: string[] = [];
+  /** The indexes of entries that a crash or a fault took. */
+  readonly destroyed: number[] = [];
   readonly disk: SimDisk;
   readonly watch: DiskWatch;
   /** Whether the last operation took away what was certain. */
@@ -66,6 +68,7 @@ class Bench {
         this.reported.push(`${isInstall ? "installs" : "checkpoint"} ${at.index}`);
       },
       leaves: ({ index }) => void this.reported.push(`leaves ${index}`),
+      destroyed: ({ index }) => void this.destroyed.push(index),
       trimmed: ({ index }) => void this.reported.push(`trimmed to ${index}`),
       outlived: (index, older) => void this.reported.push(`${older} outlives ${index}`),
       vanished: (_file, { index }) => void this.reported.push(`vanished with ${index}`),
@@ -527,4 +530,17 @@ it("expects nothing of a file that the disk lost (seed 900019)", () => {
   };
   expect(leftoverOf(true)).toBeNull();
   expect(leftoverOf(false)).toBe(`entry 2@3 is still in ${second}`);
+});
+
+it("reports the entries of a disk that was emptied, and none that a crash has left", () => {
+  const own = new Bench();
+  own.begin();
+  own.append(SEGMENT_HEADER_BYTES, first(1, 3, 0));
+  own.sync(STORE);
+  own.disk.crash("power");
+  own.watch.reload();
+  expect(own.destroyed).toEqual([]);
+  own.disk.replace(new Map());
+  own.watch.reload();
+  expect(own.destroyed).toEqual([1]);
 });
