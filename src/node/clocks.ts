@@ -33,6 +33,8 @@ export class Clocks {
   readonly #others = new Map<MemberId, number>();
   /** Members that have answered without a clock, as older releases do. */
   readonly #silent = new Set<MemberId>();
+  /** The answer of a learner does not count, because its clock is not among those of the median. */
+  #hasVoterAnswered = false;
   /** The median of these; null while no clock is known. */
   #middle: number | null = null;
   /** A clock was reported since `deviating` was last read. */
@@ -71,6 +73,7 @@ export class Clocks {
     if (wall === undefined) {
       const isNew = !this.#silent.has(from);
       this.#silent.add(from);
+      this.#hasVoterAnswered ||= membership.voters.includes(from);
       return isNew;
     }
     const offset = wall - millisOf(now);
@@ -109,14 +112,14 @@ export class Clocks {
 
   /**
    * The time for an entry that was made at `made` by this machine's clock, after an entry of `last`
-   * that this node has had since `lastAt`. Before any member has answered, a leader cannot tell a
+   * that this node has had since `lastAt`. Before any voter has answered, a leader cannot tell a
    * wrong clock from a long time without records, and uses the time of the last entry. As long as
    * it does not know which clock is right, it counts from there: with a clock that is behind, new
    * records would be as old as the last one, and retention would remove them too early.
    */
   stamp(now: Instant, made: WallMs, last: WallMs, isAlone: boolean, lastAt = now): WallMs {
     if (made === 0 || this.#believed === null) return made;
-    const isUnsure = !isAlone && this.#others.size + this.#silent.size === 0;
+    const isUnsure = !isAlone && !this.#hasVoterAnswered;
     const least = Math.floor(last + millisOf(now) - millisOf(lastAt)) as WallMs;
     if (isUnsure && last > 0 && made - last > LEAP_MS) return least;
     const time = this.time(now);
@@ -168,6 +171,7 @@ export class Clocks {
     const reported = voters
       .map((id) => this.#others.get(id))
       .filter((found) => found !== undefined);
+    this.#hasVoterAnswered = reported.length > 0 || voters.some((id) => this.#silent.has(id));
     const all = this.#own === null ? reported : [...reported, this.#own];
     const set = all.filter((offset) => offset + millisOf(now) > SET_SINCE_MS);
     const known = (set.length > 0 ? set : all).sort((a, b) => a - b);

@@ -74,6 +74,10 @@ describe("a leader's time", () => {
     expect(leader.hasVoters(3).error).toBe(0);
   });
 
+  test("is not its own, months ahead, because a learner has answered first", () => {
+    expect(new Leader(3).own(MONTHS).hears(3, 0).stampError(MONTHS)).toBe(-1000);
+  });
+
   test("does not count the clock of a voter that was removed", () => {
     expect(new Leader(2).own(0).hears(1, -HOUR).hasVoters(1).error).toBe(0);
   });
