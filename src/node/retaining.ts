@@ -23,7 +23,7 @@ import {
 import { type Clocks, describeSpan } from "./clocks.ts";
 import type { NodeOptions } from "./protocol.ts";
 import type { Replica } from "./replica.ts";
-import { nextCheck, PAUSE_MOST, TopicRetaining } from "./topic-retaining.ts";
+import { nextCheck, TopicRetaining } from "./topic-retaining.ts";
 
 /** Time until the next attempt, after a trim was refused or could not be proposed yet. */
 const AGAIN_AFTER = millis(1000);
@@ -55,6 +55,8 @@ export class Retaining {
   /** The differing clocks that were last logged. */
   #deviating = "";
   #isHeld = false;
+  /** How much longer the age limit was to be ignored at the last check. */
+  #heldMs = 0;
   readonly #topics: TopicRetaining;
 
   constructor(options: NodeOptions, replica: Replica, clocks: Clocks, notice: ReportNotice) {
@@ -170,7 +172,7 @@ export class Retaining {
   }
 
   #nextLook(now: Instant, time: WallMs, dueAt: WallMs | null): Instant {
-    if (this.#isHeld) return after(now, PAUSE_MOST);
+    if (this.#isHeld) return nextCheck(now, this.#heldMs);
     if (dueAt === null) return NEVER;
     return nextCheck(now, Math.max(0, dueAt - time));
   }
@@ -208,5 +210,6 @@ export class Retaining {
       this.#notice("warn", "retention-held", { why, goesOnIn: describeSpan(hold.leftMs) });
     } else if (hold === null && this.#isHeld) this.#notice("info", "retention-resumed", {});
     this.#isHeld = hold !== null;
+    this.#heldMs = Math.ceil(hold?.leftMs ?? 0);
   }
 }

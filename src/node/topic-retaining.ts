@@ -29,7 +29,7 @@ const CHECKS_IN_AGE = 8;
  */
 const PAUSE_LEAST = millis(1000);
 /** Ages are checked at least this often, because clocks may be set. */
-export const PAUSE_MOST: Micros = millis(3_600_000);
+const PAUSE_MOST: Micros = millis(3_600_000);
 /** Trims that are proposed at once; the rest follows when they are decided. */
 const TRIMS_MAX = 1000;
 

@@ -45,3 +45,23 @@ test("retention by age removes no young record, whichever node leads while the c
   expect(run(60, { retentionMs: 3000 })).toContain("log-time-set-back");
   expect(run(-200, { retentionMs: 1500 })).toContain("log-time-set-back");
 });
+
+test("an idle leader applies a short age limit again when its hold is over", () => {
+  const mishaps = [0, 1, 2].flatMap((node) => [
+    { kind: "stop", node, atMs: 1500, downMs: 50 },
+    { kind: "wall-step", node, atMs: 1501, byMs: 60 * DAY_MS },
+  ]);
+  const plan = planOf({
+    format: 1,
+    seed: "held",
+    nodes: 3,
+    options: { retentionMs: 2000 },
+    operations: [{ kind: "append", client: 0, atMs: 800, times: 5 }],
+    mishaps,
+    healAtMs: 6000,
+  });
+  const said: string[] = [];
+  const { violation } = runPlan(plan, [{ noticed: (_, { what }) => void said.push(what) }]);
+  expect(violation).toBeNull();
+  expect(said).toContain("retention-resumed");
+});
