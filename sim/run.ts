@@ -15,11 +15,13 @@ import { LostFiles } from "./checks/lost-files.ts";
 import { LostMajority, mayLoseMajority } from "./checks/lost-majority.ts";
 import { whyEmpty } from "./checks/non-vacuity.ts";
 import { OpenRequests } from "./checks/open-requests.ts";
+import { RecordTimes } from "./checks/record-times.ts";
 import { RecoveryTargets } from "./checks/recovery-targets.ts";
 import { RefusalReasons } from "./checks/refusal-reasons.ts";
 import { ReportedDamage } from "./checks/reported-damage.ts";
 import { ReportedProgress } from "./checks/reported-progress.ts";
 import { clockErrorMs, leastRetentionMs, RetentionWatch } from "./checks/retention.ts";
+import { RetentionHolds } from "./checks/retention-holds.ts";
 import { PLAIN_VALUES } from "./clients/sim-record.ts";
 import { CoverageMarks, type MarkCounts } from "./observe/coverage-marks.ts";
 import { withDeterminismGuard } from "./observe/determinism-guard.ts";
@@ -101,6 +103,8 @@ export function runPlan<M extends StateMachine>(
       new CompletedChanges(),
       new RefusalReasons(),
       new LoneClocks(),
+      new RecordTimes(),
+      ...(plan.options.retentionMs === null ? [] : [new RetentionHolds()]),
       ...(mayFillDisks(plan) ? [new FullAdmission(), new FullLeaders()] : []),
       ...(plan.bounded ? [new LeftoverWork()] : []),
       ...(plan.bounded ? [new LeftoverFiles(), new ReportedDamage(), new ReportedProgress()] : []),

@@ -3,6 +3,7 @@
 // operator may trim, and that does not count.
 
 import type { Offset } from "../../src/base/ids.ts";
+import type { Notice } from "../../src/base/notice.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import type { Plan } from "../plan/plan.ts";
 
@@ -93,6 +94,8 @@ export class RetentionWatch implements Observer {
   #startOffset = 0;
   /** An operator trims from here on. */
   #isOver = false;
+  /** Appends that begin later are not checked. */
+  #checkedBeforeMs = Number.POSITIVE_INFINITY;
   /** When each part of the log was removed, by the offset after it. */
   readonly #trims: { readonly before: Offset; readonly atMs: number; readonly node: Computer }[] =
     [];
@@ -110,11 +113,16 @@ export class RetentionWatch implements Observer {
     this.#isOver ||= mishaps.some(({ kind }) => kind === "disk-filled");
   }
 
-  /** A node that starts after a leap of all clocks may not know of it. */
-  nodeStarted(): void {
-    const stage = this.#stage;
-    const leapAtMs = stage === null ? null : commonLeapAtMs(stage.plan);
-    this.#isOver ||= leapAtMs !== null && (stage?.now ?? 0) / 1000 >= leapAtMs;
+  /**
+   * A node that starts after a leap of all clocks keeps only the records from before for the whole
+   * limit. Without records it cannot know of the leap at all.
+   */
+  noticed(_node: Computer, { what, facts }: Notice): void {
+    if (what !== "log-opened" || this.#stage === null) return;
+    const leapAtMs = commonLeapAtMs(this.#stage.plan);
+    if (leapAtMs === null || this.#stage.now / 1000 < leapAtMs) return;
+    this.#checkedBeforeMs = leapAtMs;
+    this.#isOver ||= facts["endOffset"] === 0;
   }
 
   raftChanged(node: Computer): void {
@@ -129,6 +137,7 @@ export class RetentionWatch implements Observer {
     const stage = this.#stage;
     for (const { question, outcome, facts, start } of stage?.history.calls ?? []) {
       if (question.kind !== "append" || outcome !== "ok" || facts?.kind !== "appended") continue;
+      if (start / 1000 >= this.#checkedBeforeMs) continue;
       const trim = this.#trims.find(({ before }) => before > facts.offset);
       if (trim === undefined || trim.atMs - start / 1000 >= this.#limitMs) continue;
       const age = Math.round(trim.atMs - start / 1000);

@@ -5,6 +5,7 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf } from "./plan.ts";
+import { rightClocks, withWrongClocks } from "./swarm-clocks.ts";
 import type { Focus } from "./swarm-focus.ts";
 import { places } from "./swarm-mishaps.ts";
 import { withRebalance } from "./swarm-rebalances.ts";
@@ -37,14 +38,20 @@ export function withEnding(prng: Prng, plan: Plan, focus: Focus): Plan {
   const calmed = { ...plan, calmAtMs, mishaps: mishaps.filter(({ atMs }) => atMs < healAtMs) };
   const isAged = options.retentionMs !== null;
   const hasTopics = operations.some(({ kind }) => kind === "create-topic");
+  const wrong = prng.fork("wrong clocks");
+  // Such a disk stays full until healing.
+  const isFilled = mishaps.some(({ kind }) => kind === "disk-filled");
+  if (!isFilled && (isAged || focus === "faults") && wrong.chance(1, 4))
+    return planOf(withWrongClocks(wrong, calmed, healAtMs + ELECTION_MS));
+  // Most plans with this focus get no ending, to stay short.
+  if (focus === "faults") return plan;
   if (isAged && prng.fork("leap").chance(1, 2)) return planOf(withLeap(calmed, hasTopics));
   const ageing = prng.fork("ageing");
   if (isAged && ageing.chance(3, 4))
     return planOf(ageing.chance(1, 2) ? withAgeing(calmed) : withAgeingAfterStart(calmed));
   const own = prng.fork("comeback");
   if (own.chance(1, hasTopics ? 4 : 16)) return planOf(withComeback(own, calmed, hasTopics));
-  // Such a disk stays full until healing.
-  if (mishaps.some(({ kind }) => kind === "disk-filled")) return plan;
+  if (isFilled) return plan;
   const [group, clocks] = [prng.fork("rebalance"), prng.fork("clocks")];
   const growth = prng.fork("growth");
   if (hasTopics && growth.chance(1, 8)) return planOf(withGrowth(calmed));
@@ -228,12 +235,6 @@ function drawSlowBackup(prng: Prng, plan: Plan): OperationDraft[] {
     { kind: "topic-append", ...place, partition: 0, ...often },
     { kind: "backup", client: WRITER, atMs: atMs + 400, ...parts },
   ];
-}
-
-/** Errors of clocks would hide that records are removed too early or too late. */
-function rightClocks(plan: Plan): Pick<PlanDraft, "mishaps" | "wallAheadMs" | "driftPpm"> {
-  const mishaps = plan.mishaps.filter(({ kind }) => kind !== "wall-step" && kind !== "frozen-wall");
-  return { mishaps, wallAheadMs: [], driftPpm: [] };
 }
 
 /** One leader sees several segments reach the age limit, also after the last append. */

@@ -170,8 +170,12 @@ function drawFocused(root: Prng, outline: Outline, focus: Subject): Contents {
 /** What comes after all other faults and operations. */
 function withLastParts(root: Prng, plan: Plan, focus: Focus): Plan {
   const extras = withExtras(root.fork("extras"), plan, focus);
-  // Plans with this focus get no overlaps and no ending, to stay short.
-  if (focus === "faults") return withFinalChanges(root.fork("final changes"), extras);
+  // Plans with this focus get no overlaps, to stay short.
+  if (focus === "faults")
+    return withFinalChanges(
+      root.fork("final changes"),
+      withEnding(root.fork("ending"), extras, focus),
+    );
   const extended = withOverlaps(root.fork("overlaps"), extras, focus);
   // Only plans with topics get both an overlap and an ending.
   const isComplete = extended !== extras && focus !== "topics";

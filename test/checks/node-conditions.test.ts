@@ -4,7 +4,9 @@
 import { beforeEach, expect, test } from "vitest";
 import { FullAdmission } from "../../sim/checks/full-admission.ts";
 import { LoneClocks } from "../../sim/checks/lone-clocks.ts";
+import { RecordTimes } from "../../sim/checks/record-times.ts";
 import { RefusalReasons } from "../../sim/checks/refusal-reasons.ts";
+import { RetentionHolds } from "../../sim/checks/retention-holds.ts";
 import type { Computer, Observer, Stage, Violation } from "../../sim/observe/observer.ts";
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
 import { EMPTY_BYTES } from "../../src/base/bytes.ts";
@@ -18,6 +20,7 @@ const FOLLOWER = status(N1, { term: 2, last: [2, 1], commit: 2 });
 const HOUR_MS = 3_600_000;
 
 let broken: string[];
+let stage: { now: number };
 
 beforeEach(() => {
   broken = [];
@@ -28,7 +31,11 @@ function attached<One extends Required<Pick<Observer, "attach">>>(
   nodes: readonly Computer[] = [],
 ): One {
   const report = ({ property }: Violation) => void broken.push(property);
-  checker.attach({ now: 0, nodes, report } as unknown as Stage);
+  const options = { clockPatienceMs: 600, heartbeatIntervalMs: 0, retentionMs: 100 };
+  stage = { now: 0 };
+  checker.attach(
+    Object.assign(stage, { nodes, report, plan: { options, driftPpm: [] } }) as unknown as Stage,
+  );
   return checker;
 }
 
@@ -96,5 +103,30 @@ test.each([
   const message = { kind: "append-request", entries } as unknown as RaftMessage;
   const clocks = attached(new LoneClocks(), nodes);
   clocks.frameSent(nodes[0] as Computer, N2, "bulk", EMPTY_BYTES, message);
+  expect(broken).toEqual(expected);
+});
+
+test.each([
+  [0, []],
+  [500, ["log-time-true"]],
+  [HOUR_MS, []],
+])("A record is %i ms ahead, and one clock by an hour", (aheadMs, expected) => {
+  const nodes = [node(LEADER), node(FOLLOWER, 1, HOUR_MS)];
+  const entries = [{ index: 3, timestamp: WALL_AT_START_MS + aheadMs }];
+  const message = { kind: "append-request", entries } as unknown as RaftMessage;
+  const times = attached(new RecordTimes(), nodes);
+  times.frameSent(nodes[0] as Computer, N2, "bulk", EMPTY_BYTES, message);
+  expect(broken).toEqual(expected);
+});
+
+test.each([
+  ["retention-resumed", []],
+  ["became-leader", ["retention-applied"]],
+])("A leader holds retention, and reports %s", (what, expected) => {
+  const holds = attached(new RetentionHolds());
+  const leader = node(LEADER);
+  holds.noticed(leader, { level: "warn", what: "retention-held", facts: {} });
+  holds.noticed(leader, { level: "info", what, facts: {} });
+  for (; stage.now < 2_000_000 && broken.length === 0; stage.now += 50_000) holds.afterTurn(leader);
   expect(broken).toEqual(expected);
 });
