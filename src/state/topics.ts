@@ -164,7 +164,8 @@ export class TopicTable {
     if (known?.name !== name) return { fault: { code: "unknown-topic", topic: name }, dependsOn };
     if (change.kind === "delete" || change.partitions === null) return null;
     const more = change.partitions - known.partitions.length;
-    if (more >= 0) return this.#refuseTooMany(more, dependsOn);
+    // The partitions of other topics count, too.
+    if (more >= 0) return this.#refuseTooMany(more, this.#changedIndex);
     const what = `a topic never gets fewer partitions; ${name} has ${known.partitions.length}`;
     return { fault: { code: "malformed", what }, dependsOn };
   }
