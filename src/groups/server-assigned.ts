@@ -52,6 +52,8 @@ type Owners = Map<PartitionId, Member>;
 interface Proposal {
   readonly number: number;
   readonly members: ReadonlySet<Member>;
+  /** What each of them wanted then. */
+  readonly topics: ReadonlyMap<Member, string>;
   readonly owners: ReadonlyMap<PartitionId, Member>;
   /** Partitions that were released after this generation was proposed. */
   readonly released: Set<PartitionId>;
@@ -90,7 +92,8 @@ export class ServerAssignedGroup implements LedGroup {
     const number = last?.number ?? host.log.generationOf(name);
     const members = new Set(this.#members.values());
     const owners = new Map(this.#owners);
-    this.#last = { number, members, owners, released: new Set(), leaving: [] };
+    const topics = topicsOf(members);
+    this.#last = { number, members, topics, owners, released: new Set(), leaving: [] };
     this.#changed(now);
   }
 
@@ -292,18 +295,21 @@ export class ServerAssignedGroup implements LedGroup {
     // Needed when the last generation has members that are gone: the next leader would give them
     // partitions.
     const isKnown = [...last.members].every((each) => this.#members.get(each.id) === each);
+    // The next leader knows the topics of members only from the log.
+    const hasSameTopics = [...last.topics].every(([each, topics]) => each.topics.join() === topics);
     const isFirst = last.members.size === 0 && this.#members.size > 0;
     // A partition may return to the member that released it. Its owner is the same in both
     // generations, but nobody works on it, so a new generation is needed all the same.
     const isGiven = owners.size > this.#owners.size;
     const leaving = this.#leaving;
     this.#leaving = [];
-    if (isKnown && !isFirst && !isGiven && isSame(owners, last.owners)) {
+    if (isKnown && hasSameTopics && !isFirst && !isGiven && isSame(owners, last.owners)) {
       this.#answerLeft(leaving);
       return;
     }
     const members = new Set(this.#members.values());
-    this.#next = { number: last.number + 1, members, owners, released: new Set(), leaving };
+    const topics = topicsOf(members);
+    this.#next = { number: last.number + 1, members, topics, owners, released: new Set(), leaving };
     this.#host.propose(this.#name, generationOf(this.#next));
   }
 
@@ -388,6 +394,10 @@ export class ServerAssignedGroup implements LedGroup {
       givesUp: [...member.givesUp].sort((a, b) => a - b),
     };
   }
+}
+
+function topicsOf(members: Iterable<Member>): Map<Member, string> {
+  return new Map([...members].map((member) => [member, member.topics.join()]));
 }
 
 function isSame(a: ReadonlyMap<PartitionId, Member>, b: ReadonlyMap<PartitionId, Member>): boolean {

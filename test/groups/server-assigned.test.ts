@@ -403,3 +403,16 @@ test("requests that no client should send are refused", () => {
   leader.step({ kind: "follow" });
   expect(join({})).toBe("not-leader");
 });
+
+test("the next leader knows that a member has changed its topics, though no partition has moved", () => {
+  const leader = new Leader();
+  const client = new Client(leader, "m").join();
+  leader.pass(100);
+  client.join({ topics: ["a", "b"] });
+  leader.pass(100);
+  leader.changeLeader();
+  leader.topics["b"] = [5];
+  leader.step({ kind: "topics-changed" });
+  leader.pass(100);
+  expect(client.beat()).toBe("3: 1 2 3 4 5");
+});
