@@ -76,6 +76,8 @@ export class MemberAssignedGroup implements LedGroup {
   #included: ReadonlySet<Member>;
   /** The members of the last generation that is known to be in the log. */
   #logged: ReadonlySet<Member>;
+  /** Restarts of static members whose entries are not decided yet. */
+  #restarts = 0;
 
   constructor(now: Instant, name: string, host: GroupHost, last: Generation | null) {
     this.#name = name;
@@ -249,6 +251,7 @@ export class MemberAssignedGroup implements LedGroup {
   }
 
   #propose(number: number): void {
+    if (number === this.#number) this.#restarts++;
     const members = [...this.#members.values()];
     members.sort((a, b) => Number(b.id === this.#leader) - Number(a.id === this.#leader));
     this.#included = new Set(members);
@@ -278,6 +281,8 @@ export class MemberAssignedGroup implements LedGroup {
   }
 
   begun(now: Instant, generation: number): void {
+    // The next leader would refuse a member as replaced whose new id is not in the log.
+    if (generation === this.#number && --this.#restarts > 0) return;
     if (this.#state === "stable" && generation === this.#number) {
       // A static member has restarted.
       for (const member of this.#members.values()) this.#answerJoin(member);
@@ -305,6 +310,7 @@ export class MemberAssignedGroup implements LedGroup {
   }
 
   notBegun(now: Instant, generation: number): void {
+    if (generation === this.#number) this.#restarts--;
     if (this.#state === "stable" && generation === this.#number) this.#rebalance(now);
     if (this.#state !== "beginning" || generation !== this.#number + 1) return;
     // The group is not over while the log has members, even if all have left.

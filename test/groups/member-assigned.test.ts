@@ -254,6 +254,23 @@ describe("a static member", () => {
     expect([b.beat(), b.commit()]).toEqual(["instance-replaced", "unknown-member"]);
   });
 
+  test("that restarts learns its new id only when the log has it", () => {
+    const [a, b, leader] = staticPair();
+    const c = new Client(leader, "c", "C").join();
+    a.join();
+    b.join();
+    expect(saidBy(a, b, c)).toEqual(["joined", "joined", "joined"]);
+    a.sync({ [a.id]: "p1", [b.id]: "p2", [c.id]: "p3" });
+    leader.isCommitting = false;
+    const restarted = [new Client(leader, "b2", "B").join(), new Client(leader, "c2", "C").join()];
+    const second = leader.changes.splice(1);
+    leader.commit();
+    expect(restarted[1]?.said).toBe("waits");
+    leader.changes.push(...second);
+    leader.commit();
+    expect(saidBy(...restarted)).toEqual(["joined", "joined"]);
+  });
+
   test("that assigns makes all join again when it restarts, so that it sees new topics", () => {
     const [, b, leader] = staticPair();
     const restarted = new Client(leader, "a2", "A").join();
