@@ -23,6 +23,7 @@ import {
 import type { LogSizes } from "../base/log-sizes.ts";
 import type { LogRead } from "../log/protocol.ts";
 import type { Packing } from "../ports/packing.ts";
+import type { Raft } from "../raft/raft.ts";
 import type { Topic } from "../state/topic.ts";
 import type { CompactionMessage } from "./compaction-wire.ts";
 import { LatestRecords } from "./latest-records.ts";
@@ -104,8 +105,14 @@ interface Job {
   readonly read: Chosen[];
 }
 
+/** What compaction needs of this node's replica. */
+export interface CompactedLog
+  extends Pick<Replica, "state" | "self" | "isBehind" | "read" | "propose"> {
+  readonly raft: Pick<Raft, "role" | "leader"> | null;
+}
+
 export class Compacting {
-  readonly #replica: Replica;
+  readonly #replica: CompactedLog;
   readonly #notice: ReportNotice;
   readonly #packing: Packing | null;
   readonly #patience: Micros;
@@ -117,7 +124,7 @@ export class Compacting {
   #job: Job | null = null;
 
   constructor(
-    replica: Replica,
+    replica: CompactedLog,
     notice: ReportNotice,
     packing: Packing | null,
     patience: Micros,
@@ -256,11 +263,14 @@ export class Compacting {
       const before = this.#known.get(id);
       if (before === undefined) continue;
       const { rest } = before;
+      // The next part removes what it replaces in this one, too, so a clean part sets no limit.
+      const isCleanPart = state === "rest" && cleanedTo >= lastIndex;
+      const cleanTo = isCleanPart ? NO_LIMIT : earlierOf(cleanedTo, lastIndex);
       const found: Found = {
         keys: job.latest.keysOf(id) + (rest?.found.keys ?? 0),
         deletions: job.latest.deletionsOf(id) + (rest?.found.deletions ?? 0),
         deletionsBefore: earlierOf(deletionsBefore, rest?.found.deletionsBefore),
-        through: earlierOf(earlierOf(cleanedTo, lastIndex), rest?.found.through),
+        through: earlierOf(cleanTo, rest?.found.through),
       };
       if (state === "rest") this.#known.set(id, { ...before, rest: { from: end, found } });
       else if (state === "failed") {
@@ -308,6 +318,7 @@ export class Compacting {
   }
 }
 
+const NO_LIMIT = Number.MAX_SAFE_INTEGER as LogIndex;
 const NOTHING: Found = { keys: 0, deletions: 0, deletionsBefore: NO_INDEX, through: NO_INDEX };
 
 function firstSight(at: Instant, end: Offset): Known {

@@ -124,8 +124,8 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     breaks: "A member says that it has removed older records although it could not.",
     ...BY_NODE,
     file: "src/node/compacting.ts",
-    find: "through: earlierOf(earlierOf(cleanedTo, lastIndex), rest?.found.through),",
-    replace: "through: earlierOf(lastIndex, rest?.found.through),",
+    find: "isCleanPart ? NO_LIMIT : earlierOf(cleanedTo, lastIndex);",
+    replace: "isCleanPart ? NO_LIMIT : lastIndex;",
   },
   {
     name: "compacted-topic-trimmed-too-far",
