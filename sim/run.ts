@@ -30,6 +30,7 @@ import { type Counts, EventCounter } from "./observe/event-counter.ts";
 import { MachineWatch, type OwnMachine } from "./observe/machine-watch.ts";
 import type { Observer, Violation } from "./observe/observer.ts";
 import type { Plan } from "./plan/plan.ts";
+import { SoloRuns } from "./solo/solo-runs.ts";
 import { World } from "./world.ts";
 
 /** The result of a run in one word; docs/simulation.md explains each. */
@@ -108,6 +109,7 @@ export function runPlan<M extends StateMachine>(
       ...(mayFillDisks(plan) ? [new FullAdmission(), new FullLeaders()] : []),
       ...(plan.bounded ? [new LeftoverWork()] : []),
       ...(plan.bounded ? [new LeftoverFiles(), new ReportedDamage(), new ReportedProgress()] : []),
+      ...(plan.soloSteps === undefined ? [] : [new SoloRuns()]),
       tally,
       marks,
       { excused },

@@ -51,6 +51,8 @@ const mayLookAt: Readonly<Record<string, readonly string[]>> = {
 const mayImportToo: Readonly<Record<string, readonly string[]>> = {
   // The checkers decode what they find on disks.
   "sim/checks/": ["log", "state"],
+  // These parts run alone.
+  "sim/solo/": ["state", "groups"],
   // Messages in the words of Raft's transcripts.
   "sim/observe/event-formatter.ts": ["raft"],
   "sim/page/timeline-recorder.ts": ["raft"],

@@ -102,10 +102,12 @@ export class GroupAnswers {
     return (
       known.length === groups.length &&
       known.every((group, at) => {
-        const { name, generation, members, offsets } = groups[at] as GroupInfo;
+        const { name, generation, protocol, timestamp, members, offsets } = groups[at] as GroupInfo;
         const own = [...this.#model.offsetsAt(group, index)];
         return (
           group.name === name &&
+          group.timestamp === timestamp &&
+          group.generation.protocol?.name === protocol?.name &&
           group.generation.number === generation &&
           group.generation.members.length === members.length &&
           group.generation.members.every(({ id, instance, topics, partitions }, nth) => {
@@ -115,6 +117,11 @@ export class GroupAnswers {
             return isSame && hasPlaces && told.topics.join() === topics.join();
           }) &&
           own.length === offsets.length &&
+          this.#arePlaces(
+            own.map(([id]) => id),
+            offsets,
+            index,
+          ) &&
           own.every(
             ([id, offset], nth) => offsets[nth]?.id === id && offsets[nth]?.offset === offset,
           )

@@ -54,7 +54,7 @@ function found(index: LogIndex, second: string): Finding {
   return { property: "state-agrees", facts: [first, second], node: null };
 }
 
-function partsOf(bytes: FrozenBytes): StateParts {
+export function partsOf(bytes: FrozenBytes): StateParts {
   const state = decodeCheckpoint(bytes);
   if (state?.topics == null) return { ...state };
   const { nextPartition, keptFrom, producers: topicProducers } = state.topics;

@@ -4,11 +4,22 @@
 import type { Membership } from "../../src/base/cluster-members.ts";
 import type { EntryHead } from "../../src/base/entry.ts";
 import type { Generation, GroupChange, GroupOffset } from "../../src/base/groups.ts";
-import type { TopicChange } from "../../src/base/topics.ts";
+import type { TopicChange, TopicSettings } from "../../src/base/topics.ts";
 import { hasExpired } from "./group-model.ts";
 
 /** A checkpoint has this many of the last batches of a producer. */
 const BATCHES_MAX = 256;
+/** Beyond the last few, only those of so many entries. */
+export const RECENT_ENTRIES = 16_384;
+const BATCHES_MIN = 8;
+
+interface Batch {
+  readonly sequence: number;
+  readonly count: number;
+  readonly index: number;
+  readonly term: number;
+  readonly offset: number;
+}
 
 interface Producer {
   readonly id: number;
@@ -16,7 +27,7 @@ interface Producer {
   readonly epoch: number;
   readonly nextSequence: number;
   lastTimestamp: number;
-  readonly batches: object[];
+  readonly batches: Batch[];
 }
 
 interface Cursor {
@@ -27,16 +38,16 @@ interface Cursor {
   readonly index: number;
 }
 
-interface Topic {
+export interface Topic {
   readonly name: string;
   readonly partitions: readonly number[];
-  readonly settings: object;
+  readonly settings: TopicSettings;
   readonly createdIndex: number;
   readonly createdAt: number;
   readonly changedIndex: number;
 }
 
-const NEW_PARTITION = {
+export const NEW_PARTITION = {
   startOffset: 0,
   endOffset: 0,
   keptFrom: 0,
@@ -55,6 +66,22 @@ interface Group {
 
 /** The parts of a state by name, as plain data. */
 export type StateParts = Readonly<Record<string, unknown>>;
+
+/** The tables of a model, as they are until its next entry. */
+export interface Tables {
+  readonly index: number;
+  readonly membership: Membership | null;
+  readonly startOffset: number;
+  readonly fence: string;
+  readonly nextPartition: number;
+  readonly producers: ReadonlyMap<number, Producer>;
+  /** By partition and id. */
+  readonly topicProducers: ReadonlyMap<string, Producer>;
+  readonly cursors: ReadonlyMap<string, Cursor>;
+  readonly topics: ReadonlyMap<string, Topic>;
+  readonly partitions: ReadonlyMap<number, typeof NEW_PARTITION>;
+  readonly groups: ReadonlyMap<string, Group>;
+}
 
 export class StateModel {
   readonly #producersMax: number;
@@ -115,6 +142,22 @@ export class StateModel {
     }
   }
 
+  get tables(): Tables {
+    return {
+      index: this.#index,
+      membership: this.#membership,
+      startOffset: this.#startOffset,
+      fence: this.#fence,
+      nextPartition: this.#nextPartition,
+      producers: this.#producers,
+      topicProducers: this.#topicProducers,
+      cursors: this.#cursors,
+      topics: this.#topics,
+      partitions: this.#partitions,
+      groups: this.#groups,
+    };
+  }
+
   /** In the order of a checkpoint. */
   parts(): StateParts {
     const partitions = [...this.#partitions].sort(([a], [b]) => a - b);
@@ -128,13 +171,13 @@ export class StateModel {
       keptFrom: Math.min(this.#index + 1, ...kept.map(([, { keptFrom }]) => keptFrom)),
       topics: byName(this.#topics),
       partitions,
-      topicProducers: byPlace(this.#topicProducers.values()),
+      topicProducers: byPlace(this.#topicProducers.values(), this.#index),
     };
     return {
       ...(this.#membership === null ? {} : { membership: this.#membership }),
       startOffset: this.#startOffset,
       fence: this.#fence,
-      producers: byPlace(this.#producers.values()),
+      producers: byPlace(this.#producers.values(), this.#index),
       cursors: byName(this.#cursors),
       groups,
       ...(this.#nextPartition > 1 ? ofTopics : {}),
@@ -205,7 +248,7 @@ export class StateModel {
       return;
     }
     while (partitions.length < (change.partitions ?? 0)) partitions.push(this.#nextPartition++);
-    const settings = { ...before?.settings, ...change.settings };
+    const settings = { ...before?.settings, ...change.settings } as TopicSettings;
     const created = before ?? { createdIndex: index, createdAt: timestamp };
     this.#topics.set(name, { ...created, name, partitions, settings, changedIndex: index });
   }
@@ -241,10 +284,16 @@ function withBatch(before: Producer | undefined, head: EntryHead): Producer {
   return { id, partition: partition?.id, epoch, ...last, batches };
 }
 
-function byPlace(producers: Iterable<Producer>): Producer[] {
-  return [...producers].sort((a, b) => (a.partition ?? 0) - (b.partition ?? 0) || a.id - b.id);
+function byPlace(producers: Iterable<Producer>, end: number): Producer[] {
+  const recent = [...producers].map((producer) => {
+    const batches = producer.batches.filter(({ index }, at, all) => {
+      return index > end - RECENT_ENTRIES || at >= all.length - BATCHES_MIN;
+    });
+    return { ...producer, batches };
+  });
+  return recent.sort((a, b) => (a.partition ?? 0) - (b.partition ?? 0) || a.id - b.id);
 }
 
-function byName<Named>(all: ReadonlyMap<string, Named>): Named[] {
+export function byName<Named>(all: ReadonlyMap<string, Named>): Named[] {
   return [...all].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, named]) => named);
 }

@@ -62,6 +62,7 @@ export const PROPERTIES = {
   "snapshot-once": "A leader does not begin a snapshot again while its receiver answers.",
   "snapshot-forward": "A snapshot replaces only a log that does not have its last entry.",
   "state-agrees": "Nodes that have applied the same entries have the same state.",
+  "solo-run": "A part of a node keeps its promises when it runs alone, with drawn inputs.",
   "memory-agrees": "Raft, the log and the state of a node agree on its entries.",
   "memory-true": "What a node remembers about its files is what its disk has.",
   "work-ends": "Work in a node ends when there is nothing left to wait for.",

@@ -569,6 +569,8 @@ const planForm = z
     finalBlackout: z.boolean().default(false),
     /** Each node runs a state machine of the simulator, unless the run is given another one. */
     hasMachine: z.boolean().optional(),
+    /** After the cluster, some parts of a node run alone for so many steps (sim/solo). */
+    soloSteps: z.int().min(1).optional(),
     /** After healing, the last member of a group joins only when the dead ones were removed. */
     groupsEmptyFirst: z.boolean().optional(),
     /**

@@ -31,6 +31,8 @@ import { withWideTopic } from "./swarm-widths.ts";
 
 type OperationDraft = PlanDraft["operations"][number];
 
+const SOLO_STEPS = 400;
+
 /**
  * The plan that the commands run for a seed. A few default plans are those of other profiles,
  * because no others have gossip, a single founder, a second cluster or a restored backup. They take
@@ -72,6 +74,8 @@ export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan 
       : {}),
     bounded: profile !== "unbounded",
     ...settlingOf(profile, changes.hasMembers),
+    // Plans with this focus take long anyway.
+    ...(focus === "topics" ? { soloSteps: SOLO_STEPS } : {}),
     outside: profile === "calm" ? [] : drawOutside(root.fork("outside"), founders),
   });
   return focus === null ? plan : withLastParts(root, plan, focus);

@@ -279,6 +279,8 @@ export function withLessSettling(plan: Plan): Row[] {
   if (finalChanges !== undefined) waits.unshift(unchanged);
   const { calmAtMs, ...rough } = plan;
   if (calmAtMs !== undefined) waits.unshift(rough);
+  const { soloSteps, ...clusterOnly } = plan;
+  if (soloSteps !== undefined) waits.unshift(clusterOnly);
   const { hasMachine, ...withoutMachine } = plan;
   if (hasMachine !== undefined) waits.unshift(withoutMachine);
   const { groupsEmptyFirst, ...joiningAtOnce } = plan;

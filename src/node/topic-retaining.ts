@@ -19,6 +19,7 @@ import {
   type WallMs,
 } from "../base/ids.ts";
 import type { PartitionExcess, PartitionLimits } from "../log/retention.ts";
+import type { Raft } from "../raft/raft.ts";
 import type { Replica } from "./replica.ts";
 
 /** How often ages are checked within the shortest limit. */
@@ -41,8 +42,13 @@ export function nextCheck(now: Instant, ms: number): Instant {
   return after(now, Math.min(PAUSE_MOST, Math.max(PAUSE_LEAST, millis(ms))) as Micros);
 }
 
+/** What retention needs of this node's replica. */
+export interface RetainedLog extends Pick<Replica, "state" | "stepLog" | "propose"> {
+  readonly raft: Pick<Raft, "role" | "term"> | null;
+}
+
 export class TopicRetaining {
-  readonly #replica: Replica;
+  readonly #replica: RetainedLog;
   /** When to check next. */
   #next: Instant = NEVER;
   #isLeader = false;
@@ -54,7 +60,7 @@ export class TopicRetaining {
   /** The log is still searching, or proposed trims are not decided yet. */
   #isBusy = false;
 
-  constructor(replica: Replica) {
+  constructor(replica: RetainedLog) {
     this.#replica = replica;
   }
 

@@ -26,6 +26,12 @@ export const GROUPS_MAX = 10_000;
 /** The most committed offsets of all groups together. */
 export const GROUP_OFFSETS_MAX = 1_000_000;
 
+/** Other limits than these two, so that short logs can reach them. */
+export interface GroupLimits {
+  readonly groupsMax?: number;
+  readonly offsetsMax?: number;
+}
+
 /** A group. It is immutable, so that an undo can keep the previous version. */
 export interface Group {
   readonly name: string;

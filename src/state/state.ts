@@ -20,6 +20,7 @@ import type { Fault } from "../base/faults.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
 import { type CheckpointState, decodeCheckpoint, encodeCheckpoint } from "./checkpoint.ts";
 import { type Cursor, CursorTable, type CursorUndo, isExpired } from "./cursors.ts";
+import type { GroupLimits } from "./groups.ts";
 import {
   type Producer,
   type ProducerAppend,
@@ -117,8 +118,8 @@ export class State {
   }
 
   /** The state of an empty log. */
-  static empty(producersMax: number, cursorsMax = CURSORS_MAX): State {
-    return new State(tablesOf(producersMax, cursorsMax), LOG_START, {
+  static empty(producersMax: number, cursorsMax = CURSORS_MAX, groups: GroupLimits = {}): State {
+    return new State(tablesOf(producersMax, cursorsMax, groups), LOG_START, {
       membership: NO_MEMBERS,
       startOffset: 0 as Offset,
       fence: "",
@@ -136,10 +137,11 @@ export class State {
     at: LogPoint,
     bytes: FrozenBytes,
     cursorsMax = CURSORS_MAX,
+    groups: GroupLimits = {},
   ): State | null {
     const checkpoint = decodeCheckpoint(bytes);
     if (checkpoint === null) return null;
-    const tables = tablesOf(producersMax, cursorsMax);
+    const tables = tablesOf(producersMax, cursorsMax, groups);
     tables.producers.restore(checkpoint.producers);
     tables.cursors.restore(checkpoint.cursors);
     if (!tables.topics.maybeRestore(checkpoint)) return null;
@@ -435,10 +437,10 @@ interface Tables {
   readonly topics: TopicState;
 }
 
-function tablesOf(producersMax: number, cursorsMax: number): Tables {
+function tablesOf(producersMax: number, cursorsMax: number, groups: GroupLimits): Tables {
   return {
     producers: new ProducerTable(producersMax),
     cursors: new CursorTable(cursorsMax),
-    topics: new TopicState(),
+    topics: new TopicState(groups),
   };
 }

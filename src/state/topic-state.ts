@@ -8,7 +8,13 @@ import type { Fault } from "../base/faults.ts";
 import type { Generation, GroupChange } from "../base/groups.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
 import { DEFAULT_TOPIC, type TopicChange } from "../base/topics.ts";
-import { type Group, GroupTable, type GroupUndo, type GroupWithOffsets } from "./groups.ts";
+import {
+  type Group,
+  type GroupLimits,
+  GroupTable,
+  type GroupUndo,
+  type GroupWithOffsets,
+} from "./groups.ts";
 import {
   type Producer,
   type ProducerAppend,
@@ -81,7 +87,7 @@ const DEFAULT_PARTITION = 0 as PartitionId;
 export class TopicState {
   /** The state after the last entry. */
   readonly #topics = new TopicTable();
-  readonly #groups = new GroupTable();
+  readonly #groups: GroupTable;
   readonly #producers = new ProducerTable(TOPIC_PRODUCERS_MAX);
   /** The state after the last committed entry. */
   readonly #committedTopics = new TopicTable();
@@ -93,6 +99,10 @@ export class TopicState {
   #trimCount = 0;
   /** Where partitions began that were trimmed after the index of the last `startsAsOf`. */
   #earlierStarts = new Map<PartitionId, Offset>();
+
+  constructor({ groupsMax, offsetsMax }: GroupLimits = {}) {
+    this.#groups = new GroupTable(groupsMax, offsetsMax);
+  }
 
   /** False if the bytes of a checkpoint are not valid. */
   maybeRestore({ topics, groups }: TopicStateAt): boolean {

@@ -1,0 +1,59 @@
+// Runs some parts of a node alone, with drawn inputs, after the cluster of a plan has passed. Such
+// a run has no disk and no network, so a step takes microseconds and a week passes in one step. It
+// reaches limits and coincidences that a cluster would need hours for, and knows all times exactly.
+
+import { Prng } from "../../src/base/prng.ts";
+import type { Finding } from "../checks/violation.ts";
+import type { Observer, Stage } from "../observe/observer.ts";
+import { CompactionRun } from "./compaction-run.ts";
+import { GroupsRun } from "./groups-run.ts";
+import { RetentionRun } from "./retention-run.ts";
+import { StateRun } from "./state-run.ts";
+
+/** Its methods throw if the part breaks a promise. */
+export interface SoloRun {
+  /** Draws an input, and checks what the part makes of it. */
+  step(): void;
+  /** Checks what must be true once the inputs end. */
+  end(): void;
+}
+
+export type SoloParts = Readonly<Record<string, (prng: Prng) => SoloRun>>;
+
+const PARTS: SoloParts = {
+  "the state": (prng) => new StateRun(prng),
+  "the leader of consumer groups": (prng) => new GroupsRun(prng),
+  "the retention of topics": (prng) => new RetentionRun(prng),
+  compaction: (prng) => new CompactionRun(prng),
+};
+
+/** The first promise that a part breaks, or null. */
+export function runSolo(seed: string, steps: number, parts: SoloParts = PARTS): Finding | null {
+  for (const [name, begin] of Object.entries(parts)) {
+    let step = 0;
+    try {
+      const run = begin(new Prng(seed).fork(`solo ${name}`));
+      for (; step < steps; step++) run.step();
+      run.end();
+    } catch (error) {
+      const facts = [`${name} has run alone for ${step} steps`, (error as Error).message] as const;
+      return { property: "solo-run", facts, node: null };
+    }
+  }
+  return null;
+}
+
+export class SoloRuns implements Observer {
+  #stage: Stage | null = null;
+
+  attach(stage: Stage): void {
+    this.#stage = stage;
+  }
+
+  atEnd(): void {
+    if (this.#stage === null) return;
+    const { plan, now } = this.#stage;
+    const finding = runSolo(plan.seed, plan.soloSteps ?? 0);
+    if (finding !== null) this.#stage.report({ ...finding, at: now });
+  }
+}

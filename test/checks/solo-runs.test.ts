@@ -1,0 +1,31 @@
+// The runs of single parts pass, and report a part that breaks a promise.
+
+import { expect, test } from "vitest";
+import { demandSame } from "../../sim/solo/expectations.ts";
+import { demandEven } from "../../sim/solo/shares.ts";
+import { runSolo } from "../../sim/solo/solo-runs.ts";
+import type { PartitionId } from "../../src/base/ids.ts";
+
+test("all parts keep their promises", () => {
+  for (const seed of ["1", "2", "3"]) expect(runSolo(seed, 400)).toBeNull();
+});
+
+test("a finding names the part, the step and the wrong value", () => {
+  let count = 0;
+  const step = () => demandSame("counter", { isSmall: ++count < 3 }, { isSmall: true });
+  expect(runSolo("1", 10, { "a counter": () => ({ step, end: step }) })?.facts).toEqual([
+    "a counter has run alone for 2 steps",
+    "counter.isSmall is false, and should be true",
+  ]);
+});
+
+test("shares are uneven if a chain of moves would help", () => {
+  const partitionsOf = (topic: string) => (topic === "x" ? [1, 2] : [3]) as PartitionId[];
+  const shares = [
+    { id: "a", topics: ["x"], partitions: partitionsOf("x") },
+    { id: "b", topics: ["x", "y"], partitions: partitionsOf("y") },
+  ];
+  demandEven(shares, partitionsOf);
+  const idle = { id: "c", topics: ["y"], partitions: [] };
+  expect(() => demandEven([...shares, idle], partitionsOf)).toThrow("shares are even");
+});
