@@ -38,6 +38,7 @@ import { GroupMembers } from "./group-members.ts";
 import { GroupModel } from "./group-model.ts";
 import { type GroupProgress, groupProgressFor } from "./group-progress.ts";
 import { checkGroupWork, GroupAnswers } from "./groups.ts";
+import { findUnheld } from "./held-records.ts";
 import { checkHistory } from "./history.ts";
 import { IdleCluster } from "./idle-cluster.ts";
 import { IncompleteLogs } from "./incomplete-logs.ts";
@@ -203,7 +204,8 @@ export class Checkers implements Observer {
       wrote: (head) => {
         safety.wrote(name, head);
         this.#requestedTrims?.seen(head);
-        this.#topicRetention?.seen(head, this.#parts().stage.now);
+        const announced = this.#requestedTrims?.announcedFrom;
+        this.#topicRetention?.seen(head, this.#parts().stage.now, announced);
       },
       checkpointed: (checkpoint, isInstall) => {
         if (isInstall) this.#installs(name, checkpoint);
@@ -512,6 +514,7 @@ export class Checkers implements Observer {
     if (!this.#isExcused) {
       this.#checkLogs();
       this.#checkTrims();
+      this.#checkHeld();
     }
     this.#checkStates();
     for (const node of stage.nodes) this.#memory?.look(node, this.#disk(node.name));
@@ -663,6 +666,16 @@ export class Checkers implements Observer {
       stage.report({ property: "trim-applied", facts, node: name, at: stage.now });
       return;
     }
+  }
+
+  /** Each running member has all records that the committed entries keep. */
+  #checkHeld(): void {
+    const { stage, safety } = this.#parts();
+    const members = safety.memberships.committed?.members.map(({ id }) => id) ?? [];
+    const startOffset = this.#meaning?.startOffset ?? (0 as Offset);
+    const { lastIndex } = safety.committed;
+    const finding = findUnheld(stage.nodes, { members, startOffset, lastIndex }, this.#topics);
+    if (finding !== null) stage.report({ ...finding, at: stage.now });
   }
 
   /** Whether a log up to `index` has records of topics that are not trimmed, replaced or not. */

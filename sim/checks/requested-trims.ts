@@ -51,6 +51,11 @@ export class RequestedTrims {
     if (keptFrom > this.#announced) this.#announced = keptFrom;
   }
 
+  /** Full members may have removed the entries before this one. */
+  get announcedFrom(): LogIndex {
+    return this.#announced;
+  }
+
   /** Records before this offset may be missing from disks without the entries up to `index`. */
   startFor(id: PartitionId, index: LogIndex): Offset {
     return index < this.#announced ? (this.#starts.get(id) ?? NOTHING) : NOTHING;

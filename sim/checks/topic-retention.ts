@@ -5,7 +5,14 @@
 
 import type { ClientRequest } from "../../src/base/client-requests.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
-import { earlier, type Instant, type LogIndex, NEVER, type Term } from "../../src/base/ids.ts";
+import {
+  earlier,
+  type Instant,
+  type LogIndex,
+  NEVER,
+  NO_INDEX,
+  type Term,
+} from "../../src/base/ids.ts";
 import type { TopicSettings } from "../../src/base/topics.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { Plan } from "../plan/plan.ts";
@@ -36,6 +43,8 @@ interface Proposed {
   readonly at: Instant;
   /** The last entry that was committed on any node. */
   readonly committed: LogIndex;
+  /** Full members were told that topics need no entry before this one. */
+  readonly announced: LogIndex;
 }
 
 export class TopicRetention {
@@ -93,12 +102,12 @@ export class TopicRetention {
     this.#furthest.set(place, Math.max(draft.control.startOffset, this.#furthest.get(place) ?? 0));
   }
 
-  /** An entry was written or sent. */
-  seen({ control, index, term }: EntryHead, now: Instant): void {
+  /** An entry was written or sent. Full members may have removed those before `announced`. */
+  seen({ control, index, term }: EntryHead, now: Instant, announced: LogIndex = NO_INDEX): void {
     if (control?.kind !== "trim" || control.partition === undefined) return;
     const key = `${index}@${term}`;
     if (this.#proposed.has(key)) return;
-    this.#proposed.set(key, { at: now, committed: this.#committed.lastIndex });
+    this.#proposed.set(key, { at: now, committed: this.#committed.lastIndex, announced });
   }
 
   /** The Raft state of a node has changed. */
@@ -128,6 +137,7 @@ export class TopicRetention {
       // A full disk removes records for a requested trim, even if it is never committed.
       let before = this.#furthest.get(`${topic}/${ordinal}`) ?? 0;
       for (const { index, value } of starts) {
+        before = Math.max(before, this.#announcedStart(partition, index));
         const isCompacted = this.#model.topicAt(topic, index)?.settings.cleanup === "compact";
         const needed = isCompacted ? compacted.firstNeeded(partition, before, value, index) : null;
         before = Math.max(before, value);
@@ -140,6 +150,12 @@ export class TopicRetention {
     return null;
   }
 
+  /** The trim in entry `index` may go this far to repeat one that full members have been told of. */
+  #announcedStart({ batches }: PartitionModel, index: LogIndex): number {
+    const proposed = this.#proposed.get(`${index}@${this.#committed.at(index)?.term}`);
+    return batches.findLast((batch) => batch.index < (proposed?.announced ?? NO_INDEX))?.end ?? 0;
+  }
+
   #checkTrim(
     partition: PartitionModel,
     index: LogIndex,
@@ -148,6 +164,7 @@ export class TopicRetention {
   ): Finding | null {
     const { topic, ordinal, batches } = partition;
     if (this.#requested.has(trimName(topic, ordinal, startOffset))) return null;
+    if (startOffset <= this.#announcedStart(partition, index)) return null;
     const proposed = this.#proposed.get(`${index}@${this.#committed.at(index)?.term}`);
     const limits = this.#limitsBetween(topic, proposed?.committed ?? index - 1, index - 1);
     if (limits === null) return null;

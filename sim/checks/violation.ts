@@ -56,6 +56,7 @@ export const PROPERTIES = {
   "transfer-true": "A transfer of leadership is complete when the successor leads.",
   "transfer-ends": "A transfer of leadership completes or fails within an election timeout.",
   "trim-agreed": "Only entries that a trim covers are removed from a disk.",
+  "records-held": "After healing every member has all records that no committed entry trims.",
   "trim-applied": "A node removes the files of trimmed records.",
   "trim-covered": "A durable checkpoint replaces entries that were removed from a disk.",
   "checkpoint-committed": "A checkpoint has the state after a committed entry.",

@@ -280,19 +280,18 @@ export class ClientTopics {
 
   // ---- changes, trims and fences ----
 
-  #trim({ topic, partition, keep }: Planned<"topic-trim">, then: () => void): void {
+  #trim({ topic, partition, keep, repeats }: Planned<"topic-trim">, then: () => void): void {
     const place = { name: nameOf(topic), partition };
     const end = this.#caller.context.topicEnds.get(keyOf(place.name, partition)) ?? 0;
-    this.trimTo(place, Math.max(0, end - keep) as Offset, then);
+    this.trimTo(place, Math.max(0, end - keep) as Offset, then, repeats);
   }
 
-  /** `then` learns whether the result is known. */
-  trimTo(place: TopicPlace, startOffset: Offset, then: (isKnown: boolean) => void): void {
+  trimTo(place: TopicPlace, startOffset: Offset, then: () => void, repeats = true): void {
     const make: RequestMaker = (requestId, wall) => {
       const draft = controlDraft({ kind: "trim", startOffset }, wall);
       return { kind: "append", requestId, draft, topic: place, expectedEndOffset: null };
     };
-    this.#request(make, then);
+    this.#request(make, then, repeats ? 1 : ATTEMPTS_MAX);
   }
 
   #fence({ topic, partition, guarded }: Planned<"topic-fence">, then: () => void): void {
@@ -309,13 +308,13 @@ export class ClientTopics {
   }
 
   /** Repeats a request until it is answered, or refused for good. */
-  #request(make: RequestMaker, then: (isKnown: boolean) => void, attempts = 1): void {
+  #request(make: RequestMaker, then: () => void, attempts = 1): void {
     this.#caller.ask(this.#caller.believedLeader(), make, ATTEMPT_MICROS, (reply) => {
       const answer = reply?.answer ?? null;
       const fault = answer?.kind === "fault" ? answer.fault : null;
       const isOver = answer !== null && (fault === null || !mayRetry(fault.code));
       if (isOver || attempts >= ATTEMPTS_MAX) {
-        then(isOver);
+        then();
         return;
       }
       this.#learn(fault);

@@ -72,6 +72,8 @@ interface OperatorTask {
   readonly ended: (answer: Answer | null) => void;
   /** Whether the request is given up once no new calls may begin. */
   readonly mayGiveUp?: boolean;
+  /** Whether the request is repeated after an attempt with an unknown outcome. Absent: it is. */
+  readonly repeats?: () => boolean;
 }
 
 export class Operator {
@@ -127,7 +129,7 @@ export class Operator {
     const ended = (answer: Answer | null) => {
       timeline.after(LOOK_AT_ROOM_MICROS, () => lookAgain(answer));
     };
-    this.#try({ make, attemptMicros: TRIM_MICROS, ended });
+    this.#try({ make, attemptMicros: TRIM_MICROS, ended, repeats: () => this.#repeatsTrim() });
   }
 
   #skip(): void {
@@ -175,7 +177,8 @@ export class Operator {
     const attemptMicros = ATTEMPT_MICROS;
     if (planned.kind === "trim") {
       const make = this.#trim(planned);
-      this.#try({ make: () => make, attemptMicros, ended: then });
+      const repeats = () => planned.repeats ?? this.#repeatsTrim();
+      this.#try({ make: () => make, attemptMicros, ended: then, repeats });
     } else if (planned.kind === "transfer") {
       const to = planned.to === null ? null : this.#nameOf(planned.to);
       // A transfer that arrives after its operator has given up must not replace the leader.
@@ -189,6 +192,11 @@ export class Operator {
 
   #trim({ keep }: PlannedTrim): RequestMaker {
     return trimTo(Math.max(0, this.#context.knownEnd - keep) as Offset);
+  }
+
+  /** A full member may have removed the records of a trim that is lost, and is not repeated. */
+  #repeatsTrim(): boolean {
+    return !this.#context.computers.some(({ disk }) => disk.isBounded) || this.#prng.below(2) === 0;
   }
 
   // ---- changes of members ----
@@ -283,7 +291,10 @@ export class Operator {
       if (isOver) return;
       isOver = true;
       const isGivenUp = task.mayGiveUp === true && this.#context.isClosing;
-      if (isGivenUp || this.#isFinal(answer)) task.ended(answer);
+      const code = answer?.kind === "fault" ? answer.fault.code : null;
+      const isUnknown = answer === null || code === "outcome-unknown";
+      const isFinal = isGivenUp || this.#isFinal(answer);
+      if (isFinal || (isUnknown && task.repeats?.() === false)) task.ended(answer);
       else this.#context.timeline.after(this.#drawBackoff(), () => this.#try(task));
     };
     this.#context.timeline.after(task.attemptMicros, () => once(null));

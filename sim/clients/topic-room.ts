@@ -1,7 +1,7 @@
 // After healing, an operator trims all partitions of all topics for as long as a disk is full.
 // Operator.makeRoom does the same for the default topic.
 
-import type { TopicInfo } from "../../src/base/client-requests.ts";
+import type { Answer, TopicInfo } from "../../src/base/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { ClientTopics } from "./client-topics.ts";
 import type { ClientContext } from "./sim-caller.ts";
@@ -11,11 +11,6 @@ const LOOK_AGAIN_MICROS = 1_000_000;
 export class TopicRoom {
   readonly #context: ClientContext;
   readonly #topics: ClientTopics;
-  /**
-   * A trim has no known result, and is repeated even if all disks have room. A full member may have
-   * removed its records already, and refuses to read them until the cluster has trimmed them.
-   */
-  #isUnsure = false;
 
   constructor(context: ClientContext, topics: ClientTopics) {
     this.#context = context;
@@ -26,12 +21,8 @@ export class TopicRoom {
   make(): void {
     const again = () => this.#context.timeline.after(LOOK_AGAIN_MICROS, () => this.make());
     const { computers, target } = this.#context;
-    if (!this.#isUnsure && !computers.some(needsRoom)) again();
-    else
-      this.#topics.list(target("leader"), null, (answer) => {
-        if (answer?.kind === "topics") this.#trim(answer.topics, again);
-        else again();
-      });
+    if (!computers.some(needsRoom)) again();
+    else this.#topics.list(target("leader"), null, (answer) => this.#trim(topicsIn(answer), again));
   }
 
   #trim(topics: readonly TopicInfo[], then: () => void): void {
@@ -42,15 +33,17 @@ export class TopicRoom {
     });
     // All at once: while a needed disk is full, no trim is answered before the last one is sent.
     let open = left.length;
-    this.#isUnsure = false;
     if (open === 0) then();
     for (const { place, endOffset } of left) {
-      this.#topics.trimTo(place, endOffset, (isKnown) => {
-        this.#isUnsure ||= !isKnown;
+      this.#topics.trimTo(place, endOffset, () => {
         if (--open === 0) then();
       });
     }
   }
+}
+
+function topicsIn(answer: Answer | null): readonly TopicInfo[] {
+  return answer?.kind === "topics" ? answer.topics : [];
 }
 
 /**

@@ -183,6 +183,8 @@ export const operation = z.discriminatedUnion("kind", [
     times: z.int().min(1).default(1),
     everyMs: count.default(0),
     keep: count,
+    /** Whether a trim with an unknown outcome is repeated. Absent: mostly. */
+    repeats: z.boolean().optional(),
   }),
   /** Adds a node, as a learner first. `node` is its place, as in the next operations. */
   z.strictObject({

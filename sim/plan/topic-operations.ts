@@ -82,6 +82,8 @@ export const TOPIC_OPERATIONS = [
     ...repeated,
     partition: partition.default(0),
     keep: count.default(0),
+    /** False: the client makes one attempt, whatever its outcome. */
+    repeats: z.boolean().optional(),
   }),
   /** Fences a partition with a new token. If guarded, only if this client set the last one. */
   z.strictObject({

@@ -202,6 +202,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
         if (this.#state === "open") this.#opened?.maintenance.handle(event);
         this.#maybeRoll(event);
         break;
+      case "forget-trims":
       case "pin":
         if (this.#state === "open") this.#opened?.maintenance.handle(event);
         break;

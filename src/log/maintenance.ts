@@ -32,7 +32,7 @@ import {
   type Operation,
   perform,
 } from "./flow.ts";
-import type { HardStateFile } from "./hard-state.ts";
+import type { HardStateFile, HardStateSlot } from "./hard-state.ts";
 import type { IncomingCheckpoint } from "./incoming-checkpoint.ts";
 import type { LogMemory } from "./memory.ts";
 import type { LogEvent, LogOptions } from "./protocol.ts";
@@ -166,8 +166,9 @@ export class Maintenance {
     this.#maybeWork();
   }
 
-  handle(event: Extract<LogEvent, { kind: "trim" | "pin" | "fill" }>): void {
+  handle(event: Extract<LogEvent, { kind: "trim" | "forget-trims" | "pin" | "fill" }>): void {
     if (event.kind === "trim") this.#noteTrim(event);
+    else if (event.kind === "forget-trims") this.#trimmed = UNTRIMMED;
     else if (event.kind === "pin") this.#pin(event.from);
     else this.#parts.runner.start(this.#fill(event), this.#parts.failed);
   }
@@ -395,10 +396,8 @@ export class Maintenance {
     const trimmed = this.#trimmed;
     if (!isBeyond(trimmed, this.#known) || this.#installing > 0) return;
     if (trimmed === this.#noted) return;
-    const { offset: trimOffset, keptFrom } = trimmed;
-    const noted = keptFrom === NO_TOPICS ? { trimOffset } : { trimOffset, keptFrom };
     try {
-      yield* this.#parts.hardState.put((current) => ({ ...current, ...noted }));
+      yield* this.#parts.hardState.put((current) => withTrim(current, trimmed));
     } catch (thrown) {
       if (!isFull(thrown)) throw thrown;
       return;
@@ -552,6 +551,13 @@ export class Maintenance {
       return;
     }
   }
+}
+
+/** An earlier note may go further, for a trim that was lost after its files were removed. */
+function withTrim(slot: HardStateSlot, { offset, keptFrom }: Trimmed): HardStateSlot {
+  const noted = { ...slot, trimOffset: later(offset, slot.trimOffset ?? offset) };
+  if (keptFrom === NO_TOPICS) return noted;
+  return { ...noted, keptFrom: later(keptFrom, slot.keptFrom ?? keptFrom) };
 }
 
 /** Moves tables from memory to their files. If the disk is full, they stay in memory. */

@@ -1,7 +1,7 @@
 // Everything that protects the log besides writing it: comparing digests with other members,
 // settling differences, scrubbing sealed segments, repairing corrupt entries and lost files from
-// peers, and giving up leadership when the disk is full. Each has a file of its own; this one
-// connects them to the node.
+// peers, completing lost trims, and giving up leadership when the disk is full. Each has a file of
+// its own; this one connects them to the node.
 
 import type { EntryHead } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
@@ -22,6 +22,7 @@ import { Disputes } from "./disputes.ts";
 import { EntryRepair } from "./entry-repair.ts";
 import type { FrameMessage } from "./frame-wire.ts";
 import type { Links } from "./links.ts";
+import { LostTrims } from "./lost-trims.ts";
 import { CORRUPT_ENTRIES, describeDispute, LACKS_START } from "./node-status.ts";
 import type { OutputDraft } from "./output.ts";
 import type { NodeOptions } from "./protocol.ts";
@@ -45,6 +46,7 @@ export class LogProtection {
   /** Null while the node has no links. */
   #entryRepair: EntryRepair | null = null;
   #refilling: Refilling | null = null;
+  #lostTrims: LostTrims | null = null;
   /** Whether the start of the log was missing at the last check. */
   #lacksStart = false;
 
@@ -62,7 +64,8 @@ export class LogProtection {
   get deadline(): Instant {
     const own = earlier(this.#scrubbing.deadline, this.#handover.deadline);
     const peers = earlier(this.#entryRepair?.deadline ?? NEVER, this.#refilling?.deadline ?? NEVER);
-    return earlier(earlier(own, peers), this.#disputes.deadline);
+    const members = earlier(this.#disputes.deadline, this.#lostTrims?.deadline ?? NEVER);
+    return earlier(earlier(own, peers), members);
   }
 
   /** Whether it waits for room on the disk, for missing entries, or to compare entries. */
@@ -91,11 +94,13 @@ export class LogProtection {
     this.#scrubbing.begin(now);
     this.#entryRepair = new EntryRepair(this.#replica, links, this.#output, this.#patience);
     this.#refilling = new Refilling(this.#replica, links, this.#patience, this.#refillBytesMax);
+    this.#lostTrims = new LostTrims(this.#replica, links, this.#output, this.#patience);
   }
 
   stop(): void {
     this.#entryRepair = null;
     this.#refilling = null;
+    this.#lostTrims = null;
     this.#scrubbing.stop();
   }
 
@@ -138,9 +143,14 @@ export class LogProtection {
     return this.#entryRepair?.received(now, from, message) ?? null;
   }
 
-  /** A peer asks for entries, or sends them, because one of the two has lost files. */
+  /**
+   * A peer asks for entries, or sends them, because one of the two has lost files. Or it says where
+   * its log begins.
+   */
   entriesReceived(now: Instant, from: MemberId, message: RefillMessage): void {
     this.#refilling?.received(now, from, message);
+    const begins = message.kind === "entries-reply" ? message.begins : null;
+    if (begins !== null) this.#lostTrims?.received(from, begins);
   }
 
   committed(head: EntryHead): void {
@@ -199,6 +209,7 @@ export class LogProtection {
     this.#maybePrioritize(now);
     this.#entryRepair?.advance(now);
     this.#refilling?.advance(now);
+    this.#lostTrims?.advance(now);
     if (this.#handover.maybeHandOver(now)) this.#output.notice("warn", "hands-over", {});
   }
 

@@ -208,6 +208,8 @@ export class Replica {
    * entries.
    */
   #notifiedFrom = NO_INDEX;
+  /** The term whose leader has told the log of trims that may not be committed; or null. */
+  #announcedIn: Term | null = null;
   /** When log time last changed; after a start, when the log was opened. */
   #logTimeSince = 0 as Instant;
   /** The last entry that a leader has reported as committed since the start. */
@@ -557,6 +559,7 @@ export class Replica {
     if (this.#pendingKind !== "nothing" && this.#pendingKind !== kind) this.performRaft();
     this.#pendingKind = kind;
     raft.step(this.#now, event);
+    if (this.#announcedIn !== null && this.#announcedIn !== raft.term) this.#forgetAnnounced();
     if (event.kind === "received") this.#heard(raft, event);
   }
 
@@ -575,7 +578,20 @@ export class Replica {
     if (message.startOffset === undefined || this.#log.room !== "full") return;
     const { startOffset: before, keptFrom } = message;
     const kept = keptFrom === undefined ? {} : { keptFrom };
+    this.#announcedIn = message.term;
     this.#log.step(this.#now, { kind: "trim", before, ...kept });
+  }
+
+  /**
+   * The next leader may not have the trims that the last one has announced. The log must not remove
+   * more for them, perhaps much later; lost-trims.ts handles what it has removed already.
+   */
+  #forgetAnnounced(): void {
+    this.#announcedIn = null;
+    this.#log.step(this.#now, { kind: "forget-trims" });
+    this.#trimmedOffset = 0 as Offset;
+    this.#keptFrom = null;
+    this.#maybeTrim();
   }
 
   /** Raft got events whose results are not in the state yet. */

@@ -10,7 +10,8 @@ export const DISK_PATIENCE_TIMEOUTS = 4;
 
 export class DiskHealth {
   readonly #journal: Journal;
-  readonly #patience: Micros;
+  /** How long a write may take. */
+  readonly patience: Micros;
   /** Whether the host reports a hung disk. The host also sees reads that do not complete. */
   #isReportedHung = false;
   #isFull = false;
@@ -22,14 +23,14 @@ export class DiskHealth {
 
   constructor(journal: Journal, patience: Micros) {
     this.#journal = journal;
-    this.#patience = patience;
+    this.patience = patience;
   }
 
   /** When the oldest outstanding write will have taken too long. */
   get deadline(): Instant {
     const since = this.#journal.oldestWriteAt;
     if (since === NEVER || this.#isFull) return NEVER;
-    return after(since > this.#fullUntil ? since : this.#fullUntil, this.#patience);
+    return after(since > this.#fullUntil ? since : this.#fullUntil, this.patience);
   }
 
   get isFull(): boolean {

@@ -38,6 +38,8 @@ export class Replication {
   #uninformedSince: Instant = NEVER;
   #deadline: Instant = NEVER;
   #now: Instant;
+  /** Since when entries after this commit index have waited; null if all are committed. */
+  #uncommitted: { readonly after: LogIndex; readonly since: Instant } | null = null;
 
   constructor(server: Server, peers: Peers, now: Instant) {
     this.#now = now;
@@ -59,6 +61,11 @@ export class Replication {
   beginRound(now: Instant): void {
     this.#now = now;
     this.#round += 1;
+    const { log, commitIndex } = this.#server;
+    if (log.lastIndex === commitIndex) this.#uncommitted = null;
+    else if (this.#uncommitted?.after !== commitIndex) {
+      this.#uncommitted = { after: commitIndex, since: now };
+    }
     for (const peer of this.#peers) this.#sendHeartbeat(peer);
   }
 
@@ -186,10 +193,22 @@ export class Replication {
   /**
    * Peers with full disks get the trims up to this index: normally the committed ones. If
    * nothing can be committed without those peers, the trim that would make room for them cannot be
-   * committed either, so uncommitted trims are sent, too.
+   * committed either, so uncommitted trims are sent, too. If such a trim is lost, the host
+   * proposes it again (src/node/lost-trims.ts).
    */
   get #trimIndex(): LogIndex {
     const { log, commitIndex } = this.#server;
-    return this.#peers.haveQuorumWithRoom(this.#now) ? commitIndex : log.lastIndex;
+    const mayCommit = this.#peers.haveQuorumWithRoom(this.#now) && !this.#isStalled;
+    return mayCommit ? commitIndex : log.lastIndex;
+  }
+
+  /**
+   * Whether nothing was committed for as long as a disk may take. A peer with room may answer every
+   * heartbeat and still write nothing, because its disk hangs or the entries do not reach it.
+   */
+  get #isStalled(): boolean {
+    const { commitIndex, disk } = this.#server;
+    const waiting = this.#uncommitted;
+    return waiting?.after === commitIndex && this.#now >= after(waiting.since, disk.patience);
   }
 }

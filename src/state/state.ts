@@ -200,12 +200,13 @@ export class State {
   /**
    * No entry before this one has a record of a topic that stays after the entry at `index`; null if
    * the log has never had a topic. Trims after the last committed entry count only if `index` is
-   * that of the last entry.
+   * that of the last entry. It is never after the committed entries, because others may be replaced
+   * by records that stay.
    */
   keptFromAt(index: LogIndex): LogIndex | null {
     const isLast = index >= this.#end.index;
     const keptFrom = isLast ? this.topics.lastKeptFrom : this.topics.keptFrom;
-    const { index: last } = isLast ? this.#end : this.#committed;
+    const { index: last } = this.#committed;
     return keptFrom === null ? null : (Math.min(keptFrom, last + 1) as LogIndex);
   }
 

@@ -142,6 +142,12 @@ export class TopicState {
     return this.#topics.isUsed ? this.#topics.keptFrom : null;
   }
 
+  /** Whether a partition may have records in the entries up to `index` that no entry trims. */
+  needsEntriesUpTo(id: PartitionId, index: LogIndex): boolean {
+    const { startOffset, endOffset, keptFrom } = this.#topics.partition(id);
+    return startOffset < endOffset && keptFrom <= index;
+  }
+
   /** Whether readers can still get these records of a topic. */
   isKept(partition: NonNullable<EntryHead["partition"]>): boolean {
     return this.#committedTopics.isKept(partition);

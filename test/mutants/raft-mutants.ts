@@ -261,7 +261,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     source: "hashicorp/raft#503, #612",
     properties: ["test/raft/disk-patience.test.ts"],
     file: "src/raft/disk-health.ts",
-    find: "return after(since > this.#fullUntil ? since : this.#fullUntil, this.#patience);",
+    find: "return after(since > this.#fullUntil ? since : this.#fullUntil, this.patience);",
     replace: "return NEVER;",
     hunt: { by: "tests", files: ["test/raft/disk-patience.test.ts"] },
   },

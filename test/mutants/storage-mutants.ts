@@ -508,6 +508,55 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "if (this.#isSeenAgain(bytes))",
     replace: "if (this.#rest > this.#end || this.#isSeenAgain(bytes))",
   },
+  {
+    name: "lost-trim-not-completed",
+    breaks:
+      "A full member has removed records for a lost trim, and the cluster goes on offering them.",
+    ...foundBy("test/sim/lost-trims.test.ts"),
+    file: "src/node/log-protection.ts",
+    find: "    this.#lostTrims?.advance(now);\n",
+    replace: "",
+  },
+  {
+    name: "completed-trim-goes-too-far",
+    breaks: "A leader that completes a lost trim removes all records of the partition.",
+    ...foundBy("test/sim/lost-trims.test.ts"),
+    file: "src/node/lost-trims.ts",
+    find: "first?.partition?.offset ?? endOffset",
+    replace: "endOffset",
+  },
+  {
+    name: "lost-trim-remembered",
+    breaks: "A full member removes records for a trim that was lost long ago.",
+    ...foundBy("test/sim/lost-trims.test.ts"),
+    file: "src/node/replica.ts",
+    find: '    this.#log.step(this.#now, { kind: "forget-trims" });\n',
+    replace: "",
+  },
+  {
+    name: "noted-trim-goes-back",
+    breaks: "After a lost trim, a start takes the files that it has removed for lost.",
+    ...foundBy("test/log/topic-trims.test.ts"),
+    file: "src/log/maintenance.ts",
+    find: "later(offset, slot.trimOffset ?? offset)",
+    replace: "offset",
+  },
+  {
+    name: "announced-trim-covers-uncommitted",
+    breaks: "A full member may remove records that replace the entries of a lost deletion.",
+    ...foundBy("test/state/topics.test.ts"),
+    file: "src/state/state.ts",
+    find: "const { index: last } = this.#committed;",
+    replace: "const { index: last } = isLast ? this.#end : this.#committed;",
+  },
+  {
+    name: "hung-follower-has-room",
+    breaks: "With one full and one hung follower, a trim never makes room.",
+    ...foundBy("test/raft/full-disks.test.ts"),
+    file: "src/raft/replication.ts",
+    find: " && !this.#isStalled;",
+    replace: ";",
+  },
 ];
 
 function foundBy(file: string): Pick<Mutant, "properties" | "hunt"> {

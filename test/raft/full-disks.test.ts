@@ -174,6 +174,22 @@ describe("a leader", () => {
     expect(sent.at(-1)).toMatchObject({ startOffset: 9 });
   });
 
+  test("tells it of an uncommitted trim if the peer with room answers but writes nothing", () => {
+    const startOffset = (index: number) => (index > 1 ? 9 : 7) as Offset;
+    const options = { startOffset, diskPatience: ms(600) };
+    const leader = new Subject("a", { options }).lead("b", "c").ack("c", 1);
+    const toldAfter = (rounds: number) => {
+      for (let round = 0; round < rounds; round++) {
+        ackFull(leader.forget().ack("c", 1), "b", 1, 1).elapse(ms(60));
+      }
+      return leader.sent("append-request").findLast(({ to }) => to === "b")?.startOffset;
+    };
+    // The time in which there was nothing to commit does not count.
+    expect(toldAfter(20)).toBe(7);
+    leader.propose(1);
+    expect([toldAfter(8), toldAfter(4)]).toEqual([7, 9]);
+  });
+
   test("hands over to a peer with room rather than to one with a longer log", () => {
     const leader = new Subject("a").lead("b", "c").ack("b", 1).ack("c", 1).propose(1);
     ackFull(leader.ack("c", 1), "b", 2, 2).forget().transfer(1, null);

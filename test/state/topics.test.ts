@@ -187,6 +187,15 @@ test("A checkpoint without kept records says so about its own entries only", () 
   expect(keptFromIn(state.encodeCommitted())).toBe(4);
 });
 
+test("Full members are never told that entries may go which can still be replaced", () => {
+  const state = State.empty(10);
+  create(state, "orders");
+  state.commit(state.end.index, ignore);
+  propose(state, records(state, "orders", 0));
+  change(state, { kind: "delete", name: "orders" });
+  expect(state.keptFromAt(state.end.index)).toBe(2);
+});
+
 test("A truncated commit of a consumer group leaves the offsets as they were", () => {
   const state = State.empty(10);
   const commit = (offset: number) => {
