@@ -1,6 +1,7 @@
 // Checks that a leader refuses the old log of a node only by the rule in docs/topics.md. Operators
 // give up after such a refusal, so no other checker notices a needless one.
 
+import { type Membership, nameOf } from "../../src/base/cluster-members.ts";
 import type { Instant, NodeId } from "../../src/base/ids.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { Computer } from "../observe/observer.ts";
@@ -20,6 +21,7 @@ interface Commit {
   readonly index: number;
   /** The term that it led; 0 if it did not. */
   readonly ledTerm: number;
+  readonly membership: Membership;
 }
 
 export class RefusedLogs {
@@ -37,10 +39,11 @@ export class RefusedLogs {
     this.#commits.set(member, []);
   }
 
-  changed({ member }: Computer, { role, term, commitIndex: index }: RaftStatus, at: Instant): void {
+  changed({ member }: Computer, raft: RaftStatus, at: Instant): void {
+    const { role, term, commitIndex: index, committedMembership: membership } = raft;
     const commits = this.#commits.get(member);
     if (commits?.at(-1)?.index === index) return;
-    commits?.push({ at, index, ledTerm: role === "leader" ? term : 0 });
+    commits?.push({ at, index, ledTerm: role === "leader" ? term : 0, membership });
   }
 
   /** A node refuses a change of members, and says `why`. */
@@ -53,7 +56,12 @@ export class RefusedLogs {
     if (version === null || version !== this.#topics.topicAt(topic, has)) return;
     // The log must end within this leadership, because a leader knows no earlier times for sure.
     const own = (this.#commits.get(member) ?? []).filter(({ ledTerm }) => ledTerm === raft.term);
-    const passedAt = own.findLast(({ index }) => index <= has + 1)?.at;
+    // Its membership must, too: the members do not wait for other nodes to compact their logs.
+    const removal = own.findLastIndex(({ membership }) => {
+      return membership.members.some(({ id }) => nameOf(id) === entrant);
+    });
+    if (removal < 0 || version.settings.cleanup === "delete") return;
+    const passedAt = own.slice(0, removal + 2).findLast(({ index }) => index <= has + 1)?.at;
     if (passedAt === undefined || passedAt - (own[0]?.at ?? now) < NOTES_MICROS) return;
     const { tombstoneMs } = version.settings;
     if (now - passedAt + NOTES_MICROS > tombstoneMs * 1000 * SURE_SHARE) return;

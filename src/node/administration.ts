@@ -3,6 +3,7 @@
 
 import type { ClientRequest } from "../base/client-requests.ts";
 import { nameOf } from "../base/cluster-members.ts";
+import type { EntryHead } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import type { Instant, MemberId, NodeId, RequestId } from "../base/ids.ts";
 import type { TransferVerdict } from "../raft/protocol.ts";
@@ -76,6 +77,10 @@ export class Administration {
   /** Whether a node with that name is about to become a member. */
   wants(name: NodeId): boolean {
     return this.#changes.addresses.some(({ id }) => id === name);
+  }
+
+  committed(head: EntryHead): void {
+    this.#oldLogs.committed(head);
   }
 
   /** Continues membership changes where this node leads. */

@@ -637,6 +637,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     if (head.kind === "topic-records") return;
     this.#background.wake();
     this.#protection.committed(head);
+    this.#admin.committed(head);
     if (head.kind === "clock") this.#logClock.committed(head, before);
   }
 

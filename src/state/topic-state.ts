@@ -170,6 +170,11 @@ export class TopicState {
     return this.#committedTopics.placeOf(id);
   }
 
+  /** Without the default one. */
+  get all(): readonly Topic[] {
+    return this.#committedTopics.all;
+  }
+
   /** Topics whose records are removed by age or size. */
   get limited(): readonly Topic[] {
     return this.#committedTopics.limited;

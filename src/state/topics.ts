@@ -104,6 +104,10 @@ export class TopicTable {
     return topic?.name === name ? topic : null;
   }
 
+  get all(): readonly Topic[] {
+    return [...this.#topics.values()];
+  }
+
   /** Topics whose records are removed by age or size. */
   get limited(): readonly Topic[] {
     this.#limited ??= [...this.#topics.values()].filter(({ settings }) => {

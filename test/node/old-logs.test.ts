@@ -10,20 +10,21 @@ const DAY = 1440;
 const NOW = 30 * DAY;
 const at = (minutes: number) => (minutes * 60_000_000) as Instant;
 
-/** A leader that has been running since the minute `since`. */
-function leaderOf(since: number, tombstoneDays = 1) {
-  const settings = { tombstoneMs: tombstoneDays * DAY * 60_000 };
-  const topic = { name: "t", partitions: [1], settings, changedIndex: 1 };
+/** A leader that has been running since the minute `since`. n2 was a member until `removed`. */
+function leaderOf(since: number, tombstoneDays = 1, removed = NOW) {
+  const settings = { cleanup: "compact", tombstoneMs: tombstoneDays * DAY * 60_000 };
+  const topic = { name: "t", partitions: [1], settings, createdIndex: 1, changedIndex: 1 };
   const partition = { startOffset: 0, endOffset: 9, keptFrom: 2, changedIndex: NOW };
   const state = {
     committed: { index: 0 },
-    committedMembership: { members: [{ id: "n1" }] },
-    topics: { compacted: [topic], committedRecords: () => partition },
+    committedMembership: { members: [{ id: "n1" }, { id: "n2" }] },
+    topics: { all: [topic], committedRecords: () => partition },
   };
   const replica = { state, self: "n1", isBehind: false, raft: { termAt: () => 1 } };
   const oldLogs = new OldLogs(replica as unknown as Replica);
   for (let minute = since; minute <= NOW; minute += 10) {
     state.committed.index = minute;
+    if (minute > removed) state.committedMembership.members.length = 1;
     oldLogs.follow(at(minute));
   }
   const admits = (last: number, term = 1, commitIndex = 0) => {
@@ -31,7 +32,13 @@ function leaderOf(since: number, tombstoneDays = 1) {
     const reachOf = () => ({ commitIndex: commitIndex as LogIndex, ...end });
     return oldLogs.hindranceOf(at(NOW), "n2" as MemberId, { reachOf }) === null;
   };
-  return { admits, topic, partition };
+  const configure = (index: number, changed: { cleanup?: string }) => {
+    Object.assign(settings, changed);
+    topic.changedIndex = index;
+    const change = { kind: "configure", name: "t", settings: changed };
+    oldLogs.committed({ index, control: { kind: "topic", change } } as never);
+  };
+  return { admits, topic, partition, configure };
 }
 
 test.each([1, 20])("a log may be nearly half as old as deletions get: %i days", (days) => {
@@ -61,4 +68,31 @@ test("an old log does no harm if it has no record of the topic, or all of them",
   const { admits, partition } = leaderOf(0);
   Object.assign(partition, { keptFrom: 100, changedIndex: 200 });
   expect([99, 100, 199, 200].map((last) => admits(last))).toEqual([true, false, false, true]);
+});
+
+test("a complete log is old, too, if the members have not waited for its node to compact it", () => {
+  const admitsAfter = (days: number) => leaderOf(0, 1, NOW - days * DAY).admits(NOW);
+  expect([admitsAfter(0.43), admitsAfter(0.51)]).toEqual([true, false]);
+  expect(leaderOf(NOW - 60, 1, NOW - 70).admits(NOW)).toBe(false);
+});
+
+test("a topic that is no longer compacted counts for logs from before that change", () => {
+  const { admits, configure } = leaderOf(0, 1, NOW - 9 * DAY);
+  configure(NOW - 5 * DAY, { cleanup: "delete" });
+  configure(NOW - DAY, { cleanup: "delete" });
+  expect([admits(NOW - 6 * DAY), admits(NOW - 4 * DAY)]).toEqual([false, true]);
+});
+
+test("a change from before the leader's start may have ended compaction", () => {
+  const admitsSince = (since: number) => {
+    const { admits, topic, configure } = leaderOf(since, 1, 50);
+    topic.settings.cleanup = "delete";
+    if (since === 0) configure(100, {});
+    else topic.changedIndex = 100;
+    return [admits(50), admits(100)];
+  };
+  expect([admitsSince(0), admitsSince(200)]).toEqual([
+    [true, true],
+    [false, true],
+  ]);
 });

@@ -82,7 +82,29 @@ test("A node that was out for a moment keeps its log, although its links are old
   expect(run({ operations, healAtMs: 5000 })).toEqual({ refusals: [], voters: 3 });
 });
 
-test("So does one that has missed no record of a compacted topic", () => {
-  const other = { kind: "append", client: 2, atMs: 8000, times: 10, everyMs: 50 } as const;
-  expect(run({ operations: [...away(7500, 11_000), other] })).toEqual({ refusals: [], voters: 3 });
+test("A node that has all entries is not added again if it may not have compacted them", () => {
+  // It would refill its lost file without a deletion, and keep the record that this deletes.
+  const place = { topic: 1, partition: 0 };
+  const operations: PlanDraft["operations"] = [
+    { kind: "create-topic", client: 0, atMs: 500, topic: 1, cleanup: "delete" },
+    // This record keeps the leader from trimming the partition.
+    { kind: "topic-append", client: 0, atMs: 650, ...place, keyless: true },
+    { kind: "configure-topic", client: 0, atMs: 700, topic: 1, cleanup: "compact" },
+    { kind: "transfer", client: 201, atMs: 550, to: 0 },
+    { kind: "topic-append", client: 1, atMs: 800, times: 36, everyMs: 1, records: 8, ...place },
+    { kind: "append", client: 2, atMs: 1100, times: 10, everyMs: 1, bytes: 600 },
+    ...away(1300, 9000).slice(WORK.length),
+  ];
+  const lost = { kind: "lose-file", node: 2, file: "middle-store" } as const;
+  const mishaps = [{ ...lost, atMs: 1200, downMs: 7800 }];
+  const options = { segmentBytesMax: 6144, preallocateBytes: 0 };
+  expect(run({ operations, mishaps, options })).toEqual({ refusals: [REFUSAL], voters: 2 });
+});
+
+test("Nor is one that was out while the topic was still compacted", () => {
+  const change = { kind: "configure-topic", client: 0, topic: 1, cleanup: "delete" } as const;
+  // The last readers would take the gaps of a topic that is not compacted for lost records.
+  const back = { ...change, cleanup: "compact", atMs: 11_800 } as const;
+  const operations = [...away(3700, 11_000), { ...change, atMs: 10_000 }, back];
+  expect(run({ operations })).toEqual({ refusals: [REFUSAL], voters: 2 });
 });
