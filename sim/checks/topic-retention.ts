@@ -150,7 +150,7 @@ export class TopicRetention {
     return null;
   }
 
-  /** The trim in entry `index` may go this far to repeat one that full members have been told of. */
+  /** The trim in entry `index` may go this far to repeat one that full members were told of. */
   #announcedStart({ batches }: PartitionModel, index: LogIndex): number {
     const proposed = this.#proposed.get(`${index}@${this.#committed.at(index)?.term}`);
     return batches.findLast((batch) => batch.index < (proposed?.announced ?? NO_INDEX))?.end ?? 0;

@@ -23,8 +23,8 @@ export interface VerifyFlags {
 export interface RepairFlags extends VerifyFlags, ConfirmFlags {}
 
 const DAMAGED =
-  "the damage cannot be repaired from this directory alone: keep it, and give the node an " +
-  "empty one, so that it gets the log from its peers (docs/formats.md); without peers, see " +
+  "the damage cannot be repaired from this directory alone: start the node, which repairs most " +
+  "damage with the help of its peers, and otherwise says what to do; without peers, see " +
   "cairn recover";
 
 const CORRUPT_HINT = [

@@ -569,7 +569,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
     const hasSearched = () => {
       this.#reports.next.hasFoundCorrupt = true;
     };
-    this.#reportDamage(damage, function* () {
+    this.#reportDamage({ kind: "damaged", damage }, function* () {
       const isFilledLater =
         mayRepairOnline && (yield* corruptEntries.search(segment, segments, identity));
       hasSearched();
@@ -579,12 +579,12 @@ export class Log implements Machine<LogEvent, LogOutput> {
   }
 
   /**
-   * Runs `work`, which makes sure that the next opening refuses the directory, and then refuses it
-   * now, too. If `work` returns true, the damage can be repaired, and nothing is refused.
+   * Runs `work`, which makes sure that the next opening finds the damage, too, and then refuses the
+   * directory. If `work` returns true, the damage can be repaired, and nothing is refused.
    */
-  #reportDamage(damage: Damage, work: () => Flow<unknown>): void {
+  #reportDamage(refusal: OpenRefusal, work: () => Flow<unknown>): void {
     const say = () => {
-      if (this.#state === "open") this.#refuse({ kind: "damaged", damage });
+      if (this.#state === "open") this.#refuse(refusal);
     };
     const flow = function* (): Flow<void> {
       if ((yield* work()) !== true) say();
@@ -603,7 +603,10 @@ export class Log implements Machine<LogEvent, LogOutput> {
     const damage: Damage = { file, position: 0, what, index: differs.first };
     const marked = encodeManifest({ identity, cleanStop: null, differs });
     const { space } = this.#opened;
-    this.#reportDamage(damage, () => space.withReserve(() => replaceFile(MANIFEST_FILE, [marked])));
+    const refusal = { kind: "damaged", damage, remedy: "replace" } as const;
+    this.#reportDamage(refusal, () =>
+      space.withReserve(() => replaceFile(MANIFEST_FILE, [marked])),
+    );
   }
 
   #refuse(refusal: OpenRefusal): void {

@@ -331,8 +331,10 @@ function* readManifest({ identity: expected }: LogOptions): Flow<Manifest> {
     throw new Refused({ kind: "another-directory", found: identity, expected });
   }
   const { differs } = decoded.manifest;
-  if (differs !== undefined) throw damaged(MANIFEST_FILE, 400, describeDifference(differs));
-  return decoded.manifest;
+  if (differs === undefined) return decoded.manifest;
+  const what = describeDifference(differs);
+  const damage = { file: MANIFEST_FILE, position: 400, what, index: null };
+  throw new Refused({ kind: "damaged", damage, remedy: "replace" });
 }
 
 /**

@@ -406,7 +406,8 @@ export interface LogOpened {
 export type OpenRefusal =
   | { readonly kind: "another-directory"; readonly found: Identity; readonly expected: Identity }
   | { readonly kind: "newer-format"; readonly found: number; readonly known: number }
-  | { readonly kind: "damaged"; readonly damage: Damage }
+  /** `remedy`: no later opening accepts the directory; it needs another one, or a newer release. */
+  | { readonly kind: "damaged"; readonly damage: Damage; readonly remedy?: "replace" | "upgrade" }
   | { readonly kind: "disk-failed"; readonly fault: Fault };
 
 export interface LogStatus {

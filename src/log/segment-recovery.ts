@@ -491,8 +491,10 @@ function checkVerdict(segment: Segment, scan: StoreScan): void {
       : lostEnd(segment.store, scan.end, what, index, scan.provenIndex);
   }
   if (verdict.kind === "unsupported") {
-    const what = `${verdict.what} is of a newer version: start that version`;
-    throw damaged(segment.store, scan.end, what, (scan.point.index + 1) as LogIndex);
+    const what = `${verdict.what} is of a newer version`;
+    const index = (scan.point.index + 1) as LogIndex;
+    const damage = { file: segment.store, position: scan.end, what, index };
+    throw new Refused({ kind: "damaged", damage, remedy: "upgrade" });
   }
 }
 

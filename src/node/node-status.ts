@@ -95,9 +95,20 @@ function memberInfos(parts: StatusParts, raft: RaftStatus | null): readonly Memb
 
 // ---- explanations for operators ----
 
+/** An empty node has no vote, so it gets nothing from members that need its vote. */
 const KEEP_DIRECTORY =
-  "keep this directory, and start the node with an empty one: it gets the log from the other " +
-  "members; a single node needs `cairn recover DIR`";
+  "keep this directory, and start the node with an empty one if the other members have a " +
+  "majority without it: it gets the log from them; otherwise use `cairn recover DIR`";
+
+/**
+ * A start repairs most damage that a running node or a tool finds. And a start that is refused may
+ * have met one wrong read.
+ */
+const START_AGAIN =
+  "start the node again: it repairs most damage with the help of the other members; " +
+  `if two starts in a row are refused, ${KEEP_DIRECTORY}`;
+
+const REMEDIES = { replace: KEEP_DIRECTORY, upgrade: "run the newer build" } as const;
 
 /** One line that says what is wrong with a data directory and what to do. */
 export function describeRefusal(refusal: OpenRefusal): string {
@@ -119,7 +130,8 @@ export function describeRefusal(refusal: OpenRefusal): string {
     case "damaged": {
       const { file, position, what } = refusal.damage;
       const where = `${file} at byte ${position}`;
-      return `the log is damaged in ${where}: ${what}; ${KEEP_DIRECTORY}`;
+      const remedy = refusal.remedy === undefined ? START_AGAIN : REMEDIES[refusal.remedy];
+      return `the log is damaged in ${where}: ${what}; ${remedy}`;
     }
     case "disk-failed":
       return `the log could not be opened: ${messageOf(refusal.fault)}`;

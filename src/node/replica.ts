@@ -589,8 +589,7 @@ export class Replica {
   #forgetAnnounced(): void {
     this.#announcedIn = null;
     this.#log.step(this.#now, { kind: "forget-trims" });
-    this.#trimmedOffset = 0 as Offset;
-    this.#keptFrom = null;
+    this.#trimsCleared();
     this.#maybeTrim();
   }
 
@@ -745,10 +744,15 @@ export class Replica {
     this.#checkpointIndex = at.index;
     this.#awaited = null;
     this.#held = null;
-    // Installing a snapshot clears the log's trims. Reset these, so the snapshot's trims are sent.
+    // Installing a snapshot clears the log's trims.
+    this.#trimsCleared();
+    this.#listener.stateReplaced(restored);
+  }
+
+  /** The log knows of no trims any more, so the committed ones have to be sent again. */
+  #trimsCleared(): void {
     this.#trimmedOffset = 0 as Offset;
     this.#keptFrom = null;
-    this.#listener.stateReplaced(restored);
   }
 
   /** A trim is committed: the log may delete what no reader can ask for any more. */

@@ -75,7 +75,7 @@ describe("a log", () => {
     for (let image = driver.disk.killImage(), time = 0; time < 2; time++) {
       const again = reopened(image, SMALL);
       const damage = { file: "manifest", position: 400, what, index: null };
-      expect(again.refused).toEqual({ kind: "damaged", damage });
+      expect(again.refused).toEqual({ kind: "damaged", damage, remedy: "replace" });
       image = again.disk.killImage();
     }
   });

@@ -428,7 +428,8 @@ test("a store with a critical frame of a newer version is refused for that reaso
     new FakeDisk(new Map(image).set(STORE, resealed(bytes, first))),
   ).open();
   expect(driver.refused).toMatchObject({
-    damage: { what: "compacted batch is of a newer version: start that version", index: 1 },
+    damage: { what: "compacted batch is of a newer version", index: 1 },
+    remedy: "upgrade",
   });
 });
 

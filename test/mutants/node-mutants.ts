@@ -544,7 +544,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     hunt: { by: "tests", files: ["test/sim/scenarios.test.ts"] },
     file: "src/node/replica.ts",
     find: "this.#trimmedOffset = 0 as Offset;",
-    replace: "this.#trimmedOffset = restored.startOffset;",
+    replace: "this.#trimmedOffset = this.#state.startOffset;",
   },
   {
     name: "clock-of-new-voter-ignored",

@@ -557,6 +557,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: " && !this.#isStalled;",
     replace: ";",
   },
+  {
+    name: "repairable-directory-given-up",
+    breaks: "An operator is told to empty a directory that the next start would repair.",
+    ...foundBy("test/sim/refusal-advice.test.ts"),
+    file: "src/node/node-status.ts",
+    find: "=== undefined ? START_AGAIN :",
+    replace: "=== undefined ? KEEP_DIRECTORY :",
+  },
 ];
 
 function foundBy(file: string): Pick<Mutant, "properties" | "hunt"> {
