@@ -50,12 +50,23 @@ export function isOtherInstance(one: MemberId, other: MemberId): boolean {
 
 /** `isBegun`: a step of this change was proposed before. The membership is not joint. */
 export function planChange(change: Change, view: View, isBegun: boolean): ChangeStep {
-  const step = planStep(change, view, isBegun);
+  const step = planStep(change, withOwnGreeting(view), isBegun);
   if (step.kind !== "propose") return step;
   const lack = lackOfMajority(step.target, view) ?? hindranceIn(step.target, view);
   if (lack !== null || view.membership.founding === undefined) return lack ?? step;
   const leftToOperator = leftToOperatorAfter(change, step.target, view);
   return { kind: "propose", target: { ...step.target, leftToOperator } };
+}
+
+/**
+ * The leader has no link to itself. A change may name it nevertheless: a request that is repeated
+ * after a failure may reach the node that it has just added.
+ */
+function withOwnGreeting(view: View): View {
+  const own = view.membership.members.find((member) => member.id === view.self);
+  if (own === undefined) return view;
+  const greeting: Greeting = { member: own.id, address: own.address, awaits: false };
+  return { ...view, greetings: [...view.greetings, greeting] };
 }
 
 /**

@@ -52,6 +52,14 @@ describe("a member that is added", () => {
     expect(plan(add, [a, b, c, d], [], [d])).toEqual({ kind: "done" });
   });
 
+  test("is there already if it leads when the request is repeated", () => {
+    const again = { ...add, name: name("a"), address: "a:1" };
+    expect(plan(again, [a, b, c], [], [b, c])).toEqual({ kind: "done" });
+    const entrant = { withName: name("a"), withAddress: "a:1" };
+    const replace = { kind: "replace", name: name("d"), ...entrant } as const;
+    expect(plan(replace, [a, b, c], [], [b, c])).toEqual({ kind: "done" });
+  });
+
   test("keeps its vote when it is added again at another address", () => {
     const moved = { ...d, address: "d:2" };
     const again = { ...add, address: "d:2", asVoter: false };
