@@ -2,7 +2,10 @@
 
 import type { NodeId } from "../src/base/ids.ts";
 import type { StateMachine } from "../src/state/state-machine.ts";
+import { Candidacies } from "./checks/candidacies.ts";
+import { Cleanups } from "./checks/cleanups.ts";
 import { CompletedChanges } from "./checks/completed-changes.ts";
+import { ConfirmedReads } from "./checks/confirmed-reads.ts";
 import { CountingMachines } from "./checks/counting-machine.ts";
 import { DiscoveryWatch } from "./checks/discovery-watch.ts";
 import { checkersFor } from "./checks/founding-checkers.ts";
@@ -22,6 +25,7 @@ import { ReportedDamage } from "./checks/reported-damage.ts";
 import { ReportedProgress } from "./checks/reported-progress.ts";
 import { clockErrorMs, leastRetentionMs, RetentionWatch } from "./checks/retention.ts";
 import { RetentionHolds } from "./checks/retention-holds.ts";
+import { WireCopies } from "./checks/wire-copies.ts";
 import { PLAIN_VALUES } from "./clients/sim-record.ts";
 import { CoverageMarks, type MarkCounts } from "./observe/coverage-marks.ts";
 import { withDeterminismGuard } from "./observe/determinism-guard.ts";
@@ -90,7 +94,7 @@ export function runPlan<M extends StateMachine>(
     };
     const values = own?.values ?? PLAIN_VALUES;
     const machines = own === null ? machinesOf(plan) : new MachineWatch(own);
-    const discovery = plan.discovery === null ? [] : [new DiscoveryWatch()];
+    const discovery = plan.discovery === null ? [] : [new DiscoveryWatch(), new Cleanups()];
     const limitMs = leastRetentionMs(plan);
     const losesFiles = plan.mishaps.some(({ kind }) => kind === "lose-file");
     const hasRot = plan.mishaps.some(({ kind }) => kind === "bit-rot");
@@ -102,6 +106,8 @@ export function runPlan<M extends StateMachine>(
       ...(losesFiles || hasRot ? [new RecoveryTargets()] : []),
       new OpenRequests(),
       new CompletedChanges(),
+      new WireCopies(),
+      ...(hasOwnNames(plan) ? [new ConfirmedReads(), new Candidacies()] : []),
       new RefusalReasons(),
       new LoneClocks(),
       new RecordTimes(),
@@ -135,6 +141,11 @@ export function runPlan<M extends StateMachine>(
       marks: marks.counts,
     };
   });
+}
+
+/** Whether each member has the name of its computer. */
+function hasOwnNames({ second, mishaps }: Plan): boolean {
+  return second?.sameNames !== true && mishaps.every(({ kind }) => kind !== "copied-disk");
 }
 
 function machinesOf({ hasMachine }: Plan): CountingMachines | null {

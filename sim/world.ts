@@ -215,6 +215,7 @@ export class World implements Stage {
     this.#interruptions.healed();
     for (const { workload } of this.#clusters) workload.skipTo(this.plan.calmAtMs ?? 0);
     this.#network.calm();
+    this.#gossip?.calm();
     this.#clientPath.isRough = false;
   }
 
@@ -232,7 +233,7 @@ export class World implements Stage {
     for (const { workload, computers } of this.#clusters) {
       workload.close();
       if (computers.some(({ disk }) => disk.isBounded)) workload.makeRoom();
-      workload.probe();
+      if (this.plan.recoversIdle !== true) workload.probe();
       workload.finishGroups(this.plan.groupsEmptyFirst === true);
     }
     this.#observers.notify("healed");
@@ -242,6 +243,10 @@ export class World implements Stage {
   /** The checks of a healed cluster, in this order. */
   *#steps(): Generator<Goal | Idle, void> {
     const recovered = this.#goal("recovers-after-healing", (cluster) => cluster.unrecovered());
+    if (this.plan.recoversIdle === true) {
+      yield recovered;
+      for (const { workload } of this.#clusters) workload.probe();
+    }
     yield recovered;
     if (this.#gossip !== null) {
       yield this.#crashesKnown();
@@ -431,7 +436,8 @@ export class World implements Stage {
       const computer = this.#computers.find((each) => each.name === name);
       if (computer !== undefined) this.#observers.notify("gossipSent", computer);
     };
-    return makeGossipNetwork(discovery, { ...parts, prng, names, sent });
+    const isCut = (name: NodeId) => this.#find(name).isGossipCut;
+    return makeGossipNetwork(discovery, { ...parts, prng, names, sent, isCut });
   }
 
   #makeComputers(prng: Prng, machineOf: MachineOf): SimComputer[] {

@@ -12,10 +12,14 @@ import type { Computer, Observer, Stage } from "../observe/observer.ts";
 const PACKETS_A_SECOND = 4;
 /** The number of rumors that may still spread when the cluster has recovered. */
 const LAST_FINDINGS = 40;
+/** Founders that know each other dial again, and say hello. A single one waits for claims. */
+const FOUNDING_MICROS = 3_000_000;
 
 export class DiscoveryWatch implements Observer {
   #stage: Stage | null = null;
   #founder: NodeId | null = null;
+  /** When each founder learned who the others are. Null once that proves nothing any more. */
+  #foundersKnownAt: number[] | null = [];
   /** The highest incarnation that each member has used for itself. */
   readonly #used = new Map<NodeId, number>();
   /** Datagrams per node since the cluster recovered; null before. */
@@ -30,6 +34,24 @@ export class DiscoveryWatch implements Observer {
     this.#stage = stage;
   }
 
+  /** A crash or a lost link would end a deadlock of the founders, and hide it. */
+  mishapBegan(): void {
+    this.#foundersKnownAt = null;
+  }
+
+  #checkFounding(node: NodeId): void {
+    const known = this.#foundersKnownAt;
+    if (this.#stage === null || known === null) return;
+    const { now, plan } = this.#stage;
+    if (known.length !== plan.discovery?.expect || now - Math.max(...known) < FOUNDING_MICROS)
+      return;
+    const { dropPerMille, duplicatePerMille, reorderPerMille, transitFramesMax } = plan.network;
+    const faults = dropPerMille + duplicatePerMille + reorderPerMille + transitFramesMax;
+    if (faults > 0 || plan.second !== null) return;
+    const first = "all founders have known each other for seconds, and nothing has failed";
+    this.#report("founded-once", node, first, "none has bootstrapped the cluster");
+  }
+
   /**
    * A founder that lost its first entry in a crash may bootstrap again: no other node had the
    * entry.
@@ -38,6 +60,8 @@ export class DiscoveryWatch implements Observer {
     if (what === "discovery-change" && facts["kind"] === "add") {
       this.#checkRemoved(name, facts["member"] as NodeId);
     }
+    if (what === "founders-known") this.#foundersKnownAt?.push(this.#stage?.now ?? 0);
+    else if (what === "cluster-founded") this.#foundersKnownAt = null;
     // If there may be several clusters, foundings.ts checks this.
     if (what !== "cluster-founded" || this.#stage?.foundings != null) return;
     this.#founder ??= name;
@@ -89,6 +113,7 @@ export class DiscoveryWatch implements Observer {
 
   gossiped({ name, member, gossip }: Computer): void {
     if (gossip === null) return;
+    this.#checkFounding(name);
     this.#used.set(member, Math.max(this.#used.get(member) ?? 0, gossip.incarnation));
     for (const { node, incarnation } of gossip.members) {
       const used = this.#used.get(node) ?? 0;

@@ -63,7 +63,7 @@ export class PromptLeaders {
  * The last entry that a majority has on disk, according to the acknowledgements that the leader
  * has.
  */
-function heldByQuorum({ self, durableIndex, membership, peers }: RaftStatus): LogIndex {
+export function heldByQuorum({ self, durableIndex, membership, peers }: RaftStatus): LogIndex {
   const heldBy = (id: MemberId) => {
     if (id === self) return durableIndex;
     const peer = peers.find((each) => each.peer === id);

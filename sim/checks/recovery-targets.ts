@@ -7,13 +7,18 @@ import type { NodeId } from "../../src/base/ids.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
+import { heldByQuorum } from "./prompt-leaders.ts";
 
 /** A leader may drop a reply, for example on a link that has just been replaced. */
 const REPLIES_MIN = 2;
+/** Only heartbeats have the target. Other appends may come between them. */
+const ROUNDS_MAX = 3;
 
 interface Reported {
   readonly loss: number;
   replies: number;
+  /** Rounds in a row in which the leader could have sent the target, and has not. */
+  readonly dueRounds: Set<number>;
 }
 
 export class RecoveryTargets implements Observer {
@@ -32,7 +37,7 @@ export class RecoveryTargets implements Observer {
     const known = this.#reported.get(key);
     if (known?.loss === message.loss) known.replies++;
     else if (message.loss > (known?.loss ?? 0))
-      this.#reported.set(key, { loss: message.loss, replies: 1 });
+      this.#reported.set(key, { loss: message.loss, replies: 1, dueRounds: new Set() });
   }
 
   frameSent(
@@ -42,15 +47,32 @@ export class RecoveryTargets implements Observer {
     _frame: FrozenBytes,
     message: RaftMessage | null,
   ): void {
-    if (message?.kind !== "append-request" || message.mend === undefined) return;
+    if (message?.kind !== "append-request" || this.#reported.size === 0) return;
     const known = this.#reported.get(keyOf(from, to, message.term) ?? "");
-    if (known === undefined || known.loss <= message.mend.loss) return;
+    if (known === undefined) return;
+    if (message.mend === undefined) {
+      if (message.entries.length === 0) this.#checkDue(from, to, known, message.round);
+      return;
+    }
+    known.dueRounds.clear();
+    if (known.loss <= message.mend.loss) return;
     const mail = from.host?.mail();
     const waiting = (mail?.["peer-control"] ?? 0) + (mail?.["peer-bulk"] ?? 0);
     if (known.replies - waiting < REPLIES_MIN) return;
     const first = `${to} has reported loss ${known.loss} to ${from.name}`;
     const facts = [first, `${from.name} sends it the target for loss ${message.mend.loss}`];
     this.#stage?.report({ property: "loss-heard", facts, at: this.#stage.now, node: from.name });
+  }
+
+  /** The target is due at the latest when the other voters have the whole log. */
+  #checkDue({ name, raft }: Computer, to: NodeId, { dueRounds }: Reported, round: number): void {
+    const isMending = raft?.peers.some(({ peer, isMending }) => isMending && nameOf(peer) === to);
+    if (raft === null || !isMending || heldByQuorum(raft) < raft.lastIndex) dueRounds.clear();
+    else if (dueRounds.add(round).size > ROUNDS_MAX) {
+      const first = `${name} knows that ${to} has lost entries, and that a majority has all of them`;
+      const facts = [first, "its heartbeats do not say what that node needs to recover"];
+      this.#stage?.report({ property: "loss-heard", facts, at: this.#stage.now, node: name });
+    }
   }
 
   /** The losses of a new disk are numbered from the start. */

@@ -7,6 +7,8 @@ export const PROPERTIES = {
   // Checked after every event, with knowledge of all nodes and disks.
   "election-safety": "A term has at most one leader [5.2].",
   "elected-by-quorum": "A leader holds the votes of a quorum, each on its voter's disk [5.2].",
+  "stands-with-quorum":
+    "A node enters a term as candidate only with the pre-votes of a quorum, or if its leader asks.",
   "one-vote-a-term": "A node votes at most once in a term, restarts included [5.2].",
   "vote-restriction": "A vote goes only to a log at least as up to date as the voter's [5.4.1].",
   "leader-sends": "Only the leader of a term sends entries and snapshots of that term [5.3].",
@@ -48,7 +50,8 @@ export const PROPERTIES = {
   "one-change": "Members change one step at a time, after the leader's first commit [6].",
   "joint-ends": "A leader goes on from a joint membership as soon as it is committed [6].",
   "membership-kept": "A change of members changes nothing else than what operators asked for.",
-  "change-true": "A change of members is answered as done only when it is committed.",
+  "change-true":
+    "A change of members is done only when it is committed, and refused for a true reason.",
   "votes-kept": "A member only loses its vote if an operator asks for that.",
   "majorities-overlap": "The majorities of two memberships in a row overlap [6].",
   "leader-votes": "Only a voter, or a node that was asked for its vote, becomes leader [6].",
@@ -106,6 +109,9 @@ export const PROPERTIES = {
   "leader-has-quorum": "A leader that gets no replies from a quorum steps down.",
   "term-adopted": "A node adopts every later term that it learns [5.1].",
   "peers-make-sense": "No node receives a message that a correct peer would not send.",
+  "wire-faithful": "A message that is decoded and encoded again has the same bytes.",
+  "read-confirmed":
+    "A linearizable read is answered only after a quorum has replied to a later heartbeat.",
   "promise-vote": "A node sends a vote only after the vote is durable.",
   "promise-candidacy": "A candidate asks for votes only after its own vote is durable.",
   "promise-append": "A node confirms entries only after they are durable.",
@@ -146,6 +152,7 @@ export const PROPERTIES = {
   "gossip-quiet-when-idle":
     "An idle member sends the same number of datagrams in a cluster of any size.",
   "incarnation-owned": "Only a member itself raises its incarnation.",
+  "cleanup-due": "Discovery removes a member when it has failed for long enough, and no other.",
   "removal-holds": "A member that an operator removed is not added by discovery until it restarts.",
   // Checked by sim/world.ts.
   "keeps-running": "A node neither throws nor stops by itself, unless its disk explains it.",

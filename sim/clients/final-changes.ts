@@ -9,6 +9,7 @@ import type { SimComputer } from "../cluster/computer.ts";
 import { voterNames } from "../cluster/quorums.ts";
 import type { Plan } from "../plan/plan.ts";
 import type { RequestMaker } from "./client-path.ts";
+import { CLOSING_MICROS, RETRY_MICROS } from "./member-walk.ts";
 import type { ClientContext } from "./sim-caller.ts";
 
 type PlannedChanges = NonNullable<Plan["finalChanges"]>;
@@ -16,14 +17,6 @@ type Step =
   | MembershipChange
   | { readonly kind: "transfer"; readonly name: NodeId }
   | { readonly kind: "empty"; readonly place: number };
-
-/** A slow sync can still make an attempt fail. */
-const RETRY_MICROS = 100_000;
-/**
- * The time in which the leader sees the links of a killed node close. Before that it would add the
- * old instance again, and then rightly refuse the new one.
- */
-const CLOSING_MICROS = 500_000;
 
 export class FinalChanges {
   readonly #context: ClientContext;

@@ -127,7 +127,7 @@ export class SimClient {
         this.#reads.seek(planned, then);
         return;
       case "check-tail":
-        this.#checkTail(then);
+        this.#checkTail(planned, then);
         return;
       case "backup":
         new ClientBackups(this.#caller).take(planned, then);
@@ -286,8 +286,12 @@ export class SimClient {
     });
   }
 
-  #checkTail(then: () => void): void {
-    const { history, timeline } = this.#context;
+  #checkTail({ once }: Extract<PlannedOperation, { kind: "check-tail" }>, then: () => void): void {
+    const { history, timeline, target } = this.#context;
+    if (once !== undefined) {
+      this.askTail(target(once.node), (once.withinMs * 1000) as Micros, then);
+      return;
+    }
     const call = history.begin(this.#caller.id, { kind: "check-tail" }, timeline.now);
     this.#tryCheckTail(call, then);
   }

@@ -13,6 +13,7 @@ import { proveTooFull } from "../checks/full-quorum.ts";
 import type { ClientPath } from "../clients/client-path.ts";
 import { FinalChanges } from "../clients/final-changes.ts";
 import type { Call, History } from "../clients/history.ts";
+import { MemberWalk } from "../clients/member-walk.ts";
 import type { ClientContext } from "../clients/sim-caller.ts";
 import type { RecordValues } from "../clients/sim-record.ts";
 import { Workload } from "../clients/workload.ts";
@@ -258,7 +259,8 @@ export class SimCluster {
   /** Begins the final changes of the plan. The returned function says what is missing, or null. */
   changeMembers(): () => string | null {
     const { finalChanges } = this.#parts.plan;
-    const changes = finalChanges && new FinalChanges(finalChanges, this.#context);
+    const walk = finalChanges?.walk && MemberWalk.maybeBegin(finalChanges.walk, this.#context);
+    const changes = walk ?? (finalChanges && new FinalChanges(finalChanges, this.#context));
     return () => changes?.missing ?? null;
   }
 

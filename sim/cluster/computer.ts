@@ -94,6 +94,7 @@ export class SimComputer extends SimServer implements Computer {
   member: NodeId;
   /** Its disk is a copy of another node's disk. */
   isCopy = false;
+  isGossipCut = false;
   /** The entries of a backup that the node may load while its log is empty; null for none. */
   backup: readonly Entry[] | null = null;
   /** Overrides the plan from the next start on; undefined: no change. */
@@ -311,6 +312,7 @@ export class SimComputer extends SimServer implements Computer {
         prng: prng.fork("gossip"),
         telemetry: { notice: (notice) => this.#noticed(notice) },
         kept: this.#keptGossip,
+        looked: (...look) => this.#parts.observers.notify("discoveryLooked", this, ...look),
       });
       if (this.isPaused) this.#discovery.pause();
     });

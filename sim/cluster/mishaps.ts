@@ -320,6 +320,9 @@ export class Mishaps {
       case "lost-write":
         this.#worsenDisk(mishap);
         return;
+      case "gossip-cut":
+        this.#cutGossip(mishap);
+        return;
       case "disk-filled":
         this.find(mishap.node).disk.fill(mishap.roomBytes, this.#leastDiskBytes);
         return;
@@ -387,6 +390,14 @@ export class Mishaps {
     const [computer, other] = [this.find(mishap.node), this.find(mishap.by)];
     this.#crash(computer, "power", mishap.forMs);
     this.#common.endLater(mishap, this.#network.reuse(computer.address, other.name));
+  }
+
+  #cutGossip(mishap: Extract<PlannedMishap, { kind: "gossip-cut" }>): void {
+    const computer = this.find(mishap.node);
+    computer.isGossipCut = true;
+    this.#common.endLater(mishap, () => {
+      computer.isGossipCut = false;
+    });
   }
 
   #beginStop({ node, downMs }: Extract<PlannedMishap, { kind: "stop" }>): void {

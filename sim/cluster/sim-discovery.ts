@@ -3,13 +3,18 @@
 
 import { type Address, describeAddress } from "../../src/base/address.ts";
 import { freeze } from "../../src/base/bytes.ts";
-import type { Answer } from "../../src/base/client-requests.ts";
-import type { Micros, NodeId, RequestId } from "../../src/base/ids.ts";
+import type { Answer, MembershipChange } from "../../src/base/client-requests.ts";
+import type { Instant, Micros, NodeId, RequestId } from "../../src/base/ids.ts";
 import { millis } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { Incarnation } from "../../src/gossip/messages.ts";
 import type { GossipAnswer, GossipRequestId, GossipStatus } from "../../src/gossip/protocol.ts";
-import { Discovery, type DiscoveryOptions, ownTags } from "../../src/node/discovery.ts";
+import {
+  Discovery,
+  type DiscoveryOptions,
+  type DiscoveryView,
+  ownTags,
+} from "../../src/node/discovery.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import type { Telemetry } from "../../src/ports/telemetry.ts";
 import { GossipHost } from "../../src/service/gossip-host.ts";
@@ -40,6 +45,8 @@ export function makeGossipNetwork(
     readonly prng: Prng;
     readonly names: readonly NodeId[];
     readonly sent: (name: NodeId) => void;
+    /** Whether the node's gossip is cut off, although its links work. */
+    readonly isCut: (name: NodeId) => boolean;
   },
 ): SimGossipNetwork {
   const nameAt = new Map(parts.names.map((name, at) => [describeAddress(gossipAddress(at)), name]));
@@ -50,7 +57,8 @@ export function makeGossipNetwork(
   });
   network.isCutElsewhere = (from, to) => {
     const [one, other] = [from, to].map((address) => nameAt.get(describeAddress(address)));
-    return one !== undefined && other !== undefined && parts.network.path(one, other).cuts > 0;
+    if (one === undefined || other === undefined) return false;
+    return parts.network.path(one, other).cuts > 0 || parts.isCut(one) || parts.isCut(other);
   };
   return network;
 }
@@ -92,6 +100,7 @@ export interface DiscoveryLife {
   readonly prng: Prng;
   readonly telemetry: Telemetry;
   readonly kept: KeptGossip;
+  readonly looked: (now: Instant, view: DiscoveryView, change: MembershipChange | null) => void;
 }
 
 export class SimDiscovery {
@@ -195,6 +204,7 @@ export class SimDiscovery {
     });
     const view = { status: host.status(), raft: host.raft(), gossip };
     const { tags, findings, change, notices, joinsAgain } = this.#discovery.look(clock.now(), view);
+    this.#life.looked(clock.now(), view, change);
     if (joinsAgain === true) this.#askContacts();
     for (const notice of notices) telemetry.notice(notice);
     for (const one of findings) host.discovered(one);

@@ -2,11 +2,12 @@
 // everything and change nothing: the digest of a run is the same with and without them.
 
 import type { FrozenBytes } from "../../src/base/bytes.ts";
-import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
+import type { Answer, ClientRequest, MembershipChange } from "../../src/base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { Instant, LogIndex, NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import type { GossipStatus } from "../../src/gossip/protocol.ts";
+import type { DiscoveryView } from "../../src/node/discovery.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
 import type { Lane } from "../../src/ports/network.ts";
@@ -110,6 +111,13 @@ export interface Observer {
   noticed?(node: Computer, notice: Notice): void;
   /** The node's gossip took a turn. */
   gossiped?(node: Computer): void;
+  /** The node's discovery has looked, at `now` of the node's clock, and asks for `change`. */
+  discoveryLooked?(
+    node: Computer,
+    now: Instant,
+    view: DiscoveryView,
+    change: MembershipChange | null,
+  ): void;
   /** The node's gossip sent a datagram. */
   gossipSent?(node: Computer): void;
   /** The process stops running, and later goes on. */

@@ -98,6 +98,8 @@ export const operation = z.discriminatedUnion("kind", [
   z.strictObject({
     kind: z.literal("check-tail"),
     client,
+    /** Only this node is asked, once, and has `withinMs` to answer. */
+    once: z.strictObject({ node: target, withinMs: z.int().min(1) }).optional(),
     atMs: count,
     times: z.int().min(1).default(1),
     everyMs: count.default(0),

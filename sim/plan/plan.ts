@@ -22,6 +22,7 @@ const options = z
     lostLeaderDivisor: z.int().min(1).default(1),
     uncommittedBytesMax: z.int().min(1).default(4_194_304),
     readsWaitingMax: z.int().min(1).default(256),
+    recentEntriesMax: z.int().min(1).optional(),
     segmentBytesMax: z.int().min(1024).default(65_536),
     indexEntriesMax: z.int().min(16).default(1024),
     preallocateBytes: count.default(16_384),
@@ -149,6 +150,8 @@ const FRAME_KINDS = [
   "append-request",
   "append-reply",
   "timeout-now",
+  "read-request",
+  "read-reply",
   "snapshot",
   // Repairs of corrupt entries, and of lost files.
   "frame",
@@ -283,6 +286,8 @@ const mishap = z.discriminatedUnion("kind", [
   }),
   /** All frames to and from the node are held, and delivered at the end. */
   z.strictObject({ kind: z.literal("clog"), node: target, atMs: count, forMs: count }),
+  /** No gossip passes to or from the node. Its links work. */
+  z.strictObject({ kind: z.literal("gossip-cut"), node: target, atMs: count, forMs: count }),
   /** Connections to and from the node open, but no hello arrives on them. */
   z.strictObject({ kind: z.literal("mute"), node: target, atMs: count, forMs: count }),
   /** Connections to and from the node neither open nor fail. */
@@ -530,6 +535,22 @@ const second = z.strictObject({
   operations: z.array(operation).default([]),
 });
 
+const WALK_STEPS = [
+  ...["add", "remove", "promote", "demote", "replace", "set", "transfer"],
+  ...["empty", "wrong", "absent"],
+] as const;
+
+/**
+ * Requests of an operator that replace the final changes if all members work. `nth` chooses the
+ * nodes. "empty": a node that is no member gets an empty disk. "wrong": a request that makes no
+ * sense. "absent": it names a node that does not exist.
+ */
+const walk = z.strictObject({
+  steps: z.array(z.strictObject({ kind: z.enum(WALK_STEPS), nth: count })),
+  /** Steps after which another node leads are left out. */
+  keepsLeader: z.boolean().default(false),
+});
+
 const planForm = z
   .strictObject({
     format: z.literal(1),
@@ -571,6 +592,8 @@ const planForm = z
     hasMachine: z.boolean().optional(),
     /** After the cluster, some parts of a node run alone for so many steps (sim/solo). */
     soloSteps: z.int().min(1).optional(),
+    /** After healing, the cluster has to recover before a new append can help it. */
+    recoversIdle: z.boolean().optional(),
     /** After healing, the last member of a group joins only when the dead ones were removed. */
     groupsEmptyFirst: z.boolean().optional(),
     /**
@@ -578,7 +601,11 @@ const planForm = z
      * follower is removed, and added again with an empty disk.
      */
     finalChanges: z
-      .strictObject({ voter: count, how: z.enum(["demote", "remove", "renew"]) })
+      .strictObject({
+        voter: count,
+        how: z.enum(["demote", "remove", "renew"]),
+        walk: walk.optional(),
+      })
       .optional(),
     /**
      * Whether the damage to disks is limited (sim/cluster/disk-damage.ts). In an unbounded plan a

@@ -123,11 +123,12 @@ function withNeighbours(prng: Prng, plan: PlanDraft): PlanDraft {
 function withClaim(prng: Prng, plan: PlanDraft): PlanDraft {
   const { nodes, healAtMs } = plan;
   const append = { kind: "append", client: GUESTS, atMs: 600, times: 60, everyMs: 200 } as const;
+  const producer = prng.fork("producer").chance(1, 2);
   const node = prng.between(1, nodes - 1);
   return {
     ...plan,
     nodes: nodes + 1,
-    second: { nodes: 1, sameNames: true, operations: [append] },
+    second: { nodes: 1, sameNames: true, operations: [{ ...append, producer }] },
     mishaps: [
       ...plan.mishaps,
       { kind: "crash", node: 0, how: "process", atMs: healAtMs - 2000, downMs: 2000 },
@@ -155,6 +156,7 @@ function withSecond(prng: Prng, plan: PlanDraft): PlanDraft {
   const asks: OperationDraft[] = prng.chance(1, 2)
     ? [{ kind: "add-member", client: NEIGHBOUR, atMs: atMs(), node: theirs() }]
     : [];
+  const producer = prng.fork("producer").chance(1, 2);
   const sameNames = plan.discovery == null && prng.chance(1, 2);
   // If both clusters use the same names, a node without a log that reaches the other cluster by
   // this address would become a member there, next to the one with its name. Checkers could then
@@ -166,7 +168,7 @@ function withSecond(prng: Prng, plan: PlanDraft): PlanDraft {
     second: {
       nodes: others,
       sameNames,
-      operations: [{ ...append, everyMs: Math.floor(healAtMs / 70) }],
+      operations: [{ ...append, producer, everyMs: Math.floor(healAtMs / 70) }],
     },
     operations: [...plan.operations, ...asks],
     mishaps: [...plan.mishaps, ...mishaps.filter((mishap) => !isUnclear(mishap))],

@@ -179,5 +179,23 @@ export function withFinalChanges(prng: Prng, plan: Plan): Plan {
   if (mishaps.some(({ kind }) => LASTING.has(kind)) || !prng.chance(2, 3)) return plan;
   const voter = prng.below(5);
   const how = keepsLeader ? "renew" : prng.pick(["demote", "remove", "renew"] as const);
-  return planOf({ ...plan, finalChanges: { voter, how } });
+  const own = prng.fork("walk");
+  const walk = own.chance(3, 4) ? { walk: { steps: drawWalk(own), keepsLeader } } : {};
+  return planOf({ ...plan, finalChanges: { voter, how, ...walk } });
+}
+
+const USUAL_STEPS = [
+  ...["add", "add", "remove", "promote", "demote"],
+  ...["replace", "replace", "set", "transfer", "wrong"],
+] as const;
+
+/** An empty node needs the whole log, and the leader waits seconds for an absent one. */
+function drawWalk(prng: Prng) {
+  const usual = places(4).map(() => prng.pick(USUAL_STEPS));
+  const kinds = [
+    ...(prng.chance(1, 3) ? (["remove", "empty", prng.pick(["add", "replace"])] as const) : []),
+    ...(prng.chance(1, 12) ? (["absent"] as const) : []),
+    ...usual,
+  ];
+  return kinds.map((kind) => ({ kind, nth: prng.below(420) }));
 }

@@ -144,7 +144,7 @@ function drawRound(prng: Prng, plan: Plan, atMs: number): Round {
   return { operations, mishaps, endsAtMs };
 }
 
-function mishapsOf(condition: Condition, spell: Spell): MishapDraft[] {
+export function mishapsOf(condition: Condition, spell: Spell): MishapDraft[] {
   const { node, followers, rotten, atMs, forMs } = spell;
   const unsent = { kind: "rule", to: [node], verdict: "drop", atMs, forMs } satisfies MishapDraft;
   const errors = { kind: "disk-error", failPerMille: 1000, restartMs: 200 } as const;

@@ -4,6 +4,7 @@
 import { Prng } from "../../src/base/prng.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf, type Target } from "./plan.ts";
 import type { Profile } from "./profiles.ts";
+import { withAbsences } from "./swarm-absences.ts";
 import { withClassicGroup } from "./swarm-classic-groups.ts";
 import { drawConsumers } from "./swarm-consumers.ts";
 import { withEnding } from "./swarm-endings.ts";
@@ -21,6 +22,7 @@ import {
   withFinalChanges,
 } from "./swarm-operators.ts";
 import { withOverlaps } from "./swarm-overlaps.ts";
+import { withRaftExtras, withReforms } from "./swarm-reforms.ts";
 import { drawSettings } from "./swarm-settings.ts";
 import { drawSituations } from "./swarm-situations.ts";
 import { drawLogSizes, drawStorage } from "./swarm-storage.ts";
@@ -78,7 +80,9 @@ export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan 
     ...(focus === "topics" ? { soloSteps: SOLO_STEPS } : {}),
     outside: profile === "calm" ? [] : drawOutside(root.fork("outside"), founders),
   });
-  return focus === null ? plan : withLastParts(root, plan, focus);
+  return focus === null
+    ? withAbsences(root.fork("absences"), plan)
+    : withLastParts(root, plan, focus);
 }
 
 /** What plans of all profiles have: a cluster, its options, and the work on the default topic. */
@@ -173,7 +177,8 @@ function drawFocused(root: Prng, outline: Outline, focus: Subject): Contents {
 
 /** What comes after all other faults and operations. */
 function withLastParts(root: Prng, plan: Plan, focus: Focus): Plan {
-  const extras = withExtras(root.fork("extras"), plan, focus);
+  const varied = withRaftExtras(root.fork("raft"), plan, focus);
+  const extras = withExtras(root.fork("extras"), varied, focus);
   // Plans with this focus get no overlaps, to stay short.
   if (focus === "faults")
     return withFinalChanges(
@@ -184,7 +189,8 @@ function withLastParts(root: Prng, plan: Plan, focus: Focus): Plan {
   // Only plans with topics get both an overlap and an ending.
   const isComplete = extended !== extras && focus !== "topics";
   const ended = isComplete ? extended : withEnding(root.fork("ending"), extended, focus);
-  const grouped = withClassicGroup(root.fork("classic group"), ended);
+  const reformed = withReforms(root.fork("reforms"), ended, focus);
+  const grouped = withClassicGroup(root.fork("classic group"), reformed);
   return withFinalChanges(root.fork("final changes"), withWideTopic(root.fork("wide"), grouped));
 }
 

@@ -8,6 +8,7 @@
 // links that others dial. Raft decides whose messages count. This class has no socket: its caller
 // dials, sends and closes for it, and reports what was opened, received and closed.
 
+import { assert } from "../base/assert.ts";
 import type { FrozenBytes } from "../base/bytes.ts";
 import { MEMBERS_MAX, memberId, nameOf } from "../base/cluster-members.ts";
 import type { Founding } from "../base/founding.ts";
@@ -175,6 +176,18 @@ export class Links {
       if (outgoing.state !== "up") due = earlier(due, outgoing.due);
     }
     return due;
+  }
+
+  /** For the simulator: fails if a link is forgotten, or waits for longer than it may. */
+  check(now: Instant): void {
+    assert(this.deadline === this.#nextDeadline(), "the deadline of the links is known");
+    let openCount = 0;
+    for (const { state, due, target } of this.#outgoing) {
+      const longest = state === "waiting" ? this.#options.redialMax : GREETING_TIME;
+      assert(due - now <= longest, "a link waits within its limit", target.id, state);
+      if (state !== "waiting") openCount++;
+    }
+    assert(openCount === this.#byLink.size, "dialed links are known", openCount);
   }
 
   /** Incremented when `greetings` may have changed. */

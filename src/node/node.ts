@@ -273,9 +273,13 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
 
   /**
    * For the simulator, after a turn: fails if a part of the node was not called in a turn that
-   * concerned it (background.ts).
+   * concerned it (background.ts), or keeps an outdated value.
    */
   checkTurn(): void {
+    if (this.#phase === "serving") {
+      this.#replica.raft?.check();
+      this.#links?.check(this.#now);
+    }
     const { deadline } = this;
     // A part that is due is called in the next turn.
     if (this.#background.isAwake || deadline <= this.#now) return;

@@ -3,6 +3,7 @@
 // majority has answered a heartbeat round that began after the read arrived. All reads that arrive
 // between two rounds share one.
 
+import { assert } from "../base/assert.ts";
 import { earlier, type Instant, type LogIndex, type MemberId, NEVER } from "../base/ids.ts";
 import type { WaitingRead } from "./forwarded-reads.ts";
 
@@ -102,6 +103,16 @@ export class LeaderReads {
     this.#waiting = 0;
     this.#deadline = NEVER;
     return all;
+  }
+
+  /** See Raft.check. */
+  check(): void {
+    if (this.#waiting + this.#batches.length + this.#fresh.length === 0) return;
+    const readers = this.#all();
+    assert(readers.length === this.#waiting, "waiting reads are counted", this.#waiting);
+    const isTimed = (each: Reader): boolean =>
+      each.kind === "peer" || each.deadline >= this.deadline;
+    assert(readers.every(isTimed), "no read has a deadline before the first one");
   }
 
   #all(): Reader[] {

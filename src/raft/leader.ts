@@ -124,6 +124,14 @@ export class Leader {
     return this.#peers.status(before);
   }
 
+  /** See Raft.check. */
+  check(): void {
+    const isInJoint = isJoint(this.#server.membership);
+    assert(this.#changeId === null || isInJoint, "a change waits only in a joint configuration");
+    this.#reads.check();
+    this.#peers.check();
+  }
+
   tracks(peer: MemberId): boolean {
     return this.#peers.get(peer) !== undefined;
   }

@@ -50,6 +50,10 @@ export class Outbox {
     for (const { to, message } of due) this.#sends.push({ kind: "message", to, message });
   }
 
+  get isHolding(): boolean {
+    return this.#held.length !== 0;
+  }
+
   /** The candidacy has ended, so its requests must not leave any more. */
   forgetRequests(): void {
     if (this.#held.length === 0) return;

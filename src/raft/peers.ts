@@ -47,6 +47,20 @@ export class Peers {
     return [...this.#progress.values()].map((peer) => peer.status(log));
   }
 
+  /** See Raft.check. */
+  check(): void {
+    const { configuration, log } = this.#server;
+    for (const { peer, mode, matchIndex, nextIndex } of this) {
+      assert(
+        configuration.has(peer) !== this.#departing.has(peer),
+        "a peer stays or departs",
+        peer,
+      );
+      const isInLog = matchIndex < nextIndex && nextIndex <= log.lastIndex + 1;
+      assert(isInLog || mode === "snapshot", "the next entry follows what a peer has", peer);
+    }
+  }
+
   /** The membership has changed. Replication to new members begins at `nextIndex`. */
   follow(nextIndex: LogIndex, now: Instant): void {
     const { membership, self, options } = this.#server;

@@ -365,6 +365,11 @@ export interface RaftOptions {
   readonly bytesInFlightMax?: number;
   /** Uncommitted bytes of frames at the leader before proposals are refused as overloaded. */
   readonly uncommittedBytesMax: number;
+  /**
+   * The sizes of this many committed entries are kept, to cut appends for followers that are
+   * behind. Default: 16,384.
+   */
+  readonly recentEntriesMax?: number | undefined;
   /** Linearizable reads that may wait; more are refused. */
   readonly readsWaitingMax: number;
   /**

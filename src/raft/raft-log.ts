@@ -13,12 +13,12 @@ import {
 } from "../base/ids.ts";
 import type { RaftRestored } from "./protocol.ts";
 
-/**
- * The sizes of this many committed entries are kept, to cut appends for followers that are behind.
- */
+/** The default of RaftOptions.recentEntriesMax. */
 export const RECENT_ENTRIES_MAX = 16_384;
 
 const INITIAL_CAPACITY = 1024;
+/** For a log that keeps few sizes. It grows with its uncommitted entries. */
+const SMALL_CAPACITY = 4;
 
 export class RaftLog {
   /** Ascending by index and by term; the last run reaches lastIndex. */
@@ -31,13 +31,20 @@ export class RaftLog {
   // Ring buffers over [#floor, #lastIndex]; the values of an index are at `index & #mask`.
   // Invariant: #floor <= commitIndex, so that they have every entry at which a truncation can end.
   #floor: LogIndex;
-  #mask = INITIAL_CAPACITY - 1;
-  #endOffset = new Float64Array(INITIAL_CAPACITY);
-  #timestamp = new Float64Array(INITIAL_CAPACITY);
+  #mask: number;
+  #endOffset: Float64Array;
+  #timestamp: Float64Array;
   /** The sum of all frame sizes up to this entry, from an arbitrary start. */
-  #endByte = new Float64Array(INITIAL_CAPACITY);
+  #endByte: Float64Array;
+  readonly #recentMax: number;
 
-  constructor(restored: RaftRestored) {
+  constructor(restored: RaftRestored, recentMax: number = RECENT_ENTRIES_MAX) {
+    this.#recentMax = recentMax;
+    const slots = recentMax < INITIAL_CAPACITY ? SMALL_CAPACITY : INITIAL_CAPACITY;
+    this.#mask = slots - 1;
+    this.#endOffset = new Float64Array(slots);
+    this.#timestamp = new Float64Array(slots);
+    this.#endByte = new Float64Array(slots);
     const { base, termRuns, tail, start } = restored;
     this.#runs = termRuns.slice();
     if (termRuns.length === 0 && base.index > NO_INDEX) {
@@ -171,7 +178,7 @@ export class RaftLog {
 
   /** Forgets the sizes of old entries. Those up to `commitIndex` are never truncated. */
   committed(commitIndex: LogIndex): void {
-    const floor = commitIndex - RECENT_ENTRIES_MAX;
+    const floor = commitIndex - this.#recentMax;
     if (floor > this.#floor) this.#floor = floor as LogIndex;
   }
 

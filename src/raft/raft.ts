@@ -220,6 +220,16 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     return this.#status;
   }
 
+  /** For the simulator, between steps: fails if a value that is kept has become outdated. */
+  check(): void {
+    const { journal, outbox } = this.#server;
+    assert(this.deadline === this.#nextDeadline(), "the deadline of Raft is known");
+    assert(!outbox.isHolding || !journal.isHardStateDurable, "messages wait only for the vote");
+    const isWritten = !this.#mayHaveOutput && journal.oldestWriteAt === NEVER;
+    assert(!isWritten || journal.durableIndex === this.lastIndex, "confirmed entries are durable");
+    if (this.#role.kind === "leader") this.#role.check();
+  }
+
   #dispatch(event: RaftEvent): void {
     const role = this.#role;
     switch (event.kind) {

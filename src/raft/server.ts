@@ -50,12 +50,13 @@ export class Server {
     assert(options.appendsInFlightMax >= 1, "appendsInFlightMax is at least 1");
     assert((options.bytesInFlightMax ?? 1) >= 1, "bytesInFlightMax is at least 1");
     assert((options.lostLeaderDivisor ?? 1) >= 1, "lostLeaderDivisor is at least 1");
+    assert((options.recentEntriesMax ?? 1) >= 1, "recentEntriesMax is at least 1");
     this.options = options;
     this.self = self;
     this.configuration = new Configuration(self, restored.base.index, restored.membership);
     for (const head of restored.tail) this.configuration.appended(head);
     this.configuration.takeChange();
-    this.log = new RaftLog(restored);
+    this.log = new RaftLog(restored, options.recentEntriesMax);
     this.transfers = new Transfers(this.outbox);
     const { readsWaitingMax, heartbeatInterval, prng } = options;
     this.reads = new ForwardedReads(readsWaitingMax, heartbeatInterval, prng.fork("raft.reads"));

@@ -25,7 +25,8 @@ beforeEach(() => {
 function leader(isPeerFull = false): Computer {
   const peers = [{ peer: memberOf(N2), mode: "replicate", isFull: isPeerFull }];
   const raft = { ...LEADER, peers, committedMembership: LEADER.membership };
-  const host = { mail: () => ({}), status: () => ({ disk: { room: "full" } }) };
+  const disk = { room: "full" };
+  const host = { mail: () => ({}), status: () => ({ disk }), log: () => disk };
   return { name: N1, member: N1, place: 0, raft, host, disk: {} } as unknown as Computer;
 }
 

@@ -5,6 +5,47 @@ import type { Mutant } from "./mutant.ts";
 
 export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   {
+    name: "repeated-read-request-takes-in-later-reads",
+    breaks:
+      "A read at a follower joins a repeated request that is older than the read, and can miss a record.",
+    properties: ["read-confirmed"],
+    file: "src/raft/forwarded-reads.ts",
+    find: "    } else if (!this.#isDue) return null;\n",
+    replace:
+      "    } else if (!this.#isDue) return null;\n    else this.#asked.push(...this.#fresh.splice(0));\n",
+    knownSeed: 23,
+  },
+  {
+    name: "released-reads-are-counted-per-batch",
+    breaks:
+      "The leader's count of waiting reads leaks, until it refuses every linearizable read as overloaded.",
+    properties: ["keeps-running"],
+    file: "src/raft/leader-reads.ts",
+    find: "this.#waiting -= readers.length;",
+    replace: "this.#waiting -= 1;",
+    knownSeed: 3,
+  },
+  {
+    name: "joint-election-won-while-old-half-is-pending",
+    breaks:
+      "In a joint configuration a candidate wins with a majority of the new voters alone, as long as the old voters have not refused.",
+    properties: ["stands-with-quorum"],
+    file: "src/raft/quorum.ts",
+    find: 'return other === "won" ? outcome : other;',
+    replace: 'return other === "lost" ? other : outcome;',
+    knownSeed: 91,
+  },
+  {
+    name: "stale-pre-candidate-does-not-wake-non-voter",
+    breaks:
+      "A non-voter with the longest log only notices stale candidates in real votes, which never come because the pre-vote fails.",
+    properties: ["recovers-after-healing"],
+    file: "src/raft/raft.ts",
+    find: 'if (isAhead && this.#role.kind === "follower")',
+    replace: 'if (isAhead && !preVote && this.#role.kind === "follower")',
+    knownSeed: 759,
+  },
+  {
     name: "pre-vote-counted-as-vote",
     breaks: "A late reply to the pre-vote counts as a vote.",
     source: "CCF #8091",

@@ -11,6 +11,45 @@ function byTests(...files: string[]): Pick<Mutant, "properties" | "hunt"> {
 /** Detected by simulated nodes that find each other. */
 const IN_THE_SIMULATOR: readonly Mutant[] = [
   {
+    name: "restarted-node-still-left-to-operator",
+    breaks:
+      "Discovery never admits a node that an operator removed, even after the node has restarted.",
+    properties: ["recovers-after-healing"],
+    file: "src/node/change-plan.ts",
+    find: "return left.id === id && left.start === view.startOf(id);",
+    replace: "return left.id === id;",
+    knownSeed: 158,
+  },
+  {
+    name: "failed-since-not-reset",
+    breaks: "The time since which a member has failed is not forgotten when it comes back.",
+    properties: ["cleanup-due"],
+    file: "src/node/discovery.ts",
+    find: "      if (!failed.includes(name)) this.#failedSince.delete(name);",
+    replace:
+      "      if (!gossip.some((member) => member.name === name)) this.#failedSince.delete(name);",
+    knownSeed: 158,
+  },
+  {
+    name: "cleanup-removes-linked-member",
+    breaks:
+      "Discovery removes a member that gossip considers failed although its links to the leader work.",
+    properties: ["cleanup-due"],
+    file: "src/node/nomination.ts",
+    find: "  const { id: name, isUp, standing, answersAs } = member;\n  if (isUp || answersAs !== null ||",
+    replace: "  const { id: name, standing, answersAs } = member;\n  if (answersAs !== null ||",
+    knownSeed: 798,
+  },
+  {
+    name: "founders-known-without-new-hello",
+    breaks: "A node that learns the founders late never tells the founder that it waits for it.",
+    properties: ["founded-once"],
+    file: "src/node/links.ts",
+    find: "    this.#contacts = contacts;\n    for (const link of this.#accepted.forgetAll()) {",
+    replace: "    this.#contacts = contacts;\n    for (const link of [] as LinkId[]) {",
+    knownSeed: 486,
+  },
+  {
     name: "founded-before-all-expected-met",
     breaks: "A cluster is created before all expected nodes have met.",
     source: "consul's -bootstrap used on several servers: two clusters",

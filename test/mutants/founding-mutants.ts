@@ -6,6 +6,17 @@ const BY_MISTAKES: Hunt = { by: "simulator", profile: "operator" };
 
 export const FOUNDING_MUTANTS: readonly Mutant[] = [
   {
+    name: "founder-gives-up-log-with-records",
+    breaks:
+      "A node that founded a second cluster gives up its log although it has acknowledged records.",
+    properties: ["lost-write"],
+    file: "src/node/founding.ts",
+    find: "const isUnused = end.endOffset === 0 && producerCount === 0 && committed.index === end.index;",
+    replace:
+      "const isUnused = (end.endOffset === 0 || producerCount === 0) && committed.index === end.index;",
+    knownSeed: 282,
+  },
+  {
     name: "cluster-identities-not-compared",
     breaks: "Members of two clusters with equal cluster ids accept each other.",
     properties: ["foundings-apart"],

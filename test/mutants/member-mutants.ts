@@ -4,6 +4,73 @@ import type { Mutant } from "./mutant.ts";
 
 export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
+    name: "completed-removal-is-reported-as-refused",
+    breaks: "A removal of a member that has succeeded is answered with 'no member is named ...'.",
+    properties: ["change-true", "changes-after-healing"],
+    file: "src/node/changes.ts",
+    find: "        current.isBegun = true;\n",
+    replace: "",
+    knownSeed: 19,
+  },
+  {
+    name: "left-to-operator-list-is-never-updated",
+    breaks:
+      "Once a membership lists members that are left to the operator, the old list wins over the new one in every change.",
+    properties: ["change-true"],
+    file: "src/raft/membership-change.ts",
+    find: "target.leftToOperator ?? current.leftToOperator;",
+    replace: "current.leftToOperator ?? target.leftToOperator;",
+    knownSeed: 7,
+  },
+  {
+    name: "repeated-replace-refused",
+    breaks:
+      "A repeated replacement that has already taken effect is refused instead of answered as done.",
+    properties: ["changes-after-healing"],
+    file: "src/node/change-plan.ts",
+    find: "return isBegun || isKnown ? DONE : unknown(name);",
+    replace: "return isBegun && isKnown ? DONE : unknown(name);",
+    knownSeed: 19,
+  },
+  {
+    name: "replace-dials-old-name",
+    breaks:
+      "Replacing a member by a node with another name dials the new address under the old name.",
+    properties: ["changes-after-healing"],
+    file: "src/node/changes.ts",
+    find: "return [{ id: change.withName, address: change.withAddress }];",
+    replace: "return [{ id: change.name, address: change.withAddress }];",
+    knownSeed: 91,
+  },
+  {
+    name: "redial-backoff-has-no-ceiling",
+    breaks:
+      "After a long outage a member is not dialed again for about as long as the outage lasted.",
+    properties: ["keeps-running"],
+    file: "src/node/links.ts",
+    find: "outgoing.backoff = Math.min(outgoing.backoff * 2, this.#options.redialMax) as Micros;",
+    replace: "outgoing.backoff = (outgoing.backoff * 2) as Micros;",
+    knownSeed: 15,
+  },
+  {
+    name: "full-leader-hands-over-only-once",
+    breaks: "A leader with a full disk does not try again to hand over after one failed attempt.",
+    properties: ["full-hands-over"],
+    file: "src/node/disk-handover.ts",
+    find: 'return this.#room === "full" || this.#hasLostBase() || !this.#hasTried;',
+    replace: "return this.#hasLostBase() || !this.#hasTried;",
+    knownSeed: 69,
+  },
+  {
+    name: "leader-waits-for-its-own-hello",
+    breaks: "A repeated request to add a node is refused if that node leads by then.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/node/change-plan.test.ts"] },
+    file: "src/node/change-plan.ts",
+    find: "planStep(change, withOwnGreeting(view), isBegun)",
+    replace: "planStep(change, view, isBegun)",
+  },
+  {
     name: "refill-requests-without-pause",
     breaks: "A member asks for lost entries as fast as it can, although no peer has them.",
     properties: [],
