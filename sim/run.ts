@@ -13,6 +13,7 @@ import { FullAdmission, mayFillDisks } from "./checks/full-admission.ts";
 import { FullLeaders } from "./checks/full-leaders.ts";
 import { LeftoverFiles } from "./checks/leftover-files.ts";
 import { LeftoverWork } from "./checks/leftover-work.ts";
+import { LogComparisons } from "./checks/log-comparisons.ts";
 import { LoneClocks } from "./checks/lone-clocks.ts";
 import { LostFiles } from "./checks/lost-files.ts";
 import { LostMajority, mayLoseMajority } from "./checks/lost-majority.ts";
@@ -21,6 +22,7 @@ import { OpenRequests } from "./checks/open-requests.ts";
 import { RecordTimes } from "./checks/record-times.ts";
 import { RecoveryTargets } from "./checks/recovery-targets.ts";
 import { RefusalReasons } from "./checks/refusal-reasons.ts";
+import { RepairableLogs } from "./checks/repairable-logs.ts";
 import { ReportedDamage } from "./checks/reported-damage.ts";
 import { ReportedProgress } from "./checks/reported-progress.ts";
 import { clockErrorMs, leastRetentionMs, RetentionWatch } from "./checks/retention.ts";
@@ -113,7 +115,7 @@ export function runPlan<M extends StateMachine>(
       new RecordTimes(),
       ...(plan.options.retentionMs === null ? [] : [new RetentionHolds()]),
       ...(mayFillDisks(plan) ? [new FullAdmission(), new FullLeaders()] : []),
-      ...(plan.bounded ? [new LeftoverWork()] : []),
+      ...(plan.bounded ? [new LeftoverWork(), new LogComparisons(), new RepairableLogs()] : []),
       ...(plan.bounded ? [new LeftoverFiles(), new ReportedDamage(), new ReportedProgress()] : []),
       ...(plan.soloSteps === undefined ? [] : [new SoloRuns()]),
       tally,

@@ -564,8 +564,11 @@ export class Checkers implements Observer {
     safety.observe(node.name, node.life, raft);
     if (raft !== before) {
       this.#checkLatest(node, before, raft);
-      this.#refusedLogs?.changed(node, raft, this.#parts().stage.now);
-      this.#topicRetention?.changed(raft, this.#parts().stage.now);
+      const { stage } = this.#parts();
+      this.#refusedLogs?.changed(node, raft, stage.now);
+      if (before !== null && before.membership !== raft.membership)
+        this.#refusedLogs?.added(node, before, stage.nodes, stage.now);
+      this.#topicRetention?.changed(raft, stage.now);
     }
     this.#checkStart(node, raft.commitIndex);
   }

@@ -37,6 +37,9 @@ const READS_A_BLOCK = 8;
  */
 const TURNS_A_LOOK = 20;
 
+/** Scrubbing reads small stores, their headers and their sizes. */
+const SCRUBBED_BYTES_A_TURN = 250;
+
 interface Resting {
   readonly term: Term;
   frames: number;
@@ -145,6 +148,9 @@ export class IdleCluster {
     const { plan, now } = this.#stage;
     const heartbeats = (now - this.#since) / (plan.options.heartbeatIntervalMs * 1000);
     const most = (each: number) => Math.ceil(heartbeats * (plan.nodes - 1) * each) + SPARE;
+    const { scrubBytesPerSecond, scrubEveryMs } = plan.options;
+    const scrubbedBytes = (scrubBytesPerSecond * (now - this.#since)) / 1e6;
+    const scrubbing = scrubEveryMs < 10_000 ? Math.ceil(scrubbedBytes / SCRUBBED_BYTES_A_TURN) : 0;
     for (const [name, { frames, turns, copied, stores, blocks, reads, passes }] of this.#resting ??
       []) {
       this.#check(name, "frames", frames, most(FRAMES_A_HEARTBEAT));
@@ -152,7 +158,7 @@ export class IdleCluster {
       const readsMax = READS_A_BLOCK * blocks.size * (1 + further);
       const looking = TURNS_A_LOOK * stores.size * further;
       const compacting = TURNS_A_COPY * copied.size + looking + Math.min(reads, readsMax);
-      this.#check(name, "turns", turns, most(TURNS_A_HEARTBEAT) + compacting);
+      this.#check(name, "turns", turns, most(TURNS_A_HEARTBEAT) + compacting + scrubbing);
     }
   }
 

@@ -1,6 +1,6 @@
 // Checks that a clock which is ahead does not set log time by itself. A leader uses a median of
 // at least two, which is never later than the second latest. It uses its own clock only if that is
-// less than a day ahead of the log, or if it has neither other voters nor records to compare it with.
+// less than a day ahead of the log, or if it lacks other voters or records to compare it with.
 
 import type { FrozenBytes } from "../../src/base/bytes.ts";
 import type { NodeId } from "../../src/base/ids.ts";
@@ -39,7 +39,7 @@ export class LoneClocks implements Observer {
     this.#mayBelieve[place] = true;
   }
 
-  /** The mishap may set a clock back that was ahead. Its node notices that after the next append. */
+  /** The mishap may set a clock back that was ahead. Its node may take an append first. */
   mishapBegan(mishap: PlannedMishap): void {
     if (mishap.kind === "wall-step" && mishap.byMs < 0) this.#mayBelieve.fill(true);
     this.#readClocks();

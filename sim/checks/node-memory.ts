@@ -118,6 +118,7 @@ function unfinishedIn(memory: NodeMemory): string[] {
     ...(isWaiting ? [`a checkpoint waits at entry ${checkpointAwaits}`] : []),
     ...(raft.isDiskStuck ? ["Raft regards it as hung"] : []),
     ...(log.isPinned && !isBackingUp ? ["files are kept for a backup that has ended"] : []),
+    ...(!log.isPinned && isBackingUp ? ["no files are kept for a backup"] : []),
   ];
 }
 

@@ -17,7 +17,7 @@ import { WALL_AT_START_MS } from "../world/sim-clock.ts";
 const ROUNDING_MS = 10;
 /** A smaller change of a clock does not count. */
 const CHANGE_MS = 30_000;
-/** Nodes treat clocks within a minute as equal, and a report may be old or have changed a little. */
+/** Nodes treat clocks within a minute as equal, and a report may be old or a little off. */
 const SLACK_MS = 60_000 + 2 * CHANGE_MS;
 /** A clock that is further behind shows a time before 2020, and counts as not set. */
 const UNSET_MS = 10 * 365 * 24 * 3_600_000;

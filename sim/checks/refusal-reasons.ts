@@ -1,20 +1,27 @@
 // Checks refusals that name the node's own condition, for every kind of request: that it does not
-// lead, does not serve, has a full or failed disk, or ran out of time. Clients repeat such requests
-// or give up, so no other checker notices that the reason was false. refusals.ts checks the reasons
-// that rest on the log.
+// lead, does not serve, has a full or failed disk, is busy or recovering, or ran out of time.
+// Clients repeat such requests or give up, so no other checker notices that the reason was false.
+// refusals.ts checks the reasons that rest on the log.
 
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { Fault } from "../../src/base/faults.ts";
-import type { RequestId } from "../../src/base/ids.ts";
+import type { NodeId, RequestId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { indexOfIncoming } from "../../src/log/file-names.ts";
-import { DISK_FULL, LOG_REPLACED } from "../../src/node/backups.ts";
-import type { RaftStatus } from "../../src/raft/protocol.ts";
+import {
+  BACKUP_PATIENCE,
+  DISK_FULL,
+  ENTRY_REPAIRED,
+  LOG_REPLACED,
+} from "../../src/node/backups.ts";
+import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 
 /** A time limit may pass sooner by this factor, because the clock of a node may be fast. */
 const FAST_CLOCK = 0.85;
+/** The longest time of an operation on a disk without faults. */
+const SLOW_DISK_MS = 1000;
 
 interface Open {
   readonly request: ClientRequest;
@@ -24,6 +31,9 @@ interface Open {
   readonly wasOpening: boolean;
   /** `Life.failures` at that time. A read that rebuilds an index fails with its write. */
   readonly failures: number;
+  /** The requests without an answer at that time, and whether a backup was begun or requested. */
+  readonly waiting: number;
+  readonly wasBackingUp: boolean;
 }
 
 /** One life of a node. */
@@ -38,6 +48,10 @@ interface Life {
   /** An operation other than a write or a sync has failed. */
   hasFailedRead: boolean;
   hasSnapshot: boolean;
+  /** A leader has sent it an entry from which records were removed. */
+  hasCompacted: boolean;
+  /** When it last answered a request of its backup; null while it makes none. */
+  backupAnsweredAt: number | null;
 }
 
 export class RefusalReasons implements Observer {
@@ -46,6 +60,8 @@ export class RefusalReasons implements Observer {
   readonly #lives: Life[] = [];
   /** A disk had no room, or a node lost entries: a leader does not count the room of that one. */
   #mayLackRoom = false;
+  /** Nodes that have reported an incomplete log, or whose disks were damaged or failed. */
+  readonly #incomplete = new Set<Computer>();
 
   attach(stage: Stage): void {
     this.#stage = stage;
@@ -58,6 +74,8 @@ export class RefusalReasons implements Observer {
       failures: 0,
       hasFailedRead: false,
       hasSnapshot: false,
+      hasCompacted: false,
+      backupAnsweredAt: null,
     };
     this.#lives[place] = { open: new Map(), cancelled: new Set(), ...facts };
   }
@@ -70,11 +88,30 @@ export class RefusalReasons implements Observer {
     life.term = raft.term;
   }
 
-  operationCompleted({ place }: Computer, operation: DiskOperation, result: DiskResult): void {
+  bitsRotted(node: Computer): void {
+    this.#incomplete.add(node);
+  }
+
+  diskTampered(node: Computer): void {
+    this.#incomplete.add(node);
+  }
+
+  diskCopied(node: Computer): void {
+    this.#incomplete.add(node);
+  }
+
+  frameTaken({ place }: Computer, _from: NodeId, message: RaftMessage | null): void {
     const life = this.#lives[place];
+    if (message?.kind !== "append-request" || life === undefined) return;
+    for (const { isCompacted } of message.entries) life.hasCompacted ||= isCompacted === true;
+  }
+
+  operationCompleted(node: Computer, operation: DiskOperation, result: DiskResult): void {
+    const life = this.#lives[node.place];
     if (life === undefined) return;
     if (result.kind === "failed") {
       life.failures++;
+      if (result.code !== "ENOENT") this.#incomplete.add(node);
       life.hasFailedRead ||= operation.kind !== "write-at" && operation.kind !== "sync";
       this.#mayLackRoom ||= result.code === "ENOSPC";
     } else if (operation.kind === "sync" && !life.hasSnapshot)
@@ -91,7 +128,9 @@ export class RefusalReasons implements Observer {
     const unsettled = isSettled(raft) ? life.unsettled : -1;
     const offeredAt = this.#stage?.now ?? 0;
     const known = { unsettled, wasOpening: raft === null, failures: life.failures };
-    life.open.set(request.requestId, { request, offeredAt, ...known });
+    const wasBackingUp = request.kind === "begin-backup" && isBackingUp(life);
+    const load = { waiting: life.open.size, wasBackingUp };
+    life.open.set(request.requestId, { request, offeredAt, ...known, ...load });
   }
 
   answered(node: Computer, answer: Answer): void {
@@ -99,6 +138,7 @@ export class RefusalReasons implements Observer {
     const open = life?.open.get(answer.requestId);
     if (life === undefined || open === undefined) return;
     life.open.delete(answer.requestId);
+    if (answer.kind.startsWith("backup-")) life.backupAnsweredAt = this.#stage?.now ?? 0;
     if (answer.kind !== "fault") return;
     const second = this.#contradict(answer.fault, open, life, node);
     if (second === null) return;
@@ -108,18 +148,69 @@ export class RefusalReasons implements Observer {
 
   /** A backup mostly ends between two requests, and its client learns no reason. */
   noticed(node: Computer, { what, facts }: Notice): void {
-    if (what !== "backup-ended") return;
+    if (what === "log-lacks-start" || what === "log-has-holes") this.#incomplete.add(node);
     const life = this.#lives[node.place];
+    if (life === undefined) return;
+    if (what === "backup-began") life.backupAnsweredAt ??= this.#stage?.now ?? 0;
+    if (what !== "backup-ended") return;
     const first = `${node.name} ends a backup: ${facts["why"]}`;
-    if (facts["why"] === LOG_REPLACED && life?.hasSnapshot === false)
+    const silentMs = this.#silentMs(life);
+    life.backupAnsweredAt = null;
+    const isForTime = /nothing was asked|took longer/.test(String(facts["why"]));
+    if (isForTime && silentMs < this.#backupPatienceMs * FAST_CLOCK)
+      this.#report(node, first, `it has answered its client ${silentMs} ms ago`);
+    if (facts["why"] === ENTRY_REPAIRED && !this.#mayBeIncomplete(node))
+      this.#report(node, first, "its log is complete");
+    if (facts["why"] === LOG_REPLACED && !life.hasSnapshot)
       this.#report(node, first, "it has received no snapshot");
-    if (facts["why"] === DISK_FULL && life?.failures === 0)
+    if (facts["why"] === DISK_FULL && life.failures === 0)
       this.#report(node, first, "its disk has refused nothing");
   }
 
+  /** The backup of a client that has gone would keep files, and refuse other backups. */
+  recovered(): void {
+    for (const node of this.#stage?.nodes ?? []) {
+      const life = this.#lives[node.place];
+      if (life === undefined || node.raft === null || node.isOutside || node.disk.isBusy) continue;
+      const silentMs = this.#silentMs(life);
+      if (silentMs * FAST_CLOCK < this.#backupPatienceMs + SLOW_DISK_MS) continue;
+      const facts = [`${node.name} makes a backup`, `nothing was asked of it for ${silentMs} ms`];
+      this.#stage?.report({ property: "work-ends", facts, at: this.#stage.now, node: node.name });
+    }
+  }
+
+  #silentMs({ backupAnsweredAt }: Life): number {
+    const now = this.#stage?.now ?? 0;
+    return Math.round((now - (backupAnsweredAt ?? now)) / 1000);
+  }
+
+  get #backupPatienceMs(): number {
+    return this.#stage?.plan.options.backupPatienceMs ?? BACKUP_PATIENCE / 1000;
+  }
+
+  #mayBeIncomplete(node: Computer): boolean {
+    const { isDamaged, hasLied, hasMisread } = node.disk;
+    return this.#incomplete.has(node) || isDamaged || hasLied || hasMisread;
+  }
+
+  #contradictMending({ request }: Open, life: Life, node: Computer): string | null {
+    // A node that is behind may lack records of topics.
+    if (request.kind === "fetch" && request.topic !== undefined) return null;
+    if (request.kind === "begin-backup" && life.hasCompacted) return null;
+    return this.#mayBeIncomplete(node) ? null : "its log is complete";
+  }
+
+  #contradictLoad(what: string, { waiting, wasBackingUp }: Open, life: Life): string | null {
+    const { requestsWaitingMax = 0 } = this.#stage?.plan.options ?? {};
+    if (what === "fetches" && waiting < requestsWaitingMax) return `${waiting} requests wait there`;
+    if (what !== "one backup at a time" || wasBackingUp || isBackingUp(life)) return null;
+    return "it makes no other backup";
+  }
+
   /** What contradicts the reason; null if nothing does. */
-  #contradict(fault: Fault, open: Open, life: Life, { raft, host }: Computer): string | null {
+  #contradict(fault: Fault, open: Open, life: Life, node: Computer): string | null {
     const { request } = open;
+    const { raft, host } = node;
     switch (fault.code) {
       case "not-leader":
       case "outcome-unknown": {
@@ -129,7 +220,8 @@ export class RefusalReasons implements Observer {
         return leads && host?.status().state === "serving" ? "it has led all the time" : null;
       }
       case "not-serving":
-        if (fault.state === "mending" || fault.state === "founded-twice") return null;
+        if (fault.state === "founded-twice") return null;
+        if (fault.state === "mending") return this.#contradictMending(open, life, node);
         return !open.wasOpening && host?.status().state === "serving" ? "it serves" : null;
       case "deadline-exceeded": {
         const waited = (this.#stage?.now ?? 0) - open.offeredAt;
@@ -147,6 +239,12 @@ export class RefusalReasons implements Observer {
         if (isPlainRead(request) && open.failures === life.failures && !life.hasFailedRead)
           return "no read of its disk has failed";
         return life.failures > 0 ? null : "its disk has refused nothing";
+      case "overloaded":
+        return this.#contradictLoad(fault.what, open, life);
+      case "offset-out-of-range": {
+        const isToCome = fault.offset >= Math.max(fault.startOffset, fault.endOffset);
+        return request.kind === "fetch" && request.wait && isToCome ? "it is to wait" : null;
+      }
       case "disk-full":
         return this.#mayLackRoom ? null : "every disk has had room";
       default:
@@ -157,6 +255,11 @@ export class RefusalReasons implements Observer {
   #report({ name }: Computer, ...facts: [string, string]): void {
     this.#stage?.report({ property: "refusal-true", facts, at: this.#stage.now, node: name });
   }
+}
+
+function isBackingUp({ backupAnsweredAt, open }: Life): boolean {
+  if (backupAnsweredAt !== null) return true;
+  return [...open.values()].some(({ request }) => request.kind === "begin-backup");
 }
 
 function isSettled(raft: RaftStatus | null): boolean {

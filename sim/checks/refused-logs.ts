@@ -1,11 +1,12 @@
-// Checks that a leader refuses the old log of a node only by the rule in docs/topics.md. Operators
-// give up after such a refusal, so no other checker notices a needless one.
+// Checks that a leader refuses the old log of a node by the rule in docs/topics.md. Operators give
+// up after such a refusal, so no other checker notices a needless one. A missing one brings a key
+// back only after a long chain of events.
 
 import { type Membership, nameOf } from "../../src/base/cluster-members.ts";
 import type { Instant, NodeId } from "../../src/base/ids.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { Computer } from "../observe/observer.ts";
-import type { TopicModel } from "./topic-model.ts";
+import { boundsAt, type TopicModel } from "./topic-model.ts";
 import type { Report } from "./violation.ts";
 
 const REFUSAL = /(\S+) has an old log, and keys of the topic (\S+) /;
@@ -25,12 +26,12 @@ interface Commit {
 }
 
 export class RefusedLogs {
-  readonly #topics: Pick<TopicModel, "topicAt">;
+  readonly #topics: Pick<TopicModel, "topicAt" | "topicsAt">;
   readonly #report: Report;
   /** Of the present life of each node, by its name in the cluster. */
   readonly #commits = new Map<NodeId, Commit[]>();
 
-  constructor(topics: Pick<TopicModel, "topicAt">, report: Report) {
+  constructor(topics: Pick<TopicModel, "topicAt" | "topicsAt">, report: Report) {
     this.#topics = topics;
     this.#report = report;
   }
@@ -44,6 +45,43 @@ export class RefusedLogs {
     const commits = this.#commits.get(member);
     if (commits?.at(-1)?.index === index) return;
     commits?.push({ at, index, ledTerm: role === "leader" ? term : 0, membership });
+  }
+
+  /** The membership of a node has changed. A leader may have added one of `nodes`. */
+  added(leader: Computer, before: RaftStatus, nodes: readonly Computer[], now: Instant): void {
+    const { name, member, raft } = leader;
+    if (raft?.role !== "leader" || before.role !== "leader") return;
+    for (const { raft: theirs } of nodes) {
+      const isIn = ({ membership }: RaftStatus) =>
+        membership.members.some(({ id }) => id === theirs?.self);
+      if (theirs === null || isIn(before) || !isIn(raft)) continue;
+      const committedBy = (ms: number) =>
+        this.#commits.get(member)?.findLast(({ at }) => at <= now - ms * 1000)?.index ?? 0;
+      const topic = this.#topicAtRisk(theirs, before.commitIndex, committedBy);
+      if (topic === null) continue;
+      const first = `the log of ${theirs.self} ends at entry ${theirs.lastIndex}, and may lack deletions of ${topic}`;
+      const facts = [first, `${name} adds it to the cluster`] as const;
+      this.#report({ property: "key-stays-deleted", facts, node: name });
+    }
+  }
+
+  /** A compacted topic of which that log has records, and lacks some that are old; or null. */
+  #topicAtRisk(
+    { commitIndex, lastIndex }: RaftStatus,
+    committed: number,
+    committedBy: (msAgo: number) => number,
+  ): string | null {
+    for (const { name, settings, partitions } of this.#topics.topicsAt(committed)) {
+      if (settings.cleanup === "delete") continue;
+      const longAgo = committedBy(settings.tombstoneMs);
+      for (const partition of partitions) {
+        const { startOffset } = boundsAt(partition, Number.POSITIVE_INFINITY);
+        const kept = partition.batches.filter(({ end }) => end > startOffset);
+        const has = kept.some(({ index }) => index <= commitIndex);
+        if (has && kept.some(({ index }) => index > lastIndex && index < longAgo)) return name;
+      }
+    }
+    return null;
   }
 
   /** A node refuses a change of members, and says `why`. */

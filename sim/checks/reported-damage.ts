@@ -65,6 +65,10 @@ export class ReportedDamage implements Observer {
     this.diskTampered(node);
   }
 
+  entryForged(node: Computer): void {
+    this.diskTampered(node);
+  }
+
   diskCopied(node: Computer): void {
     this.diskTampered(node);
   }

@@ -1,5 +1,5 @@
-// Checks that a leader which ignores the age limit, because the clocks may be wrong, applies it again
-// when the records are old enough either way.
+// Checks that a leader which ignores the age limit, because the clocks may be wrong, applies it
+// again when the records are old enough either way.
 
 import type { Notice } from "../../src/base/notice.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";

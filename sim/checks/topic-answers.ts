@@ -170,6 +170,9 @@ export class TopicAnswers {
         says,
         `that entry is ${printOf(head)}; the place ${own}`,
       );
+    } else if (answer.partition !== partition?.ordinal) {
+      const second = `it names partition ${answer.partition} instead of ${partition?.ordinal}`;
+      this.#found("partition-owned", node, says, second);
     } else if (head.partition?.count !== draft.count || head.bodyCrc !== draft.bodyCrc) {
       const other = duplicate ? ", as a duplicate" : "";
       this.#found(

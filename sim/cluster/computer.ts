@@ -557,6 +557,7 @@ function nodeOptionsOf(
     commitNoticeMicros,
     lostLeaderDivisor,
     clockPatienceMs,
+    backupPatienceMs,
     ...bounds
   } = plan.options;
   return {
@@ -581,6 +582,7 @@ function nodeOptionsOf(
     // Runs take only seconds, so cleaning begins early.
     cleanAfter: millis(300),
     clockPatience: millis(clockPatienceMs),
+    ...(backupPatienceMs === undefined ? {} : { backupPatience: millis(backupPatienceMs) }),
   };
 }
 

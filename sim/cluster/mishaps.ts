@@ -7,6 +7,7 @@ import { INDEX_SLOT_BYTES } from "../../src/log/index-file.ts";
 import { reserveBytesOf } from "../../src/node/reserve.ts";
 import type { CrashPoint } from "../../src/ports/crash-points.ts";
 import { isVitalFile } from "../checks/bit-rot.ts";
+import { forgeryFor } from "../checks/forgery.ts";
 import { fileOf, lostStoreIn } from "../checks/named-files.ts";
 import { MomentDetector } from "../observe/moment-detector.ts";
 import type { Observers } from "../observe/observers.ts";
@@ -323,6 +324,9 @@ export class Mishaps {
       case "gossip-cut":
         this.#cutGossip(mishap);
         return;
+      case "forge":
+        this.#forge(mishap);
+        return;
       case "disk-filled":
         this.find(mishap.node).disk.fill(mishap.roomBytes, this.#leastDiskBytes);
         return;
@@ -427,6 +431,20 @@ export class Mishaps {
     const isOpening = computer.host?.status().state === "opening";
     if (isOpening && disk.findForgotten() !== null) this.#crash(computer, "process", 0);
     else computer.rottedWhileDown();
+  }
+
+  #forge(mishap: Extract<PlannedMishap, { kind: "forge" }>): void {
+    const computer = this.find(mishap.node);
+    const forgery = forgeryFor(computer, this.#computers);
+    if (forgery === null || !this.#disksOf(computer).damage.maybeLose(computer.place)) return;
+    computer.crash("power");
+    computer.disk.forge(forgery.file, forgery.position, forgery.frame);
+    this.#observers.notify("entryForged", computer, forgery.index);
+    computer.maybeStart();
+    this.#common.endLater(mishap, () => {
+      computer.lose();
+      this.#takeAway(computer);
+    });
   }
 
   /** An operator changes a file or a setting of a node, and restarts it. */

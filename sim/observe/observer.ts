@@ -131,6 +131,8 @@ export interface Observer {
   diskHung?(node: Computer): void;
   /** Durable bits on the node's disk flipped. */
   bitsRotted?(node: Computer, bits: number): void;
+  /** An entry on the disk of a stopped node was changed, and its checksums are valid. */
+  entryForged?(node: Computer, index: LogIndex): void;
   /** An operator deleted or cut off a file of a stopped node. */
   diskTampered?(node: Computer): void;
   /**

@@ -47,6 +47,8 @@ const options = z
     /** 0: sealed segments are not scrubbed. */
     scrubBytesPerSecond: count.default(0),
     scrubEveryMs: z.int().min(1).default(10_000),
+    /** A backup ends if its client asks nothing for this long. Absent: a minute. */
+    backupPatienceMs: z.int().min(1).optional(),
     retentionBytes: z.int().min(1).nullable().default(null),
     retentionMs: z.int().min(1).nullable().default(null),
     /** A node accepts a log time that is months off only if it stays so for this long. */
@@ -156,6 +158,7 @@ const FRAME_KINDS = [
   // Repairs of corrupt entries, and of lost files.
   "frame",
   "refill",
+  "digest",
 ] as const;
 
 /**
@@ -395,6 +398,11 @@ const mishap = z.discriminatedUnion("kind", [
     bits: z.int().min(1).max(64),
     atMs: count,
   }),
+  /**
+   * The node crashes, and starts with one wrong entry whose checksums are valid. It is taken away
+   * after `forMs`, if it has not stopped by then.
+   */
+  z.strictObject({ kind: z.literal("forge"), node: target, atMs: count, forMs: count }),
   lostFile,
   shorterRetention,
   /**

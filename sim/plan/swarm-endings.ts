@@ -7,6 +7,7 @@ import type { Prng } from "../../src/base/prng.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf } from "./plan.ts";
 import { rightClocks, withWrongClocks } from "./swarm-clocks.ts";
 import type { Focus } from "./swarm-focus.ts";
+import { mayForge, withAbsence, withForgedEntry, withSlowReturn } from "./swarm-members-apart.ts";
 import { places } from "./swarm-mishaps.ts";
 import { withRebalance } from "./swarm-rebalances.ts";
 
@@ -43,6 +44,9 @@ export function withEnding(prng: Prng, plan: Plan, focus: Focus): Plan {
   const isFilled = mishaps.some(({ kind }) => kind === "disk-filled");
   if (!isFilled && (isAged || focus === "faults") && wrong.chance(1, 4))
     return planOf(withWrongClocks(wrong, calmed, healAtMs + ELECTION_MS));
+  const forgery = prng.fork("forgery");
+  if (mayForge(plan) && forgery.chance(1, focus === "faults" ? 2 : 10))
+    return planOf(withForgedEntry(forgery, calmed, healAtMs + ELECTION_MS));
   // Most plans with this focus get no ending, to stay short.
   if (focus === "faults") return plan;
   if (isAged && prng.fork("leap").chance(1, 2)) return planOf(withLeap(calmed, hasTopics));
@@ -58,7 +62,10 @@ export function withEnding(prng: Prng, plan: Plan, focus: Focus): Plan {
   const absence = prng.fork("absence");
   const hasFounders = (plan.founders ?? plan.nodes) === plan.nodes;
   if (hasTopics && hasFounders && absence.chance(1, 7))
-    return planOf(withShortAbsence(absence, calmed));
+    return planOf(withAbsence(absence, calmed, healAtMs + ELECTION_MS));
+  const slow = prng.fork("slow return");
+  if (hasTopics && slow.chance(1, 8))
+    return planOf(withSlowReturn(slow, calmed, healAtMs + ELECTION_MS));
   const backup = prng.fork("slow backup");
   if (hasTopics && group.chance(3, 5)) {
     const rebalanced = withRebalance(group, calmed, ELECTION_MS);
@@ -200,26 +207,6 @@ function withGrowth(plan: Plan): PlanDraft {
       { kind: "topic-append", ...place, ...often, partition: 0 },
     ],
     healAtMs: atMs + ENDING_MS,
-    outside: [],
-  };
-}
-
-/** A node is removed, misses some keys, and returns with its log long before deletions expire. */
-function withShortAbsence(prng: Prng, plan: Plan): PlanDraft {
-  const atMs = plan.healAtMs + ELECTION_MS;
-  const place = { client: TOPIC_WRITER, topic: COMPACTED_TOPIC, atMs };
-  const change = { client: APPOINTER, node: prng.below(plan.nodes) };
-  return {
-    ...plan,
-    operations: [
-      ...plan.operations,
-      { kind: "transfer", client: APPOINTER, atMs: atMs - 200, to: (change.node + 1) % plan.nodes },
-      { kind: "create-topic", ...place, tombstoneMs: 60_000 },
-      { kind: "topic-append", ...place, partition: 0, times: 12, everyMs: 120, records: 3 },
-      { kind: "remove-member", ...change, atMs: atMs + 800 },
-      { kind: "add-member", ...change, atMs: atMs + 1500 },
-    ],
-    healAtMs: atMs + 2000,
     outside: [],
   };
 }

@@ -1,6 +1,6 @@
 // Draws what changes a whole default plan with few rows: a user's state machine, a disk that stalls
 // and goes on, slow reads, crashes in installations and first starts, a backup for an empty disk, a
-// clock that is ahead, and a consumer group on the default topic.
+// clock that is ahead, small limits, and a consumer group on the default topic.
 
 import type { Prng } from "../../src/base/prng.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, type PlannedMishap, planOf } from "./plan.ts";
@@ -23,6 +23,7 @@ export function withExtras(prng: Prng, plan: Plan, focus: Focus): Plan {
   const members = mayHaveGroups && group.chance(1, 10) ? drawDefaultGroup(group) : [];
   const extended: Plan = {
     ...plan,
+    options: { ...plan.options, ...drawLimits(prng.fork("limits"), focus) },
     ...(prng.fork("machine").chance(focus === "storage" || focus === "topics" ? 3 : 1, 4)
       ? { hasMachine: true }
       : {}),
@@ -39,6 +40,17 @@ export function withExtras(prng: Prng, plan: Plan, focus: Focus): Plan {
   // PERF: `planOf` takes milliseconds, and only members need its defaults.
   if (members.length === 0) return extended;
   return planOf({ ...extended, operations: [...plan.operations, ...members] });
+}
+
+/** Limits and pauses that a run would never reach with their usual values. */
+function drawLimits(prng: Prng, focus: Focus): Partial<Plan["options"]> {
+  // PERF: scrubbing would make short plans much longer.
+  const scrubs = prng.chance(1, 4) && (focus === "topics" || focus === "faults");
+  return {
+    ...(scrubs ? { scrubBytesPerSecond: prng.pick([16_000, 60_000]), scrubEveryMs: 400 } : {}),
+    ...(prng.chance(1, 4) ? { backupPatienceMs: prng.pick([120, 1000]) } : {}),
+    ...(prng.chance(1, 6) ? { requestsWaitingMax: 24 } : {}),
+  };
 }
 
 /** Often early: a crash during the stall makes it an ordinary hang. */

@@ -19,6 +19,7 @@ import {
   earlier,
   type Instant,
   type LogIndex,
+  type Micros,
   millis,
   NEVER,
   type Offset,
@@ -85,9 +86,11 @@ interface Session {
 export class Backups {
   readonly #replica: BackupSource;
   readonly #output: OutputDraft;
+  readonly #patience: Micros;
   #session: Session | null = null;
 
-  constructor(replica: BackupSource, output: OutputDraft) {
+  constructor(replica: BackupSource, output: OutputDraft, patience = BACKUP_PATIENCE) {
+    this.#patience = patience;
     this.#replica = replica;
     this.#output = output;
   }
@@ -245,7 +248,7 @@ export class Backups {
   }
 
   #touch(now: Instant, session: Session): void {
-    session.deadline = earlier(after(now, BACKUP_PATIENCE), session.endsAt);
+    session.deadline = earlier(after(now, this.#patience), session.endsAt);
   }
 
   #end(fault: Fault, why: string): void {

@@ -156,7 +156,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     this.#fetches = new Fetches(this.#replica, this.#output, options.requestsWaitingMax);
     this.#reads = new Reads(this.#replica, this.#output, notLeader);
     this.#founders = new Founders(options, this.#replica, this.#output, this.#clocks, prng);
-    this.#backups = new Backups(this.#replica, this.#output);
+    this.#backups = new Backups(this.#replica, this.#output, options.backupPatience);
     this.#admin = new Administration(
       options,
       this.#replica,

@@ -86,6 +86,8 @@ export interface NodeOptions extends Omit<RaftOptions, "self" | "startOffset" | 
   readonly foundingPatience?: Micros;
   /** A leap of the clocks by more than a day is accepted after this time; absent: an hour. */
   readonly clockPatience?: Micros;
+  /** A backup ends after this time without a request of its client; absent: a minute. */
+  readonly backupPatience?: Micros;
   /**
    * The identity of a cluster that this node founded and that its operator gives up: its log is
    * kept in a folder when another cluster lists this node.

@@ -60,7 +60,7 @@ test.each([
   [2000, []],
 ])("a log that is a second behind is refused, and deletions stay for %i ms", (ms, expected) => {
   const version = { settings: { tombstoneMs: ms } };
-  const logs = new RefusedLogs({ topicAt: () => version as never }, report);
+  const logs = new RefusedLogs({ topicsAt: () => [], topicAt: () => version as never }, report);
   const entrant = { member: N2 } as Computer;
   for (const node of [leader(), entrant]) logs.nodeStarted(node);
   logs.changed(leader(), { ...LEADER, commitIndex: 1 as never }, at(0));

@@ -3,9 +3,11 @@
 
 import { beforeEach, expect, test } from "vitest";
 import { FullAdmission } from "../../sim/checks/full-admission.ts";
+import { LogComparisons } from "../../sim/checks/log-comparisons.ts";
 import { LoneClocks } from "../../sim/checks/lone-clocks.ts";
 import { RecordTimes } from "../../sim/checks/record-times.ts";
 import { RefusalReasons } from "../../sim/checks/refusal-reasons.ts";
+import { RepairableLogs } from "../../sim/checks/repairable-logs.ts";
 import { RetentionHolds } from "../../sim/checks/retention-holds.ts";
 import type { Computer, Observer, Stage, Violation } from "../../sim/observe/observer.ts";
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
@@ -34,7 +36,11 @@ function attached<One extends Required<Pick<Observer, "attach">>>(
   const options = { clockPatienceMs: 600, heartbeatIntervalMs: 0, retentionMs: 100 };
   stage = { now: 0 };
   checker.attach(
-    Object.assign(stage, { nodes, report, plan: { options, driftPpm: [] } }) as unknown as Stage,
+    Object.assign(stage, {
+      nodes,
+      report,
+      plan: { options, mishaps: [], driftPpm: [] },
+    }) as unknown as Stage,
   );
   return checker;
 }
@@ -128,5 +134,30 @@ test.each([
   holds.noticed(leader, { level: "warn", what: "retention-held", facts: {} });
   holds.noticed(leader, { level: "info", what, facts: {} });
   for (; stage.now < 2_000_000 && broken.length === 0; stage.now += 50_000) holds.afterTurn(leader);
+  expect(broken).toEqual(expected);
+});
+
+test.each([
+  [true, []],
+  [false, ["damage-real"]],
+])("A node is outvoted, and its entry was forged: %s", (isForged, expected) => {
+  const comparisons = attached(new LogComparisons());
+  const outvoted = node(FOLLOWER);
+  if (isForged) comparisons.entryForged(outvoted, FOLLOWER.lastIndex);
+  const why = "entries 1 to 2 differ from those that the cluster agreed on";
+  comparisons.nodeStopped(outvoted, { kind: "failed", why });
+  expect(broken).toEqual(expected);
+});
+
+test.each([
+  ["records", ["repair-when-safe"]],
+  ["manifest", []],
+] as const)("A node refuses to start after bits of its %s have flipped", (file, expected) => {
+  const logs = attached(new RepairableLogs());
+  const disk = { isDamaged: true, has: () => true };
+  const damaged = { name: N1, raft: null, disk } as unknown as Computer;
+  logs.mishapBegan({ kind: "bit-rot", node: 0, file, bits: 1, atMs: 0 });
+  logs.bitsRotted(damaged);
+  logs.nodeStopped(damaged, { kind: "failed", why: "the log is damaged" });
   expect(broken).toEqual(expected);
 });
