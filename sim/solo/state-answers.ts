@@ -29,7 +29,10 @@ export function compareAnswers(prng: Prng, state: State, committed: Tables, late
   for (const tables of [committed, latest]) {
     const index = tables.index as LogIndex;
     demandSame("startOffsetAt", state.startOffsetAt(index), tables.startOffset);
-    demandSame("keptFromAt", state.keptFromAt(index), keptFromOf(tables));
+    // Entries that are not committed may still be replaced by records that stay.
+    const keptFrom = keptFromOf(tables);
+    const announced = keptFrom === null ? null : Math.min(keptFrom, committed.index + 1);
+    demandSame("keptFromAt", state.keptFromAt(index), announced);
   }
   compareTopics(prng, state, committed, latest);
   compareGroups(name, state, committed, latest);
