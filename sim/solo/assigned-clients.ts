@@ -12,7 +12,7 @@ import {
 } from "./group-watch.ts";
 
 export const TOPICS: readonly string[] = ["x", "y", "z"];
-const WISHES = [["x"], ["x"], ["x", "y"], ["x", "y"], ["z", "y"], ["y"]];
+const WISHES = [["x"], ["x"], ["x", "y"], ["x", "y"], ["z", "y"], ["y"], ["unknown"]];
 
 interface Process {
   readonly id: string;

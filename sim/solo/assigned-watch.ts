@@ -235,8 +235,10 @@ export class AssignedWatch implements GroupWatch {
       answer,
     );
     const isSame = version === told?.version && givesUp.join() === told.givesUp.join();
-    const isNewer = version > (told?.version ?? this.#formerVersion);
-    demand(isSame || isNewer, "each change has a higher version", told, answer);
+    const isRepeated =
+      version === (told?.version ?? 0) + 1 && givesUp.join() === told?.givesUp.join();
+    const isNewer = version > (told?.version ?? this.#formerVersion) && !isRepeated;
+    demand(isSame || isNewer, "each change, and nothing else, has a higher version", told, answer);
     demand(givesUp.length === 0 || this.#even === null, "an even group stays as it is", answer);
     this.#version = Math.max(this.#version, version);
     // Between two versions that are further apart, it may have been asked for nothing.
@@ -315,6 +317,7 @@ export class AssignedWatch implements GroupWatch {
     demandSame("members that are gone, and still in the log", idsOf(gone), []);
     for (const { id, topics } of logged.members)
       demandSame(`the topics of ${id} in the log`, topics, this.#members.get(id)?.topics);
+    demand(members.length === 0 || logged.members.length > 0, "the log knows of a new group");
     demand(this.#leaving.length === 0, "a member that leaves gets its answer");
     demand(members.length > 0 || view === null, "the leader forgets a group without members");
     if (this.#even !== null) {

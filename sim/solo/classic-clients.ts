@@ -34,6 +34,8 @@ export class ClassicClients implements GroupClients {
   /** Who has made each request. */
   readonly #senders = new Map<GroupRequest, Process>();
   #sent: GroupRequest[] = [];
+  /** A restart is special only in a stable group, so some follow when the group has settled. */
+  #restarting: Process[] = [];
   #ids = 0;
 
   constructor(prng: Prng, group: string) {
@@ -45,6 +47,11 @@ export class ClassicClients implements GroupClients {
 
   drawRequest(): GroupRequest | null {
     const prng = this.#prng;
+    const restarted = this.#restarting.pop();
+    if (restarted !== undefined) {
+      Object.assign(restarted, { id: "", joined: null, last: null });
+      return this.#requestOf(restarted);
+    }
     const nth = prng.below(this.#processes.length);
     const process = this.#read(this.#processes[nth] as Process);
     const { id: member, instance, offer } = process;
@@ -83,6 +90,8 @@ export class ClassicClients implements GroupClients {
   }
 
   checkSettled({ view }: GroupScene): void {
+    const statics = this.#processes.filter(({ instance }) => instance !== null);
+    this.#restarting = [...statics, ...statics].filter(() => this.#prng.chance(1, 2));
     for (const process of this.#processes) {
       const { id, joined, isSynced } = this.#read(process);
       const isMember = view?.members.some((each) => each.id === id) === true;

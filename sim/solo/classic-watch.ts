@@ -294,6 +294,12 @@ export class ClassicWatch implements GroupWatch {
       const member = this.#members.get(listed.id) as Member;
       const { id, instance, sessionTimeoutMs, rebalanceTimeoutMs } = member;
       demandSame(id, listed, { instance, sessionTimeoutMs, rebalanceTimeoutMs });
+      const since = logged.members.find((each) => each.id === id)?.since ?? number;
+      demand(
+        instance !== null || listed.since === since,
+        "a member keeps its first generation",
+        listed,
+      );
       return member;
     });
     if (!this.#isBeginning) {

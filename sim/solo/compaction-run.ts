@@ -27,6 +27,8 @@ const PATIENCE_MS = 100;
 const LONGEST_WAIT_MS = 1440 * PATIENCE_MS;
 const RECORDS_MIN = 8;
 const KEYS = 6;
+/** In some runs: room for three keys. */
+const KEYS_BYTES_MAX = 200;
 /** Keys that differ only at their end, which is beyond the first piece of their text. */
 const LONG_KEY_BYTES = 4097;
 
@@ -51,6 +53,11 @@ interface Pass {
   readonly changedIndex: number;
   /** The checkpoint that it reads up to; null before its first read. */
   upTo: LogIndex | null;
+  /** The partitions that it has read. */
+  readonly read: Set<PartitionId>;
+  /** Nothing changes while it runs, and all records are old enough. */
+  readonly isCalm: boolean;
+  hasFailed?: boolean;
 }
 
 export class CompactionRun {
@@ -64,6 +71,8 @@ export class CompactionRun {
   readonly #remains = new Map<Entry, Uint8Array | null>();
   readonly #reports = new Map<MemberId, Map<PartitionId, number>>();
   readonly #looks = new Map<PartitionId, Look[]>();
+  /** Where each partition ended at its last pass; null: that pass ran out of memory. */
+  readonly #readTo = new Map<PartitionId, number | null>();
   #pass: Pass | null = null;
   #isCalm = false;
 
@@ -73,7 +82,7 @@ export class CompactionRun {
     this.#hasRoom = prng.chance(2, 3);
     const read: CompactedLog["read"] = (now, place, then) => then(this.#read(place), now);
     const sizes = { compactRecordsMin: RECORDS_MIN, blockRecords: prng.pick([1, 4, 1024]) };
-    const room = this.#hasRoom ? {} : { keysBytesMax: 200 };
+    const room = this.#hasRoom ? {} : { keysBytesMax: KEYS_BYTES_MAX };
     const log = Object.assign(this.#log, { read });
     this.#compacting = new Compacting(log, () => undefined, null, millis(PATIENCE_MS), {
       ...sizes,
@@ -85,7 +94,9 @@ export class CompactionRun {
 
   step(): void {
     const [prng, log] = [this.#prng, this.#log];
-    const what = prng.below(100);
+    // A pass is short, so changes would hardly ever meet one.
+    const isMet = this.#pass !== null && prng.chance(1, 10);
+    const what = isMet ? 70 : prng.below(100);
     if (what < 25) this.#append(prng.pick(NAMES), prng.between(1, 3));
     else if (what < 50) this.#report(prng.pick(MEMBERS.slice(1)), prng.chance(1, 8));
     else if (what < 70)
@@ -117,8 +128,9 @@ export class CompactionRun {
     else if (what < 80) log.isBehind = prng.chance(1, 3);
     else if (what < 82) this.#setMembers(prng.between(1, 3));
     else if (what === 82 && prng.chance(1, 2)) this.#reset();
+    if (isMet) log.commit();
     log.now += prng.pick([0, 50, 100, 200]);
-    for (let left = prng.between(1, 6); left > 0; left--) if (!this.#work()) break;
+    for (let left = prng.pick([0, 1, 2, 6, 6]); left > 0; left--) if (!this.#work()) break;
   }
 
   end(): void {
@@ -129,7 +141,7 @@ export class CompactionRun {
     while (this.#pass !== null) this.#work();
     // What an earlier pass could not remove stays until there are new records.
     this.#rest();
-    for (const name of NAMES) this.#append(name, 1);
+    for (const name of [...NAMES, ...NAMES, ...NAMES]) this.#append(name, 2);
     this.#rest();
     for (const { partitions } of log.state.topics.compacted) {
       for (const id of partitions) {
@@ -177,7 +189,7 @@ export class CompactionRun {
       const key = new Uint8Array(isLong ? LONG_KEY_BYTES : 1).fill(nth + (isLong ? KEYS : 0), -1);
       const value = new Uint8Array(prng.chance(1, 3) ? 0 : 1);
       // Such records are from the time before the topic was compacted.
-      return prng.chance(1, 60) ? { value } : { key, value };
+      return name === "y" && prng.chance(1, 30) ? { value } : { key, value };
     });
     this.#log.appendTo(name, 0, draftOf(records, this.#log.time));
   }
@@ -203,6 +215,9 @@ export class CompactionRun {
   /** Peers have sent entries that they had not compacted. */
   #reset(): void {
     this.#compacting.reset();
+    const { latest, progress } = this.#compacting;
+    demand(latest === undefined && progress.length === 0, "a reset forgets all progress");
+    this.#readTo.clear();
     this.#pass = null;
     this.#records.clear();
     this.#remains.clear();
@@ -232,7 +247,8 @@ export class CompactionRun {
     const { state, now, raft, isBehind, self } = this.#log;
     const { compacted: topics, topicsChangedIndex: changedIndex } = state.topics;
     const own = new Map(this.#compacting.progress);
-    for (const id of topics.flatMap(({ partitions }) => partitions)) {
+    const ids = topics.flatMap(({ partitions }) => partitions);
+    for (const id of ids) {
       const all = state.committedMembership.members.map(({ id: member }) => {
         return (member === self ? own : this.#reports.get(member))?.get(id) ?? 0;
       });
@@ -245,7 +261,27 @@ export class CompactionRun {
       this.#looks.set(id, looks);
     }
     if (this.#compacting.begin(instant))
-      this.#pass = { topics, time: state.committed.timestamp, changedIndex, upTo: null };
+      this.#pass = {
+        topics,
+        time: state.committed.timestamp,
+        changedIndex,
+        upTo: null,
+        read: new Set(),
+        isCalm: this.#isCalm,
+      };
+    demandSame(
+      "partitions with progress",
+      this.#compacting.progress.map(([id]) => id).sort(),
+      ids.sort(),
+    );
+    for (const id of this.#readTo.keys()) if (!ids.includes(id)) this.#readTo.delete(id);
+    const isDue = ids.some((id) => {
+      const { startOffset, endOffset } = state.topics.committedRecords(id);
+      const readTo = this.#readTo.get(id);
+      const added = endOffset - Math.max(readTo ?? 0, startOffset);
+      return readTo === null || (this.#hasRoom && added >= RECORDS_MIN);
+    });
+    demand(this.#pass !== null || !isDue, "a pass begins when a partition has changed enough");
     return this.#pass !== null;
   }
 
@@ -254,8 +290,11 @@ export class CompactionRun {
       from.kind === "partition" && lastIndex === this.#pass?.upTo,
       "a pass reads up to one checkpoint",
     );
-    if (!this.#isCalm && this.#prng.chance(1, 60))
+    this.#pass.read.add(from.partition);
+    if (!this.#isCalm && this.#prng.chance(1, 60)) {
+      this.#pass.hasFailed = true;
       return { kind: "failed", readId: 0, fault: { code: "cancelled" } };
+    }
     const entries = this.#log.entriesOf(from.partition, lastIndex).filter((entry) => {
       const { offset = 0, count = 0 } = entry.partition ?? {};
       return (
@@ -290,9 +329,21 @@ export class CompactionRun {
   /** Removes what the pass allows from the entries up to `cleanedTo`, and ends it. */
   #clean(pass: Pass, cleanedTo: number): void {
     const log = this.#log;
+    const trims: object[] = [];
+    const isFull = !this.#hasRoom && (this.#compacting.latest?.bytes ?? 0) > KEYS_BYTES_MAX;
     for (const { partitions, settings } of pass.topics) {
-      for (const id of partitions) {
+      for (const id of partitions.filter((each) => pass.read.has(each))) {
         const before = this.#keptOf(id, pass.upTo ?? 0);
+        const { startOffset } = log.state.topics.committedRecords(id);
+        const first = before.find((each) => !isReplaced(each, before))?.offset ?? 0;
+        if (settings.cleanup === "compact" && first > startOffset)
+          trims.push({ startOffset: first });
+        const isCut =
+          isFull &&
+          !pass.hasFailed &&
+          settings.compactAfterMs === 0 &&
+          id === [...pass.read].at(-1);
+        this.#readTo.set(id, isCut ? null : (before.at(-1)?.offset ?? 0) + 1);
         for (const entry of log.entriesOf(id, cleanedTo)) this.#shorten(id, entry);
         const after = this.#keptOf(id, pass.upTo ?? 0);
         const old = before.filter(
@@ -316,6 +367,8 @@ export class CompactionRun {
     }
     this.#compacting.finish(log.instant, cleanedTo as LogIndex);
     this.#pass = null;
+    demand(this.#compacting.latest === undefined, "the keys of a pass are forgotten");
+    if (pass.isCalm && this.#hasRoom) demandSame("the trims after a pass", log.proposed, trims);
     for (const [id, through] of this.#compacting.progress) {
       const kept = this.#keptOf(id, through - 1);
       demand(!kept.some((each) => isReplaced(each, kept)), "a node has compacted what it reports");

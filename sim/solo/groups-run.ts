@@ -2,8 +2,13 @@
 // time, generations are committed late or not at all, topics change, and other leaders take over.
 // Now and then all behave, and then each group must settle.
 
-import type { GroupRequest } from "../../src/base/group-requests.ts";
-import type { Generation } from "../../src/base/groups.ts";
+import { EMPTY_BYTES } from "../../src/base/bytes.ts";
+import type {
+  ClassicJoinRequest,
+  GroupRequest,
+  JoinRequest,
+} from "../../src/base/group-requests.ts";
+import { type Generation, GROUP_MEMBERS_MAX } from "../../src/base/groups.ts";
 import type { Instant, PartitionId, RequestId, Term } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { GROUP_OPTIONS, Groups } from "../../src/groups/groups.ts";
@@ -17,6 +22,7 @@ import {
   type Asked,
   type Cause,
   demandRefusal,
+  faultOf,
   type GroupClients,
   type GroupScene,
   type GroupWatch,
@@ -73,24 +79,47 @@ export class GroupsRun {
     for (const group of this.#groups) {
       const request = group.clients.drawRequest();
       if (request !== null) group.clients.sent(this.#ask(group, request));
-      if (!this.#isLogSlow || prng.chance(1, 8)) this.#decide(group, prng.chance(9, 10));
+      if (!this.#isLogSlow || prng.chance(1, 8)) this.#decide(group, prng.chance(5, 6));
     }
     const group = prng.pick(this.#groups);
     const what = prng.below(200);
     if (what < 90) this.#pass(prng.pick([10, 50, 100, 100, 150, 300]));
-    else if (what < 93) this.#pass(prng.pick([700, 1000, 2000]));
+    else if (what < 94) this.#pass(prng.pick([700, 1000, 2000, 4000, 4500]));
     else if (what < 103) this.#isLogSlow = prng.chance(1, 3);
     else if (what < 109) this.#changeTopic(prng.pick(TOPICS));
-    else if (what < 113) this.#lead();
-    else if (what < 121) this.#cancel();
+    else if (what < 113) {
+      this.#lead();
+      // No request reminds the new leader of its groups.
+      this.#pass(prng.pick([0, 150, 1000]));
+    } else if (what < 121) this.#cancel();
     else if (what < 133) this.#commit(group);
     else if (what < 137) this.#askWrongly(group);
     else if (what < 147) checkAssignment(prng);
-    else if (what < 149) this.end();
+    else if (what < 150) this.#settle();
     else if (what < 170) this.#round();
   }
 
   end(): void {
+    this.#settle();
+    this.#fill();
+  }
+
+  /** A group with room for one more member takes one, and refuses the next. */
+  #fill(): void {
+    const { name: group, logged } = this.#prng.pick(this.#groups);
+    const [first] = logged.members;
+    if (first === undefined) return;
+    const members = Array.from({ length: GROUP_MEMBERS_MAX - 1 }, (_, nth) => {
+      return { ...first, id: `full-${nth}`, instance: null, partitions: [] };
+    });
+    const groups = [{ name: group, generation: { ...logged, members } }];
+    this.#perform({ kind: "lead", term: ++this.#term as Term, groups }, [], { kind: "lead" });
+    const join = (id: string) => this.#ask(null, joinOf(group, id, logged.protocol?.type ?? null));
+    demandSame("the refusal of the last member", faultOf(join("last")), null);
+    demandRefusal(join("too-many"), "overloaded");
+  }
+
+  #settle(): void {
     let calmSince = this.#now;
     const states = () => this.#groups.map(({ logged }) => logged.number).join();
     const isStable = () =>
@@ -103,6 +132,7 @@ export class GroupsRun {
       demand(this.#now - began < 3 * SETTLING_MS, "groups settle when their members behave");
     }
     for (const group of this.#groups) group.clients.checkSettled(this.#sceneOf(group));
+    this.#isLogSlow = this.#prng.chance(1, 2);
   }
 
   #round(): void {
@@ -152,10 +182,11 @@ export class GroupsRun {
 
   #askWrongly({ name: group }: Group): void {
     const { sessionTimeoutMsMin: least, sessionTimeoutMsMax: most } = GROUP_OPTIONS;
-    const from = { group, member: "stranger", instance: null };
-    const terms = { sessionTimeoutMs: this.#prng.pick([least, most]), rebalanceTimeoutMs: 0 };
-    const join = { kind: "join", ...from, ...terms, topics: [] } as const;
-    const wrong = this.#prng.pick<Partial<typeof terms> & object>([
+    const [join, classic] = [
+      joinOf(group, "stranger", null),
+      joinOf(group, "stranger", "consumer"),
+    ];
+    const wrong = this.#prng.pick<object>([
       ...[
         { sessionTimeoutMs: least - 1 },
         { sessionTimeoutMs: most + 1 },
@@ -169,9 +200,9 @@ export class GroupsRun {
       ] as object[]),
     ]);
     demandRefusal(this.#ask(null, { ...join, ...wrong }), "malformed");
+    demandRefusal(this.#ask(null, { ...classic, sessionTimeoutMs: least - 1 }), "malformed");
     if ((this.#machine.describe(group)?.members.length ?? 0) === 0) return;
-    const beat = { kind: "classic-heartbeat", ...from, generation: 1 } as const;
-    demandRefusal(this.#ask(null, group === "a" ? beat : join), "protocol-mismatch");
+    demandRefusal(this.#ask(null, group === "a" ? classic : join), "protocol-mismatch");
   }
 
   #cancel(): void {
@@ -241,4 +272,20 @@ export class GroupsRun {
       kind: "lead",
     });
   }
+}
+
+/** The first join of a member with the longest session. A protocol type makes it a classic one. */
+function joinOf(group: string, id: string, type: string | null): JoinRequest | ClassicJoinRequest {
+  const sessionTimeoutMs = GROUP_OPTIONS.sessionTimeoutMsMax;
+  const terms = { group, instance: null, sessionTimeoutMs, rebalanceTimeoutMs: 1000 };
+  if (type === null) return { kind: "join", ...terms, member: id, topics: Array(1000).fill("x") };
+  const offer = { protocolType: type, protocols: [{ name: "range", metadata: EMPTY_BYTES }] };
+  return {
+    kind: "classic-join",
+    ...terms,
+    member: "",
+    newMember: id,
+    isIdRequired: false,
+    ...offer,
+  };
 }

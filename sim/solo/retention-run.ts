@@ -115,7 +115,7 @@ export class RetentionRun {
       time,
       (ms) => ms >= this.#trustedMs,
     );
-    demand(hasLooked || !isDue, "a leader looks at the limits in time");
+    demandSame("whether the leader looks at the limits", hasLooked, isDue);
     demandSame("awaitsEntries", this.#retaining.awaitsEntries, isElected && !isLeading);
     if (hasLooked) {
       demandSame("the limits of a search", this.#search?.partitions ?? [], this.#limits());
@@ -192,6 +192,6 @@ export class RetentionRun {
     });
     this.#retaining.found(log.instant, excess);
     demandSame("the trims after a search", log.proposed.splice(0), trims);
-    if (!isSameTerm) this.#dueAt = log.now;
+    if (!isSameTerm || excess.length > TRIMS_MAX) this.#dueAt = log.now;
   }
 }

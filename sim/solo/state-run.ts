@@ -77,7 +77,7 @@ export class StateRun {
     const what = prng.below(48);
     if (what < 8) this.#commit(prng.between(committed, this.#log.length));
     else if (what < 11 && committed < end) this.#truncate(prng.between(committed + 1, end));
-    else if (what === 11) this.#release(prng.between(this.#kept, end));
+    else if (what === 11) this.#release(prng.pick([end, prng.between(this.#kept, end)]));
     else if (what < 14) this.#checkpoint(prng.between(this.#kept, committed), prng.chance(1, 2));
     else if (what === 14) {
       this.#time -= prng.pick(LEAPS_MS);
@@ -85,6 +85,7 @@ export class StateRun {
       if (draft.timestamp < this.#state.end.timestamp) this.#append(draft);
     } else if (what === 15) this.#checkStarts(prng.between(this.#cleaned, committed));
     else if (what === 16) this.#askForTooMany();
+    else if (what === 17) this.#stream(prng.between(6, 12));
     if (what < 16 ? prng.chance(2, 3) : what === 16) this.#look();
   }
 
@@ -98,7 +99,7 @@ export class StateRun {
     const batchOf = (nth: number, sequence: number) =>
       recordsDraft(this.#time as WallMs, { producerId: 20 + nth, sequence });
     const drafts = [batchOf(0, 0), batchOf(1, 0)];
-    for (let at = 0; at < 2 * RECENT_ENTRIES + 900; at++) {
+    for (let at = 0; at < 2 * RECENT_ENTRIES + 1200; at++) {
       const nth = at % 200 === 0 ? 1 : 0;
       this.#append({ ...(drafts[nth] as Draft), sequence: (next[nth] as number)++ });
       if (at % 300 !== 0) continue;
@@ -108,6 +109,8 @@ export class StateRun {
     const { producerId, sequence, index } = this.#log.at(-RECENT_ENTRIES) as EntryHead;
     const admission = this.#state.admit(batchOf(producerId - 20, sequence), NO_CONDITIONS);
     demandSame("a repeated batch", admission, { kind: "duplicate", batch: { index } });
+    const old = this.#state.admit(batchOf(0, 0), NO_CONDITIONS);
+    demandSame("a very old batch", old, { fault: { code: "duplicate-forgotten" } });
     this.#checkpoint(this.#kept, false);
   }
 
@@ -157,6 +160,16 @@ export class StateRun {
     if (dependsOn === this.#log.length || isTrue(this.#committed)) return;
     const isGrounded = dependsOn > this.#committed.tables.index && isTrue(this.#modelAt(dependsOn));
     demand(isGrounded, "a refusal waits for the entry that is its reason", reason, dependsOn);
+  }
+
+  /** A producer has more batches in flight than it remembers itself, and repeats an early one. */
+  #stream(batches: number): void {
+    const { epoch = 0, nextSequence = 0 } = this.#latest.tables.producers.get(1) ?? {};
+    const sequences = Array.from({ length: batches }, (_, nth) => nextSequence + nth);
+    for (const sequence of [...sequences, nextSequence + 1]) {
+      const draft = recordsDraft(this.#time as WallMs, { producerId: 1, epoch, sequence });
+      if (this.#admit({ draft, conditions: NO_CONDITIONS }).kind === "new") this.#append(draft);
+    }
   }
 
   /** Only the check is made, because so many partitions would take long. */
