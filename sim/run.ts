@@ -117,7 +117,6 @@ export function runPlan<M extends StateMachine>(
       ...(mayFillDisks(plan) ? [new FullAdmission(), new FullLeaders()] : []),
       ...(plan.bounded ? [new LeftoverWork(), new LogComparisons(), new RepairableLogs()] : []),
       ...(plan.bounded ? [new LeftoverFiles(), new ReportedDamage(), new ReportedProgress()] : []),
-      ...(plan.soloSteps === undefined ? [] : [new SoloRuns()]),
       tally,
       marks,
       { excused },
@@ -125,7 +124,15 @@ export function runPlan<M extends StateMachine>(
       ...(machines === null ? [] : [machines]),
     ];
     const machineOf = (name: NodeId, life: number) => machines?.make(name, life) ?? null;
-    const world = new World(plan, [...all, checkersFor(plan, values)], machineOf, values, tape);
+    // Last, so that a violation in the cluster is the one that is reported.
+    const solo = plan.soloSteps === undefined ? [] : [new SoloRuns()];
+    const world = new World(
+      plan,
+      [...all, checkersFor(plan, values), ...solo],
+      machineOf,
+      values,
+      tape,
+    );
     const verdict = world.run();
     const { counts } = tally;
     const isVacuous = verdict.kind === "pass" && whyEmpty(counts) !== null;

@@ -57,7 +57,6 @@ interface Pass {
   readonly read: Set<PartitionId>;
   /** Nothing changes while it runs, and all records are old enough. */
   readonly isCalm: boolean;
-  hasFailed?: boolean;
 }
 
 export class CompactionRun {
@@ -71,8 +70,8 @@ export class CompactionRun {
   readonly #remains = new Map<Entry, Uint8Array | null>();
   readonly #reports = new Map<MemberId, Map<PartitionId, number>>();
   readonly #looks = new Map<PartitionId, Look[]>();
-  /** Where each partition ended at its last pass; null: that pass ran out of memory. */
-  readonly #readTo = new Map<PartitionId, number | null>();
+  /** Where each partition ended at its last pass. */
+  readonly #readTo = new Map<PartitionId, number>();
   #pass: Pass | null = null;
   #isCalm = false;
 
@@ -279,7 +278,7 @@ export class CompactionRun {
       const { startOffset, endOffset } = state.topics.committedRecords(id);
       const readTo = this.#readTo.get(id);
       const added = endOffset - Math.max(readTo ?? 0, startOffset);
-      return readTo === null || (this.#hasRoom && added >= RECORDS_MIN);
+      return this.#hasRoom && added >= RECORDS_MIN;
     });
     demand(this.#pass !== null || !isDue, "a pass begins when a partition has changed enough");
     return this.#pass !== null;
@@ -291,10 +290,8 @@ export class CompactionRun {
       "a pass reads up to one checkpoint",
     );
     this.#pass.read.add(from.partition);
-    if (!this.#isCalm && this.#prng.chance(1, 60)) {
-      this.#pass.hasFailed = true;
+    if (!this.#isCalm && this.#prng.chance(1, 60))
       return { kind: "failed", readId: 0, fault: { code: "cancelled" } };
-    }
     const entries = this.#log.entriesOf(from.partition, lastIndex).filter((entry) => {
       const { offset = 0, count = 0 } = entry.partition ?? {};
       return (
@@ -330,7 +327,6 @@ export class CompactionRun {
   #clean(pass: Pass, cleanedTo: number): void {
     const log = this.#log;
     const trims: object[] = [];
-    const isFull = !this.#hasRoom && (this.#compacting.latest?.bytes ?? 0) > KEYS_BYTES_MAX;
     for (const { partitions, settings } of pass.topics) {
       for (const id of partitions.filter((each) => pass.read.has(each))) {
         const before = this.#keptOf(id, pass.upTo ?? 0);
@@ -338,12 +334,7 @@ export class CompactionRun {
         const first = before.find((each) => !isReplaced(each, before))?.offset ?? 0;
         if (settings.cleanup === "compact" && first > startOffset)
           trims.push({ startOffset: first });
-        const isCut =
-          isFull &&
-          !pass.hasFailed &&
-          settings.compactAfterMs === 0 &&
-          id === [...pass.read].at(-1);
-        this.#readTo.set(id, isCut ? null : (before.at(-1)?.offset ?? 0) + 1);
+        this.#readTo.set(id, (before.at(-1)?.offset ?? 0) + 1);
         for (const entry of log.entriesOf(id, cleanedTo)) this.#shorten(id, entry);
         const after = this.#keptOf(id, pass.upTo ?? 0);
         const old = before.filter(

@@ -246,4 +246,44 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     find: "return has < this.#compactedUntil(topic);",
     replace: "return false;",
   },
+  {
+    name: "tombstone-timer-not-restarted",
+    breaks:
+      "After the first tombstone period, deletions are removed without waiting for the topic's tombstone time.",
+    properties: ["solo-run"],
+    file: "src/node/compacting.ts",
+    find: "const next = isDue ? { through, since: now } : known;",
+    replace: "const next = isDue ? { ...known, through } : known;",
+    knownSeed: 2,
+  },
+  {
+    name: "peer-compaction-progress-never-falls",
+    breaks:
+      "A member's report that its compaction progress went back is ignored, so deletions are removed too early.",
+    properties: ["solo-run"],
+    file: "src/node/compacting.ts",
+    find: "for (const [id, index] of partitions) known.set(id, index);",
+    replace:
+      "for (const [id, index] of partitions) known.set(id, Math.max(index, known.get(id) ?? 0) as LogIndex);",
+    knownSeed: 14,
+  },
+  {
+    name: "last-tombstone-removed",
+    breaks: "Compaction removes the last record of a partition if it is a deletion.",
+    properties: ["solo-run"],
+    file: "src/node/latest-records.ts",
+    find: "latest.end = (offset + 1) as Offset;",
+    replace: "latest.end = offset;",
+    knownSeed: 2,
+  },
+  {
+    name: "first-part-of-compaction-limits-progress",
+    breaks:
+      "If the keys of a partition do not fit into memory, deletions after the first part stay for ever.",
+    properties: ["solo-run"],
+    file: "src/node/compacting.ts",
+    find: 'state === "rest" && cleanedTo >= lastIndex;',
+    replace: "false;",
+    knownSeed: 38,
+  },
 ];

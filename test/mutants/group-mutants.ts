@@ -433,4 +433,64 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     replace: "return null;",
     knownSeed: 10,
   },
+  {
+    name: "move-keeps-donor-count",
+    breaks:
+      "A member that gives a partition away is still counted as having it, so it gives away too many.",
+    properties: ["solo-run"],
+    file: "src/groups/assignment.ts",
+    find: "  from.count--;\n",
+    replace: "",
+    knownSeed: 2,
+  },
+  {
+    name: "repeated-join-makes-new-member",
+    breaks:
+      "A repeated join replaces the member by a new object, so its partitions belong to a member that no longer exists.",
+    properties: ["solo-run"],
+    file: "src/groups/server-assigned.ts",
+    find: "const member = known ?? this.#add(now, { ...request, id: request.member }, null);",
+    replace:
+      "const member = this.#add(now, { ...request, id: request.member }, known?.since ?? null);",
+    knownSeed: 2,
+  },
+  {
+    name: "leave-does-not-plan",
+    breaks:
+      "A member that leaves does not trigger a new plan, so its partitions stay without an owner and its request is not answered.",
+    properties: ["solo-run"],
+    file: "src/groups/server-assigned.ts",
+    find: "this.#changed(now);\n    this.#leaving",
+    replace: "if (this.#members.size === 0) this.#changed(now);\n    this.#leaving",
+    knownSeed: 2,
+  },
+  {
+    name: "session-renewed-by-rebalance-timeout",
+    breaks:
+      "A heartbeat renews a member's session by the rebalance timeout instead of the session timeout.",
+    properties: ["solo-run"],
+    file: "src/groups/server-assigned.ts",
+    find: "member.expiresAt = after(now, millis(member.sessionTimeoutMs));",
+    replace: "member.expiresAt = after(now, millis(member.rebalanceTimeoutMs));",
+    knownSeed: 2,
+  },
+  {
+    name: "changed-topics-of-member-not-logged",
+    breaks: "The next leader does not know that a member has changed its topics.",
+    properties: ["solo-run"],
+    file: "src/groups/server-assigned.ts",
+    find: "isKnown && hasSameTopics && ",
+    replace: "isKnown && ",
+    knownSeed: 2,
+  },
+  {
+    name: "second-restart-answered-before-commit",
+    breaks:
+      "A static member learns its new id before the log has it, so the next leader refuses it as replaced.",
+    properties: ["solo-run"],
+    file: "src/groups/member-assigned.ts",
+    find: "--this.#restarts > 0",
+    replace: "--this.#restarts < 0",
+    knownSeed: 10,
+  },
 ];

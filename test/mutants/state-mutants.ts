@@ -115,4 +115,14 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     find: "this.#memberships.truncate(fromIndex);",
     replace: "",
   },
+  {
+    name: "fence-length-in-characters",
+    breaks:
+      "A checkpoint records the length of the fencing token in characters instead of bytes, so one with a non-ASCII token cannot be read.",
+    properties: ["solo-run"],
+    file: "src/state/checkpoint.ts",
+    find: "writeU32(head, 24, fence.length);",
+    replace: "writeU32(head, 24, state.fence.length);",
+    knownSeed: 18,
+  },
 ];
