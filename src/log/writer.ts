@@ -223,6 +223,8 @@ export class Writer {
       yield* this.#writeGroup();
       this.#maybePreallocate();
     }
+    // A new segment that a trim wanted is not tried again, so no success would end the full state.
+    this.#parts.space.succeeded();
     this.#draining = false;
   }
 

@@ -470,3 +470,15 @@ test("a full backlog is reported as congestion until half of it is durable", () 
   expect(driver.rooms).toEqual(["congested", "plenty"]);
   expect(driver.log.status()).toMatchObject({ durableIndex: 20, backlogBytes: 0 });
 });
+
+test("a disk does not stay full after a trim found no room for a new segment", () => {
+  const driver = openedLog();
+  const entries = entriesAfter(LOG_START, 1, 3);
+  driver.write({ entries });
+  driver.disk.room = 0;
+  driver.trim(endOf(entries).endOffset).run();
+  expect(driver.rooms).toEqual(["full"]);
+  driver.disk.room = PLENTY;
+  driver.retry();
+  expect(driver.log.room).toBe("plenty");
+});
