@@ -46,6 +46,8 @@ export class Retaining {
   #wasLeader = false;
   /** When to check next. */
   #next: Instant = NEVER;
+  /** The end of the committed records at the last check. */
+  #checkedEnd = 0 as Offset;
   /**
    * Log time of the newest record when this node started or the clocks leapt; and when that was.
    */
@@ -112,6 +114,9 @@ export class Retaining {
       this.#wasLeader = isLeader;
       this.#next = isLeader ? now : NEVER;
     }
+    // No time is due while the log has no records, and the first ones need not begin a segment.
+    const isIdle = isLeader && ageMsMax !== null && this.#next === NEVER;
+    if (isIdle && this.#replica.state.committed.endOffset !== this.#checkedEnd) this.#next = now;
     if (now >= this.#next && !this.#isTrimming) this.#retain(now);
   }
 
@@ -148,6 +153,7 @@ export class Retaining {
 
   #retain(now: Instant): void {
     const { state } = this.#replica;
+    this.#checkedEnd = state.committed.endOffset;
     const time = this.#clocks.time(now);
     // A new leader waits for the clocks of the others: its own may be hours ahead.
     const isUnsure = this.#limits.ageMsMax !== null && !this.#clocks.isCompared(state.membership);

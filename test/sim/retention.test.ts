@@ -165,3 +165,18 @@ test("no age is held against nodes if half of their clocks may be wrong (2000594
   };
   expect([limitWith(1, 1), limitWith(1, 2), limitWith("leader", 1)]).toEqual([3000, null, null]);
 });
+
+test("a record expires although the log was empty before it, and nothing follows it", () => {
+  const plan = planOf({
+    ...{ format: 1, seed: "empty", nodes: 3, options: { retentionMs: 500 }, mishaps: [] },
+    operations: [{ kind: "append", client: 0, atMs: 800, times: 2, everyMs: 3500 }],
+    healAtMs: 8000,
+  });
+  let start = 0;
+  const afterTurn: Observer["afterTurn"] = ({ host }) => {
+    const { startOffset = 0, endOffset = 0 } = host?.status() ?? {};
+    if (endOffset === 2) start = Math.max(start, startOffset);
+  };
+  expect(runPlan(plan, [{ afterTurn }]).violation).toBeNull();
+  expect(start).toBe(2);
+});
