@@ -36,6 +36,8 @@ export type FetchSource = Pick<
   "read" | "readable" | "readablePartition" | "startsAfter" | "isBehind"
 >;
 
+type OutOfRange = Extract<Fault, { code: "offset-out-of-range" }>;
+
 export class Fetches {
   readonly #source: FetchSource;
   readonly #output: AnswerOutput;
@@ -101,6 +103,10 @@ export class Fetches {
     const { fetch } = reading;
     // It may have been refused meanwhile, because this node stops.
     if (!this.#reading.delete(fetch.requestId)) return;
+    if (read.kind === "failed" && read.fault.code === "offset-out-of-range") {
+      this.#wasTrimmed(now, fetch, read.fault);
+      return;
+    }
     const readable = read.kind === "failed" ? read.fault : this.#readable(fetch);
     if (read.kind === "failed" || "code" in readable) {
       this.#refuse(fetch.requestId, readable as Fault);
@@ -135,6 +141,15 @@ export class Fetches {
       this.#output.answer({ kind: "fetched", requestId, entries, endOffset, ...start });
     } else if (fetch.wait) this.#waiting.set(fetch.requestId, fetchFrom(next, fetch));
     else this.#refuse(fetch.requestId, this.#whyNothing(next, readable));
+  }
+
+  /** The log has removed the records that a fetch was reading. */
+  #wasTrimmed(now: Instant, fetch: Fetch, fault: OutOfRange): void {
+    const { readable } = this.#source;
+    // A search by time named no offset, and begins again. The log's own end may not be committed.
+    const endOffset = Math.max(readable.endOffset, fault.startOffset) as Offset;
+    if (fetch.notBefore !== undefined) this.#search(now, fetch, fetch.notBefore, readable);
+    else this.#refuse(fetch.requestId, { ...fault, endOffset });
   }
 
   /**

@@ -265,3 +265,22 @@ test("a fetch that waits ends when its topic is deleted, even if another has the
   fetches.advanced(NOW);
   expect(answers()).toMatchObject([{ fault: { code: "topic-deleted", topic: "orders" } }]);
 });
+
+const overtaken = () => {
+  const range = { offset: 4, startOffset: 6 as Offset, endOffset: 12 as Offset };
+  log.giveRead({ kind: "failed", fault: { code: "offset-out-of-range", ...range } });
+};
+
+test("a fetch by time searches again if a trim overtakes it", () => {
+  fetches.request(NOW, fetch(50, false));
+  log.giveRead(found(entry(4, 0, 60)));
+  overtaken();
+  log.giveRead(found(entry(6, 3, 60)));
+  expect(answers()).toMatchObject([{ kind: "fetched", entries: [{ offset: 6 }] }]);
+});
+
+test("a fetch that a trim overtakes learns only the committed end", () => {
+  fetches.request(NOW, { requestId, from: 4 as Offset, bytesMax: 1000, wait: false });
+  overtaken();
+  expect(answers()).toMatchObject([{ fault: { startOffset: 6, endOffset: 9 } }]);
+});
