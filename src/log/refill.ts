@@ -76,9 +76,6 @@ export interface RefillParts {
   readonly failed: (error: DiskError) => void;
 }
 
-/** A store that is being refilled. */
-const UNFINISHED_SUFFIX = `.store${TEMPORARY_SUFFIX}`;
-
 interface WholeSegment {
   readonly segment: Segment;
   readonly last: LogPoint;
@@ -193,7 +190,8 @@ export class Refill {
   *#removeRemains(through: LogPoint): Flow<void> {
     const { mutex } = this.#parts;
     yield* mutex.lock();
-    yield* remove((file) => file.endsWith(UNFINISHED_SUFFIX));
+    // The cleaner gives its copies of later segments such names, too.
+    yield* remove((file) => (baseOfUnfinished(file) ?? Infinity) <= through.index);
     yield* removeSegments((base) => base <= through.index);
     mutex.unlock();
   }
@@ -367,6 +365,12 @@ function chained(
 
 function unfinishedStoreAfter(point: LogPoint): string {
   return new Segment(point).store + TEMPORARY_SUFFIX;
+}
+
+/** The base index of a store that is being written under a temporary name; null for other files. */
+function baseOfUnfinished(file: string): LogIndex | null {
+  const isTemporary = file.endsWith(TEMPORARY_SUFFIX);
+  return isTemporary ? baseOfStore(file.slice(0, -TEMPORARY_SUFFIX.length)) : null;
 }
 
 function* makeFile(file: string, header: Uint8Array): Flow<void> {
