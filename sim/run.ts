@@ -27,6 +27,7 @@ import { ReportedDamage } from "./checks/reported-damage.ts";
 import { ReportedProgress } from "./checks/reported-progress.ts";
 import { clockErrorMs, leastRetentionMs, RetentionWatch } from "./checks/retention.ts";
 import { RetentionHolds } from "./checks/retention-holds.ts";
+import { TrialStarts } from "./checks/trial-starts.ts";
 import { WireCopies } from "./checks/wire-copies.ts";
 import { PLAIN_VALUES } from "./clients/sim-record.ts";
 import { CoverageMarks, type MarkCounts } from "./observe/coverage-marks.ts";
@@ -117,6 +118,7 @@ export function runPlan<M extends StateMachine>(
       ...(mayFillDisks(plan) ? [new FullAdmission(), new FullLeaders()] : []),
       ...(plan.bounded ? [new LeftoverWork(), new LogComparisons(), new RepairableLogs()] : []),
       ...(plan.bounded ? [new LeftoverFiles(), new ReportedDamage(), new ReportedProgress()] : []),
+      ...(plan.hasTrials === true ? [new TrialStarts()] : []),
       tally,
       marks,
       { excused },

@@ -10,6 +10,8 @@ import type { Finding } from "./violation.ts";
 
 /** How long a leader may take to apply the limit. */
 const PATIENCE_MS = 3000;
+/** A leader checks ages at most once a second. */
+const LOOK_MS = 1400;
 /** Whole segments are removed, and nodes may begin them at different entries. */
 const SEGMENTS = 2;
 /** Larger steps of a clock may stop retention by age for a while. */
@@ -29,6 +31,8 @@ export function findOldRecords(
   });
   if (retentionMs === null || isDisturbed || leadingMs < PATIENCE_MS) return null;
   if (mayFoundAgain(plan)) return null;
+  const overdue = findOverdue(plan, log, nowMs - leadingMs, retentionMs);
+  if (overdue !== null) return overdue;
   const startOffset = log.reduce((start, head) => Math.max(start, startOf(head)), 0);
   const oldBefore = WALL_AT_START_MS + nowMs - retentionMs - PATIENCE_MS - clockErrorMs(plan);
   let bytes = 0;
@@ -40,6 +44,34 @@ export function findOldRecords(
     const first = `the log may keep records for ${retentionMs} ms`;
     const ageMs = Math.round(WALL_AT_START_MS + nowMs - timestamp);
     const second = `from offset ${startOffset} on it has ${bytes} bytes that are ${ageMs} ms old`;
+    return { property: "retention-applied", facts: [first, second], node: null };
+  }
+  return null;
+}
+
+/**
+ * Finds a pause without entries or faults in which records outlived their limit. The last records
+ * of a log expire, too, although they fill no segment.
+ */
+function findOverdue(
+  plan: Plan,
+  log: readonly EntryHead[],
+  ledFromMs: number,
+  retentionMs: number,
+): Finding | null {
+  const { mishaps, healAtMs, calmAtMs = healAtMs } = plan;
+  if (mishaps.some(({ kind, atMs }) => kind === "disk-filled" || atMs >= calmAtMs)) return null;
+  const errorMs = clockErrorMs(plan);
+  let startOffset = 0;
+  for (const [nth, head] of log.entries()) {
+    startOffset = Math.max(startOffset, startOf(head));
+    const fromMs = Math.max(head.timestamp - WALL_AT_START_MS, ledFromMs, calmAtMs);
+    const toMs = Math.min((log[nth + 1]?.timestamp ?? 0) - WALL_AT_START_MS, healAtMs);
+    const pauseMs = Math.round(toMs - fromMs);
+    if (pauseMs <= retentionMs + LOOK_MS + errorMs || head.offset + head.count <= startOffset)
+      continue;
+    const first = `the log may keep records for ${retentionMs} ms`;
+    const second = `those up to entry ${head.index} stay for ${pauseMs} ms under one leader`;
     return { property: "retention-applied", facts: [first, second], node: null };
   }
   return null;

@@ -66,7 +66,10 @@ export class FreedSpace {
     const { raft, host } = node;
     if (raft === null || host === null) return;
     const life = this.#lifeOf(node, now);
-    const from = life.commitIndex ?? raft.commitIndex;
+    // The life before may have ended before it had freed the space.
+    const from = life.commitIndex ?? NO_INDEX;
+    if (life.commitIndex === null)
+      life.checkpointIndex = host.memory()?.log.checkpoints.at(-1) ?? NO_INDEX;
     life.commitIndex = raft.commitIndex;
     for (let index = raft.commitIndex; index > from; index--) {
       if (!this.#isTrim(index)) continue;

@@ -7,7 +7,9 @@ import type { LogIndex } from "../../src/base/ids.ts";
 import { checkpointFile } from "../../src/log/file-names.ts";
 import { paddedLength } from "../../src/log/frame.ts";
 import type { LogMemory } from "../../src/log/memory.ts";
+import { isTrimmed, knownTrim, lesser, mayDrop } from "../../src/log/trimmed.ts";
 import type { NodeMemory } from "../../src/node/memory.ts";
+import { keptFromIn, startOffsetIn } from "../../src/state/checkpoint.ts";
 import type { Computer } from "../observe/observer.ts";
 import type { Plan } from "../plan/plan.ts";
 import type { DiskWatch } from "./disk-watch.ts";
@@ -60,13 +62,26 @@ export class MemoryWatch {
     if (node.disk.isBusy || host.mail().disk > 0) return;
     this.#turnsLeft[node.place] = TURNS_A_LOOK;
     const { room, isReserved } = host.log();
+    // A disk is full for a short time, and much happens then.
+    if (room === "full") this.lookSoon(node);
+    const forgotten = findForgotten(memory.log, room === "full", disk);
+    if (forgotten !== null)
+      this.#report({
+        property: forgotten.property,
+        facts: [`the disk of ${name} is idle`, forgotten.fact],
+        node: name,
+      });
     if (room === "full" || !isReserved) return;
     const [unfinished] = unfinishedIn(memory);
     if (unfinished !== undefined) {
       const facts = [`the disk of ${name} is idle and has room`, unfinished] as const;
       this.#report({ property: "work-ends", facts, node: name });
     } else if (!node.disk.hasLied && !node.disk.hasMisread)
-      this.#compare(node, "memory-true", filesOf(memory.log, disk, this.#mayRot));
+      this.#compare(
+        node,
+        "memory-true",
+        filesOf(memory.log, disk, new Set(node.disk.files), this.#mayRot),
+      );
   }
 
   #compare({ name }: Computer, property: Property, all: readonly Comparison[]): void {
@@ -122,7 +137,41 @@ function unfinishedIn(memory: NodeMemory): string[] {
   ];
 }
 
-function filesOf(log: LogMemory, disk: WatchedDisk, mayRot: boolean): Comparison[] {
+/** Work that a log could begin now, on a full disk too. No later event may come to remind it. */
+function findForgotten(
+  log: LogMemory,
+  isFull: boolean,
+  disk: WatchedDisk,
+): { readonly property: Property; readonly fact: string } | null {
+  const { space, work, segments } = log;
+  if (isFull && !space.hasWaiters && !space.lacksReserve)
+    return { property: "work-ends", fact: "it counts as full, but nothing waits for room" };
+  if (space.wantsReserve && !work["writing"])
+    return {
+      property: "work-ends",
+      fact: "there may be room for its reserve, but it does not try",
+    };
+  if (log.isPinned || work["lock"] || work["installation"] || segments.length < 2) return null;
+  const read = (index: LogIndex) => disk.file(checkpointFile(index))?.checkpoint ?? null;
+  const first = segments[0] as Segment;
+  const index = log.checkpoints.find((each) => each >= Math.max(first.lastIndex, log.start.index));
+  const base = index === undefined ? null : read(index);
+  if (base === null || !mayDrop(log.trimmed, base.at)) return null;
+  // Files go once the next start would know of the trim.
+  const newest = read(log.checkpoints.at(-1) as LogIndex)?.state ?? null;
+  const known = knownTrim({ startOffsetIn, keptFromIn }, newest, (isFull && disk.noted) || {});
+  const removable = lesser(log.trimmed, known);
+  if (!isTrimmed(removable) || !mayDrop(removable, base.at)) return null;
+  const fact = `it keeps ${first.store}, but the log could begin at its checkpoint ${index}`;
+  return { property: "trim-applied", fact };
+}
+
+function filesOf(
+  log: LogMemory,
+  disk: WatchedDisk,
+  files: ReadonlySet<string>,
+  mayRot: boolean,
+): Comparison[] {
   const { term = 0, votedFor = null } = disk.noted?.hardState ?? {};
   const all: Comparison[] = [
     ["its term", log.hardState.term, term],
@@ -132,10 +181,17 @@ function filesOf(log: LogMemory, disk: WatchedDisk, mayRot: boolean): Comparison
   const exists = (file: string) => {
     if (disk.file(file) === null) all.push([file, "a file", "missing"]);
   };
+  if (log.segments.at(-1)?.isSealed) all.push(["the active segment", "sealed", "written to"]);
+  for (const { head, segment } of log.corruptEntries)
+    if (!log.segments.includes(segment)) all.push([`entry ${head.index}`, "corrupt", "replaced"]);
   for (const index of log.checkpoints) exists(checkpointFile(index));
   for (const segment of log.segments) {
     exists(segment.store);
     if (segment.hasTopicFile) exists(segment.topicName);
+    const corrupt = log.corruptEntries.filter((entry) => entry.segment === segment);
+    all.push([`the corrupt entries of ${segment.store}`, segment.corruptCount, corrupt.length]);
+    all.push([segment.indexName, segment.hasIndexFile, files.has(segment.indexName)]);
+    all.push([segment.seal, segment.isSealed, files.has(segment.seal)]);
     const store = disk.file(segment.store);
     // An operator may have cut a store that the node has not read since its start.
     if (store === null || segment.isUnread) continue;

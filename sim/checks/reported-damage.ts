@@ -10,6 +10,7 @@ import type { Notice } from "../../src/base/notice.ts";
 import { baseOfIndex, indexOfCheckpoint, storeFile } from "../../src/log/file-names.ts";
 import type { LogStatus } from "../../src/log/protocol.ts";
 import { isFrameType } from "../../src/node/frame-wire.ts";
+import type { Stopped } from "../../src/node/protocol.ts";
 import { decodeMessage } from "../../src/node/wire.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
@@ -17,10 +18,14 @@ import type { Computer, Observer, Stage } from "../observe/observer.ts";
 /** Events that only a damaged disk explains. */
 const COMPLAINTS: ReadonlySet<string> = new Set(["log-has-holes", "snapshot-broken"]);
 
+const WRONG_NAME = /ENOENT|EEXIST/;
+
 /** One life of a node. */
 interface Life {
   /** An operation has failed. */
   hasFailed: boolean;
+  /** It has failed with another error than that of a full disk. */
+  hasError: boolean;
   /** Stores that it has created. Their caches are not those that a crash left. */
   readonly created: Set<string>;
   /** It has synced an index or read a checkpoint since its status was read. */
@@ -50,6 +55,7 @@ export class ReportedDamage implements Observer {
     const [created, fetches] = [new Set<string>(), new Set<number>()];
     this.#lives.set(node, {
       hasFailed: false,
+      hasError: false,
       created,
       mayHaveRepaired: false,
       known: [],
@@ -92,6 +98,7 @@ export class ReportedDamage implements Observer {
   operationCompleted(node: Computer, operation: DiskOperation, result: DiskResult): void {
     const life = this.#lives.get(node);
     if (life === undefined) return;
+    life.hasError ||= result.kind === "failed" && result.code === "EIO";
     if (result.kind === "failed" && result.code !== "ENOENT") {
       life.hasFailed = true;
       // A sync that fails loses data, which only a later life may notice.
@@ -119,6 +126,7 @@ export class ReportedDamage implements Observer {
   noticed(node: Computer, { what, facts }: Notice): void {
     const life = this.#lives.get(node);
     if (life === undefined) return;
+    if (what === "disk-poisoned") this.#checkFailed(node, String(facts["fault"]));
     // A checkpoint is verified before it is sent, but bits may flip while its parts are read.
     const isFromDamaged =
       what === "snapshot-broken" &&
@@ -153,6 +161,20 @@ export class ReportedDamage implements Observer {
     if (life?.fetches.has(answer.requestId) !== true || this.#mayMisread) return;
     if (!life.known.some((each) => each.file === file && each.position === position)) return;
     this.#report(node, refusal, "it knew of that corrupt entry, so a read must end before it");
+  }
+
+  nodeStopped(node: Computer, how: Stopped): void {
+    if (how.kind === "failed" && WRONG_NAME.test(how.why)) this.#checkFailed(node, how.why);
+  }
+
+  /**
+   * A node that gives up its disk is restarted, and nothing else shows that it was wrong about a
+   * name, or did not wait for room.
+   */
+  #checkFailed(node: Computer, why: string): void {
+    if (this.#lives.get(node)?.hasError !== false || why.includes("damaged")) return;
+    if (node.disk.hasMisread || node.disk.hasLied) return;
+    this.#report(node, `gives up its disk: ${why}`, "its disk has had no error");
   }
 
   #checkDamaged(node: Computer, what: string): void {

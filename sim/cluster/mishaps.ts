@@ -502,6 +502,7 @@ export class Mishaps {
   #delayReads(mishap: Extract<PlannedMishap, { kind: "slow-reads" }>): void {
     const { disk } = this.find(mishap.node);
     disk.readDelayMicros = mishap.byMs * 1000;
+    disk.delayedFiles = mishap.files;
     this.#common.endLater(mishap, () => {
       disk.readDelayMicros = 0;
     });

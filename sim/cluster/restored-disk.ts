@@ -3,33 +3,16 @@
 
 import type { FrozenBytes } from "../../src/base/bytes.ts";
 import { freeze } from "../../src/base/bytes.ts";
-import {
-  type Entry,
-  type HardState,
-  LOG_START,
-  type LogWrite,
-  pointAfter,
-} from "../../src/base/entry.ts";
+import { type Entry, type HardState, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { Founding } from "../../src/base/founding.ts";
-import {
-  type Instant,
-  type LogIndex,
-  NO_TERM,
-  type NodeId,
-  type Term,
-  type WallMs,
-  type WriteId,
-} from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
+import { type LogIndex, NO_TERM, type NodeId, type Term, type WallMs } from "../../src/base/ids.ts";
 import { hardStateUpTo } from "../../src/log/hard-state.ts";
-import { Log } from "../../src/log/log.ts";
-import type { Identity, LogEvent, LogOptions, LogOutput } from "../../src/log/protocol.ts";
+import type { Identity } from "../../src/log/protocol.ts";
 import { foundingAfter, refoundingEntries } from "../../src/node/refounding.ts";
 import { hasTopicRecords, makesCompacted } from "../../src/service/backup-files.ts";
 import { DiskWatch } from "../checks/disk-watch.ts";
+import { QuickLog } from "../checks/quick-log.ts";
 import type { DiskImage } from "../world/disk-view.ts";
-import { SimDisk } from "../world/sim-disk.ts";
-import { Timeline } from "../world/timeline.ts";
 
 /** The entries of a disk up to an index; null if its log does not begin with the first entry. */
 export function backupOf(image: DiskImage, lastIndex: LogIndex): readonly Entry[] | null {
@@ -75,7 +58,7 @@ export interface RestoredAs {
 /** The disk of the single member of a new cluster that continues with these entries. */
 export function restoredDisk(entries: readonly Entry[], as: RestoredAs): DiskImage {
   const log = new QuickLog({ ...SIZES, identity: as.identity });
-  log.until({ kind: "open" }, ({ opened }) => opened !== null);
+  log.run({ kind: "open" });
   const last = entries.at(-1);
   const lastTerm = last?.term ?? (0 as Term);
   log.write({ hardState: { term: lastTerm, votedFor: null }, truncateFrom: null, entries });
@@ -92,7 +75,7 @@ export function restoredDisk(entries: readonly Entry[], as: RestoredAs): DiskIma
   const ending = refoundingEntries(point, identity, { term, address, record, founding });
   const hardState = { term, votedFor: null };
   log.write({ hardState, founding, truncateFrom: null, entries: ending });
-  log.until({ kind: "close" }, ({ closed }) => closed);
+  log.run({ kind: "close" });
   return log.disk.durableImage();
 }
 
@@ -111,51 +94,10 @@ export function loadedDisk(
   // The directory has its own instance.
   const identity = { clusterId: founding.clusterId, nodeName, instanceId: founding.id };
   const log = new QuickLog({ ...SIZES, identity, isClusterIdDerived: true }, image);
-  let own: HardState = { term: NO_TERM, votedFor: null };
-  log.until({ kind: "open" }, ({ opened }) => {
-    own = opened?.hardState ?? own;
-    return opened !== null;
-  });
+  const [opened] = log.run({ kind: "open" }).flatMap((output) => output.opened ?? []);
+  const own: HardState = opened?.hardState ?? { term: NO_TERM, votedFor: null };
   const hardState = hardStateUpTo(own, backup.at(-1)?.term ?? NO_TERM);
   log.write({ hardState, founding, truncateFrom: null, entries });
-  log.until({ kind: "close" }, ({ closed }) => closed);
+  log.run({ kind: "close" });
   return log.disk.durableImage();
-}
-
-/** A log without a node, with a disk and a clock of its own. */
-class QuickLog {
-  readonly #timeline = new Timeline();
-  readonly #log: Log;
-  readonly disk: SimDisk;
-  #writes = 0;
-
-  constructor(options: LogOptions, image: DiskImage = new Map()) {
-    const speed = { operationMeanMicros: 0, syncMeanMicros: 0, slowPerMille: 0, capacityBytes: 0 };
-    this.disk = new SimDisk(this.#timeline, speed, new Prng("restored"), {
-      submitted: () => undefined,
-      reached: () => true,
-      applied: () => true,
-    });
-    this.disk.replace(image);
-    this.#log = new Log(options);
-    this.disk.attach({
-      diskDone: (opId, result) => this.#log.step(0 as Instant, { kind: "disk-done", opId, result }),
-    });
-  }
-
-  write(write: Omit<LogWrite, "writeId">): void {
-    const writeId = ++this.#writes as WriteId;
-    const event: LogEvent = { kind: "write", write: { ...write, writeId } };
-    this.until(event, ({ persisted }) => persisted !== null && persisted >= writeId);
-  }
-
-  until(event: LogEvent, isIt: (output: LogOutput) => boolean): void {
-    this.#log.step(0 as Instant, event);
-    for (let isOver = false; !isOver; ) {
-      const output = this.#log.takeOutput();
-      for (const operation of output?.operations ?? []) this.disk.submit(operation);
-      isOver = output !== null && isIt(output);
-      if (output === null) this.#timeline.advance();
-    }
-  }
 }

@@ -125,6 +125,7 @@ const fileEnding = z.enum([
   ".index",
   ".seal",
   ".incoming",
+  ".checkpoint",
   ".checkpoint.tmp",
   ".store.tmp",
   ".topics.tmp",
@@ -365,6 +366,8 @@ const mishap = z.discriminatedUnion("kind", [
   /** Each read of a store takes up to `byMs` longer, so that the log changes meanwhile. */
   z.strictObject({
     kind: z.literal("slow-reads"),
+    /** Absent: stores. */
+    files: fileEnding.optional(),
     node: target,
     byMs: z.int().min(1).max(1000),
     atMs: count,
@@ -602,6 +605,8 @@ const planForm = z
     soloSteps: z.int().min(1).optional(),
     /** After healing, the cluster has to recover before a new append can help it. */
     recoversIdle: z.boolean().optional(),
+    /** Logs are also opened on copies of the disks (sim/checks/trial-starts.ts). */
+    hasTrials: z.boolean().optional(),
     /** After healing, the last member of a group joins only when the dead ones were removed. */
     groupsEmptyFirst: z.boolean().optional(),
     /**

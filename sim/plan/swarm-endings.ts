@@ -228,12 +228,15 @@ function drawSlowBackup(prng: Prng, plan: Plan): OperationDraft[] {
 function withAgeing(plan: Plan): PlanDraft {
   const atMs = plan.healAtMs + ELECTION_MS;
   const append = { kind: "append", client: WRITER, atMs, times: 12, everyMs: 100 } as const;
+  // The log is empty by then.
+  const last = { ...append, atMs: atMs + 2800, times: 1 };
   return {
     ...plan,
     ...rightClocks(plan),
     options: { ...plan.options, retentionMs: 500, segmentBytesMax: 3072 },
-    operations: [...plan.operations, { ...append, bytes: 1200 }],
-    healAtMs: atMs + ENDING_MS,
+    operations: [...plan.operations, { ...append, bytes: 1200 }, last],
+    // Long enough for the last record to be overdue.
+    healAtMs: atMs + ENDING_MS + 2 * LEADING_MS,
     outside: [],
   };
 }
@@ -312,6 +315,8 @@ function withLeapAndBack(prng: Prng, plan: Plan): PlanDraft {
       { ...unsent, from: ["leader"], atMs: backAtMs, forMs: 300 },
       { kind: "partition", side: ["leader"], atMs: backAtMs + 250, forMs: 1300 },
     ],
+    // Trials read by the times around the entry that sets log time back.
+    hasTrials: true,
     healAtMs: backAtMs + 2000,
   };
 }

@@ -27,6 +27,8 @@ export function withExtras(prng: Prng, plan: Plan, focus: Focus): Plan {
     ...(prng.fork("machine").chance(focus === "storage" || focus === "topics" ? 3 : 1, 4)
       ? { hasMachine: true }
       : {}),
+    // PERF: trials would add much to the short plans without topics.
+    ...(prng.fork("trials").chance(1, focus === "topics" ? 4 : 12) ? { hasTrials: true } : {}),
     ...(prng.fork("empty groups").chance(1, 2) ? { groupsEmptyFirst: true } : {}),
     mishaps: [
       ...withBackups(prng.fork("backups"), plan.mishaps),

@@ -5,6 +5,7 @@ import { Prng } from "../../src/base/prng.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf, type Target } from "./plan.ts";
 import type { Profile } from "./profiles.ts";
 import { withAbsences } from "./swarm-absences.ts";
+import { withBusyLog } from "./swarm-busy-log.ts";
 import { withClassicGroup } from "./swarm-classic-groups.ts";
 import { drawConsumers } from "./swarm-consumers.ts";
 import { withEnding } from "./swarm-endings.ts";
@@ -45,6 +46,7 @@ export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
   if (profile === "swarm" && focusOf(seed, root.fork("focus")) === "topics") {
     if (root.fork("mistaken").chance(1, 8)) return drawUnmixedPlan(seed, "operator");
     if (root.fork("gossiping").chance(1, 16)) return drawUnmixedPlan(seed, "discovery");
+    if (root.fork("busy log").chance(1, 8)) return drawBusyPlan(seed);
   }
   return drawUnmixedPlan(seed, profile);
 }
@@ -195,6 +197,14 @@ function withLastParts(root: Prng, plan: Plan, focus: Focus): Plan {
 }
 
 const TRIMMING: ReadonlySet<string> = new Set(["disk-filled", "shorten-retention"]);
+
+/** A short plan in which the files of the logs change all the time. */
+function drawBusyPlan(seed: string): Plan {
+  const root = new Prng(seed).fork("busy plan");
+  const options = drawOptions(root.fork("options"), sizeOf(root.fork("size"), "storage"));
+  const draft = { format: 1, seed, options, disk: drawDisk(root.fork("disk")) } as const;
+  return planOf(withBusyLog(root.fork("work"), draft));
+}
 
 /** Small clusters that are bootstrapped in different ways, with mistakes of operators. */
 function drawMistakenPlan(seed: string): Plan {

@@ -129,6 +129,8 @@ export class SimDisk implements Disk, DiskView {
   slowdown = 1;
   /** Each read of a store takes up to this much longer. */
   readDelayMicros = 0;
+  /** Reads of files with this ending are delayed instead. */
+  delayedFiles: string | undefined = undefined;
   /** Only files with this ending are slow; undefined: all are. */
   slowFiles: string | undefined = undefined;
   /** Names whose operations do not complete until the next crash; "all" stands for every name. */
@@ -212,7 +214,7 @@ export class SimDisk implements Disk, DiskView {
   #delayed(operation: DiskOperation): number {
     const free = this.#freeAt(operation);
     const isDelayed = this.readDelayMicros > 0 && operation.kind === "read-at";
-    if (!isDelayed || !isOnFiles(operation, ".store")) return free;
+    if (!isDelayed || !isOnFiles(operation, this.delayedFiles ?? ".store")) return free;
     return Math.max(free, this.#timeline.now + this.#prng.below(this.readDelayMicros));
   }
 

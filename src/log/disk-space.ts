@@ -33,6 +33,11 @@ export class DiskSpace {
     return this.#isFull || this.#lacksReserve || this.#waiterCount > 0;
   }
 
+  /** Whether an operation will be repeated when there may be room. */
+  get hasWaiters(): boolean {
+    return this.#waiterCount > 0;
+  }
+
   /**
    * The reserve is missing and there is no room for it. Only entries that free space may be
    * written.
@@ -108,7 +113,7 @@ export class DiskSpace {
     this.#waiterCount--;
   }
 
-  /** The operation that waited has succeeded. */
+  /** The operation that waited has succeeded, or is not needed any more. */
   succeeded(): void {
     this.#isFull = false;
   }

@@ -288,7 +288,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
   memory(): LogMemory | null {
     if (this.#opened === null || this.#state !== "open") return null;
     const { segments, termRuns, hardState, writer, reader, cleaner, maintenance } = this.#opened;
-    const { checkpoints, work, isPinned } = maintenance.memory();
+    const { checkpoints, work, isPinned, trimmed } = maintenance.memory();
     const writing = !writer.idle || writer.backlogBytes !== 0;
     return {
       start: maintenance.start,
@@ -299,6 +299,9 @@ export class Log implements Machine<LogEvent, LogOutput> {
       hardState: hardState.current.hardState,
       work: { writing, reading: !reader.idle, cleaning: cleaner.isRunning, ...work },
       isPinned,
+      trimmed,
+      corruptEntries: this.corruptEntries,
+      space: this.#opened.space,
     };
   }
 

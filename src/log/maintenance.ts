@@ -137,11 +137,12 @@ export class Maintenance {
     return this.#newestIndex;
   }
 
-  memory(): Pick<LogMemory, "checkpoints" | "work" | "isPinned"> {
+  memory(): Pick<LogMemory, "checkpoints" | "work" | "isPinned" | "trimmed"> {
     const { checkpoints, mutex } = this.#parts;
     const [maintenance, installation] = [this.#isWorking, this.#installing > 0];
     const work = { maintenance, installation, lock: mutex.isTaken };
-    return { checkpoints: checkpoints.list(), work, isPinned: this.#pinnedFrom !== null };
+    const isPinned = this.#pinnedFrom !== null;
+    return { checkpoints: checkpoints.list(), work, isPinned, trimmed: this.#trimmed };
   }
 
   get droppedCheckpoints(): number {

@@ -3,7 +3,10 @@
 
 import type { HardState, LogPoint, TermRun } from "../base/entry.ts";
 import type { LogIndex } from "../base/ids.ts";
+import type { CorruptEntry } from "./corrupt-entries.ts";
+import type { DiskSpace } from "./disk-space.ts";
 import type { Segment } from "./segment.ts";
+import type { Trimmed } from "./trimmed.ts";
 
 /** Valid until the log gets its next event. */
 export interface LogMemory {
@@ -19,4 +22,8 @@ export interface LogMemory {
   readonly work: Readonly<Record<string, boolean>>;
   /** Whether files are kept for a backup. */
   readonly isPinned: boolean;
+  /** What the host has said to be trimmed. */
+  readonly trimmed: Trimmed;
+  readonly corruptEntries: readonly CorruptEntry[];
+  readonly space: Pick<DiskSpace, "hasWaiters" | "lacksReserve" | "wantsReserve">;
 }

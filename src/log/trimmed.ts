@@ -11,6 +11,8 @@ import type { LogOptions } from "./protocol.ts";
 /** `keptFrom` of a log that never had other topics. */
 export const NO_TOPICS = Number.MAX_SAFE_INTEGER as LogIndex;
 
+type TrimReaders = Pick<LogOptions, "startOffsetIn" | "keptFromIn">;
+
 export interface Trimmed {
   /** Records of the default topic before this offset are trimmed. */
   readonly offset: Offset;
@@ -63,7 +65,7 @@ function laterOf(one: LogIndex, other: LogIndex): LogIndex {
  * What the next opening will know to be trimmed, from the state of the newest checkpoint (null:
  * there is none). Only these records may be missing. If the host does not track trims, any may be.
  */
-export function trimmedIn(options: LogOptions, state: FrozenBytes | null): Trimmed {
+export function trimmedIn(options: TrimReaders, state: FrozenBytes | null): Trimmed {
   const { startOffsetIn, keptFromIn } = options;
   if (startOffsetIn === undefined) {
     return { offset: Number.POSITIVE_INFINITY as Offset, keptFrom: NO_TOPICS };
@@ -77,7 +79,7 @@ export function trimmedIn(options: LogOptions, state: FrozenBytes | null): Trimm
  * disk.
  */
 export function knownTrim(
-  options: LogOptions,
+  options: TrimReaders,
   newest: FrozenBytes | null,
   slot: Pick<HardStateSlot, "trimOffset" | "keptFrom">,
 ): Trimmed {

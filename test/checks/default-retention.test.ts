@@ -39,3 +39,13 @@ test("A member stays near the limit of size, but a removed node need not", () =>
   expect(judge(12_289, true)).toBe("retention-applied");
   expect([judge(12_288, true), judge(12_289, false)]).toEqual([null, null]);
 });
+
+test("The last records expire in a pause, although they fill no segment", () => {
+  const plan = { ...planWith({ retentionMs: 500 }), calmAtMs: 1000 };
+  const judge = (startOffset: number) => {
+    const log = logTrimmedTo(startOffset);
+    const late = { ...log.at(-1), index: 22, timestamp: WALL_AT_START_MS + 5000 } as EntryHead;
+    return findOldRecords(plan, [...log, late], 9000, 9000)?.property ?? null;
+  };
+  expect([judge(19), judge(20)]).toEqual(["retention-applied", null]);
+});

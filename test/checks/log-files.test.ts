@@ -30,7 +30,11 @@ let node: Computer;
 
 beforeEach(() => {
   [found, cleanPasses, raft] = [[], 0, { commitIndex: 0 }];
-  const host = { status: () => ({ state: "serving" }), log: () => ({ cleanPasses }) };
+  const host = {
+    status: () => ({ state: "serving" }),
+    log: () => ({ cleanPasses }),
+    memory: () => null,
+  };
   const disk = { has: () => false, writtenImage: () => new Map() };
   node = { name: N1, life: 1, host, raft, disk } as unknown as Computer;
 });
@@ -127,4 +131,14 @@ test("a node cleans its log after a topic with records is deleted", () => {
   expect(checker.findKept(2_000_000 as Instant)?.property).toBe("space-freed");
   cleanPasses = 1;
   expect(checker.findKept(2_000_000 as Instant)).toBeNull();
+});
+
+test("a node gives up its disk only after an error of it", () => {
+  const checker = started(new ReportedDamage());
+  const notice = { level: "error", what: "disk-poisoned", facts: { fault: "ENOENT" } } as const;
+  checker.noticed(node, notice);
+  const failure = { kind: "failed", code: "EIO", message: "" } as const;
+  checker.operationCompleted(node, operationOf({ kind: "create" }), failure);
+  checker.noticed(node, notice);
+  expect(found).toEqual(["damage-real"]);
 });

@@ -62,3 +62,8 @@ test.each([
   machines.afterTurn({ name: "n0", raft: null } as Computer);
   expect(found).toEqual(expected);
 });
+
+test("a reserve that nothing creates again is found", () => {
+  const space = { hasWaiters: false, lacksReserve: true, wantsReserve: true };
+  expect(violated(({ log }) => ({ log: { ...log, space } }))[0]).toBe("work-ends");
+});

@@ -1,0 +1,42 @@
+// The checker that opens copies of disks. Each case runs a calm plan, and shows it a changed disk.
+
+import { expect, test } from "vitest";
+import { TrialStarts } from "../../sim/checks/trial-starts.ts";
+import type { Computer, Stage } from "../../sim/observe/observer.ts";
+import { planOf } from "../../sim/plan/plan.ts";
+import { runPlan } from "../../sim/run.ts";
+import { HARD_STATE_FILE } from "../../src/log/file-names.ts";
+
+const PLAN = planOf({
+  ...{ format: 1, seed: "1", nodes: 3, hasTrials: true, healAtMs: 2000, mishaps: [] },
+  options: { segmentBytesMax: 3072 },
+  operations: [{ kind: "append", client: 0, atMs: 500, times: 9, everyMs: 50, bytes: 1000 }],
+});
+
+test.each([
+  ["nothing", []],
+  [HARD_STATE_FILE, ["copy-starts"]],
+  [".store", ["copy-starts"]],
+])("a disk that lacks %s violates %j", (ending, expected) => {
+  let stage: Stage | undefined;
+  const attach = (own: Stage) => {
+    stage = own;
+  };
+  expect(runPlan(PLAN, [{ attach }]).violation).toBeNull();
+  const { name, member, life, host, raft, disk } = (stage as Stage).nodes[0] as Computer;
+  const image = () => new Map([...disk.writtenImage()].filter(([file]) => !file.endsWith(ending)));
+  const node = {
+    name,
+    member,
+    life,
+    host,
+    raft,
+    disk: { writtenImage: image, durableImage: image },
+  };
+  const found: string[] = [];
+  const report: Stage["report"] = ({ property }) => void found.push(property);
+  const checker = new TrialStarts();
+  checker.attach({ plan: PLAN, nodes: [node], report } as unknown as Stage);
+  checker.atEnd();
+  expect(found).toEqual(expected);
+});
