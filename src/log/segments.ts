@@ -126,11 +126,13 @@ export class Segments {
   }
 
   /**
-   * The last segment that begins before `time` and not after the entry `last`; the first one if
-   * there is none. Not a binary search, because log time may have been set back at any segment.
+   * The last segment that begins or ends before `time`, and not after the entry `last`; the first
+   * one if there is none. Not a binary search, because log time may go back at any segment.
    */
   reaching(time: WallMs, last: LogIndex): Segment {
-    const found = this.#list.findLast(({ before }) => {
+    const found = this.#list.findLast(({ before, setBackTo, lastIndex }) => {
+      // The last segment may end with an entry that sets log time back.
+      if (setBackTo !== null && setBackTo < time && lastIndex <= last) return true;
       return before.timestamp < time && before.index <= last;
     });
     return found ?? this.first;

@@ -97,3 +97,9 @@ test("a truncation also removes the entry that sets log time back", () => {
   expect(entriesOf(driver.read(from, 1))).toEqual(next.slice(0, 1));
   expect(driver.boundaries.at(-1)?.index).toBeLessThan(55);
 });
+
+test("a read by time finds nothing if the last entry sets log time back to before it", () => {
+  const driver = written(SMALL, ENTRIES.slice(0, 56));
+  const at = ((ENTRIES[55] as Entry).timestamp + 1) as WallMs;
+  expect(entriesOf(driver.read({ kind: "timestamp", at }, 1))).toEqual([]);
+});
