@@ -6,6 +6,7 @@ import { Candidacies } from "./checks/candidacies.ts";
 import { Cleanups } from "./checks/cleanups.ts";
 import { CompletedChanges } from "./checks/completed-changes.ts";
 import { ConfirmedReads } from "./checks/confirmed-reads.ts";
+import { CorruptBases } from "./checks/corrupt-bases.ts";
 import { CountingMachines } from "./checks/counting-machine.ts";
 import { DiscoveryWatch } from "./checks/discovery-watch.ts";
 import { checkersFor } from "./checks/founding-checkers.ts";
@@ -109,6 +110,7 @@ export function runPlan<M extends StateMachine>(
       ...(losesFiles || hasRot ? [new RecoveryTargets()] : []),
       new OpenRequests(),
       new CompletedChanges(),
+      ...(hasRot ? [new CorruptBases()] : []),
       new WireCopies(),
       ...(hasOwnNames(plan) ? [new ConfirmedReads(), new Candidacies()] : []),
       new RefusalReasons(),

@@ -76,7 +76,7 @@ export class FullLeaders implements Observer {
   }
 }
 
-function mayHandOver(raft: RaftStatus): boolean {
+export function mayHandOver(raft: RaftStatus): boolean {
   const { role, transferTo, peers, membership, committedMembership } = raft;
   if (role !== "leader" || transferTo !== null || !raft.isVoter) return false;
   if (membership !== committedMembership || membership.outgoing.length > 0) return false;

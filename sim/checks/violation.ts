@@ -101,6 +101,7 @@ export const PROPERTIES = {
   "checkpoint-newest": "A running node keeps its newest checkpoint.",
   "refusal-true": "A refusal names a true condition of the node, or a reason that is committed.",
   "full-hands-over": "A leader whose disk fills up offers its leadership to a voter with room.",
+  "unfit-hands-over": "A leader that cannot read the checkpoint for a peer offers its leadership.",
   "full-refuses": "A leader takes no records while it knows that no majority has room for them.",
   "reader-hears": "A node returns new records to waiting readers as soon as it has them.",
   "log-time-monotonic": "Log time only goes back with an entry that sets it back.",

@@ -203,6 +203,6 @@ function drawUnfitLeader(prng: Prng, plan: Plan, atMs: number): Round {
       { kind: "partition", side: [follower], atMs, forMs: 900 },
       { kind: "bit-rot", node: leader, file: "checkpoint", bits: 8, atMs: atMs + 850 },
     ],
-    endsAtMs: atMs + 900,
+    endsAtMs: atMs + 1600,
   };
 }

@@ -4,6 +4,15 @@ import type { Mutant } from "./mutant.ts";
 
 export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
+    name: "damaged-base-term-not-noted",
+    breaks: "A leader whose base checkpoint is corrupt never hands over its leadership.",
+    properties: ["unfit-hands-over"],
+    file: "src/node/disk-handover.ts",
+    find: "this.#failedReads + 1 : 1;\n      this.#failedReadTerm = term;",
+    replace: "this.#failedReads + 1 : 1;",
+    knownSeed: 21,
+  },
+  {
     name: "completed-removal-is-reported-as-refused",
     breaks: "A removal of a member that has succeeded is answered with 'no member is named ...'.",
     properties: ["change-true", "changes-after-healing"],
