@@ -12,6 +12,7 @@ import { DiscoveryWatch } from "./checks/discovery-watch.ts";
 import { checkersFor } from "./checks/founding-checkers.ts";
 import { FullAdmission, mayFillDisks } from "./checks/full-admission.ts";
 import { FullLeaders } from "./checks/full-leaders.ts";
+import { LeaderMembers } from "./checks/leader-members.ts";
 import { LeftoverFiles } from "./checks/leftover-files.ts";
 import { LeftoverWork } from "./checks/leftover-work.ts";
 import { LogComparisons } from "./checks/log-comparisons.ts";
@@ -111,6 +112,7 @@ export function runPlan<M extends StateMachine>(
       new OpenRequests(),
       new CompletedChanges(),
       ...(hasRot ? [new CorruptBases()] : []),
+      new LeaderMembers(),
       new WireCopies(),
       ...(hasOwnNames(plan) ? [new ConfirmedReads(), new Candidacies()] : []),
       new RefusalReasons(),

@@ -40,6 +40,11 @@ export class CorruptBases implements Observer {
     if (terms.filter((term) => term === raft.term).length <= FAILURES_MAX) return;
     const first = `${name} cannot read the checkpoint that ${facts["peer"]} needs`;
     const both = [first, "it goes on leading, although another voter has all its entries"];
-    this.#stage?.report({ property: "unfit-hands-over", facts: both, at: this.#stage.now, node: name });
+    this.#stage?.report({
+      property: "unfit-hands-over",
+      facts: both,
+      at: this.#stage.now,
+      node: name,
+    });
   }
 }

@@ -57,6 +57,9 @@ export const PROPERTIES = {
   "membership-kept": "A change of members changes nothing else than what operators asked for.",
   "change-true":
     "A change of members is done only when it is committed, and refused for a true reason.",
+  "change-careful":
+    "A learner gets its vote when it has caught up, and no change leaves most voters down.",
+  "members-true": "A node reports its members as Raft knows them, and forgets removed ones.",
   "votes-kept": "A member only loses its vote if an operator asks for that.",
   "majorities-overlap": "The majorities of two memberships in a row overlap [6].",
   "leader-votes": "Only a voter, or a node that was asked for its vote, becomes leader [6].",

@@ -6,6 +6,7 @@ import { Candidacies } from "../../sim/checks/candidacies.ts";
 import { Cleanups } from "../../sim/checks/cleanups.ts";
 import { CompletedChanges } from "../../sim/checks/completed-changes.ts";
 import { ConfirmedReads } from "../../sim/checks/confirmed-reads.ts";
+import { LeaderMembers } from "../../sim/checks/leader-members.ts";
 import { WireCopies } from "../../sim/checks/wire-copies.ts";
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
 import { concat, EMPTY_BYTES, freeze } from "../../src/base/bytes.ts";
@@ -99,5 +100,18 @@ test.each([
   checker.discoveryLooked(node, 0 as Instant, view, null);
   const change = isRemoved ? ({ kind: "remove", name: N3 } as const) : null;
   checker.discoveryLooked(node, (ms * 1000) as Instant, view, change);
+  expect(broken).toEqual(expected);
+});
+
+test.each([
+  ["probe", ["change-careful"]],
+  ["replicate", []],
+])("a learner gets its vote in mode %s", (mode, expected) => {
+  const checker = new LeaderMembers();
+  const raft = { ...LEADER, peers: [{ peer: N3, mode, isMending: false }] } as never as RaftStatus;
+  const node = nodeOf(checker, raft);
+  const voters = raft.membership.voters.slice(0, 2);
+  checker.raftChanged(node, { ...raft, membership: { ...raft.membership, voters } });
+  checker.raftChanged(node, raft);
   expect(broken).toEqual(expected);
 });
