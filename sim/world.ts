@@ -62,8 +62,8 @@ const GOAL_CHECK_MICROS = 20_000;
 const IDLE_ELECTION_TIMEOUTS = 4;
 /** The time that a linearizable read may take, even if the leader changes once more. */
 const TAIL_ELECTION_TIMEOUTS = 4;
-/** For three requests of an operator, each of which takes a few round trips. */
-const FINAL_CHANGES_MS = 20_000;
+/** For some requests of an operator. A leader may wait five seconds before it refuses one. */
+const FINAL_CHANGES_MS = 60_000;
 /** Long enough to distinguish the steady cost of gossip from the last rumors. */
 const GOSSIP_IDLE_MICROS = 10_000_000;
 
@@ -226,7 +226,8 @@ export class World implements Stage {
     for (const { workload } of this.#clusters) workload.askTails(this.plan.settleMs);
     // Without its founders a cluster would never exist, and the run would show nothing.
     const isUnfounded = this.#clusters.some((cluster) => cluster.isUnfounded);
-    this.#mishaps.heal(isUnfounded ? [] : this.plan.outside);
+    const isResting = this.#clusters.some((cluster) => cluster.isResting());
+    this.#mishaps.heal(isUnfounded || isResting ? [] : this.plan.outside);
     this.#network.calm();
     this.#gossip?.calm();
     this.#clientPath.isRough = false;

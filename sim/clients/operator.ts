@@ -149,6 +149,7 @@ export class Operator {
     timeline.at(due, () => {
       if (this.#context.isClosing) this.#isDone = true;
       else if (planned.atMs < (this.#context.beginsAtMs ?? 0)) this.#skip();
+      else if (planned.kind === "transfer" && this.#context.isResting()) this.#skip();
       else if (this.#isTooEarly(planned)) this.#next(timeline.now + LOOK_AGAIN_MICROS);
       else this.#run(planned);
     });
@@ -174,6 +175,8 @@ export class Operator {
       this.#repetition = 0;
     }
     const then = () => this.#next(began + everyMs * 1000);
+    const { isGuided, computers, target } = this.#context;
+    if (isGuided === true) this.#place = computers.indexOf(target("leader"));
     const attemptMicros = ATTEMPT_MICROS;
     if (planned.kind === "trim") {
       const make = this.#trim(planned);

@@ -44,6 +44,10 @@ export interface ClientContext {
   isClosing: boolean;
   /** Calls that were planned for an earlier time are late, and are left out. */
   beginsAtMs?: number;
+  /** Each call begins at the leader, so that it arrives at its planned time. */
+  isGuided?: boolean;
+  /** Whether a respite lasts, in which leadership is not transferred. */
+  isResting(): boolean;
   /** Whether an operator would rely on the node: it works, and its disk is intact. */
   isSound(computer: SimComputer): boolean;
   /** The computer that a plan means. */
@@ -169,6 +173,12 @@ export class Caller {
   }
 
   // ---- what the client knows ----
+
+  /** Called before each call of a script. */
+  maybeLearnLeader(): void {
+    const { isGuided, computers, target } = this.context;
+    if (isGuided === true) this.#place = computers.indexOf(target("leader"));
+  }
 
   believedLeader(): SimComputer {
     return this.#newcomer ?? (this.context.computers[this.#place] as SimComputer);

@@ -112,6 +112,7 @@ export class SimClient {
       this.#repetition = 0;
     }
     const then = () => this.#next(began + everyMs * 1000);
+    this.#caller.maybeLearnLeader();
     const isFirst = this.#repetition === 1 || times === 1;
     switch (planned.kind) {
       case "append":

@@ -50,6 +50,8 @@ export class SimCluster {
   readonly workload: Workload;
   readonly #parts: ClusterParts;
   readonly #context: ClientContext;
+  /** The index that all members have to commit before the respite ends; null outside of one. */
+  #restsUntil: number | null = null;
 
   constructor(parts: ClusterParts) {
     const { clusterPlan, computers, prng } = parts;
@@ -81,6 +83,7 @@ export class SimCluster {
       nextRecord: from,
       nextControl: from,
       isClosing: false,
+      isResting: () => this.isResting(),
       target: (target) => this.find(target),
     };
   }
@@ -168,6 +171,30 @@ export class SimCluster {
   }
 
   // ---- whether all is well ----
+
+  /** Begins a respite, unless the last one still lasts. */
+  rest(isGuided: boolean): void {
+    this.#context.isGuided = isGuided;
+    if (this.isResting()) return;
+    const { raft } = this.find("leader");
+    const commits = this.computers.map(({ known }) => known?.commitIndex ?? 0);
+    this.#restsUntil = raft?.role === "leader" ? raft.lastIndex : Math.max(...commits) + 1;
+  }
+
+  /** Whether a member has still not caught up since the last respite began. */
+  isResting(): boolean {
+    const index = this.#restsUntil;
+    if (index === null) return false;
+    const lags = this.#ours.some((computer) => {
+      const { raft, host, isLost } = computer;
+      if (isLost || this.#isNoMember(computer)) return false;
+      if (raft === null || raft.isMending || raft.isHoled) return true;
+      if (isJoint(raft.membership) || host?.status().disk.room === "full") return true;
+      return Math.min(raft.commitIndex, raft.durableIndex) < index;
+    });
+    if (!lags) this.#restsUntil = null;
+    return lags;
+  }
 
   /** Why the cluster has not recovered yet, in one sentence; null once it has. */
   unrecovered(): string | null {

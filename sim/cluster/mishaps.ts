@@ -33,6 +33,13 @@ const CORRECTION_MICROS = 2_000_000;
 /** Connections to this name are refused. */
 const NO_COMPUTER = "nowhere" as NodeId;
 
+/** A respite does not leave these out, because later rows or checks depend on them. */
+const PAIRED: ReadonlySet<PlannedMishap["kind"]> = new Set([
+  "respite",
+  "wall-step",
+  "shorten-retention",
+]);
+
 type PlannedCrash = Extract<PlannedMishap, { kind: "crash" }>;
 
 type PlannedMoment = Extract<PlannedMishap, { kind: "crash-at-moment" }>;
@@ -294,7 +301,7 @@ export class Mishaps {
   }
 
   #begin(mishap: PlannedMishap): void {
-    if (this.#isHealed) return;
+    if (this.#isHealed || (!PAIRED.has(mishap.kind) && this.#first.isResting())) return;
     this.#observers.notify("mishapBegan", mishap);
     if (isCommon(mishap)) {
       this.#common.begin(mishap);
@@ -309,6 +316,9 @@ export class Mishaps {
         return;
       case "interrupt":
         // Interruptions observes the requests, and calls `beginSoon`.
+        return;
+      case "respite":
+        this.#first.rest(mishap.isGuided);
         return;
       case "stop":
         this.#beginStop(mishap);

@@ -89,6 +89,7 @@ const MOMENT_MARKS: Readonly<Record<Moment, Mark | null>> = {
   "vote-durable": "crash-after-vote",
   "first-commit": "crash-at-first-commit",
   truncation: "crash-in-cut",
+  joint: null,
   "segment-roll": null,
   "election-won": "crash-at-election",
   install: "crash-in-install",

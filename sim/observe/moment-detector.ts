@@ -1,7 +1,7 @@
 // Recognises the most dangerous moments for a crash from outside a node: a vote is durable but not
 // sent, the first commit of a term, a new segment, or a truncation.
 
-import { nameOf } from "../../src/base/cluster-members.ts";
+import { isJoint, nameOf } from "../../src/base/cluster-members.ts";
 import { type DiskOperation, isReadOnly } from "../../src/base/disk.ts";
 import type { LogIndex, Term } from "../../src/base/ids.ts";
 import type { Moment } from "../plan/plan.ts";
@@ -43,7 +43,8 @@ export class MomentDetector {
       return null;
     }
     // A leader commits nothing before an entry of its own term.
-    if (led.hasCommitted || commitIndex === led.commitIndex) return null;
+    if (led.hasCommitted) return isJoint(raft.membership) ? "joint" : null;
+    if (commitIndex === led.commitIndex) return null;
     led.hasCommitted = true;
     return "first-commit";
   }

@@ -175,6 +175,8 @@ const MOMENTS = [
   "install",
   "checkpoint",
   "trim",
+  // A leader's turn while its membership is joint.
+  "joint",
 ] as const;
 
 /**
@@ -244,7 +246,7 @@ const mishap = z.discriminatedUnion("kind", [
    * Crashes the node that reaches the nth such moment after `atMs`. "outside" recognises the moment
    * by operations on disks and by turns (sim/observe/moment-detector.ts). "inside" crashes at a
    * crash point in the node, before any output of that turn (src/ports/crash-points.ts).
-   * "election-won" exists only inside, "trim" only outside.
+   * "election-won" exists only inside, "trim" and "joint" only outside.
    */
   z.strictObject({
     kind: z.literal("crash-at-moment"),
@@ -265,6 +267,12 @@ const mishap = z.discriminatedUnion("kind", [
     runsEveryMs: z.int().min(1).optional(),
   }),
   interruption,
+  /**
+   * No fault: later faults and transfers are left out until every member has committed what the
+   * leader has now. So they cannot hide that a member is stuck. With `isGuided`, each call begins
+   * at the leader until the next respite.
+   */
+  z.strictObject({ kind: z.literal("respite"), atMs: count, isGuided: z.boolean().default(false) }),
   /** The wall clock jumps, forward or back, and goes on from there. */
   z.strictObject({ kind: z.literal("wall-step"), node: target, atMs: count, byMs: z.int() }),
   /** The wall clock stands still, and then shows the right time again. */
@@ -717,6 +725,7 @@ function targetsOf(mishap: PlannedMishap): readonly Target[] {
     case "corruption":
     case "crash-at-moment":
     case "interrupt":
+    case "respite":
       return [];
     case "restart":
       return [...mishap.nodes, ...mishap.emptied];

@@ -16,7 +16,7 @@ const GROUP = 6;
 /** The same plan, in some seeds with topics with such a group. */
 export function withClassicGroup(prng: Prng, plan: Plan): Plan {
   const { operations, mishaps, healAtMs } = plan;
-  if (!operations.some(({ kind }) => kind === "create-topic") || !prng.chance(1, 2)) return plan;
+  if (!operations.some(({ kind }) => kind === "create-topic") || !prng.chance(5, 6)) return plan;
   if (mishaps.some(({ kind }) => FOUNDING_AGAIN.has(kind))) return plan;
   const members = places(3).map((nth): OperationDraft => {
     const atMs = 600 + prng.pick([0, 100, 900 * nth]);

@@ -2,6 +2,7 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 import type { PlanDraft } from "./plan.ts";
+import type { Size } from "./swarm-focus.ts";
 import { drawTarget } from "./swarm-mishaps.ts";
 
 type OperationDraft = PlanDraft["operations"][number];
@@ -14,14 +15,16 @@ export function drawConsumers(
   nodes: number,
   healAtMs: number,
   client: number,
-  most: number,
+  size: Size,
 ): OperationDraft[] {
-  const consumers = prng.between(1, Math.min(2, most));
+  const consumers = prng.between(1, Math.min(2, size.readersMax));
   const operations: OperationDraft[] = [];
   for (let nth = 0; nth < consumers; nth++)
-    operations.push(...drawConsumer(prng.fork(`consumer ${nth}`), client + nth, nodes, healAtMs));
+    operations.push(
+      ...drawConsumer(prng.fork(`consumer ${nth}`), client + nth, nodes, healAtMs, size),
+    );
   operations.push(...drawSeeks(prng.fork("seeks"), client + consumers, nodes, healAtMs));
-  if (prng.fork("rivals").chance(1, 3))
+  if (prng.fork("rivals").chance(...size.rivals))
     operations.push(...drawRivals(prng.fork("rivalry"), client + consumers + 1, healAtMs));
   return operations;
 }
@@ -32,6 +35,7 @@ function drawConsumer(
   client: number,
   nodes: number,
   healAtMs: number,
+  size: Size,
 ): OperationDraft[] {
   const rounds = 4;
   const spanMs = Math.floor((healAtMs - 1000) / rounds);
@@ -40,7 +44,7 @@ function drawConsumer(
   return Array.from({ length: rounds }, (_, round) => {
     const atMs = 600 + round * spanMs;
     const everyMs = prng.pick([100, 300, 700]);
-    const times = prng.between(2, 6);
+    const times = prng.between(...size.commits);
     const drop = prng.chance(1, 8);
     const guarded = prng.chance(3, 4);
     const ttlMs = prng.pick([0, 0, 700, 3000]);

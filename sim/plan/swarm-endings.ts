@@ -77,7 +77,7 @@ export function withEnding(prng: Prng, plan: Plan, focus: Focus): Plan {
   // Records of topics would keep the log from being trimmed, and retention by age is checked.
   const mayTrim = !hasTopics && !isAged && options.segmentBytesMax <= 8192;
   const lagging = prng.fork("lagging machine");
-  if (mayTrim && lagging.chance(focus === "storage" ? 2 : 1, 4))
+  if (mayTrim && lagging.chance(focus === "storage" ? 2 : 1, 8))
     return planOf(withLaggingMachine(lagging, calmed));
   if (clocks.chance(1, 12)) return planOf(withLeapAndBack(clocks, calmed));
   const error = prng.fork("clock error");

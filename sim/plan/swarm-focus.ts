@@ -4,16 +4,26 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 
-const SUBJECTS = ["faults", "storage", "topics", "consensus"] as const;
-export type Subject = (typeof SUBJECTS)[number];
+/** Any three seeds in a row have all of these. */
+const TURNS = ["consensus", "storage", "topics"] as const;
+export type Turn = (typeof TURNS)[number];
+export type Subject = Turn | "faults";
+
+const STORMY_FIFTHS: Readonly<Record<Turn, number>> = { consensus: 2, storage: 1, topics: 0 };
 
 /** Null in other profiles than `swarm`. */
 export type Focus = Subject | null;
 
 /** A seed that is not a number gets a random subject. */
+export function turnOf(seed: string, prng: Prng): Turn {
+  const turn = /^\d{1,15}$/.test(seed) ? Number(seed) : prng.fork("turn").below(TURNS.length);
+  return TURNS[turn % TURNS.length] as Turn;
+}
+
+/** Some plans have many faults in place of the situations of their turn. */
 export function focusOf(seed: string, prng: Prng): Subject {
-  if (!/^\d{1,15}$/.test(seed)) return prng.pick(SUBJECTS);
-  return SUBJECTS[Number(seed) % SUBJECTS.length] as Subject;
+  const turn = turnOf(seed, prng);
+  return prng.chance(STORMY_FIFTHS[turn], 5) ? "faults" : turn;
 }
 
 /** A fraction, as numerator and denominator. */
@@ -33,9 +43,17 @@ export interface Size {
   /** The clients that append to the default topic, and the most of each kind that read it. */
   readonly writers: Range;
   readonly readersMax: number;
+  /** How often a client reads in a quarter of the run, and asks for the end in all of it. */
+  readonly reads: Range;
+  readonly tails: Range;
+  /** How often a cursor moves in a quarter of the run, and the plans with writers that fence. */
+  readonly commits: Range;
+  readonly rivals: Share;
   /** How often a client appends in one burst, and the time between two appends. */
   readonly burst: Range;
   readonly everyMs: readonly number[];
+  /** The bytes of a burst. A new segment costs as much as ten appends, and few are enough. */
+  readonly burstBytesMax: number;
   /** How many appends a streaming client has in flight. */
   readonly batches: readonly number[];
   /** The bursts whose appends have a producer. The others may be appended twice. */
@@ -57,8 +75,13 @@ export const USUAL_SIZE: Size = {
   turnEventsMax: [1, 8, 64],
   writers: [4, 6],
   readersMax: 3,
+  reads: [5, 15],
+  tails: [10, 40],
+  commits: [2, 6],
+  rivals: [1, 3],
   burst: [20, 80],
   everyMs: [30, 100, 200, 400],
+  burstBytesMax: Number.POSITIVE_INFINITY,
   batches: [10, 40, 256],
   producers: [4, 5],
   topics: [2, 5],
@@ -75,8 +98,13 @@ const SMALL: Size = {
   turnEventsMax: [8, 64, 64],
   writers: [2, 2],
   readersMax: 1,
-  burst: [6, 16],
+  reads: [2, 6],
+  tails: [8, 20],
+  commits: [1, 3],
+  rivals: [1, 8],
+  burst: [3, 8],
   everyMs: [30, 100, 200],
+  burstBytesMax: 2000,
   batches: [10, 40],
   producers: [1, 2],
   topics: [0, 1],
@@ -89,10 +117,10 @@ const FOCUSED_SIZES: Readonly<Record<Subject, Size>> = {
   consensus: { ...SMALL, nodes: [3, 3, 3, 3, 5], changes: [5, 6], lossy: [1, 2] },
   faults: {
     ...SMALL,
-    nodes: [3, 3, 3, 5],
-    healMs: [7000, 9000],
-    writers: [3, 4],
-    burst: [10, 30],
+    nodes: [3, 3, 3, 3, 5],
+    healMs: [7000, 8000],
+    writers: [2, 3],
+    burst: [6, 16],
     producers: [4, 5],
     isStormy: true,
     lossy: [1, 1],
@@ -102,6 +130,7 @@ const FOCUSED_SIZES: Readonly<Record<Subject, Size>> = {
     ...SMALL,
     healMs: [7000, 9000],
     turnEventsMax: [1, 8, 64, 64],
+    rivals: [1, 3],
     topics: [1, 1],
     changes: [1, 4],
   },
@@ -112,6 +141,7 @@ const LARGE: Size = {
   ...USUAL_SIZE,
   nodes: [3, 5],
   turnEventsMax: [1, 1, 8, 64],
+  burstBytesMax: 12_000,
   topics: [3, 5],
   changes: [17, 20],
 };
@@ -119,5 +149,5 @@ const LARGE: Size = {
 /** Large plans replace only plans with topics, which are slow too. Other seeds stay quick. */
 export function sizeOf(prng: Prng, focus: Focus): Size {
   if (focus === null) return USUAL_SIZE;
-  return focus === "topics" && prng.chance(1, 6) ? LARGE : FOCUSED_SIZES[focus];
+  return focus === "topics" && prng.chance(1, 10) ? LARGE : FOCUSED_SIZES[focus];
 }

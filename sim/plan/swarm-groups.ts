@@ -80,7 +80,7 @@ function drawMembers(
   const created = operations.flatMap((each) => (each.kind === "create-topic" ? [each.topic] : []));
   // The others are compacted, so that their offsets have gaps.
   const topics = [...new Set(created)].filter((topic) => topic % 2 === 0);
-  if (topics.length === 0 || !prng.chance(1, 2)) return [];
+  if (topics.length === 0 || !prng.chance(3, 4)) return [];
   const members = prng.between(2, 4);
   const others = prng.shuffled(topics).slice(0, prng.between(1, topics.length));
   return Array.from({ length: members }, (_, nth): OperationDraft => {

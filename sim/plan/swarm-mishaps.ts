@@ -184,6 +184,8 @@ const TYPICAL: Readonly<Record<Subject, readonly MishapMaker[]>> = {
     drawBlackout,
     drawLastBlackout,
     drawCrashInMaintenance,
+    drawPartition,
+    drawPause,
   ],
 };
 /** Each other kind is this many times rarer than in a stormy plan. */

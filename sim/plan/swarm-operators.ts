@@ -31,7 +31,8 @@ export function drawMaintenance(
     TRIMMED_BY[focus === "consensus" || focus === "storage" ? focus : "others"],
   );
   if (why === "nobody") return { options: {}, operations: [] };
-  const segmentBytesMax = prng.pick([3072, 4096, 8192]);
+  // Each segment with topics costs thousands of events.
+  const segmentBytesMax = prng.pick(focus === "topics" ? [6144, 8192] : [3072, 4096, 8192]);
   const options = { segmentBytesMax, preallocateBytes: prng.pick([0, 512, 4096]) };
   if (why === "size") {
     const retentionBytes = segmentBytesMax * prng.between(1, 6);
@@ -39,7 +40,7 @@ export function drawMaintenance(
   }
   if (why === "age")
     return { options: { ...options, retentionMs: prng.pick([500, 3000]) }, operations: [] };
-  const times = prng.between(4, 30);
+  const times = prng.between(4, focus === null ? 30 : 8);
   const everyMs = Math.floor((healAtMs - 1000) / (times + 1));
   const keep = prng.pick([0, 5, 30, 150]);
   const trim = { kind: "trim", client: TRIMMER, atMs: 1000, times, everyMs, keep } as const;
@@ -47,13 +48,8 @@ export function drawMaintenance(
 }
 
 /** In some seeds a client takes backups, of any node and at any speed. */
-export function drawBackups(
-  prng: Prng,
-  nodes: number,
-  healAtMs: number,
-  focus: Focus,
-): OperationDraft[] {
-  if (!prng.chance(focus === "storage" ? 2 : 1, 3)) return [];
+export function drawBackups(prng: Prng, nodes: number, healAtMs: number): OperationDraft[] {
+  if (!prng.chance(1, 3)) return [];
   return Array.from({ length: prng.between(2, 5) }, () => ({
     kind: "backup",
     client: KEEPER,
@@ -145,7 +141,7 @@ function drawHastyTransfers(prng: Prng, changes: readonly OperationDraft[]): Ope
     client: HASTY_MOVER,
     atMs,
     to: null,
-    inJointMs: prng.pick([1000, 4000]),
+    inJointMs: prng.pick([150, 400]),
   }));
 }
 

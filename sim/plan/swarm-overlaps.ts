@@ -69,7 +69,7 @@ export function withOverlaps(prng: Prng, plan: Plan, focus: Focus): Plan {
   // A filled disk stays full until healing.
   if (mishaps.some(({ kind }) => FOUNDING_AGAIN.has(kind) || kind === "disk-filled")) return plan;
   // What takes time comes together, so that most seeds take little.
-  const count = calmAtMs > LONG_MS ? 2 : prng.pick(focus === "topics" ? [0, 1, 1] : [0, 0, 1]);
+  const count = calmAtMs > LONG_MS ? 2 : prng.pick(focus === "topics" ? [0, 1] : [0, 0, 0, 1]);
   if (count === 0) return plan;
   const rounds: Round[] = [];
   let healAtMs = calmAtMs;

@@ -18,7 +18,7 @@ export function drawSettings(prng: Prng, nodes: number, healAtMs: number): Opera
   const [quiet, converted] = [prng.fork("quiet"), prng.fork("converted")];
   return [
     ...(quiet.chance(1, 2) ? drawQuiet(quiet) : []),
-    ...(converted.chance(1, 2) ? drawConverted(converted, nodes, healAtMs) : []),
+    ...(converted.chance(3, 4) ? drawConverted(converted, nodes, healAtMs) : []),
   ];
 }
 

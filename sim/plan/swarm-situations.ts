@@ -47,9 +47,9 @@ export function drawSituations(prng: Prng, cluster: Cluster, healAtMs: number): 
   const parts: Situations[] = [];
   const [cut, full, move] = [prng.fork("lost tail"), prng.fork("full"), prng.fork("move")];
   const drawAtMs = (own: Prng) => 2000 + own.below(healAtMs - 5000);
-  if (cut.chance(focus === "consensus" || focus === "topics" ? 3 : 2, 4))
+  if (cut.chance(focus === "topics" ? 2 : 1, 4))
     parts.push(drawLostTail(cut, cluster, drawAtMs(cut)));
-  if (full.chance(focus === "storage" ? 4 : 1, 8))
+  if (full.chance(focus === "storage" ? 2 : 1, 8))
     parts.push(drawFullCatchUp(full, nodes, drawAtMs(full)));
   const isEmptied = mishaps.some(({ kind }) => EMPTYING.has(kind));
   if (hasMembers && !isEmptied && move.chance(1, 2))
@@ -138,7 +138,7 @@ function drawFailedSuccession({ founders, nodes }: Cluster, atMs: number): Situa
   return {
     operations: [
       { ...set, atMs, voters },
-      { kind: "transfer", client: SUCCESSION, atMs, to: null, inJointMs: 3000 },
+      { kind: "transfer", client: SUCCESSION, atMs, to: null, inJointMs: 400 },
       { ...set, atMs: back, voters: all.slice(0, founders) },
     ],
     mishaps: [{ kind: "rule", message: "timeout-now", verdict: "drop", atMs, forMs: 3500 }],

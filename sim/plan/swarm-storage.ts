@@ -45,9 +45,12 @@ const POSTPONED_MS = 1200;
 /** A scan reads whole sectors. */
 const SECTOR_BYTES = 512;
 
-/** Most plans have small sizes, each of them in half of these plans. */
+/** These cause thousands of reads if they are small. */
+const COSTLY_SIZES: ReadonlySet<string> = new Set(["blocksMax", "compactReadBytes"]);
+
+/** Most plans have small sizes, each of them in most of these plans. */
 export function drawLogSizes(prng: Prng, { segmentBytesMax = 65_536 }: Options): Options {
-  if (!prng.chance(3, 4)) return {};
+  if (!prng.chance(7, 8)) return {};
   const sectors = Math.ceil(segmentBytesMax / prng.pick([2, 5]) / SECTOR_BYTES);
   const all: Record<keyof LogSizes, readonly number[]> = {
     scanChunkBytes: [sectors * SECTOR_BYTES],
@@ -77,7 +80,7 @@ export function drawLogSizes(prng: Prng, { segmentBytesMax = 65_536 }: Options):
   };
   const some = Object.entries(all).flatMap(([name, sizes]) => {
     const own = prng.fork(name);
-    return own.chance(1, 2) ? [[name, own.pick(sizes)]] : [];
+    return own.chance(COSTLY_SIZES.has(name) ? 1 : 3, 4) ? [[name, own.pick(sizes)]] : [];
   });
   return {
     logSizes: Object.fromEntries(some),
@@ -95,11 +98,11 @@ export function drawStorage(prng: Prng, rest: Rest): Parts {
   };
   const early = [
     // Records of topics would keep the log from being trimmed.
-    ...(rest.mayTrim && !rest.hasTopics ? maybe("snapshots", 3, drawHinderedSnapshots) : []),
+    ...(rest.mayTrim && !rest.hasTopics ? maybe("snapshots", 12, drawHinderedSnapshots) : []),
     ...(rest.hasTopics ? maybe("cleaning", 2, drawHinderedCleaning) : []),
   ];
   if (early.length === 0 && rest.mayTrim && !rest.hasTopics)
-    early.push(...maybe("refill", 3, drawOvertakenRefill));
+    early.push(...maybe("refill", 12, drawOvertakenRefill));
   const mishaps = rest.mishaps.map((mishap) => {
     const mayDisturb = early.length > 0 && mishap.atMs < CALM_MS;
     return mayDisturb ? { ...mishap, atMs: mishap.atMs + POSTPONED_MS } : mishap;
@@ -110,7 +113,7 @@ export function drawStorage(prng: Prng, rest: Rest): Parts {
     ...early,
     ...maybe("files", 2, drawFileFaults),
     ...maybe("reads", 6, drawCorruptReads),
-    ...maybe("full stop", 5, drawStopWhileFull),
+    ...maybe("full stop", 10, drawStopWhileFull),
     ...(stops.chance(1, 2) ? [drawStopsInTrouble(stops, mishaps)] : []),
   ];
   return {
@@ -255,9 +258,9 @@ function drawHinderedCleaning(prng: Prng, { founders, healAtMs }: Rest): Parts {
   return {
     operations: [
       { kind: "create-topic", ...compacted, atMs },
-      { ...append, ...compacted, atMs: atMs + 50, times: 20, everyMs: 60 },
+      { ...append, ...compacted, atMs: atMs + 50, times: 12, everyMs: 90 },
       { kind: "create-topic", ...deleted, atMs },
-      { ...append, ...deleted, atMs: atMs + 50, times: 10, everyMs: 50 },
+      { ...append, ...deleted, atMs: atMs + 50, times: 7, everyMs: 70 },
       { kind: "delete-topic", ...deleted, atMs: prng.pick([atMs + 1500, healAtMs - 300]) },
     ],
     mishaps,

@@ -245,7 +245,7 @@ function drawLastingChange(prng: Prng, founders: number, nodes: number): Parts {
       { ...set, atMs: atMs - 1400, voters: members },
       ...(hasEntrant ? [{ ...entrant, atMs: atMs - 1300 }] : []),
       { ...set, atMs, voters },
-      { kind: "transfer", client: APPOINTER, atMs, to: null, inJointMs: 2500 },
+      { kind: "transfer", client: APPOINTER, atMs, to: null, inJointMs: 800 },
       { ...set, atMs: atMs + 2800, voters: members },
     ],
     mishaps: [end, { kind: "rule", message: "append-reply", ...late, atMs, forMs: 2500 }],

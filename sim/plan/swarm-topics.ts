@@ -15,6 +15,9 @@ const TAIL_READER = 217;
 const RIVAL = 218;
 const CHURNER = 220;
 
+/** A new segment with topics costs as much as thirty appends. */
+const BURST_BYTES_MAX = 5000;
+
 /** Only this share of the plans has topics: the logs of the others are as before topics existed. */
 export function drawTopics(
   prng: Prng,
@@ -65,7 +68,7 @@ function drawLimits(prng: Prng, client: number, topic: number, healAtMs: number)
     const retentionBytes = prng.pick([null, 1, 3000, 3000, 20_000]);
     const retentionMs = prng.pick([null, null, 1000, 3000]);
     const place = { client, topic, atMs: atMs + prng.below(spanMs) };
-    const often = { times: prng.between(5, 20), everyMs: 50, bytes: 1000 };
+    const often = { times: prng.between(4, 8), everyMs: 50, bytes: 1000 };
     return [
       { kind: "configure-topic", ...place, retentionBytes, retentionMs },
       { kind: "topic-append", ...place, ...often, partition: 0 },
@@ -155,16 +158,20 @@ function drawWriter(
     const everyMs = prng.pick([30, 100, 300]);
     const producer = prng.chance(1, 2);
     const records = prng.pick([1, 1, 3, 10]);
+    const times = Math.min(Math.floor(spanMs / everyMs), prng.between(6, 24));
     return {
       kind: "topic-append",
       client,
       atMs: 600 + burst * spanMs,
-      times: Math.min(Math.floor(spanMs / everyMs), prng.between(10, 40)),
+      times,
       everyMs,
       topic: prng.below(topics),
       partition: producer ? prng.pick([0, 0, 1]) : prng.pick([null, null, 0]),
       records,
-      bytes: Math.min(prng.pick([16, 100, 400]), Math.floor(1500 / records)),
+      bytes: Math.min(
+        prng.pick([16, 100, 400]),
+        Math.floor(Math.min(1500, BURST_BYTES_MAX / times) / records),
+      ),
       producer,
       guarded: prng.chance(1, 8),
       fenced: prng.chance(1, 8),

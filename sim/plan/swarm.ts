@@ -9,8 +9,17 @@ import { withBusyLog } from "./swarm-busy-log.ts";
 import { withClassicGroup } from "./swarm-classic-groups.ts";
 import { drawConsumers } from "./swarm-consumers.ts";
 import { withEnding } from "./swarm-endings.ts";
+import { withEpisodes } from "./swarm-episodes.ts";
 import { withExtras } from "./swarm-extras.ts";
-import { type Focus, focusOf, type Size, type Subject, sizeOf, USUAL_SIZE } from "./swarm-focus.ts";
+import {
+  type Focus,
+  focusOf,
+  type Size,
+  type Subject,
+  sizeOf,
+  turnOf,
+  USUAL_SIZE,
+} from "./swarm-focus.ts";
 import { drawGroups } from "./swarm-groups.ts";
 import { drawFocusedMishaps, drawMishaps, drawTarget, places } from "./swarm-mishaps.ts";
 import { drawRestarts, withMistakes } from "./swarm-mistakes.ts";
@@ -39,14 +48,14 @@ const SOLO_STEPS = 400;
 /**
  * The plan that the commands run for a seed. A few default plans are those of other profiles,
  * because no others have gossip, a single founder, a second cluster or a restored backup. They take
- * as long as plans with topics, so they take some of their turns.
+ * the place of plans with many faults.
  */
 export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
   const root = new Prng(seed).fork("plan");
-  if (profile === "swarm" && focusOf(seed, root.fork("focus")) === "topics") {
-    if (root.fork("mistaken").chance(1, 8)) return drawUnmixedPlan(seed, "operator");
-    if (root.fork("gossiping").chance(1, 16)) return drawUnmixedPlan(seed, "discovery");
-    if (root.fork("busy log").chance(1, 8)) return drawBusyPlan(seed);
+  if (profile === "swarm" && focusOf(seed, root.fork("focus")) === "faults") {
+    if (root.fork("mistaken").chance(1, 7)) return drawUnmixedPlan(seed, "operator");
+    if (root.fork("gossiping").chance(1, 13)) return drawUnmixedPlan(seed, "discovery");
+    if (root.fork("busy log").chance(1, 7)) return drawBusyPlan(seed);
   }
   return drawUnmixedPlan(seed, profile);
 }
@@ -59,7 +68,8 @@ export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan 
   if (profile === "operator") return drawMistakenPlan(seed);
   const root = new Prng(seed).fork("plan");
   const focus = profile === "swarm" ? focusOf(seed, root.fork("focus")) : null;
-  const outline = drawOutline(root, profile, focus);
+  const turn = focus === null ? null : turnOf(seed, root.fork("focus"));
+  const outline = drawOutline(root, profile, focus, turn);
   const { size, founders, healAtMs, changes } = outline;
   const { nodes } = changes;
   const plan = planOf({
@@ -82,9 +92,8 @@ export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan 
     ...(focus === "topics" ? { soloSteps: SOLO_STEPS } : {}),
     outside: profile === "calm" ? [] : drawOutside(root.fork("outside"), founders),
   });
-  return focus === null
-    ? withAbsences(root.fork("absences"), plan)
-    : withLastParts(root, plan, focus);
+  if (turn === null) return withAbsences(root.fork("absences"), plan);
+  return withEpisodes(root.fork("episodes"), withLastParts(root, plan, focus), turn);
 }
 
 /** What plans of all profiles have: a cluster, its options, and the work on the default topic. */
@@ -105,13 +114,13 @@ interface Contents extends Pick<PlanDraft, "options" | "network"> {
   readonly mishaps: readonly PlanDraft["mishaps"][number][];
 }
 
-function drawOutline(root: Prng, profile: Profile, focus: Focus): Outline {
+function drawOutline(root: Prng, profile: Profile, focus: Focus, turn: Focus): Outline {
   const size = sizeOf(root.fork("size"), focus);
   const cluster = root.fork("cluster");
   const founders = cluster.pick(size.nodes);
   const healAtMs = cluster.between(...(HEAL_MS[profile] ?? size.healMs));
   const hasOperators = profile !== "discovery";
-  const maintenance = drawMaintenance(root.fork("upkeep"), healAtMs, focus);
+  const maintenance = drawMaintenance(root.fork("upkeep"), healAtMs, turn);
   const changes = hasOperators
     ? drawChanges(root.fork("members"), founders, healAtMs, size.changes, focus)
     : drawJoined(root, founders, healAtMs);
@@ -120,7 +129,7 @@ function drawOutline(root: Prng, profile: Profile, focus: Focus): Outline {
     ...(hasOperators ? scripts : withSomebodyPatient(scripts)),
     ...maintenance.operations,
     ...changes.operations,
-    ...(hasOperators ? drawBackups(root.fork("backups"), changes.nodes, healAtMs, focus) : []),
+    ...(hasOperators ? drawBackups(root.fork("backups"), changes.nodes, healAtMs) : []),
   ];
   const options = { ...drawOptions(root.fork("options"), size), ...maintenance.options };
   const isTrimmed = maintenance.options?.segmentBytesMax !== undefined;
@@ -395,12 +404,12 @@ function drawOperations(
   for (let left = prng.between(...size.writers); left > 0; left--)
     operations.push(...drawBursts(prng, client++, healAtMs, size));
   for (let left = prng.between(1, Math.min(2, size.readersMax)); left > 0; left--) {
-    const times = prng.between(10, 40);
+    const times = prng.between(...size.tails);
     const everyMs = Math.floor(healAtMs / (times + 1));
     operations.push({ kind: "check-tail", client: client++, atMs: 500, times, everyMs });
   }
   for (let left = prng.between(1, size.readersMax); left > 0; left--)
-    operations.push(...drawReads(prng, client++, nodes, healAtMs));
+    operations.push(...drawReads(prng, client++, nodes, healAtMs, size));
   for (const node of prng.shuffled(places(nodes)).slice(0, prng.between(1, size.readersMax))) {
     const fromPerMille = prng.pick([0, 0, 500, 1000]);
     operations.push({
@@ -411,9 +420,7 @@ function drawOperations(
       fromPerMille,
     });
   }
-  operations.push(
-    ...drawConsumers(prng.fork("consumers"), nodes, healAtMs, client, size.readersMax),
-  );
+  operations.push(...drawConsumers(prng.fork("consumers"), nodes, healAtMs, client, size));
   operations.push(...drawStreams(prng.fork("pipeline"), healAtMs, size));
   return operations;
 }
@@ -458,15 +465,17 @@ function drawBursts(prng: Prng, client: number, healAtMs: number, size: Size): O
     const timesMax = Math.floor(spanMs / everyMs);
     const records = prng.pick([1, 1, 1, 3, 10]);
     const bytes = prng.pick([16, 60, 100, 250, 1200]);
+    const times = Math.min(timesMax, prng.between(...size.burst));
+    // Larger batches would fill several segments each, and take most of the time.
+    const batchBytes = Math.min(BATCH_BYTES_MAX, size.burstBytesMax / times);
     return {
       kind: "append",
       client,
       atMs: 300 + burst * spanMs,
-      times: Math.min(timesMax, prng.between(...size.burst)),
+      times,
       everyMs,
       records,
-      // Larger batches would fill several segments each, and take most of the time.
-      bytes: Math.min(bytes, Math.floor(BATCH_BYTES_MAX / records)),
+      bytes: Math.min(bytes, Math.floor(batchBytes / records)),
       producer: prng.chance(...size.producers),
       guarded: prng.chance(1, 8),
       gap: prng.fork(`gap ${burst}`).chance(1, 6),
@@ -475,12 +484,18 @@ function drawBursts(prng: Prng, client: number, healAtMs: number, size: Size): O
   });
 }
 
-function drawReads(prng: Prng, client: number, nodes: number, healAtMs: number): OperationDraft[] {
+function drawReads(
+  prng: Prng,
+  client: number,
+  nodes: number,
+  healAtMs: number,
+  size: Size,
+): OperationDraft[] {
   return Array.from({ length: 4 }, (_, quarter) => ({
     kind: "read",
     client,
     atMs: 500 + quarter * Math.floor(healAtMs / 4),
-    times: prng.between(5, 15),
+    times: prng.between(...size.reads),
     everyMs: prng.between(50, 400),
     node: drawTarget(prng, nodes),
     fromPerMille: prng.pick([0, 300, 700, 950, 990]),

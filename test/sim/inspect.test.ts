@@ -198,7 +198,7 @@ describe("the command line", () => {
   });
 
   test("prints where two runs of a seed differ", async () => {
-    const { code, lines } = await run("--diff", "44", "--without", "crash.1");
+    const { code, lines } = await run("--diff", "45", "--without", "crash.1");
     expect(code).toBe(0);
     expect(lines[0]).toMatch(/^without {2}\{"kind":"/);
     expect(lines.some((line) => line.startsWith("> "))).toBe(true);
