@@ -361,7 +361,8 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     }
     if (hasCompactedEntry(payload)) this.#reads.refuseBackups();
     if (payload.kind === "raft") {
-      if (payload.message.kind === "append-reply") {
+      // A refusal has no room for a clock, and must not count as the answer of an older release.
+      if (payload.message.kind === "append-reply" && payload.message.conflict === null) {
         const { membership } = this.#replica.state;
         const { wallMs } = payload.message;
         const hasChanged = this.#clocks.peerReported(now, from, wallMs, membership);

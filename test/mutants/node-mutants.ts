@@ -547,6 +547,15 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replace: "this.#trimmedOffset = this.#state.startOffset;",
   },
   {
+    name: "refusal-counts-as-clock",
+    breaks: "A new leader believes its wrong clock as soon as a voter refuses an append.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/sim/scenarios.test.ts"] },
+    file: "src/node/node.ts",
+    find: " && payload.message.conflict === null",
+    replace: "",
+  },
+  {
     name: "clock-of-new-voter-ignored",
     breaks: "A leader keeps the median of the clocks of former voters.",
     properties: [],

@@ -465,6 +465,9 @@ const OCCURRED: Readonly<
   "snapshot-brings-the-last-trim": ({ snapshots }) => {
     expect(snapshots).toBeGreaterThan(0);
   },
+  "first-answer-has-no-clock": (_, { counts }) => {
+    expect(counts.leaders).toBe(2);
+  },
   "new-voter-outvotes-a-wrong-clock": (_, { counts }) => {
     expect(counts.disksReplaced).toBe(1);
   },
