@@ -75,7 +75,12 @@ export class Retaining {
   }
 
   get awaitsEntries(): boolean {
-    return this.#topics.awaitsEntries;
+    return this.#isIdle || this.#topics.awaitsEntries;
+  }
+
+  /** No time is due while the log has no records, and the first ones need not begin a segment. */
+  get #isIdle(): boolean {
+    return this.#wasLeader && this.#limits.ageMsMax !== null && this.#next === NEVER;
   }
 
   /** Does nothing, because `advance` checks the time. */
@@ -114,9 +119,8 @@ export class Retaining {
       this.#wasLeader = isLeader;
       this.#next = isLeader ? now : NEVER;
     }
-    // No time is due while the log has no records, and the first ones need not begin a segment.
-    const isIdle = isLeader && ageMsMax !== null && this.#next === NEVER;
-    if (isIdle && this.#replica.state.committed.endOffset !== this.#checkedEnd) this.#next = now;
+    const { endOffset } = this.#replica.state.committed;
+    if (this.#isIdle && endOffset !== this.#checkedEnd) this.#next = now;
     if (now >= this.#next && !this.#isTrimming) this.#retain(now);
   }
 

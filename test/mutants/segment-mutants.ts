@@ -448,8 +448,8 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     breaks: "Records that are appended to an empty log do not expire until a segment ends.",
     ...foundBy(["test/sim/retention.test.ts"]),
     file: "src/node/retaining.ts",
-    find: "const isIdle = isLeader && ageMsMax !== null && this.#next === NEVER;",
-    replace: "const isIdle = false;",
+    find: "return this.#wasLeader && this.#limits.ageMsMax !== null && this.#next === NEVER;",
+    replace: "return false;",
   },
   {
     name: "overtaken-search-is-refused",
