@@ -58,7 +58,7 @@ export function withEpisodes(prng: Prng, plan: Plan, turn: Turn): Plan {
   crowds.send(endMs - 100, crowds.drawFirst(prng));
   crowds.send(endMs, crowds.drawWrites(prng));
   // Plans that take long anyway get fewer, so that most seeds stay quick.
-  const count = founders.length > 3 ? 2 : calmAtMs === undefined ? 4 : 3;
+  const count = (plan.nodes > 4 ? 2 : 4) - (calmAtMs === undefined ? 0 : 1);
   const rows = prng.shuffled(EPISODES[turn]).slice(0, turn === "topics" ? undefined : count);
   for (const [nth, some] of rows.entries()) {
     const own = prng.fork(`episode ${nth}`);

@@ -149,5 +149,5 @@ const LARGE: Size = {
 /** Large plans replace only plans with topics, which are slow too. Other seeds stay quick. */
 export function sizeOf(prng: Prng, focus: Focus): Size {
   if (focus === null) return USUAL_SIZE;
-  return focus === "topics" && prng.chance(1, 10) ? LARGE : FOCUSED_SIZES[focus];
+  return focus === "topics" && prng.chance(1, 12) ? LARGE : FOCUSED_SIZES[focus];
 }

@@ -189,7 +189,7 @@ const TYPICAL: Readonly<Record<Subject, readonly MishapMaker[]>> = {
   ],
 };
 /** Each other kind is this many times rarer than in a stormy plan. */
-const RARER = 5;
+const RARER = 6;
 const FOCUSED_SPAN_MS_MAX = 1000;
 
 /** Few and short mishaps, between which the cluster can work. */

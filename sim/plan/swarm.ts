@@ -54,7 +54,7 @@ export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
   const root = new Prng(seed).fork("plan");
   if (profile === "swarm" && focusOf(seed, root.fork("focus")) === "faults") {
     if (root.fork("mistaken").chance(1, 7)) return drawUnmixedPlan(seed, "operator");
-    if (root.fork("gossiping").chance(1, 13)) return drawUnmixedPlan(seed, "discovery");
+    if (root.fork("gossiping").chance(1, 15)) return drawUnmixedPlan(seed, "discovery");
     if (root.fork("busy log").chance(1, 7)) return drawBusyPlan(seed);
   }
   return drawUnmixedPlan(seed, profile);
