@@ -286,4 +286,33 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     replace: "false;",
     knownSeed: 38,
   },
+  {
+    name: "cleaning-forgotten-over-restart",
+    breaks:
+      "Space of trimmed or deleted topics is not freed if the node restarts before it has cleaned.",
+    properties: ["space-freed"],
+    file: "src/node/cleaning.ts",
+    find: "this.#hasTrims = this.#state.topics.isUsed;",
+    replace: "this.#hasTrims = this.#state.topics.trimCount > 0;",
+    knownSeed: 34,
+  },
+  {
+    name: "restoring-copy-keeps-corrupt-entry-listed",
+    breaks:
+      "A corrupt entry that was restored by copying its segment still counts as corrupt if it is the segment's last.",
+    properties: ["copy-recovers"],
+    file: "src/log/cleaner.ts",
+    find: "corruptEntries.forget((index) => index >= old.baseIndex && index <= old.lastIndex);",
+    replace: "corruptEntries.forget((index) => index >= old.baseIndex && index < old.lastIndex);",
+    knownSeed: 374,
+  },
+  {
+    name: "compaction-launders-corrupt-body",
+    breaks: "Compaction gives a corrupt body a new valid checksum, and wrong records are served.",
+    properties: ["copy-recovers"],
+    file: "src/log/cleaner.ts",
+    find: "if (!isBodyWhole(bytes, at, head)) return null;",
+    replace: "if (compaction === undefined && !isBodyWhole(bytes, at, head)) return null;",
+    knownSeed: 374,
+  },
 ];
