@@ -19,6 +19,8 @@ const ROUNDING_MS = 10;
 const CHANGE_MS = 30_000;
 /** Nodes treat clocks within a minute as equal, and a report may be old or a little off. */
 const SLACK_MS = 60_000 + 2 * CHANGE_MS;
+/** A leader ignores a report that differs from the last one by less than a second. */
+const IGNORED_MS = 1100;
 /** A clock that is further behind shows a time before 2020, and counts as not set. */
 const UNSET_MS = 10 * 365 * 24 * 3_600_000;
 /** A leader may drop a reply, for example on a link that has just been replaced. */
@@ -31,9 +33,19 @@ const DOUBTED_MS = 12 * 3_600_000;
 /** The error of a clock, as a leader has heard it in its last replies. */
 interface Heard {
   readonly aheadMs: number;
+  /** A reply that is late shows an earlier time. */
+  leastMs: number;
   replies: number;
   /** When it had enough of these replies. */
   knownAtMs: number;
+}
+
+interface Offered {
+  readonly atMs: number;
+  /** The same by the leader's own clock. */
+  readonly madeMs: number;
+  /** The leader's last entry then. */
+  readonly lastIndex: number;
 }
 
 interface Leadership {
@@ -43,8 +55,8 @@ interface Leadership {
   readonly membership: RaftStatus["membership"];
   /** By the name of the peer. */
   readonly heard: Map<NodeId, Heard>;
-  /** When the leader was first asked for records, by their checksum; and its last entry then. */
-  readonly offered: Map<number, { readonly atMs: number; readonly lastIndex: number }>;
+  /** When the leader was first asked for records, by their checksum. */
+  readonly offered: Map<number, Offered>;
   /** The last entry that was checked. */
   index: number;
 }
@@ -59,7 +71,7 @@ export class RecordTimes implements Observer {
 
   attach(stage: Stage): void {
     this.#stage = stage;
-    this.#drift = Math.max(0, ...stage.plan.driftPpm) / 1e6;
+    this.#drift = Math.max(0, ...stage.plan.driftPpm.map(Math.abs)) / 1e6;
     this.#readClocks();
   }
 
@@ -82,7 +94,8 @@ export class RecordTimes implements Observer {
     const offered = this.#leadershipOf(node)?.offered;
     const { bodyCrc } = request.draft;
     const lastIndex = node.raft?.lastIndex ?? 0;
-    if (offered?.has(bodyCrc) === false) offered.set(bodyCrc, { atMs: this.#nowMs, lastIndex });
+    const madeMs = request.draft.timestamp - WALL_AT_START_MS;
+    if (offered?.has(bodyCrc) === false) offered.set(bodyCrc, { atMs: this.#nowMs, madeMs, lastIndex });
   }
 
   frameTaken(node: Computer, from: NodeId, message: RaftMessage | null): void {
@@ -91,8 +104,11 @@ export class RecordTimes implements Observer {
     const aheadMs = message.wallMs - WALL_AT_START_MS - this.#nowMs;
     const known = heard?.get(from);
     if (known === undefined || Math.abs(known.aheadMs - aheadMs) > CHANGE_MS)
-      heard?.set(from, { aheadMs, replies: 1, knownAtMs: Number.POSITIVE_INFINITY });
-    else if (++known.replies === REPLIES_MIN) known.knownAtMs = this.#nowMs;
+      heard?.set(from, { aheadMs, leastMs: aheadMs, replies: 1, knownAtMs: Number.POSITIVE_INFINITY });
+    else {
+      known.leastMs = Math.min(known.leastMs, aheadMs);
+      if (++known.replies === REPLIES_MIN) known.knownAtMs = this.#nowMs;
+    }
   }
 
   frameSent(
@@ -124,7 +140,11 @@ export class RecordTimes implements Observer {
     // A client may repeat records that are in the log already.
     if (offered === undefined || index <= offered.lastIndex) return null;
     const medianMs = this.#medianAt(offered.atMs, node, led);
-    if (medianMs === null || timeMs >= offered.atMs + medianMs - SLACK_MS) return null;
+    if (medianMs === null) return null;
+    const dueMs = offered.atMs * (1 - this.#drift) + medianMs - IGNORED_MS;
+    // A leader keeps the time of its own clock if that is near.
+    const isNear = offered.madeMs > dueMs - SLACK_MS;
+    if (timeMs >= (isNear ? Math.min(dueMs, offered.madeMs) : dueMs)) return null;
     return `${node.name} knows the clocks of its voters: their median is ${Math.round(medianMs)} ms ahead`;
   }
 
@@ -143,7 +163,7 @@ export class RecordTimes implements Observer {
       // The replies may be those of a new instance with the same name.
       if (!node.raft?.peers.some(({ peer, matchIndex }) => peer === voter && matchIndex > 0))
         return null;
-      errors.push(known.aheadMs);
+      errors.push(known.leastMs);
     }
     const set = errors.filter((aheadMs) => aheadMs > -UNSET_MS).sort((a, b) => a - b);
     return set[(set.length - 1) >> 1] ?? null;

@@ -8,8 +8,8 @@ import { places } from "./swarm-mishaps.ts";
 
 type MishapDraft = PlanDraft["mishaps"][number];
 
-const APPOINTER = 167;
-const WRITER = 168;
+const APPOINTER = 126;
+const WRITER = 127;
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -30,7 +30,11 @@ export function withWrongClocks(prng: Prng, plan: Plan, atMs: number): PlanDraft
   const all = places(plan.nodes);
   const wrong = prng.pick([all, all, all, [next], [next], [next], [next], [leader, next], [other]]);
   const byMs = wrong === all && prng.chance(2, 3) ? 365 * DAY_MS : prng.pick(ERRORS_MS);
-  const restarted = prng.pick(wrong === all ? [all, all, []] : [all, [next], [], []]);
+  const restarted = prng.pick(wrong === all ? [all, all, []] : [all, [next], [next], []]);
+  // Without new records, only time can make a leader apply its limit.
+  const isQuiet = wrong === all && restarted === all && prng.chance(2, 3);
+  // A new leader believes the median at once, and the old one doubts it.
+  const successor = wrong === all && restarted !== all ? prng.pick([leader, next]) : next;
   const stepAtMs = atMs + 300;
   const steps = wrong.map((node) => ({ kind: "wall-step", node, atMs: stepAtMs, byMs }) as const);
   const corrections = steps.map((step) => ({ ...step, atMs: stepAtMs + 900, byMs: -byMs }));
@@ -42,17 +46,16 @@ export function withWrongClocks(prng: Prng, plan: Plan, atMs: number): PlanDraft
   const mishaps: MishapDraft[] = [
     ...right.mishaps,
     ...steps,
-    ...(prng.chance(1, 4) ? corrections : []),
+    ...(!isQuiet && prng.chance(1, 3) ? corrections : []),
     ...restarted.map((node) => ({ ...way, ...down, node })),
     { ...slow, ...spell, from: [other], afterMs: prng.pick([REPLY_MS, 3 * REPLY_MS]) },
     { ...slow, ...spell, afterMs: REPLY_MS },
   ];
   const append = { kind: "append", client: WRITER, everyMs: 50 } as const;
-  // Without new records, only time can make a leader apply its limit.
-  const isQuiet = restarted === all && prng.chance(1, 3);
   const later = [
-    { ...append, atMs: stepAtMs + 100, times: 12 },
-    { ...append, atMs: stepAtMs + 2200, times: 2 },
+    { ...append, atMs: stepAtMs + 100, times: 6 },
+    { ...append, client: WRITER + 1, atMs: stepAtMs + 250, times: 6 },
+    { ...append, atMs: stepAtMs + 2800, times: 2 },
   ];
   // Retention by age is only checked if nothing else trims. Large segments have no checkpoint yet.
   const isAged = wrong === all || plan.options.retentionMs !== null;
@@ -67,11 +70,11 @@ export function withWrongClocks(prng: Prng, plan: Plan, atMs: number): PlanDraft
     operations: [
       ...plan.operations.filter(({ kind }) => !isAged || kind !== "trim"),
       { kind: "transfer", client: APPOINTER, atMs: atMs - 200, to: leader },
-      { kind: "transfer", client: APPOINTER, atMs: stepAtMs + 150, to: next },
+      { kind: "transfer", client: APPOINTER, atMs: stepAtMs + 150, to: successor },
       { ...append, atMs, times: 4 },
       ...(isQuiet ? [] : later),
     ],
     mishaps,
-    healAtMs: stepAtMs + (isQuiet ? 3200 : 2400),
+    healAtMs: stepAtMs + 3200,
   };
 }
