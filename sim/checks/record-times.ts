@@ -95,7 +95,8 @@ export class RecordTimes implements Observer {
     const { bodyCrc } = request.draft;
     const lastIndex = node.raft?.lastIndex ?? 0;
     const madeMs = request.draft.timestamp - WALL_AT_START_MS;
-    if (offered?.has(bodyCrc) === false) offered.set(bodyCrc, { atMs: this.#nowMs, madeMs, lastIndex });
+    if (offered?.has(bodyCrc) === false)
+      offered.set(bodyCrc, { atMs: this.#nowMs, madeMs, lastIndex });
   }
 
   frameTaken(node: Computer, from: NodeId, message: RaftMessage | null): void {
@@ -104,7 +105,12 @@ export class RecordTimes implements Observer {
     const aheadMs = message.wallMs - WALL_AT_START_MS - this.#nowMs;
     const known = heard?.get(from);
     if (known === undefined || Math.abs(known.aheadMs - aheadMs) > CHANGE_MS)
-      heard?.set(from, { aheadMs, leastMs: aheadMs, replies: 1, knownAtMs: Number.POSITIVE_INFINITY });
+      heard?.set(from, {
+        aheadMs,
+        leastMs: aheadMs,
+        replies: 1,
+        knownAtMs: Number.POSITIVE_INFINITY,
+      });
     else {
       known.leastMs = Math.min(known.leastMs, aheadMs);
       if (++known.replies === REPLIES_MIN) known.knownAtMs = this.#nowMs;

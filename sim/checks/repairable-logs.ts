@@ -18,7 +18,8 @@ export class RepairableLogs implements Observer {
   #stage: Stage | null = null;
   /** By place: the last membership for which the node's decision was checked. */
   readonly #checked: Membership[] = [];
-  /** Nodes with other damage. */
+  /** Nodes with such damage, and with other damage. */
+  readonly #rotted = new Set<Computer>();
   readonly #mayRefuse = new Set<Computer>();
   #isRotRepairable = false;
   /** What is left of a log may name so few voters that they need every one. */
@@ -33,7 +34,7 @@ export class RepairableLogs implements Observer {
   }
 
   bitsRotted(node: Computer): void {
-    if (!this.#isRotRepairable) this.#mayRefuse.add(node);
+    (this.#isRotRepairable ? this.#rotted : this.#mayRefuse).add(node);
   }
 
   diskTampered(node: Computer): void {
@@ -76,7 +77,8 @@ export class RepairableLogs implements Observer {
     if (how.kind !== "failed" || !how.why.includes("the log is damaged")) return;
     const { raft, disk } = node;
     // A running node may stop for damage that only a start can repair.
-    if (raft !== null || this.#mayRefuse.has(node) || disk.hasLied || !disk.isDamaged) return;
+    if (raft !== null || !this.#rotted.has(node) || this.#mayRefuse.has(node)) return;
+    if (disk.hasLied || !disk.isDamaged) return;
     // The checkpoint with which a trimmed log begins may be behind the damage, and is lost then.
     if (this.#wasSmall || !disk.has(storeFile(1 as LogIndex))) return;
     const { mishaps = [] } = this.#stage?.plan ?? {};

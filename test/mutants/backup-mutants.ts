@@ -120,4 +120,23 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     replace: "Math.max(session.next, skips.entriesBefore + 1)",
     knownSeed: 3,
   },
+  {
+    name: "heartbeat-counts-as-compacted-entries",
+    breaks:
+      "A backup from a follower is always refused as 'mending', because an append without entries counts as having a compacted entry.",
+    properties: ["refusal-true"],
+    file: "src/node/compacted-entries.ts",
+    find: "return message.entries.some(isCompacted);",
+    replace: "return message.entries.every(isCompacted);",
+    knownSeed: 5,
+  },
+  {
+    name: "backup-patience-counts-from-begin",
+    breaks: "A backup ends a minute after its beginning, although its client goes on reading.",
+    properties: ["refusal-true"],
+    file: "src/node/backups.ts",
+    find: "session.deadline = earlier(after(now, this.#patience), session.endsAt);",
+    replace: "session.deadline = earlier(after(now, this.#patience), session.deadline);",
+    knownSeed: 153,
+  },
 ];

@@ -212,4 +212,102 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     find: "return this.#queued.size > 0 || !this.#hasRoomFor(request);",
     replace: "return !this.#hasRoomFor(request);",
   },
+  {
+    name: "clock-doubt-restarts-each-time",
+    breaks: "A leap of all clocks is ignored for ever instead of for an hour.",
+    properties: ["log-time-true"],
+    file: "src/node/clocks.ts",
+    find: "else this.#doubtedSince ??= millisOf(now);",
+    replace: "else this.#doubtedSince = millisOf(now);",
+    knownSeed: 640,
+  },
+  {
+    name: "retention-is-not-held-after-a-start",
+    breaks:
+      "Retention by age deletes young records at once when nodes start with clocks that are far ahead.",
+    properties: ["retention-in-time"],
+    file: "src/node/node.ts",
+    find: "    this.#retaining.begin(this.#now);\n",
+    replace: "",
+    knownSeed: 92,
+  },
+  {
+    name: "age-limit-ignored-only-if-both-doubts",
+    breaks: "Retention by age runs although the clocks are not compared yet or have leapt.",
+    properties: ["retention-in-time"],
+    file: "src/node/retaining.ts",
+    find: "hold !== null || isUnsure ?",
+    replace: "hold !== null && isUnsure ?",
+    knownSeed: 92,
+  },
+  {
+    name: "unsure-leader-stamps-leapt-clock",
+    breaks:
+      "A new leader stamps records with its own clock, months ahead, before any member has reported a clock.",
+    properties: ["clock-outvoted"],
+    file: "src/node/clocks.ts",
+    find: "    if (isUnsure && last > 0 && made - last > LEAP_MS) return least;\n",
+    replace: "",
+    knownSeed: 108,
+  },
+  {
+    name: "held-retention-never-looks-again",
+    breaks:
+      "Retention by age does not resume after a hold unless a segment is sealed or the leader changes.",
+    properties: ["retention-applied", "keeps-running"],
+    file: "src/node/retaining.ts",
+    find: "    if (this.#isHeld) return nextCheck(now, this.#heldMs);\n    if (dueAt === null) return NEVER;",
+    replace:
+      "    if (dueAt === null) return NEVER;\n    if (this.#isHeld) return nextCheck(now, this.#heldMs);",
+    knownSeed: 1484,
+  },
+  {
+    name: "follower-log-time-age-not-updated",
+    breaks:
+      "A follower does not note when log time last advanced, so as a new leader it stamps records in the future.",
+    properties: ["log-time-true"],
+    file: "src/node/replica.ts",
+    find: "if (this.#state.end.timestamp !== timestamp) this.#logTimeSince = this.#now;",
+    replace: "if (this.#state.end.timestamp < timestamp) this.#logTimeSince = this.#now;",
+    knownSeed: 56,
+  },
+  {
+    name: "leader-clock-that-is-behind-is-trusted",
+    breaks:
+      "A leader whose own clock is behind stamps records with its own time instead of the cluster's, so they are deleted too early.",
+    properties: ["log-time-true", "retention-in-time"],
+    file: "src/node/clocks.ts",
+    find: "const right = Math.abs(time - made) < CLOCK_TOLERANCE_MS ? made : time;",
+    replace: "const right = made - time < CLOCK_TOLERANCE_MS ? made : time;",
+    knownSeed: 85,
+  },
+  {
+    name: "hold-counts-from-checkpoint-time",
+    breaks:
+      "After a start, the guard against wrong clocks uses the time of the last checkpoint instead of the newest record.",
+    properties: ["retention-in-time"],
+    file: "src/node/retaining.ts",
+    find: "newest: this.#replica.state.end.timestamp, at: now",
+    replace: "newest: this.#replica.state.committed.timestamp, at: now",
+    knownSeed: 348,
+  },
+  {
+    name: "learner-ends-doubt-of-own-clock",
+    breaks: "A new leader believes its own clock, months ahead, once a learner has answered.",
+    properties: [],
+    file: "src/node/clocks.ts",
+    find: "!isAlone && !this.#hasVoterAnswered;",
+    replace: "!isAlone && this.#others.size + this.#silent.size === 0;",
+    hunt: CLOCKS,
+  },
+  {
+    name: "hold-lasts-an-hour",
+    breaks:
+      "A leader that holds retention by age looks again only after an hour, however short the limit is.",
+    properties: [],
+    file: "src/node/retaining.ts",
+    find: "nextCheck(now, this.#heldMs);",
+    replace: "nextCheck(now, HOLD_MS_MAX);",
+    hunt: { by: "tests", files: ["test/sim/wrong-clocks.test.ts"] },
+  },
 ];

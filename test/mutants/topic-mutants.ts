@@ -597,4 +597,32 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     replace: "this.#refuseTooMany(more, dependsOn)",
     knownSeed: 50,
   },
+  {
+    name: "waiting-fetch-beyond-the-end-is-refused",
+    breaks:
+      "A waiting read at a member that is a little behind fails with offset-out-of-range instead of waiting.",
+    properties: ["refusal-true"],
+    file: "src/node/fetches.ts",
+    find: "} else if (from >= readable.endOffset && fetch.wait)",
+    replace: "} else if (from === readable.endOffset && fetch.wait)",
+    knownSeed: 1,
+  },
+  {
+    name: "hashed-append-answers-partition-zero",
+    breaks: "An append whose partition is chosen by hash is answered with partition 0.",
+    properties: ["partition-owned"],
+    file: "src/node/appends.ts",
+    find: "ordinal = found.ordinal;",
+    replace: "ordinal = topic.partition ?? 0;",
+    knownSeed: 2,
+  },
+  {
+    name: "gap-cut-includes-entry-after-gap",
+    breaks: "A follower that is catching up serves the first entry after a gap in a partition.",
+    properties: ["poll-skip"],
+    file: "src/node/fetches.ts",
+    find: "entries.slice(0, gap);",
+    replace: "entries.slice(0, gap + 1);",
+    knownSeed: 362,
+  },
 ];
