@@ -21,6 +21,10 @@ const TRIMMED_BY = {
   storage: ["asked", "asked", "asked", "asked", "size", "age"],
 } as const;
 
+/** Each segment costs hundreds of events, and thousands if it has topics. */
+const DEFAULT_SEGMENTS = [4096, 5120, 8192];
+const TOPIC_SEGMENTS = [6144, 8192];
+
 /** Plans whose log is trimmed have small segments, so that there is something to remove. */
 export function drawMaintenance(
   prng: Prng,
@@ -31,8 +35,9 @@ export function drawMaintenance(
     TRIMMED_BY[focus === "consensus" || focus === "storage" ? focus : "others"],
   );
   if (why === "nobody") return { options: {}, operations: [] };
-  // Each segment with topics costs thousands of events.
-  const segmentBytesMax = prng.pick(focus === "topics" ? [6144, 8192] : [3072, 4096, 8192]);
+  const segmentBytesMax = prng.pick(
+    focus === null ? [3072, 4096, 8192] : focus === "topics" ? TOPIC_SEGMENTS : DEFAULT_SEGMENTS,
+  );
   const options = { segmentBytesMax, preallocateBytes: prng.pick([0, 512, 4096]) };
   if (why === "size") {
     const retentionBytes = segmentBytesMax * prng.between(1, 6);

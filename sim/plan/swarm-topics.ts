@@ -16,7 +16,7 @@ const RIVAL = 218;
 const CHURNER = 220;
 
 /** A new segment with topics costs as much as thirty appends. */
-const BURST_BYTES_MAX = 5000;
+const BURST_BYTES_MAX = 3500;
 
 /** Only this share of the plans has topics: the logs of the others are as before topics existed. */
 export function drawTopics(
@@ -158,7 +158,7 @@ function drawWriter(
     const everyMs = prng.pick([30, 100, 300]);
     const producer = prng.chance(1, 2);
     const records = prng.pick([1, 1, 3, 10]);
-    const times = Math.min(Math.floor(spanMs / everyMs), prng.between(6, 24));
+    const times = Math.min(Math.floor(spanMs / everyMs), prng.between(5, 16));
     return {
       kind: "topic-append",
       client,
