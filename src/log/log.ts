@@ -149,6 +149,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
   #reserveAfter = RESERVE_AFTER;
   #closing = false;
   #closeBegun = false;
+  #hasDifference = false;
   readonly #reports = new Reports();
 
   constructor(options: LogOptions) {
@@ -600,6 +601,9 @@ export class Log implements Machine<LogEvent, LogOutput> {
 
   #markDifference(differs: Difference): void {
     if (this.#opened === null || this.#state !== "open") return;
+    // Two marks would share one temporary file.
+    if (this.#hasDifference) return;
+    this.#hasDifference = true;
     const { identity } = this.#opened;
     const { store: file } = this.#opened.segments.of(differs.first);
     const what = describeDifference(differs);

@@ -69,7 +69,10 @@ describe("a log", () => {
     const driver = openedLog(SMALL);
     driver.write({ entries: entriesAfter(LOG_START, 1, 20) });
     driver.step({ kind: "differs", first: index(3), last: index(9) });
+    // Another difference is found while the first one is being marked.
+    driver.step({ kind: "differs", first: index(5), last: index(9) });
     driver.run();
+    expect(driver.poisoned).toBeNull();
     const what = "entries 3 to 9 differ from those that the cluster agreed on";
     expect(driver.refused).toMatchObject({ kind: "damaged", damage: { what, index: 3 } });
     for (let image = driver.disk.killImage(), time = 0; time < 2; time++) {

@@ -618,4 +618,12 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     replace: "begin === Number.POSITIVE_INFINITY;",
     knownSeed: 306,
   },
+  {
+    name: "two-differences-are-marked-at-once",
+    breaks: "A log that finds two differences writes one temporary manifest twice, and fails.",
+    ...foundBy(["test/log/digest.test.ts"]),
+    file: "src/log/log.ts",
+    find: "    if (this.#hasDifference) return;\n",
+    replace: "",
+  },
 ];
