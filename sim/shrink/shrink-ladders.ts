@@ -281,6 +281,8 @@ export function withLessSettling(plan: Plan): Row[] {
   if (calmAtMs !== undefined) waits.unshift(rough);
   const { soloSteps, ...clusterOnly } = plan;
   if (soloSteps !== undefined) waits.unshift(clusterOnly);
+  const { recoversIdle, ...probedAtOnce } = plan;
+  if (recoversIdle !== undefined) waits.unshift(probedAtOnce);
   const { hasMachine, ...withoutMachine } = plan;
   if (hasMachine !== undefined) waits.unshift(withoutMachine);
   const { groupsEmptyFirst, ...joiningAtOnce } = plan;
