@@ -283,6 +283,8 @@ export function withLessSettling(plan: Plan): Row[] {
   if (soloSteps !== undefined) waits.unshift(clusterOnly);
   const { recoversIdle, ...probedAtOnce } = plan;
   if (recoversIdle !== undefined) waits.unshift(probedAtOnce);
+  const { hasTrials, ...withoutTrials } = plan;
+  if (hasTrials !== undefined) waits.unshift(withoutTrials);
   const { hasMachine, ...withoutMachine } = plan;
   if (hasMachine !== undefined) waits.unshift(withoutMachine);
   const { groupsEmptyFirst, ...joiningAtOnce } = plan;
