@@ -315,8 +315,11 @@ export class MemberAssignedGroup implements LedGroup {
     if (this.#state !== "beginning" || generation !== this.#number + 1) return;
     // The group is not over while the log has members, even if all have left.
     this.#included = this.#logged;
-    this.#state = "joining";
-    this.#endsAt = after(now, millis(RETRY_MS));
+    // With no members here or in the log there is nothing to repeat. The next one that joins is
+    // the first, and waits for others.
+    const isEmpty = this.#members.size === 0 && this.#logged.size === 0;
+    this.#state = isEmpty ? "stable" : "joining";
+    this.#endsAt = isEmpty ? NEVER : after(now, millis(RETRY_MS));
   }
 
   #answerJoin(member: Member): void {

@@ -373,3 +373,21 @@ test("a group that is empty again is so in the log, and any kind of member can j
   leader.pass(100);
   expect(leader.table.inUse()[0]?.generation).toMatchObject({ number: 3, protocol: null });
 });
+
+test("the first member waits for others, also after an empty generation was refused", () => {
+  const leader = new Leader();
+  leader.isCommitting = false;
+  // An id that was given out keeps the group in memory.
+  new Client(leader, "a").join({ isIdRequired: true });
+  leader.cancel(new Client(leader, "b").join().asked, "g");
+  leader.pass(500);
+  expect(leader.changes.splice(0)).toMatchObject([{ generation: { number: 1, members: [] } }]);
+  leader.step({ kind: "not-begun", group: "g", generation: 1 });
+  leader.isCommitting = true;
+  leader.pass(400);
+  const c = new Client(leader, "c").join();
+  leader.pass(499);
+  expect(c.answer).toBeUndefined();
+  leader.pass(1);
+  expect(c.said).toBe("joined");
+});

@@ -493,4 +493,12 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     replace: "--this.#restarts < 0",
     knownSeed: 10,
   },
+  {
+    name: "empty-group-goes-on-joining",
+    breaks: "After a refused empty generation, the first member waits too briefly for others.",
+    ...MEMBERS,
+    file: "src/groups/member-assigned.ts",
+    find: "this.#members.size === 0 && this.#logged.size === 0;",
+    replace: "false as boolean;",
+  },
 ];
