@@ -1,6 +1,7 @@
 // Checks nodes that report corrupt entries or lost files. Until they have recovered everything,
 // they neither request votes nor become leader, because followers get entries only from their
-// leader.
+// leader. The turn in which a running node finds the damage does not count: Raft learns of it
+// after the events of that turn, as if it had been found a moment later.
 
 import type { MemberId, NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
@@ -14,6 +15,8 @@ export class IncompleteLogs {
   readonly #lacking = new Set<NodeId>();
   /** Nodes that led when they were last checked. */
   readonly #leading = new Set<NodeId>();
+  /** Nodes that were running, with a complete log, at the end of their last turn. */
+  readonly #wereComplete = new Set<NodeId>();
 
   constructor(report: Report) {
     this.#report = report;
@@ -30,19 +33,26 @@ export class IncompleteLogs {
     this.#incomplete.delete(node);
     this.#lacking.delete(node);
     this.#leading.delete(node);
+    this.#wereComplete.delete(node);
   }
 
   afterTurn(node: NodeId, raft: RaftStatus | null): void {
     if (raft?.role !== "leader") this.#leading.delete(node);
     else if (!this.#leading.has(node)) {
       this.#leading.add(node);
-      if (this.#isIncomplete(node)) this.#found(node, `it begins to lead in term ${raft.term}`);
+      if (this.#mustFollow(node)) this.#found(node, `it begins to lead in term ${raft.term}`);
     }
+    if (raft === null || this.#isIncomplete(node)) this.#wereComplete.delete(node);
+    else this.#wereComplete.add(node);
   }
 
   sent(node: NodeId, to: NodeId | MemberId, message: RaftMessage): void {
-    if (message.kind !== "vote-request" || !this.#isIncomplete(node)) return;
+    if (message.kind !== "vote-request" || !this.#mustFollow(node)) return;
     this.#found(node, `it asks ${to} for its vote in term ${message.term}`);
+  }
+
+  #mustFollow(node: NodeId): boolean {
+    return this.#isIncomplete(node) && !this.#wereComplete.has(node);
   }
 
   #isIncomplete(node: NodeId): boolean {
