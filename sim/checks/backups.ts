@@ -46,7 +46,8 @@ export function checkBackups(calls: readonly Call[], context: BackupContext): Fi
     if (call.outcome !== "ok" || facts?.kind !== "backup") continue;
     const what = brokenCopy(facts, context.committed) ?? missing(call, facts, calls);
     if (what !== null) return found(call, what);
-    if (facts.skippedTo === undefined) restore(facts, context);
+    const lacking = facts.skippedTo === undefined ? restore(facts, context) : null;
+    if (lacking !== null) return found(call, lacking);
   }
   return null;
 }
@@ -83,15 +84,24 @@ function missing(call: Call, { endOffset }: BackupFacts, calls: readonly Call[])
   return null;
 }
 
-/** The state in the backup must be the one that the entries produce. */
-function restore({ node, base, heads, cut }: BackupFacts, context: BackupContext): void {
+/**
+ * The state in the backup must be the one that the entries produce. Returns which records that
+ * state offers although they are before the base; null if there are none.
+ */
+function restore({ node, base, heads, cut }: BackupFacts, context: BackupContext): string | null {
   const { producersMax } = context;
   const state =
     base === null ? State.empty(producersMax) : State.restore(producersMax, base.at, base.state);
-  if (state === null) return;
+  if (state === null) return null;
   for (const head of heads) state.append(head);
   state.commit(cut.index, () => undefined);
   context.applied(node, cut.index, state.encodeCommitted());
+  const { index, endOffset } = base?.at ?? LOG_START;
+  if (state.startOffset < endOffset)
+    return `it keeps the records from offset ${state.startOffset}, and has those from ${endOffset}`;
+  const { keptFrom } = state.topics;
+  if (keptFrom === null || keptFrom > index) return null;
+  return `it keeps records of topics from entry ${keptFrom}, and begins after entry ${index}`;
 }
 
 function pointOf(committed: readonly EntryHead[], index: LogIndex): LogPoint | null {

@@ -22,12 +22,12 @@ import {
   type Micros,
   millis,
   NEVER,
-  type Offset,
   type RequestId,
   type Term,
 } from "../base/ids.ts";
 import { checkpointFile } from "../log/file-names.ts";
 import type { LogBase, LogRead } from "../log/protocol.ts";
+import { mayDrop, NO_TOPICS, type Trimmed } from "../log/trimmed.ts";
 import type { OutputDraft } from "./output.ts";
 import type { Replica } from "./replica.ts";
 
@@ -43,6 +43,7 @@ export const DISK_FULL =
   "the member's disk is full, and had no room for the files that the backup needs";
 export const LOG_REPLACED = "the member fell behind, and its log was replaced by a snapshot";
 export const ENTRY_REPAIRED = "a corrupt entry was repaired, and its copy may lack records";
+const TRIMMED_AHEAD = "the log was trimmed by an entry that the backup does not include";
 
 type ReadBackup = Extract<ClientRequest, { kind: "read-backup" }>;
 
@@ -66,7 +67,8 @@ export type BackupSource = Pick<
 interface Session {
   readonly id: RequestId;
   readonly cut: LogPoint;
-  readonly startOffset: Offset;
+  /** What is trimmed at `cut`. The backup needs all other records. */
+  readonly trimmed: Trimmed;
   readonly endsAt: Instant;
   /**
    * The checkpoint at the start of the log; null until the log has named it, and if the log begins
@@ -124,10 +126,14 @@ export class Backups {
       return;
     }
     const { committed: cut, startOffset } = this.#replica.state;
+    const trimmed = {
+      offset: startOffset,
+      keptFrom: this.#replica.state.topics.keptFrom ?? NO_TOPICS,
+    };
     const next = (this.#replica.startsAfter + 1) as LogIndex;
     const endsAt = after(now, BACKUP_TIME_MAX);
     const place = { base: null, position: 0, crc: 0, next, asked: id };
-    const session: Session = { id, cut, startOffset, endsAt, ...place, deadline: NEVER };
+    const session: Session = { id, cut, trimmed, endsAt, ...place, deadline: NEVER };
     this.#session = session;
     this.#touch(now, session);
     this.#pin(next);
@@ -215,7 +221,14 @@ export class Backups {
   // ---- the backup under way ----
 
   #answerBegun(now: Instant, session: Session, base: BackupBase | null): void {
-    const { id, cut, startOffset } = session;
+    const { id, cut, trimmed } = session;
+    // A snapshot, or a trim that was announced to a full disk, can be ahead of the committed
+    // entries. The backup would lack records that its own state still offers.
+    if (base !== null && !mayDrop(trimmed, base.at)) {
+      this.#end({ code: "not-serving", state: "mending" }, TRIMMED_AHEAD);
+      return;
+    }
+    const startOffset = trimmed.offset;
     const { self, raft, hasMachine } = this.#replica;
     session.base = base;
     session.asked = null;

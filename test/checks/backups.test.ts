@@ -9,13 +9,13 @@ import { type EntryHead, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { FaultCode } from "../../src/base/faults.ts";
 import type { LogIndex, Offset } from "../../src/base/ids.ts";
 import { State } from "../../src/state/state.ts";
-import { appendedAt, asked, fencedWith, headsOf, NODE } from "./entries.ts";
+import { appendedAt, asked, headsOf, NODE } from "./entries.ts";
 
-/** Offsets 0 and 1, then 2, then 3; a fence in between. */
+/** Offsets 0 and 1, then 2, then 3; a trim in between. */
 const LOG = headsOf(
   { time: 100, count: 2 },
   { time: 150, count: 1 },
-  { time: 160, control: fencedWith("mine") },
+  { time: 160, control: { kind: "trim", startOffset: 3 as Offset } },
   { time: 170, count: 1 },
 );
 
@@ -108,6 +108,10 @@ describe("the checker of backups", () => {
         base: { at: { ...pointAt(1), term: 4 as never }, state: stateAt(1).encodeCommitted() },
       }),
       "its base is at 1@4",
+    ],
+    "that ends before the trim of its base": [
+      backup(1, 2),
+      "it keeps the records from offset 0, and has those from 2",
     ],
     "whose files cannot be read": [backup(0, 2, { damage: "rot" }), "cannot be read: rot"],
     "that ends before what was acknowledged": [

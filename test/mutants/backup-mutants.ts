@@ -139,4 +139,13 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     replace: "session.deadline = earlier(after(now, this.#patience), session.deadline);",
     knownSeed: 153,
   },
+  {
+    name: "backup-behind-its-snapshot",
+    breaks: "A backup lacks records because a trim after its end has caused a snapshot.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/node/backups.test.ts"] },
+    file: "src/node/backups.ts",
+    find: "base !== null && !mayDrop(trimmed, base.at)",
+    replace: "base !== null && !mayDrop(trimmed, base.at) && cut.index < 0",
+  },
 ];

@@ -30,6 +30,7 @@ function pointAt(index: number): LogPoint {
 }
 
 let room: BackupSource["room"];
+let trimmed: { startOffset: number; topics: { keptFrom: number | null } };
 let log: Asked;
 let output: OutputDraft;
 let backups: Backups;
@@ -37,10 +38,13 @@ let asked = 100;
 
 beforeEach(() => {
   room = "plenty";
+  trimmed = { startOffset: base.at.endOffset, topics: { keptFrom: null } };
   log = new Asked();
   output = new OutputDraft();
   const source = {
-    state: { committed: pointAt(10), startOffset: 2 as Offset },
+    get state() {
+      return { committed: pointAt(10), ...trimmed };
+    },
     startsAfter: 4 as LogIndex,
     get room() {
       return room;
@@ -79,8 +83,22 @@ function faults(): unknown[] {
 test("a backup ends at the last committed entry, begins with the log's base, and reports both", () => {
   begun();
   expect(log.pins).toEqual([5]);
-  const place = { base, cut: pointAt(10), startOffset: 2, term: 9, bytes: 5100 };
+  const place = { base, cut: pointAt(10), startOffset: base.at.endOffset, term: 9, bytes: 5100 };
   expect(answers()).toMatchObject([{ kind: "backup-begun", requestId: ID, backup: place }]);
+});
+
+test.each<[string, number, number | null]>([
+  ["the default topic", base.at.endOffset - 1, null],
+  ["another topic", base.at.endOffset, 4],
+])("no backup begins if the log lacks records of %s that are kept", (_, startOffset, keptFrom) => {
+  trimmed = { startOffset, topics: { keptFrom } };
+  begun();
+  expect(faults()).toEqual([{ code: "not-serving", state: "mending" }]);
+  expect(log.pins).toEqual([5, null]);
+  // The trim is committed here, too.
+  trimmed = { startOffset: base.at.endOffset, topics: { keptFrom: 5 } };
+  begun();
+  expect(answers()).toMatchObject([{ kind: "backup-begun" }]);
 });
 
 test("the state is read in parts, then entries up to the end, then it is over and unpinned", () => {
