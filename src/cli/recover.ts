@@ -313,11 +313,14 @@ const FIRST_ONLY = [
 ];
 
 /** Records before the first checkpoint that are missing and were not trimmed. */
-function describeMissing({ begin, startOffset }: SurveyedLog): string[] {
+function describeMissing({ begin, startOffset, keptFrom }: SurveyedLog): string[] {
   if (begin === null) return [];
-  return [
-    `${describeRecords({ startOffset, endOffset: begin.at.endOffset })}, in files that are missing`,
-  ];
+  const { index, endOffset } = begin.at;
+  const lost = endOffset > startOffset ? [describeRecords({ startOffset, endOffset })] : [];
+  if (keptFrom !== null && keptFrom <= index) {
+    lost.push(`records of topics in entries ${keptFrom} to ${index}`);
+  }
+  return lost.map((what) => `${what}, in files that are missing`);
 }
 
 function describeEntry({ index, kind, offset, count }: EntryHead): string {

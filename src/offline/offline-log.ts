@@ -22,7 +22,7 @@ import type {
 } from "../log/protocol.ts";
 import { describeRefusal } from "../node/node-status.ts";
 import type { Disk } from "../ports/disk.ts";
-import { startOffsetIn } from "../state/checkpoint.ts";
+import { keptFromIn, startOffsetIn } from "../state/checkpoint.ts";
 
 const MIB = 1024 * 1024;
 
@@ -34,7 +34,7 @@ export function offlineOptions(identity: Identity): LogOptions {
   const segmentBytesMax = 64 * MIB;
   const indexEntriesMax = segmentBytesMax / 1024;
   const sizes = { segmentBytesMax, indexEntriesMax, preallocateBytes: MIB, cacheBytesMax: MIB };
-  return { identity, ...sizes, startOffsetIn };
+  return { identity, ...sizes, startOffsetIn, keptFromIn };
 }
 
 /** What is wrong with the directory or its disk, as text for people. */

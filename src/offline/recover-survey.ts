@@ -47,6 +47,8 @@ export interface SurveyedLog extends Survey {
   readonly log: OfflineLog;
   /** If files are missing: the first checkpoint after them, with which the log can begin. */
   readonly begin: Checkpoint | null;
+  /** The first entry that topics need; null if the log has never had a topic. */
+  readonly keptFrom: LogIndex | null;
   readonly opened: LogOpened;
   readonly close: () => Promise<void>;
 }
@@ -107,6 +109,7 @@ async function surveyAs(
     return {
       ...found,
       startOffset,
+      keptFrom: state.topics.keptFrom,
       corruptEntries,
       missing,
       begin: missing === null ? null : await checkpointFrom(directory, base.index),
