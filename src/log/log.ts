@@ -67,7 +67,7 @@ import type { Segment } from "./segment.ts";
 import { sealIndex } from "./segment-files.ts";
 import { Segments } from "./segments.ts";
 import type { TermRuns } from "./term-runs.ts";
-import { knownTrim, NO_TOPICS } from "./trimmed.ts";
+import { knownTrim, NO_TOPICS, notedIn, type Trimmed } from "./trimmed.ts";
 import { Writer } from "./writer.ts";
 
 /** Interval between attempts on a full disk. */
@@ -329,6 +329,11 @@ export class Log implements Machine<LogEvent, LogOutput> {
   /** Whether files at the log's start are lost, and peers must refill them. */
   get lacksStart(): boolean {
     return this.#opened?.refill.isPending ?? false;
+  }
+
+  /** The trims that were recorded in the hard state while the disk was full, committed or not. */
+  get notedTrim(): Trimmed {
+    return notedIn(this.#opened?.hardState.current ?? {});
   }
 
   /** The entries to request from a peer next; null if none are needed. */

@@ -49,6 +49,11 @@ export function advanced(newest: Trimmed, { offset, keptFrom }: Trimmed): Trimme
   };
 }
 
+/** What is trimmed according to either. Here NO_TOPICS means that it says nothing of topics. */
+export function further(one: Trimmed, other: Trimmed): Trimmed {
+  return one.keptFrom === NO_TOPICS ? advanced(other, one) : advanced(one, other);
+}
+
 /** What is trimmed according to both. */
 export function lesser(one: Trimmed, other: Trimmed): Trimmed {
   return {
@@ -81,8 +86,17 @@ export function trimmedIn(options: TrimReaders, state: FrozenBytes | null): Trim
 export function knownTrim(
   options: TrimReaders,
   newest: FrozenBytes | null,
-  slot: Pick<HardStateSlot, "trimOffset" | "keptFrom">,
+  slot: TrimNote,
 ): Trimmed {
-  const { trimOffset: offset = UNTRIMMED.offset, keptFrom = NO_TOPICS } = slot;
-  return advanced(trimmedIn(options, newest), { offset, keptFrom });
+  return advanced(trimmedIn(options, newest), notedIn(slot));
+}
+
+type TrimNote = Pick<HardStateSlot, "trimOffset" | "keptFrom">;
+
+/** The trims that the hard state records. */
+export function notedIn({
+  trimOffset = UNTRIMMED.offset,
+  keptFrom = NO_TOPICS,
+}: TrimNote): Trimmed {
+  return { offset: trimOffset, keptFrom };
 }

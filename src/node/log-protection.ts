@@ -149,8 +149,7 @@ export class LogProtection {
    */
   entriesReceived(now: Instant, from: MemberId, message: RefillMessage): void {
     this.#refilling?.received(now, from, message);
-    const begins = message.kind === "entries-reply" ? message.begins : null;
-    if (begins !== null) this.#lostTrims?.received(from, begins);
+    this.#lostTrims?.received(from, message);
   }
 
   committed(head: EntryHead): void {

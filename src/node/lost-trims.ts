@@ -4,8 +4,11 @@
 //
 // They are not fetched again: no member may have them, and they would fill the same disk. Instead
 // the member tells the leader where its log begins, and the leader trims all records before that.
-// This removes nothing but what a trim or the deletion of a topic has asked for, and that request
-// ended with an unknown outcome. A member that has lost files says nothing (refilling.ts).
+//
+// This must remove nothing but what a trim or the deletion of a topic has asked for. A log that
+// begins late is no proof of that: it may come from a snapshot or a backup of a node of an older
+// release, which did not notice lost files. So a member reports only a start that trims which it
+// was told of explain. A member that is alone needs no such proof, because no other copy exists.
 
 import { controlDraft } from "../base/control.ts";
 import type { Control, LogPoint } from "../base/entry.ts";
@@ -21,13 +24,16 @@ import {
   type PartitionId,
   type WallMs,
 } from "../base/ids.ts";
-import { mayDrop, NO_TOPICS } from "../log/trimmed.ts";
+import { advanced, mayDrop, NO_TOPICS } from "../log/trimmed.ts";
 import type { Links } from "./links.ts";
 import type { OutputDraft } from "./output.ts";
-import { encodeRefill } from "./refill-wire.ts";
+import { encodeRefill, type RefillMessage } from "./refill-wire.ts";
 import type { Replica } from "./replica.ts";
 
-type Here = Pick<Replica, "lacksStart" | "start" | "self" | "raft" | "state" | "read" | "propose">;
+type Here = Pick<
+  Replica,
+  "lacksStart" | "start" | "announced" | "self" | "raft" | "state" | "read" | "propose"
+>;
 type Ways = Pick<Links, "givesEntries" | "routeTo" | "send">;
 
 /** The log of `member` begins after `start`. */
@@ -61,7 +67,13 @@ export class LostTrims {
   }
 
   /** A member says where its log begins. It says so again until the trims are committed. */
-  received(member: MemberId, start: LogPoint): void {
+  received(member: MemberId, message: RefillMessage): void {
+    if (message.kind !== "entries-reply" || message.begins === null) return;
+    // An answer to a request names a later start than was asked for, and does not say why.
+    if (message.after === message.begins.index) this.#note(member, message.begins);
+  }
+
+  #note(member: MemberId, start: LogPoint): void {
     const { raft, state } = this.#replica;
     if (raft?.role !== "leader" || this.#isReading) return;
     if (!state.membership.members.some(({ id }) => id === member)) return;
@@ -73,8 +85,8 @@ export class LostTrims {
 
   advance(now: Instant): void {
     if (!this.#hasRemovedKept()) this.#next = NEVER;
-    else if (this.#next === NEVER) this.#next = after(now, this.#patience);
-    else if (now >= this.#next) {
+    else if (this.#next === NEVER && !this.#leadsAlone) this.#next = after(now, this.#patience);
+    else if (this.#next === NEVER || now >= this.#next) {
       this.#next = after(now, this.#patience);
       this.#report();
     }
@@ -87,19 +99,32 @@ export class LostTrims {
   #hasRemovedKept(): boolean {
     const { start, lacksStart, state } = this.#replica;
     if (start.index === NO_INDEX || lacksStart) return false;
-    const keptFrom = state.topics.keptFrom ?? NO_TOPICS;
-    return !mayDrop({ offset: state.startOffset, keptFrom }, start);
+    const committed = { offset: state.startOffset, keptFrom: state.topics.keptFrom ?? NO_TOPICS };
+    if (mayDrop(committed, start)) return false;
+    return this.#leadsAlone || mayDrop(advanced(committed, this.#replica.announced), start);
   }
 
-  /** It answers a request for the first entries. Leaders of older releases ignore that. */
+  /** As after `cairn recover`. It does not wait, because other members may join soon. */
+  get #leadsAlone(): boolean {
+    const { raft, state } = this.#replica;
+    const memberships = [state.membership, state.committedMembership];
+    return raft?.role === "leader" && memberships.every(({ members }) => members.length === 1);
+  }
+
+  /** It has the form of an answer that nobody has asked for, which older releases ignore. */
   #report(): void {
     const { raft, self, start } = this.#replica;
     const leader = raft?.leader ?? null;
     if (leader === null) return;
-    if (leader === self) this.received(leader, start);
+    if (leader === self) this.#note(leader, start);
     else if (this.#links.givesEntries(leader)) {
       const route = this.#links.routeTo(leader, "control");
-      const reply = { kind: "entries-reply", after: NO_INDEX, entries: [], begins: start } as const;
+      const reply = {
+        kind: "entries-reply",
+        after: start.index,
+        entries: [],
+        begins: start,
+      } as const;
       if (route !== null) this.#links.send(route.link, encodeRefill(route.route, reply));
     }
   }
@@ -137,7 +162,9 @@ export class LostTrims {
     const from = { kind: "partition-time", partition: id, at: 0 as WallMs, since } as const;
     this.#replica.read(now, { from, lastIndex, bytesMax: 1 }, (read, then) => {
       const isNeeded = this.#replica.state.topics.needsEntriesUpTo(id, start.index);
-      if (read.kind === "entries" && isNeeded) {
+      // If this log begins even later, the read has skipped records that nobody has reported.
+      const isComplete = this.#replica.start.index <= start.index;
+      if (read.kind === "entries" && isNeeded && isComplete) {
         const [first] = read.entries;
         const startOffset: Offset = first?.partition?.offset ?? endOffset;
         const keptFrom = first?.index ?? ((lastIndex + 1) as LogIndex);

@@ -50,6 +50,7 @@ import type {
   WantedEntries,
 } from "../log/protocol.ts";
 import type { Retained, RetentionLimits } from "../log/retention.ts";
+import { further, NO_TOPICS, type Trimmed, UNTRIMMED } from "../log/trimmed.ts";
 import { DISK_PATIENCE_TIMEOUTS } from "../raft/disk-health.ts";
 import type { AppendRequest } from "../raft/follower.ts";
 import type {
@@ -210,6 +211,7 @@ export class Replica {
   #notifiedFrom = NO_INDEX;
   /** The term whose leader has told the log of trims that may not be committed; or null. */
   #announcedIn: Term | null = null;
+  #announced = UNTRIMMED;
   /** When log time last changed; after a start, when the log was opened. */
   #logTimeSince = 0 as Instant;
   /** The last entry that a leader has reported as committed since the start. */
@@ -326,6 +328,11 @@ export class Replica {
   /** The point before the log's first entry. */
   get start(): LogPoint {
     return this.#log.start;
+  }
+
+  /** The furthest trims that this node was told of while its disk was full. Some may be lost. */
+  get announced(): Trimmed {
+    return further(this.#announced, this.#log.notedTrim);
   }
 
   /** Whether files at the start of the log are lost. */
@@ -579,6 +586,7 @@ export class Replica {
     const { startOffset: before, keptFrom } = message;
     const kept = keptFrom === undefined ? {} : { keptFrom };
     this.#announcedIn = message.term;
+    this.#announced = further(this.#announced, { offset: before, keptFrom: keptFrom ?? NO_TOPICS });
     this.#log.step(this.#now, { kind: "trim", before, ...kept });
   }
 
