@@ -460,9 +460,11 @@ export class Maintenance {
    * until now, because a trim can overtake the creation of the next one.
    */
   *#dropTrimmed(): Flow<void> {
-    const { segments, space } = this.#parts;
+    const { segments, space, corruptEntries } = this.#parts;
     while (this.#installing === 0 && segments.count > 1 && this.#hasBase) {
       if (segments.first.lastIndex > this.#start.index) break;
+      // A search that was under way may have found corrupt entries since the start has moved.
+      corruptEntries.forget((index) => index <= segments.first.lastIndex);
       yield* dropFiles(segments.shift());
       space.retry();
     }

@@ -162,6 +162,20 @@ describe("a log with corrupt bodies", () => {
     expect(corruptIn(reopened(driver.disk.killImage(), RECOVERING))).toEqual([23]);
   });
 
+  test("forgets a corrupt entry that it finds while a trim removes the segment", () => {
+    const sealed = written(false, 39);
+    for (const index of [5, 15, 23]) {
+      for (let ahead = 0; ahead < 16; ahead++) {
+        const driver = reopened(sealed.image, { ...RECOVERING, mayRepairOnline: () => true });
+        driver.disk.rot(rotten(driver.disk.killImage(), index));
+        driver.askRead({ kind: "index", index: index as LogIndex });
+        for (let done = 0; done < ahead; done++) driver.perform();
+        driver.trim(driver.log.status().end.endOffset).run();
+        expect(corruptIn(driver), `entry ${index}, after ${ahead} operations`).toEqual([]);
+      }
+    }
+  });
+
   test("is scrubbed, and rebuilds its indexes, in spite of its corrupt entries", () => {
     const sealed = written(false, 39);
     const driver = reopened(rotten(sealed.image, 5), RECOVERING);

@@ -176,4 +176,13 @@ export const CORRUPT_ENTRY_MUTANTS: readonly Mutant[] = [
     replace: "if (digest !== claim.digest && asker === null) this.#disputes.begin",
     knownSeed: 361,
   },
+  {
+    name: "corrupt-entry-outlives-its-segment",
+    breaks: "A corrupt entry that is found during a trim stays listed after its segment is gone.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/log/corrupt-entries.test.ts"] },
+    file: "src/log/maintenance.ts",
+    find: "corruptEntries.forget((index) => index <= segments.first.lastIndex);",
+    replace: "corruptEntries.forget(() => false);",
+  },
 ];
