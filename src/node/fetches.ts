@@ -134,7 +134,7 @@ export class Fetches {
       // `advanced` has passed over this fetch, and may not be called again.
       this.#read(now, fetch, readable);
     } else if (this.#lacksFirst(fetch, readable, entries)) {
-      this.#refuse(fetch.requestId, this.#whyNothing(fetch.from, readable));
+      this.#refuse(fetch.requestId, this.#whyNothing(beginOf(fetch.from, readable), readable));
     } else if (entries.length > 0) {
       const { requestId } = fetch;
       const start = "id" in readable ? { startOffset } : {};
@@ -154,14 +154,16 @@ export class Fetches {
 
   /**
    * Whether records from the start of a fetch on are gone: they were trimmed while the fetch
-   * waited, or this node lacks them. Gaps that compaction leaves do not count.
+   * waited, or this node lacks them. Gaps that compaction leaves count only while this node may
+   * lack records, because it cannot tell the two apart.
    */
   #lacksFirst(
-    { from, notBefore }: Fetch,
+    fetch: Fetch,
     readable: Readable | ReadablePartition,
     [first]: readonly Entry[],
   ): boolean {
-    if (notBefore !== undefined || !("id" in readable) || readable.isCompacted) return false;
+    if (fetch.notBefore !== undefined || !("id" in readable)) return false;
+    const from = beginOf(fetch.from, readable);
     const isGone = from < readable.startOffset || this.#mayLack(readable);
     if (first === undefined) return from < readable.endOffset && isGone;
     return isGone && first.partition !== undefined && first.partition.offset > from;

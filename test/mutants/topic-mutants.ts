@@ -625,4 +625,13 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     replace: "entries.slice(0, gap + 1);",
     knownSeed: 362,
   },
+  {
+    name: "removed-records-pass-for-compacted",
+    breaks: "A full member skips records of a compacted topic whose trim it has not committed.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/node/fetches.test.ts"] },
+    file: "src/node/fetches.ts",
+    find: "const from = beginOf(fetch.from, readable);",
+    replace: "const { from } = fetch;\n    if (readable.isCompacted) return false;",
+  },
 ];

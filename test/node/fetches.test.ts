@@ -284,3 +284,16 @@ test("a fetch that a trim overtakes learns only the committed end", () => {
   overtaken();
   expect(answers()).toMatchObject([{ fault: { startOffset: 6, endOffset: 9 } }]);
 });
+
+test.each<[string, number, number, object]>([
+  ["is skipped", 21, 0, { kind: "fetched" }],
+  ["is refused if the log lacks kept entries", 20, 2, { fault: { state: "mending" } }],
+  ["before the start is refused then, too", 20, 0, { fault: { state: "mending" } }],
+])("a gap in a compacted topic %s", (_, keptFrom, from, answer) => {
+  const keys = { id: 3, keptFrom, commitIndex: 100, startOffset: 2, endOffset: 9 };
+  topics.set("keys", { ...keys, isCompacted: true } as unknown as ReadablePartition);
+  const topic = { name: "keys", partition: 0 };
+  fetches.request(NOW, { requestId, from: from as Offset, bytesMax: 1000, wait: false, topic });
+  log.giveRead(found({ ...entry(0, 0, 45), partition: { id: 3, offset: 6, count: 3 } } as Entry));
+  expect(answers()).toMatchObject([answer]);
+});
