@@ -46,6 +46,8 @@ export interface Fetched {
   readonly last: number;
   readonly tombstoneMs: number;
   readonly compactAfterMs: number;
+  /** The entry that ended compaction. Later records stay, and replace nothing. */
+  readonly until?: number;
 }
 
 /** The records of a partition, by offset. */
@@ -118,7 +120,7 @@ export class CompactedTopics {
     fetched: Fetched,
     entries: readonly Entry[],
   ): Pick<Finding, "property" | "facts"> | null {
-    const { node, from, last, tombstoneMs, goneBefore } = fetched;
+    const { node, from, last, tombstoneMs, goneBefore, until = Number.POSITIVE_INFINITY } = fetched;
     // The last entry that may have replaced this record.
     const lastFor = (placed: Placed | null) =>
       this.#isAhead(node, placed, last) ? this.#committed.lastIndex : last;
@@ -147,7 +149,9 @@ export class CompactedTopics {
         const first = `offset ${offset} of ${describePartition(partition)} is younger than ${fetched.compactAfterMs} ms`;
         return { property: "compaction-keeps", facts: [first, "an answer does not have it"] };
       }
-      if (this.#mayMiss(byKey, placed, lastFor(placed), tombstoneMs)) continue;
+      const isEarlier = placed !== null && placed.batch.index < until;
+      const known = Math.min(lastFor(placed), until);
+      if (isEarlier && this.#mayMiss(byKey, placed, known, tombstoneMs)) continue;
       const first = `nothing replaces offset ${offset} of ${describePartition(partition)}`;
       const facts = [first, `an answer from offset ${from} to ${end} does not have it`] as const;
       return { property: "compaction-keeps", facts };

@@ -218,8 +218,10 @@ export class TopicAnswers {
       return;
     }
     const began = first?.offset ?? 0;
-    const settings = this.#model.topicAt(topic.name, last)?.settings;
-    if (settings !== undefined && settings.cleanup !== "delete") {
+    // The gaps stay when a topic is no longer compacted.
+    const compaction = this.#model.compactionOf(partition, last);
+    if (compaction !== null) {
+      const { settings, until } = compaction;
       const { tombstoneMs } = settings;
       const compactAfterMs = this.#model.topicAt(topic.name, own)?.settings.compactAfterMs ?? 0;
       const start = startOffset ?? 0;
@@ -227,7 +229,9 @@ export class TopicAnswers {
       const isDeleted = this.#placeAt(topic, this.#committed.lastIndex) !== partition;
       const goneBefore = isDeleted ? endOffset : this.#trimmedBefore(partition);
       const range = { from: begin, startOffset: start, endOffset, goneBefore };
-      const fetched = { node, ...range, last, tombstoneMs, compactAfterMs };
+      const isOver = this.#model.topicAt(topic.name, last)?.settings.cleanup === "delete";
+      const ages = { tombstoneMs, compactAfterMs: isOver ? 0 : compactAfterMs };
+      const fetched = { node, ...range, last, ...ages, until };
       const found = this.#compacted.faultOf(partition, fetched, entries);
       if (found !== null) this.#found(found.property, node, ...found.facts);
       return;

@@ -72,6 +72,25 @@ export class TopicModel {
     return topic?.name === name ? topic : null;
   }
 
+  /**
+   * If the topic of a partition was compacted up to entry `index`, or earlier: its last settings as
+   * such, and the entry that ended compaction for good. Otherwise null.
+   */
+  compactionOf(
+    partition: PartitionModel,
+    index: number,
+  ): { readonly settings: TopicSettings; readonly until: number } | null {
+    this.#follow();
+    const versions = this.#topics.get(partition.topic.toLowerCase()) ?? [];
+    const isCompacted = ({ value }: Since<TopicVersion | null>) =>
+      value?.partitions[partition.ordinal] === partition && value.settings.cleanup !== "delete";
+    const { settings } = versions.findLast((v) => v.index <= index && isCompacted(v))?.value ?? {};
+    if (settings === undefined) return null;
+    const next = versions[versions.findLastIndex(isCompacted) + 1];
+    const isPlain = next !== undefined && next.value !== null;
+    return { settings, until: isPlain ? next.index : Number.POSITIVE_INFINITY };
+  }
+
   /** All topics after entry `index`, by name. */
   topicsAt(index: number): TopicVersion[] {
     this.#follow();

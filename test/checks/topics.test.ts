@@ -179,6 +179,40 @@ test("A reader may wait on a node that got the last records already compacted", 
   expect(whyAnswered(false, 2, 3)).toMatch(/ends at offset 1/);
 });
 
+test("A topic that is no longer compacted keeps its gaps, and gets no new ones", () => {
+  const [topic, requestId] = [{ name: "a", partition: 0 }, 1 as RequestId];
+  const drafts = [0, 1, 2].map((nth) => {
+    return draftOf([{ key: Uint8Array.of(1), value: Uint8Array.of(nth) }], 0 as WallMs);
+  });
+  const batches = drafts.map(({ bodyCrc }, offset) => ({ ...records(1, offset), bodyCrc }));
+  const judged = (cleanup: "compact" | "delete", first: number) => {
+    const { answers, findings } = modelOf(
+      change({
+        kind: "create",
+        name: "a",
+        partitions: 1,
+        settings: { ...TOPIC_SETTINGS, cleanup },
+      }),
+      ...batches.slice(0, 2),
+      change({ kind: "configure", name: "a", partitions: null, settings: { cleanup: "delete" } }),
+      ...batches.slice(2),
+    );
+    for (const draft of drafts) {
+      answers.asked({ kind: "append", requestId, topic, draft, expectedEndOffset: null });
+    }
+    const entries = drafts.map(({ bytes, codec }, at) => ({ ...batches[at], frame: bytes, codec }));
+    const range = { startOffset: 0, endOffset: 3 };
+    const answer = { kind: "fetched", requestId, entries: entries.slice(first), ...range };
+    const request = { kind: "fetch", requestId, topic, from: 0, bytesMax: 1, wait: false };
+    const asked = { request, own: 5, taken: 5, all: 5 };
+    answers.answered(NODE, asked as never, answer as never, 5 as LogIndex);
+    return properties(findings);
+  };
+  expect(judged("compact", 1)).toEqual([]);
+  expect(judged("compact", 2)).toEqual(["compaction-keeps"]);
+  expect(judged("delete", 1)).toEqual(["poll-skip"]);
+});
+
 test("An append is at its offset, in its partition, and only once", () => {
   const { model } = modelOf(create("a", 2), records(1, 0), records(2, 0));
   const check = (partition: number, offset: number, index: number, second: number) => {
