@@ -240,6 +240,13 @@ export class Mishaps {
     if (this.#computers.some(({ isDisputed }) => isDisputed)) this.disputed();
   }
 
+  #fill({ node, roomBytes, freedAfterMs }: Extract<PlannedMishap, { kind: "disk-filled" }>): void {
+    const { disk } = this.find(node);
+    disk.fill(roomBytes, this.#leastDiskBytes);
+    if (freedAfterMs === undefined) return;
+    this.#timeline.after(freedAfterMs * 1000, () => disk.free());
+  }
+
   /** After healing, an operator corrects a wrong address whose conflict would last for ever. */
   disputed(): void {
     if (!this.#isHealed) return;
@@ -338,7 +345,7 @@ export class Mishaps {
         this.#forge(mishap);
         return;
       case "disk-filled":
-        this.find(mishap.node).disk.fill(mishap.roomBytes, this.#leastDiskBytes);
+        this.#fill(mishap);
         return;
       case "lose-file":
       case "shorten-retention":

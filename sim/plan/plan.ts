@@ -351,10 +351,11 @@ const mishap = z.discriminatedUnion("kind", [
   }),
   /**
    * Other programs fill the node's disk up to `roomBytes`, and do not free it again. After healing
-   * an operator trims the log.
+   * an operator trims the log. With `freedAfterMs` they do free it, and nobody has to trim.
    */
   z.strictObject({
     kind: z.literal("disk-filled"),
+    freedAfterMs: count.optional(),
     node: target,
     roomBytes: count,
     atMs: count,

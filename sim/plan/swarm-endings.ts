@@ -47,6 +47,10 @@ export function withEnding(prng: Prng, plan: Plan, focus: Focus): Plan {
   const forgery = prng.fork("forgery");
   if (mayForge(plan) && forgery.chance(1, focus === "faults" ? 2 : 10))
     return planOf(withForgedEntry(forgery, calmed, healAtMs + ELECTION_MS));
+  // Records of topics would keep the files, and retention by age is checked.
+  const mayLoseTrim = focus === "storage" && !isFilled && !isAged && !hasTopics;
+  const loss = prng.fork("lost trim");
+  if (mayLoseTrim && loss.chance(1, 6)) return planOf(withLostTrim(loss, calmed));
   // Most plans with this focus get no ending, to stay short.
   if (focus === "faults") return plan;
   if (isAged && prng.fork("leap").chance(1, 2)) return planOf(withLeap(calmed, hasTopics));
@@ -156,6 +160,42 @@ function withLaggingMachine(prng: Prng, plan: Plan): PlanDraft {
       ...(own.chance(1, 3) ? [crash] : []),
     ],
     healAtMs: atMs + 2500,
+  };
+}
+
+/** Full followers remove records for a trim that they never get. Then their leader crashes. */
+function withLostTrim(prng: Prng, plan: Plan): PlanDraft {
+  const atMs = plan.healAtMs + ELECTION_MS;
+  const founders = plan.founders ?? plan.nodes;
+  const leader = prng.below(founders);
+  const append = { kind: "append", client: WRITER, everyMs: 20, bytes: 700 } as const;
+  const trim = { kind: "trim", client: TRIMMER, repeats: false } as const;
+  // Otherwise the operator would trim everything after healing, which hides a trim that stays lost.
+  const spell = { atMs: atMs + 1000, freedAfterMs: 1300 };
+  const filled = { kind: "disk-filled", roomBytes: 0, ...spell } as const;
+  const fills = places(founders)
+    .filter((node) => node !== leader)
+    .map((node): MishapDraft => ({ ...filled, node }));
+  const downMs = 1000 + 2 * plan.options.electionTimeoutMaxMs;
+  return {
+    ...plan,
+    options: { ...plan.options, segmentBytesMax: 4096, preallocateBytes: 0, retentionBytes: null },
+    operations: [
+      ...plan.operations,
+      { kind: "transfer", client: APPOINTER, atMs, to: leader },
+      // The operator learns who leads.
+      { ...trim, atMs: atMs + 400, keep: 1_000_000 },
+      { ...append, atMs, times: 40 },
+      { ...append, atMs: atMs + 1100, times: 3 },
+      { ...trim, atMs: atMs + 1600, keep: prng.pick([0, 5, 15]) },
+    ],
+    mishaps: [
+      ...plan.mishaps,
+      ...fills,
+      { kind: "rule", message: "append-request", verdict: "drop", atMs: atMs + 1500, forMs: 700 },
+      { kind: "crash", node: leader, how: "process", atMs: atMs + 2200, downMs },
+    ],
+    healAtMs: atMs + 2200 + downMs,
   };
 }
 

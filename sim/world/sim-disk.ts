@@ -171,6 +171,11 @@ export class SimDisk implements Disk, DiskView {
     this.#capacityBytes = Math.max(this.#usedBytes() + roomBytes, leastBytes);
   }
 
+  /** Other programs free what they have filled. */
+  free(): void {
+    this.#capacityBytes = 0;
+  }
+
   /** Whether its size is limited. */
   get isBounded(): boolean {
     return this.#capacityBytes > 0;
