@@ -42,6 +42,7 @@ interface View {
 }
 
 const DONE: ChangeStep = { kind: "done" };
+const NO_VOTER: ChangeStep = { kind: "refused", what: "the change would leave no voter" };
 
 /** The same name with another data directory. */
 export function isOtherInstance(one: MemberId, other: MemberId): boolean {
@@ -52,6 +53,8 @@ export function isOtherInstance(one: MemberId, other: MemberId): boolean {
 export function planChange(change: Change, view: View, isBegun: boolean): ChangeStep {
   const step = planStep(change, withOwnGreeting(view), isBegun);
   if (step.kind !== "propose") return step;
+  // Raft refuses this too, but the change would first wait for a majority of no voters.
+  if (step.target.voters.length === 0) return NO_VOTER;
   const lack = lackOfMajority(step.target, view) ?? hindranceIn(step.target, view);
   if (lack !== null || view.membership.founding === undefined) return lack ?? step;
   const leftToOperator = leftToOperatorAfter(change, step.target, view);

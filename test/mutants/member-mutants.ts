@@ -89,6 +89,15 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     replace: "if (!hasAdvanced && now < this.#next) return;",
   },
   {
+    name: "removal-of-the-last-voter-waits",
+    breaks: "A change that leaves no voter waits five seconds, and is refused with a false reason.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/node/change-plan.test.ts"] },
+    file: "src/node/change-plan.ts",
+    find: "  if (step.target.voters.length === 0) return NO_VOTER;\n",
+    replace: "",
+  },
+  {
     name: "replacement-of-a-learner-demotes",
     breaks: "A voter that takes the place of a learner stops voting.",
     properties: [],

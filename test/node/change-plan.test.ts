@@ -99,6 +99,20 @@ describe("a member that is named", () => {
     expect(plan(remove, [a, b], [], [b])).toEqual(proposal([a], []));
   });
 
+  test("is refused at once if no voter would be left", () => {
+    const changes: Change[] = [
+      { kind: "remove", name: name("a") },
+      { kind: "demote", name: name("a") },
+      { kind: "set", voters: [], learners: [name("a")] },
+    ];
+    const refusal = { kind: "refused", what: "the change would leave no voter" };
+    for (const change of changes) {
+      expect(plan(change, [a], [], [])).toEqual(refusal);
+      expect(plan(change, [a], [b], [b])).toEqual(refusal);
+    }
+    expect(plan({ kind: "set", voters: [], learners: [] }, [a, b, c], [], [b])).toEqual(refusal);
+  });
+
   test("must be a member", () => {
     for (const kind of ["remove", "promote", "demote"] as const) {
       const step = plan({ kind, name: name("z") }, [a, b], [c], []);
