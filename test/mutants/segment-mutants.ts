@@ -452,6 +452,14 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     replace: "return false;",
   },
   {
+    name: "first-records-do-not-wake-retention",
+    breaks: "Retention overlooks the first records of an empty log until another event wakes it.",
+    ...foundBy(["test/node/retaining.test.ts"]),
+    file: "src/node/retaining.ts",
+    find: "return this.#isIdle || this.#topics.awaitsEntries;",
+    replace: "return this.#topics.awaitsEntries;",
+  },
+  {
     name: "overtaken-search-is-refused",
     breaks: "A fetch by time is refused as out of range if a trim overtakes it.",
     ...foundBy(["test/node/fetches.test.ts"]),

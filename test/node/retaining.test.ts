@@ -13,6 +13,7 @@ import {
 } from "../../src/base/ids.ts";
 import type { Retained, RetentionLimits } from "../../src/log/retention.ts";
 import { LEAP_MS } from "../../src/log/retention.ts";
+import { Background } from "../../src/node/background.ts";
 import { Clocks } from "../../src/node/clocks.ts";
 import type { Then } from "../../src/node/pending.ts";
 import { Retaining } from "../../src/node/retaining.ts";
@@ -123,6 +124,25 @@ describe("a leader", () => {
     expect(leader.trims).toEqual([10]);
     expect(leader.passes(10 * LEAP_MS)).toBe(0);
     expect(leader.said).toEqual([]);
+  });
+
+  test("plans a check in the turn that commits the first records of an empty log", () => {
+    const leader = new Leader(600_000);
+    leader.startOffset = leader.endOffset;
+    const background = new Background([leader.retaining]);
+    // As in a node, a turn that only commits records does not wake the parts.
+    const turn = () => {
+      if (!background.isAwake) return;
+      leader.retaining.advance(leader.now);
+      background.rest();
+    };
+    turn();
+    expect(background.deadline).toBe(NEVER);
+    leader.endOffset += 1;
+    turn();
+    expect(background.deadline).toBeLessThan(NEVER);
+    // Later appends do not concern retention.
+    expect(background.isAwake).toBe(false);
   });
 
   test("trims at once if the limit became shorter", () => {
