@@ -62,8 +62,10 @@ const GOAL_CHECK_MICROS = 20_000;
 const IDLE_ELECTION_TIMEOUTS = 4;
 /** The time that a linearizable read may take, even if the leader changes once more. */
 const TAIL_ELECTION_TIMEOUTS = 4;
-/** For some requests of an operator. A leader may wait five seconds before it refuses one. */
-const FINAL_CHANGES_MS = 60_000;
+/** For the requests of an operator, apart from those that name an absent node. */
+const FINAL_CHANGES_MS = 20_000;
+/** Such a request is sent twice, and each time the leader waits five seconds for the node. */
+const ABSENT_STEP_MS = 2 * 5000;
 /** Long enough to distinguish the steady cost of gossip from the last rumors. */
 const GOSSIP_IDLE_MICROS = 10_000_000;
 
@@ -329,7 +331,10 @@ export class World implements Stage {
   /** The goal is that of the first cluster. */
   #membersChanged(): Goal {
     const missing = this.#clusters[0]?.changeMembers() ?? (() => null);
-    return { property: "changes-after-healing", missing, boundMs: FINAL_CHANGES_MS };
+    const steps = this.plan.finalChanges?.walk?.steps ?? [];
+    const absent = steps.filter(({ kind }) => kind === "absent");
+    const boundMs = FINAL_CHANGES_MS + absent.length * ABSENT_STEP_MS;
+    return { property: "changes-after-healing", missing, boundMs };
   }
 
   /** Starts a client per node that reads its whole log. */
