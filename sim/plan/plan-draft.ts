@@ -6,8 +6,20 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** A plan file that decodes to `plan`. `why` are lines for readers of the file. */
 export function encodeBriefly(plan: Plan, why: readonly string[] = []): string {
-  const full = JSON.stringify(plan);
-  const draft = slimmed({ ...plan }, (slim) => textOf(slim) === full) as PlanDraft;
+  // Each field is tried in a plan without other rows. In the whole plan, the time would grow with
+  // the square of their number.
+  const bare = { ...plan, operations: [], mishaps: [] };
+  const slimmedIn = (place: (part: Fields) => Fields, part: Fields) => {
+    const full = JSON.stringify(place(part));
+    return slimmed(part, (slim) => textOf(place(slim)) === full);
+  };
+  const slimmedAll = (name: "operations" | "mishaps") =>
+    plan[name].map((row) => slimmedIn((part) => ({ ...bare, [name]: [part] }), row));
+  const draft = {
+    ...slimmedIn((part) => part, bare),
+    operations: slimmedAll("operations"),
+    mishaps: slimmedAll("mishaps"),
+  } as PlanDraft;
   const { format, seed, ...rest } = draft;
   return encodeDraft(why.length === 0 ? draft : { format, seed, why: [...why], ...rest });
 }
