@@ -34,7 +34,7 @@ function digestElsewhere(seed: string, surroundings: Surroundings): string {
 
 describe("a seed", () => {
   test("gives the same report twice in one process", () => {
-    for (const seed of someOf(["1", "2", "3"], 2)) {
+    for (const seed of someOf(["1", "56", "3"], 2)) {
       const [first, again] = [runPlan(drawPlan(seed)), runPlan(drawPlan(seed))];
       expect(again).toEqual(first);
       expect(first.digest).toMatch(/^[0-9a-f]{16}$/);
@@ -47,7 +47,7 @@ describe("a seed", () => {
   });
 
   test("gives another digest than another seed, or a plan with one difference", () => {
-    const plan = drawPlan("8");
+    const plan = drawPlan("7");
     const digest = runPlan(plan).digest;
     expect(runPlan(drawPlan("9")).digest).not.toBe(digest);
     const crash = plan.mishaps.find(({ kind }) => kind === "crash");

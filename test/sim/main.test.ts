@@ -62,7 +62,7 @@ const quiet = { format: 1, seed: "quiet", nodes: 3, mishaps: [], healAtMs: 1000 
 
 describe("npm run sim", () => {
   test("prints the options, at most 60 rows, the digest, how to run it again, and the verdict", async () => {
-    const { code, lines } = await run("--seed", "41");
+    const { code, lines } = await run("--seed", "40");
     expect(code).toBe(0);
     expect(lines[0]).toMatch(/^cluster {2}[35] nodes, election \d+-\d+ ms/);
     expect(lines.some((line) => line.startsWith("legend   + started"))).toBe(true);
@@ -71,15 +71,15 @@ describe("npm run sim", () => {
     expect(rows.length).toBeGreaterThan(10);
     expect(rows.length).toBeLessThanOrEqual(60);
     expect(lines.at(-3)).toMatch(/^digest [0-9a-f]{16}, \d+ events$/);
-    expect(lines.at(-2)).toBe("replay: npm run sim -- --seed 41");
+    expect(lines.at(-2)).toBe("replay: npm run sim -- --seed 40");
     const counts =
       "\\d+ leaders?, \\d+ crash(es)?, \\d+ acked, 0 lost(, \\d+ disks? excused as damaged)?";
-    const outcome = `^PASS seed 41: [35] nodes, \\d+ s simulated in \\d+\\.\\d s, ${counts}$`;
+    const outcome = `^PASS seed 40: [35] nodes, \\d+ s simulated in \\d+\\.\\d s, ${counts}$`;
     expect(lines.at(-1)).toMatch(new RegExp(outcome));
   });
 
   test("prints every row with --verbose", async () => {
-    const { lines } = await run("--seed", "41", "--verbose");
+    const { lines } = await run("--seed", "40", "--verbose");
     expect(lines.join("\n")).not.toContain("left out");
     expect(lines.filter((line) => /^ +\d+\.\d{3} /.test(line)).length).toBeGreaterThan(20);
   });
