@@ -444,8 +444,10 @@ export class Mishaps {
     if (flipped === 0) return;
     this.#observers.notify("bitsRotted", computer, flipped);
     // A node that is opening its log may not have read these bytes yet, so it would miss the damage
-    // like one that starts later. After a crash it is judged like that one.
-    const isOpening = computer.host?.status().state === "opening";
+    // like one that starts later. After a crash it is judged like that one. The log's state counts,
+    // because a node that is asked to stop still opens its log to the end.
+    const state = computer.host?.log().state;
+    const isOpening = state === "new" || state === "opening";
     if (isOpening && disk.findForgotten() !== null) this.#crash(computer, "process", 0);
     else computer.rottedWhileDown();
   }

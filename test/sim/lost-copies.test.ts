@@ -211,3 +211,22 @@ test("a node stays down if its last entry becomes corrupt while it opens its log
   const report = runPlan(plan, [losses]);
   expect([report.violation, losses.disks]).toEqual([null, ["n0"]]);
 });
+
+test("a node stays down if its last entry becomes corrupt while it opens its log and has to stop", () => {
+  const losses = new LostEntries();
+  const plan = planOf({
+    format: 1,
+    seed: "corrupt while opening",
+    nodes: 3,
+    operations: [{ ...append, atMs: 1200, times: 1 }],
+    mishaps: [
+      { kind: "slow-reads", node: 0, byMs: 200, atMs: 2290, forMs: 1000 },
+      { kind: "crash", node: 0, how: "process", atMs: 2300, downMs: 1 },
+      { kind: "stop", node: 0, atMs: 2310, downMs: 1 },
+      { kind: "bit-rot", node: 0, file: "records", bits: 8, atMs: 2320 },
+    ],
+    healAtMs: 4000,
+  });
+  const report = runPlan(plan, [losses]);
+  expect([report.violation, losses.disks]).toEqual([null, ["n0"]]);
+});
