@@ -138,11 +138,11 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "first-keyless-record-overwritten",
     breaks: "The trim after a compaction removes records without a key.",
-    properties: ["compaction-keeps"],
+    properties: ["compaction-keeps", "solo-run"],
     file: "src/node/latest-records.ts",
     find: "latest.firstPlain ??= offset;",
     replace: "latest.firstPlain = offset;",
-    knownSeed: 10,
+    knownSeed: 11,
   },
   {
     name: "compaction-lag-uses-tombstone-time",
@@ -151,7 +151,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     file: "src/node/compacting.ts",
     find: "job.time - chosen.topic.settings.compactAfterMs;",
     replace: "job.time - chosen.topic.settings.tombstoneMs;",
-    knownSeed: 34,
+    knownSeed: 14,
   },
   {
     name: "copy-sealed-before-its-name-is-durable",
@@ -216,7 +216,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     file: "src/node/latest-records.ts",
     find: "head.codec === 0 || this.#packing === null ? batch : this.#packing.pack(batch)",
     replace: "batch",
-    knownSeed: 30,
+    knownSeed: 14,
   },
   {
     name: "every-lagging-log-refused",
@@ -265,7 +265,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     find: "for (const [id, index] of partitions) known.set(id, index);",
     replace:
       "for (const [id, index] of partitions) known.set(id, Math.max(index, known.get(id) ?? 0) as LogIndex);",
-    knownSeed: 14,
+    knownSeed: 11,
   },
   {
     name: "last-tombstone-removed",
@@ -284,7 +284,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     file: "src/node/compacting.ts",
     find: 'state === "rest" && cleanedTo >= lastIndex;',
     replace: "false;",
-    knownSeed: 38,
+    knownSeed: 8,
   },
   {
     name: "cleaning-forgotten-over-restart",
@@ -294,7 +294,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     file: "src/node/cleaning.ts",
     find: "this.#hasTrims = this.#state.topics.isUsed;",
     replace: "this.#hasTrims = this.#state.topics.trimCount > 0;",
-    knownSeed: 34,
+    knownSeed: 26,
   },
   {
     name: "restoring-copy-keeps-corrupt-entry-listed",

@@ -13,7 +13,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     find: "    } else if (!this.#isDue) return null;\n",
     replace:
       "    } else if (!this.#isDue) return null;\n    else this.#asked.push(...this.#fresh.splice(0));\n",
-    knownSeed: 23,
+    knownSeed: 8,
   },
   {
     name: "released-reads-are-counted-per-batch",
@@ -23,7 +23,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: "src/raft/leader-reads.ts",
     find: "this.#waiting -= readers.length;",
     replace: "this.#waiting -= 1;",
-    knownSeed: 3,
+    knownSeed: 1,
   },
   {
     name: "joint-election-won-while-old-half-is-pending",
@@ -33,7 +33,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: "src/raft/quorum.ts",
     find: 'return other === "won" ? outcome : other;',
     replace: 'return other === "lost" ? other : outcome;',
-    knownSeed: 91,
+    knownSeed: 2,
   },
   {
     name: "stale-pre-candidate-does-not-wake-non-voter",
@@ -62,7 +62,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: "src/raft/server.ts",
     find: "if (request.term === term && votedFor !== null && votedFor !== candidate) return false;",
     replace: "if (votedFor !== null && votedFor !== candidate) return false;",
-    knownSeed: 3,
+    knownSeed: 1,
   },
   {
     name: "joint-change-not-answered",
@@ -77,11 +77,11 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   {
     name: "read-sequence-reused",
     breaks: "A new read has the number of the last one, so a repeated reply answers it.",
-    properties: ["stale-read"],
+    properties: ["stale-read", "read-confirmed"],
     file: "src/raft/forwarded-reads.ts",
     find: "this.#sequence += 1;",
     replace: "",
-    knownSeed: 14,
+    knownSeed: 1,
   },
   {
     name: "returned-member-dropped",
@@ -109,7 +109,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: "src/raft/membership-change.ts",
     find: "kept([...learners, ...learnersNext])",
     replace: "kept(learners)",
-    knownSeed: 119,
+    knownSeed: 2,
   },
   {
     name: "last-term-survives-truncation",
@@ -118,7 +118,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: "src/raft/raft-log.ts",
     find: "this.#lastTerm = this.#runs.at(-1)?.term ?? this.#termAtFloor();",
     replace: "",
-    knownSeed: 1,
+    knownSeed: 5,
   },
   {
     name: "loss-not-reported-in-replies",
@@ -142,7 +142,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   {
     name: "reads-dropped-by-new-leader",
     breaks: "Reads that wait at a member are lost when it becomes leader.",
-    properties: ["request-answered", "reader-hears"],
+    properties: ["request-answered", "reader-hears", "work-ends"],
     file: "src/raft/raft.ts",
     find: 'for (const read of this.#server.reads.takeAll()) leader.requestRead({ kind: "here", ...read });',
     replace: "this.#server.reads.takeAll();",

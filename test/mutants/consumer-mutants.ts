@@ -11,7 +11,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     file: "src/state/cursors.ts",
     find: "if (expected !== undefined && expected !== (live?.offset ?? null)) {",
     replace: "if (expected === -1) {",
-    knownSeed: 2,
+    knownSeed: 1,
   },
   {
     name: "cursor-survives-truncation",
@@ -29,7 +29,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     file: "src/state/state.ts",
     find: "const cursors = this.#cursorsAt(this.#committed.index);",
     replace: "const cursors = this.#cursors;",
-    knownSeed: 70,
+    knownSeed: 5,
   },
   {
     name: "expired-cursor-read",
@@ -47,7 +47,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     file: "src/state/state.ts",
     find: "if (fencingToken !== undefined && fencingToken !== token) {",
     replace: "if (fencingToken !== undefined && token === null) {",
-    knownSeed: 3,
+    knownSeed: 1,
   },
   {
     name: "uncommitted-fence-ignored",
@@ -56,16 +56,16 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     file: "src/state/state.ts",
     find: "const { token, index } = this.#fences.latest;",
     replace: "const { token, index } = this.#fences.at(this.#committed.index);",
-    knownSeed: 35,
+    knownSeed: 8,
   },
   {
     name: "read-before-leaders-index-applied",
     breaks: "A follower answers a linearizable read before it has applied the leader's index.",
-    properties: ["stale-read", "linearizability", "cursor-read"],
+    properties: ["stale-read", "linearizability", "cursor-read", "read-confirmed"],
     file: "src/node/reads.ts",
     find: "if (readIndex === null || readIndex > index) continue;",
     replace: "if (readIndex === null) continue;",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "time-search-skips-equal-times",
@@ -120,6 +120,6 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     file: "src/node/requests.ts",
     find: "const fault = this.#parts.standing.notReading();",
     replace: "const fault = this.#parts.standing.notServing();",
-    knownSeed: 34,
+    knownSeed: 17,
   },
 ];

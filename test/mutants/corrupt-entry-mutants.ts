@@ -109,7 +109,7 @@ export const CORRUPT_ENTRY_MUTANTS: readonly Mutant[] = [
     file: "src/log/corrupt-entries.ts",
     find: "if (this.at(entry.head.index) === null) this.add(entry);",
     replace: "this.add(entry);",
-    knownSeed: 190,
+    knownSeed: 19,
   },
   {
     name: "log-cut-before-corrupt-entry-behind-loss",
@@ -147,7 +147,7 @@ export const CORRUPT_ENTRY_MUTANTS: readonly Mutant[] = [
     file: "src/node/scrubbing.ts",
     find: "    this.#passes = this.#replica.scrubPasses;\n",
     replace: "",
-    knownSeed: 16,
+    knownSeed: 10,
   },
   {
     name: "outvoted-node-goes-on",

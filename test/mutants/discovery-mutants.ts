@@ -18,7 +18,7 @@ const IN_THE_SIMULATOR: readonly Mutant[] = [
     file: "src/node/change-plan.ts",
     find: "return left.id === id && left.start === view.startOf(id);",
     replace: "return left.id === id;",
-    knownSeed: 158,
+    knownSeed: 70,
   },
   {
     name: "failed-since-not-reset",
@@ -38,7 +38,7 @@ const IN_THE_SIMULATOR: readonly Mutant[] = [
     file: "src/node/nomination.ts",
     find: "  const { id: name, isUp, standing, answersAs } = member;\n  if (isUp || answersAs !== null ||",
     replace: "  const { id: name, standing, answersAs } = member;\n  if (answersAs !== null ||",
-    knownSeed: 798,
+    knownSeed: 70,
   },
   {
     name: "founders-known-without-new-hello",
@@ -47,7 +47,7 @@ const IN_THE_SIMULATOR: readonly Mutant[] = [
     file: "src/node/links.ts",
     find: "    this.#contacts = contacts;\n    for (const link of this.#accepted.forgetAll()) {",
     replace: "    this.#contacts = contacts;\n    for (const link of [] as LinkId[]) {",
-    knownSeed: 486,
+    knownSeed: 78,
   },
   {
     name: "founded-before-all-expected-met",

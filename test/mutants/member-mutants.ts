@@ -10,7 +10,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/disk-handover.ts",
     find: "this.#failedReads + 1 : 1;\n      this.#failedReadTerm = term;",
     replace: "this.#failedReads + 1 : 1;",
-    knownSeed: 21,
+    knownSeed: 67,
   },
   {
     name: "completed-removal-is-reported-as-refused",
@@ -19,7 +19,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/changes.ts",
     find: "        current.isBegun = true;\n",
     replace: "",
-    knownSeed: 19,
+    knownSeed: 2,
   },
   {
     name: "left-to-operator-list-is-never-updated",
@@ -29,7 +29,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/raft/membership-change.ts",
     find: "target.leftToOperator ?? current.leftToOperator;",
     replace: "current.leftToOperator ?? target.leftToOperator;",
-    knownSeed: 7,
+    knownSeed: 2,
   },
   {
     name: "repeated-replace-refused",
@@ -39,7 +39,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/change-plan.ts",
     find: "return isBegun || isKnown ? DONE : unknown(name);",
     replace: "return isBegun && isKnown ? DONE : unknown(name);",
-    knownSeed: 19,
+    knownSeed: 38,
   },
   {
     name: "replace-dials-old-name",
@@ -59,7 +59,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/links.ts",
     find: "outgoing.backoff = Math.min(outgoing.backoff * 2, this.#options.redialMax) as Micros;",
     replace: "outgoing.backoff = (outgoing.backoff * 2) as Micros;",
-    knownSeed: 15,
+    knownSeed: 1,
   },
   {
     name: "full-leader-hands-over-only-once",
@@ -113,7 +113,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/node.ts",
     find: "if (this.#ledTerm !== null) this.#appends.leadershipLost();",
     replace: "",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "waiting-read-not-notified",
@@ -131,7 +131,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/fetches.ts",
     find: "else if (from >= readable.startOffset && from < readable.endOffset) {",
     replace: "else if (from < readable.endOffset) {",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "checkpoint-of-entries-not-durable",
@@ -140,7 +140,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/replica.ts",
     find: "return Math.min(this.#state.committed.index, this.#log.durableIndex) as LogIndex;",
     replace: "return this.#state.committed.index;",
-    knownSeed: 12,
+    knownSeed: 18,
   },
   {
     name: "snapshot-continued-after-restart",
@@ -158,7 +158,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/change-plan.ts",
     find: "if (entrants.length > 0) return propose(membership, { drop: [], voters: [], learners: entrants });",
     replace: "",
-    knownSeed: 7,
+    knownSeed: 3,
   },
   {
     name: "replacement-votes-before-it-caught-up",
@@ -186,7 +186,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/appends.ts",
     find: "if (waiter.index > index) continue;",
     replace: "if (waiter.index >= index) continue;",
-    knownSeed: 2,
+    knownSeed: 1,
   },
   {
     name: "address-change-demotes",
@@ -204,7 +204,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/retaining.ts",
     find: "const startOffset = Math.min(offset, endOffset) as Offset;",
     replace: "const startOffset = offset;",
-    knownSeed: 56,
+    knownSeed: 22,
   },
   {
     name: "retention-wakes-while-it-waits",
@@ -213,7 +213,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/retaining.ts",
     find: "this.#isTrimming ? NEVER : this.#next",
     replace: "this.#next",
-    knownSeed: 5,
+    knownSeed: 8,
   },
   {
     name: "snapshots-outlive-their-leader",
@@ -222,7 +222,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/node.ts",
     find: "this.#snapshots?.keepTerm(ledTerm);",
     replace: "",
-    knownSeed: 5,
+    knownSeed: 7,
   },
   {
     name: "refill-asks-one-peer-only",
@@ -278,7 +278,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/append-sender.ts",
     find: 'return raft?.role === "leader" && raft.term === term;',
     replace: "return raft !== null && term <= raft.term;",
-    knownSeed: 17,
+    knownSeed: 82,
   },
   {
     name: "refill-served-four-times",
@@ -320,7 +320,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "abandon-leaves-proposed-change",
     breaks: "A node that quits does not answer the membership change whose step is proposed.",
     properties: ["request-answered"],
-    knownSeed: 34,
+    knownSeed: 26,
     file: "src/node/changes.ts",
     find: '    if (this.#current !== null) this.#end({ code: "outcome-unknown" });\n',
     replace: "",
@@ -329,7 +329,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "dial-targets-compared-by-name",
     breaks: "A node does not dial the new address of a member that has moved.",
     properties: ["recovers-after-healing"],
-    knownSeed: 13,
+    knownSeed: 1,
     file: "src/node/links.ts",
     find: "return list.some((each) => each.id === id && each.address === address);",
     replace: "return list.some((each) => each.id === id);",
@@ -338,7 +338,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "searching-trim-forgotten-when-deposed",
     breaks: "A trim of a topic is never answered when leadership is lost during its search.",
     properties: ["request-answered"],
-    knownSeed: 110,
+    knownSeed: 8,
     file: "src/node/appends.ts",
     find: "    for (const [requestId, notLeader] of this.#searching) this.refuse(requestId, notLeader());\n",
     replace: "",
@@ -369,6 +369,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/change-plan.ts",
     find: "return !isNamed || isDemoted;",
     replace: "return !isNamed;",
-    knownSeed: 27,
+    knownSeed: 9,
   },
 ];

@@ -94,7 +94,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/appends.ts",
     find: "if (dependsOn <= commitIndex) {",
     replace: "if (dependsOn <= commitIndex || fault.code !== notLeader.code) {",
-    knownSeed: 3,
+    knownSeed: 1,
   },
   {
     name: "parts-sleep-through-commits",
@@ -140,7 +140,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/state/producers.ts",
     find: "return this.#checkRepeated(known, append);",
     replace: 'return { kind: "new" };',
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "old-batches-forgotten",
@@ -167,16 +167,16 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/state/state.ts",
     find: "if (dropped.undo !== null) this.#producers.undo(dropped.undo);",
     replace: "",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "duplicate-acknowledged-early",
     breaks: "A repeated append is acknowledged before the original is committed.",
-    properties: ["promise-answer"],
+    properties: ["promise-answer", "answer-prompt"],
     file: "src/node/appends.ts",
     find: "if (index <= commitIndex) {",
     replace: "if (index >= commitIndex) {",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "uncommitted-read",
@@ -185,7 +185,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/replica.ts",
     find: "const { committed, startOffset } = this.#state;",
     replace: "const { end: committed, startOffset } = this.#state;",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "head-checksum-ignored",
@@ -205,7 +205,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     find: "for (const event of events) this.#node.step(now, event);",
     replace: `if (this.#node.deadline <= now) this.#node.step(now, { kind: "deadline" });
     for (const event of events) this.#node.step(now, event);`,
-    knownSeed: 35,
+    knownSeed: 14,
   },
   {
     name: "failed-disk-keeps-leading",
@@ -214,7 +214,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/node.ts",
     find: '"disk-poisoned", { fault: JSON.stringify(fault) });\n    this.#quit(fault);',
     replace: '"disk-poisoned", { fault: JSON.stringify(fault) });\n    this.#phase = "serving";',
-    knownSeed: 5,
+    knownSeed: 2,
   },
   {
     name: "unlimited-message-queue",
@@ -223,7 +223,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/mailbox.ts",
     find: "if (queue.isBounded && queue.size >= this.#eventsMax) return false;",
     replace: "",
-    knownSeed: 23,
+    knownSeed: 64,
   },
   {
     name: "connection-without-greeting-kept",
@@ -600,7 +600,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/reads.ts",
     find: "return this.#waiting.size > 0;",
     replace: "return [...this.#waiting.values()].some(({ readIndex }) => readIndex === null);",
-    knownSeed: 19,
+    knownSeed: 14,
   },
   {
     name: "applier-runs-past-waiting-checkpoint",
@@ -609,7 +609,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/replica.ts",
     find: "    if (this.#awaited !== null) return this.#awaited.at.index;\n",
     replace: "",
-    knownSeed: 5,
+    knownSeed: 32,
   },
   {
     name: "snapshot-leaves-waiting-checkpoint",
@@ -645,7 +645,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/clocks.ts",
     find: "if (set.length > this.#witnesses && !doubtsLeap) this.#believed = middle;",
     replace: "if (set.length >= this.#witnesses && !doubtsLeap) this.#believed = middle;",
-    knownSeed: 26,
+    knownSeed: 17,
   },
   {
     name: "uncommitted-limit-ignores-reserve",
@@ -674,7 +674,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/clocks.ts",
     find: "const middle = known[(known.length - 1) >>> 1];",
     replace: "const middle = known[known.length >>> 1];",
-    knownSeed: 3,
+    knownSeed: 10,
   },
   {
     name: "appends-accepted-on-full-quorum",
@@ -684,7 +684,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/log-protection.ts",
     find: 'if (raft?.isQuorumFull === true) return { code: "disk-full" };',
     replace: 'if (raft?.isQuorumFull === true && room === "full") return { code: "disk-full" };',
-    knownSeed: 31,
+    knownSeed: 2,
   },
   {
     name: "unsure-leader-never-looks-again",
@@ -703,7 +703,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/clocks.ts",
     find: "Math.abs(known - offset) < CHANGE_MS_MIN",
     replace: "offset - known < CHANGE_MS_MIN",
-    knownSeed: 7,
+    knownSeed: 20,
   },
   {
     name: "handover-needs-room-on-every-peer",
@@ -712,6 +712,6 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/disk-handover.ts",
     find: "return peers.some(({ peer, isFull }) => !isFull && voters.includes(peer));",
     replace: "return peers.every(({ peer, isFull }) => !isFull && voters.includes(peer));",
-    knownSeed: 101,
+    knownSeed: 37,
   },
 ];

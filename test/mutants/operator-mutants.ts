@@ -219,7 +219,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: "src/node/clocks.ts",
     find: "else this.#doubtedSince ??= millisOf(now);",
     replace: "else this.#doubtedSince = millisOf(now);",
-    knownSeed: 640,
+    knownSeed: 17,
   },
   {
     name: "retention-is-not-held-after-a-start",
@@ -238,7 +238,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: "src/node/retaining.ts",
     find: "hold !== null || isUnsure ?",
     replace: "hold !== null && isUnsure ?",
-    knownSeed: 92,
+    knownSeed: 17,
   },
   {
     name: "unsure-leader-stamps-leapt-clock",
@@ -248,7 +248,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: "src/node/clocks.ts",
     find: "    if (isUnsure && last > 0 && made - last > LEAP_MS) return least;\n",
     replace: "",
-    knownSeed: 108,
+    knownSeed: 10,
   },
   {
     name: "held-retention-never-looks-again",
@@ -269,7 +269,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: "src/node/replica.ts",
     find: "if (this.#state.end.timestamp !== timestamp) this.#logTimeSince = this.#now;",
     replace: "if (this.#state.end.timestamp < timestamp) this.#logTimeSince = this.#now;",
-    knownSeed: 56,
+    knownSeed: 9,
   },
   {
     name: "leader-clock-that-is-behind-is-trusted",

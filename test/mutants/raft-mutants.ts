@@ -12,7 +12,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     find: "const granted = !isDisruptive && this.#server.wouldVoteFor(from, request);",
     replace: `const isFormer = preVote && this.#server.votedFor === from;
     const granted = !isDisruptive && !isFormer && this.#server.wouldVoteFor(from, request);`,
-    knownSeed: 6,
+    knownSeed: 1,
   },
   {
     name: "ack-before-fsync",
@@ -59,12 +59,17 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/server.ts",
     find: "return lastIndex < log.lastIndex;",
     replace: "return false;",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "quorum-half",
     breaks: "A quorum is n/2 nodes, rounded down, rather than more than half.",
-    properties: ["elected-by-quorum", "election-safety", "commit-durable-quorum"],
+    properties: [
+      "elected-by-quorum",
+      "election-safety",
+      "commit-durable-quorum",
+      "stands-with-quorum",
+    ],
     file: "src/raft/quorum.ts",
     find: "return Math.floor(voters / 2) + 1;",
     replace: "return Math.floor(voters / 2);",
@@ -77,7 +82,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/leader.ts",
     find: "if (log.termAt(held) !== this.#term || !this.#server.maybeCommit(held)) return;",
     replace: "if (!this.#server.maybeCommit(held)) return;",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "truncate-matching-entries",
@@ -89,7 +94,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
       server.truncate((verified + 1) as LogIndex);
     }
     this.#verify(verified);`,
-    knownSeed: 2,
+    knownSeed: 1,
   },
   {
     name: "commit-one-short",
@@ -116,16 +121,16 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/follower.ts",
     find: "const verified = (prevIndex + entries.length) as LogIndex;",
     replace: "const verified = server.log.lastIndex;",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "read-before-quorum-round",
     breaks: "A linearizable read is answered before a majority has confirmed the leader.",
-    properties: ["stale-read"],
+    properties: ["stale-read", "read-confirmed"],
     file: "src/raft/leader-reads.ts",
     find: "if (round > confirmedRound || readIndex > commitIndex) break;",
     replace: "if (readIndex > commitIndex) break;",
-    knownSeed: 161,
+    knownSeed: 1,
   },
   {
     name: "read-before-own-commit",
@@ -134,12 +139,12 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/leader.ts",
     find: "const readIndex = Math.max(commitIndex, this.#firstIndex) as LogIndex;",
     replace: "const readIndex = commitIndex;",
-    knownSeed: 3,
+    knownSeed: 6,
   },
   {
     name: "unknown-outcome-reported-as-failure",
     breaks: "A deposed leader reports appends as failed, although they may still commit.",
-    properties: ["aborted-append"],
+    properties: ["aborted-append", "refusal-final"],
     file: "src/raft/leader.ts",
     find: 'outbox.verdict({ kind: "unknown", proposalId });',
     replace:
@@ -162,7 +167,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/raft.ts",
     find: "if (request.term < this.term) return this.#refuseStaleLeader(from);",
     replace: "",
-    knownSeed: 7,
+    knownSeed: 1,
   },
   {
     name: "vote-despite-live-leader",
@@ -171,7 +176,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/raft.ts",
     find: "return !transfer && this.#role.hasLiveLeader(this.#now);",
     replace: "return false && transfer;",
-    knownSeed: 59,
+    knownSeed: 2,
   },
   {
     name: "no-check-quorum",
@@ -180,7 +185,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/leader.ts",
     find: "this.#peers.reachedByQuorum(NEVER, contactAtOf) as Instant;",
     replace: "NEVER as Instant;",
-    knownSeed: 4,
+    knownSeed: 5,
   },
   {
     name: "heartbeat-every-millisecond",
@@ -281,7 +286,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/candidate.ts",
     find: 'after(now, server.drawElectionTimeout());\n    this.#round = new Round(server, "pre',
     replace: '(2 ** 50) as Instant;\n    this.#round = new Round(server, "pre',
-    knownSeed: 6,
+    knownSeed: 4,
   },
   {
     name: "lost-append-not-repeated",
@@ -290,7 +295,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/progress.ts",
     find: "if (now < after(this.#waitingSince, patience)) return null;",
     replace: "return null;",
-    knownSeed: 3,
+    knownSeed: 2,
   },
   {
     name: "same-term-stepdown-forgets-vote",
@@ -321,7 +326,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/server.ts",
     find: "return lastIndex < log.lastIndex;",
     replace: "return lastIndex <= log.lastIndex;",
-    knownSeed: 2,
+    knownSeed: 1,
   },
   {
     name: "missing-entry-matches",
@@ -350,7 +355,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/raft.ts",
     find: "if (this.#mayStand && !disk.isStuck(this.#now)) this.#becomePreCandidate();",
     replace: "if (!disk.isStuck(this.#now)) this.#becomePreCandidate();",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "removed-learner-keeps-its-leader",
@@ -369,7 +374,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/follower.ts",
     find: "if (first !== undefined && first.index <= server.log.lastIndex) server.truncate(first.index);",
     replace: "",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "hint-of-refusal-counts-as-match",
@@ -399,7 +404,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "leave-joint-forgets-operator-removals",
     breaks: "Leaving a joint configuration forgets which members an operator removed or demoted.",
     properties: ["membership-kept"],
-    knownSeed: 7,
+    knownSeed: 2,
     file: "src/raft/membership-change.ts",
     find: "return membershipOf(kept(voters), allLearners, founding, leftToOperator);",
     replace: "return membershipOf(kept(voters), allLearners, founding);",
@@ -408,7 +413,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "transfer-always-declined",
     breaks: "A leader refuses to transfer its leadership to a member that answers.",
     properties: ["changes-after-healing"],
-    knownSeed: 40,
+    knownSeed: 12,
     file: "src/raft/handover.ts",
     find: "} else if (to !== self && !this.#peers.answers(now, to)) {",
     replace: "} else if (to !== self && this.#peers.answers(now, to)) {",
@@ -417,7 +422,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "learner-never-caught-up",
     breaks: "A learner that has all entries is never promoted.",
     properties: ["changes-after-healing"],
-    knownSeed: 12,
+    knownSeed: 8,
     file: "src/raft/peers.ts",
     find: 'if (peer.isRecovering || peer.mode !== "replicate") return false;',
     replace: 'if (peer.isRecovering || peer.mode === "replicate") return false;',

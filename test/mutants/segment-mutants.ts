@@ -33,7 +33,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/resident-tail.ts",
     find: "if (bytes > bytesMax && taken.length > 0) break;",
     replace: "if (bytes > bytesMax) break;",
-    knownSeed: 1,
+    knownSeed: 3,
   },
   {
     name: "truncation-removes-one-segment-too-many",
@@ -42,7 +42,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/writer.ts",
     find: "while (segments.active.baseIndex > from) yield* dropFiles(segments.pop());",
     replace: "while (segments.active.baseIndex >= from) yield* dropFiles(segments.pop());",
-    knownSeed: 1,
+    knownSeed: 10,
   },
   {
     name: "scrub-of-a-removed-segment",
@@ -65,7 +65,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/writer.ts",
     find: "      yield* mapIndex(segment);\n    }\n    this.#durable = point;",
     replace: "      yield* mapIndex(segment);\n    }",
-    knownSeed: 17,
+    knownSeed: 2,
   },
   {
     name: "retention-by-the-oldest-record",
@@ -92,7 +92,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/refill.ts",
     find: '    yield* perform({ kind: "sync", file });\n    yield* this.#exclusively(function* () {',
     replace: "    yield* this.#exclusively(function* () {",
-    knownSeed: 11,
+    knownSeed: 14,
   },
   {
     name: "digest-survives-truncation",
@@ -101,7 +101,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/segment.ts",
     find: "this.#digests.length = this.index.count;",
     replace: "",
-    knownSeed: 1,
+    knownSeed: 5,
   },
   {
     name: "topic-file-of-other-bytes",
@@ -142,7 +142,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/partition-retention.ts",
     find: "search.bytes >= bytesMax",
     replace: "search.bytes + bytes > bytesMax",
-    knownSeed: 2,
+    knownSeed: 5,
   },
   {
     name: "partition-retention-hides-newer-records",
@@ -325,11 +325,11 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     breaks:
       "After a truncation the hard state still names the old end, and a crash looks like a loss.",
     source: "ClickHouse/ClickHouse#112101",
-    properties: ["loss-real"],
+    properties: ["loss-real", "copy-starts"],
     file: "src/log/writer.ts",
     find: "const end = (current: HardStateSlot) => ({ ...current, truncateFrom: null, durableIndex });",
     replace: "const end = (current: HardStateSlot) => ({ ...current, truncateFrom: null });",
-    knownSeed: 27,
+    knownSeed: 44,
   },
   {
     name: "interrupted-truncation-taken-for-loss",
@@ -339,7 +339,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/segment-recovery.ts",
     find: "if (Math.min(durable, cut - 1) > point.index) {",
     replace: "if (Math.min(durable, cut) > point.index) {",
-    knownSeed: 12,
+    knownSeed: 2,
   },
   {
     name: "replacing-entries-dropped",
@@ -367,7 +367,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/segments.ts",
     find: "return before.timestamp < time && before.index <= last;",
     replace: "return before.timestamp <= time && before.index <= last;",
-    knownSeed: 2,
+    knownSeed: 30,
   },
   {
     name: "refill-keeps-old-start-index",
@@ -377,7 +377,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/raft-log.ts",
     find: "this.#runs.push(run);\n    }\n    this.#startIndex = base.index;",
     replace: "this.#runs.push(run);\n    }",
-    knownSeed: 4,
+    knownSeed: 14,
   },
   {
     name: "truncation-keeps-term-runs",
@@ -387,7 +387,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/log.ts",
     find: "    opened.termRuns.truncate(from);\n",
     replace: "",
-    knownSeed: 1,
+    knownSeed: 16,
   },
   {
     name: "failed-preallocation-forgets-later-group",
@@ -414,7 +414,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/flow.ts",
     find: "while (this.#taken) yield this.#gate;",
     replace: "if (this.#taken) yield this.#gate;",
-    knownSeed: 62,
+    knownSeed: 5,
   },
   {
     name: "refill-keeps-segments-before-new-begin",
@@ -491,7 +491,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/maintenance.ts",
     find: "    this.#parts.refill.trim(this.#trimmed);\n",
     replace: "",
-    knownSeed: 7,
+    knownSeed: 20,
   },
   {
     name: "temporary-catalogue-not-a-leftover",
@@ -501,7 +501,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/file-names.ts",
     find: "[MANIFEST_FILE, CATALOGUE_FILE, SUPERSEDED_FILE].includes(whole)",
     replace: "[MANIFEST_FILE, SUPERSEDED_FILE].includes(whole)",
-    knownSeed: 7,
+    knownSeed: 20,
   },
   {
     name: "time-lookup-skips-segment-with-set-back",
@@ -529,7 +529,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/maintenance.ts",
     find: "    this.#pinnedFrom = from;\n    if (isTrimmed(this.#trimmed)) this.#maybeWork();\n",
     replace: "    this.#pinnedFrom = from;\n",
-    knownSeed: 31,
+    knownSeed: 25,
   },
   {
     name: "cut-at-log-start-asks-for-unknown-term",
@@ -538,7 +538,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/log.ts",
     find: "  if (index === start.index) return start;\n",
     replace: "  if (index === 0) return start;\n",
-    knownSeed: 31,
+    knownSeed: 61,
   },
   {
     name: "corrupt-control-entry-tolerated-in-tail",
@@ -548,7 +548,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/segment-recovery.ts",
     find: 'return kind === "records" && options.replaysRecords !== true;',
     replace: 'return kind !== "membership" && options.replaysRecords !== true;',
-    knownSeed: 31,
+    knownSeed: 20,
   },
   {
     name: "checkpoint-is-no-evidence-of-durability",
@@ -557,7 +557,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/segment-recovery.ts",
     find: "Math.max(state.durableIndex, cleanStop?.endIndex ?? 0, checkpoint?.at.index ?? 0)",
     replace: "Math.max(state.durableIndex, cleanStop?.endIndex ?? 0)",
-    knownSeed: 31,
+    knownSeed: 41,
   },
   {
     name: "no-due-time-for-active-segment",
@@ -585,7 +585,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/log.ts",
     find: 'if (room === "plenty" || writer.idle) this.#maybeMakeReserve(space);',
     replace: 'if (room === "plenty") this.#maybeMakeReserve(space);',
-    knownSeed: 118,
+    knownSeed: 2,
   },
   {
     name: "failed-retention-search-never-answers",
@@ -595,7 +595,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/reader.ts",
     find: 'reports.next.excess.push("kind" in found ? [] : found);',
     replace: 'if (!("kind" in found)) reports.next.excess.push(found);',
-    knownSeed: 118,
+    knownSeed: 62,
   },
   {
     name: "topic-trim-removes-files-before-checkpoint",
@@ -605,7 +605,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/trimmed.ts",
     find: "keptFrom: Math.min(one.keptFrom, other.keptFrom) as LogIndex,",
     replace: "keptFrom: Math.max(one.keptFrom, other.keptFrom) as LogIndex,",
-    knownSeed: 134,
+    knownSeed: 41,
   },
   {
     name: "given-up-snapshot-file-unlinked-twice",
@@ -624,7 +624,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/partition-reader.ts",
     find: "begin > (search.offset ?? begin) || entries.length === 0;",
     replace: "begin === Number.POSITIVE_INFINITY;",
-    knownSeed: 306,
+    knownSeed: 44,
   },
   {
     name: "two-differences-are-marked-at-once",

@@ -39,7 +39,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     file: "src/state/state.ts",
     find: "return fault === null ? null : { fault, dependsOn: this.#end.index };",
     replace: "return fault === null ? null : { fault, dependsOn: this.#committed.index };",
-    knownSeed: 6,
+    knownSeed: 1,
   },
   {
     name: "truncated-trim-applied",
@@ -48,7 +48,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     file: "src/state/state.ts",
     find: "this.#starts.truncate(fromIndex);",
     replace: "",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "checkpoint-with-later-producers",
@@ -123,6 +123,6 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     file: "src/state/checkpoint.ts",
     find: "writeU32(head, 24, fence.length);",
     replace: "writeU32(head, 24, state.fence.length);",
-    knownSeed: 18,
+    knownSeed: 5,
   },
 ];

@@ -39,7 +39,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topics.ts",
     find: "        this.#putPartition(id, null);\n        return partition === undefined",
     replace: "        return partition === undefined",
-    knownSeed: 2,
+    knownSeed: 5,
   },
   {
     name: "truncated-records-count-in-partition",
@@ -86,7 +86,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     find: "const partitions = [...(before?.partitions ?? [])];",
     replace:
       "const partitions = change.partitions === null ? [...(before?.partitions ?? [])] : [];",
-    knownSeed: 2,
+    knownSeed: 8,
   },
   {
     name: "fence-of-partition-ignored",
@@ -95,7 +95,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topic-state.ts",
     find: "if (fencingToken !== undefined && fencingToken !== fence) {",
     replace: "if (fencingToken === null) {",
-    knownSeed: 14,
+    knownSeed: 2,
   },
   {
     name: "partition-end-not-compared",
@@ -128,20 +128,20 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
   {
     name: "first-kept-entry-not-lowered",
     breaks: "A partition's first new record after a trim does not count as kept.",
-    properties: ["trim-agreed"],
+    properties: ["trim-agreed", "solo-run"],
     file: "src/state/topics.ts",
     find: "    if (isLowest) this.#keptFrom = index;\n",
     replace: "",
-    knownSeed: 114,
+    knownSeed: 2,
   },
   {
     name: "emptied-partition-keeps-its-old-first-entry",
     breaks: "After all its records were trimmed, a partition holds the log back for ever.",
-    properties: ["recovers-after-healing", "trim-applied"],
+    properties: ["recovers-after-healing", "trim-applied", "state-agrees"],
     file: "src/state/topic.ts",
     find: "if (startOffset < endOffset && keptFrom < first) first = keptFrom;",
     replace: "if (keptFrom < first) first = keptFrom;",
-    knownSeed: 30,
+    knownSeed: 2,
   },
   {
     name: "trim-without-kept-topics-not-recorded",
@@ -196,7 +196,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topics.ts",
     find: "const dependsOn = known?.changedIndex ?? this.#changedIndex;",
     replace: "const dependsOn = 0 as LogIndex;",
-    knownSeed: 18,
+    knownSeed: 8,
   },
   {
     name: "segment-without-table-of-topics",
@@ -205,16 +205,16 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/log/topic-lookup.ts",
     find: "    let high = header.partitions;\n",
     replace: "    let high = header.partitions - 1;\n",
-    knownSeed: 2,
+    knownSeed: 5,
   },
   {
     name: "configured-topic-forgets-other-settings",
     breaks: "A topic that is configured keeps only the settings that were changed.",
-    properties: ["state-agrees"],
+    properties: ["state-agrees", "refusal-true"],
     file: "src/state/topics.ts",
     find: "settings: { ...(before?.settings ?? null), ...change.settings } as TopicSettings,",
     replace: "settings: change.settings as TopicSettings,",
-    knownSeed: 10,
+    knownSeed: 2,
   },
   // ---- truncations, trims and fences ----
   {
@@ -233,7 +233,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topics.ts",
     find: "      startOffset: Math.max(before.startOffset, startOffset) as Offset,\n",
     replace: "      startOffset,\n",
-    knownSeed: 2,
+    knownSeed: 5,
   },
   {
     name: "append-removes-fence",
@@ -471,17 +471,17 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/log/partition-retention.ts",
     find: "if (segment.lastIndex < since) continue;",
     replace: "if (segment.baseIndex < since) continue;",
-    knownSeed: 46,
+    knownSeed: 5,
   },
   {
     name: "undecided-topic-trim-stays-busy",
     breaks: "A node never applies the retention of topics again after one of its trims failed.",
-    properties: ["topic-retention-applied"],
+    properties: ["topic-retention-applied", "solo-run"],
     file: "src/node/topic-retaining.ts",
     find: "this.#replica.propose(now, draft, (_, then) => {\n",
     replace:
       'this.#replica.propose(now, draft, (verdict, then) => {\n        if (verdict.kind !== "committed") return;\n',
-    knownSeed: 2801,
+    knownSeed: 2,
   },
   {
     name: "checkpoint-writes-changed-index-as-topic-id",
@@ -499,7 +499,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/node/retaining.ts",
     find: "return isCompared && hold === null;",
     replace: "return isCompared;",
-    knownSeed: 26,
+    knownSeed: 23,
   },
   {
     name: "topic-rows-read-past-block",
@@ -585,7 +585,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/node/topic-retaining.ts",
     find: "shortest = Math.min(shortest, settings.retentionMs ?? shortest);",
     replace: "shortest = settings.retentionMs ?? shortest;",
-    knownSeed: 2,
+    knownSeed: 8,
   },
   {
     name: "too-many-partitions-refused-early",
@@ -595,7 +595,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topics.ts",
     find: "this.#refuseTooMany(more, this.#changedIndex)",
     replace: "this.#refuseTooMany(more, dependsOn)",
-    knownSeed: 50,
+    knownSeed: 17,
   },
   {
     name: "waiting-fetch-beyond-the-end-is-refused",
@@ -605,7 +605,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/node/fetches.ts",
     find: "} else if (from >= readable.endOffset && fetch.wait)",
     replace: "} else if (from === readable.endOffset && fetch.wait)",
-    knownSeed: 1,
+    knownSeed: 3,
   },
   {
     name: "hashed-append-answers-partition-zero",
@@ -623,7 +623,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/node/fetches.ts",
     find: "entries.slice(0, gap);",
     replace: "entries.slice(0, gap + 1);",
-    knownSeed: 362,
+    knownSeed: 35,
   },
   {
     name: "removed-records-pass-for-compacted",
