@@ -1,8 +1,10 @@
 // Checks that retention by age removes no record too early, even if some clocks are wrong. It only
 // applies if nothing else trims the log and the clocks of a majority are right. After healing an
-// operator may trim, and that does not count.
+// operator may trim, and that does not count. Neither do records that a leader had to judge by wrong
+// clocks, because the nodes with the right ones were not voters.
 
-import type { Offset } from "../../src/base/ids.ts";
+import { nameOf } from "../../src/base/cluster-members.ts";
+import type { Offset, Term } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import type { Plan } from "../plan/plan.ts";
@@ -76,6 +78,15 @@ export function mayTimeBeBehind({ mishaps }: Plan, places: readonly number[]): b
   return behind > 0 && 2 * behind >= places.length;
 }
 
+/** Whether most clocks of these nodes may have been set far ahead, and with them their median. */
+export function mayTimeBeAhead({ mishaps }: Plan, places: readonly number[]): boolean {
+  const set = mishaps.flatMap((each) => {
+    return each.kind === "wall-step" && each.byMs > TOLERANCE_MS ? [each.node] : [];
+  });
+  const leaders = set.filter((node) => node === "leader").length;
+  return 2 * (places.filter((place) => set.includes(place)).length + leaders) > places.length;
+}
+
 /** How wrong the clocks of a majority may be. */
 export function clockErrorMs(plan: Plan): number {
   const { wallAheadMs, mishaps, driftPpm, healAtMs, settleMs } = plan;
@@ -99,6 +110,16 @@ export class RetentionWatch implements Observer {
   /** When each part of the log was removed, by the offset after it. */
   readonly #trims: { readonly before: Offset; readonly atMs: number; readonly node: Computer }[] =
     [];
+  /** A leader had the records before this offset while most of its voters' clocks were ahead. */
+  #judgedAheadBefore = 0;
+  /** Entries that a leader took while the median of its voters' clocks was behind. */
+  readonly #stampedBehind: {
+    readonly term: Term;
+    readonly after: number;
+    readonly last: number;
+  }[] = [];
+  /** The end of each node's log when it was last seen. */
+  readonly #lastIndexes = new Map<Computer, number>();
 
   constructor(limitMs: number) {
     this.#limitMs = limitMs;
@@ -127,17 +148,39 @@ export class RetentionWatch implements Observer {
 
   raftChanged(node: Computer): void {
     if (this.#isOver) return;
+    this.#watchVoters(node);
     const before = node.host?.status().startOffset ?? (0 as Offset);
     if (before <= this.#startOffset) return;
     this.#startOffset = before;
     this.#trims.push({ before, atMs: (this.#stage?.now ?? 0) / 1000, node });
   }
 
+  /** Only the clocks of voters count, and a change of members may leave mostly wrong ones. */
+  #watchVoters(node: Computer): void {
+    const { raft, host } = node;
+    if (raft === null || host === null || this.#stage === null) return;
+    const after = this.#lastIndexes.get(node) ?? raft.lastIndex;
+    this.#lastIndexes.set(node, raft.lastIndex);
+    const { plan, nodes } = this.#stage;
+    // Nodes have to notice a leap of all clocks, whoever votes.
+    if (raft.role !== "leader" || !areMostClocksRight(plan)) return;
+    const names = raft.membership.voters.map(nameOf);
+    const voters = nodes.filter(({ name }) => names.includes(name)).map(({ place }) => place);
+    if (mayTimeBeAhead(plan, voters))
+      this.#judgedAheadBefore = Math.max(this.#judgedAheadBefore, host.log().end.endOffset);
+    if (raft.lastIndex > after && mayTimeBeBehind(plan, voters))
+      this.#stampedBehind.push({ term: raft.term, after, last: raft.lastIndex });
+  }
+
   atEnd(): void {
     const stage = this.#stage;
     for (const { question, outcome, facts, start } of stage?.history.calls ?? []) {
       if (question.kind !== "append" || outcome !== "ok" || facts?.kind !== "appended") continue;
-      if (start / 1000 >= this.#checkedBeforeMs) continue;
+      if (start / 1000 >= this.#checkedBeforeMs || facts.offset < this.#judgedAheadBefore) continue;
+      const isBehind = this.#stampedBehind.some(({ term, after, last }) => {
+        return facts.term === term && facts.index > after && facts.index <= last;
+      });
+      if (isBehind) continue;
       const trim = this.#trims.find(({ before }) => before > facts.offset);
       if (trim === undefined || trim.atMs - start / 1000 >= this.#limitMs) continue;
       const age = Math.round(trim.atMs - start / 1000);

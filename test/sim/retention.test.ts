@@ -180,3 +180,21 @@ test("a record expires although the log was empty before it, and nothing follows
   expect(runPlan(plan, [{ afterTurn }]).violation).toBeNull();
   expect(start).toBe(2);
 });
+
+test.each([7_200_000, -7_200_000])(
+  "the only voter may trim by a clock that is off by %i ms",
+  (byMs) => {
+    const plan = planOf({
+      ...{ format: 1, seed: "only voter", nodes: 3, options: { retentionMs: 3000 } },
+      operations: [
+        { kind: "append", client: 0, atMs: 800, times: 2, everyMs: 2600 },
+        { kind: "set-members", client: 1, atMs: 1000, voters: [2], learners: [0, 1] },
+        { kind: "set-members", client: 1, atMs: 3600, voters: [0, 1, 2], learners: [] },
+      ],
+      mishaps: [{ kind: "wall-step", node: 2, atMs: 0, byMs }],
+      healAtMs: 6000,
+    });
+    const report = runPlan(plan);
+    expect([report.verdict, report.violation]).toEqual(["pass", null]);
+  },
+);
