@@ -161,6 +161,10 @@ export class ServerAssignedGroup implements LedGroup {
     );
     if (former === undefined) return;
     for (const partition of former.owned) this.#heirs.set(partition, member);
+    // The former process may have ended before it got the partitions of the one before it.
+    for (const [partition, heir] of this.#heirs) {
+      if (heir === former) this.#heirs.set(partition, member);
+    }
     this.#remove(former, { code: "instance-replaced", instance: former.instance ?? "" });
   }
 
@@ -338,7 +342,11 @@ export class ServerAssignedGroup implements LedGroup {
       if (this.#members.get(owner.id) !== owner || begun.released.has(partition)) continue;
       this.#give(partition, owner);
     }
-    this.#heirs.clear();
+    // A member that restarted after the proposal gets its partitions in the next generation.
+    for (const [partition, heir] of this.#heirs) {
+      const isWaiting = this.#members.get(heir.id) === heir && !begun.members.has(heir);
+      if (!isWaiting || this.#owners.has(partition)) this.#heirs.delete(partition);
+    }
     this.#last = begun;
     this.#next = null;
     this.#answerLeft(begun.leaving);

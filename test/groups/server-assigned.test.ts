@@ -281,6 +281,37 @@ describe("a member", () => {
     expect([a.beat(), b.beat()]).toEqual(["2: 1 3", "2: 2 4"]);
   });
 
+  test.each([
+    ["another member's restart", "A"],
+    ["its own earlier restart", "B"],
+  ])("gets its partitions back if it restarts before %s is committed", (_, first) => {
+    const leader = new Leader();
+    leader.topics["a"] = [1, 2];
+    for (const name of ["A", "B"]) new Client(leader, name.toLowerCase(), name).join();
+    leader.pass(100);
+    const idle = new Client(leader, "c").join();
+    leader.isCommitting = false;
+    new Client(leader, "m", first).join();
+    leader.pass(100);
+    const restarted = new Client(leader, "n", "B").join();
+    leader.commit();
+    leader.pass(100);
+    leader.commit();
+    expect([restarted.beat(), idle.beat().trim()]).toEqual(["3: 2", "3:"]);
+  });
+
+  test("gets its partitions back if it restarts twice within one generation", () => {
+    const leader = new Leader();
+    leader.topics["a"] = [1];
+    new Client(leader, "a", "A").join();
+    leader.pass(100);
+    new Client(leader, "c").join();
+    new Client(leader, "m", "A").join();
+    const restarted = new Client(leader, "n", "A").join();
+    leader.pass(100);
+    expect(restarted.beat()).toBe("2: 1");
+  });
+
   test("keeps its partitions when it restarts with the same instance name", () => {
     const leader = new Leader();
     const [a, b] = [new Client(leader, "a", "A").join(), new Client(leader, "b", "B").join()];

@@ -22,6 +22,22 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     replace: "owners.set(partition, owner);",
   },
   {
+    name: "restart-during-a-proposal-loses-partitions",
+    breaks: "A static member loses its partitions if it restarts while a generation is proposed.",
+    ...SERVER,
+    file: "src/groups/server-assigned.ts",
+    find: "if (!isWaiting || this.#owners.has(partition)) this.#heirs.delete(partition);",
+    replace: "this.#heirs.delete(partition);",
+  },
+  {
+    name: "second-restart-loses-partitions",
+    breaks: "A static member loses its partitions if it restarts twice within one generation.",
+    ...SERVER,
+    file: "src/groups/server-assigned.ts",
+    find: "if (heir === former) this.#heirs.set(partition, member);",
+    replace: "",
+  },
+  {
     name: "released-partition-never-returns",
     breaks: "A partition stays without an owner if it returns to the member that released it.",
     ...SERVER,
