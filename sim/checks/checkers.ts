@@ -318,6 +318,7 @@ export class Checkers implements Observer {
     this.#needless?.afterTurn(node, this.#parts().stage.now);
     this.#leaderless?.afterTurn(node);
     this.#ledTerms?.afterTurn(node);
+    this.#snapshots?.afterTurn(node);
     this.#retiring?.afterTurn(node, this.#parts().stage.now);
     this.#incompleteLogs?.afterTurn(node.name, node.raft);
     this.#promptness?.afterTurn(node);

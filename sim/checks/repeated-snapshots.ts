@@ -2,6 +2,7 @@
 // receiver would get the same parts over and over, and might never have them all.
 
 import type { FrozenBytes } from "../../src/base/bytes.ts";
+import { nameOf } from "../../src/base/cluster-members.ts";
 import type { Instant, LogIndex, NodeId, Term } from "../../src/base/ids.ts";
 import type { SnapshotMessage } from "../../src/node/snapshot-wire.ts";
 import { decodeMessage } from "../../src/node/wire.ts";
@@ -93,6 +94,16 @@ export class RepeatedSnapshots {
     if (!this.#rounds.has(name) && this.#asked.size === 0) return;
     for (const { node, status } of gossip?.members ?? [])
       if (status === "failed") this.#abandon(name, node);
+  }
+
+  /** A leader forgets a removed member. If that is added again, Raft begins a new attempt. */
+  afterTurn({ name, raft }: Pick<Computer, "name" | "raft">): void {
+    if (this.#asked.size === 0 || raft?.role !== "leader") return;
+    for (const way of this.#asked.keys()) {
+      if (!way.startsWith(`${name}>`)) continue;
+      const to = way.slice(name.length + 1);
+      if (!raft.peers.some(({ peer }) => nameOf(peer) === to)) this.#abandon(name, to);
+    }
   }
 
   /** Until Raft begins again, the old attempt goes on, and may ask and be answered once more. */

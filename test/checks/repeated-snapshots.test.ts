@@ -10,6 +10,7 @@ import type { Instant, LogIndex, Term } from "../../src/base/ids.ts";
 import type { GossipStatus } from "../../src/gossip/protocol.ts";
 import { encodeSnapshot, type SnapshotMessage } from "../../src/node/snapshot-wire.ts";
 import { RouteBytes } from "../../src/node/wire-head.ts";
+import type { RaftStatus } from "../../src/raft/protocol.ts";
 import { N1, N2, N3 } from "./cluster.ts";
 
 const at = { ...LOG_START, index: 7 as LogIndex, term: 1 as Term };
@@ -144,5 +145,24 @@ test.each<[string, number, number]>([
     send(question(1, 7, round));
     send(answer(100), N2, N1);
   }
+  expect(found).toHaveLength(findings);
+});
+
+test.each<[string, string, number]>([
+  ["may begin again for a member that was removed and forgotten", N3, 0],
+  ["must not begin again for a member that the leader still knows", N2, 1],
+])("a snapshot %s", (_, peer, findings) => {
+  const plan = planOf({ format: 1, seed: "s", nodes: 3, operations: [], mishaps: [], healAtMs: 0 });
+  const found: Finding[] = [];
+  const checker = new RepeatedSnapshots(plan, (finding) => void found.push(finding));
+  const send = (message: SnapshotMessage, from = N1, to = N2) => {
+    const route = new RouteBytes({ clusterId: "0".repeat(32), from, to });
+    checker.sent(from, to, freeze(concat(encodeSnapshot(route, message))), 0 as Instant);
+  };
+  send(question());
+  send(answer(100), N2, N1);
+  const raft = { role: "leader", peers: [{ peer: `${peer}/1` }] } as unknown as RaftStatus;
+  checker.afterTurn({ name: N1, raft });
+  send(question(1, 7, 2));
   expect(found).toHaveLength(findings);
 });
