@@ -128,17 +128,20 @@ export class Clocks {
   }
 
   /**
-   * Whether a majority of the voters, this node included, has answered since the start, and
-   * confirms the time in use if a clock is behind it. Before that it may be that of wrong clocks.
+   * Whether a majority of the voters has answered since the start, and confirms the time in use if
+   * a clock is behind it. Before that it may be that of wrong clocks. This node, `self`, counts
+   * only if it is a voter: a leader that is being removed still leads for a while.
    */
-  isCompared({ voters }: Membership): boolean {
-    const answered = voters.filter((id) => this.#others.has(id) || this.#silent.has(id));
-    return 2 * (answered.length + 1) > voters.length && !this.#mayBeAhead;
+  isCompared({ voters }: Membership, self: MemberId | null): boolean {
+    const known = voters.filter(
+      (id) => id === self || this.#others.has(id) || this.#silent.has(id),
+    );
+    return 2 * known.length > voters.length && !this.#mayBeAhead;
   }
 
-  /** Whether most voters' clocks, this node's included, are set and far behind `time`. */
-  isAhead(now: Instant, time: WallMs, { voters }: Membership): boolean {
-    const reported = [this.#own, ...voters.map((id) => this.#others.get(id) ?? null)];
+  /** Whether most voters' clocks are set and far behind `time`. `self` is this node. */
+  isAhead(now: Instant, time: WallMs, { voters }: Membership, self: MemberId | null): boolean {
+    const reported = voters.map((id) => (id === self ? this.#own : (this.#others.get(id) ?? null)));
     const behind = reported.filter((offset) => {
       const shown = offset === null ? 0 : offset + millisOf(now);
       return shown > SET_SINCE_MS && time - shown > LEAP_MS;

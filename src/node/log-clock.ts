@@ -49,12 +49,16 @@ export class LogClock {
 
   /** PERF: called in most turns, see background.ts. */
   advance(now: Instant): void {
-    const { raft, state } = this.#replica;
+    const { raft, state, self } = this.#replica;
     const time = this.#clocks.time(now);
     const offset = this.#clocks.offset(now);
     const { timestamp } = state.end;
     const isAhead = timestamp - time > LEAP_MS && raft?.role === "leader";
-    if (!isAhead || offset === null || !this.#clocks.isAhead(now, timestamp, state.membership)) {
+    if (
+      !isAhead ||
+      offset === null ||
+      !this.#clocks.isAhead(now, timestamp, state.membership, self)
+    ) {
       this.#doubt = null;
       return;
     }

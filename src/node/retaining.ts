@@ -125,7 +125,7 @@ export class Retaining {
   }
 
   #retainTopics(now: Instant, isLeader: boolean): void {
-    const isCompared = this.#clocks.isCompared(this.#replica.state.membership);
+    const isCompared = this.#clocks.isCompared(this.#replica.state.membership, this.#replica.self);
     let longest: Hold | null = null;
     const mayUseAge = (ageMsMax: number) => {
       const hold = this.#holdOf(now, ageMsMax);
@@ -156,12 +156,12 @@ export class Retaining {
   }
 
   #retain(now: Instant): void {
-    const { state } = this.#replica;
+    const { state, self } = this.#replica;
     this.#checkedEnd = state.committed.endOffset;
     const time = this.#clocks.time(now);
     // A new leader waits for the clocks of the others: its own may be hours ahead.
-    const isUnsure = this.#limits.ageMsMax !== null && !this.#clocks.isCompared(state.membership);
     const { ageMsMax } = this.#limits;
+    const isUnsure = ageMsMax !== null && !this.#clocks.isCompared(state.membership, self);
     const hold = ageMsMax === null ? null : this.#holdOf(now, ageMsMax);
     this.#reportHold(hold);
     const limits = hold !== null || isUnsure ? { ...this.#limits, ageMsMax: null } : this.#limits;

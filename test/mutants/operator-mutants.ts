@@ -83,7 +83,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     properties: ["retention-in-time"],
     hunt: RETAINING,
     file: "src/node/retaining.ts",
-    find: "this.#limits.ageMsMax !== null && !this.#clocks.isCompared(state.membership);",
+    find: "ageMsMax !== null && !this.#clocks.isCompared(state.membership, self);",
     replace: "false;",
   },
   {

@@ -419,6 +419,22 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     replace: ";",
   },
   {
+    name: "outgoing-leader-trims-by-its-own-clock",
+    breaks: "A leader that is no longer a voter removes records by its own clock, which is ahead.",
+    ...foundBy("test/node/retaining.test.ts"),
+    file: "src/node/clocks.ts",
+    find: "return 2 * known.length >",
+    replace: "return 2 * new Set([...known, self]).size >",
+  },
+  {
+    name: "outgoing-leader-sets-log-time-back",
+    breaks: "A leader that is no longer a voter sets log time back by its own clock.",
+    ...foundBy("test/node/log-clock.test.ts"),
+    file: "src/node/clocks.ts",
+    find: "voters.map((id) => (id === self ?",
+    replace: "[...new Set([...voters, self as MemberId])].map((id) => (id === self ?",
+  },
+  {
     name: "trim-behind-a-change-of-limits",
     breaks: "A leader trims by old limits behind the entry that lifts them.",
     ...foundBy("test/node/topic-retaining.test.ts"),

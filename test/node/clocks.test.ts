@@ -46,7 +46,7 @@ class Leader {
   }
 
   get isCompared(): boolean {
-    return this.clocks.isCompared(this.#membership);
+    return this.clocks.isCompared(this.#membership, MEMBERS[0] as MemberId);
   }
 
   later(ms: number): this {

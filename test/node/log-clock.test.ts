@@ -27,10 +27,11 @@ class Leader {
   readonly #membership;
   readonly #logClock: LogClock;
 
-  constructor(members = 1) {
+  constructor(members = 1, self = NAMES[0]) {
     this.#membership = membershipOf(NAMES.slice(0, members).map((id) => ({ id, address: "" })));
     const leader = this;
     const replica = {
+      self,
       get raft() {
         return { role: leader.role };
       },
@@ -119,4 +120,8 @@ test.each([
   expect(leader.passes(60 * MINUTES).set).toEqual([]);
   Object.assign(leader, { role, founding, room });
   expect(leader.passes(10 * MINUTES).set).toEqual([0]);
+});
+
+test("a leader that is no longer a voter does not set log time back by its own clock", () => {
+  expect(new Leader(1, "outgoing/9" as MemberId).passes(10 * MINUTES).set).toEqual([]);
 });

@@ -45,6 +45,7 @@ class Leader {
     this.dueAt = newest + 3_600_000;
     const leader = this;
     const replica = {
+      self: "a/1",
       get raft() {
         return { role: leader.role, term: 1 };
       },
@@ -195,6 +196,20 @@ test("a new leader whose clock is ahead trims nothing before it knows other cloc
   leader.passes(5000);
   const wall = (TRUE + leader.at) as WallMs;
   leader.clocks.peerReported(leader.now, others[0] as MemberId, wall, leader.membership);
+  leader.passes(3_500_000);
+  expect(leader.trims).toEqual([]);
+  leader.passes(60_000);
+  expect(leader.trims).toEqual([10]);
+});
+
+test("a leader that is no longer a voter does not trim by its own clock", () => {
+  const leader = new Leader(60_000, 7_200_000);
+  const [self, next] = ["a/1", "b/2"] as [MemberId, MemberId];
+  const both = membershipOf([self, next].map((id) => ({ id, address: "" })));
+  leader.membership = { ...both, voters: [next], outgoing: [self] };
+  leader.passes(5000);
+  expect(leader.trims).toEqual([]);
+  leader.clocks.peerReported(leader.now, next, (TRUE + leader.at) as WallMs, leader.membership);
   leader.passes(3_500_000);
   expect(leader.trims).toEqual([]);
   leader.passes(60_000);
