@@ -1,7 +1,7 @@
 // Checks that retention by age removes no record too early, even if some clocks are wrong. It only
 // applies if nothing else trims the log and the clocks of a majority are right. After healing an
-// operator may trim, and that does not count. Neither do records that a leader had to judge by wrong
-// clocks, because the nodes with the right ones were not voters.
+// operator may trim, and that does not count. Neither do records that a leader had to judge by
+// wrong clocks, because the nodes with the right ones were not voters.
 
 import { nameOf } from "../../src/base/cluster-members.ts";
 import type { Offset, Term } from "../../src/base/ids.ts";
