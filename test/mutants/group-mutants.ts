@@ -409,7 +409,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     file: "src/node/consumer-groups.ts",
     find: 'step(then, kind === "committed" ? "begun" : "not-begun");',
     replace: 'step(then, kind === "refused" ? "not-begun" : "begun");',
-    knownSeed: 170,
+    knownSeed: 104,
   },
   {
     name: "topic-change-ignored-while-generation-pending",

@@ -436,7 +436,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     breaks:
       "A checkpoint that waited when a snapshot was installed is written afterwards and crashes the node.",
     properties: ["keeps-running"],
-    knownSeed: 242,
+    knownSeed: 226,
     file: "src/log/maintenance.ts",
     find: "    this.#installing++;\n    this.#nextCheckpoint = null;",
     replace: "    this.#installing++;",

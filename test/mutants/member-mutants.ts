@@ -49,7 +49,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/changes.ts",
     find: "return [{ id: change.withName, address: change.withAddress }];",
     replace: "return [{ id: change.name, address: change.withAddress }];",
-    knownSeed: 91,
+    knownSeed: 213,
   },
   {
     name: "redial-backoff-has-no-ceiling",
@@ -68,7 +68,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/disk-handover.ts",
     find: 'return this.#room === "full" || this.#hasLostBase() || !this.#hasTried;',
     replace: "return this.#hasLostBase() || !this.#hasTried;",
-    knownSeed: 69,
+    knownSeed: 286,
   },
   {
     name: "leader-waits-for-its-own-hello",
@@ -167,7 +167,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/change-plan.ts",
     find: "if (isVoter && !isKnown) {\n    return propose(membership, { drop: [], voters: [], learners: [entrant] });\n  }",
     replace: "",
-    knownSeed: 247,
+    knownSeed: 91,
   },
   {
     name: "retry-refused-while-original-uncommitted",

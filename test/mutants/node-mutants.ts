@@ -618,7 +618,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/replica.ts",
     find: "    this.#checkpointIndex = at.index;\n    this.#awaited = null;\n",
     replace: "    this.#checkpointIndex = at.index;\n",
-    knownSeed: 5,
+    knownSeed: 178,
   },
   {
     name: "raft-not-told-that-disk-answers-again",
@@ -655,7 +655,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     find: "return Math.min(sizes.uncommittedBytesMax, entriesBytes - Math.floor(entriesBytes / 8));",
     replace:
       "return Math.max(sizes.uncommittedBytesMax, entriesBytes - Math.floor(entriesBytes / 8));",
-    knownSeed: 22,
+    knownSeed: 197,
   },
   {
     name: "lost-majority-stays-reported",

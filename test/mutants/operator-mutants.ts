@@ -279,7 +279,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: "src/node/clocks.ts",
     find: "const right = Math.abs(time - made) < CLOCK_TOLERANCE_MS ? made : time;",
     replace: "const right = made - time < CLOCK_TOLERANCE_MS ? made : time;",
-    knownSeed: 85,
+    knownSeed: 232,
   },
   {
     name: "hold-counts-from-checkpoint-time",

@@ -395,7 +395,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     breaks:
       "A truncation into written entries keeps the entries that were not handed to the disk yet.",
     properties: ["keeps-running"],
-    knownSeed: 188,
+    knownSeed: 156,
     file: "src/raft/journal.ts",
     find: "this.#diskEnd = lastKept;\n      this.#entries = [];",
     replace: "this.#diskEnd = lastKept;",

@@ -329,7 +329,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/writer.ts",
     find: "const end = (current: HardStateSlot) => ({ ...current, truncateFrom: null, durableIndex });",
     replace: "const end = (current: HardStateSlot) => ({ ...current, truncateFrom: null });",
-    knownSeed: 44,
+    knownSeed: 197,
   },
   {
     name: "interrupted-truncation-taken-for-loss",
@@ -396,7 +396,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/writer.ts",
     find: "segment.storeFileBytes = Math.max(before, segment.end);",
     replace: "segment.storeFileBytes = before;",
-    knownSeed: 58,
+    knownSeed: 128,
   },
   {
     name: "truncation-keeps-time-set-back",
@@ -405,7 +405,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/segment.ts",
     find: "    this.setBackTo = null;\n    this.#truncateTopics(from);",
     replace: "    this.#truncateTopics(from);",
-    knownSeed: 7,
+    knownSeed: 138,
   },
   {
     name: "mutex-admits-all-waiters",
@@ -510,7 +510,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/lookup.ts",
     find: "const isOver = setBackTo !== null && setBackTo < time && lastIndex <= last;",
     replace: "const isOver = setBackTo !== null && lastIndex <= last;",
-    knownSeed: 7,
+    knownSeed: 88,
   },
   {
     name: "checkpoints-removed-during-refill",
@@ -575,7 +575,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/maintenance.ts",
     find: "if (this.#installing > 0 || this.#isPinned(base)) return;",
     replace: "if (this.#installing > 0) return;",
-    knownSeed: 66,
+    knownSeed: 304,
   },
   {
     name: "idle-writer-never-remakes-reserve",
@@ -614,7 +614,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/incoming-checkpoint.ts",
     find: "    if (this.#begun !== null) yield* attempt(unlink(this.#begun));\n    this.#begun = null;\n",
     replace: "    if (this.#begun !== null) yield* attempt(unlink(this.#begun));\n",
-    knownSeed: 286,
+    knownSeed: 198,
   },
   {
     name: "partition-read-ignores-gap-at-lost-start",

@@ -159,7 +159,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/raft/replication.ts",
     find: "...(kept === null ? {} : { keptFrom: kept })",
     replace: "...{}",
-    knownSeed: 70,
+    knownSeed: 152,
   },
   {
     name: "empty-topics-keep-files",
@@ -518,7 +518,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     find: "    if (this.#wasLeader) this.#next = now;\n    this.#topics.rolled(now);",
     replace:
       "    if (!this.#wasLeader) return;\n    this.#next = now;\n    this.#topics.rolled(now);",
-    knownSeed: 2,
+    knownSeed: 176,
   },
   {
     name: "topic-never-counts-as-changing",
