@@ -115,9 +115,13 @@ describe("a profile", () => {
   });
 
   test("lasts half a minute, or for hours", () => {
-    for (const [name, { healAtMs }] of plans)
+    for (const [name, { healAtMs, calmAtMs = healAtMs }] of plans) {
+      // After their other faults, plans with gossip wait twice until a member is declared failed.
+      const absencesMs = name === "discovery" ? healAtMs - calmAtMs : 0;
+      expect(absencesMs).toBeLessThanOrEqual(30_000);
       if (name === "long") expect(healAtMs).toBeGreaterThanOrEqual(3_600_000);
-      else expect(healAtMs).toBeLessThanOrEqual(36_000);
+      else expect(healAtMs - absencesMs).toBeLessThanOrEqual(36_000);
+    }
   });
 
   test("has more of the faults in its name than the profile swarm", () => {
