@@ -231,8 +231,9 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     properties: ["recovers-after-healing"],
     hunt: { by: "simulator", profile: "network" },
     file: "src/node/links.ts",
-    find: "outgoing.due = after(now, GREETING_TIME);\n    this.#greet",
-    replace: "outgoing.due = Number.MAX_SAFE_INTEGER as Instant;\n    this.#greet",
+    find: 'if (outgoing.state !== "waiting") this.#giveUp(',
+    replace:
+      'if (outgoing.state === "greeting") outgoing.due = after(now, GREETING_TIME);\n      else if (outgoing.state !== "waiting") this.#giveUp(',
     knownSeed: 25,
   },
   {
@@ -241,8 +242,9 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     properties: ["recovers-after-healing"],
     hunt: { by: "simulator", profile: "network" },
     file: "src/node/links.ts",
-    find: "outgoing.due = after(now, GREETING_TIME);\n    this.#byLink",
-    replace: "outgoing.due = Number.MAX_SAFE_INTEGER as Instant;\n    this.#byLink",
+    find: 'if (outgoing.state !== "waiting") this.#giveUp(',
+    replace:
+      'if (outgoing.state === "dialing") outgoing.due = after(now, GREETING_TIME);\n      else if (outgoing.state !== "waiting") this.#giveUp(',
     knownSeed: 13,
   },
   {
