@@ -233,7 +233,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/links.ts",
     find: 'if (outgoing.state !== "waiting") this.#giveUp(',
     replace:
-      'if (outgoing.state === "greeting") outgoing.due = after(now, GREETING_TIME);\n      else if (outgoing.state !== "waiting") this.#giveUp(',
+      'if (outgoing.state === "greeting") outgoing.due = after(now, GREETING_TIME);\n' +
+      '      else if (outgoing.state !== "waiting") this.#giveUp(',
     knownSeed: 25,
   },
   {
@@ -244,7 +245,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/links.ts",
     find: 'if (outgoing.state !== "waiting") this.#giveUp(',
     replace:
-      'if (outgoing.state === "dialing") outgoing.due = after(now, GREETING_TIME);\n      else if (outgoing.state !== "waiting") this.#giveUp(',
+      'if (outgoing.state === "dialing") outgoing.due = after(now, GREETING_TIME);\n' +
+      '      else if (outgoing.state !== "waiting") this.#giveUp(',
     knownSeed: 13,
   },
   {
