@@ -8,7 +8,7 @@ import { isQuorumOf } from "./majorities.ts";
 import { describeMembership } from "./memberships.ts";
 
 interface Life {
-  /** Who has granted a pre-vote, by the term that it is for. */
+  /** The nodes that have granted a pre-vote, by term. */
   readonly granted: Map<Term, Set<NodeId>>;
   /** Terms for which the node need not ask, or was checked already. */
   readonly allowed: Set<number>;

@@ -162,7 +162,7 @@ export class RetentionWatch implements Observer {
     const after = this.#lastIndexes.get(node) ?? raft.lastIndex;
     this.#lastIndexes.set(node, raft.lastIndex);
     const { plan, nodes } = this.#stage;
-    // Nodes have to notice a leap of all clocks, whoever votes.
+    // Nodes have to notice a leap of all clocks, whichever of them are voters.
     if (raft.role !== "leader" || !areMostClocksRight(plan)) return;
     const names = raft.membership.voters.map(nameOf);
     const voters = nodes.filter(({ name }) => names.includes(name)).map(({ place }) => place);

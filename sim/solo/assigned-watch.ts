@@ -226,8 +226,8 @@ export class AssignedWatch implements GroupWatch {
 
   #checkTold({ now, logged }: GroupScene, member: Member, { answer }: Asked): void {
     const { id, since, partitions, told } = member;
-    demand(answer?.kind === "assigned", `${id} is told what it owns`, answer);
-    demandSame(`what ${id} is told`, answer, { generation: logged.number, since, partitions });
+    demand(answer?.kind === "assigned", `${id} gets its assignment`, answer);
+    demandSame(`the answer to ${id}`, answer, { generation: logged.number, since, partitions });
     const { version, givesUp } = answer;
     demand(
       givesUp.every((each) => partitions.includes(each)),

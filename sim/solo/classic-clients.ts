@@ -31,7 +31,7 @@ export class ClassicClients implements GroupClients {
   readonly #prng: Prng;
   readonly #group: string;
   readonly #processes: Process[];
-  /** Who has made each request. */
+  /** The sender of each request. */
   readonly #senders = new Map<GroupRequest, Process>();
   #sent: GroupRequest[] = [];
   /** A restart is special only in a stable group, so some follow when the group has settled. */

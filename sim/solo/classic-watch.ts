@@ -349,7 +349,7 @@ export class ClassicWatch implements GroupWatch {
       const offer = each.protocols?.find(({ name }) => name === protocol?.name);
       return { id: each.id, instance: each.instance, metadata: offer?.metadata ?? EMPTY_BYTES };
     });
-    demandSame(`what ${id} is told`, join.answer, {
+    demandSame(`the answer to ${id}`, join.answer, {
       generation,
       protocol,
       member: id,

@@ -21,7 +21,7 @@ export interface Reason {
   readonly [field: string]: unknown;
 }
 
-/** All reasons against a proposal. A client is told the first one. */
+/** All reasons against a proposal. The client gets the first one. */
 export function reasonsAgainst(
   proposal: Proposal,
   latest: Scene,

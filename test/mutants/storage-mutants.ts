@@ -599,7 +599,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "repairable-directory-given-up",
-    breaks: "An operator is told to empty a directory that the next start would repair.",
+    breaks: "An error advises emptying a directory that the next start would repair.",
     ...foundBy("test/sim/refusal-advice.test.ts"),
     file: "src/node/node-status.ts",
     find: "=== undefined ? START_AGAIN :",
