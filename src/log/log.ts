@@ -373,7 +373,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
     return this.#opened?.segments.first.isReleased ?? false;
   }
 
-  /** Whether unneeded files wait for a checkpoint that includes the trim. */
+  /** Whether a checkpoint is needed to remove trimmed files, or to restore a corrupt entry. */
   get awaitsCheckpoint(): boolean {
     return this.#opened?.maintenance.awaitsCheckpoint ?? false;
   }
@@ -795,15 +795,24 @@ export class Log implements Machine<LogEvent, LogOutput> {
   }
 }
 
-/** A frame of another length does not fit into its place, so the segment is copied. */
+/**
+ * A frame of another length does not fit into its place, so the segment is copied. That needs a
+ * segment that has ended and that a checkpoint covers. Without appends neither would ever happen,
+ * so each frame that comes too early starts the next of these steps.
+ */
 function restore(
-  { corruptEntries, maintenance, cleaner }: Opened,
+  { corruptEntries, segments, space, writer, maintenance, cleaner }: Opened,
   event: Extract<LogEvent, { kind: "fill" }>,
 ): void {
   const corrupt = corruptEntries.at(event.index);
   if (corrupt === null) return;
-  if (isFrameOf(corrupt.head, event.frame)) maintenance.handle(event);
-  else cleaner.restore(event);
+  const { head, segment } = corrupt;
+  if (isFrameOf(head, event.frame)) maintenance.handle(event);
+  else if (segment.isReleased) cleaner.restore(event);
+  // There is no room for the copy, and a new segment would take what is left for trims.
+  else if (space.isFull) return;
+  else if (segment === segments.active) writer.roll();
+  else maintenance.prepareCopy(segment);
 }
 
 /** Passes an event to the part of the log that handles it. A closed log ignores these events. */

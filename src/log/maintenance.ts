@@ -112,6 +112,10 @@ export class Maintenance {
   #oldSegments: LogPoint | null;
   /** Something was requested since the flow last checked. */
   #hasWork = false;
+  /** A segment with a corrupt entry cannot be copied before the next checkpoint. */
+  #isCheckpointWanted = false;
+  /** Such a segment needs no further checkpoint, but its index is still in memory. */
+  #isReleaseWanted = false;
   /**
    * The number of installations that are requested but not complete. Until then no other work is
    * worth doing.
@@ -149,8 +153,9 @@ export class Maintenance {
     return this.#parts.checkpoints.droppedCount;
   }
 
-  /** Whether a trim waits for a checkpoint that includes it, and none was requested. */
+  /** Whether a trim or a corrupt entry waits for a checkpoint, and none was requested. */
   get awaitsCheckpoint(): boolean {
+    if (this.#isCheckpointWanted) return true;
     if (!isBeyond(this.#trimmed, this.#asked)) return false;
     const { endOfFirst } = this.#parts.segments;
     const freesSegment = endOfFirst !== null && mayDrop(this.#trimmed, endOfFirst);
@@ -163,6 +168,7 @@ export class Maintenance {
     assert(index >= this.#newestIndex, "checkpoint went back", index, this.#newestIndex);
     this.#newestIndex = index;
     this.#nextCheckpoint = checkpoint;
+    this.#isCheckpointWanted = false;
     this.#asked = trimmedIn(this.#parts.options, checkpoint.state);
     this.#maybeWork();
   }
@@ -188,6 +194,18 @@ export class Maintenance {
       if (yield* restoreEntry(corrupt, frame)) corruptEntries.forget((filled) => filled === index);
     }
     this.#parts.mutex.unlock();
+  }
+
+  /**
+   * Works towards releasing a segment that has ended, because the cleaner copies no others. Its
+   * checkpoint may be older than its end, or the checkpoint or its index may have found no room.
+   */
+  prepareCopy({ lastIndex }: Segment): void {
+    if (lastIndex > this.#newestIndex) this.#isCheckpointWanted = true;
+    else {
+      this.#isReleaseWanted = true;
+      this.#maybeWork();
+    }
   }
 
   /** Removes segments with only trimmed records, now or once a checkpoint allows it. */
@@ -326,7 +344,8 @@ export class Maintenance {
   *#saveCaches(): Flow<void> {
     const { segments, checkpoints } = this.#parts;
     const { newestIndex } = checkpoints;
-    if (segments.ended.some(({ hasIndexFile }) => !hasIndexFile)) {
+    if (this.#isReleaseWanted || segments.ended.some(({ hasIndexFile }) => !hasIndexFile)) {
+      this.#isReleaseWanted = false;
       yield* saveIndexes(segments.ended, newestIndex);
       segments.release(newestIndex);
     }

@@ -197,7 +197,7 @@ export type LogEvent =
    * The committed frame of a corrupt entry; it must match the entry's header exactly, unless
    * compaction has removed other records from it (isVersionOf in corrupt-entries.ts). Ignored if
    * the entry is no longer corrupt. An entry that is still in `Log.corruptEntries` afterwards was
-   * not restored.
+   * not restored, and the host gives the frame again: a compacted one may be needed several times.
    */
   | { readonly kind: "fill"; readonly index: LogIndex; readonly frame: FrozenBytes }
   /** Entries that a peer has sent for `Log.wanted`. */

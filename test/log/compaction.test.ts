@@ -19,7 +19,7 @@ import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base
 import { Prng } from "../../src/base/prng.ts";
 import { draftOf, type NewRecord } from "../../src/base/record-batch.ts";
 import { decodeUtf8, encodeUtf8 } from "../../src/base/utf8.ts";
-import { sealFrame } from "../../src/log/frame.ts";
+import { compactedFrame, sealFrame } from "../../src/log/frame.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { LatestRecords } from "../../src/node/latest-records.ts";
 import { recordsOf } from "../../src/service/records.ts";
@@ -296,5 +296,62 @@ describe("a corrupt entry of a compacted topic", () => {
       expect(found).toHaveLength(entries.length);
       for (const index of pair) expect(found[index - 1]?.frame).toEqual(peer[index - 1]?.frame);
     }
+  });
+
+  describe("in a segment that cannot be copied yet", () => {
+    /** Only entries that a checkpoint covers stay in the log when they are corrupt. */
+    function rottenAt(index: number, checkpointAt: number): LogDriver {
+      const driver = openedLog(SMALL);
+      for (const entry of entries) driver.write({ entries: [entry] });
+      driver.checkpoint(pointAfter(entries[checkpointAt - 1] as Entry)).run();
+      const damaged = rotten(driver, [index]);
+      expect(damaged.log.corruptEntries).toMatchObject([{ segment: { isReleased: false } }]);
+      return damaged;
+    }
+
+    const emptied = (index: number) => compactedFrame((entries[index - 1] as Entry).frame, 0, null);
+
+    function fill(driver: LogDriver, index: number): void {
+      driver.step({ kind: "fill", index: index as LogIndex, frame: emptied(index) });
+    }
+
+    /** As a node without appends: it repeats the frame, and takes checkpoints that are awaited. */
+    function repair(driver: LogDriver, index: number): LogDriver {
+      for (let nth = 0; nth < 3; nth++) {
+        fill(driver, index);
+        driver.run();
+        if (driver.log.awaitsCheckpoint) driver.checkpoint(driver.log.status().end).run();
+      }
+      return driver;
+    }
+
+    function expectRestored(driver: LogDriver, index: number): void {
+      expect(driver.log.corruptEntries).toEqual([]);
+      expect(driver.log.awaitsCheckpoint).toBe(false);
+      const frames = entries.map((entry) => (entry.index === index ? emptied(index) : entry.frame));
+      for (const again of [driver, reopened(driver.disk.killImage(), SMALL)]) {
+        const found = again.allEntries().map(({ frame }) => crc32c(frame));
+        expect(found).toEqual(frames.map((frame) => crc32c(frame)));
+      }
+    }
+
+    test.each([
+      ["the last segment, all of which a checkpoint covers", 59, 60],
+      ["the last segment, with entries after the checkpoint", 59, 59],
+      ["an earlier segment, with entries after the checkpoint", 2, 2],
+    ])("is restored without further appends: %s", (_, index, checkpointAt) => {
+      expectRestored(repair(rottenAt(index, checkpointAt), index), index);
+    });
+
+    test("ends the last segment once, however often the frame comes", () => {
+      const driver = rottenAt(59, 59);
+      const { segments } = driver.log.status();
+      for (let nth = 0; nth < 3; nth++) {
+        fill(driver, 59);
+        fill(driver, 59);
+        driver.run();
+      }
+      expect(driver.log.status().segments).toBe(segments + 1);
+    });
   });
 });

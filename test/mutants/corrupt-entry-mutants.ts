@@ -4,6 +4,7 @@ import type { Hunt, Mutant } from "./mutant.ts";
 
 const testsIn = (...files: readonly string[]): Hunt => ({ by: "tests", files });
 const LOG_TESTS = testsIn("test/log/corrupt-entries.test.ts");
+const COMPACTION_TESTS = testsIn("test/log/compaction.test.ts");
 const NODE_TESTS = testsIn("test/node/entry-repair.test.ts");
 const RECOVER_TESTS = testsIn(
   "test/cli/recover-corrupt-entries.test.ts",
@@ -184,5 +185,32 @@ export const CORRUPT_ENTRY_MUTANTS: readonly Mutant[] = [
     file: "src/log/maintenance.ts",
     find: "corruptEntries.forget((index) => index <= segments.first.lastIndex);",
     replace: "corruptEntries.forget(() => false);",
+  },
+  {
+    name: "repair-waits-for-full-segment",
+    breaks: "A corrupt entry of the last segment that peers have compacted waits for appends.",
+    properties: [],
+    file: "src/log/log.ts",
+    find: "else if (segment === segments.active) writer.roll();",
+    replace: "else if (segment === segments.active) return;",
+    hunt: COMPACTION_TESTS,
+  },
+  {
+    name: "repair-asks-for-no-checkpoint",
+    breaks: "A corrupt entry that peers have compacted waits for a checkpoint that never comes.",
+    properties: [],
+    file: "src/log/maintenance.ts",
+    find: "if (this.#isCheckpointWanted) return true;",
+    replace: "if (this.#isCheckpointWanted) return false;",
+    hunt: COMPACTION_TESTS,
+  },
+  {
+    name: "repair-waits-for-second-checkpoint",
+    breaks: "A segment that ends at an existing checkpoint is never copied for a repair.",
+    properties: [],
+    file: "src/log/maintenance.ts",
+    find: "this.#isReleaseWanted = true;",
+    replace: "this.#isReleaseWanted = false;",
+    hunt: COMPACTION_TESTS,
   },
 ];
