@@ -66,8 +66,9 @@ export class ConfirmedReads implements Observer {
   offered(node: Computer, request: ClientRequest): void {
     if (request.kind !== "check-tail" && request.kind !== "begin-backup") return;
     const life = this.#lives[node.place] as Life;
-    const read = { askedBefore: life.asked.size, readIndex: Number.POSITIVE_INFINITY };
-    life.own.set(request.requestId, { ...arrivalAt(node, life), ...read });
+    const askedBefore = life.asked.size;
+    const readIndex = Number.POSITIVE_INFINITY;
+    life.own.set(request.requestId, { askedBefore, readIndex, ...arrivalAt(node, life) });
   }
 
   frameTaken(node: Computer, from: NodeId, message: RaftMessage | null): void {

@@ -210,8 +210,16 @@ export class Promises {
     const { endOffset } = this.#safety.committed;
     const own = this.#boundsOf(node);
     const lastIndex = this.#safety.committed.lastIndex;
-    const known = { endOffset, lastIndex, commitIndex, term, taken: null, cancelled: null, own };
-    const one: Asked = { request, ...known };
+    const one: Asked = {
+      request,
+      endOffset,
+      lastIndex,
+      commitIndex,
+      term,
+      taken: null,
+      cancelled: null,
+      own,
+    };
     asked.set(request.requestId, one);
     if (request.kind !== "fetch" || request.topic === undefined) return;
     const untaken = this.#untaken.get(node);

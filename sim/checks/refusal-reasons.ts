@@ -125,12 +125,15 @@ export class RefusalReasons implements Observer {
       life.cancelled.add(request.requestId);
       return;
     }
-    const unsettled = isSettled(raft) ? life.unsettled : -1;
-    const offeredAt = this.#stage?.now ?? 0;
-    const known = { unsettled, wasOpening: raft === null, failures: life.failures };
-    const wasBackingUp = request.kind === "begin-backup" && isBackingUp(life);
-    const load = { waiting: life.open.size, wasBackingUp };
-    life.open.set(request.requestId, { request, offeredAt, ...known, ...load });
+    life.open.set(request.requestId, {
+      request,
+      offeredAt: this.#stage?.now ?? 0,
+      unsettled: isSettled(raft) ? life.unsettled : -1,
+      wasOpening: raft === null,
+      failures: life.failures,
+      waiting: life.open.size,
+      wasBackingUp: request.kind === "begin-backup" && isBackingUp(life),
+    });
   }
 
   answered(node: Computer, answer: Answer): void {

@@ -62,7 +62,7 @@ export class RepairableLogs implements Observer {
     const { producersMax = 0 } = this.#stage?.plan.options ?? {};
     for (const lacks of ["end", "start", "bodies"] as const) {
       const isRight = isRepairable(membership, self, lacks);
-      if (mayRepair(producersMax, { ...left, lacks }) === isRight) continue;
+      if (mayRepair(producersMax, { lacks, ...left }) === isRight) continue;
       const voters = [...membership.voters, ...membership.outgoing].map(nameOf).join(" ");
       const would = isRight ? "refuse" : "use";
       this.#report(

@@ -143,7 +143,7 @@ export class GroupMember {
     patience = ATTEMPT_MICROS,
     first: RequestMaker | null = null,
   ): void {
-    const make: RequestMaker = (requestId) => ({ ...request, requestId }) as ClientRequest;
+    const make: RequestMaker = (requestId) => ({ requestId, ...request }) as ClientRequest;
     const computer = this.#caller.believedLeader();
     const answered = (reply: Reply | null) => then(reply?.answer ?? null);
     const requestId = this.#caller.ask(computer, make, patience, answered, first);

@@ -62,7 +62,7 @@ export function drawProposal(prng: Prng, scene: Scene): Proposal {
 function drawForPartition(prng: Prng, scene: Scene): Proposal {
   const { tables, time } = scene;
   const id = drawPartition(prng, tables);
-  const own = { ...tables, endOffset: scene.endOffset };
+  const own = { startOffset: tables.startOffset, endOffset: scene.endOffset, fence: tables.fence };
   const known = id === 0 ? own : (tables.partitions.get(id) ?? NEW_PARTITION);
   const { startOffset: start, endOffset: end, fence } = known;
   const conditions = {

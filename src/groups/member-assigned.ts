@@ -401,7 +401,11 @@ export class MemberAssignedGroup implements LedGroup {
   ): Member {
     const { id, instance, sessionTimeoutMs, rebalanceTimeoutMs } = from;
     const member: Member = {
-      ...{ id, instance, sessionTimeoutMs, rebalanceTimeoutMs, since },
+      id,
+      instance,
+      sessionTimeoutMs,
+      rebalanceTimeoutMs,
+      since,
       protocols: null,
       expiresAt: after(now, millis(sessionTimeoutMs)),
       joining: null,

@@ -199,8 +199,10 @@ export class Links {
   get greetings(): Greeting[] {
     const up = this.#outgoing.filter(({ state, lane }) => state === "up" && lane === "control");
     return up.map(({ peer, target, awaits, clusterInfo }) => {
-      const greeting = { member: peer as MemberId, address: target.address, awaits };
-      return clusterInfo === undefined ? greeting : { ...greeting, clusterInfo };
+      const member = peer as MemberId;
+      const { address } = target;
+      if (clusterInfo === undefined) return { member, address, awaits };
+      return { member, address, awaits, clusterInfo };
     });
   }
 
@@ -555,7 +557,6 @@ export class Links {
   #hello(to: NodeId, lane: Lane): Hello {
     const { instanceId, address, clusterInfo, claim, start = 0 } = this.#options;
     return {
-      ...(start === 0 ? {} : { start }),
       protocolMin: PROTOCOL_MIN,
       protocolMax: PROTOCOL_MAX,
       instanceId,
@@ -564,7 +565,8 @@ export class Links {
       givesEntries: true,
       knowsTopics: true,
       address,
-      clusterInfo: { ...clusterInfo(), claim: claim(to) },
+      clusterInfo: { claim: claim(to), ...clusterInfo() },
+      ...(start === 0 ? {} : { start }),
     };
   }
 
@@ -761,8 +763,8 @@ export class Links {
     { target, lane }: Outgoing,
     facts: Record<string, string>,
   ): void {
-    const peer = { peer: target.id, address: target.address, lane };
-    this.#output.notices.push({ level, what, facts: { ...peer, ...facts } });
+    const { id: peer, address } = target;
+    this.#output.notices.push({ level, what, facts: { peer, address, lane, ...facts } });
   }
 }
 

@@ -278,7 +278,7 @@ function decodeHello(
   if (rest.length === 0) return { kind: "hello", route, hello };
   const clusterInfo = decodeClusterInfo(rest, route.clusterId);
   if (clusterInfo === null) return malformed("hello");
-  return { kind: "hello", route, hello: { ...hello, clusterInfo } };
+  return { kind: "hello", route, hello: { clusterInfo, ...hello } };
 }
 
 /** Fields of later releases are ignored. */
@@ -297,13 +297,13 @@ function decodeClusterInfo(bytes: Uint8Array, clusterId: string): HelloClusterIn
   }
   const reach = decodeReach(bytes.subarray(at));
   return {
-    ...(reach === null ? {} : { reach }),
     clusterId,
     isClusterIdGiven: (flags & ID_GIVEN) !== 0,
     hasLog: (flags & HAS_LOG) !== 0,
     claim: (flags & LISTS_YOU) !== 0 ? "member" : (flags & WANTS_YOU) !== 0 ? "wanted" : "none",
     founding,
     members,
+    ...(reach === null ? {} : { reach }),
   };
 }
 

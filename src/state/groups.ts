@@ -300,7 +300,7 @@ function faultOfCommit({ group, by, offsets }: GroupCommit, last: Generation): G
 }
 
 function withOffsets({ group, offsets }: Stored): GroupWithOffsets {
-  return { ...group, offsets: [...offsets.values()].sort((a, b) => a.partition - b.partition) };
+  return { offsets: [...offsets.values()].sort((a, b) => a.partition - b.partition), ...group };
 }
 
 /** A group with members never expires. `now` is log time. */

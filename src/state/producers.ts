@@ -211,7 +211,8 @@ export class ProducerTable {
     for (const producer of producers) {
       const { epoch, batches } = producer;
       const key = keyOf(producer);
-      recent.push(...batches.map((batch) => ({ ...batch, producer: key, epoch })));
+      for (const { sequence, count, index, term, offset } of batches)
+        recent.push({ sequence, count, index, term, offset, producer: key, epoch });
       const last = batches.slice(-BATCHES_REMEMBERED);
       this.#byKey.set(key, { ...producer, batches: last });
     }

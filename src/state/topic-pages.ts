@@ -104,8 +104,7 @@ export function decodePage(bytes: Uint8Array): DecodedPage | null {
     const fenceIndex = reader.varint() as LogIndex;
     const fence = decodeUtf8(reader.view());
     if (fence === null) return null;
-    const offsets = { startOffset, endOffset, keptFrom };
-    partitions.push([id, { ...offsets, fence, fenceIndex, changedIndex }]);
+    partitions.push([id, { startOffset, endOffset, keptFrom, fence, fenceIndex, changedIndex }]);
   }
   return reader.ok && reader.at === reader.end ? { topics, partitions } : null;
 }
