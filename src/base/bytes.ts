@@ -81,10 +81,12 @@ function digitAt(hex: string, at: number): number {
   return code < 97 ? code - 48 : code - 87;
 }
 
+const HEX_PAIRS = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
+
 /** Lower-case hex digits of bytes. */
 export function hexOf(bytes: Uint8Array): string {
   let hex = "";
-  for (const byte of bytes) hex += (byte < 16 ? "0" : "") + byte.toString(16);
+  for (const byte of bytes) hex += HEX_PAIRS[byte];
   return hex;
 }
 
