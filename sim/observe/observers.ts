@@ -4,6 +4,7 @@ import type { FrozenBytes } from "../../src/base/bytes.ts";
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { NodeId } from "../../src/base/ids.ts";
+import { isRaftType } from "../../src/node/raft-wire.ts";
 import { decodeMessage } from "../../src/node/wire.ts";
 import { RouteBytes } from "../../src/node/wire-head.ts";
 import type { Lane } from "../../src/ports/network.ts";
@@ -11,69 +12,73 @@ import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
 import type { Computer, Observer } from "./observer.ts";
 
 type Hook = keyof Observer;
-type Having<H extends Hook> = Observer & Required<Pick<Observer, H>>;
+type Bound<H extends Hook> = NonNullable<Observer[H]>;
+type AnyHook = (...facts: unknown[]) => void;
 
 export class Observers {
   readonly #observers: readonly Observer[];
   readonly #batchBytesMax: number;
   /** For each sender, by its place, and for each peer: the route with which the messages begin. */
   readonly #routes: Map<NodeId, RouteBytes>[] = [];
-  readonly #afterTurn: readonly Having<"afterTurn">[];
-  readonly #raftChanged: readonly Having<"raftChanged">[];
-  readonly #operationSubmitted: readonly Having<"operationSubmitted">[];
-  readonly #operationCompleted: readonly Having<"operationCompleted">[];
-  readonly #frameSent: readonly Having<"frameSent">[];
-  readonly #frameTaken: readonly Having<"frameTaken">[];
-  readonly #offered: readonly Having<"offered">[];
-  readonly #answered: readonly Having<"answered">[];
+  readonly #afterTurn: readonly Bound<"afterTurn">[];
+  readonly #raftChanged: readonly Bound<"raftChanged">[];
+  readonly #operationSubmitted: readonly Bound<"operationSubmitted">[];
+  readonly #operationCompleted: readonly Bound<"operationCompleted">[];
+  readonly #frameSent: readonly Bound<"frameSent">[];
+  readonly #frameTaken: readonly Bound<"frameTaken">[];
+  readonly #offered: readonly Bound<"offered">[];
+  readonly #answered: readonly Bound<"answered">[];
+  /** The other hooks, from their first call on. */
+  readonly #others = new Map<Hook, readonly AnyHook[]>();
 
   /** `batchBytesMax` limits what is decoded of a frame, as in a node. */
   constructor(observers: readonly Observer[], batchBytesMax: number) {
     this.#observers = observers;
     this.#batchBytesMax = batchBytesMax;
-    this.#afterTurn = having(observers, "afterTurn");
-    this.#raftChanged = having(observers, "raftChanged");
-    this.#operationSubmitted = having(observers, "operationSubmitted");
-    this.#operationCompleted = having(observers, "operationCompleted");
-    this.#frameSent = having(observers, "frameSent");
-    this.#frameTaken = having(observers, "frameTaken");
-    this.#offered = having(observers, "offered");
-    this.#answered = having(observers, "answered");
+    this.#afterTurn = bindAll(observers, "afterTurn");
+    this.#raftChanged = bindAll(observers, "raftChanged");
+    this.#operationSubmitted = bindAll(observers, "operationSubmitted");
+    this.#operationCompleted = bindAll(observers, "operationCompleted");
+    this.#frameSent = bindAll(observers, "frameSent");
+    this.#frameTaken = bindAll(observers, "frameTaken");
+    this.#offered = bindAll(observers, "offered");
+    this.#answered = bindAll(observers, "answered");
   }
 
   /** Calls a hook of all observers that have it. */
-  notify<H extends Hook>(hook: H, ...facts: Parameters<NonNullable<Observer[H]>>): void {
-    for (const observer of this.#observers) {
-      const method = observer[hook] as ((...facts: unknown[]) => void) | undefined;
-      method?.apply(observer, facts);
+  notify<H extends Hook>(hook: H, ...facts: Parameters<Bound<H>>): void {
+    let methods = this.#others.get(hook);
+    if (methods === undefined) {
+      methods = bindAll(this.#observers, hook) as AnyHook[];
+      this.#others.set(hook, methods);
     }
+    for (const method of methods) method(...facts);
   }
 
   // PERF: frequent events have methods of their own, so that no array of arguments is allocated.
 
   notifyTurn(node: Computer): void {
-    for (const observer of this.#afterTurn) observer.afterTurn(node);
+    for (const hook of this.#afterTurn) hook(node);
   }
 
   notifyRaft(node: Computer, raft: RaftStatus): void {
-    for (const observer of this.#raftChanged) observer.raftChanged(node, raft);
+    for (const hook of this.#raftChanged) hook(node, raft);
   }
 
   notifySubmitted(node: Computer, operation: DiskOperation): void {
-    for (const observer of this.#operationSubmitted) observer.operationSubmitted(node, operation);
+    for (const hook of this.#operationSubmitted) hook(node, operation);
   }
 
   notifyCompleted(node: Computer, operation: DiskOperation, result: DiskResult): void {
-    for (const observer of this.#operationCompleted)
-      observer.operationCompleted(node, operation, result);
+    for (const hook of this.#operationCompleted) hook(node, operation, result);
   }
 
   notifyOffered(node: Computer, request: ClientRequest): void {
-    for (const observer of this.#offered) observer.offered(node, request);
+    for (const hook of this.#offered) hook(node, request);
   }
 
   notifyAnswered(node: Computer, answer: Answer): void {
-    for (const observer of this.#answered) observer.answered(node, answer);
+    for (const hook of this.#answered) hook(node, answer);
   }
 
   /**
@@ -82,13 +87,19 @@ export class Observers {
    */
   notifyFrame(from: Computer, to: NodeId, lane: Lane, frame: FrozenBytes): RaftMessage | null {
     if (this.#frameSent.length === 0) return null;
+    const message = this.#raftMessageIn(frame, from, to);
+    for (const hook of this.#frameSent) hook(from, to, lane, frame, message);
+    return message;
+  }
+
+  #raftMessageIn(frame: FrozenBytes, from: Computer, to: NodeId): RaftMessage | null {
     const routes = this.#routesOf(from);
     const known = routes.get(to) ?? null;
+    // PERF: of other frames only the route is needed, and only once.
+    if (known !== null && !isRaftType(frame[1] ?? 0)) return null;
     const decoded = decodeMessage(frame, this.#batchBytesMax, known);
     if (known === null && decoded.kind === "hello") routes.set(to, new RouteBytes(decoded.route));
-    const message = decoded.kind === "raft" ? decoded.message : null;
-    for (const observer of this.#frameSent) observer.frameSent(from, to, lane, frame, message);
-    return message;
+    return decoded.kind === "raft" ? decoded.message : null;
   }
 
   #routesOf({ place }: Computer): Map<NodeId, RouteBytes> {
@@ -102,10 +113,13 @@ export class Observers {
 
   /** The frame with this message is in the mailbox of `node`. */
   notifyTaken(node: Computer, from: NodeId, message: RaftMessage | null): void {
-    for (const observer of this.#frameTaken) observer.frameTaken(node, from, message);
+    for (const hook of this.#frameTaken) hook(node, from, message);
   }
 }
 
-function having<H extends Hook>(observers: readonly Observer[], hook: H): Having<H>[] {
-  return observers.filter((observer): observer is Having<H> => observer[hook] !== undefined);
+/** PERF: a call of a bound method needs no lookup, which is slow among so many classes. */
+function bindAll<H extends Hook>(observers: readonly Observer[], hook: H): Bound<H>[] {
+  return observers
+    .filter((observer) => observer[hook] !== undefined)
+    .map((observer) => (observer[hook] as AnyHook).bind(observer) as Bound<H>);
 }
