@@ -7,6 +7,8 @@ import type { ClientRequest } from "../../src/base/client-requests.ts";
 import type { Entry, EntryHead } from "../../src/base/entry.ts";
 import { type Instant, type LogIndex, millis, type NodeId } from "../../src/base/ids.ts";
 import { decodeFrame, FRAME_LIMITS } from "../../src/log/frame.ts";
+import { isFrameType } from "../../src/node/frame-wire.ts";
+import { isRefillType } from "../../src/node/refill-wire.ts";
 import { decodeMessage } from "../../src/node/wire.ts";
 import { recordsIn } from "../clients/sim-packing.ts";
 import type { CommittedLog } from "./committed-log.ts";
@@ -304,6 +306,7 @@ export class CompactedTopics {
 
 /** The entries that a message brings to a node that repairs a corrupt entry or refills a gap. */
 export function copiesIn(frame: FrozenBytes, batchBytesMax: number): readonly EntryHead[] {
+  if (!isRefillType(frame[1] ?? 0) && !isFrameType(frame[1] ?? 0)) return [];
   const decoded = decodeMessage(frame, batchBytesMax);
   if (decoded.kind !== "refill" && decoded.kind !== "frame") return [];
   const { message } = decoded;

@@ -5,6 +5,7 @@ import type { FrozenBytes } from "../../src/base/bytes.ts";
 import { nameOf } from "../../src/base/cluster-members.ts";
 import type { Instant, LogIndex, NodeId, Term } from "../../src/base/ids.ts";
 import type { SnapshotMessage } from "../../src/node/snapshot-wire.ts";
+import { isSnapshotType } from "../../src/node/snapshot-wire.ts";
 import { decodeMessage } from "../../src/node/wire.ts";
 import type { Computer } from "../observe/observer.ts";
 import type { Plan } from "../plan/plan.ts";
@@ -59,6 +60,8 @@ export class RepeatedSnapshots {
   sent(from: NodeId, to: NodeId, frame: FrozenBytes, now: Instant): void {
     // An earlier answer that arrives again looks as if the receiver had lost something.
     if (this.#mayRepeat) return;
+    // PERF: a hello only withdraws questions.
+    if (this.#asked.size === 0 && !isSnapshotType(frame[1] ?? 0)) return;
     const decoded = decodeMessage(frame, this.#bodyBytesMax);
     if (decoded.kind === "hello") {
       this.#asked.delete(`${from}>${to}`);
@@ -90,9 +93,10 @@ export class RepeatedSnapshots {
   }
 
   /** A node whose gossip takes a receiver for failed begins again once that has answered. */
-  gossiped({ name, gossip }: Pick<Computer, "name" | "gossip">): void {
+  gossiped(computer: Pick<Computer, "name" | "gossip">): void {
+    const { name } = computer;
     if (!this.#rounds.has(name) && this.#asked.size === 0) return;
-    for (const { node, status } of gossip?.members ?? [])
+    for (const { node, status } of computer.gossip?.members ?? [])
       if (status === "failed") this.#abandon(name, node);
   }
 

@@ -9,7 +9,9 @@ import type { LogIndex, NodeId, PartitionId } from "../../src/base/ids.ts";
 import { CHECKPOINT_HEADER_BYTES } from "../../src/log/checkpoint.ts";
 import { baseOfStore, incomingFile, indexOfIncoming } from "../../src/log/file-names.ts";
 import type { CompactionMessage } from "../../src/node/compaction-wire.ts";
+import { COMPACTED } from "../../src/node/compaction-wire.ts";
 import type { SnapshotMessage } from "../../src/node/snapshot-wire.ts";
+import { isSnapshotType } from "../../src/node/snapshot-wire.ts";
 import { decodeMessage } from "../../src/node/wire.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
@@ -84,6 +86,7 @@ export class ReportedProgress implements Observer {
     }
     const life = this.#lives.get(from);
     if (life === undefined || this.#stage === null) return;
+    if (!isSnapshotType(frame[1] ?? 0) && frame[1] !== COMPACTED) return;
     const decoded = decodeMessage(frame, this.#stage.plan.options.batchBytesMax);
     if (decoded.kind === "snapshot") this.#snapshotSent(from, life, decoded.message);
     else if (decoded.kind === "compacted") this.#compactionSent(from, life, decoded.message);
