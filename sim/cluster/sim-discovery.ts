@@ -32,8 +32,11 @@ type PlannedDiscovery = NonNullable<Plan["discovery"]>;
 const GOSSIP_PORT = 7946;
 const LOOK_EVERY: Micros = millis(250);
 const JOIN_AGAIN: Micros = millis(1000);
-/** Far above the request ids of simulated clients and operators. */
-const FIRST_REQUEST = 2 ** 40;
+/**
+ * Far above the request ids of simulated clients and operators. PERF: still a small integer for V8.
+ * A larger id changes the layout of all later requests and answers in the process.
+ */
+const FIRST_REQUEST = 1_000_000_000;
 
 /** The gossip network of a run. It is cut where the nodes' own network is cut. */
 export function makeGossipNetwork(
