@@ -147,7 +147,7 @@ export class Checkers implements Observer {
         this.#losses?.owedTermAt(node, index, termBefore) === term,
       termAt: (node, index) =>
         this.#confirmedTermAt(node, index) ?? this.#disk(node).keptTermAt(index, termBefore),
-      hardState: (node) => this.#voteOn(node),
+      hardState: (node) => voteOn(this.#watched(node)),
     };
     const safety = new Safety(voters, durability, report);
     this.#losses = new LostEntries(safety.committed, report);
@@ -306,24 +306,26 @@ export class Checkers implements Observer {
   }
 
   afterTurn(node: Computer): void {
+    const { now } = this.#parts().stage;
+    const watched = this.#watched(node.name);
     this.#look(node);
     this.#silence?.afterTurn(node);
-    this.#messagesFirst?.afterTurn(node, this.#voteOn(node.name));
-    this.#elections?.afterTurn(node, this.#parts().stage.now);
+    this.#messagesFirst?.afterTurn(node, voteOn(watched));
+    this.#elections?.afterTurn(node, now);
     this.#bounds?.afterTurn(node);
-    this.#uncommitted?.afterTurn(node, this.#disk(node.name));
-    this.#memory?.afterTurn(node, this.#disk(node.name));
-    this.#freedSpace?.afterTurn(node, this.#parts().stage.now);
+    this.#uncommitted?.afterTurn(node, watched.watch);
+    this.#memory?.afterTurn(node, watched.watch);
+    this.#freedSpace?.afterTurn(node, now);
     this.#rest?.afterTurn(node);
-    this.#needless?.afterTurn(node, this.#parts().stage.now);
+    this.#needless?.afterTurn(node, now);
     this.#leaderless?.afterTurn(node);
     this.#ledTerms?.afterTurn(node);
     this.#snapshots?.afterTurn(node);
-    this.#retiring?.afterTurn(node, this.#parts().stage.now);
+    this.#retiring?.afterTurn(node, now);
     this.#incompleteLogs?.afterTurn(node.name, node.raft);
     this.#promptness?.afterTurn(node);
-    this.#groupProgress?.afterTurn(node, this.#parts().stage.now);
-    this.#leaps?.afterTurn(node, this.#parts().stage.now);
+    this.#groupProgress?.afterTurn(node, now);
+    this.#leaps?.afterTurn(node, now);
     this.#answers?.afterTurn(node);
     this.#promises?.afterTurn(node);
     this.#looked = null;
@@ -366,7 +368,7 @@ export class Checkers implements Observer {
     const leftover = disk.takeLeftover();
     if (leftover !== null) safety.truncated(node.name, leftover);
     if (operation.kind === "sync" && operation.file === HARD_STATE_FILE) {
-      safety.raiseFloor(node.name, this.#voteOn(node.name), "stored");
+      safety.raiseFloor(node.name, voteOn(this.#watched(node.name)), "stored");
     }
   }
 
@@ -720,17 +722,6 @@ export class Checkers implements Observer {
     return this.#watched(node).watch;
   }
 
-  /** The vote that a power loss now would leave. The same object as long as it does not change. */
-  #voteOn(node: NodeId): Vote {
-    const watched = this.#watched(node);
-    const { hardState } = watched.watch;
-    if (hardState !== watched.hardState) {
-      watched.hardState = hardState;
-      watched.vote = voteOf(hardState);
-    }
-    return watched.vote;
-  }
-
   #watched(node: NodeId): WatchedDisk {
     const watched = this.#disks.get(node);
     if (watched === undefined) throw new Error(`${node} is not in the plan`);
@@ -743,6 +734,16 @@ export class Checkers implements Observer {
       throw new Error("attach comes first");
     return { stage, safety, promises };
   }
+}
+
+/** The vote that a power loss now would leave. The same object as long as it does not change. */
+function voteOn(watched: WatchedDisk): Vote {
+  const { hardState } = watched.watch;
+  if (hardState !== watched.hardState) {
+    watched.hardState = hardState;
+    watched.vote = voteOf(hardState);
+  }
+  return watched.vote;
 }
 
 /** The places of the voters that run, by the latest committed members. */

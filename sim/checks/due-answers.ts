@@ -35,6 +35,8 @@ interface OpenChange {
 interface OpenAppend {
   /** Null for an append that cannot be recognized in the log. */
   readonly batch: Batch | null;
+  /** The name of that batch. PERF: made once, because it is looked up after every turn. */
+  readonly key: string | null;
   /** The node has taken it from its mailbox. */
   isTaken: boolean;
   /** The append's entry, if it was in the log already: then the request is a repeated one. */
@@ -91,7 +93,8 @@ export class DueAnswers {
     // Each partition of a topic has producers of its own.
     const isKnown = request.draft.producerId !== 0 && request.topic === undefined;
     const batch = isKnown ? request.draft : null;
-    const append: OpenAppend = { batch, isTaken: false, original: null, fencedAt: 0 };
+    const key = batch === null ? null : nameOfBatch(batch);
+    const append: OpenAppend = { batch, key, isTaken: false, original: null, fencedAt: 0 };
     this.#open.set(name, open.set(request.requestId, append));
   }
 
@@ -130,10 +133,10 @@ export class DueAnswers {
     }
     for (const append of open.values()) {
       if (!append.isTaken && !isEmpty) continue;
-      const { batch } = append;
+      const { batch, key } = append;
       if (!append.isTaken && batch !== null) this.#take(append, batch, raft);
       append.isTaken = true;
-      const index = batch === null ? null : this.#committedAt(nameOfBatch(batch));
+      const index = key === null ? null : this.#committedAt(key);
       if (index === null || Math.max(index, append.fencedAt) > raft.commitIndex) continue;
       const first = `${name} has committed ${this.#committed.describe(index)}`;
       const second = "the client that appended it still waits for the answer";

@@ -2,7 +2,13 @@
 // waits for the next record or message loses nothing, but its clients wait with it.
 
 import { isJoint } from "../../src/base/cluster-members.ts";
-import type { LogIndex, MemberId, NodeId, Term } from "../../src/base/ids.ts";
+import {
+  type LogIndex,
+  type MemberId,
+  NO_INDEX,
+  type NodeId,
+  type Term,
+} from "../../src/base/ids.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { Computer } from "../observe/observer.ts";
 import { describeMembership } from "./memberships.ts";
@@ -63,18 +69,27 @@ export class PromptLeaders {
  * The last entry that a majority has on disk, according to the acknowledgements that the leader
  * has.
  */
-export function heldByQuorum({ self, durableIndex, membership, peers }: RaftStatus): LogIndex {
-  const heldBy = (id: MemberId) => {
-    if (id === self) return durableIndex;
-    const peer = peers.find((each) => each.peer === id);
-    return peer === undefined || peer.isMending ? 0 : peer.matchIndex;
-  };
-  const { voters, outgoing } = membership;
-  const halves = outgoing.length === 0 ? [voters] : [voters, outgoing];
-  return Math.min(
-    ...halves.map((half) => {
-      const ascending = half.map(heldBy).sort((a, b) => a - b);
-      return ascending[Math.floor((half.length - 1) / 2)] ?? 0;
-    }),
-  ) as LogIndex;
+export function heldByQuorum(raft: RaftStatus): LogIndex {
+  const { voters, outgoing } = raft.membership;
+  const held = heldByMajority(raft, voters);
+  if (outgoing.length === 0) return held;
+  return Math.min(held, heldByMajority(raft, outgoing)) as LogIndex;
+}
+
+/** PERF: counts instead of sorting, because there are few voters and a leader changes often. */
+function heldByMajority(raft: RaftStatus, voters: readonly MemberId[]): LogIndex {
+  const indexes = voters.map((id) => heldBy(raft, id));
+  let held = NO_INDEX;
+  for (const index of indexes) {
+    let holders = 0;
+    for (const other of indexes) if (other >= index) holders++;
+    if (index > held && 2 * holders > indexes.length) held = index;
+  }
+  return held;
+}
+
+function heldBy({ self, durableIndex, peers }: RaftStatus, id: MemberId): LogIndex {
+  if (id === self) return durableIndex;
+  const peer = peers.find((each) => each.peer === id);
+  return peer === undefined || peer.isMending ? NO_INDEX : peer.matchIndex;
 }

@@ -37,9 +37,11 @@ export class ReplicatedState {
   /** The start of a log after the committed entry `index`. */
   startOffsetAt(index: LogIndex): Offset {
     this.#follow();
-    let at = this.#starts.length - 1;
-    while (at >= 0 && (this.#starts[at] as Start).index > index) at--;
-    return this.#starts[at]?.startOffset ?? (0 as Offset);
+    for (let at = this.#starts.length - 1; at >= 0; at--) {
+      const start = this.#starts[at] as Start;
+      if (start.index <= index) return start.startOffset;
+    }
+    return 0 as Offset;
   }
 
   /** The start of the log after all committed entries. */
@@ -75,14 +77,15 @@ export class ReplicatedState {
       this.#report({ property: "checkpoint-committed", facts: [says, second], node });
       return;
     }
-    this.#compare(node, at.index, state, says);
+    this.#compare(encodeStateAt(expected, EMPTY_BYTES), node, state, says);
   }
 
   /** The state of a node after entry `index`. */
   applied(node: NodeId, index: LogIndex, state: FrozenBytes): void {
     this.#follow();
     if (index > this.#committed.lastIndex) return;
-    this.#compare(node, index, state, `${node} has applied the log up to index ${index}`);
+    const expected = encodeStateAt(this.#state.stateAt(index), EMPTY_BYTES);
+    this.#compare(expected, node, state, `${node} has applied the log up to index ${index}`);
   }
 
   /**
@@ -95,15 +98,10 @@ export class ReplicatedState {
     const state = State.restore(this.#producersMax, from.at, encodeStateAt(from, EMPTY_BYTES));
     for (const head of tail) state?.append(head);
     const expected = state?.encodeLatest() ?? EMPTY_BYTES;
-    this.#compareWith(expected, node, bytes, `the log of ${node} ends at index ${index}`);
+    this.#compare(expected, node, bytes, `the log of ${node} ends at index ${index}`);
   }
 
-  #compare(node: NodeId, index: LogIndex, bytes: FrozenBytes, says: string): void {
-    const expected = encodeStateAt(this.#state.stateAt(index), EMPTY_BYTES);
-    this.#compareWith(expected, node, bytes, says);
-  }
-
-  #compareWith(expected: FrozenBytes, node: NodeId, bytes: FrozenBytes, says: string): void {
+  #compare(expected: FrozenBytes, node: NodeId, bytes: FrozenBytes, says: string): void {
     // PERF: usually they are equal.
     if (equalBytes(bytes, expected)) return;
     const decoded = decodeCheckpoint(bytes);

@@ -6,6 +6,7 @@
 import { nameOf } from "../../src/base/cluster-members.ts";
 import type { Offset, Term } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
+import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import type { Plan } from "../plan/plan.ts";
 
@@ -120,6 +121,10 @@ export class RetentionWatch implements Observer {
   }[] = [];
   /** The end of each node's log when it was last seen. */
   readonly #lastIndexes = new Map<Computer, number>();
+  /** The commit index at which each node was last asked for its start. */
+  readonly #commitIndexes = new Map<Computer, number>();
+  /** Without a step no clock is far ahead or behind. */
+  #hasSteps = false;
 
   constructor(limitMs: number) {
     this.#limitMs = limitMs;
@@ -127,6 +132,7 @@ export class RetentionWatch implements Observer {
 
   attach(stage: Stage): void {
     this.#stage = stage;
+    this.#hasSteps = stage.plan.mishaps.some(({ kind }) => kind === "wall-step");
   }
 
   healed(): void {
@@ -146,9 +152,16 @@ export class RetentionWatch implements Observer {
     this.#isOver ||= facts["endOffset"] === 0;
   }
 
-  raftChanged(node: Computer): void {
+  nodeStarted(node: Computer): void {
+    this.#commitIndexes.delete(node);
+  }
+
+  raftChanged(node: Computer, { commitIndex }: RaftStatus): void {
     if (this.#isOver) return;
-    this.#watchVoters(node);
+    if (this.#hasSteps) this.#watchVoters(node);
+    // PERF: a status is costly, and only committed entries move the start of a log.
+    if (this.#commitIndexes.get(node) === commitIndex) return;
+    this.#commitIndexes.set(node, commitIndex);
     const before = node.host?.status().startOffset ?? (0 as Offset);
     if (before <= this.#startOffset) return;
     this.#startOffset = before;

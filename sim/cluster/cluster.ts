@@ -149,9 +149,9 @@ export class SimCluster {
 
   /** An operator removed the node, so discovery adds it only after a restart. */
   #isRemoved(computer: SimComputer): boolean {
-    const start = computer.host?.status().start;
     const isPlanned = this.#parts.plan.operations.some(({ kind }) => kind === "remove-member");
     if (!isPlanned || !this.#isNoMember(computer)) return false;
+    const start = computer.host?.status().start;
     return this.computers.some(({ raft }) => {
       const left = raft?.role === "leader" ? (raft.membership.leftToOperator ?? []) : [];
       return left.some((each) => nameOf(each.id) === computer.member && each.start === start);
