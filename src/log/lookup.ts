@@ -93,7 +93,7 @@ export class Lookup {
 
   /** The offset of the next record after an entry; `index` may be that before the first entry. */
   *endOffsetOf(index: LogIndex): Flow<Offset> {
-    const { resident, segments, indexes } = this.#parts;
+    const { resident, segments } = this.#parts;
     const end = this.#parts.end();
     const start = this.#parts.start();
     const next = (index + 1) as LogIndex;
@@ -103,7 +103,8 @@ export class Lookup {
     const segment = segments.of(next);
     if (segment.baseIndex === next) return segment.baseOffset;
     if (!segment.isReleased) return segment.offsetOf(next);
-    return (segment.baseOffset + (yield* indexes.relativeOffsetOf(segment, next))) as Offset;
+    // An index file may be wrong, so the offset is taken from the store.
+    return (yield* this.#headOf(next)).offset;
   }
 
   /**
@@ -123,9 +124,11 @@ export class Lookup {
       low = firstResident;
     else if (low < firstResident && low <= last) {
       high = Math.min(high, firstResident);
-      const segment = segments.reaching(time, last);
+      // Behind this entry the segments may still have entries whose truncation waits for the disk.
+      const lastOnDisk = (high - 1) as LogIndex;
+      const segment = segments.reaching(time, lastOnDisk);
       const { setBackTo, lastIndex } = segment;
-      const isOver = setBackTo !== null && setBackTo < time && lastIndex <= last;
+      const isOver = setBackTo !== null && setBackTo < time && lastIndex <= lastOnDisk;
       low = Math.max(low, isOver ? lastIndex + 1 : segment.baseIndex);
       high = Math.min(high, lastIndex + 1);
     }

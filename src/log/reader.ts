@@ -230,7 +230,7 @@ export class Reader {
           if (!(thrown instanceof IndexMismatch)) throw thrown;
           const { segment } = thrown;
           const fault = yield* this.#resolve(thrown, rebuilt.has(segment), generation);
-          if (watch.changedFrom !== UNCHANGED) continue;
+          if (watch.changedFrom !== UNCHANGED || !this.#parts.segments.has(segment)) continue;
           if (fault !== null) return { kind: "failed", fault };
           rebuilt.add(segment);
         }
@@ -247,7 +247,7 @@ export class Reader {
       return { code: "damaged", file: segment.store, position, what };
     }
     try {
-      yield* this.#indexes.rebuild(segment, generation);
+      yield* this.#indexes.rebuild(segment, generation, () => this.#parts.segments.has(segment));
       this.#topics.forget();
       if (segment.topics !== null) this.#parts.topicsRebuilt();
       return null;
@@ -286,6 +286,8 @@ export class Reader {
     }
     // Everything that may be read is missing.
     if (isLacking && last <= start.index && from.kind !== "index") return MISSING;
+    // Segments before the start may be removed at any time, and no read is told of that.
+    if (last <= start.index) return NOTHING;
     const first = yield* whileUnchanged(this.#lookup.first(from, last), watch);
     if (watch.changedFrom !== UNCHANGED) return null;
     if (first === null || first > last) return NOTHING;

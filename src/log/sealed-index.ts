@@ -58,6 +58,8 @@ export class SealedIndexes {
   readonly #corruptEntries: CorruptEntries;
   readonly #failed: (error: DiskError) => void;
   #rebuilt = 0;
+  /** The generation that began with the last rebuild of each segment. */
+  readonly #rebuiltIn = new WeakMap<Segment, number>();
   #lastRebuilt: LogIndex | null = null;
   /** How often segments have changed. */
   #changes = 0;
@@ -144,10 +146,6 @@ export class SealedIndexes {
     return found > position && found < end ? found : null;
   }
 
-  *relativeOffsetOf(segment: Segment, index: LogIndex): Flow<number> {
-    return (yield* this.#slot(segment, index - segment.baseIndex)).relativeOffset;
-  }
-
   /**
    * The last of the first `end` entries that begins at or before the offset; the first one if none
    * does. `span` is the number of records in the segment. The first step is a guess, which finds
@@ -217,17 +215,18 @@ export class SealedIndexes {
 
   /**
    * Writes the index file again from the store, and finds the segment's topic records again. Throws
-   * a DiskError if the store is damaged, too.
+   * a DiskError if the store is damaged, too. `isInLog` says whether the log still has the segment:
+   * a trim removes segments one by one, some time after it has moved the start.
    */
-  *rebuild(segment: Segment, generation: number): Flow<void> {
+  *rebuild(segment: Segment, generation: number, isInLog: () => boolean): Flow<void> {
     yield* this.#mutex.lock();
     try {
-      if (generation !== this.#rebuilt) return;
+      if ((this.#rebuiltIn.get(segment) ?? 0) > generation) return;
       const changes = this.#changes;
       const topics = new TopicTable();
       const { table, end } = yield* tableOf(segment, this.#identity, this.#corruptEntries, topics);
       // The segment may be gone, and its index file with it. The caller finds its entry again.
-      if (changes !== this.#changes) return;
+      if (changes !== this.#changes || !isInLog()) return;
       // If the disk lost the rename of a compacted copy, its seal stands beside the longer store.
       if (end > segment.end) {
         segment.end = end;
@@ -252,7 +251,7 @@ export class SealedIndexes {
       }
       if (segment.hasTopics) segment.topics = topics;
       this.#lastRebuilt = segment.baseIndex;
-      this.#rebuilt++;
+      this.#rebuiltIn.set(segment, ++this.#rebuilt);
       this.forget();
     } finally {
       this.#mutex.unlock();

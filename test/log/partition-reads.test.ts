@@ -9,6 +9,7 @@ import { Prng } from "../../src/base/prng.ts";
 import { baseOfStore, baseOfTopics } from "../../src/log/file-names.ts";
 import { compactedFrame } from "../../src/log/frame.ts";
 import type { LogOptions, LogRead, ReadFrom } from "../../src/log/protocol.ts";
+import type { PartitionLimits } from "../../src/log/retention.ts";
 import { sameFrame } from "./crash-model.ts";
 import {
   entriesAfter,
@@ -273,6 +274,42 @@ describe("a topic file", () => {
       checkAll(driver);
       const again = driver.disk.killImage();
       for (const file of files) expect(again.get(file)).toEqual(image.get(file));
+    }
+  });
+
+  test("is made again while another read waits for that of another segment", () => {
+    const without = new Map([...image].filter(([file]) => baseOfTopics(file) === null));
+    const driver = reopened(without, SMALL);
+    const expected = ofPartition(1).filter((_, n) => n % 5 === 0);
+    const readIds = expected.map(({ index: since, partition }) => {
+      const from = { kind: "partition", partition: 1, offset: partition?.offset, since };
+      return driver.askRead(from as ReadFrom, 1);
+    });
+    driver.run();
+    expectSame(
+      readIds.flatMap((readId) => entriesOf(driver.answers.get(readId) as LogRead)),
+      expected,
+    );
+  });
+
+  test.each([
+    ["is no failure of the disk", ({ poisoned }: LogDriver) => poisoned, null],
+    ["does not end the search", ({ excess }: LogDriver) => excess[0]?.length, 1],
+  ])("that retention needs while a trim removes its segment %s", (_, resultOf, expected) => {
+    const without = new Map([...image].filter(([file]) => baseOfTopics(file) === null));
+    const limits = { ageMsMax: null, startOffset: 0, since: 1 };
+    const partitions = [
+      { ...limits, partition: 1, bytesMax: 1 },
+      { ...limits, partition: 2, bytesMax: 1_000_000 },
+    ] as unknown as PartitionLimits[];
+    for (let seed = 0; seed < 60; seed++) {
+      const prng = new Prng(`trim ${seed}`);
+      const driver = reopened(without, SMALL);
+      const { end } = driver.log.status();
+      driver.write({ entries: topicsAfter(end, 1, 45) }).trim(end.endOffset, end.index + 1);
+      driver.step({ kind: "retain", partitions, now: 0 as WallMs });
+      while (driver.disk.waiting.length > 0) driver.perform(prng.pick(driver.disk.waiting));
+      expect(resultOf(driver)).toBe(expected);
     }
   });
 

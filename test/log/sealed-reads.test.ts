@@ -270,6 +270,14 @@ describe("an index file of a sealed segment with any content", () => {
     }
   });
 
+  test("does not mislead a read of the last records", () => {
+    for (const entry of ENTRIES.filter(({ count, index }) => count > 0 && index % 10 === 2)) {
+      const driver = reopened(image, SMALL);
+      for (const file of indexes) spoil(driver, file, 0, new Uint8Array(240));
+      expect(entriesOf(driver.read({ kind: "last", count: 1 }, 1, entry.index))).toEqual([entry]);
+    }
+  });
+
   test("does not hide a corrupt store: that is a fault with its position", () => {
     const stores = [...image.keys()].filter((file) => baseOfStore(file) !== null);
     const file = stores[1] as string;
@@ -318,4 +326,18 @@ test("a read by offset before the first record, or of an empty log, finds nothin
   }
   const empty: DiskImage = driver.disk.killImage();
   expect(reopened(empty, SMALL).entriesAt(0)).toEqual([]);
+});
+
+test("a read up to a trimmed entry finds nothing while the trim removes its segment", () => {
+  const image = sealedLog(ENTRIES, SMALL).disk.killImage();
+  const { endOffset: offset } = pointAfter(ENTRIES.at(-1) as Entry);
+  for (let steps = 0; steps < 30; steps++) {
+    const driver = reopened(image, SMALL).trim(offset);
+    for (let n = 0; n < steps; n++) driver.perform();
+    const readIds = [20, 35, 50, 65].map((lastIndex) =>
+      driver.askRead({ kind: "offset", offset }, 1, lastIndex as LogIndex),
+    );
+    driver.run();
+    for (const id of readIds) expect(driver.answers.get(id)).toMatchObject({ entries: [] });
+  }
 });

@@ -103,3 +103,12 @@ test("a read by time finds nothing if the last entry sets log time back to befor
   const at = ((ENTRIES[55] as Entry).timestamp + 1) as WallMs;
   expect(entriesOf(driver.read({ kind: "timestamp", at }, 1))).toEqual([]);
 });
+
+test("a read by time ignores segments whose truncation still waits for the disk", () => {
+  const old = entriesAfter(LOG_START, 1, 60);
+  const driver = written({ ...SMALL, cacheBytesMax: 0 }, old);
+  const at = ((old.at(-1) as Entry).timestamp + 1) as WallMs;
+  const next = entriesAfter({ ...pointAfter(old[4] as Entry), timestamp: at }, 1, 60);
+  driver.submit({ truncateFrom: 6 as LogIndex, entries: next });
+  expect(entriesOf(driver.read({ kind: "timestamp", at }, 1))).toEqual(next.slice(0, 1));
+});

@@ -508,8 +508,8 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     breaks: "A read by time skips a whole segment that ends with a setting back of log time.",
     properties: ["copy-recovers"],
     file: "src/log/lookup.ts",
-    find: "const isOver = setBackTo !== null && setBackTo < time && lastIndex <= last;",
-    replace: "const isOver = setBackTo !== null && lastIndex <= last;",
+    find: "const isOver = setBackTo !== null && setBackTo < time && lastIndex <= lastOnDisk;",
+    replace: "const isOver = setBackTo !== null && lastIndex <= lastOnDisk;",
     knownSeed: 88,
   },
   {
