@@ -71,7 +71,7 @@ function drawFrom({ index, offset, count, timestamp, partition }: Entry, prng: P
 }
 
 /** All entries of the answer, if there were no limit of bytes. */
-function answerOf(entries: readonly Entry[], from: ReadFrom): readonly Entry[] {
+export function answerOf(entries: readonly Entry[], from: ReadFrom): readonly Entry[] {
   // Log time may have been set back, so a time can occur twice. The later one counts.
   const older = "at" in from ? entries.findLastIndex(({ timestamp }) => timestamp < from.at) : -1;
   return entries.slice(older + 1).filter((entry) => {

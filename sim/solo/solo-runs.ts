@@ -1,12 +1,14 @@
 // Runs some parts of a node alone, with drawn inputs, after the cluster of a plan has passed. Such
-// a run has no disk and no network, so a step takes microseconds and a week passes in one step. It
-// reaches limits and coincidences that a cluster would need hours for, and knows all times exactly.
+// a run has no network, and only the log has a disk, so a step is short and a week can pass in one.
+// It reaches limits and coincidences that a cluster would need hours for, and knows all times
+// exactly.
 
 import { Prng } from "../../src/base/prng.ts";
 import type { Finding } from "../checks/violation.ts";
 import type { Observer, Stage } from "../observe/observer.ts";
 import { CompactionRun } from "./compaction-run.ts";
 import { GroupsRun } from "./groups-run.ts";
+import { LogRun } from "./log-run.ts";
 import { RetentionRun } from "./retention-run.ts";
 import { StateRun } from "./state-run.ts";
 
@@ -25,6 +27,7 @@ const PARTS: SoloParts = {
   "the leader of consumer groups": (prng) => new GroupsRun(prng),
   "the retention of topics": (prng) => new RetentionRun(prng),
   compaction: (prng) => new CompactionRun(prng),
+  "the log": (prng) => new LogRun(prng),
 };
 
 /** The first promise that a part breaks, or null. */

@@ -484,4 +484,57 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     replace: "if (isOfSegment(file) || isFixed) ours.push(file);",
     knownSeed: 9,
   },
+  {
+    name: "later-cut-ends-earlier-cut",
+    breaks:
+      "Of two truncations that wait for the disk, only the later one limits the durable index.",
+    properties: ["solo-run"],
+    file: "src/log/log.ts",
+    find: "if (writeId > persistedId && keptIndex < bounded) bounded = keptIndex;",
+    replace: "if (writeId > persistedId) bounded = Math.min(index, keptIndex) as LogIndex;",
+  },
+  {
+    name: "truncated-rows-keep-their-bytes",
+    breaks:
+      "Truncated entries still count towards the size of their partition, so retention by size deletes records that should stay.",
+    properties: ["solo-run"],
+    file: "src/log/topic-table.ts",
+    find: "      this.bytes -= numbers.at(-1) as number;\n",
+    replace: "",
+  },
+  {
+    name: "retention-kept-from-skips-queued-entries",
+    breaks: "A trim by age declares entries unneeded that still wait in the writer's queue.",
+    properties: ["solo-run"],
+    file: "src/log/partition-retention.ts",
+    find: "const next = (segments.active.lastIndex + 1) as LogIndex;",
+    replace: "const next = (end.index + 1) as LogIndex;",
+  },
+  {
+    name: "unwritten-entry-too-large-is-skipped",
+    breaks: "A partition read skips an entry in memory that does not fit, and adds later ones.",
+    properties: ["solo-run"],
+    file: "src/log/partition-reader.ts",
+    find: "      bytes += entry.frame.length;\n      if (bytes > bytesMax && before.length + entries.length > 0) return;\n",
+    replace:
+      "      if (bytes + entry.frame.length > bytesMax && before.length + entries.length > 0) continue;\n" +
+      "      bytes += entry.frame.length;\n",
+  },
+  {
+    name: "read-by-time-trusts-truncated-segments",
+    breaks: "A read by time skips entries while a truncation waits for the disk.",
+    properties: ["solo-run"],
+    file: "src/log/lookup.ts",
+    find: "const lastOnDisk = (high - 1) as LogIndex;",
+    replace: "const lastOnDisk = last;",
+  },
+  {
+    name: "rebuild-of-other-segment-counts",
+    breaks:
+      "A read fails as damaged if another read has rebuilt the index of another segment meanwhile.",
+    properties: ["solo-run"],
+    file: "src/log/sealed-index.ts",
+    find: "if ((this.#rebuiltIn.get(segment) ?? 0) > generation) return;",
+    replace: "if (this.#rebuilt > generation) return;",
+  },
 ];
