@@ -23,6 +23,7 @@ interface Search {
 
 export class RetentionRun {
   readonly #prng: Prng;
+  readonly #order: Prng;
   readonly #log = new SoloLog();
   readonly #retaining: TopicRetaining;
   #search: Search | null = null;
@@ -36,6 +37,7 @@ export class RetentionRun {
 
   constructor(prng: Prng) {
     this.#prng = prng;
+    this.#order = prng.fork("order");
     const stepLog = (_: unknown, event: LogEvent) => this.#searches(event);
     this.#retaining = new TopicRetaining(Object.assign(this.#log, { stepLog }));
   }
@@ -62,7 +64,7 @@ export class RetentionRun {
     else if (what < 27) this.#found();
     else if (what < 29) this.#rolled();
     else if (what === 29) this.#trustedMs = prng.pick([0, 0, 30_000]);
-    else if (what < (log.raft.role === "leader" ? 32 : 38)) log.changeRole(prng);
+    else if (what < (log.raft.role === "leader" ? 32 : 38)) this.#changeRole();
     else log.now += prng.pick([100, 1000, 3000, HOUR_MS]);
     this.#advance();
   }
@@ -90,6 +92,13 @@ export class RetentionRun {
   get #isLeading(): boolean {
     const { raft, state } = this.#log;
     return raft.role === "leader" && state.committed.term === raft.term;
+  }
+
+  /** A node may look at its new role before it takes the verdicts of Raft, or after that. */
+  #changeRole(): void {
+    this.#log.changeRole(this.#prng, () => {
+      if (this.#order.chance(1, 2)) this.#advance();
+    });
   }
 
   #rolled(): void {

@@ -103,12 +103,16 @@ export class SoloLog {
     });
   }
 
-  /** The node wins an election, or loses its leadership and perhaps its last entries. */
-  changeRole(prng: Prng): void {
+  /**
+   * The node wins an election, or loses its leadership and perhaps its last entries.
+   * `beforeVerdicts` runs with the new role, while proposals are still open.
+   */
+  changeRole(prng: Prng, beforeVerdicts?: () => void): void {
     const isElected = this.raft.role === "follower";
     this.raft.term++;
     this.raft.role = isElected ? "leader" : "follower";
     this.raft.leader = isElected ? this.self : prng.pick([null, MEMBERS[1] ?? null]);
+    if (this.hasProposals) beforeVerdicts?.();
     this.#decide(this.entries.length, { kind: "unknown", proposalId: 0 });
     if (!isElected) {
       this.entries.length = prng.between(this.state.committed.index, this.entries.length);
