@@ -20,6 +20,7 @@ const FOUNDING_MS = 7000;
 
 const LONG = ["down", "gossip cut", "removed"] as const;
 const SHORT = ["restarted", "restarted", "moved", "emptied"] as const;
+type Absence = (typeof LONG)[number] | (typeof SHORT)[number];
 
 /** The same plan, in some seeds with long and short absences in turns, often of the same node. */
 export function withAbsences(prng: Prng, plan: Plan): Plan {
@@ -36,15 +37,10 @@ export function withAbsences(prng: Prng, plan: Plan): Plan {
   for (const kinds of [LONG, SHORT, LONG, SHORT]) {
     const kind = prng.pick<(typeof kinds)[number]>(kinds);
     const node = prng.chance(3, 4) ? usual : prng.below(nodes);
-    const forMs = kind === "down" || kind === "gossip cut" ? FAILING_MS : 600;
-    const down = { node, atMs, downMs: forMs };
     if (kind === "removed")
       operations.push({ kind: "remove-member", client: ADMINISTRATOR, atMs, node });
-    else if (kind === "gossip cut") mishaps.push({ kind: "gossip-cut", node, atMs, forMs });
-    else if (kind === "moved") mishaps.push({ kind: "new-address", ...down, isOldGone: true });
-    else if (kind === "emptied") mishaps.push({ kind: "wipe", ...down, returns: true });
-    else mishaps.push({ kind: "crash", how: "process", ...down });
-    atMs += forMs + RETURNING_MS;
+    else mishaps.push(absenceOf(kind, node, atMs));
+    atMs += lengthMsOf(kind) + RETURNING_MS;
   }
   const cleanupMs = prng.pick([500, 500, 2000, 60_000]);
   return planOf({
@@ -53,4 +49,28 @@ export function withAbsences(prng: Prng, plan: Plan): Plan {
     discovery: { ...discovery, cleanupMs, lateMs: Math.min(discovery.lateMs, LATE_MS_MAX) },
     ...{ operations, mishaps, calmAtMs, healAtMs: atMs, outside: [] },
   });
+}
+
+/** A plan with gossip and no faults, with a long absence of one node and then a short one. */
+export function withLongAndShortAbsence(prng: Prng, plan: Plan): PlanDraft {
+  const node = prng.below(plan.nodes);
+  const [long, short] = [prng.pick(["down", "gossip cut"] as const), prng.pick(SHORT)];
+  const againAtMs = FOUNDING_MS + lengthMsOf(long) + RETURNING_MS;
+  return {
+    ...plan,
+    mishaps: [absenceOf(long, node, FOUNDING_MS), absenceOf(short, node, againAtMs)],
+    healAtMs: againAtMs + lengthMsOf(short),
+  };
+}
+
+function lengthMsOf(kind: Absence): number {
+  return kind === "down" || kind === "gossip cut" ? FAILING_MS : 600;
+}
+
+function absenceOf(kind: Exclude<Absence, "removed">, node: number, atMs: number): MishapDraft {
+  const down = { node, atMs, downMs: lengthMsOf(kind) };
+  if (kind === "gossip cut") return { kind: "gossip-cut", node, atMs, forMs: down.downMs };
+  if (kind === "moved") return { kind: "new-address", ...down, isOldGone: true };
+  if (kind === "emptied") return { kind: "wipe", ...down, returns: true };
+  return { kind: "crash", how: "process", ...down };
 }

@@ -120,7 +120,7 @@ function withNeighbours(prng: Prng, plan: PlanDraft): PlanDraft {
  * A member takes a single node of another cluster for its own first node, which is down. At the
  * time of healing its address is corrected, so the single node never hears from it again.
  */
-function withClaim(prng: Prng, plan: PlanDraft): PlanDraft {
+export function withClaim(prng: Prng, plan: PlanDraft): PlanDraft {
   const { nodes, healAtMs } = plan;
   const append = { kind: "append", client: GUESTS, atMs: 600, times: 60, everyMs: 200 } as const;
   const producer = prng.fork("producer").chance(1, 2);

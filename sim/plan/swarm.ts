@@ -32,6 +32,7 @@ import {
   withFinalChanges,
 } from "./swarm-operators.ts";
 import { withOverlaps } from "./swarm-overlaps.ts";
+import { withRarity } from "./swarm-rarities.ts";
 import { withRaftExtras, withReforms } from "./swarm-reforms.ts";
 import { drawSettings } from "./swarm-settings.ts";
 import { drawSituations } from "./swarm-situations.ts";
@@ -48,7 +49,7 @@ const SOLO_STEPS = 400;
 /**
  * The plan that the commands run for a seed. A few default plans are those of other profiles,
  * because no others have gossip, a single founder, a second cluster or a restored backup. They take
- * the place of plans with many faults.
+ * the place of plans with many faults. Some others consist of one rare situation.
  */
 export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
   const root = new Prng(seed).fork("plan");
@@ -57,6 +58,7 @@ export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
     if (root.fork("gossiping").chance(1, 15)) return drawUnmixedPlan(seed, "discovery");
     if (root.fork("busy log").chance(1, 7)) return drawBusyPlan(seed);
   }
+  if (profile === "swarm" && root.fork("as rarity").chance(1, 13)) return drawRarePlan(seed);
   return drawUnmixedPlan(seed, profile);
 }
 
@@ -213,6 +215,15 @@ function drawBusyPlan(seed: string): Plan {
   const options = drawOptions(root.fork("options"), sizeOf(root.fork("size"), "storage"));
   const draft = { format: 1, seed, options, disk: drawDisk(root.fork("disk")) } as const;
   return planOf(withBusyLog(root.fork("work"), draft));
+}
+
+/** One rare situation. A slow one takes the place of a plan with topics, which is slow too. */
+function drawRarePlan(seed: string): Plan {
+  const root = new Prng(seed).fork("rare plan");
+  const options = drawOptions(root.fork("options"), sizeOf(root.fork("size"), "storage"));
+  const draft = { format: 1, seed, options, disk: drawDisk(root.fork("disk")) } as const;
+  const turn = turnOf(seed, new Prng(seed).fork("plan").fork("focus"));
+  return planOf(withRarity(root.fork("rarity"), draft, turn === "topics"));
 }
 
 /** Small clusters that are bootstrapped in different ways, with mistakes of operators. */
