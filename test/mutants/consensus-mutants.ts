@@ -43,7 +43,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: "src/raft/raft.ts",
     find: 'if (isAhead && this.#role.kind === "follower")',
     replace: 'if (isAhead && !preVote && this.#role.kind === "follower")',
-    knownSeed: 759,
+    knownSeed: 214,
   },
   {
     name: "pre-vote-counted-as-vote",

@@ -175,7 +175,7 @@ export const CORRUPT_ENTRY_MUTANTS: readonly Mutant[] = [
     file: "src/node/digests.ts",
     find: "if (digest !== claim.digest) this.#disputes.begin",
     replace: "if (digest !== claim.digest && asker === null) this.#disputes.begin",
-    knownSeed: 361,
+    knownSeed: 169,
   },
   {
     name: "corrupt-entry-outlives-its-segment",

@@ -28,7 +28,7 @@ const IN_THE_SIMULATOR: readonly Mutant[] = [
     find: "      if (!failed.includes(name)) this.#failedSince.delete(name);",
     replace:
       "      if (!gossip.some((member) => member.name === name)) this.#failedSince.delete(name);",
-    knownSeed: 158,
+    knownSeed: 122,
   },
   {
     name: "cleanup-removes-linked-member",

@@ -14,7 +14,7 @@ export const FOUNDING_MUTANTS: readonly Mutant[] = [
     find: "const isUnused = end.endOffset === 0 && producerCount === 0 && committed.index === end.index;",
     replace:
       "const isUnused = (end.endOffset === 0 || producerCount === 0) && committed.index === end.index;",
-    knownSeed: 282,
+    knownSeed: 74,
   },
   {
     name: "cluster-identities-not-compared",
@@ -88,7 +88,7 @@ export const FOUNDING_MUTANTS: readonly Mutant[] = [
     name: "claim-never-expires",
     breaks: "Another cluster's claim to a node never expires.",
     properties: ["recovers-after-healing"],
-    knownSeed: 282,
+    knownSeed: 74,
     file: "src/node/founding.ts",
     find: "if (claimant === null || now >= after(claimant.receivedAt, CLAIM_TIME)) return null;",
     replace: "if (claimant === null) return null;",

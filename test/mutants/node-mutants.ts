@@ -668,7 +668,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/node.ts",
     find: "    this.#forgetLostMajority();\n",
     replace: "",
-    knownSeed: 2070,
+    knownSeed: 298,
   },
   {
     name: "median-of-two-takes-later-clock",
@@ -698,7 +698,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/retaining.ts",
     find: "this.#next = isUnsure ? after(now, AGAIN_AFTER) : this.#nextLook(now, time, dueAt);",
     replace: "this.#next = this.#nextLook(now, time, dueAt);",
-    knownSeed: 345,
+    knownSeed: 108,
   },
   {
     name: "peer-clock-set-back-ignored",

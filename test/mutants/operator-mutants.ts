@@ -229,7 +229,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: "src/node/node.ts",
     find: "    this.#retaining.begin(this.#now);\n",
     replace: "",
-    knownSeed: 92,
+    knownSeed: 63,
   },
   {
     name: "age-limit-ignored-only-if-both-doubts",
@@ -259,7 +259,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     find: "    if (this.#isHeld) return nextCheck(now, this.#heldMs);\n    if (dueAt === null) return NEVER;",
     replace:
       "    if (dueAt === null) return NEVER;\n    if (this.#isHeld) return nextCheck(now, this.#heldMs);",
-    knownSeed: 1484,
+    knownSeed: 63,
   },
   {
     name: "follower-log-time-age-not-updated",
@@ -289,7 +289,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: "src/node/retaining.ts",
     find: "newest: this.#replica.state.end.timestamp, at: now",
     replace: "newest: this.#replica.state.committed.timestamp, at: now",
-    knownSeed: 348,
+    knownSeed: 63,
   },
   {
     name: "learner-ends-doubt-of-own-clock",

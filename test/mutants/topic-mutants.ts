@@ -575,7 +575,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/node/topic-retaining.ts",
     find: "        if (open > 0) return;\n        this.#isBusy = false;",
     replace: "        if (open > 0 || !this.#isLeader) return;\n        this.#isBusy = false;",
-    knownSeed: 2,
+    knownSeed: 8,
   },
   {
     name: "topic-check-interval-from-last-topic",
