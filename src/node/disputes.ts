@@ -40,6 +40,8 @@ export class Disputes {
   #askAt: Instant = NEVER;
   #messages: AddressedMessage[] = [];
   #lost: SegmentDigest | null = null;
+  /** The node stops soon. Until then, it and the voters would ask each other back and forth. */
+  #isOutvoted = false;
 
   constructor(replica: DisputeSource, output: OutputDraft) {
     this.#replica = replica;
@@ -59,7 +61,7 @@ export class Disputes {
   /** Another member has a different digest for these entries. */
   begin(now: Instant, own: SegmentDigest): void {
     const { self } = this.#replica;
-    const isKnown = this.#find(own) !== null;
+    const isKnown = this.#isOutvoted || this.#find(own) !== null;
     if (self === null || isKnown || this.#open.length === DISPUTES_MAX) return;
     const { firstIndex: first, lastIndex: last } = own;
     this.#output.notice("error", "log-differs", { first, last });
@@ -103,11 +105,13 @@ export class Disputes {
   takeLost(): SegmentDigest | null {
     const lost = this.#lost;
     this.#lost = null;
+    this.#isOutvoted ||= lost !== null;
     return lost;
   }
 
   reset(): void {
     this.#open = [];
+    this.#isOutvoted = false;
     this.#askAt = NEVER;
   }
 

@@ -67,6 +67,18 @@ test("a member that disagrees with a majority is damaged", () => {
   expect(disputes.takeLost()).toBeNull();
 });
 
+test("an outvoted member begins no more disputes, unless its log is replaced", () => {
+  disputes.begin(T0, holding(1));
+  for (const who of [b, c]) disputes.received(who, holding(2));
+  expect([disputes.takeLost(), asked()]).toEqual([holding(1), [b, c]]);
+  output.take();
+  disputes.begin(T0, holding(1));
+  expect([asked(), output.take()]).toEqual([[], null]);
+  disputes.reset();
+  disputes.begin(T0, holding(1));
+  expect(asked()).toEqual([b, c]);
+});
+
 test("a member that a majority agrees with continues, whichever node leads", () => {
   disputes.begin(T0, holding(1));
   disputes.received(b, holding(2));
