@@ -157,7 +157,7 @@ export const CORRUPT_ENTRY_MUTANTS: readonly Mutant[] = [
     file: "src/node/disputes.ts",
     find: "if (digest !== own.digest) this.#lost ??= own;",
     replace: "if (digests.size === 1) this.#lost ??= own;",
-    knownSeed: 144,
+    knownSeed: 238,
   },
   {
     name: "dispute-never-asks-again",
@@ -166,7 +166,7 @@ export const CORRUPT_ENTRY_MUTANTS: readonly Mutant[] = [
     file: "src/node/disputes.ts",
     find: "    this.#askAt = after(now, ASK_AGAIN_AFTER);\n    this.#settle",
     replace: "    this.#settle",
-    knownSeed: 144,
+    knownSeed: 238,
   },
   {
     name: "asked-leader-begins-no-dispute",
