@@ -1,5 +1,6 @@
 // Appends many batches at once as a simulated client. All are sent before the first answer. After a
 // failure those without an answer are sent again, in the same order and with the same sequences.
+// After a refusal the client first finds a node that accepts a few of them.
 
 import type { Answer } from "../../src/base/client-requests.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
@@ -13,6 +14,8 @@ type AppendQuestion = Extract<Question, { kind: "append" }>;
 
 /** The producer ids of streams begin here, above those of single appends. */
 const PRODUCER_BASE = 1 << 20;
+/** More than one, so that a node can refuse a batch and get the next one as leader. */
+const BATCHES_AFTER_REFUSAL = 2;
 
 interface InFlight {
   readonly call: Call;
@@ -52,18 +55,20 @@ export class ClientStreams {
     this.#send(batches, then);
   }
 
-  #send(batches: readonly InFlight[], then: () => void): void {
+  /** Sends the first `count` batches. */
+  #send(all: readonly InFlight[], then: () => void, count = all.length): void {
     const { path } = this.#caller.context;
+    const batches = all.slice(0, count);
+    for (const batch of all) batch.answer = null;
     let isOver = false;
     const end = () => {
       if (isOver) return;
       isOver = true;
-      this.#settle(batches, then);
+      this.#settle(all, batches.length, then);
     };
     this.#caller.after(ATTEMPT_MICROS, end);
     const asked = batches.map((batch) => {
       batch.call.attempts++;
-      batch.answer = null;
       const held = this.#caller.inSession(this.#maker(batch));
       const reply = (answered: Reply) => {
         if (isOver) return;
@@ -91,7 +96,7 @@ export class ClientStreams {
   }
 
   /** Completes the appends before the first one without an answer, and sends the others again. */
-  #settle(batches: readonly InFlight[], then: () => void): void {
+  #settle(batches: readonly InFlight[], sentCount: number, then: () => void): void {
     const left = [...batches];
     for (let first = left[0]; first?.answer?.kind === "appended"; first = left[0]) {
       const { offset, index, term, duplicate } = first.answer;
@@ -104,10 +109,12 @@ export class ClientStreams {
     const fault = answer?.kind === "fault" ? answer.fault : null;
     const mayRetry = fault === null || RETRY_FAULTS.has(fault.code);
     if (left.length === 0) then();
+    else if (batches.length - left.length === sentCount) this.#send(left, then);
     else if (mayRetry || fault.code === "outcome-unknown") {
       if (fault === null) this.#caller.lookElsewhere();
       else this.#caller.learnFrom(fault);
-      this.#caller.after(this.#caller.drawBackoff(), () => this.#send(left, then));
+      const count = fault !== null && mayRetry ? BATCHES_AFTER_REFUSAL : left.length;
+      this.#caller.after(this.#caller.drawBackoff(), () => this.#send(left, then, count));
     } else {
       for (const { call } of left) {
         this.#caller.finish(call, "unknown", { kind: "fault", code: fault.code });

@@ -57,8 +57,8 @@ export function withEpisodes(prng: Prng, plan: Plan, turn: Turn): Plan {
   let endMs = FOUNDING_MS + electionMs;
   crowds.send(endMs - 100, crowds.drawFirst(prng));
   crowds.send(endMs, crowds.drawWrites(prng));
-  // Plans that take long anyway get fewer, so that most seeds stay quick.
-  const count = (plan.nodes > 4 ? 2 : 4) - (calmAtMs === undefined ? 0 : 1);
+  // Most seeds stay quick. Plans with topics are slow anyway, so they get all episodes.
+  const count = plan.nodes > 4 || calmAtMs !== undefined ? 1 : 2;
   const rows = prng.shuffled(EPISODES[turn]).slice(0, turn === "topics" ? undefined : count);
   for (const [nth, some] of rows.entries()) {
     const own = prng.fork(`episode ${nth}`);

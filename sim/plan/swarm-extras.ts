@@ -47,7 +47,8 @@ export function withExtras(prng: Prng, plan: Plan, focus: Focus): Plan {
 /** Limits and pauses that a run would never reach with their usual values. */
 function drawLimits(prng: Prng, focus: Focus): Partial<Plan["options"]> {
   // PERF: scrubbing would make short plans much longer.
-  const scrubs = prng.chance(1, 4) && (focus === "topics" || focus === "faults");
+  const scrubs =
+    prng.chance(1, focus === "topics" ? 4 : 8) && (focus === "topics" || focus === "faults");
   return {
     ...(scrubs ? { scrubBytesPerSecond: prng.pick([16_000, 60_000]), scrubEveryMs: 400 } : {}),
     ...(prng.chance(1, 4) ? { backupPatienceMs: prng.pick([120, 1000]) } : {}),

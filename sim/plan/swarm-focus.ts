@@ -40,6 +40,8 @@ export interface Size {
   readonly electionMs: readonly number[];
   readonly heartbeatMs: readonly number[];
   readonly turnEventsMax: readonly number[];
+  /** In bytes per second. Scrubbing adds a quarter to the events of a short plan. */
+  readonly scrubRates: readonly number[];
   /** The clients that append to the default topic, and the most of each kind that read it. */
   readonly writers: Range;
   readonly readersMax: number;
@@ -73,6 +75,7 @@ export const USUAL_SIZE: Size = {
   electionMs: [150, 200, 300],
   heartbeatMs: [30, 50, 60],
   turnEventsMax: [1, 8, 64],
+  scrubRates: [0, 0, 0, 40_000],
   writers: [4, 6],
   readersMax: 3,
   reads: [5, 15],
@@ -96,6 +99,7 @@ const SMALL: Size = {
   electionMs: [150, 150, 200],
   heartbeatMs: [60],
   turnEventsMax: [8, 64, 64],
+  scrubRates: [0, 0, 0, 0, 0, 0, 0, 40_000],
   writers: [2, 2],
   readersMax: 1,
   reads: [2, 6],
@@ -130,6 +134,7 @@ const FOCUSED_SIZES: Readonly<Record<Subject, Size>> = {
     ...SMALL,
     healMs: [7000, 8000],
     turnEventsMax: [1, 8, 64, 64],
+    scrubRates: USUAL_SIZE.scrubRates,
     rivals: [1, 3],
     topics: [1, 1],
     changes: [1, 4],

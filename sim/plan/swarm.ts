@@ -317,7 +317,7 @@ function drawOptions(prng: Prng, size = USUAL_SIZE): PlanDraft["options"] {
     producersMax: prng.pick([32, 1024]),
     lostLeaderDivisor: prng.fork("leader-lost").pick([1, 1, 1, 3, 1, 3, 1, 3]),
     commitNoticeMicros: prng.fork("commit-told").pick([0, 0, 0, 0, 0, 0, 0, 5000]),
-    scrubBytesPerSecond: prng.fork("scrub").pick([0, 0, 0, 40_000]),
+    scrubBytesPerSecond: prng.fork("scrub").pick(size.scrubRates),
     clockPatienceMs: prng.fork("clocks").pick([3_600_000, 2400, 600]),
   };
 }
