@@ -68,6 +68,8 @@ interface Operation {
   readonly change: Change;
   /** One of its steps was proposed. */
   isBegun: boolean;
+  /** One of its steps was committed. */
+  hasEffect: boolean;
   /** The last proposed step has no verdict yet. */
   isProposed: boolean;
   nextTry: Instant;
@@ -160,10 +162,11 @@ export class Changes {
     if (this.#current !== current) return;
     current.isProposed = false;
     if (verdict.kind === "committed") {
+      current.hasEffect = true;
       current.nextTry = now;
       current.giveUpAt = after(now, timeoutOf(current.requestId));
     } else if (verdict.kind === "unknown") this.#end({ code: "outcome-unknown" });
-    else if (verdict.why === "not-leader") this.#end(notLeader);
+    else if (verdict.why === "not-leader") this.#interrupt(current, notLeader);
     else if (verdict.why === "invalid")
       this.#giveUp(now, verdict.what ?? "the change is not valid");
     else this.#wait(now, current, verdict.what ?? verdict.why);
@@ -280,12 +283,17 @@ export class Changes {
 
   #endAll(fault: Fault): void {
     // The verdict on a proposed step is still to come, and ends the change.
-    if (this.#current !== null && !this.#current.isProposed) this.#end(fault);
+    if (this.#current !== null && !this.#current.isProposed) this.#interrupt(this.#current, fault);
     for (const { requestId } of this.#waiting.splice(0)) {
       if (requestId !== null) this.#refuse(requestId, fault);
     }
     this.#nextReplacement = 0 as Instant;
     this.#pausedUntil.clear();
+  }
+
+  /** Clients take `fault` to mean that nothing was done. That is false after a committed step. */
+  #interrupt({ hasEffect }: Operation, fault: Fault): void {
+    this.#end(hasEffect ? { code: "outcome-unknown" } : fault);
   }
 
   /** The change under way has ended; `fault` says why it failed. */
@@ -309,6 +317,7 @@ function operation(requestId: RequestId | null, change: Change, now: Instant): O
     requestId,
     change,
     isBegun: false,
+    hasEffect: false,
     isProposed: false,
     nextTry: now,
     giveUpAt,

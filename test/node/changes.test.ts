@@ -6,10 +6,13 @@ import type { Fault } from "../../src/base/faults.ts";
 import type { Founding } from "../../src/base/founding.ts";
 import {
   type Instant,
+  type LogIndex,
   millis,
   NEVER,
   type NodeId,
+  type Offset,
   type RequestId,
+  type Term,
   type WallMs,
 } from "../../src/base/ids.ts";
 import { Changes } from "../../src/node/changes.ts";
@@ -142,4 +145,30 @@ test("A change that a new leader has inherited is answered only when it is commi
   expect(output.take()).toBeNull();
   changes.advance(changes.deadline, 1, view);
   expect(output.take()?.answers).toEqual([{ kind: "done", requestId: 1 }]);
+});
+
+test.each([
+  ["loses leadership", "not-leader"],
+  ["stops", "not-serving"],
+] as const)("A leader that %s does not refuse a change after a committed step", (_, code) => {
+  const output = new OutputDraft();
+  const changes = new Changes(false, output);
+  const now = 0 as Instant;
+  const membership = membershipOf([a, b], [c, d], founding);
+  const view = { self: a.id, isLeader: true, membership, greetings: [], ...asked };
+  for (const [nth, name] of ["c", "d"].entries()) {
+    const change = { kind: "remove", name: name as NodeId } as const;
+    changes.request(now, { kind: "change-membership", requestId: nth as RequestId, change });
+  }
+  const place = { index: 2 as LogIndex, term: 1 as Term, offset: 0 as Offset };
+  changes.advance(now, 1, {
+    ...view,
+    propose: (_, then) => then({ kind: "committed", proposalId: 0, ...place }, now),
+  });
+  if (code === "not-leader") changes.advance(now, 0, { ...view, isLeader: false });
+  else changes.abandon({ code, state: "stopping" });
+  expect(output.take()?.answers).toMatchObject([
+    { requestId: 0, fault: { code: "outcome-unknown" } },
+    { requestId: 1, fault: { code } },
+  ]);
 });
