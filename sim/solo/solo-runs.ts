@@ -6,8 +6,10 @@
 import { Prng } from "../../src/base/prng.ts";
 import type { Finding } from "../checks/violation.ts";
 import type { Observer, Stage } from "../observe/observer.ts";
+import { ChangesRun } from "./changes-run.ts";
 import { CompactionRun } from "./compaction-run.ts";
 import { GroupsRun } from "./groups-run.ts";
+import { LeaderRun } from "./leader-run.ts";
 import { LogRun } from "./log-run.ts";
 import { RetentionRun } from "./retention-run.ts";
 import { StateRun } from "./state-run.ts";
@@ -28,6 +30,8 @@ const PARTS: SoloParts = {
   "the retention of topics": (prng) => new RetentionRun(prng),
   compaction: (prng) => new CompactionRun(prng),
   "the log": (prng) => new LogRun(prng),
+  "the leader of Raft": (prng) => new LeaderRun(prng),
+  "the part that changes members": (prng) => new ChangesRun(prng),
 };
 
 /** The first promise that a part breaks, or null. */

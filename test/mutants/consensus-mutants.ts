@@ -294,4 +294,13 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     find: 'if (event.kind !== "proposed") this.#checkTransfer();',
     replace: "this.#checkTransfer();",
   },
+  {
+    name: "stall-timer-restarts-each-round",
+    breaks: "A full follower never gets uncommitted trims while another follower's disk hangs.",
+    properties: ["solo-run"],
+    knownSeed: 2,
+    file: "src/raft/replication.ts",
+    find: "else if (this.#uncommitted?.after !== commitIndex) {",
+    replace: "else {",
+  },
 ];

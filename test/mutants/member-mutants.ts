@@ -371,4 +371,31 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     replace: "return !isNamed;",
     knownSeed: 9,
   },
+  {
+    name: "paused-promotion-not-looked-at-again",
+    breaks:
+      "An automatic change of members that was given up is not tried again when its pause ends.",
+    properties: ["solo-run"],
+    knownSeed: 2,
+    file: "src/node/changes.ts",
+    find: "if (now >= until) this.#pausedUntil.delete(nameOf(id));\n    else this.#seen = -1;",
+    replace: "if (now >= until) this.#pausedUntil.delete(nameOf(id));",
+  },
+  {
+    name: "unknown-change-answered-as-not-leader",
+    breaks: "A change of members with an unknown outcome is answered as not carried out.",
+    properties: ["solo-run"],
+    knownSeed: 2,
+    file: "src/node/changes.ts",
+    find: 'else if (verdict.kind === "unknown") this.#end({ code: "outcome-unknown" });',
+    replace: 'else if (verdict.kind === "unknown") this.#end(notLeader);',
+  },
+  {
+    name: "half-done-change-answered-as-not-leader",
+    breaks: "A change of members with a committed step is answered as not carried out.",
+    properties: ["solo-run"],
+    file: "src/node/changes.ts",
+    find: "      current.hasEffect = true;\n",
+    replace: "",
+  },
 ];
