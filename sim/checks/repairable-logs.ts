@@ -3,13 +3,18 @@
 // refusal nor a reckless repair would show.
 
 import { instanceOf, type Membership, nameOf } from "../../src/base/cluster-members.ts";
+import { controlDraft } from "../../src/base/control.ts";
+import { headOf, LOG_START } from "../../src/base/entry.ts";
 import type { LogIndex, MemberId } from "../../src/base/ids.ts";
 import { storeFile } from "../../src/log/file-names.ts";
+import type { IncompleteLog } from "../../src/log/protocol.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
 import { mayRepair } from "../../src/node/repairable.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import type { PlannedMishap } from "../plan/plan.ts";
+
+type Checkpoint = NonNullable<IncompleteLog["checkpoint"]>;
 
 /** Damage of these kinds leaves everything that a node needs to start. */
 const REPAIRABLE: ReadonlySet<string> = new Set(["records", "topic-records", "last-header"]);
@@ -18,6 +23,8 @@ export class RepairableLogs implements Observer {
   #stage: Stage | null = null;
   /** By place: the last membership for which the node's decision was checked. */
   readonly #checked: Membership[] = [];
+  /** By place: the node's committed state at that time. */
+  readonly #checkpoints: Checkpoint[] = [];
   /** Nodes with such damage, and with other damage. */
   readonly #rotted = new Set<Computer>();
   readonly #mayRefuse = new Set<Computer>();
@@ -50,26 +57,38 @@ export class RepairableLogs implements Observer {
   }
 
   raftChanged(node: Computer, raft: RaftStatus): void {
-    const { self, committedMembership: membership } = raft;
+    const { committedMembership: membership } = raft;
     if (raft.role === "leader") this.#wasSmall ||= raft.membership.voters.length < 3;
     if (this.#checked[node.place] === membership || membership.members.length === 0) return;
     this.#checked[node.place] = membership;
     this.#wasSmall ||= membership.voters.length < 3;
     const [state, at] = [node.host?.committedState(), node.host?.memory()?.committed];
     if (state == null || at === undefined) return;
+    const [older, checkpoint] = [this.#checkpoints[node.place], { at, state: state.bytes }];
+    this.#checkpoints[node.place] = checkpoint;
+    this.#checkDecision(node, raft, { checkpoint, tail: [] }, "in its checkpoint");
+    // The members may also have changed since the last checkpoint, or before the first.
+    const draft = controlDraft({ kind: "membership", membership }, at.timestamp);
+    const { at: end = LOG_START } = older ?? {};
+    const tail = [headOf(draft, (end.index + 1) as LogIndex, at.term, end)];
+    if (end.term <= at.term)
+      this.#checkDecision(node, raft, { checkpoint: older ?? null, tail }, "in an entry");
+  }
+
+  #checkDecision(
+    node: Computer,
+    { self, committedMembership: membership }: RaftStatus,
+    left: Pick<IncompleteLog, "checkpoint" | "tail">,
+    where: string,
+  ): void {
     const identity = { clusterId: "", nodeName: nameOf(self), instanceId: instanceOf(self) };
-    const left = { identity, checkpoint: { at, state: state.bytes }, tail: [] };
     const { producersMax = 0 } = this.#stage?.plan.options ?? {};
     for (const lacks of ["end", "start", "bodies"] as const) {
       const isRight = isRepairable(membership, self, lacks);
-      if (mayRepair(producersMax, { lacks, ...left }) === isRight) continue;
+      if (mayRepair(producersMax, { lacks, identity, ...left }) === isRight) continue;
       const voters = [...membership.voters, ...membership.outgoing].map(nameOf).join(" ");
-      const would = isRight ? "refuse" : "use";
-      this.#report(
-        node,
-        `the voters are ${voters}`,
-        `would ${would} a log that lacks its ${lacks}`,
-      );
+      const would = `would ${isRight ? "refuse" : "use"} a log that lacks its ${lacks}`;
+      this.#report(node, `the voters are ${voters}`, `${would}, with these voters ${where}`);
     }
   }
 

@@ -161,4 +161,13 @@ export const LOST_ENTRY_MUTANTS: readonly Mutant[] = [
     replace: 'if (this.#loss !== 0) return "recovering";',
     knownSeed: 83,
   },
+  {
+    name: "repair-judged-by-checkpoint-members",
+    breaks: "A node decides by the members in its checkpoint whether peers can repair its log.",
+    properties: ["repair-when-safe"],
+    knownSeed: 2,
+    file: "src/node/repairable.ts",
+    find: "for (const head of tail) state.append(head);",
+    replace: "if (checkpoint === null) for (const head of tail) state.append(head);",
+  },
 ];
