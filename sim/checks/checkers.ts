@@ -27,7 +27,13 @@ import { ClassicGroups } from "./classic-groups.ts";
 import { CommittedRecords } from "./committed-records.ts";
 import { copiesIn } from "./compacted-topics.ts";
 import { checkCursors } from "./cursors.ts";
-import { findOldRecords, findTooManyBytes } from "./default-retention.ts";
+import {
+  type AskedTrim,
+  findOldRecords,
+  findTooManyBytes,
+  findUnaskedTrim,
+  hasRetention,
+} from "./default-retention.ts";
 import { DiskWatch } from "./disk-watch.ts";
 import { type DoubtedLeaps, doubtedLeapsFor } from "./doubted-leaps.ts";
 import { DueAnswers } from "./due-answers.ts";
@@ -125,8 +131,8 @@ export class Checkers implements Observer {
   #archive: CommittedRecords | null = null;
   /** The offset at which each node's log had to begin when that was last checked. */
   readonly #starts = new Map<NodeId, number>();
-  /** The highest offset to which an operator requested a trim, committed or not. */
-  #askedStart = 0 as Offset;
+  /** The trims that operators requested, committed or not. Each goes further than the last. */
+  readonly #askedTrims: AskedTrim[] = [];
   #losses: LostEntries | null = null;
   #incompleteLogs: IncompleteLogs | null = null;
   #isExcused = false;
@@ -413,12 +419,8 @@ export class Checkers implements Observer {
    */
   #trimAnnounced(from: NodeId, to: NodeId, startOffset: Offset): void {
     const { stage, safety } = this.#parts();
-    const { options, mishaps } = stage.plan;
-    const { retentionBytes, retentionMs } = options;
-    const isRetained = mishaps.some(({ kind }) => kind === "shorten-retention");
-    const isLimited = isRetained || retentionBytes !== null || retentionMs !== null;
     const asked = Math.max(this.#askedStart, this.#meaning?.startOffset ?? 0);
-    if (startOffset > asked && !isLimited)
+    if (startOffset > asked && !hasRetention(stage.plan))
       safety.trimAnnounced(from, to, startOffset, asked as Offset);
     this.#meaning?.reported(startOffset);
   }
@@ -468,8 +470,13 @@ export class Checkers implements Observer {
       this.#parts().safety.memberships.wished(request.change);
     if (request.kind !== "append" || request.topic !== undefined) return;
     const { control } = request.draft;
-    if (control?.kind === "trim" && control.startOffset > this.#askedStart)
-      this.#askedStart = control.startOffset;
+    if (control?.kind !== "trim" || control.startOffset <= this.#askedStart) return;
+    const afterIndex = this.#parts().safety.committed.lastIndex;
+    this.#askedTrims.push({ startOffset: control.startOffset, afterIndex });
+  }
+
+  get #askedStart(): number {
+    return this.#askedTrims.at(-1)?.startOffset ?? 0;
   }
 
   answered(node: Computer, answer: Answer): void {
@@ -543,6 +550,7 @@ export class Checkers implements Observer {
       checkGroupWork(calls, this.#groups?.renumbered) ??
       this.#groupMembers?.findWrongGeneration() ??
       findOldRecords(stage.plan, heads, stage.now / 1000, leadingMs) ??
+      findUnaskedTrim(stage.plan, heads, this.#askedTrims) ??
       checkReplay(heads, stage.plan.options.producersMax) ??
       (this.#isExcused ? null : this.#freedSpace?.findKept(stage.now)) ??
       checkBySearch(calls, log);

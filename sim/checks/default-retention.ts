@@ -77,6 +77,37 @@ function findOverdue(
   return null;
 }
 
+/** Whether a leader may trim the default topic by itself. */
+export function hasRetention({ options, mishaps }: Plan): boolean {
+  const isShortened = mishaps.some(({ kind }) => kind === "shorten-retention");
+  return isShortened || options.retentionBytes !== null || options.retentionMs !== null;
+}
+
+/** An operator requested a trim when the log was committed up to `afterIndex`. */
+export interface AskedTrim {
+  readonly startOffset: number;
+  readonly afterIndex: number;
+}
+
+/** Finds a committed trim that goes further than all that operators had requested before. */
+export function findUnaskedTrim(
+  plan: Plan,
+  log: readonly EntryHead[],
+  asked: readonly AskedTrim[],
+): Finding | null {
+  // A restored log has the trims of an earlier cluster, and the records that it lacks are trimmed.
+  if (hasRetention(plan) || mayFoundAgain(plan) || !plan.bounded) return null;
+  const trim = log.find((head) => {
+    const start = startOf(head);
+    if (start === 0) return false;
+    return !asked.some((each) => each.afterIndex < head.index && each.startOffset >= start);
+  });
+  if (trim === undefined) return null;
+  const first = "the log has no limits, and no operator had asked for such a trim";
+  const second = `the committed entry ${trim.index} trims the records before ${startOf(trim)}`;
+  return { property: "trim-agreed", facts: [first, second], node: null };
+}
+
 /** Judges the `bytes` of a node's segments with records that it does not know to be trimmed. */
 export function findTooManyBytes(
   { options }: Plan,

@@ -66,7 +66,7 @@ export const PROPERTIES = {
   "removed-leader-leaves": "A leader that was removed steps down within an election timeout [6].",
   "transfer-true": "A transfer of leadership is complete when the successor leads.",
   "transfer-ends": "A transfer of leadership completes or fails within an election timeout.",
-  "trim-agreed": "Only entries that a trim covers are removed from a disk.",
+  "trim-agreed": "Only entries that a trim covers are removed, and each trim has a reason.",
   "records-held": "After healing every member has all records that no committed entry trims.",
   "trim-applied": "A node removes the files of trimmed records.",
   "trim-covered": "A durable checkpoint replaces entries that were removed from a disk.",

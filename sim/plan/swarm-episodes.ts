@@ -294,6 +294,9 @@ function lostFile(scene: Scene): number {
     strike({ kind: "bit-rot", node, file: "last-header", bits: 1, atMs });
     strike({ kind: "crash", node, how: "process", atMs, downMs: 100 });
   } else strike({ kind: "lose-file", node, file, atMs, downMs: 100 });
+  // The node asks again after an election timeout, and its timers run meanwhile.
+  if (file === "first-store" && hasStores && prng.fork("refill delay").chance(2, 3))
+    strike({ kind: "rule", to: [node], message: "refill", verdict: "drop", atMs, forMs: 300 });
   const twist = prng.pick(["none", "transfer", "trim"] as const);
   if (twist === "transfer") send(atMs + 10, { kind: "transfer", to: other });
   if (twist === "trim" && scene.mayTrim) send(atMs + 10, { kind: "trim", keep: prng.pick([0, 3]) });

@@ -1,7 +1,11 @@
 // The check of the default topic's retention, with committed entries made by hand.
 
 import { expect, test } from "vitest";
-import { findOldRecords, findTooManyBytes } from "../../sim/checks/default-retention.ts";
+import {
+  findOldRecords,
+  findTooManyBytes,
+  findUnaskedTrim,
+} from "../../sim/checks/default-retention.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
@@ -48,4 +52,12 @@ test("The last records expire in a pause, although they fill no segment", () => 
     return findOldRecords(plan, [...log, late], 9000, 9000)?.property ?? null;
   };
   expect([judge(19), judge(20)]).toEqual(["retention-applied", null]);
+});
+
+test("A log without limits is trimmed only as far as an operator had asked before", () => {
+  const judge = (limits: object, startOffset: number, afterIndex: number) =>
+    findUnaskedTrim(planWith(limits), logTrimmedTo(5), [{ startOffset, afterIndex }])?.property ??
+    null;
+  expect([judge({}, 4, 20), judge({}, 5, 21)]).toEqual(["trim-agreed", "trim-agreed"]);
+  expect([judge({}, 5, 20), judge({ retentionBytes: 3072 }, 4, 20)]).toEqual([null, null]);
 });

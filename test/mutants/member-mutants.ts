@@ -394,6 +394,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "half-done-change-answered-as-not-leader",
     breaks: "A change of members with a committed step is answered as not carried out.",
     properties: ["solo-run"],
+    knownSeed: 2,
     file: "src/node/changes.ts",
     find: "      current.hasEffect = true;\n",
     replace: "",

@@ -605,6 +605,16 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "=== undefined ? START_AGAIN :",
     replace: "=== undefined ? KEEP_DIRECTORY :",
   },
+  {
+    name: "lost-start-reported-as-trim",
+    breaks:
+      "A member that has lost its first files makes the leader trim those records everywhere.",
+    properties: ["topic-retention-keeps", "trim-agreed"],
+    knownSeed: 14,
+    file: "src/node/lost-trims.ts",
+    find: "    if (start.index === NO_INDEX || lacksStart) return false;\n",
+    replace: "    if (lacksStart) return true;\n    if (start.index === NO_INDEX) return false;\n",
+  },
 ];
 
 function foundBy(file: string): Pick<Mutant, "properties" | "hunt"> {
