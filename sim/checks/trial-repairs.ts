@@ -3,7 +3,7 @@
 // and be whole after the repair. A run itself has little damage, and gives up a node that refuses
 // its damaged disk.
 
-import { equalBytes, freeze } from "../../src/base/bytes.ts";
+import { EMPTY_BYTES, equalBytes, freeze } from "../../src/base/bytes.ts";
 import { decodeControl } from "../../src/base/control.ts";
 import { type Entry, FRAME_HEADER_BYTES, isEmptied } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../../src/base/ids.ts";
@@ -25,6 +25,8 @@ import { type ScannedEntry, type ScannedStore, scanStore } from "./scanned-store
 import { Contradiction, TrialLog } from "./trial-log.ts";
 
 const READS = 7;
+/** A frame ends its segment, the next one asks for a checkpoint, and the third one is used. */
+const FILLS_MAX = 3;
 const ALL_BYTES = 1 << 30;
 const HARMS = [
   "none",
@@ -61,6 +63,8 @@ interface Harm {
   readonly store: Store;
   /** The first entry that it strikes. */
   readonly target: ScannedEntry;
+  /** Peers have compacted that entry, even if a checkpoint does not cover its segment here. */
+  readonly isCompacted?: boolean;
 }
 
 /** Tries `times` kinds of damage, each on a copy of its own. Throws a Contradiction. */
@@ -97,15 +101,33 @@ export function tryRepair(
     const isWhole = how === "header" || how === "delete";
     const targets = isWhole ? store.entries.slice(0, 1) : store.entries.filter(isMeant);
     const target = pickOftenAtEnds(targets, prng);
-    const harm = { how, store, target };
-    const damaged = new Map(image);
-    const done = [damageStore(damaged, harm, prng), damageCache(damaged, store, prng)];
-    try {
-      new Repair(original, harm, prng).run(damaged);
-    } catch (thrown) {
-      if (thrown instanceof Contradiction) thrown.message = `${done.join(", ")}; ${thrown.message}`;
-      throw thrown;
-    }
+    tryHarm(original, { how, store, target }, prng);
+  }
+  tryCompacted(original, prng.fork(`compacted ${entries.at(-1)?.index}`), times / 2);
+}
+
+/** Corrupt records of topics meet compaction here and on peers, which other damage seldom does. */
+function tryCompacted(original: Original, prng: Prng, times: number): void {
+  const having = original.stores.filter((store) => store.entries.some(hasTopicRecords));
+  for (let left = having.length === 0 ? 0 : times; left > 0; left--) {
+    const store = pickOftenAtEnds(having, prng);
+    const target = pickOftenAtEnds(store.entries.filter(hasTopicRecords), prng);
+    tryHarm(original, { how: "body", store, target, isCompacted: true }, prng);
+  }
+}
+
+function hasTopicRecords({ entry }: { readonly entry: Entry }): boolean {
+  return entry.partition !== undefined && !isEmptied(entry);
+}
+
+function tryHarm(original: Original, harm: Harm, prng: Prng): void {
+  const damaged = new Map(original.image);
+  const done = [damageStore(damaged, harm, prng), damageCache(damaged, harm.store, prng)];
+  try {
+    new Repair(original, harm, prng).run(damaged);
+  } catch (thrown) {
+    if (thrown instanceof Contradiction) thrown.message = `${done.join(", ")}; ${thrown.message}`;
+    throw thrown;
   }
 }
 
@@ -151,6 +173,8 @@ class Repair {
   readonly #prng: Prng;
   /** The entries that the log has or lacks. */
   #entries: Entry[];
+  /** The last checkpoint that the repair has taken. */
+  #checkpointIndex = 0;
 
   constructor(original: Original, harm: Harm, prng: Prng) {
     this.#original = original;
@@ -179,7 +203,9 @@ class Repair {
       this.run(copy.disk.writtenImage(), true);
       return;
     }
-    this.#restore(copy);
+    // The log knows its corrupt entries now, and reads must not pass them.
+    if (this.#harm.isCompacted === true) this.#read(copy, true);
+    this.#restore(copy, opened);
     if (!this.#refill(copy)) return;
     const { state, corrupt } = copy.log.status();
     if (state !== "open" || corrupt.length > 0)
@@ -191,7 +217,8 @@ class Repair {
   /** A leader sends the lost entries again, and may replace earlier ones that no checkpoint has. */
   #writeAgain(copy: TrialLog, { checkpoint, end }: LogOpened): void {
     const { entries: all } = this.#original;
-    const keptIndex = Math.max(checkpoint?.at.index ?? 0, copy.log.startsAfter);
+    const covered = Math.max(checkpoint?.at.index ?? 0, this.#checkpointIndex);
+    const keptIndex = Math.max(covered, copy.log.startsAfter);
     const places = all.filter(({ index }) => index > keptIndex && index <= end.index + 1);
     if (places.length === 0) return;
     const { index: truncateFrom } = pickOftenAtEnds(places, this.#prng);
@@ -292,16 +319,28 @@ class Repair {
   }
 
   /** A peer may have compacted an entry of a topic. Then its segment has to be copied. */
-  #restore(copy: TrialLog): void {
+  #restore(copy: TrialLog, { checkpoint }: LogOpened): void {
     for (const { head, segment } of copy.log.corruptEntries.slice()) {
       const entry = this.#entryAt(head.index) as Entry;
-      const mayShrink = segment.isReleased && entry.partition !== undefined && !isEmptied(entry);
-      const isCompacted = mayShrink && this.#prng.chance(1, 2);
+      const mayShrink = segment.isReleased && hasTopicRecords({ entry });
+      const isCompacted = this.#harm.isCompacted ?? (mayShrink && this.#prng.chance(1, 2));
       const frame = isCompacted ? compactedFrame(entry.frame, 0, null) : entry.frame;
       const decoded = decodeFrame(frame, 0, FRAME_LIMITS);
       if (decoded.kind === "entry") this.#entries[this.#entries.indexOf(entry)] = decoded.entry;
-      copy.run({ kind: "fill", index: head.index, frame });
+      const fills = isCompacted && !segment.isReleased ? FILLS_MAX : 1;
+      for (let nth = 0; nth < fills; nth++) {
+        copy.run({ kind: "fill", index: head.index, frame });
+        if (fills > 1) this.#maybeCheckpoint(copy, checkpoint);
+      }
     }
+  }
+
+  /** The log reads only the trims in a state, so an older state serves. */
+  #maybeCheckpoint(copy: TrialLog, newest: LogOpened["checkpoint"]): void {
+    if (!copy.log.awaitsCheckpoint) return;
+    const { end: at } = copy.log.status();
+    copy.run({ kind: "checkpoint", at, state: newest?.state ?? EMPTY_BYTES });
+    this.#checkpointIndex = at.index;
   }
 
   /** False if the entries are trimmed meanwhile, or the original did not have them either. */
