@@ -68,8 +68,12 @@ export class ReportedProgress implements Observer {
     if (operation.kind === "unlink") {
       life.hasGivenUp ||= result.kind === "done" && file.endsWith(".store.tmp");
     } else if (indexOfIncoming(file) !== null) {
-      const end = lengthShownBy(operation, result);
-      life.incoming.set(file, Math.max(end, life.incoming.get(file) ?? 0));
+      const length = life.incoming.get(file) ?? 0;
+      life.incoming.set(file, Math.max(lengthShownBy(operation, result), length));
+      // The node would report the gap as written.
+      if (operation.kind !== "write-at" || operation.position <= length) return;
+      const first = `${node.name} writes to ${file} at position ${operation.position}`;
+      this.#report("snapshot-written", node, first, `that file has ${length} bytes`);
     }
   }
 
