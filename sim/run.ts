@@ -27,6 +27,7 @@ import { RefusalReasons } from "./checks/refusal-reasons.ts";
 import { RepairableLogs } from "./checks/repairable-logs.ts";
 import { ReportedDamage } from "./checks/reported-damage.ts";
 import { ReportedProgress } from "./checks/reported-progress.ts";
+import { Respites } from "./checks/respites.ts";
 import { clockErrorMs, leastRetentionMs, RetentionWatch } from "./checks/retention.ts";
 import { RetentionHolds } from "./checks/retention-holds.ts";
 import { TrialStarts } from "./checks/trial-starts.ts";
@@ -116,6 +117,7 @@ export function runPlan<M extends StateMachine>(
       new WireCopies(),
       ...(hasOwnNames(plan) ? [new ConfirmedReads(), new Candidacies()] : []),
       new RefusalReasons(),
+      new Respites(),
       new LoneClocks(),
       new RecordTimes(),
       ...(plan.options.retentionMs === null ? [] : [new RetentionHolds()]),

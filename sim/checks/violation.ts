@@ -45,7 +45,7 @@ export const PROPERTIES = {
   "no-leftovers": "A node removes unfinished files, and caches of stores that are gone.",
   "space-freed": "Every node frees the space of trimmed and deleted records of topics.",
   "compaction-done": "A node that reports entries as compacted keeps no replaced record in them.",
-  "snapshot-written": "A node reports only those bytes of a snapshot that it has written.",
+  "snapshot-written": "A node writes a snapshot in order, and reports only what it has written.",
   "retention-applied": "Retention keeps the log near its limits of size and age.",
   "retention-in-time": "Retention by age removes no record that is younger than its limit.",
   "topic-retention-keeps": "Retention removes no record that the limits of its topic keep.",
@@ -166,6 +166,7 @@ export const PROPERTIES = {
   // Checked by sim/world.ts.
   "keeps-running": "A node neither throws nor stops by itself, unless its disk explains it.",
   "records-unaltered": "Reads return the bytes that a client appended.",
+  "respite-ends": "Without further faults, a member catches up and repairs its log by itself.",
   "recovers-after-healing":
     "After healing, the cluster elects a leader and accepts an append, and all logs agree.",
   "crash-known-to-all":

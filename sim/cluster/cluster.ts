@@ -183,17 +183,22 @@ export class SimCluster {
 
   /** Whether a member has still not caught up since the last respite began. */
   isResting(): boolean {
+    return this.findLagging() !== null;
+  }
+
+  /** Such a member, or null. */
+  findLagging(): SimComputer | null {
     const index = this.#restsUntil;
-    if (index === null) return false;
-    const lags = this.#ours.some((computer) => {
+    if (index === null) return null;
+    const lagging = this.#ours.find((computer) => {
       const { raft, host, isLost } = computer;
       if (isLost || this.#isNoMember(computer)) return false;
       if (raft === null || raft.isMending || raft.isHoled) return true;
       if (isJoint(raft.membership) || host?.status().disk.room === "full") return true;
       return Math.min(raft.commitIndex, raft.durableIndex) < index;
     });
-    if (!lags) this.#restsUntil = null;
-    return lags;
+    if (lagging === undefined) this.#restsUntil = null;
+    return lagging ?? null;
   }
 
   /** Why the cluster has not recovered yet, in one sentence; null once it has. */

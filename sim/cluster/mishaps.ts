@@ -9,6 +9,7 @@ import type { CrashPoint } from "../../src/ports/crash-points.ts";
 import { isVitalFile } from "../checks/bit-rot.ts";
 import { forgeryFor } from "../checks/forgery.ts";
 import { fileOf, lostStoreIn } from "../checks/named-files.ts";
+import { RESPITE_MS_MAX } from "../checks/respites.ts";
 import { MomentDetector } from "../observe/moment-detector.ts";
 import type { Observers } from "../observe/observers.ts";
 import type { Moment, Plan, PlannedMishap, PlannedOutsider, Target } from "../plan/plan.ts";
@@ -90,6 +91,8 @@ export class Mishaps {
   readonly #disks: readonly ClusterDisks[];
   #leastDiskBytes = 0;
   #isHealed = false;
+  /** A respite that begins during another one does not count. */
+  #respites = 0;
 
   constructor(
     timeline: Timeline,
@@ -325,7 +328,7 @@ export class Mishaps {
         // Interruptions observes the requests, and calls `beginSoon`.
         return;
       case "respite":
-        this.#first.rest(mishap.isGuided);
+        this.#rest(mishap);
         return;
       case "stop":
         this.#beginStop(mishap);
@@ -363,6 +366,17 @@ export class Mishaps {
       case "older-image":
         this.#disksOf(this.find(mishap.node)).replacements.begin(mishap, this.find(mishap.node));
     }
+  }
+
+  #rest({ isGuided, mustEnd }: Extract<PlannedMishap, { kind: "respite" }>): void {
+    if (!this.#first.isResting()) this.#respites++;
+    this.#first.rest(isGuided);
+    if (mustEnd !== true) return;
+    const nth = this.#respites;
+    this.#timeline.after(RESPITE_MS_MAX * 1000, () => {
+      const lagging = this.#isHealed || nth !== this.#respites ? null : this.#first.findLagging();
+      if (lagging !== null) this.#observers.notify("respiteOverdue", lagging);
+    });
   }
 
   #beginCrash({ node, how, effect, downMs }: PlannedCrash): void {

@@ -168,6 +168,8 @@ export interface Observer {
   nodeLeftOutside?(node: Computer, how: PlannedOutsider["how"]): void;
   /** The plan wanted the node to fail for good, but the others would not be a quorum without it. */
   nodeSpared?(node: Computer): void;
+  /** A respite that must end has not, because of this node. */
+  respiteOverdue?(node: Computer): void;
   /** The cluster does not have to recover; `proof` says why. */
   excused?(proof: string): void;
   /** The cluster has recovered. From here on clients send nothing. */

@@ -270,9 +270,14 @@ const mishap = z.discriminatedUnion("kind", [
   /**
    * No fault: later faults and transfers are left out until every member has committed what the
    * leader has now. So they cannot hide that a member is stuck. With `isGuided`, each call begins
-   * at the leader until the next respite.
+   * at the leader until the next respite. With `mustEnd`, the members have three seconds for it.
    */
-  z.strictObject({ kind: z.literal("respite"), atMs: count, isGuided: z.boolean().default(false) }),
+  z.strictObject({
+    kind: z.literal("respite"),
+    atMs: count,
+    isGuided: z.boolean().default(false),
+    mustEnd: z.boolean().optional(),
+  }),
   /** The wall clock jumps, forward or back, and goes on from there. */
   z.strictObject({ kind: z.literal("wall-step"), node: target, atMs: count, byMs: z.int() }),
   /** The wall clock stands still, and then shows the right time again. */

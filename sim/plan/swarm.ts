@@ -2,6 +2,7 @@
 // because a run with everything at once hides what single faults show (swarm testing).
 
 import { Prng } from "../../src/base/prng.ts";
+import { withDrill } from "./drill.ts";
 import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf, type Target } from "./plan.ts";
 import type { Profile } from "./profiles.ts";
 import { withAbsences } from "./swarm-absences.ts";
@@ -33,11 +34,13 @@ import {
 } from "./swarm-operators.ts";
 import { withOverlaps } from "./swarm-overlaps.ts";
 import { withRarity } from "./swarm-rarities.ts";
+import { drawRecoveryDrill } from "./swarm-recovery-drills.ts";
 import { withRaftExtras, withReforms } from "./swarm-reforms.ts";
 import { drawSettings } from "./swarm-settings.ts";
 import { drawSituations } from "./swarm-situations.ts";
 import { drawLogSizes, drawStorage } from "./swarm-storage.ts";
 import { withTails } from "./swarm-tails.ts";
+import { drawDenseDrill, drawTopicDrill, drawTrimDrill } from "./swarm-topic-drills.ts";
 import { drawTopics } from "./swarm-topics.ts";
 import { optionsForTurns, withTurns } from "./swarm-turns.ts";
 import { withWideTopic } from "./swarm-widths.ts";
@@ -50,15 +53,18 @@ const SOLO_STEPS = 400;
  * The plan that the commands run for a seed. A few default plans are those of other profiles,
  * because no others have gossip, a single founder, a second cluster or a restored backup. They take
  * the place of plans with many faults. Some others consist of one rare situation.
+ * Drills take the place of some plans with topics.
  */
 export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
   const root = new Prng(seed).fork("plan");
-  if (profile === "swarm" && focusOf(seed, root.fork("focus")) === "faults") {
+  const focus = profile === "swarm" ? focusOf(seed, root.fork("focus")) : null;
+  if (focus === "faults") {
     if (root.fork("mistaken").chance(1, 7)) return drawUnmixedPlan(seed, "operator");
     if (root.fork("gossiping").chance(1, 15)) return drawUnmixedPlan(seed, "discovery");
     if (root.fork("busy log").chance(1, 7)) return drawBusyPlan(seed);
   }
   if (profile === "swarm" && root.fork("as rarity").chance(1, 13)) return drawRarePlan(seed);
+  if (focus === "topics" && root.fork("instead scenes").chance(3, 13)) return drawDrillPlan(seed);
   return drawUnmixedPlan(seed, profile);
 }
 
@@ -224,6 +230,25 @@ function drawRarePlan(seed: string): Plan {
   const draft = { format: 1, seed, options, disk: drawDisk(root.fork("disk")) } as const;
   const turn = turnOf(seed, new Prng(seed).fork("plan").fork("focus"));
   return planOf(withRarity(root.fork("rarity"), draft, turn === "topics"));
+}
+
+const DRILLS = [
+  ...[drawRecoveryDrill, drawRecoveryDrill, drawRecoveryDrill],
+  ...[drawTopicDrill, drawTopicDrill, drawTrimDrill, drawDenseDrill],
+] as const;
+
+/** A short plan with a few scenes that other plans hardly ever reach. */
+function drawDrillPlan(seed: string): Plan {
+  const root = new Prng(seed).fork("drill plan");
+  const drill = root.fork("kind").pick(DRILLS)(root.fork("drill"));
+  const options = {
+    ...drawOptions(root.fork("options"), sizeOf(root.fork("size"), "storage")),
+    ...drawLogSizes(root.fork("log sizes"), drill.options),
+  };
+  // A slow disk is a multiple of this, and scenes need writes that outlast an election.
+  const disk = { ...drawDisk(root.fork("disk")), operationMeanMicros: 200 };
+  const draft = { format: 1, seed, options, disk, soloSteps: SOLO_STEPS } as const;
+  return planOf(withDrill(root.fork("scenes"), draft, drill));
 }
 
 /** Small clusters that are bootstrapped in different ways, with mistakes of operators. */

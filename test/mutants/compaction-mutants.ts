@@ -225,7 +225,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     file: "src/node/old-logs.ts",
     find: "if (has + 1 >= goneBefore) return false;",
     replace: "if (has >= state.committed.index) return false;",
-    knownSeed: 125,
+    knownSeed: 170,
   },
   {
     name: "uncompacted-log-returns",
@@ -304,7 +304,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     file: "src/log/cleaner.ts",
     find: "corruptEntries.forget((index) => index >= old.baseIndex && index <= old.lastIndex);",
     replace: "corruptEntries.forget((index) => index >= old.baseIndex && index < old.lastIndex);",
-    knownSeed: 374,
+    knownSeed: 134,
   },
   {
     name: "compaction-launders-corrupt-body",
@@ -313,6 +313,6 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     file: "src/log/cleaner.ts",
     find: "if (!isBodyWhole(bytes, at, head)) return null;",
     replace: "if (compaction === undefined && !isBodyWhole(bytes, at, head)) return null;",
-    knownSeed: 374,
+    knownSeed: 134,
   },
 ];

@@ -446,7 +446,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     breaks:
       "A write of an abandoned snapshot is counted for the next one, which then never completes.",
     properties: ["snapshot-written"],
-    knownSeed: 2101,
+    knownSeed: 254,
     file: "src/log/incoming-checkpoint.ts",
     find: "    if (this.#wanted !== wanted) return;\n    this.#waitingBytes -= length;",
     replace: "    this.#waitingBytes -= length;",

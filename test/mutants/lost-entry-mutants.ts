@@ -155,11 +155,11 @@ export const LOST_ENTRY_MUTANTS: readonly Mutant[] = [
   {
     name: "second-loss-taken-for-first",
     breaks: "The leader takes a follower's second loss for the first, so it never recovers.",
-    properties: ["loss-heard"],
+    properties: ["loss-heard", "peers-make-sense"],
     file: "src/raft/lost-entries.ts",
     find: 'if (loss === this.#loss) return "recovering";',
     replace: 'if (this.#loss !== 0) return "recovering";',
-    knownSeed: 83,
+    knownSeed: 80,
   },
   {
     name: "repair-judged-by-checkpoint-members",

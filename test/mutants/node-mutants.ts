@@ -640,7 +640,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/applier.ts",
     find: "    this.#skipping = false;\n    this.#isReading = true;\n    return {",
     replace: "    this.#isReading = true;\n    return {",
-    knownSeed: 23,
+    knownSeed: 254,
   },
   {
     name: "clock-leap-believed-at-once",

@@ -420,11 +420,11 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     name: "refill-keeps-segments-before-new-begin",
     breaks:
       "A refill that must begin later keeps the segments it had found before, and the node fails.",
-    properties: ["memory-true"],
+    properties: ["memory-true", "damage-real"],
     file: "src/log/refill.ts",
     find: "        begin = later;\n        found = [];",
     replace: "        begin = later;",
-    knownSeed: 77,
+    knownSeed: 254,
   },
   {
     name: "waiter-for-room-forgotten",

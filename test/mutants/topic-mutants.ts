@@ -119,11 +119,11 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
   {
     name: "log-trimmed-without-topics",
     breaks: "A trim of the default topic removes the records of other topics in the same files.",
-    properties: ["trim-applied", "recovers-after-healing", "trim-agreed"],
+    properties: ["trim-applied", "recovers-after-healing", "trim-agreed", "respite-ends"],
     file: "src/node/replica.ts",
     find: "const kept = keptFrom === null ? {} :",
     replace: "const kept = keptFrom === null || next > 0 ? {} :",
-    knownSeed: 2790,
+    knownSeed: 473,
   },
   {
     name: "first-kept-entry-not-lowered",
@@ -456,13 +456,13 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
   {
     name: "partition-read-leaves-out-corrupt-entries",
     breaks: "A read of a partition skips corrupt entries, which other members still have.",
-    properties: ["poll-skip"],
+    properties: ["poll-skip", "copy-recovers"],
     file: "src/log/partition-reader.ts",
     find: `          if (hasCorrupt && corruptEntries.at(index) !== null) {
             return found.length === 0 ? "missing" : { found, isAll: false };
           }`,
     replace: "          if (hasCorrupt && corruptEntries.at(index) !== null) continue;",
-    knownSeed: 296,
+    knownSeed: 134,
   },
   {
     name: "retention-skips-segment-of-topic-start",
@@ -504,11 +504,11 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
   {
     name: "topic-rows-read-past-block",
     breaks: "Rows in the next block of a topic file are taken from the current block.",
-    properties: ["damage-real", "readable-after-healing", "poll-skip"],
+    properties: ["damage-real", "readable-after-healing", "poll-skip", "copy-recovers"],
     file: "src/log/topic-lookup.ts",
     find: "      if (place.block !== first.block) break;\n",
     replace: "",
-    knownSeed: 138,
+    knownSeed: 89,
   },
   {
     name: "topic-retention-misses-roll",
