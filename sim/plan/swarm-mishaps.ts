@@ -12,7 +12,7 @@ import {
   drawShorterRetention,
   drawWrongClocks,
 } from "./swarm-files.ts";
-import type { Subject } from "./swarm-focus.ts";
+import type { Turn } from "./swarm-focus.ts";
 
 type MishapDraft = PlanDraft["mishaps"][number];
 type PlannedMomentDraft = Extract<MishapDraft, { kind: "crash-at-moment" }>;
@@ -157,8 +157,7 @@ export function drawMishaps(
 }
 
 /** A plan with this focus has two of these kinds. */
-const TYPICAL: Readonly<Record<Subject, readonly MishapMaker[]>> = {
-  faults: MISHAPS.map(({ make }) => make),
+const TYPICAL: Readonly<Record<Turn, readonly MishapMaker[]>> = {
   consensus: [
     drawOneWay,
     drawPairs,
@@ -197,7 +196,7 @@ export function drawFocusedMishaps(
   prng: Prng,
   nodes: number,
   healAtMs: number,
-  focus: Subject,
+  focus: Turn,
 ): MishapDraft[] {
   const typical = prng.shuffled(TYPICAL[focus]).slice(0, 2);
   const certain = new Set([drawCrashMidWrite, ...typical]);

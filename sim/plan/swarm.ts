@@ -52,8 +52,8 @@ const SOLO_STEPS = 400;
 /**
  * The plan that the commands run for a seed. A few default plans are those of other profiles,
  * because no others have gossip, a single founder, a second cluster or a restored backup. They take
- * the place of plans with many faults. Some others consist of one rare situation.
- * Drills take the place of some plans with topics.
+ * the place of plans with many faults. Some short plans are written for situations that random
+ * faults hardly ever cause: rarities have one, and drills have several in a row.
  */
 export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
   const root = new Prng(seed).fork("plan");
@@ -165,7 +165,7 @@ function drawFocused(root: Prng, outline: Outline, focus: Subject): Contents {
     ...drawLogSizes(root.fork("log sizes"), outline.options),
   };
   const random = [
-    ...(size.isStormy
+    ...(focus === "faults" || size.isStormy
       ? drawMishaps(root.fork("mishaps"), nodes, healAtMs, "swarm")
       : drawFocusedMishaps(root.fork("mishaps"), nodes, healAtMs, focus)),
     ...drawRestarts(root.fork("restarts"), founders, healAtMs),
