@@ -20,13 +20,15 @@ export interface Fetch {
   readonly notBefore?: WallMs;
   readonly bytesMax: number;
   readonly wait: boolean;
+  /** Its client has cancelled it during a read. It gets what the log finds, but does not wait. */
+  readonly isCancelled?: true;
 }
 
 /** A fetch that the log is reading. `searchedTo`: end of the search by time, if there is one. */
 interface Reading {
-  readonly fetch: Fetch;
-  /** The partition as it was when the read began; null for the default topic. */
-  readonly partition: ReadablePartition | null;
+  fetch: Fetch;
+  /** The end of the committed records when the read began. */
+  readonly endOffset: Offset;
   readonly searchedTo: Offset | null;
 }
 
@@ -121,7 +123,9 @@ export class Fetches {
       isLate ||= entry.timestamp >= time;
       return isLate && holdsRecords(entry, fetch, from);
     });
-    const entries = this.#isIncomplete(readable) ? beforeGap(wanted) : wanted;
+    // The trim that explains a gap may have been committed during the read.
+    const isOvertaken = isGapless(readable) && from < startOffset;
+    const entries = isOvertaken || this.#isIncomplete(readable) ? beforeGap(wanted) : wanted;
     const next = nextOf(reading, read.entries);
     const hasAdvanced = reading.searchedTo !== null || next > fetch.from;
     const isSearching = fetch.notBefore !== undefined && next < endOffset && hasAdvanced;
@@ -139,7 +143,8 @@ export class Fetches {
       const { requestId } = fetch;
       const start = "id" in readable ? { startOffset } : {};
       this.#output.answer({ kind: "fetched", requestId, entries, endOffset, ...start });
-    } else if (fetch.wait) this.#waiting.set(fetch.requestId, fetchFrom(next, fetch));
+    } else if (fetch.isCancelled) this.#refuse(fetch.requestId, { code: "cancelled" });
+    else if (fetch.wait) this.#waiting.set(fetch.requestId, fetchFrom(next, fetch));
     else this.#refuse(fetch.requestId, this.#whyNothing(next, readable));
   }
 
@@ -195,6 +200,8 @@ export class Fetches {
 
   /** True when the request was waiting here; it is answered as cancelled. */
   maybeCancel(requestId: RequestId): boolean {
+    const reading = this.#reading.get(requestId);
+    if (reading?.fetch.wait) reading.fetch = { ...reading.fetch, isCancelled: true };
     if (!this.#waiting.delete(requestId)) return false;
     this.#refuse(requestId, { code: "cancelled" });
     return true;
@@ -216,7 +223,7 @@ export class Fetches {
       partition === null
         ? { kind: "timestamp", at }
         : { kind: "partition-time", partition: partition.id, at, since: partition.keptFrom };
-    this.#readFrom(now, from, { fetch, partition, searchedTo });
+    this.#readFrom(now, from, { fetch, endOffset: searchedTo, searchedTo });
   }
 
   #read(now: Instant, fetch: Fetch, readable: Readable | ReadablePartition): void {
@@ -226,7 +233,7 @@ export class Fetches {
       partition === null
         ? { kind: "offset", offset }
         : { kind: "partition", partition: partition.id, offset, since: partition.keptFrom };
-    this.#readFrom(now, from, { fetch, partition, searchedTo: null });
+    this.#readFrom(now, from, { fetch, endOffset: readable.endOffset, searchedTo: null });
   }
 
   #readFrom(now: Instant, from: ReadFrom, reading: Reading): void {
@@ -241,6 +248,10 @@ export class Fetches {
   #refuse(requestId: RequestId, fault: Fault): void {
     this.#output.answer({ kind: "fault", requestId, fault });
   }
+}
+
+function isGapless(readable: Readable | ReadablePartition): boolean {
+  return "id" in readable && readable.isGapless;
 }
 
 /** The entries of a partition up to the first gap between them. */
@@ -258,9 +269,9 @@ function beginOf(offset: Offset, readable: Readable | ReadablePartition): Offset
   return isBefore && "id" in readable && readable.isCompacted ? readable.startOffset : offset;
 }
 
-/** Whether a partition got records that a read by offset could not see yet. */
-function hasGrown({ fetch, partition }: Reading, endOffset: Offset): boolean {
-  return fetch.notBefore === undefined && partition !== null && partition.endOffset < endOffset;
+/** Whether records were committed that a read could not see yet. */
+function hasGrown(reading: Reading, endOffset: Offset): boolean {
+  return reading.endOffset < endOffset;
 }
 
 /** The same fetch from another offset. */

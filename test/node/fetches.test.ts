@@ -297,3 +297,38 @@ test.each<[string, number, number, object]>([
   log.giveRead(found({ ...entry(0, 0, 45), partition: { id: 3, offset: 6, count: 3 } } as Entry));
   expect(answers()).toMatchObject([answer]);
 });
+
+test("a fetch that is cancelled during a read gets what was found, and does not wait", () => {
+  fetches.request(NOW, fetch(50, true));
+  fetches.maybeCancel(requestId);
+  log.giveRead(found(entry(6, 3, 60)));
+  expect(answers()).toMatchObject([{ kind: "fetched" }]);
+  fetches.request(NOW, fetch(50, true));
+  fetches.maybeCancel(requestId);
+  log.giveRead(found(entry(4, 0, 60)));
+  log.giveRead(found(entry(4, 5, 40)));
+  expect(answers()).toMatchObject([{ fault: { code: "cancelled" } }]);
+  expect(fetches.size).toBe(0);
+});
+
+test("a fetch by time finds a record that is committed during an empty read", () => {
+  holds(9, 9);
+  fetches.request(NOW, fetch(50, true));
+  log.giveRead(found(entry(4, 1, 60)));
+  holds(10, 9);
+  fetches.advanced(NOW);
+  log.giveRead(found());
+  expect(log.reads).toMatchObject([{ from: { kind: "offset", offset: 9 } }]);
+});
+
+test("an answer ends before a gap whose trim is committed during the read", () => {
+  const orders = { id: 3, keptFrom: 21, startOffset: 0, endOffset: 9, isGapless: true };
+  const at = (offset: number) =>
+    ({ ...entry(0, 0, 45), partition: { id: 3, offset, count: 1 } }) as Entry;
+  topics.set("orders", orders as unknown as ReadablePartition);
+  const topic = { name: "orders", partition: 0 };
+  fetches.request(NOW, { requestId, from: 2 as Offset, bytesMax: 1000, wait: false, topic });
+  topics.set("orders", { ...orders, startOffset: 6 } as unknown as ReadablePartition);
+  log.giveRead(found(at(2), at(6)));
+  expect(answers()).toMatchObject([{ entries: [at(2)] }]);
+});
