@@ -7,9 +7,12 @@ import { Prng } from "../../src/base/prng.ts";
 import type { Finding } from "../checks/violation.ts";
 import type { Observer, Stage } from "../observe/observer.ts";
 import { ChangesRun } from "./changes-run.ts";
+import { ChangePlanRun } from "./change-plan-run.ts";
 import { CompactionRun } from "./compaction-run.ts";
+import { FetchesRun } from "./fetches-run.ts";
 import { GroupsRun } from "./groups-run.ts";
 import { LeaderRun } from "./leader-run.ts";
+import { LinksRun } from "./links-run.ts";
 import { LogRun } from "./log-run.ts";
 import { RetentionRun } from "./retention-run.ts";
 import { StateRun } from "./state-run.ts";
@@ -32,6 +35,9 @@ const PARTS: SoloParts = {
   "the log": (prng) => new LogRun(prng),
   "the leader of Raft": (prng) => new LeaderRun(prng),
   "the part that changes members": (prng) => new ChangesRun(prng),
+  "the links": (prng) => new LinksRun(prng),
+  "the queue of fetches": (prng) => new FetchesRun(prng),
+  "the planner of membership changes": (prng) => new ChangePlanRun(prng),
 };
 
 /** The first promise that a part breaks, or null. */
