@@ -144,6 +144,8 @@ export class ChangePlanRun {
         const isFit = is.id === id && state === "up";
         demandOfStep(isFit && to !== "voter", "a new member answers, and is a learner first");
       }
+      const isOwedStill = from === "owed" && new Set(namesIn(change)).size === 1;
+      demandOfStep(!isOwedStill || to !== "learner", "a member stays owed its vote");
       const isLowered = to === "none" || (from === "voter" && to === "learner");
       if (isLowered && isOperator && was?.id === id) this.#left.set(id, start);
       else if (to === "voter" || from === "none") this.#left.delete(id);

@@ -85,7 +85,8 @@ export class FetchesRun {
     } else if (what < 13 && topic !== null) {
       log.changeTopic(topic, 1, prng.chance(1, 5) ? null : { cleanup: topic });
     } else if (what < 16) this.#trim(topic);
-    else if (what < 19) this.#remove();
+    else if (what < 18) this.#remove();
+    else if (what < 19) this.#makeRoom();
     else if (what < 24) this.#commit(prng.below(3));
     else if (what < 31) this.#request(topic);
     else if (what < 33) this.#cancel(prng.pick([this.#lastId as RequestId, ...this.#open.keys()]));
@@ -122,6 +123,14 @@ export class FetchesRun {
     const keptFrom = (kept?.index ?? log.entries.length + 1) as LogIndex;
     const of = name === null ? {} : { partition: { id: found.id as PartitionId, keptFrom } };
     log.append(controlDraft({ kind: "trim", startOffset, ...of }, log.time));
+  }
+
+  /** Trims all topics, so that the start of the log can move. */
+  #makeRoom(): void {
+    this.#trim(null);
+    this.#commit(0);
+    for (const name of TOPICS) this.#trim(name);
+    this.#remove();
   }
 
   /**

@@ -44,19 +44,21 @@ export class LinksRun {
     const end = this.#wire.ends[prng.below(this.#wire.ends.length + 1)];
     if (what < 50) this.#deliver(prng.between(1, 4));
     else if (what < 62) this.#pass(millis(prng.pick([1, 100, 100, 500, 500, 2500])));
+    else if (what < 65) this.#wire.silence(end);
     else if (what < 84) this.#send(process, peer, prng.pick(LANES));
     else if (what < 86) end?.inbox.splice(0, Infinity, "closed");
     else if (what < 87 && end?.inbox[0] !== "opened") end?.inbox.push(EMPTY_BYTES);
     else if (what < 91) this.#learnAddresses(process);
     else if (what < 94) process.links.reachOf(this.#now, peer.member);
-    else if (what < 97 && process.founding === null) {
-      process.founding = prng.pick([OURS, OURS, THEIRS]);
-      process.links.belongs(this.#now);
-    } else if (what > 97) this.#restart(process);
+    else if (what < 97) this.#join(process);
+    else if (what > 97) this.#restart(process);
     this.#flush(process);
   }
 
   end(): void {
+    this.#wire.heal();
+    this.#deliver(1000);
+    this.#join(this.#prng.pick(this.#running));
     // A copy is refused only while the original has a link, so both must know whom to dial.
     for (const process of this.#running.length > NAMES.length ? this.#running : []) {
       process.members = NAMES.map((id) => ({ id, address: `${id}:1` }));
@@ -72,9 +74,14 @@ export class LinksRun {
     demand(new Set(dials).size === dials.length, "dials that fail become rare", dials);
     const isSame = ends.length === before.length && ends.every((end) => before.includes(end));
     demand(isSame, "links stay up in a calm network", dials);
+    demand(
+      ends.every(({ other }) => other !== null),
+      "links without a hello are closed",
+    );
     for (const process of this.#running) {
       for (const peer of this.#running) if (peer.name !== process.name) this.#check(process, peer);
     }
+    this.#checkRedial();
     for (const process of this.#running) {
       process.links.stop();
       this.#flush(process);
@@ -118,6 +125,28 @@ export class LinksRun {
     demandSame("the cluster of a peer", peer.links.foundingOf(process.member), process.founding);
   }
 
+  #checkRedial(): void {
+    const end = this.#wire.ends.find(({ isDialed, process, dial }) => {
+      return (
+        isDialed &&
+        process.members.some(({ id, address }) => id === dial.peer && address === dial.address)
+      );
+    });
+    if (end === undefined) return;
+    end.inbox.push("closed");
+    this.#wire.dials.length = 0;
+    this.#calm(REDIAL.redialMin);
+    const isDialed = this.#wire.dials.some((dial) => dial.startsWith(`${end.process.start} to`));
+    demand(isDialed, "a member whose link was up is dialed again soon");
+  }
+
+  #join(process: Process): void {
+    if (process.founding !== null) return;
+    process.founding = this.#prng.pick([OURS, OURS, THEIRS]);
+    process.links.belongs(this.#now);
+    this.#flush(process);
+  }
+
   /** With the directory of `former`, or an empty one. */
   #start(name: NodeId, former: Process | null): void {
     const start = ++this.#startCount;
@@ -142,7 +171,7 @@ export class LinksRun {
     const isCopied = this.#running.length === NAMES.length && this.#prng.chance(1, 5);
     if (!isCopied) {
       this.#running = this.#running.filter((each) => each !== process);
-      for (const end of this.#wire.ends) if (end.process === process) this.#wire.close(end);
+      this.#wire.remove(process, this.#prng.chance(1, 2));
       if (this.#running.some(({ name }) => name === process.name)) return;
     }
     this.#start(process.name, isCopied || this.#prng.chance(1, 2) ? process : null);
@@ -241,6 +270,7 @@ export class LinksRun {
   /** All events arrive at once, and alarms ring in time. */
   #calm(time: number): void {
     const until = this.#now + time;
+    this.#deliver(1000);
     for (let count = 0; this.#now < until; count++) {
       demand(count < 1000, "an alarm does not ring for ever");
       const due = Math.min(until, ...this.#running.map(({ links }) => links.deadline));

@@ -29,7 +29,7 @@ export interface End {
   readonly link: LinkId;
   readonly dial: Dial;
   readonly isDialed: boolean;
-  /** Null if no process listens there. */
+  /** Null if no process listens there, or nothing gets through. */
   other: End | null;
   readonly inbox: ("opened" | "closed" | FrozenBytes)[];
   /** Whether a message was accepted here. */
@@ -41,6 +41,7 @@ export class LinksWire {
   ends: End[] = [];
   /** Until the run takes them. */
   readonly dials: string[] = [];
+  readonly #halfOpen: End[] = [];
   #lastLink = 1;
 
   endOf(process: Process, link: LinkId | undefined): End | undefined {
@@ -67,6 +68,25 @@ export class LinksWire {
   close(end: End | undefined): void {
     this.ends = this.ends.filter((each) => each !== end);
     end?.other?.inbox.push("closed");
+  }
+
+  /** Nothing gets through a connection that is being opened, not even its close. */
+  silence(end: End | undefined): void {
+    if (end?.other == null || end.isDialed || end.inbox[0] !== "opened") return;
+    end.inbox.length = 1;
+    [end.other.other, end.other] = [null, null];
+  }
+
+  /** A process ends. If its host fails, its peers learn that only when the network heals. */
+  remove(process: Process, hasHostFailed: boolean): void {
+    const own = this.ends.filter((end) => end.process === process);
+    this.ends = this.ends.filter((end) => end.process !== process);
+    this.#halfOpen.push(...own);
+    if (!hasHostFailed) this.heal();
+  }
+
+  heal(): void {
+    for (const end of this.#halfOpen.splice(0)) this.close(end);
   }
 
   #add(process: Process, link: LinkId, dial: Dial, other: End | null): End {

@@ -6,8 +6,8 @@
 import { Prng } from "../../src/base/prng.ts";
 import type { Finding } from "../checks/violation.ts";
 import type { Observer, Stage } from "../observe/observer.ts";
-import { ChangesRun } from "./changes-run.ts";
 import { ChangePlanRun } from "./change-plan-run.ts";
+import { ChangesRun } from "./changes-run.ts";
 import { CompactionRun } from "./compaction-run.ts";
 import { FetchesRun } from "./fetches-run.ts";
 import { GroupsRun } from "./groups-run.ts";
@@ -27,7 +27,7 @@ export interface SoloRun {
 
 export type SoloParts = Readonly<Record<string, (prng: Prng) => SoloRun>>;
 
-const PARTS: SoloParts = {
+export const PARTS: SoloParts = {
   "the state": (prng) => new StateRun(prng),
   "the leader of consumer groups": (prng) => new GroupsRun(prng),
   "the retention of topics": (prng) => new RetentionRun(prng),
@@ -35,10 +35,25 @@ const PARTS: SoloParts = {
   "the log": (prng) => new LogRun(prng),
   "the leader of Raft": (prng) => new LeaderRun(prng),
   "the part that changes members": (prng) => new ChangesRun(prng),
-  "the links": (prng) => new LinksRun(prng),
-  "the queue of fetches": (prng) => new FetchesRun(prng),
-  "the planner of membership changes": (prng) => new ChangePlanRun(prng),
+  "the network of links": several(4, LinksRun),
+  "the queue of fetches": several(10, FetchesRun),
+  "the planner of membership changes": several(2, ChangePlanRun),
 };
+
+/** Independent runs of a part whose steps are cheap. */
+function several(count: number, Run: new (prng: Prng) => SoloRun): (prng: Prng) => SoloRun {
+  return (prng) => {
+    const runs = Array.from({ length: count }, (_, nth) => new Run(prng.fork(`${nth}`)));
+    return {
+      step: () => {
+        for (const run of runs) run.step();
+      },
+      end: () => {
+        for (const run of runs) run.end();
+      },
+    };
+  };
+}
 
 /** The first promise that a part breaks, or null. */
 export function runSolo(seed: string, steps: number, parts: SoloParts = PARTS): Finding | null {
