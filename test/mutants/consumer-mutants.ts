@@ -87,6 +87,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "fetch-by-time-waits-after-empty-read",
+    knownSeed: 2,
     breaks: "A fetch by time waits although a record was committed while the log found nothing.",
     properties: ["solo-run"],
     file: "src/node/fetches.ts",
@@ -95,6 +96,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "cancel-during-read-is-forgotten",
+    knownSeed: 2,
     breaks: "A fetch that is cancelled while the log reads for it goes on to wait for records.",
     properties: ["solo-run"],
     file: "src/node/fetches.ts",
@@ -103,6 +105,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "gap-served-once-its-trim-is-committed",
+    knownSeed: 5,
     breaks: "A reader passes over missing records if their trim is committed during the read.",
     properties: ["solo-run"],
     file: "src/node/fetches.ts",
