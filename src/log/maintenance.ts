@@ -522,6 +522,8 @@ export class Maintenance {
       space.retryUntilRoom(() => space.withReserve(() => voidAllBut(at.index))),
     );
     yield* perform({ kind: "sync-dir" });
+    // A search that was under way may have found corrupt entries since the request.
+    this.#parts.corruptEntries.forget((index) => index <= at.index);
     // The old segments leave the list before their files go, so that nothing reads them any more.
     const segment = new Segment(at);
     for (const old of segments.reset(segment).reverse()) yield* dropFiles(old);

@@ -290,6 +290,8 @@ export class Reader {
     if (last <= start.index) return NOTHING;
     const first = yield* whileUnchanged(this.#lookup.first(from, last), watch);
     if (watch.changedFrom !== UNCHANGED) return null;
+    // The last records are among the missing entries if the rest of the log has none.
+    if (isLacking && from.kind === "last" && first === null && start.endOffset > 0) return MISSING;
     if (first === null || first > last) return NOTHING;
     // A read by time or from the end may need missing entries.
     if (isLacking && from.kind === "timestamp" && first === start.index + 1) return MISSING;

@@ -237,7 +237,9 @@ function* findStart(facts: RecoveryFacts, kept: readonly LogIndex[]): Flow<LogPo
   if (point !== null) {
     if (mayBeginAt(facts, point)) return point;
     const header = yield* readHeader(facts, first as LogIndex);
-    return header?.before ?? point;
+    if (header !== null) return header.before;
+    // A segment in the catalogue is not read again, so nothing else would notice this.
+    throw lostEnd(storeFile(first as LogIndex), 0, "segment header is missing", first as LogIndex);
   }
   // A checkpoint that cannot be read may be where the log begins: to begin at a later one would
   // lose records that are not trimmed.

@@ -6,11 +6,12 @@ import { scanStore } from "../../sim/checks/scanned-store.ts";
 
 import { assert } from "../../src/base/assert.ts";
 import { freeze } from "../../src/base/bytes.ts";
+import { NO_MEMBERS } from "../../src/base/cluster-members.ts";
 import { type Entry, FRAME_HEADER_BYTES, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { CORRUPT_ENTRIES_MAX, isFrameOf } from "../../src/log/corrupt-entries.ts";
-import { baseOfStore } from "../../src/log/file-names.ts";
+import { baseOfStore, storeFile } from "../../src/log/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { crashImages } from "./crash-images.ts";
 import { sameFrame } from "./crash-model.ts";
@@ -173,6 +174,24 @@ describe("a log with corrupt bodies", () => {
         driver.trim(driver.log.status().end.endOffset).run();
         expect(corruptIn(driver), `entry ${index}, after ${ahead} operations`).toEqual([]);
       }
+    }
+  });
+
+  test("forgets a corrupt entry that it finds while a snapshot replaces the log", () => {
+    const sealed = written(false, 39);
+    const at = pointAfter(entriesAfter(LOG_START, 1, 50).at(-1) as Entry);
+    const snapshot = { at, state: freeze(new Uint8Array(40)) };
+    for (let ahead = 0; ahead < 16; ahead++) {
+      const driver = reopened(sealed.image, { ...RECOVERING, mayRepairOnline: () => true });
+      driver.receiveUpTo(snapshot);
+      driver.disk.rot(rotten(driver.disk.killImage(), 5));
+      driver.askRead({ kind: "index", index: 5 as LogIndex });
+      for (let done = 0; done < ahead; done++) driver.perform();
+      driver.submit({ install: { ...snapshot, membership: NO_MEMBERS } });
+      // The reads of the search complete before the installation goes on.
+      const store = storeFile(1 as LogIndex);
+      while (driver.disk.waiting.includes(store)) driver.perform(store);
+      expect(corruptIn(driver.run()), `after ${ahead} operations`).toEqual([]);
     }
   });
 

@@ -153,6 +153,18 @@ describe("a log whose oldest segment was deleted", () => {
     }
   });
 
+  test("reports that too if the last records are missing and other entries follow them", () => {
+    const driver = openedLog(ALONE);
+    driver.write({ entries: entriesAfter(LOG_START, 1, 3) });
+    const trim = { kind: "trim", startOffset: 0 as Offset } as const;
+    while (driver.boundaries.length < 2)
+      driver.write({ entries: [controlEntry(driver.log.status().end, trim)] });
+    driver.step({ kind: "checkpoint", at: driver.log.status().end, state: stateOf(0) });
+    const closed = driver.run().close().disk.killImage();
+    const again = reopened(without(closed, digitsOf(first)), WITH_PEERS);
+    expect(again.read({ kind: "last", count: 1 })).toMatchObject({ fault: { state: "mending" } });
+  });
+
   test("is complete once peers have sent the missing entries, and stays so", () => {
     const driver = reopened(image, WITH_PEERS);
     refill(driver, whole.entries);
@@ -393,6 +405,17 @@ test("a damaged file is removed if the hard state says that it is not needed (se
   expect(driver.refused).toBeNull();
   expect(driver.log.lacksStart).toBe(false);
   expect(storesOf(driver.disk.killImage())).toEqual(stores.slice(1));
+});
+
+test("an emptied first store does not count as trimmed if no checkpoint is at its start", () => {
+  const start = whole.starts[2] as LogPoint;
+  const image = new Map(without(written(start.endOffset).image, checkpointFile(start.index)));
+  image.set(storesOf(image)[0] as string, new Uint8Array(0));
+  expect(reopened(image, ALONE).refused).toMatchObject({ kind: "damaged" });
+  const driver = reopened(image, WITH_PEERS);
+  expect(driver.log.lacksStart).toBe(true);
+  refill(driver, whole.entries);
+  expect(driver.entriesFrom(start.index + 1)[0]?.index).toBe(start.index + 1);
 });
 
 describe("a refill that is interrupted at any point, with the disk's operations in any order", () => {

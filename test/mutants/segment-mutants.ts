@@ -321,6 +321,34 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     replace: "",
   },
   {
+    name: "missing-last-records-read-as-empty",
+    breaks: "A read of the last records finds none if all of them are in lost files.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/log/refill.test.ts"] },
+    file: "src/log/reader.ts",
+    find: 'if (isLacking && from.kind === "last" && first === null && start.endOffset > 0) return MISSING;',
+    replace: "",
+  },
+  {
+    name: "corrupt-entry-outlives-snapshot",
+    breaks: "An entry stays listed as corrupt after a snapshot, and its repair poisons the log.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/log/corrupt-entries.test.ts"] },
+    file: "src/log/maintenance.ts",
+    find: "this.#parts.corruptEntries.forget((index) => index <= at.index);",
+    replace: "",
+  },
+  {
+    name: "emptied-store-counts-as-trimmed",
+    breaks:
+      "A log whose first store was emptied begins at a later checkpoint, and reports no loss.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/log/refill.test.ts"] },
+    file: "src/log/segment-recovery.ts",
+    find: "if (header !== null) return header.before;",
+    replace: "return header?.before ?? point;",
+  },
+  {
     name: "old-end-recorded-after-truncation",
     breaks:
       "After a truncation the hard state still names the old end, and a crash looks like a loss.",
