@@ -91,6 +91,8 @@ export class LogModel {
   term = 1 as Term;
   /** The clock that stamps entries. */
   time = WALL_AT_START_MS as WallMs;
+  /** How many of 100 entries set log time back. */
+  setBacksPercent = 1;
 
   /** `before` with `count` new entries of the present term. */
   extended(prng: Prng, before: Entries, count: number): Entries {
@@ -118,7 +120,7 @@ export class LogModel {
 
   #draw(prng: Prng, entries: Entries): Draft {
     const what = prng.below(100);
-    if (what === 0) {
+    if (what < this.setBacksPercent) {
       this.time = (this.time - prng.below(2000)) as WallMs;
       return clockDraft(this.time);
     }

@@ -68,6 +68,14 @@ export class LogReads {
     return request;
   }
 
+  /** A read of everything from this place on. */
+  all(from: ReadFrom): Request {
+    const [readId, lastIndex] = [++this.#lastId, 1e6 as LogIndex];
+    const request: Request = { kind: "read", readId, from, lastIndex, bytesMax: 1e6 };
+    this.#open.set(readId, { request, versions: [this.#version] });
+    return request;
+  }
+
   #drawFrom(prng: Prng, index: LogIndex): ReadFrom {
     const { entries, decided } = this.#model;
     const before = pointAt(entries, index - 1);
@@ -85,12 +93,14 @@ export class LogReads {
     return { kind: "partition", partition, offset, since };
   }
 
-  answered(read: LogRead): void {
+  /** `isExplained`: the read has failed because of a fault that the run has caused. */
+  answered(read: LogRead, isExplained: boolean): void {
     const open = this.#open.get(read.readId);
     demand(open !== undefined, "a read is answered once", read.readId);
     this.#open.delete(read.readId);
     const { request, versions } = open;
     if (read.kind === "failed") {
+      if (isExplained) return;
       const isGone = versions.some(({ start }) => isBefore(request.from, start));
       const isRight = isGone && read.fault.code === "offset-out-of-range";
       demand(isRight, "only a read of trimmed entries fails", request, read.fault);

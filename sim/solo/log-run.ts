@@ -1,6 +1,7 @@
 // Runs the log alone, on a disk that often stands still or is full. Appends, truncations,
 // snapshots, checkpoints, trims, reads, searches and restarts meet work that is queued or under
-// way. Every answer is compared with a list of entries (log-model.ts).
+// way. Every answer is compared with a list of entries (log-model.ts). With faults, the disk also
+// fails and files are damaged (log-faults.ts), and a peer repairs the log (log-peer.ts).
 
 import { type FrozenBytes, freeze } from "../../src/base/bytes.ts";
 import { membershipOf } from "../../src/base/cluster-members.ts";
@@ -13,6 +14,7 @@ import { digestAfter, NO_DIGEST } from "../../src/log/digest.ts";
 import type { LogOpened, LogOutput, LogReceived } from "../../src/log/protocol.ts";
 import { lesser, mayDrop, type Trimmed } from "../../src/log/trimmed.ts";
 import { demand, demandSame } from "./expectations.ts";
+import { LogFaults } from "./log-faults.ts";
 import {
   type Decided,
   decodeState,
@@ -26,6 +28,7 @@ import {
   stateOf,
   trimOf,
 } from "./log-model.ts";
+import { LogPeer } from "./log-peer.ts";
 import { LogReads } from "./log-reads.ts";
 import { LogSearches } from "./log-searches.ts";
 import { LogWrites } from "./log-writes.ts";
@@ -33,6 +36,10 @@ import { SlowLog } from "./slow-log.ts";
 import { MEMBERS } from "./solo-log.ts";
 
 const INPUTS_IN_STEP = 4;
+/** Repairs take most of the time of a run with faults. */
+const INPUTS_WITH_FAULTS = 2;
+/** Far more than a repair needs. */
+const REPAIR_ROUNDS_MAX = 40;
 const PART_BYTES = 128;
 const MEMBERSHIP = membershipOf(MEMBERS.map((id) => ({ id, address: "" })));
 
@@ -46,6 +53,8 @@ interface Transfer {
   readonly decided: Decided;
   position: number;
   isWhole: boolean;
+  /** Whether a byte was changed on its way. */
+  isGarbled?: boolean;
 }
 
 /** The last requests since the log was opened or replaced. */
@@ -58,10 +67,18 @@ export class LogRun {
   readonly #prng: Prng;
   readonly #model = new LogModel();
   readonly #host: SlowLog;
+  /** Null on a sound disk. */
+  readonly #faults: LogFaults | null;
+  readonly #peer: LogPeer;
   #writes = new LogWrites([], 0 as Term);
   #reads = new LogReads(this.#model, LOG_START);
   #searches = new LogSearches(this.#model);
   #isOpen = false;
+  /** Whether the log is poisoned, or has refused its directory. */
+  #hasFailed = false;
+  #lacksStart = false;
+  /** The log before the last restart, which a peer has, too. */
+  #beforeRestart: Entries = [];
   /** The term of the last hard state that was requested. */
   #writtenTerm = 0;
   #start = LOG_START;
@@ -73,17 +90,24 @@ export class LogRun {
   /** Disk operations that may complete after each input. */
   #pace = 0;
 
-  constructor(prng: Prng) {
+  constructor(prng: Prng, mode?: "faults") {
     this.#prng = prng;
     this.#host = new SlowLog(prng, (outputs) => this.#stepped(outputs));
+    this.#faults = mode === undefined ? null : new LogFaults(this.#host, prng.fork("faults"));
+    this.#peer = new LogPeer(this.#host, this.#model, prng.fork("peer"));
+    this.#host.hasPeers = mode !== undefined;
+    if (mode !== undefined) this.#model.setBacksPercent = prng.pick([1, 6]);
     this.#open();
   }
 
   step(): void {
     const prng = this.#prng;
-    for (let left = INPUTS_IN_STEP; left > 0; left--) {
+    const count = this.#faults === null ? INPUTS_IN_STEP : INPUTS_WITH_FAULTS;
+    for (let left = count; left > 0; left--) {
       if (prng.chance(1, 12)) this.#pace = prng.pick([0, 2, 6, 20, 100]);
-      this.#input();
+      if (this.#hasFailed) this.#inputAfterFailure();
+      else if (this.#faults !== null && prng.chance(1, 4)) this.#inputOfFaults(this.#faults);
+      else this.#input();
       this.#host.work(prng.below(this.#pace + 1));
     }
   }
@@ -112,6 +136,38 @@ export class LogRun {
     else if (what < 197) this.#changeRoom();
     else if (what < 198) this.#rest();
     else this.#restart(prng.pick(["close", "process", "power", "power"] as const));
+  }
+
+  #inputOfFaults(faults: LogFaults): void {
+    const [prng, host] = [this.#prng, this.#host];
+    const what = prng.below(40);
+    const memory = host.log.memory();
+    if (what < 9) {
+      if (memory !== null && !this.#writes.isInstalling) faults.damage.rot(memory);
+      if (this.#reads.openCount === 0 && !this.#searches.isBusy) faults.damage.freshCaches.clear();
+    } else if (what < 11) faults.failSoon();
+    else if (what < 15) host.step({ kind: "scrub", bytesMax: prng.pick([1, 2000, 1e6]) });
+    else if (what < 17) this.#peer.askForBase(this.#writes.isInstalling);
+    else if (what < 21) this.#commit();
+    else if (what < 24) this.#checkpoint();
+    else if (what < 28) this.#write(this.#model.entries, {});
+    else if (what < 29) this.#restart(prng.pick(["close", "close", "power"] as const));
+    else if (what < 31) this.#readCorrupt();
+    else this.#peer.help();
+  }
+
+  #readCorrupt(): void {
+    const [corrupt] = this.#host.log.corruptEntries;
+    if (corrupt === undefined) return;
+    const { openCount } = this.#reads;
+    this.#host.step(this.#reads.all({ kind: "index", index: corrupt.head.index }));
+    demand(this.#reads.openCount === openCount, "a corrupt entry is not read from the disk");
+  }
+
+  /** A log that has failed still serves reads. */
+  #inputAfterFailure(): void {
+    if (this.#prng.chance(5, 6)) this.#host.step(this.#reads.draw(this.#prng));
+    else this.#restart(this.#prng.pick(["close", "process", "power"] as const));
   }
 
   /** Appends to `kept`, which is what `cut` leaves of the log. */
@@ -146,7 +202,7 @@ export class LogRun {
   /** A node leads only after its vote is durable, and with it all earlier truncations. */
   #search(): void {
     if (this.#searches.isBusy) return;
-    const mayLead = this.#writes.keptIndex === Number.POSITIVE_INFINITY;
+    const mayLead = this.#writes.keptIndex === Number.POSITIVE_INFINITY && !this.#lacksStart;
     this.#host.step(this.#searches.draw(this.#prng, this.#ends, mayLead));
   }
 
@@ -246,7 +302,13 @@ export class LogRun {
     this.#sendParts(this.#transfer);
   }
 
-  #sendParts({ base, state, position: first }: Transfer): void {
+  #sendParts(transfer: Transfer): void {
+    const { base, position: first } = transfer;
+    const state = transfer.state.slice();
+    if (this.#faults !== null && this.#prng.chance(1, 4)) {
+      state[this.#prng.below(state.length)] = 0;
+      transfer.isGarbled = true;
+    }
     for (let position = first; position < state.length; position += PART_BYTES) {
       const bytes = freeze(state.subarray(position, position + PART_BYTES));
       this.#host.step({ kind: "receive-base", base, position, bytes });
@@ -257,8 +319,11 @@ export class LogRun {
     const transfer = this.#transfer;
     if (transfer?.base.at.term !== received.base.at.term) return;
     if (received.kind === "part") transfer.position = received.position;
-    else if (received.kind === "broken") transfer.position = 0;
-    else {
+    else if (received.kind === "broken") {
+      const hasCause = transfer.isGarbled || this.#host.wasFull || this.#faults?.hasMetErrors;
+      demand(hasCause === true, "an intact snapshot is received");
+      transfer.position = 0;
+    } else {
       demandSame("a received state", [...received.state], [...transfer.state]);
       transfer.isWhole = true;
     }
@@ -267,6 +332,7 @@ export class LogRun {
   /** The disk gets room and completes everything. Then nothing may be left to do. */
   #rest(): void {
     const host = this.#host;
+    if (this.#faults !== null) this.#repair(this.#faults);
     host.settle();
     this.#demandAnswers();
     demand(this.#writes.isEmpty, "every write becomes durable");
@@ -275,7 +341,36 @@ export class LogRun {
     const { cachedBytes, writtenIndex } = host.log.status();
     demand(cachedBytes <= host.options.cacheBytesMax, "the cache keeps its limit", cachedBytes);
     demandSame("the last written entry", writtenIndex, this.#model.entries.length);
-    if (!host.wasFull) this.#demandMaintained();
+    if (!host.wasFull && this.#faults?.hasMetErrors !== true) this.#demandMaintained();
+  }
+
+  /** With a peer and a few restarts the log must become complete again. */
+  #repair(faults: LogFaults): void {
+    const host = this.#host;
+    faults.calm();
+    for (let round = 0; ; round++) {
+      demand(round < REPAIR_ROUNDS_MAX, "a log is repaired", host.log.status());
+      host.settle();
+      if (!this.#hasFailed && faults.damage.isInStores) this.#peer.scrubAll();
+      if (this.#hasFailed) this.#restart("close", "unharmed");
+      else if (this.#peer.isNeeded) {
+        this.#peer.helpFully();
+        if (!host.log.awaitsCheckpoint) continue;
+        this.#model.decided = { ...this.#model.decided, committed: host.log.durableIndex };
+        this.#checkpoint();
+      } else if (this.#peer.isRestartNeeded(faults.damage)) this.#restart("close", "unharmed");
+      else break;
+    }
+    if (faults.damage.checkpoints.size > 0) {
+      faults.damage.restoreCheckpoints();
+      this.#restart("close", "unharmed");
+      this.#repair(faults);
+      return;
+    }
+    faults.repaired();
+    this.#peer.readAll(this.#reads);
+    // A read may have met a corrupt entry that is trimmed.
+    if (this.#hasFailed || this.#peer.isNeeded) this.#repair(faults);
   }
 
   /** The last checkpoint is stored. No segment is left that it and the last trim let go. */
@@ -295,45 +390,94 @@ export class LogRun {
   #demandAnswers(): void {
     demand(this.#reads.openCount === 0, "every read is answered");
     demand(!this.#searches.isBusy, "every search is answered");
+    // A poisoned node has left its peers, so nobody waits for its base.
+    demand(this.#hasFailed || this.#peer.isAnswered, "every request for the base is answered");
   }
 
-  #restart(how: "close" | "process" | "power"): void {
-    const host = this.#host;
+  #restart(how: "close" | "process" | "power", harm?: "unharmed"): void {
+    const [prng, host, faults] = [this.#prng, this.#host, this.#faults];
+    const isHarmed = faults !== null && harm === undefined && prng.chance(1, 2);
+    if (isHarmed && how === "close") host.drain();
+    const memory = this.#writes.isInstalling ? null : host.log.memory();
     if (how === "close") {
       host.step({ kind: "close" });
       host.drain();
-      demandSame("the state after a close", host.log.status().state, "closed");
-      demand(host.wasFull || this.#writes.isEmpty, "a log completes its writes before it closes");
+      const isClosed = this.#hasFailed || host.log.status().state === "closed";
+      demand(isClosed, "a log closes", host.log.status().state);
+      const isDone = this.#hasFailed || host.wasFull || this.#writes.isEmpty;
+      demand(isDone, "a log completes its writes before it closes");
       this.#demandAnswers();
     }
     host.disk.crash(how === "process" ? how : "power");
+    faults?.calm();
+    if (isHarmed && memory !== null && how !== "process") {
+      const isClean = how === "close" && !this.#hasFailed && !host.wasFull && !this.#lacksStart;
+      if (isClean && prng.chance(2, 3)) faults.damage.loseEnd(memory);
+      else faults.damage.loseFile(memory);
+    }
+    this.#beforeRestart = this.#model.entries;
     this.#open();
+    if (faults !== null && faults.damage.beforeLoss !== null) this.#restoreEnd(faults);
+  }
+
+  /** The leader sends the entries that the log has lost. */
+  #restoreEnd({ damage }: LogFaults): void {
+    const lost = this.#beforeRestart.slice(this.#model.entries.length);
+    this.#model.entries = this.#beforeRestart;
+    this.#writtenTerm = this.#model.term;
+    const parts = { hardState: hardStateOf(this.#model.term), truncateFrom: null, entries: lost };
+    this.#host.step({ kind: "write", write: this.#writes.add(parts, this.#beforeRestart) });
+    this.#host.drain();
+    damage.beforeLoss = null;
   }
 
   /** A crash may interrupt the recovery, too. */
   #open(): void {
     const [prng, host] = [this.#prng, this.#host];
-    this.#isOpen = false;
-    host.start(prng);
-    host.work(prng.below(60));
-    if (!this.#isOpen && prng.chance(1, 3)) {
-      host.disk.crash("power");
-      host.start(prng);
+    const faults = this.#faults;
+    this.#begin();
+    if (faults !== null && prng.chance(1, 4)) faults.failSoon();
+    for (let left = prng.below(faults === null ? 60 : 200); left > 0; left--) {
+      if (this.#isOpen && faults !== null) break;
+      host.work(1);
+    }
+    faults?.calm();
+    if (faults?.hasMetErrors === true || (!this.#isOpen && prng.chance(1, 3))) {
+      host.disk.crash(faults !== null && prng.chance(1, 2) ? "process" : "power");
+      this.#begin();
     }
     while (!this.#isOpen && host.disk.isBusy) host.work(1);
+    if (!this.#isOpen && faults !== null) {
+      host.disk.crash("power");
+      faults.damage.restore();
+      this.#begin();
+      while (!this.#isOpen && host.disk.isBusy) host.work(1);
+    }
     demand(this.#isOpen, "a log opens");
+  }
+
+  #begin(): void {
+    [this.#isOpen, this.#hasFailed] = [false, false];
+    this.#host.start(this.#prng);
   }
 
   #opened(opened: LogOpened): void {
     const model = this.#model;
+    if (this.#faults === null)
+      demandSame("the opened log", opened, { skipped: [], lost: null, missing: null });
     model.entries = this.#writes.recovered(opened);
     const isUndone = this.#writes.isInstalling && opened.base.index < model.decided.committed;
     if (isUndone) model.decided = this.#beforeInstall;
     model.term++;
     this.#writes = new LogWrites(model.entries, opened.hardState.term);
-    this.#reads = new LogReads(model, opened.base);
+    this.#reads = new LogReads(model, opened.missing === null ? opened.base : LOG_START);
     this.#searches = new LogSearches(model);
-    [this.#isOpen, this.#transfer, this.#pinnedFrom] = [true, null, null];
+    [this.#isOpen, this.#pinnedFrom] = [true, null];
+    // The leader continues a transfer, unless the log may have lost entries that it counts on.
+    const transfer = this.#faults === null ? null : this.#transfer;
+    const isContinued = transfer !== null && transfer.shared <= model.decided.committed;
+    this.#transfer = isContinued ? { ...transfer, position: 0, isWhole: false } : null;
+    this.#peer.forget();
     this.#asked = { checkpoint: null, trim: null };
     this.#startMoved(opened.base);
   }
@@ -341,7 +485,9 @@ export class LogRun {
   #startMoved(start: LogPoint): void {
     const { entries, decided } = this.#model;
     this.#start = start;
+    this.#lacksStart = this.#host.log.lacksStart;
     demandSame("the start of the log", start, pointAt(entries, start.index));
+    if (this.#lacksStart) return;
     const { offset, keptFrom } = trimOf(entries, decided);
     const isTrimmed = start.endOffset <= offset && start.index < keptFrom;
     demand(isTrimmed, "only trimmed records leave the log", start, offset, keptFrom);
@@ -350,21 +496,31 @@ export class LogRun {
   }
 
   #stepped(outputs: readonly LogOutput[]): void {
+    const faults = this.#faults;
+    faults?.stepped(outputs);
     for (const { refused, poisoned, opened } of outputs) {
-      demand((refused ?? poisoned) === null, "a log on a sound disk works", refused ?? poisoned);
+      const failure = refused ?? poisoned;
+      demand(failure === null || faults !== null, "a log on a sound disk works", failure);
+      this.#hasFailed ||= failure !== null;
       if (opened !== null) this.#opened(opened);
     }
     if (!this.#isOpen) return;
     const { log } = this.#host;
-    if (log.start.index !== this.#start.index) this.#startMoved(log.start);
-    this.#reads.observe(this.#start);
-    for (const { hardStateOf, persisted, reads, excess, received } of outputs) {
+    const hasMoved = log.start.index !== this.#start.index || log.lacksStart !== this.#lacksStart;
+    if (hasMoved) this.#startMoved(log.start);
+    // Entries that the log lacks are not trimmed, so no read may skip them.
+    this.#reads.observe(this.#lacksStart ? LOG_START : this.#start);
+    for (const output of outputs) {
+      const { hardStateOf, persisted, reads, excess, received } = output;
+      if (faults !== null) this.#peer.check(output, faults);
       if (hardStateOf !== null) this.#writes.hardStateSaved(hardStateOf);
       if (persisted !== null) this.#writes.persisted(persisted);
-      for (const read of reads) this.#reads.answered(read);
-      for (const trims of excess) this.#searches.found(trims);
+      for (const read of reads)
+        this.#reads.answered(read, read.kind === "failed" && faults?.explains(read.fault) === true);
+      for (const trims of excess) this.#searches.found(trims, faults?.isAnyCause === true);
       for (const each of received) this.#received(each);
     }
-    this.#writes.checkProgress(log.durableIndex, log.backlogBytes);
+    if (this.#reads.openCount === 0 && !this.#searches.isBusy) faults?.damage.freshCaches.clear();
+    if (!this.#hasFailed) this.#writes.checkProgress(log.durableIndex, log.backlogBytes);
   }
 }

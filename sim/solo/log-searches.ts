@@ -59,7 +59,8 @@ export class LogSearches {
     return { kind: "retain", partitions, now };
   }
 
-  found(excess: readonly PartitionExcess[]): void {
+  /** `mayMiss`: a fault may have ended the search. */
+  found(excess: readonly PartitionExcess[], mayMiss: boolean): void {
     const search = this.#search;
     demand(search !== null, "a search is answered once");
     this.#search = null;
@@ -68,6 +69,7 @@ export class LogSearches {
       const { partition } = limits;
       const trim = excess.find((each) => each.partition === partition);
       if (trim !== undefined) demandHarmless(this.#model.entries, search.now, limits, trim);
+      if (mayMiss) continue;
       const start = Math.max(
         trim?.startOffset ?? 0,
         this.#model.decided.starts.get(partition) ?? 0,

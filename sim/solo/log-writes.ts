@@ -85,7 +85,8 @@ export class LogWrites {
       (list) => list.length >= end.index && pointAt(list, end.index).term === end.term,
     );
     demand(found !== undefined, "a log ends with an entry that is not truncated", end);
-    demand(end.index >= this.#promised, "durable entries survive", end, this.#promised);
+    const isKept = end.index >= this.#promised || hardState.loss !== undefined;
+    demand(isKept, "durable entries survive", end, this.#promised);
     demand(hardState.term >= this.#durableTerm, "a durable term survives", hardState);
     const entries = found.slice(0, end.index);
     const at = checkpoint?.at.index ?? base.index;
@@ -98,9 +99,6 @@ export class LogWrites {
       tail: entries.slice(at).map(({ index, term, bodyCrc }) => ({ index, term, bodyCrc })),
       termRuns: runs.map(({ term, index }) => ({ term, firstIndex: index })),
       hardState: hardStateOf(hardState.term),
-      skipped: [],
-      lost: null,
-      missing: null,
     });
     if (checkpoint === null) return entries;
     const stored = { at: checkpoint.at, index: decodeState(checkpoint.state).index };

@@ -14,6 +14,7 @@ import { decodeState } from "./log-model.ts";
 const IDENTITY = { clusterId: "c".repeat(32), nodeName: "a" as NodeId, instanceId: "1".repeat(32) };
 const SPEED = { operationMeanMicros: 100, syncMeanMicros: 300, slowPerMille: 30, capacityBytes: 0 };
 const WITNESS = { submitted: () => undefined, reached: () => true, applied: () => true };
+const PEERS = { mayRepair: () => true, mayRepairOnline: () => true };
 /** Far more than the work of a run needs. */
 const OPERATIONS_MAX = 200_000;
 /** The log tries to create its reserve at every 50th deadline at least. */
@@ -29,6 +30,8 @@ export class SlowLog {
   log: Log;
   /** Whether the disk was filled since the log was started. */
   wasFull = false;
+  /** Whether peers can repair the log. */
+  hasPeers = false;
 
   constructor(prng: Prng, stepped: (outputs: readonly LogOutput[]) => void) {
     this.disk = new SimDisk(this.#timeline, SPEED, prng.fork("disk"), WITNESS);
@@ -39,7 +42,7 @@ export class SlowLog {
 
   /** Begins to open the directory with a new log. */
   start(prng: Prng): void {
-    this.options = drawOptions(prng);
+    this.options = { ...drawOptions(prng), ...(this.hasPeers && PEERS) };
     this.log = new Log(this.options);
     this.wasFull = false;
     this.disk.free();

@@ -33,6 +33,7 @@ export const PARTS: SoloParts = {
   "the retention of topics": (prng) => new RetentionRun(prng),
   compaction: (prng) => new CompactionRun(prng),
   "the log": (prng) => new LogRun(prng),
+  "the log on a bad disk": (prng) => new LogRun(prng, "faults"),
   "the leader of Raft": (prng) => new LeaderRun(prng),
   "the part that changes members": (prng) => new ChangesRun(prng),
   "the network of links": several(4, LinksRun),

@@ -318,6 +318,12 @@ export class SimDisk implements Disk, DiskView {
     this.#names.seen.get(file)?.overlay(position, bytes);
   }
 
+  /** A file as it reads, and as it was written; empty if it does not exist. */
+  contentOf(file: string): { readonly read: Uint8Array; readonly written: Uint8Array } {
+    const content = this.#names.seen.get(file) ?? new SimFile();
+    return { read: content.read(0, content.length), written: content.cachedBytes() };
+  }
+
   /** Whether something that the node needs cannot be read as it was written. */
   get isDamaged(): boolean {
     if (this.#written !== null || this.#tampered.size > 0) return true;
