@@ -52,8 +52,7 @@ const mayImportToo: Readonly<Record<string, readonly string[]>> = {
   // The checkers decode what they find on disks.
   "sim/checks/": ["log", "state"],
   // These parts run alone.
-  "sim/solo/leader-run.ts": ["raft"],
-  "sim/solo/": ["log", "state", "groups"],
+  "sim/solo/": ["log", "state", "groups", "raft"],
   // Messages in the words of Raft's transcripts.
   "sim/observe/event-formatter.ts": ["raft"],
   "sim/page/timeline-recorder.ts": ["raft"],

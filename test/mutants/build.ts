@@ -18,8 +18,8 @@ import { pathToFileURL } from "node:url";
 import { type Edit, type Mutant, mutate } from "./mutant.ts";
 import { withSwitches } from "./switches.ts";
 
-/** The nodes, the simulator, and the checker for plans on the Raft core alone. */
-const FOLDERS = ["src", "sim", "test/raft", "test/mutants"];
+/** The nodes, the simulator, and the programs that run seeds. */
+const FOLDERS = ["src", "sim", "test/mutants"];
 
 /** A compiled copy of the sources. Call `remove` when it is not needed any more. */
 export interface Build {

@@ -1,5 +1,6 @@
-// Bugs of Raft that random plans on the core alone must detect (test/raft/plans.ts). There, changes
-// of members, transfers, trims and snapshots are a hundred times as frequent as in the simulator.
+// Bugs of Raft that random plans on the core alone must detect (sim/solo/raft/plans.ts). There,
+// changes of members, transfers, trims and snapshots are a hundred times as frequent as in the
+// simulator.
 
 import type { Hunt, Mutant } from "./mutant.ts";
 

@@ -1,5 +1,5 @@
-// Bugs in the validation of messages that no correct peer sends. test/raft/bad-messages.ts sends
-// such messages and checks that they have no effect.
+// Bugs in the validation of messages that no correct peer sends. sim/solo/raft/bad-messages.ts
+// sends such messages and checks that they have no effect.
 
 import type { Hunt, Mutant } from "./mutant.ts";
 

@@ -1,6 +1,6 @@
 // Bugs with late, repeated or reordered messages, and with writes that complete after a truncation.
 // Plans on the Raft core alone must detect most of them, with the checks of
-// test/raft/message-oracle.ts.
+// sim/solo/raft/message-oracle.ts.
 
 import type { Hunt, Mutant } from "./mutant.ts";
 

@@ -1,5 +1,5 @@
 // Bugs in the recovery of lost entries, in the server and in its leader (src/raft/lost-entries.ts).
-// The plans of test/raft/plans.ts must detect them.
+// The plans of sim/solo/raft/plans.ts must detect them.
 
 import type { Hunt, Mutant } from "./mutant.ts";
 

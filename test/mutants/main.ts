@@ -133,7 +133,7 @@ function readPage(file: string): string {
 function hashOfSources(): string {
   const hash = createHash("sha256");
   const root = repositoryRoot();
-  for (const folder of ["src", "sim", "test/raft"]) {
+  for (const folder of ["src", "sim"]) {
     const files = readdirSync(path.join(root, folder), { recursive: true, encoding: "utf8" });
     for (const file of files.filter((name) => name.endsWith(".ts")).sort()) {
       hash.update(file).update(readFileSync(path.join(root, folder, file)));

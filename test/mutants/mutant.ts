@@ -7,7 +7,7 @@ import type { VerdictName } from "../../sim/run.ts";
 export type Hunt =
   /** The simulator, with plans of this profile. */
   | { readonly by: "simulator"; readonly profile: Profile }
-  /** Random plans on the Raft core alone (test/raft/plans.ts). */
+  /** Random plans on the Raft core alone (sim/solo/raft/plans.ts). */
   | { readonly by: "core"; readonly setting: CoreSetting }
   /** Test files, with paths from the repository's root. */
   | { readonly by: "tests"; readonly files: readonly string[] };

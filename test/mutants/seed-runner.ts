@@ -4,9 +4,6 @@
 // Usage: `node seed-runner.js [PLACES]`, with the places as JSON. Measuring them takes half as much
 // time again.
 
-import path from "node:path";
-import { pathToFileURL } from "node:url";
-
 import type { Profile } from "../../sim/plan/profiles.ts";
 import type { Place } from "./build.ts";
 import { Coverage } from "./coverage.ts";
@@ -89,10 +86,8 @@ async function loadSimulator(): Promise<Simulator> {
   return { runPlan, drawPlan };
 }
 
-/** The checker for the core belongs to the tests, and is compiled into this build. */
-async function loadCorePlans(): Promise<CorePlans> {
-  const file = path.join(import.meta.dirname, "..", "..", "test", "raft", "plans.js");
-  return (await import(pathToFileURL(file).href)) as CorePlans;
+function loadCorePlans(): Promise<CorePlans> {
+  return import("../../sim/solo/raft/plans.ts");
 }
 
 type Seen = Pick<Sighting, "kill" | "behaviour" | "events">;

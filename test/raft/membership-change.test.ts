@@ -1,9 +1,9 @@
 // The steps from one membership to another: tables, and properties of every pair of memberships.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { mayFollow } from "../../sim/solo/raft/oracle.ts";
 import { brokenMembership, isJoint, type Membership } from "../../src/base/cluster-members.ts";
 import { changeTo, leaveJoint } from "../../src/raft/membership-change.ts";
-import { mayFollow } from "./oracle.ts";
 import { memberOf, simple } from "./subject.ts";
 
 const NAMES = ["a", "b", "c", "d", "e", "f"];

@@ -4,9 +4,9 @@
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
+import { Cluster, type ClusterNode as Node } from "../../sim/solo/raft/cluster.ts";
 import type { Instant, Micros } from "../../src/base/ids.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
-import { Cluster, type ClusterNode as Node } from "./cluster.ts";
 import {
   appendReply,
   candidate,

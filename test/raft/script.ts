@@ -23,9 +23,9 @@
 //   status                              one line per node
 //   peers NODE                          the leader's progress with each peer
 
+import { Cluster, type ClusterNode } from "../../sim/solo/raft/cluster.ts";
+import { describeStatus } from "../../sim/solo/raft/describe.ts";
 import type { Instant, MemberId } from "../../src/base/ids.ts";
-import { Cluster, type ClusterNode } from "./cluster.ts";
-import { describeStatus } from "./describe.ts";
 import { ms } from "./subject.ts";
 
 const namesIn = (text: string | undefined): string[] =>

@@ -1,10 +1,10 @@
 // Peers that need trimmed entries get a snapshot (paper, section 7), which never removes anything
 // that is committed or newer.
 import { describe, expect, test } from "vitest";
+import { Cluster } from "../../sim/solo/raft/cluster.ts";
 import { EMPTY_BYTES } from "../../src/base/bytes.ts";
 import type { Membership } from "../../src/base/cluster-members.ts";
 import { type Entry, type LogPoint, pointAfter, type Snapshot } from "../../src/base/entry.ts";
-import { Cluster } from "./cluster.ts";
 import {
   appendRequest,
   at,

@@ -1,7 +1,7 @@
 // Leadership transfers (thesis, 3.10) complete or fail in time, and no proposal is lost.
 import { describe, expect, test } from "vitest";
+import { Cluster } from "../../sim/solo/raft/cluster.ts";
 import type { Instant } from "../../src/base/ids.ts";
-import { Cluster } from "./cluster.ts";
 import {
   appendRequest,
   at,

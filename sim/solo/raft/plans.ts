@@ -2,15 +2,15 @@
 // delivery, a crash, a membership change. This file decides how likely each event is; oracle.ts
 // checks the results.
 
-import { type Membership, membershipOf } from "../../src/base/cluster-members.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { describeMessage } from "../../src/raft/describe.ts";
-import type { RaftOptions } from "../../src/raft/protocol.ts";
-import { Raft } from "../../src/raft/raft.ts";
+import { type Membership, membershipOf } from "../../../src/base/cluster-members.ts";
+import { Prng } from "../../../src/base/prng.ts";
+import { describeMessage } from "../../../src/raft/describe.ts";
+import type { RaftOptions } from "../../../src/raft/protocol.ts";
+import { Raft } from "../../../src/raft/raft.ts";
 import { badMessage } from "./bad-messages.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";
 import { isQuorum } from "./oracle.ts";
-import { memberOf } from "./subject.ts";
+import { memberOf } from "./samples.ts";
 
 /** Small limits, so that pipelines fill and appends are split. */
 const SMALL: Partial<RaftOptions> = { appendsInFlightMax: 2, appendBytesMax: 400 };

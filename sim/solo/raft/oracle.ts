@@ -2,12 +2,12 @@
 // before the state behind it is durable, and the rules of membership changes. It uses none of the
 // code under test, only disks, logs and messages.
 
-import type { Membership } from "../../src/base/cluster-members.ts";
-import type { Entry, HardState, LogWrite, Snapshot } from "../../src/base/entry.ts";
-import type { MemberId, Term } from "../../src/base/ids.ts";
-import { describeMessage } from "../../src/raft/describe.ts";
-import type { RaftMessage, TransferVerdict } from "../../src/raft/protocol.ts";
-import type { Raft } from "../../src/raft/raft.ts";
+import type { Membership } from "../../../src/base/cluster-members.ts";
+import type { Entry, HardState, LogWrite, Snapshot } from "../../../src/base/entry.ts";
+import type { MemberId, Term } from "../../../src/base/ids.ts";
+import { describeMessage } from "../../../src/raft/describe.ts";
+import type { RaftMessage, TransferVerdict } from "../../../src/raft/protocol.ts";
+import type { Raft } from "../../../src/raft/raft.ts";
 import type { HostLog } from "./host-log.ts";
 
 export class SafetyViolation extends Error {}

@@ -2,24 +2,24 @@
 // random choices, decides every delivery, loss, write, crash, trim and membership change. oracle.ts
 // checks the safety properties after each of them.
 
-import { type Membership, membershipOf, NO_MEMBERS } from "../../src/base/cluster-members.ts";
-import type { Entry, HardState, LogWrite, Snapshot } from "../../src/base/entry.ts";
-import type { Instant, MemberId, Term } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { describeMessage } from "../../src/raft/describe.ts";
+import { type Membership, membershipOf, NO_MEMBERS } from "../../../src/base/cluster-members.ts";
+import type { Entry, HardState, LogWrite, Snapshot } from "../../../src/base/entry.ts";
+import type { Instant, MemberId, Term } from "../../../src/base/ids.ts";
+import { Prng } from "../../../src/base/prng.ts";
+import { describeMessage } from "../../../src/raft/describe.ts";
 import type {
   RaftEvent,
   RaftMessage,
   RaftOptions,
   RaftOutput,
   Send,
-} from "../../src/raft/protocol.ts";
-import { Raft } from "../../src/raft/raft.ts";
+} from "../../../src/raft/protocol.ts";
+import { Raft } from "../../../src/raft/raft.ts";
 import { describeEvent, describeMembership, describeOutput, describeStatus } from "./describe.ts";
 import { HostLog } from "./host-log.ts";
 import { MessageOracle } from "./message-oracle.ts";
 import { type AskedTransfer, Oracle } from "./oracle.ts";
-import { draftOf, foundingEntry, id, logOf, memberOf, ms, optionsOf } from "./subject.ts";
+import { draftOf, foundingEntry, id, logOf, memberOf, ms, optionsOf } from "./samples.ts";
 
 /** A message, or a checkpoint in one piece. */
 interface Mail {
