@@ -9,6 +9,7 @@ import type { Observer, Stage } from "../observe/observer.ts";
 import { ChangePlanRun } from "./change-plan-run.ts";
 import { ChangesRun } from "./changes-run.ts";
 import { CompactionRun } from "./compaction-run.ts";
+import { ConsensusRun } from "./consensus-run.ts";
 import { FetchesRun } from "./fetches-run.ts";
 import { GroupsRun } from "./groups-run.ts";
 import { LeaderRun } from "./leader-run.ts";
@@ -39,6 +40,7 @@ export const PARTS: SoloParts = {
   "the network of links": several(4, LinksRun),
   "the queue of fetches": several(10, FetchesRun),
   "the planner of membership changes": several(2, ChangePlanRun),
+  consensus: (prng) => new ConsensusRun(prng),
 };
 
 /** Independent runs of a part whose steps are cheap. */

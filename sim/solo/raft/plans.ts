@@ -9,6 +9,7 @@ import type { RaftOptions } from "../../../src/raft/protocol.ts";
 import { Raft } from "../../../src/raft/raft.ts";
 import { badMessage } from "./bad-messages.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";
+import { endHostTroubles, hostMove } from "./host-moves.ts";
 import { isQuorum } from "./oracle.ts";
 import { memberOf } from "./samples.ts";
 
@@ -30,6 +31,9 @@ export interface Setting {
   readonly repeats?: boolean;
   /** Processes of leaders stand still while the other servers go on. */
   readonly pauses?: boolean;
+  /** Hosts report full disks, corrupt entries and more: see host-moves.ts. */
+  readonly hostEvents?: boolean;
+  readonly options?: Partial<RaftOptions>;
 }
 
 export type Seen = Cluster["seen"] & { leaders: number; committed: number };
@@ -44,6 +48,10 @@ export function play(
   make(cluster, setting, moves);
   const before = cluster.committed.length;
   settle(cluster);
+  // A leader that was not fit may still hand over, and refuses proposals until that has ended.
+  if (cluster.committed.length === before) {
+    settle(cluster, () => cluster.leader()?.raft.status().transferTo === null);
+  }
   const leader = cluster.leader();
   if (leader !== null) cluster.propose(leader);
   settle(cluster);
@@ -63,19 +71,21 @@ export function storyOf(setting: Setting, moves: readonly number[]): string {
   return cluster.story.join("\n");
 }
 
-function begin({ voters, learners = 0, joiners = 0 }: Setting, machine: typeof Raft): Cluster {
-  return new Cluster(voters, learners, SMALL, joiners, machine);
+function begin(setting: Setting, machine: typeof Raft): Cluster {
+  const { voters, learners = 0, joiners = 0, options } = setting;
+  return new Cluster(voters, learners, { ...SMALL, ...options }, joiners, machine);
 }
 
 function make(
   cluster: Cluster,
-  { joiners = 0, badInput, hungDisks, losses, repeats, pauses }: Setting,
+  { joiners = 0, badInput, hungDisks, losses, repeats, pauses, hostEvents }: Setting,
   moves: readonly number[],
 ): void {
   // If members change, the multiples of 13 are membership changes.
   const losing = joiners > 0 ? 1 : 0;
   for (const choice of moves) {
-    if (badInput && choice % 5 === 0) strike(cluster, Math.floor(choice / 100));
+    if (hostEvents && choice % 17 < 2) hostMove(cluster, Math.floor(choice / 100));
+    else if (badInput && choice % 5 === 0) strike(cluster, Math.floor(choice / 100));
     else if (hungDisks && choice % 11 === 0) hangOrThaw(cluster, Math.floor(choice / 100));
     else if (hungDisks && choice % 55 === 1) handOver(cluster, Math.floor(choice / 100));
     else if (losses && choice % 13 === losing) loseEndOrTrim(cluster, Math.floor(choice / 100));
@@ -83,6 +93,7 @@ function make(
     else if (pauses && choice % 55 === 1) pause(cluster, Math.floor(choice / 100));
     else move(cluster, choice, joiners > 0);
   }
+  if (hostEvents) endHostTroubles(cluster);
 }
 
 export function planOf(seed: number): number[] {
@@ -99,8 +110,8 @@ export function addUp(all: readonly Seen[]): Seen {
   return sum;
 }
 
-function settle(cluster: Cluster): void {
-  if (cluster.settle(() => cluster.hasConverged())) return;
+function settle(cluster: Cluster, isReady = (): boolean => true): void {
+  if (cluster.settle(() => cluster.hasConverged() && isReady())) return;
   throw new Error(`it does not settle:\n${cluster.describe()}`);
 }
 
@@ -170,6 +181,8 @@ function strike(cluster: Cluster, pick: number): void {
   const node = cluster.node(to);
   // Otherwise the effects of a passed deadline would look like effects of the message.
   if (!node.isUp || node.raft.deadline <= cluster.now) return;
+  cluster.take(node);
+  // The reply to a read may have carried a commit index. The next output cancels its deadline.
   cluster.take(node);
   const { dropped: before, lastDropped: _, ...state } = node.raft.status();
   const { deadline } = node.raft;

@@ -1,0 +1,169 @@
+// Checks what a Raft promises in every role: when it stands for election, what it votes for and
+// commits, and that it answers requests in time. leader-watch.ts checks the duties of a leader.
+
+import { type Instant, NEVER } from "../../../src/base/ids.ts";
+import { DISK_PATIENCE_TIMEOUTS } from "../../../src/raft/disk-health.ts";
+import type {
+  RaftEvent,
+  RaftMessage,
+  RaftOptions,
+  RaftOutput,
+  RaftStatus,
+} from "../../../src/raft/protocol.ts";
+import type { Raft } from "../../../src/raft/raft.ts";
+import type { Demand } from "./message-oracle.ts";
+
+export class ServerWatch {
+  readonly #raft: Raft;
+  readonly #options: RaftOptions;
+  readonly #demand: Demand;
+  #isHung = false;
+  #isHoled = false;
+  #isFull = false;
+  #fullUntil = 0;
+  /** The writes that are not durable yet, oldest first. */
+  #writes: { readonly writeId: number; readonly at: Instant }[] = [];
+  /** The last append from the leader that it follows; null if its connection has closed since. */
+  #contactAt: Instant | null = null;
+  /** The term in which the leader must be told of a heartbeat or of a first reader. */
+  #owesReplyIn: number | null = null;
+  /** Whether the last acknowledgement said that no client reads here. */
+  #saidUnread = false;
+  readonly #proposals = new Set<number>();
+  /** When each unanswered read and transfer is due. */
+  readonly #reads = new Map<number, number>();
+  readonly #transfers = new Map<number, number>();
+
+  constructor(raft: Raft, options: RaftOptions, demand: Demand) {
+    this.#raft = raft;
+    this.#options = options;
+    this.#demand = demand;
+  }
+
+  afterStep(now: Instant, event: RaftEvent, before: RaftStatus): void {
+    const after = this.#raft.status();
+    this.#note(now, event);
+    const isStuck = this.#isStuck(now);
+    this.#demand(this.#raft.isDiskStuck === isStuck, "a disk counts as hung if it is");
+    this.#demand(after.isHoled === this.#isHoled, "the status reports corrupt entries");
+    const isStanding = after.role === "candidate" || after.role === "pre-candidate";
+    if (isStanding) this.#demand(!this.#isHoled, "a candidate has no corrupt entries");
+    if (isStanding && before.role === "follower") {
+      this.#demand(!isStuck, "a server whose disk hangs does not stand");
+    }
+    if (event.kind === "received" && after.dropped === before.dropped) {
+      this.#received(now, event.message, before, after);
+    }
+    if (event.kind === "deadline" && before.role === "follower") this.#timePassed(now, after);
+    if (after.role !== "follower" || after.leader === null) this.#contactAt = null;
+    if (event.kind === "log-unread" && !event.isUnread && this.#saidUnread) {
+      if (after.lastIndex > after.commitIndex) this.#owesReplyIn = after.term;
+    }
+    if (this.#contactAt !== null && after.term === before.term) return;
+    this.#saidUnread = false;
+    if (this.#contactAt === null) this.#owesReplyIn = null;
+  }
+
+  afterOutput(now: Instant, output: RaftOutput | null): void {
+    const { role, deadline, term } = this.#raft;
+    if (output !== null) this.#noteOutput(now, output);
+    if (role !== "leader") this.#demand(this.#proposals.size === 0, "only a leader owes verdicts");
+    for (const due of this.#reads.values()) {
+      this.#demand(deadline <= due, "the deadline covers each read");
+      this.#demand(due !== NEVER || role === "leader", "only a leader keeps a read without one");
+    }
+    for (const due of this.#transfers.values()) {
+      this.#demand(deadline <= due, "the deadline covers a transfer");
+    }
+    if (this.#writes.length === 0) {
+      this.#demand(this.#owesReplyIn !== term, "a follower answers its leader at once");
+    }
+    if (this.#contactAt !== null) {
+      const latest = this.#contactAt + this.#options.electionTimeoutMax;
+      this.#demand(deadline <= latest, "a follower notices that its leader is silent");
+    }
+  }
+
+  #note(now: Instant, event: RaftEvent): void {
+    if (event.kind === "disk-hung") this.#isHung = event.isHung;
+    else if (event.kind === "log-holed") this.#isHoled = event.isHoled;
+    else if (event.kind === "disk-full") {
+      if (this.#isFull) this.#fullUntil = now;
+      this.#isFull = event.isFull;
+    } else if (event.kind === "persisted") {
+      this.#writes = this.#writes.filter(({ writeId }) => writeId > event.writeId);
+    } else if (event.kind === "proposed" || event.kind === "membership-proposed") {
+      this.#proposals.add(event.proposalId);
+    } else if (event.kind === "read-requested") {
+      this.#reads.set(event.readId, event.deadline ?? NEVER);
+    } else if (event.kind === "transfer-requested") {
+      this.#transfers.set(event.transferId, now + this.#options.electionTimeoutMax);
+    } else if (event.kind === "snapshot-received") this.#contactAt = null;
+    else if (event.kind === "peer-unreachable" && event.peer === this.#raft.leader) {
+      if (this.#options.lostLeaderDivisor !== undefined) this.#contactAt = null;
+    }
+  }
+
+  #noteOutput(now: Instant, { write, verdicts, reads, transfers, sends }: RaftOutput): void {
+    if (write !== null) this.#writes.push({ writeId: write.writeId, at: now });
+    for (const { proposalId } of verdicts) this.#proposals.delete(proposalId);
+    for (const { readId } of reads) this.#reads.delete(readId);
+    for (const { transferId } of transfers) this.#transfers.delete(transferId);
+    for (const send of sends) {
+      if (send.kind !== "message" || send.message.kind !== "append-reply") continue;
+      const { isUnread, waitingIndex } = send.message;
+      this.#owesReplyIn = null;
+      // Refusals report neither.
+      if (isUnread === undefined) continue;
+      this.#saidUnread = isUnread;
+      this.#demand(isUnread === this.#raft.isUnread, "an acknowledgement reports readers");
+      const isReported = waitingIndex !== undefined;
+      this.#demand(isReported === this.#isFull, "an acknowledgement reports a full disk");
+    }
+  }
+
+  #isStuck(now: Instant): boolean {
+    const oldest = this.#writes[0];
+    if (this.#isHung || this.#isFull || oldest === undefined) return this.#isHung;
+    const { electionTimeoutMax, diskPatience } = this.#options;
+    const patience = diskPatience ?? DISK_PATIENCE_TIMEOUTS * electionTimeoutMax;
+    return now >= Math.max(oldest.at, this.#fullUntil) + patience;
+  }
+
+  #hearsLeader(now: Instant): boolean {
+    return this.#contactAt !== null && now < this.#contactAt + this.#options.electionTimeoutMin;
+  }
+
+  #timePassed(now: Instant, { leader }: RaftStatus): void {
+    if (this.#contactAt === null) return;
+    if (this.#hearsLeader(now)) this.#demand(leader !== null, "a follower keeps a live leader");
+    if (now < this.#contactAt + this.#options.electionTimeoutMax) return;
+    this.#demand(leader === null, "a follower forgets a silent leader");
+  }
+
+  #received(now: Instant, message: RaftMessage, before: RaftStatus, after: RaftStatus): void {
+    if (message.kind === "vote-request") {
+      const isSame = after.term === before.term && after.votedFor === before.votedFor;
+      const isLed = before.role === "leader" || this.#hearsLeader(now);
+      // A server that may not stand gives a stale candidate one more timeout (follower.ts).
+      const mayStand = after.isVoter && !after.isHoled && !after.isMending;
+      if (!mayStand && (!isLed || message.transfer)) this.#contactAt = null;
+      if (message.preVote) this.#demand(isSame, "a pre-vote changes nothing");
+      else if (isLed && !message.transfer) this.#demand(isSame, "a live leader is not deposed");
+      if (isSame || after.votedFor === null) return;
+      const lead = message.lastTerm - before.lastTerm || message.lastIndex - before.lastIndex;
+      this.#demand(lead >= 0, "a vote goes to a log that is not behind");
+    } else if (message.kind === "append-request" && message.term === after.term) {
+      this.#contactAt = now;
+      const { prevIndex, prevTerm, entries, commitIndex } = message;
+      if (entries.length === 0) this.#owesReplyIn = after.term;
+      const here = this.#raft.termAt(prevIndex);
+      const matches = here === null ? prevIndex <= before.commitIndex : here === prevTerm;
+      const allowed = matches ? Math.min(commitIndex, prevIndex + entries.length) : 0;
+      const isRight = after.commitIndex === Math.max(before.commitIndex, allowed);
+      this.#demand(isRight, "a follower commits what the leader has committed and verified");
+      const isKept = after.lastIndex === before.lastIndex && after.lastTerm === before.lastTerm;
+      if (isKept) this.#demand(after.durableIndex === before.durableIndex, "known entries stay");
+    }
+  }
+}

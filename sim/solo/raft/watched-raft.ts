@@ -1,0 +1,75 @@
+// A Raft that is checked against its contract after each step and each output. The checks see what
+// its host sees, and nothing of other servers; oracle.ts checks the cluster as a whole.
+
+import type { Instant } from "../../../src/base/ids.ts";
+import type {
+  RaftEvent,
+  RaftOptions,
+  RaftOutput,
+  RaftRestored,
+} from "../../../src/raft/protocol.ts";
+import { Raft } from "../../../src/raft/raft.ts";
+import { describeEvent, describeStatus } from "./describe.ts";
+import { LeaderWatch } from "./leader-watch.ts";
+import { LogWatch } from "./log-watch.ts";
+import type { Demand } from "./message-oracle.ts";
+import { SafetyViolation } from "./oracle.ts";
+import { ReadWatch } from "./read-watch.ts";
+import { ServerWatch } from "./server-watch.ts";
+
+/** A leader that steps down may need a second deadline event for the reads that it kept. */
+const BUSY_TURNS_MAX = 2;
+
+export class WatchedRaft extends Raft {
+  readonly #server: ServerWatch;
+  readonly #leader: LeaderWatch;
+  readonly #log: LogWatch;
+  readonly #reads: ReadWatch;
+  #event: RaftEvent | null = null;
+  #now: Instant;
+  #hasStepped = false;
+  #busyTurns = 0;
+  readonly #demand: Demand;
+
+  constructor(options: RaftOptions, restored: RaftRestored, now: Instant) {
+    super(options, restored, now);
+    this.#now = now;
+    const demand = (holds: boolean, what: string): void => {
+      if (holds) return;
+      const event = this.#event === null ? "its start" : describeEvent(this.#event);
+      throw new SafetyViolation(`${what}\nafter ${event}\n${describeStatus(this.status())}`);
+    };
+    this.#demand = demand;
+    this.#server = new ServerWatch(this, options, demand);
+    this.#leader = new LeaderWatch(this, options, restored, demand);
+    this.#log = new LogWatch(this, restored, demand);
+    this.#reads = new ReadWatch(this, demand);
+  }
+
+  override step(now: Instant, event: RaftEvent): void {
+    const before = this.status();
+    super.step(now, event);
+    this.#event = event;
+    this.#now = now;
+    this.#hasStepped = true;
+    this.#server.afterStep(now, event, before);
+    this.#leader.afterStep(now, event, before);
+    this.#log.afterStep(event, before);
+    this.#reads.afterStep(event, before);
+  }
+
+  override takeOutput(): RaftOutput | null {
+    const output = super.takeOutput();
+    if (output === null && !this.#hasStepped) return null;
+    this.#hasStepped = false;
+    this.check();
+    const isBusy = this.#event?.kind === "deadline" && this.deadline <= this.#now;
+    this.#busyTurns = isBusy ? this.#busyTurns + 1 : 0;
+    this.#demand(this.#busyTurns <= BUSY_TURNS_MAX, "a deadline event moves the deadline");
+    this.#server.afterOutput(this.#now, output);
+    this.#leader.afterOutput(this.#now, output);
+    this.#log.afterOutput(output);
+    if (output !== null) this.#reads.afterOutput(output);
+    return output;
+  }
+}
