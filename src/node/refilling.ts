@@ -40,8 +40,9 @@ export class Refilling {
   #asked: { readonly after: LogIndex; readonly peer: MemberId } | null = null;
   /** The index after which the last received entries belong. */
   #given: LogIndex | null = null;
-  /** When to ask again. */
+  /** When to ask again. It stays while the log works, because it may want the same entries next. */
   #next: Instant = NEVER;
+  #isWanting = false;
   /** Counts unsuccessful requests, so that the peers take turns. */
   #turn = 0;
   /** Requests of peers whose entries are being read. */
@@ -55,15 +56,15 @@ export class Refilling {
   }
 
   get deadline(): Instant {
-    return this.#next;
+    return this.#isWanting ? this.#next : NEVER;
   }
 
   /** Asks for the next missing entries when that is due. */
   advance(now: Instant): void {
     const { wanted } = this.#replica;
+    this.#isWanting = wanted !== null;
     if (wanted === null) {
       this.#asked = null;
-      this.#next = NEVER;
       return;
     }
     const hasAdvanced = this.#asked?.after !== wanted.after.index;

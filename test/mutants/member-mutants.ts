@@ -89,6 +89,15 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     replace: "if (!hasAdvanced && now < this.#next) return;",
   },
   {
+    name: "refill-never-asks-again",
+    breaks: "After entries that do not fit its log, a member never asks for its lost start again.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/node/refilling.test.ts"] },
+    file: "src/node/refilling.ts",
+    find: "    this.#isWanting = wanted !== null;",
+    replace: "    this.#isWanting = wanted !== null;\n    if (wanted === null) this.#next = NEVER;",
+  },
+  {
     name: "removal-of-the-last-voter-waits",
     breaks: "A change that leaves no voter waits five seconds, and is refused with a false reason.",
     properties: [],

@@ -11,6 +11,7 @@ import {
   type LogIndex,
   type MemberId,
   millis,
+  NEVER,
   type NodeId,
   type Term,
 } from "../../src/base/ids.ts";
@@ -131,6 +132,13 @@ describe("a member whose log lacks its start", () => {
     expect(member.sent).toHaveLength(1);
     member.advance(1);
     expect(member.sent.at(-1)).toEqual([C, request(0, 4)]);
+  });
+
+  test("asks again if its log works for a while before it wants the same entries", () => {
+    const member = new Member().want(0, 4).hear(B, reply(0, LOG.slice(0, 2)));
+    expect(member.advance(1).refilling.deadline).toBe(NEVER);
+    expect(member.want(0, 4).refilling.deadline).toBe(12_500);
+    expect(member.advance(12).sent).toEqual([B, C].map((peer) => [peer, request(0, 4)]));
   });
 
   test("asks no node that does not know the request, until a link to one that does is up", () => {
