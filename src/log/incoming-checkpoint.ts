@@ -146,6 +146,7 @@ export class IncomingCheckpoint {
   }
 
   #switchTo(base: CheckpointHeader | null): void {
+    if (this.#whole !== null && !this.#isClaimed) this.#withdrawWhole();
     this.#wanted = base;
     this.#waiting = [];
     this.#waitingBytes = 0;
@@ -153,6 +154,12 @@ export class IncomingCheckpoint {
     this.#syncedBytes = 0;
     this.#isAskedForAll = false;
     this.#whole = null;
+  }
+
+  /** The host may not have taken the report yet. It must not install a checkpoint that is gone. */
+  #withdrawWhole(): void {
+    const { received } = this.#parts.reports.next;
+    received.splice(0, received.length, ...received.filter(({ kind }) => kind !== "whole"));
   }
 
   #maybeWork(): void {

@@ -61,6 +61,24 @@ function positionIn(driver: LogDriver, checkpoint: Checkpoint): number | null {
 }
 
 describe("a checkpoint that is received", () => {
+  test("is not reported as complete if another one has replaced it before the output", () => {
+    const driver = openedLog(TINY);
+    const [first, other] = [checkpointAt(900, 100), checkpointAt(901)];
+    driver.receive(first, 0, 100);
+    const file = incomingFile(first.at.index);
+    for (let left = 50; left > 0 && driver.log.incomingIndex === first.at.index; left--) {
+      const { opId, result } = driver.disk.performNext(driver.disk.waiting[0] ?? file);
+      driver.log.step(driver.now, { kind: "disk-done", opId, result });
+      // The verification ends with the read of the state.
+      const last = driver.disk.performed.at(-1);
+      const isLast =
+        last?.kind === "read-at" && last.position + last.length > CHECKPOINT_HEADER_BYTES;
+      driver.receive(isLast ? other : first, 0, 0);
+    }
+    expect(driver.log.incomingIndex).toBe(other.at.index);
+    expect(driver.received.map(({ kind }) => kind)).not.toContain("whole");
+  });
+
   test("is reported as complete once all of it is synced, and is synced regularly before", () => {
     const driver = openedLog(TINY);
     const checkpoint = checkpointAt(900);

@@ -512,6 +512,15 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replace: "return crc32c(state) >= 0 ?",
   },
   {
+    name: "replaced-snapshot-reported-complete",
+    breaks: "A snapshot that was replaced in the same turn goes to Raft, and the node crashes.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/log/incoming-checkpoint.test.ts"] },
+    file: "src/log/incoming-checkpoint.ts",
+    find: "    if (this.#whole !== null && !this.#isClaimed) this.#withdrawWhole();\n",
+    replace: "",
+  },
+  {
     name: "parts-of-two-snapshots-joined",
     breaks: "Parts of two snapshots are joined.",
     source: "databendlabs/openraft 2eccb9e1",
