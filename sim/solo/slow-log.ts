@@ -26,6 +26,7 @@ export class SlowLog {
   /** Called after each event. */
   readonly #stepped: (outputs: readonly LogOutput[]) => void;
   #now = 0 as Instant;
+  #isInTurn = false;
   options: LogOptions;
   log: Log;
   /** Whether the disk was filled since the log was started. */
@@ -56,6 +57,18 @@ export class SlowLog {
 
   step(event: LogEvent): void {
     this.log.step(this.#now, event);
+    if (!this.#isInTurn) this.#takeOutputs();
+  }
+
+  /** As in a turn of a node, the output is taken only after all events of `work`. */
+  turn(work: () => void): void {
+    this.#isInTurn = true;
+    work();
+    this.#isInTurn = false;
+    this.#takeOutputs();
+  }
+
+  #takeOutputs(): void {
     const outputs: LogOutput[] = [];
     for (let output = this.log.takeOutput(); output !== null; output = this.log.takeOutput()) {
       for (const operation of output.operations) this.disk.submit(operation);

@@ -6,6 +6,7 @@
 import { Prng } from "../../src/base/prng.ts";
 import type { Finding } from "../checks/violation.ts";
 import type { Observer, Stage } from "../observe/observer.ts";
+import { BackupsRun } from "./backups-run.ts";
 import { ChangePlanRun } from "./change-plan-run.ts";
 import { ChangesRun } from "./changes-run.ts";
 import { CompactionRun } from "./compaction-run.ts";
@@ -15,7 +16,9 @@ import { GroupsRun } from "./groups-run.ts";
 import { LeaderRun } from "./leader-run.ts";
 import { LinksRun } from "./links-run.ts";
 import { LogRun } from "./log-run.ts";
+import { RepairsRun } from "./repairs-run.ts";
 import { RetentionRun } from "./retention-run.ts";
+import { SnapshotsRun } from "./snapshots-run.ts";
 import { StateRun } from "./state-run.ts";
 
 /** Its methods throw if the part breaks a promise. */
@@ -39,6 +42,9 @@ export const PARTS: SoloParts = {
   "the part that changes members": (prng) => new ChangesRun(prng),
   "the network of links": several(4, LinksRun),
   "the queue of fetches": several(10, FetchesRun),
+  "the transfer of snapshots": several(2, SnapshotsRun),
+  "the source of backups": several(4, BackupsRun),
+  "the repair of entries": several(4, RepairsRun),
   "the planner of membership changes": several(2, ChangePlanRun),
   consensus: (prng) => new ConsensusRun(prng),
 };
