@@ -48,7 +48,7 @@ export class Disputes {
     this.#output = output;
   }
 
-  /** When members that have not answered are asked again. */
+  /** When the open disputes are checked again. */
   get deadline(): Instant {
     return this.#askAt;
   }
@@ -91,8 +91,11 @@ export class Disputes {
     const { startsAfter } = this.#replica;
     this.#open = this.#open.filter(({ own }) => own.firstIndex > startsAfter);
     for (const dispute of this.#open) {
-      if (this.#ask(dispute)) this.#askAt = after(now, ASK_AGAIN_AFTER);
+      this.#ask(dispute);
+      this.#settle(dispute);
     }
+    // Even if all voters have answered, a trim or a change of the voters may end a dispute.
+    if (this.#open.length > 0) this.#askAt = after(now, ASK_AGAIN_AFTER);
   }
 
   takeMessages(): readonly AddressedMessage[] {
@@ -121,13 +124,12 @@ export class Disputes {
     return this.#open.find(isSame) ?? null;
   }
 
-  /** False when all voters have answered. */
-  #ask({ own, digests }: Dispute): boolean {
+  /** Asks the voters that have not answered. */
+  #ask({ own, digests }: Dispute): void {
     const { voters, outgoing } = this.#replica.state.committedMembership;
     const silent = [...new Set([...voters, ...outgoing])].filter((voter) => !digests.has(voter));
     for (const to of silent)
       this.#messages.push({ to, message: { kind: "digest", ...own, asks: true } });
-    return silent.length > 0;
   }
 
   #settle(dispute: Dispute): void {

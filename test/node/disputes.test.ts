@@ -4,7 +4,14 @@
 import { beforeEach, expect, test } from "vitest";
 import { type Membership, membershipOf } from "../../src/base/cluster-members.ts";
 import type { SegmentDigest } from "../../src/base/entry.ts";
-import { after, type Instant, type LogIndex, type MemberId, millis } from "../../src/base/ids.ts";
+import {
+  after,
+  type Instant,
+  type LogIndex,
+  type MemberId,
+  millis,
+  NEVER,
+} from "../../src/base/ids.ts";
 import { type DisputeSource, Disputes } from "../../src/node/disputes.ts";
 import { OutputDraft } from "../../src/node/output.ts";
 import { changeTo } from "../../src/raft/membership-change.ts";
@@ -135,6 +142,27 @@ test("members that have not answered are asked again, until all have or the entr
   startsAfter = 5 as LogIndex;
   disputes.alarm(disputes.deadline);
   expect([asked(), disputes.pending]).toEqual([[], null]);
+});
+
+test("a dispute that all voters have answered ends when its entries are trimmed", () => {
+  committedMembership = of([a, b]);
+  disputes.begin(T0, holding(1));
+  disputes.received(b, holding(2));
+  disputes.alarm(disputes.deadline);
+  expect(disputes.deadline).not.toBe(NEVER);
+  startsAfter = 9 as LogIndex;
+  disputes.alarm(disputes.deadline);
+  expect([disputes.pending, disputes.deadline]).toEqual([null, NEVER]);
+});
+
+test("a dispute ends when the voter that differs is removed", () => {
+  committedMembership = of([a, b]);
+  disputes.begin(T0, holding(1));
+  disputes.received(b, holding(2));
+  disputes.alarm(disputes.deadline);
+  committedMembership = of([a]);
+  disputes.alarm(disputes.deadline);
+  expect([disputes.takeLost(), disputes.pending]).toEqual([null, null]);
 });
 
 test("an answer about other entries is ignored", () => {
