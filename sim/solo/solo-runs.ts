@@ -6,11 +6,14 @@
 import { Prng } from "../../src/base/prng.ts";
 import type { Finding } from "../checks/violation.ts";
 import type { Observer, Stage } from "../observe/observer.ts";
+import { ApplierRun } from "./applier-run.ts";
 import { BackupsRun } from "./backups-run.ts";
 import { ChangePlanRun } from "./change-plan-run.ts";
 import { ChangesRun } from "./changes-run.ts";
+import { ClocksRun } from "./clocks-run.ts";
 import { CompactionRun } from "./compaction-run.ts";
 import { ConsensusRun } from "./consensus-run.ts";
+import { DigestsRun } from "./digests-run.ts";
 import { FetchesRun } from "./fetches-run.ts";
 import { GroupsRun } from "./groups-run.ts";
 import { LeaderRun } from "./leader-run.ts";
@@ -47,6 +50,9 @@ export const PARTS: SoloParts = {
   "the repair of entries": several(4, RepairsRun),
   "the planner of membership changes": several(2, ChangePlanRun),
   consensus: (prng) => new ConsensusRun(prng),
+  "the applier": several(3, ApplierRun),
+  "the part that keeps time": several(10, ClocksRun),
+  "the comparison of digests": several(5, DigestsRun),
 };
 
 /** Independent runs of a part whose steps are cheap. */

@@ -169,6 +169,14 @@ export const CORRUPT_ENTRY_MUTANTS: readonly Mutant[] = [
     knownSeed: 238,
   },
   {
+    name: "answered-dispute-never-ends",
+    breaks: "A dispute without a majority outlasts a trim and the removal of the other voter.",
+    properties: ["solo-run"],
+    file: "src/node/disputes.ts",
+    find: "if (this.#open.length > 0) this.#askAt",
+    replace: "if (this.#messages.length > 0) this.#askAt",
+  },
+  {
     name: "asked-leader-begins-no-dispute",
     breaks: "A leader whose own entries are wrong never learns it, and goes on.",
     properties: ["logs-compared"],
