@@ -6,23 +6,23 @@
 import { Prng } from "../../src/base/prng.ts";
 import type { Finding } from "../checks/violation.ts";
 import type { Observer, Stage } from "../observe/observer.ts";
-import { ApplierRun } from "./applier-run.ts";
-import { BackupsRun } from "./backups-run.ts";
-import { ChangePlanRun } from "./change-plan-run.ts";
-import { ChangesRun } from "./changes-run.ts";
-import { ClocksRun } from "./clocks-run.ts";
-import { CompactionRun } from "./compaction-run.ts";
-import { ConsensusRun } from "./consensus-run.ts";
-import { DigestsRun } from "./digests-run.ts";
-import { FetchesRun } from "./fetches-run.ts";
-import { GroupsRun } from "./groups-run.ts";
-import { LeaderRun } from "./leader-run.ts";
-import { LinksRun } from "./links-run.ts";
-import { LogRun } from "./log-run.ts";
-import { RepairsRun } from "./repairs-run.ts";
-import { RetentionRun } from "./retention-run.ts";
-import { SnapshotsRun } from "./snapshots-run.ts";
-import { StateRun } from "./state-run.ts";
+import { GroupsRun } from "./groups/groups-run.ts";
+import { LeaderRun } from "./leader/leader-run.ts";
+import { LogRun } from "./log/log-run.ts";
+import { ApplierRun } from "./node/applier-run.ts";
+import { BackupsRun } from "./node/backups-run.ts";
+import { ChangePlanRun } from "./node/change-plan-run.ts";
+import { ChangesRun } from "./node/changes-run.ts";
+import { ClocksRun } from "./node/clocks-run.ts";
+import { CompactionRun } from "./node/compaction-run.ts";
+import { DigestsRun } from "./node/digests-run.ts";
+import { FetchesRun } from "./node/fetches-run.ts";
+import { LinksRun } from "./node/links-run.ts";
+import { RepairsRun } from "./node/repairs-run.ts";
+import { RetentionRun } from "./node/retention-run.ts";
+import { SnapshotsRun } from "./node/snapshots-run.ts";
+import { ConsensusRun } from "./raft/consensus-run.ts";
+import { StateRun } from "./state/state-run.ts";
 
 /** Its methods throw if the part breaks a promise. */
 export interface SoloRun {

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { demandSame } from "../../sim/solo/expectations.ts";
-import { demandEven } from "../../sim/solo/shares.ts";
+import { demandEven } from "../../sim/solo/groups/shares.ts";
 import { runSolo } from "../../sim/solo/solo-runs.ts";
 import type { PartitionId } from "../../src/base/ids.ts";
 

@@ -1,0 +1,74 @@
+// Checks how partitions are divided among the members of a group.
+
+import type { PartitionId } from "../../../src/base/ids.ts";
+import type { Prng } from "../../../src/base/prng.ts";
+import { assignPartitions } from "../../../src/groups/assignment.ts";
+import { demand, demandSame } from "../expectations.ts";
+
+export interface Share {
+  readonly id: string;
+  readonly topics: readonly string[];
+  readonly partitions: readonly PartitionId[];
+}
+
+type PartitionsOf = (topic: string) => readonly PartitionId[];
+
+/** Each wanted partition has one owner that wants it, and no chain of moves would help. */
+export function demandEven(shares: readonly Share[], partitionsOf: PartitionsOf): void {
+  const wantedBy = new Map(
+    shares.map((each) => [each, new Set(each.topics.flatMap(partitionsOf))]),
+  );
+  const wants = (share: Share) => (id: PartitionId) => wantedBy.get(share)?.has(id) === true;
+  const wanted = new Set([...wantedBy.values()].flatMap((ids) => [...ids]));
+  const owned = shares.flatMap(({ partitions }) => partitions);
+  demandSame("owned partitions", owned.sort(), [...wanted].sort());
+  for (const rich of shares) {
+    demand(rich.partitions.every(wants(rich)), "a member wants what it has", rich);
+    const reached = new Set([rich]);
+    for (const from of reached) {
+      demand(rich.partitions.length < from.partitions.length + 2, "shares are even", shares);
+      for (const to of shares) if (from.partitions.some(wants(to))) reached.add(to);
+    }
+  }
+}
+
+/** Lets the assignor divide drawn topics with drawn owners among more members than a group has. */
+export function checkAssignment(prng: Prng): void {
+  const names = ["t", "u", "v", "w"].slice(0, prng.between(1, 4));
+  const sizes = names.map(() => prng.pick([0, 1, 2, 3, 7, 12]));
+  const partitionsOf: PartitionsOf = (name) => {
+    const nth = names.indexOf(name);
+    return Array.from({ length: sizes[nth] ?? 0 }, (_, at) => (100 * nth + at) as PartitionId);
+  };
+  const isUniform = prng.chance(1, 3);
+  const members = Array.from({ length: prng.between(1, 7) }, (_, nth) => {
+    const some = names.map(() => prng.pick(names)).slice(prng.below(names.length));
+    return { id: `m${nth}`, topics: isUniform ? names : some };
+  });
+  const all = names.flatMap(partitionsOf);
+  const formers = [null, ...members.slice(prng.below(members.length + 1))];
+  const before = new Map(all.map((id) => [id, prng.pick(formers)]));
+  const assign = (owners: typeof before, order = members) =>
+    assignPartitions(order, partitionsOf, (id) => owners.get(id) ?? null);
+  const after = assign(before);
+  const countIn = (owners: typeof before, member: unknown) =>
+    all.filter((id) => owners.get(id) === member);
+  demandEven(
+    members.map((each) => ({ ...each, partitions: countIn(after, each) })),
+    partitionsOf,
+  );
+  const moved = (owners: typeof before) => all.filter((id) => owners.get(id) !== after.get(id));
+  demandSame("partitions that move in an even group", moved(assign(after)), []);
+  demandSame(
+    "partitions that depend on the order",
+    moved(assign(before, prng.shuffled(members))),
+    [],
+  );
+  if (!isUniform) return;
+  // Those that had the most can keep one more than the others.
+  const counts = members.map((each) => countIn(before, each).length).sort((a, b) => b - a);
+  const stay = counts.reduce((sum, count, at) => {
+    return sum + Math.min(count, Math.ceil((all.length - at) / members.length));
+  }, 0);
+  demandSame("partitions that stay", all.length - moved(before).length, stay);
+}

@@ -1,0 +1,297 @@
+// Runs the clocks of a node alone, with retention by age and the part that sets log time back
+// (docs/log.md, "Clocks"). In some runs a minority of the voters has any time. In the others all
+// clocks leap ahead together and are corrected. No record may be removed before its time.
+
+import { memberId, membershipOf } from "../../../src/base/cluster-members.ts";
+import { type Draft, type LogPoint, logTimeOf } from "../../../src/base/entry.ts";
+import type { Founding } from "../../../src/base/founding.ts";
+import type { Instant, MemberId, NodeId, WallMs } from "../../../src/base/ids.ts";
+import type { Prng } from "../../../src/base/prng.ts";
+import { type RetentionLimits, retained, type SegmentExtent } from "../../../src/log/retention.ts";
+import { Clocks } from "../../../src/node/clocks.ts";
+import { LogClock } from "../../../src/node/log-clock.ts";
+import type { NodeOptions } from "../../../src/node/protocol.ts";
+import type { Replica } from "../../../src/node/replica.ts";
+import { type ReportNotice, Retaining } from "../../../src/node/retaining.ts";
+import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
+import { demand } from "../expectations.ts";
+import { recordsDraft } from "../state/state-proposals.ts";
+
+const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
+const LEAP = 100 * DAY;
+const UNSET = 1 - WALL_AT_START_MS;
+const ERRORS = [0, 3 * HOUR, -3 * HOUR, 2 * DAY, LEAP, -LEAP, UNSET];
+const SPANS = [1000, 1000, MINUTE, 4 * MINUTE, 40 * MINUTE, HOUR];
+const NODES = [..."abcdef"].map((name) => memberId(name as NodeId, "1"));
+const SELF = NODES[0] as MemberId;
+
+/** A segment with one entry, and the right time from which its age counts. */
+type Segment = SegmentExtent & { writtenAt: number };
+
+export class ClocksRun {
+  readonly #prng: Prng;
+  readonly #limitMs: number;
+  /** The nodes whose clocks may be wrong; none if all clocks leap together. */
+  readonly #unsound: readonly MemberId[];
+  readonly #errors = new Map<MemberId, number>();
+  readonly #state = {
+    end: { endOffset: 0, timestamp: WALL_AT_START_MS } as LogPoint,
+    committed: { endOffset: 0 },
+    startOffset: 0,
+    membership: membershipOf([]),
+    committedMembership: membershipOf([]),
+    topics: { isUsed: false },
+  };
+  readonly #raft = { role: "leader" };
+  #segments: Segment[] = [];
+  #verdicts: ((isCommitted: boolean) => void)[] = [];
+  #clocks!: Clocks;
+  #retaining!: Retaining;
+  #logClock!: LogClock;
+  /** The errors of the clocks that have been reported since the start. */
+  readonly #heard = new Map<MemberId, number>();
+  /** In ms, as are the other times. */
+  #now = 0;
+  #logTimeSince = 0;
+  #leadsSince = 0;
+  /** Until then new records must have the right time, once all voters have answered. */
+  #rightUntil = 0;
+
+  constructor(prng: Prng) {
+    this.#prng = prng;
+    this.#limitMs = prng.pick([10 * MINUTE, 5 * HOUR, 3 * DAY]);
+    this.#unsound = prng.shuffled(NODES).slice(0, prng.pick([0, 0, 1, 2, 3]));
+    this.#drawVoters();
+    this.#start();
+  }
+
+  get #instant(): Instant {
+    return (this.#now * 1000) as Instant;
+  }
+
+  get #time(): number {
+    return WALL_AT_START_MS + this.#now;
+  }
+
+  get #records(): Segment[] {
+    return this.#segments.filter(({ before, last }) => last.endOffset > before.endOffset);
+  }
+
+  step(): void {
+    const prng = this.#prng;
+    const what = prng.below(60);
+    const isLeader = this.#raft.role === "leader";
+    if (what < 14) this.#pass(prng.pick([...SPANS, this.#limitMs / 3]));
+    else if (what < 19) this.#changeClock();
+    else if (what < 21) this.#start();
+    else if (what < (isLeader ? 22 : 40)) {
+      this.#decide(false);
+      this.#raft.role = isLeader ? "follower" : "leader";
+      this.#leadsSince = this.#now;
+    } else if (!isLeader) return;
+    else if (what < 34) this.#append();
+    else if (what < 37) for (const id of NODES) this.#report(id);
+    else if (what < 50) this.#report(prng.pick(NODES));
+    else if (what < 59) this.#decide(prng.chance(4, 5));
+    else {
+      this.#drawVoters();
+      this.#clocks.votersChanged(this.#instant, this.#state.membership);
+      this.#rightUntil = 0;
+    }
+    if (what >= 14) this.#turn();
+  }
+
+  /** All clocks are right from now on. Only the deadlines of the parts make them act. */
+  end(): void {
+    this.#errors.clear();
+    this.#raft.role = "leader";
+    for (const id of NODES) this.#report(id);
+    this.#turn();
+    const wait = (count: number, ms: number) => {
+      for (let nth = 0; nth < count; nth++) {
+        this.#decide(true);
+        this.#pass(ms);
+      }
+    };
+    wait(2, HOUR);
+    wait(2, 6 * MINUTE);
+    const aheadMs = this.#state.end.timestamp - this.#time;
+    demand(aheadMs <= DAY, "log time is set back", aheadMs);
+    wait(12, DAY);
+    demand(this.#records.length === 0, "an idle log becomes empty", this.#records[0]);
+  }
+
+  #drawVoters(): void {
+    const isSound = (id: MemberId) => !this.#unsound.includes(id);
+    for (;;) {
+      const voters = [SELF, ...this.#prng.shuffled(NODES.slice(1)).slice(this.#prng.below(6))];
+      if (2 * voters.filter(isSound).length <= voters.length) continue;
+      const members = voters.map((id) => ({ id, address: id }));
+      this.#state.membership = membershipOf(members, [], {} as Founding);
+      this.#state.committedMembership = this.#state.membership;
+      return;
+    }
+  }
+
+  #start(): void {
+    const replica = {
+      state: this.#state,
+      raft: this.#raft,
+      self: SELF,
+      room: "plenty",
+      retained: (limits: RetentionLimits, time: WallMs) => retained(this.#segments, limits, time),
+      propose: (_now: Instant, draft: Draft, then: (verdict: unknown, now: Instant) => void) => {
+        const commit = this.#proposed(draft);
+        this.#verdicts.push((isCommitted) => {
+          if (isCommitted) commit();
+          then({ kind: isCommitted ? "committed" : "unknown" }, this.#instant);
+        });
+      },
+    } as unknown as Replica;
+    const options = { retentionBytes: null, retentionMs: this.#limitMs } as NodeOptions;
+    const notice: ReportNotice = () => undefined;
+    this.#clocks = new Clocks();
+    this.#retaining = new Retaining(options, replica, this.#clocks, notice);
+    this.#logClock = new LogClock(replica, this.#clocks, notice);
+    this.#verdicts = [];
+    this.#heard.clear();
+    this.#leadsSince = this.#now;
+    this.#logTimeSince = this.#now;
+    this.#rightUntil = this.#unsound.length > 0 || this.#errorOf(SELF) === 0 ? Infinity : 0;
+    this.#report(SELF);
+    this.#retaining.begin(this.#instant);
+  }
+
+  #errorOf(id: MemberId): number {
+    return this.#errors.get(id) ?? 0;
+  }
+
+  get #knownErrors(): number[] {
+    return this.#state.membership.voters.flatMap((id) => this.#heard.get(id) ?? []);
+  }
+
+  get #hasHeardAll(): boolean {
+    return this.#knownErrors.length === this.#state.membership.voters.length;
+  }
+
+  #changeClock(): void {
+    if (this.#unsound.length > 0) {
+      this.#errors.set(this.#prng.pick(this.#unsound), this.#prng.pick(ERRORS));
+    } else {
+      const error = this.#errorOf(SELF) === 0 ? LEAP : 0;
+      for (const id of NODES) this.#errors.set(id, error);
+      const doubtedUntil = this.#hasHeardAll ? this.#now + HOUR : 0;
+      if (error > 0) this.#rightUntil = Math.min(this.#rightUntil, doubtedUntil);
+    }
+    this.#report(SELF);
+  }
+
+  #report(id: MemberId): void {
+    const wall = (this.#time + this.#errorOf(id)) as WallMs;
+    const { membership } = this.#state;
+    if (id === SELF) this.#clocks.ownReported(this.#instant, wall, membership);
+    else this.#clocks.peerReported(this.#instant, id, wall, membership);
+    this.#heard.set(id, this.#errorOf(id));
+  }
+
+  #append(): void {
+    const { end: before, membership } = this.#state;
+    const made = (this.#time + this.#errorOf(SELF)) as WallMs;
+    const since = (this.#logTimeSince * 1000) as Instant;
+    const isAlone = membership.voters.length < 2;
+    const time = this.#clocks.stamp(this.#instant, made, before.timestamp, isAlone, since);
+    this.#checkStamp(time - this.#time);
+    this.#extend(recordsDraft(time, {}));
+    this.#retaining.rolled(this.#instant);
+  }
+
+  #checkStamp(errorMs: number): void {
+    const { end, membership } = this.#state;
+    const known = this.#knownErrors.filter((error) => error !== UNSET);
+    const facts = [errorMs, known, membership.voters.length];
+    // The error of a log time that goes on from the newest record.
+    const goingOn = end.timestamp + this.#now - this.#logTimeSince - this.#time;
+    const isAhead = errorMs > Math.max(0, goingOn) + MINUTE;
+    if (this.#hasHeardAll && this.#now < this.#rightUntil) {
+      demand(!isAhead && errorMs >= -MINUTE, "a record has the right time", ...facts);
+    }
+    if (known.length === 0) return;
+    demand(errorMs > UNSET / 2, "a clock that was never set does not count", ...facts);
+    const countOf = (error: number) => known.filter((other) => other === error).length;
+    const areMostAhead = 2 * known.filter((error) => error > 0).length > known.length;
+    demand(!isAhead || areMostAhead, "the median counts, of two the earlier", ...facts);
+    const isDivided = known.every((error) => {
+      return countOf(error) < known.length && 2 * countOf(error) <= membership.voters.length;
+    });
+    demand(!isDivided || errorMs >= goingOn, "log time goes on while clocks differ", ...facts);
+  }
+
+  #extend(draft: Draft): void {
+    const { end } = this.#state;
+    const timestamp = logTimeOf(draft, end.timestamp);
+    if (timestamp !== end.timestamp) this.#logTimeSince = this.#now;
+    this.#state.end = { ...end, endOffset: end.endOffset + draft.count, timestamp } as LogPoint;
+    // A leader that cannot know the time may give a record an earlier one. So may a log time that
+    // has stood still since a leap.
+    const isUnsure = this.#knownErrors.length === 1 && !this.#hasHeardAll;
+    const hasLeapt = timestamp > this.#time + DAY || (isUnsure && this.#errorOf(SELF) > 0);
+    const leapMs = hasLeapt && this.#unsound.length === 0 ? LEAP : 0;
+    const writtenAt = Math.min(this.#time, timestamp - leapMs);
+    this.#segments.push({ before: end, last: this.#state.end, bytes: 1, writtenAt });
+  }
+
+  /** Checks a proposal. Returns what its commit does. */
+  #proposed(draft: Draft): () => void {
+    const state = this.#state;
+    demand(this.#raft.role === "leader", "only a leader proposes");
+    const hasMajority = 2 * this.#knownErrors.length > state.membership.voters.length;
+    demand(hasMajority, "a leader acts only when it knows most clocks");
+    if (draft.control?.kind !== "trim") {
+      const aheadMs = state.end.timestamp - this.#time;
+      demand(aheadMs > DAY, "only a log time that is far ahead is set back", aheadMs);
+      demand(this.#now - this.#leadsSince >= 5 * MINUTE, "it waits before it sets log time back");
+      // Records of the future count as written at this time, which may be that of a slow clock.
+      for (const each of this.#segments) each.writtenAt = Math.min(each.writtenAt, draft.timestamp);
+      this.#extend(draft);
+      return () => {
+        this.#retaining.rolled(this.#instant);
+        this.#retaining.advance(this.#instant);
+      };
+    }
+    const known = this.#knownErrors.filter((error) => error !== UNSET).sort((a, b) => a - b);
+    const behind = known.indexOf(known[(known.length - 1) >> 1] as number);
+    const isConfirmed = behind <= 0 || 2 * (known.length - behind) > state.membership.voters.length;
+    demand(isConfirmed, "retention waits until a majority is not behind the median", known);
+    const { startOffset } = draft.control;
+    demand(startOffset <= state.committed.endOffset, "only committed records are trimmed");
+    for (const { last, writtenAt } of this.#records) {
+      if (last.endOffset > startOffset) break;
+      const ageMs = this.#time - writtenAt;
+      const facts = [ageMs, this.#limitMs, this.#unsound, last.timestamp - writtenAt];
+      demand(ageMs >= this.#limitMs, "no record is removed early", ...facts);
+    }
+    return () => {
+      state.startOffset = startOffset;
+      this.#segments = this.#segments.filter(({ last }) => last.endOffset > startOffset);
+    };
+  }
+
+  #decide(isCommitted: boolean): void {
+    const hasNews = this.#state.committed.endOffset < this.#state.end.endOffset;
+    if (isCommitted) this.#state.committed = this.#state.end;
+    for (const verdict of this.#verdicts.splice(0)) verdict(isCommitted);
+    if (hasNews && this.#retaining.awaitsEntries) this.#turn();
+  }
+
+  #pass(ms: number): void {
+    this.#now += Math.ceil(ms);
+    if (Math.min(this.#retaining.deadline, this.#logClock.deadline) <= this.#instant) this.#turn();
+  }
+
+  #turn(): void {
+    this.#retaining.advance(this.#instant);
+    this.#logClock.advance(this.#instant);
+    const deadline = Math.min(this.#retaining.deadline, this.#logClock.deadline);
+    demand(deadline > this.#instant, "the parts do not keep the node busy");
+  }
+}
