@@ -54,6 +54,7 @@ import {
   advanced,
   isBeyond,
   isTrimmed,
+  knownTrim,
   lesser,
   mayDrop,
   NO_TOPICS,
@@ -100,7 +101,7 @@ export class Maintenance {
   #newestIndex: LogIndex;
   #nextCheckpoint: Checkpoint | null = null;
   #trimmed = UNTRIMMED;
-  /** What is trimmed according to the newest durable checkpoint. */
+  /** What is trimmed according to the newest durable checkpoint and the hard state. */
   #known: Trimmed;
   /** The trim that was last written to the hard state. */
   #noted: Trimmed | null = null;
@@ -366,9 +367,8 @@ export class Maintenance {
 
   *#writeCheckpoint(checkpoint: Checkpoint): Flow<void> {
     if (this.#nextCheckpoint === checkpoint) this.#nextCheckpoint = null;
-    const { options, checkpoints, segments } = this.#parts;
+    const { options, checkpoints, segments, hardState } = this.#parts;
     const { at, state } = checkpoint;
-    const known = trimmedIn(options, state);
     const write = () => replaceFile(checkpointFile(at.index), encodeCheckpoint(checkpoint));
     try {
       // The reserve is used only for a checkpoint after which a segment can be removed. Otherwise
@@ -385,7 +385,8 @@ export class Maintenance {
       yield* this.#maybeNoteTrim();
       return;
     }
-    if (this.#installing === 0) this.#known = advanced(known, this.#known);
+    // A trim of topics in the hard state counts only once a checkpoint has topics.
+    if (this.#installing === 0) this.#known = knownTrim(options, state, hardState.current);
   }
 
   /**

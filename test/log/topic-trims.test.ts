@@ -120,6 +120,24 @@ describe("a trim of a log with topics", () => {
     expect(startOf(again)).toBe(startOf(driver));
   });
 
+  test("stays known from the hard state when the first checkpoint with topics is older", () => {
+    const driver = openedLog(SMALL).write({ entries: ENTRIES.slice(0, 40) });
+    const at = driver.log.status().end;
+    driver.disk.room = 0;
+    driver.submit({ entries: ENTRIES.slice(40) });
+    driver.run();
+    driver.trim(END.offset, 60).run();
+    expect([driver.log.notedTrim.keptFrom, startOf(driver)]).toEqual([60, 1]);
+    driver.disk.room = Number.MAX_SAFE_INTEGER;
+    driver.retry();
+    driver.step({ kind: "checkpoint", at, state: stateOf(at.index, 0, 1) });
+    driver.run();
+    expect(startOf(driver)).toBe(41);
+    const again = reopened(driver.disk.killImage(), SMALL);
+    expect([again.refused, again.opened?.missing]).toEqual([null, null]);
+    expect(again.disk.killImage().has(storeFile(1 as LogIndex))).toBe(false);
+  });
+
   test("does not explain files that are missing although a topic needs them", () => {
     const driver = written(END.offset, 40);
     const image = driver.disk.killImage();

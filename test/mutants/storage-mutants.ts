@@ -582,6 +582,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     replace: "offset",
   },
   {
+    name: "noted-trim-of-topics-forgotten",
+    breaks: "A full disk keeps trimmed segments if its first checkpoint with topics is older.",
+    ...foundBy("test/log/topic-trims.test.ts"),
+    file: "src/log/maintenance.ts",
+    find: "knownTrim(options, state, hardState.current)",
+    replace: "advanced(trimmedIn(options, state), this.#known)",
+  },
+  {
     name: "announced-trim-covers-uncommitted",
     breaks: "A full member may remove records that replace the entries of a lost deletion.",
     ...foundBy("test/state/topics.test.ts"),
