@@ -55,7 +55,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     file: "src/node/backups.ts",
     find: "{ from, lastIndex: cut.index, bytesMax }",
     replace: "{ from, lastIndex: this.#replica.state.committed.index, bytesMax }",
-    knownSeed: 12,
+    knownSeed: 2,
   },
   {
     name: "backup-keeps-deleted-key",
@@ -118,7 +118,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     file: "src/node/backups.ts",
     find: "Math.max(session.next, skips.entriesBefore)",
     replace: "Math.max(session.next, skips.entriesBefore + 1)",
-    knownSeed: 49,
+    knownSeed: 56,
   },
   {
     name: "heartbeat-counts-as-compacted-entries",

@@ -151,7 +151,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     file: "src/node/compacting.ts",
     find: "job.time - chosen.topic.settings.compactAfterMs;",
     replace: "job.time - chosen.topic.settings.tombstoneMs;",
-    knownSeed: 14,
+    knownSeed: 23,
   },
   {
     name: "copy-sealed-before-its-name-is-durable",
@@ -198,7 +198,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     file: "src/node/latest-records.ts",
     find: "else latest.replaced.add(blockOf(before));",
     replace: "else latest.replaced.add(blockOf(offset));",
-    knownSeed: 2,
+    knownSeed: 8,
   },
   {
     name: "binary-keys-collide-in-compaction",

@@ -62,7 +62,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: "src/raft/server.ts",
     find: "if (request.term === term && votedFor !== null && votedFor !== candidate) return false;",
     replace: "if (votedFor !== null && votedFor !== candidate) return false;",
-    knownSeed: 1,
+    knownSeed: 4,
   },
   {
     name: "joint-change-not-answered",
@@ -118,7 +118,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: "src/raft/raft-log.ts",
     find: "this.#lastTerm = this.#runs.at(-1)?.term ?? this.#termAtFloor();",
     replace: "",
-    knownSeed: 5,
+    knownSeed: 16,
   },
   {
     name: "loss-not-reported-in-replies",
@@ -146,7 +146,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: "src/raft/raft.ts",
     find: 'for (const read of this.#server.reads.takeAll()) leader.requestRead({ kind: "here", ...read });',
     replace: "this.#server.reads.takeAll();",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "any-lost-peer-is-the-leader",

@@ -38,7 +38,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     file: "src/state/state.ts",
     find: "cursor !== null && !isExpired(cursor, now)) as Cursor[];",
     replace: "cursor !== null && now >= 0) as Cursor[];",
-    knownSeed: 2,
+    knownSeed: 3,
   },
   {
     name: "fence-ignored",
@@ -47,7 +47,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     file: "src/state/state.ts",
     find: "if (fencingToken !== undefined && fencingToken !== token) {",
     replace: "if (fencingToken !== undefined && token === null) {",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "uncommitted-fence-ignored",

@@ -50,7 +50,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     find: "if (outgoing.length === 0) return reached;",
     replace: "return reached;",
     hunt: LARGE,
-    knownSeed: 1,
+    knownSeed: 9,
   },
   {
     name: "joint-election-by-new-voters-alone",
@@ -80,7 +80,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     find: 'else if (commitIndex < this.#firstIndex) refuse("not-ready");',
     replace: "",
     hunt: SMALL,
-    knownSeed: 4,
+    knownSeed: 6,
   },
   {
     name: "overlapping-membership-changes",
@@ -133,7 +133,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     find: "if (!configuration.isCommitted || commitIndex < this.#firstIndex) return;",
     replace: "if (commitIndex < this.#firstIndex) return;",
     hunt: SMALL,
-    knownSeed: 3,
+    knownSeed: 4,
   },
   {
     name: "joint-left-before-own-commit",
@@ -153,7 +153,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     find: "if (this.#effective.index < from) return;",
     replace: "if (from > 0) return;",
     hunt: SMALL,
-    knownSeed: 23,
+    knownSeed: 3,
   },
   {
     name: "later-memberships-ignored-at-restart",
@@ -193,7 +193,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     find: "} else if (here === at.term) {",
     replace: "} else if (here !== null) {",
     hunt: LARGE,
-    knownSeed: 244,
+    knownSeed: 12,
   },
   {
     name: "replaced-write-confirms-indexes",
@@ -203,7 +203,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     find: "this.#lowerDurable(commitIndex);",
     replace: "",
     hunt: LARGE,
-    knownSeed: 82,
+    knownSeed: 12,
   },
   {
     name: "reply-to-any-read-accepted",
@@ -213,7 +213,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     find: "if (term !== this.#term || sequence !== this.#sequence || readIndex === null) return [];",
     replace: "if (readIndex === null) return [];",
     hunt: REPEATS,
-    knownSeed: 16,
+    knownSeed: 17,
   },
   {
     name: "core-old-term-commit",
@@ -254,7 +254,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: "src/raft/candidate.ts",
     find: "if (this.#server.journal.isHardStateDurable) this.#round.tally.granted(this.#server.self);",
     replace: "this.#round.tally.granted(this.#server.self);",
-    knownSeed: 1,
+    knownSeed: 11,
   },
   {
     name: "snapshot-acknowledged-early",
@@ -274,7 +274,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
       server.outbox.send({ kind: "message", to: from, message });
     }
     if (this.#verifiedIndex <= server.journal.durableIndex) this.#ackIsDue = true;`,
-    knownSeed: 1,
+    knownSeed: 3,
   },
   {
     name: "transfer-to-silent-voter",
@@ -294,7 +294,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: "src/raft/transfer.ts",
     find: "if (now < transfer.until) return false;",
     replace: "if (now > 0) return false;",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "no-snapshot-for-trimmed-entries",
@@ -305,7 +305,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: "src/raft/replication.ts",
     find: "if (peer.needsSnapshot(log.startIndex)) {",
     replace: "if (peer.nextIndex < 0) {",
-    knownSeed: 1,
+    knownSeed: 3,
   },
   {
     name: "abandoned-snapshot-awaited",
@@ -320,7 +320,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     replace: `    if (this.#mode !== "probe") return;
     this.#becomeProbe();
     this.#probeIsOut = true;`,
-    knownSeed: 1,
+    knownSeed: 8,
   },
   {
     name: "leader-stays-in-later-term",

@@ -175,6 +175,7 @@ export const CORRUPT_ENTRY_MUTANTS: readonly Mutant[] = [
     file: "src/node/disputes.ts",
     find: "if (this.#open.length > 0) this.#askAt",
     replace: "if (this.#messages.length > 0) this.#askAt",
+    knownSeed: 125,
   },
   {
     name: "asked-leader-begins-no-dispute",

@@ -275,7 +275,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     file: "src/node/consumer-groups.ts",
     find: `const isLeader = raft?.role === "leader" && state.committed.term === raft.term;`,
     replace: `const isLeader = raft?.role === "leader";`,
-    knownSeed: 8,
+    knownSeed: 38,
   },
   {
     name: "new-partitions-without-owner",

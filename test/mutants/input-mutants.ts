@@ -35,7 +35,7 @@ export const INPUT_MUTANTS: readonly Mutant[] = [
     find: 'if (reply.conflict === null && arrived > log.lastIndex) return "acknowledges unknown entries";',
     replace: "",
     hunt: BAD_INPUT,
-    knownSeed: 1,
+    knownSeed: 3,
   },
   {
     name: "gap-between-entries-accepted",
@@ -45,5 +45,6 @@ export const INPUT_MUTANTS: readonly Mutant[] = [
     find: "    if (broken !== null) return broken;\n    if (entry.term > term)",
     replace: "    if (entry.term > term)",
     hunt: BAD_INPUT,
+    knownSeed: 4,
   },
 ];

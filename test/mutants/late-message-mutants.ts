@@ -83,7 +83,7 @@ export const LATE_MESSAGE_MUTANTS: readonly Mutant[] = [
     file: "src/raft/forwarded-reads.ts",
     find: "this.#isDue = true;",
     replace: "",
-    knownSeed: 7,
+    knownSeed: 8,
   },
   {
     name: "reply-to-earlier-read-accepted",

@@ -378,7 +378,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     name: "only-leader-notices-trims-for-cleaning",
     breaks: "Followers never free the space of trimmed or replaced topic records.",
     properties: ["space-freed"],
-    knownSeed: 23,
+    knownSeed: 20,
     file: "src/node/node.ts",
     find: "if (hasCommitted && this.#background.isAwake) this.#cleaning.committed(this.#now);",
     replace:
@@ -398,7 +398,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     breaks:
       "A compaction pass that could not copy a segment reports it as cleaned, so deleted keys come back.",
     properties: ["compaction-done"],
-    knownSeed: 2,
+    knownSeed: 20,
     file: "src/log/cleaner.ts",
     find: "      if (!isClean) this.#hasSkipped = true;\n",
     replace: "",
@@ -406,7 +406,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   {
     name: "partition-read-joins-memory-after-short-disk-read",
     breaks: "A partition read leaves a gap when not all of its entries on disk were read.",
-    properties: ["compaction-keeps", "poll-skip"],
+    properties: ["compaction-keeps", "poll-skip", "compaction-done"],
     knownSeed: 20,
     file: "src/log/partition-reader.ts",
     find: "if (entries.length === onDisk.length) entries.push(...inMemory);",
@@ -416,7 +416,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     name: "read-range-includes-corrupt-entry",
     breaks: "A read of intact entries before a known corrupt one fails as damaged.",
     properties: ["damage-real"],
-    knownSeed: 14,
+    knownSeed: 44,
     file: "src/log/reader.ts",
     find: "      firstCorrupt - 1,\n",
     replace: "      firstCorrupt,\n",
@@ -425,8 +425,8 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     name: "unfinished-topic-file-is-no-leftover",
     breaks:
       "A half-written topic file survives a restart and fails the node when it is written again.",
-    properties: ["no-leftovers"],
-    knownSeed: 23,
+    properties: ["no-leftovers", "copy-starts"],
+    knownSeed: 20,
     file: "src/log/file-names.ts",
     find: "if (baseOfStore(whole) !== null || baseOfTopics(whole) !== null) return true;",
     replace: "if (baseOfStore(whole) !== null) return true;",
@@ -492,6 +492,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: "src/log/log.ts",
     find: "if (writeId > persistedId && keptIndex < bounded) bounded = keptIndex;",
     replace: "if (writeId > persistedId) bounded = Math.min(index, keptIndex) as LogIndex;",
+    knownSeed: 2,
   },
   {
     name: "truncated-rows-keep-their-bytes",
@@ -501,6 +502,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: "src/log/topic-table.ts",
     find: "      this.bytes -= numbers.at(-1) as number;\n",
     replace: "",
+    knownSeed: 2,
   },
   {
     name: "retention-kept-from-skips-queued-entries",
@@ -509,6 +511,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: "src/log/partition-retention.ts",
     find: "const next = (segments.active.lastIndex + 1) as LogIndex;",
     replace: "const next = (end.index + 1) as LogIndex;",
+    knownSeed: 2,
   },
   {
     name: "unwritten-entry-too-large-is-skipped",
@@ -519,6 +522,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     replace:
       "      if (bytes + entry.frame.length > bytesMax && before.length + entries.length > 0) continue;\n" +
       "      bytes += entry.frame.length;\n",
+    knownSeed: 2,
   },
   {
     name: "read-by-time-trusts-truncated-segments",
@@ -527,6 +531,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: "src/log/lookup.ts",
     find: "const lastOnDisk = (high - 1) as LogIndex;",
     replace: "const lastOnDisk = last;",
+    knownSeed: 2,
   },
   {
     name: "rebuild-of-other-segment-counts",
@@ -536,5 +541,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: "src/log/sealed-index.ts",
     find: "if ((this.#rebuiltIn.get(segment) ?? 0) > generation) return;",
     replace: "if (this.#rebuilt > generation) return;",
+    knownSeed: 2,
   },
 ];

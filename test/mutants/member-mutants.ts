@@ -19,7 +19,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/changes.ts",
     find: "        current.isBegun = true;\n",
     replace: "",
-    knownSeed: 2,
+    knownSeed: 10,
   },
   {
     name: "left-to-operator-list-is-never-updated",
@@ -35,11 +35,11 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "repeated-replace-refused",
     breaks:
       "A repeated replacement that has already taken effect is refused instead of answered as done.",
-    properties: ["changes-after-healing"],
+    properties: ["changes-after-healing", "change-true"],
     file: "src/node/change-plan.ts",
     find: "return isBegun || isKnown ? DONE : unknown(name);",
     replace: "return isBegun && isKnown ? DONE : unknown(name);",
-    knownSeed: 38,
+    knownSeed: 45,
   },
   {
     name: "replace-dials-old-name",
@@ -49,7 +49,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/changes.ts",
     find: "return [{ id: change.withName, address: change.withAddress }];",
     replace: "return [{ id: change.name, address: change.withAddress }];",
-    knownSeed: 213,
+    knownSeed: 216,
   },
   {
     name: "redial-backoff-has-no-ceiling",
@@ -145,11 +145,11 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "checkpoint-of-entries-not-durable",
     breaks: "A checkpoint may be ahead of the entries on the disk.",
-    properties: ["trim-applied", "keeps-running"],
+    properties: ["trim-applied", "keeps-running", "space-freed"],
     file: "src/node/replica.ts",
     find: "return Math.min(this.#state.committed.index, this.#log.durableIndex) as LogIndex;",
     replace: "return this.#state.committed.index;",
-    knownSeed: 18,
+    knownSeed: 20,
   },
   {
     name: "snapshot-continued-after-restart",
@@ -167,7 +167,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/change-plan.ts",
     find: "if (entrants.length > 0) return propose(membership, { drop: [], voters: [], learners: entrants });",
     replace: "",
-    knownSeed: 3,
+    knownSeed: 21,
   },
   {
     name: "replacement-votes-before-it-caught-up",
@@ -329,7 +329,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "abandon-leaves-proposed-change",
     breaks: "A node that quits does not answer the membership change whose step is proposed.",
     properties: ["request-answered"],
-    knownSeed: 26,
+    knownSeed: 51,
     file: "src/node/changes.ts",
     find: '    if (this.#current !== null) this.#end({ code: "outcome-unknown" });\n',
     replace: "",
@@ -347,7 +347,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "searching-trim-forgotten-when-deposed",
     breaks: "A trim of a topic is never answered when leadership is lost during its search.",
     properties: ["request-answered"],
-    knownSeed: 8,
+    knownSeed: 98,
     file: "src/node/appends.ts",
     find: "    for (const [requestId, notLeader] of this.#searching) this.refuse(requestId, notLeader());\n",
     replace: "",

@@ -12,7 +12,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     find: "const granted = !isDisruptive && this.#server.wouldVoteFor(from, request);",
     replace: `const isFormer = preVote && this.#server.votedFor === from;
     const granted = !isDisruptive && !isFormer && this.#server.wouldVoteFor(from, request);`,
-    knownSeed: 1,
+    knownSeed: 6,
   },
   {
     name: "ack-before-fsync",
@@ -82,7 +82,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/leader.ts",
     find: "if (log.termAt(held) !== this.#term || !this.#server.maybeCommit(held)) return;",
     replace: "if (!this.#server.maybeCommit(held)) return;",
-    knownSeed: 2,
+    knownSeed: 3,
   },
   {
     name: "truncate-matching-entries",
@@ -144,12 +144,12 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: "unknown-outcome-reported-as-failure",
     breaks: "A deposed leader reports appends as failed, although they may still commit.",
-    properties: ["aborted-append", "refusal-final"],
+    properties: ["aborted-append", "refusal-final", "cursor-moved"],
     file: "src/raft/leader.ts",
     find: 'outbox.verdict({ kind: "unknown", proposalId });',
     replace:
       'outbox.verdict({ kind: "refused", proposalId, why: "not-leader", leader: successor });',
-    knownSeed: 3,
+    knownSeed: 2,
   },
   {
     name: "log-time-follows-wall-clock",

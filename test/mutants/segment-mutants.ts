@@ -42,7 +42,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/writer.ts",
     find: "while (segments.active.baseIndex > from) yield* dropFiles(segments.pop());",
     replace: "while (segments.active.baseIndex >= from) yield* dropFiles(segments.pop());",
-    knownSeed: 10,
+    knownSeed: 13,
   },
   {
     name: "scrub-of-a-removed-segment",
@@ -386,7 +386,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
         this.#forget(entries.slice(kept));
         write.entries = entries.slice(0, kept);
       }`,
-    knownSeed: 24,
+    knownSeed: 290,
   },
   {
     name: "read-by-time-skips-equal-times",
@@ -395,7 +395,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/segments.ts",
     find: "return before.timestamp < time && before.index <= last;",
     replace: "return before.timestamp <= time && before.index <= last;",
-    knownSeed: 30,
+    knownSeed: 14,
   },
   {
     name: "refill-keeps-old-start-index",
@@ -442,7 +442,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/flow.ts",
     find: "while (this.#taken) yield this.#gate;",
     replace: "if (this.#taken) yield this.#gate;",
-    knownSeed: 5,
+    knownSeed: 56,
   },
   {
     name: "refill-keeps-segments-before-new-begin",
@@ -576,7 +576,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/segment-recovery.ts",
     find: 'return kind === "records" && options.replaysRecords !== true;',
     replace: 'return kind !== "membership" && options.replaysRecords !== true;',
-    knownSeed: 20,
+    knownSeed: 31,
   },
   {
     name: "checkpoint-is-no-evidence-of-durability",
@@ -623,7 +623,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/reader.ts",
     find: 'reports.next.excess.push("kind" in found ? [] : found);',
     replace: 'if (!("kind" in found)) reports.next.excess.push(found);',
-    knownSeed: 62,
+    knownSeed: 20,
   },
   {
     name: "topic-trim-removes-files-before-checkpoint",

@@ -30,7 +30,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     file: "src/state/producers.ts",
     find: "const last = batches.slice(-BATCHES_REMEMBERED);",
     replace: "const last = batches.slice(0, BATCHES_REMEMBERED);",
-    knownSeed: 1,
+    knownSeed: 2,
   },
   {
     name: "cursor-refused-for-uncommitted-entry",

@@ -617,8 +617,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: "lost-start-reported-as-trim",
     breaks:
       "A member that has lost its first files makes the leader trim those records everywhere.",
-    properties: ["topic-retention-keeps", "trim-agreed"],
-    knownSeed: 14,
+    properties: ["topic-retention-keeps", "trim-agreed", "retention-in-time"],
+    knownSeed: 41,
     file: "src/node/lost-trims.ts",
     find: "    if (start.index === NO_INDEX || lacksStart) return false;\n",
     replace: "    if (lacksStart) return true;\n    if (start.index === NO_INDEX) return false;\n",
