@@ -43,9 +43,12 @@ it("a bug is found only if the seed fails with it alone, and passes without it",
   expect(await namesOf(() => true)).toBe("false alarm");
 });
 
-it("the unseen bugs still apply to the sources", () => {
-  const edits = readEdits(UNSEEN_FILE);
-  expect(edits.length).toBeGreaterThanOrEqual(60);
+it.each([
+  [UNSEEN_FILE, 60],
+  ["test/mutants/unseen-subtle.json", 30],
+])("the bugs of %s still apply to the sources", (set, least) => {
+  const edits = readEdits(set);
+  expect(edits.length).toBeGreaterThanOrEqual(least);
   for (const file of new Set(edits.map((each) => each.file))) {
     const source = readFileSync(path.join(repositoryRoot(), file), "utf8");
     const inFile = edits.filter((each) => each.file === file);
