@@ -482,10 +482,15 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
    * TimeoutNow (thesis, 3.10): the leader has chosen us to take over. We skip the pre-vote, because
    * the election is wanted, and stand if we still have the whole log that the leader saw. If we
    * cannot lead we say so, because the leader accepts no proposals while it waits for us.
+   *
+   * A correct leader chooses only voters, but our log may differ from the one that it saw: we may
+   * have lost the entry that promoted us, or a later entry that demotes us may have arrived first.
    */
   #timeoutNowReceived(from: MemberId, { term, lastIndex }: TimeoutNow): string | null {
     if (term !== this.term || from !== this.leader) return null;
-    if (!this.#server.configuration.isVoter) return "a learner cannot stand for election";
+    const hasSameLog = this.lastIndex === lastIndex && this.termAt(lastIndex) === term;
+    const { isVoter } = this.#server.configuration;
+    if (hasSameLog && !isVoter) return "a learner cannot stand for election";
     const isFit = this.#server.mayStand && !this.#server.disk.isStuck(this.#now);
     if (!isFit) {
       const refusal = { kind: "vote-reply", term, granted: false, preVote: true } as const;

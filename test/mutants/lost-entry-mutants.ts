@@ -19,6 +19,15 @@ export const LOST_ENTRY_MUTANTS: readonly Mutant[] = [
     replace: "const nextIndex = this.#nextIndex;",
   },
   {
+    name: "transfer-ignored-after-lost-promotion",
+    breaks: "A voter that lost the entry of its promotion does not decline a transfer.",
+    properties: [],
+    file: "src/raft/raft.ts",
+    find: "const hasSameLog = this.lastIndex === lastIndex && this.termAt(lastIndex) === term;",
+    replace: "const hasSameLog = true;",
+    hunt: TESTS,
+  },
+  {
     name: "recovering-server-votes",
     breaks: "A server that lost acknowledged entries still votes.",
     source: "nats-io/nats-server#7587; Protocol-Aware Recovery, FAST 2018",

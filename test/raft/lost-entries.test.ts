@@ -83,6 +83,14 @@ suite("a server that has lost durable entries", () => {
     expect(subject.status.role).toBe("follower");
   });
 
+  it("declines to take over if it has lost the entry that made it a voter", () => {
+    const subject = recoveringServer({ voters: ["b", "c"], learners: ["a"] });
+    subject.receive("b", { ...append(4), entries: [] }).forget();
+    subject.receive("b", { kind: "timeout-now", term: term(2), lastIndex: at(4) });
+    expect(subject.status).toMatchObject({ role: "follower", dropped: 0 });
+    expect(subject.sent("vote-reply")).toMatchObject([{ to: "b", preVote: true, granted: false }]);
+  });
+
   it("accepts entries and acknowledges them, with the number of the loss", () => {
     const subject = recoveringServer().receive("b", append(2));
     expect(subject.sent("append-reply")).toEqual([

@@ -258,6 +258,14 @@ describe("a server that gets a timeout-now message", () => {
     expect(server.status).toMatchObject({ role, term: before });
     expect(server.sent("vote-request")).toEqual([]);
   });
+
+  test("as a learner, blames the leader only if their logs end at the same entry", () => {
+    const server = follower({ voters: ["b", "c"], learners: ["a"] });
+    expect(server.receive("b", timeoutNow(1)).status.dropped).toBe(1);
+    // Now the message is late: a later entry may have made this server a learner.
+    server.receive("b", appendRequest(1, logOf([1, 1]), 1)).receive("b", timeoutNow(1));
+    expect(server.status).toMatchObject({ role: "follower", lastIndex: 2, dropped: 1 });
+  });
 });
 
 describe("a voter that has a live leader", () => {
