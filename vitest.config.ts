@@ -6,6 +6,8 @@ import path from "node:path";
 import { defineConfig } from "vitest/config";
 import type { Reporter, TestModule } from "vitest/node";
 
+import { ENGINE_OPTIONS } from "./sim/commands/seed-pool.ts";
+
 /**
  * What takes long: real processes, and chance at work. Unit tests and other runs cover the same.
  */
@@ -173,6 +175,8 @@ export default defineConfig({
           include: suite.include,
           exclude: [...exclude, ...ownProcess],
           isolate: false,
+          // As in batches of seeds: simulated runs take a tenth less.
+          execArgv: [...ENGINE_OPTIONS],
         },
       },
       {
