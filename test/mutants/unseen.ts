@@ -107,7 +107,7 @@ async function measure(options: Options, print: Print): Promise<number> {
         progress.stop();
         print(`${name.padEnd(52)} seed ${seed.padStart(4)}  ${kill.property}`);
       }
-      progress.update(nth, `${left.size} bugs left`);
+      progress.update(nth, `${nth} of ${seeds}, ${left.size} bugs left`);
     }
   } finally {
     progress.stop();
