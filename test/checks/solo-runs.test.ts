@@ -2,12 +2,18 @@
 
 import { expect, test } from "vitest";
 import { demandSame } from "../../sim/solo/expectations.ts";
+import { GroupsRun } from "../../sim/solo/groups/groups-run.ts";
 import { demandEven } from "../../sim/solo/groups/shares.ts";
 import { runSolo } from "../../sim/solo/solo-runs.ts";
 import type { PartitionId } from "../../src/base/ids.ts";
 
 test("all parts keep their promises", () => {
   for (const seed of ["1", "2", "3"]) expect(runSolo(seed, 400)).toBeNull();
+});
+
+test("a group settles only after a dead member with another protocol has left", () => {
+  const name = "the leader of consumer groups";
+  expect(runSolo("1360295", 400, { [name]: (prng) => new GroupsRun(prng) })).toBeNull();
 });
 
 test("a finding names the part, the step and the wrong value", () => {

@@ -126,21 +126,28 @@ export class GroupsRun {
       this.#groups.every(({ name }) => this.#machine.describe(name)?.state === "stable");
     for (const began = this.#now; this.#now - calmSince < 1200; ) {
       const before = states();
-      this.#round();
+      // A dead member with another protocol keeps the others out until its session ends.
+      const isKeptOut = this.#round().some((asked) => faultOf(asked) === "protocol-mismatch");
       this.#pass(ROUND_MS);
-      if (states() !== before || !isStable()) calmSince = this.#now;
+      if (isKeptOut || states() !== before || !isStable()) calmSince = this.#now;
       demand(this.#now - began < 3 * SETTLING_MS, "groups settle when their members behave");
     }
     for (const group of this.#groups) group.clients.checkSettled(this.#sceneOf(group));
     this.#isLogSlow = this.#prng.chance(1, 2);
   }
 
-  #round(): void {
+  /** Each idle member sends its next request, and all proposals are committed. */
+  #round(): Asked[] {
+    const sent: Asked[] = [];
     for (const group of this.#groups) {
-      for (const request of group.clients.nextRequests())
-        group.clients.sent(this.#ask(group, request));
+      for (const request of group.clients.nextRequests()) {
+        const asked = this.#ask(group, request);
+        group.clients.sent(asked);
+        sent.push(asked);
+      }
       while (group.proposed.length > 0) this.#decide(group, true);
     }
+    return sent;
   }
 
   #sceneOf({ name, logged, proposed }: Group): GroupScene {
