@@ -286,7 +286,7 @@ export class Reader {
     }
     // Everything that may be read is missing.
     if (isLacking && last <= start.index && from.kind !== "index") return MISSING;
-    // Segments before the start may be removed at any time, and no read is told of that.
+    // Segments before the start may be removed at any time, and reads are not notified.
     if (last <= start.index) return NOTHING;
     const first = yield* whileUnchanged(this.#lookup.first(from, last), watch);
     if (watch.changedFrom !== UNCHANGED) return null;

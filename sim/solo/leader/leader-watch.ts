@@ -100,14 +100,14 @@ export class LeaderWatch {
   }
 
   /**
-   * A full peer is told the committed trims. It is told the others, too, if they cannot be
-   * committed without it. The run's trims are the index that they are taken from.
+   * The leader sends the committed trims to a full peer. It also sends uncommitted ones if they
+   * cannot be committed without that peer. In this run, a trim's offset is its log index.
    */
   #checkTrims(message: Heartbeat, peer: KnownPeer, raft: RaftStatus, beginsRound: boolean): void {
     const { now, waitingSince, options } = this.#known;
     const { startOffset, keptFrom } = message;
     const { commitIndex, lastIndex, membership } = raft;
-    demandSame("whether a peer is told of trims", startOffset !== undefined, peer.isFull);
+    demandSame("whether the message has trims", startOffset !== undefined, peer.isFull);
     if (!peer.isFull) return;
     const hasRoom = this.#known.hasQuorumWithRoom(membership);
     const stalledAt = waitingSince + options.diskPatience;

@@ -53,7 +53,7 @@ interface Transfer {
   readonly decided: Decided;
   position: number;
   isWhole: boolean;
-  /** Whether a byte was changed on its way. */
+  /** Whether the transfer has corrupted a byte. */
   isGarbled?: boolean;
 }
 

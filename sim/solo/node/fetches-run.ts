@@ -223,7 +223,7 @@ export class FetchesRun {
     const bounds = this.#boundsOf(fetch);
     if (answer.kind === "fault") {
       const isRight = this.#isReason(answer.fault, open, bounds);
-      demand(isRight, "a refused fetch is told why", fetch, began, bounds, answer.fault);
+      demand(isRight, "a refusal has a true reason", fetch, began, bounds, answer.fault);
       return;
     }
     demand(answer.kind === "fetched" && bounds !== null && bounds.id === began?.id, "it is there");

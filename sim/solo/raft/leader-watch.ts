@@ -241,7 +241,7 @@ export class LeaderWatch {
     if (age * 2 < electionTimeoutMax || age >= electionTimeoutMax) return;
     const isTold = sends.some((send) => "message" in send && send.message.kind === "timeout-now");
     const isReady = peerOf(status, transferTo)?.matchIndex === lastIndex;
-    this.#demand(isTold || !isReady, "a successor with the whole log is told to stand");
+    this.#demand(isTold || !isReady, "a successor with the whole log gets timeout-now");
   }
 
   #sent(now: Instant, send: Send, status: RaftStatus): void {
