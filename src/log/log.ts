@@ -64,7 +64,7 @@ import { ResidentTail } from "./resident-tail.ts";
 import { type Retained, type RetentionLimits, retained } from "./retention.ts";
 import { Scrub } from "./scrub.ts";
 import type { Segment } from "./segment.ts";
-import { sealIndex } from "./segment-files.ts";
+import { ifRoomForIndex, sealIndex } from "./segment-files.ts";
 import { Segments } from "./segments.ts";
 import type { TermRuns } from "./term-runs.ts";
 import { knownTrim, NO_TOPICS, notedIn, type Trimmed } from "./trimmed.ts";
@@ -866,9 +866,11 @@ function cutPoint(parts: Opened, start: LogPoint, from: LogIndex): LogPoint {
  * may be written or read any more.
  */
 function* closeDirectory(parts: Opened): Flow<void> {
-  const { identity, writer, segments, hardState, space } = parts;
+  const { identity, writer, segments, hardState, space, maintenance } = parts;
   writer.stop();
-  yield* sealIndex(segments.active);
+  // The installation waits for room. The next opening completes it, as after a crash.
+  if (maintenance.isReplacing) return;
+  yield* ifRoomForIndex(segments.active, sealIndex(segments.active));
   yield* perform({ kind: "sync", file: segments.active.store });
   const endIndex = writer.durable.index;
   const cleanStop = { endIndex, hardSequence: hardState.current.sequence };

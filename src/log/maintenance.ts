@@ -122,6 +122,7 @@ export class Maintenance {
    * worth doing.
    */
   #installing = 0;
+  #isReplacing = false;
 
   constructor(parts: MaintenanceParts) {
     this.#parts = parts;
@@ -140,6 +141,11 @@ export class Maintenance {
   /** Index of the newest requested checkpoint, durable or not; nothing before it is truncated. */
   get newestIndex(): LogIndex {
     return this.#newestIndex;
+  }
+
+  /** Whether an installation is past its commit point. The active segment may have no files yet. */
+  get isReplacing(): boolean {
+    return this.#isReplacing;
   }
 
   memory(): Pick<LogMemory, "checkpoints" | "work" | "isPinned" | "trimmed"> {
@@ -527,6 +533,7 @@ export class Maintenance {
     this.#parts.corruptEntries.forget((index) => index <= at.index);
     // The old segments leave the list before their files go, so that nothing reads them any more.
     const segment = new Segment(at);
+    this.#isReplacing = true;
     for (const old of segments.reset(segment).reverse()) yield* dropFiles(old);
     // Files from before a loss would take the room of the new log.
     yield* removeSegments((base) => base <= at.index);
@@ -540,6 +547,7 @@ export class Maintenance {
     yield* finishInstall(at.index);
     yield* mapIndex(segment);
     checkpoints.reset(at.index);
+    this.#isReplacing = false;
     this.#installing--;
     space.retry();
     this.#parts.mutex.unlock();

@@ -5,8 +5,9 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { scanStore } from "../../sim/checks/scanned-store.ts";
 import { NO_MEMBERS } from "../../src/base/cluster-members.ts";
+import type { DiskOperation } from "../../src/base/disk.ts";
 import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
-import { type LogIndex, NEVER, type Offset } from "../../src/base/ids.ts";
+import { type LogIndex, NEVER, type Offset, type Term } from "../../src/base/ids.ts";
 import { MANIFEST_FILE, RESERVE_FILE } from "../../src/log/file-names.ts";
 import { decodeManifest } from "../../src/log/manifest.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
@@ -134,6 +135,42 @@ describe("a write that meets a full disk", () => {
     expect(image.has(RESERVE_FILE)).toBe(false);
     const again = reopened(image, RESERVED);
     expect(again.opened).toMatchObject({ cleanStop: true, end: endOf(entries) });
+  });
+});
+
+describe("a stop on a full disk", () => {
+  const entries = entriesAfter(LOG_START, 1, 20);
+
+  test.each([0, 100, 550])("leaves an installation with %i bytes to the next opening", (room) => {
+    const driver = openedLog(SMALL).write({ entries });
+    const at = { ...endOf(entries.slice(0, 9)), term: 2 as Term };
+    const snapshot = { at, membership: NO_MEMBERS, state: stateAt(at.index) };
+    driver.receiveUpTo(snapshot);
+    driver.submit({ hardState: hardStateOf(2), install: snapshot });
+    // Another program takes the room that the old log has left.
+    const isOld = (file: string) => file.endsWith(".store");
+    while ([...driver.disk.killImage().keys()].some(isOld)) driver.perform();
+    driver.afterEach = () => {
+      driver.disk.room = Math.min(driver.disk.room, room);
+    };
+    driver.disk.room = room;
+    expect(driver.run().log.status().room).toBe("full");
+    expect(driver.close()).toMatchObject({ closed: true, poisoned: null });
+    expect(reopened(driver.disk.killImage(), SMALL).opened).toMatchObject({ base: at, end: at });
+  });
+
+  // A file system that copies on write needs room to overwrite a file.
+  test.each([".store", ".index"])("leaves a truncation that cannot write a %s file", (ending) => {
+    const driver = openedLog(SMALL).write({ entries });
+    driver.afterEach = () => {
+      const when = (operation: DiskOperation) =>
+        operation.kind === "write-at" && operation.file.endsWith(ending);
+      driver.disk.failure = { when, code: "ENOSPC" };
+    };
+    driver.write({ hardState: hardStateOf(2), truncateFrom: 3 as LogIndex });
+    expect(driver.log.status().room).toBe("full");
+    expect(driver.close()).toMatchObject({ closed: true, poisoned: null });
+    expect(reopened(driver.disk.killImage(), SMALL).allEntries()).toEqual(entries.slice(0, 2));
   });
 });
 
