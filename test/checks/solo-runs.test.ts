@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { demandSame } from "../../sim/solo/expectations.ts";
 import { GroupsRun } from "../../sim/solo/groups/groups-run.ts";
 import { demandEven } from "../../sim/solo/groups/shares.ts";
+import { LogRun } from "../../sim/solo/log/log-run.ts";
 import { runSolo } from "../../sim/solo/solo-runs.ts";
 import type { PartitionId } from "../../src/base/ids.ts";
 
@@ -14,6 +15,11 @@ test("all parts keep their promises", () => {
 test("a group settles only after a dead member with another protocol has left", () => {
   const name = "the leader of consumer groups";
   expect(runSolo("1360295", 400, { [name]: (prng) => new GroupsRun(prng) })).toBeNull();
+});
+
+test("a log is cut at the gap of a refill if all checkpoints after it are corrupt", () => {
+  const name = "the log on a bad disk";
+  expect(runSolo("1401254", 400, { [name]: (prng) => new LogRun(prng, "faults") })).toBeNull();
 });
 
 test("a finding names the part, the step and the wrong value", () => {

@@ -4,9 +4,10 @@
 import { equalBytes } from "../../../src/base/bytes.ts";
 import { FRAME_HEADER_BYTES, type LogPoint } from "../../../src/base/entry.ts";
 import type { Fault } from "../../../src/base/faults.ts";
+import type { LogIndex } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { CorruptEntry } from "../../../src/log/corrupt-entries.ts";
-import { checkpointFile } from "../../../src/log/file-names.ts";
+import { checkpointFile, indexOfCheckpoint } from "../../../src/log/file-names.ts";
 import { isBodyWhole } from "../../../src/log/frame.ts";
 import type { LogOpened, LogOutput, OpenRefusal } from "../../../src/log/protocol.ts";
 import type { DiskSpell } from "../../world/disk-errors.ts";
@@ -31,6 +32,12 @@ export class LogFaults {
   #listed: readonly CorruptEntry[] = [];
   /** A trim may have ended the refill. The next opening need not know of that trim. */
   #wasOpenedLacking = false;
+  /** The last entry that the log lacked when it was opened; null if none, or if it is refilled. */
+  #gapEnd: LogIndex | null = null;
+  /** Whether an opening since the last restart had no intact checkpoint that covers that gap. */
+  #wasGapUncovered = false;
+  /** Whether the log was cut at that gap, and the leader has not sent the lost entries yet. */
+  #isCutAtGap = false;
 
   constructor(host: SlowLog, prng: Prng) {
     this.damage = new LogDamage(host.disk, prng);
@@ -46,6 +53,30 @@ export class LogFaults {
   get isAnyCause(): boolean {
     const { isInStores, checkpoints, freshCaches } = this.damage;
     return this.hasMetErrors || isInStores || checkpoints.size > 0 || freshCaches.size > 0;
+  }
+
+  get mayHaveLostEnd(): boolean {
+    return this.damage.beforeLoss !== null || this.#isCutAtGap;
+  }
+
+  /** The log has its lost entries again. */
+  endRestored(): void {
+    this.damage.beforeLoss = null;
+    this.#isCutAtGap = false;
+  }
+
+  /**
+   * Call it before each opening. An unfinished refill leaves a gap between segments. The log can
+   * open after the gap only with a checkpoint that covers it; otherwise it is cut there.
+   */
+  beforeOpening(): void {
+    const gapEnd = this.#gapEnd;
+    if (gapEnd === null) return;
+    const covering = this.#host.disk.files.filter(
+      (file) => (indexOfCheckpoint(file) ?? 0) >= gapEnd,
+    );
+    const areCorrupt = covering.every((file) => this.damage.checkpoints.has(file));
+    this.#wasGapUncovered ||= covering.length > 0 && areCorrupt;
   }
 
   /** One of the next operations fails. An opening does not misread: it may refuse for that. */
@@ -90,10 +121,11 @@ export class LogFaults {
   stepped(outputs: readonly LogOutput[]): void {
     const { disk, log } = this.#host;
     if (disk.errors.met > this.#metBefore) this.calm();
-    for (const { refused, poisoned, opened, trimmed } of outputs) {
+    for (const { refused, poisoned, opened, trimmed, refilled } of outputs) {
       if (refused !== null) demand(this.#mayRefuse(refused), "a refusal has a cause", refused);
       if (poisoned !== null) demand(this.explains(poisoned), "a failure has a cause", poisoned);
       if (opened !== null) this.#opened(opened);
+      if (refilled !== null) this.#gapEnd = null;
       if (trimmed !== null) this.#checkBase(trimmed.base);
     }
     if (log.corruptEntries.length > 0) this.#checkCorrupt();
@@ -113,10 +145,13 @@ export class LogFaults {
     return damage.stores.has(file) || (this.hasMetErrors && damage.isIn(file));
   }
 
-  #opened({ lost, missing, skipped, hardState }: LogOpened): void {
-    const { stores, checkpoints, beforeLoss } = this.damage;
+  #opened({ lost, missing, skipped, hardState, base, end }: LogOpened): void {
+    const { stores, checkpoints } = this.damage;
     const isCut = lost !== null || hardState.loss !== undefined;
-    demand(!isCut || beforeLoss !== null, "only a log with a damaged end is cut", lost);
+    this.#isCutAtGap ||= isCut && this.#wasGapUncovered && end.index < (this.#gapEnd ?? 0);
+    this.#wasGapUncovered = false;
+    this.#gapEnd = missing === null ? null : base.index;
+    demand(!isCut || this.mayHaveLostEnd, "only a log with a damaged end is cut", lost);
     demand(lost === null || hardState.loss !== undefined, "the hard state records a loss", lost);
     const mayLack = stores.size > 0 || checkpoints.size > 0 || isCut || this.#wasOpenedLacking;
     demand(missing === null || mayLack, "only a damaged log lacks its start", missing);

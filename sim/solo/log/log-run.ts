@@ -417,18 +417,18 @@ export class LogRun {
     }
     this.#beforeRestart = this.#model.entries;
     this.#open();
-    if (faults !== null && faults.damage.beforeLoss !== null) this.#restoreEnd(faults);
+    if (faults?.mayHaveLostEnd === true) this.#restoreEnd(faults);
   }
 
   /** The leader sends the entries that the log has lost. */
-  #restoreEnd({ damage }: LogFaults): void {
+  #restoreEnd(faults: LogFaults): void {
     const lost = this.#beforeRestart.slice(this.#model.entries.length);
     this.#model.entries = this.#beforeRestart;
     this.#writtenTerm = this.#model.term;
     const parts = { hardState: hardStateOf(this.#model.term), truncateFrom: null, entries: lost };
     this.#host.step({ kind: "write", write: this.#writes.add(parts, this.#beforeRestart) });
     this.#host.drain();
-    damage.beforeLoss = null;
+    faults.endRestored();
   }
 
   /** A crash may interrupt the recovery, too. */
@@ -458,6 +458,7 @@ export class LogRun {
 
   #begin(): void {
     [this.#isOpen, this.#hasFailed] = [false, false];
+    this.#faults?.beforeOpening();
     this.#host.start(this.#prng);
   }
 
