@@ -5,6 +5,7 @@ import { demandSame } from "../../sim/solo/expectations.ts";
 import { GroupsRun } from "../../sim/solo/groups/groups-run.ts";
 import { demandEven } from "../../sim/solo/groups/shares.ts";
 import { LogRun } from "../../sim/solo/log/log-run.ts";
+import { CompactionRun } from "../../sim/solo/node/compaction-run.ts";
 import { runSolo } from "../../sim/solo/solo-runs.ts";
 import type { PartitionId } from "../../src/base/ids.ts";
 
@@ -20,6 +21,10 @@ test("a group settles only after a dead member with another protocol has left", 
 test("a log is cut at the gap of a refill if all checkpoints after it are corrupt", () => {
   const name = "the log on a bad disk";
   expect(runSolo("1401254", 400, { [name]: (prng) => new LogRun(prng, "faults") })).toBeNull();
+});
+
+test("trimmed records do not count again when their topic is deleted during compaction", () => {
+  expect(runSolo("1401053", 400, { compaction: (prng) => new CompactionRun(prng) })).toBeNull();
 });
 
 test("a finding names the part, the step and the wrong value", () => {

@@ -316,9 +316,11 @@ export class CompactionRun {
     return known;
   }
 
-  /** What readers can get of a partition. */
+  /** What readers can get of a partition. Its topic may be deleted during a pass. */
   #keptOf(id: PartitionId, lastIndex: number): Kept[] {
-    const { startOffset } = this.#log.state.topics.committedRecords(id);
+    const { topics } = this.#log.state;
+    if (topics.placeOf(id) === null) return [];
+    const { startOffset } = topics.committedRecords(id);
     const all = this.#log.entriesOf(id, lastIndex).flatMap((entry) => this.#recordsOf(entry));
     return all.filter(({ offset }) => offset >= startOffset);
   }
