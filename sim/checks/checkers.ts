@@ -17,6 +17,7 @@ import {
 import type { Notice } from "../../src/base/notice.ts";
 import type { Checkpoint } from "../../src/log/checkpoint.ts";
 import { HARD_STATE_FILE } from "../../src/log/file-names.ts";
+import type { Stopped } from "../../src/node/protocol.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
 import { PLAIN_VALUES, type RecordValues } from "../clients/sim-record.ts";
@@ -269,6 +270,10 @@ export class Checkers implements Observer {
     this.#rest?.nodeStarted(node);
     this.#refusedLogs?.nodeStarted(node);
     this.#topicRetention?.nodeStarted(this.#parts().stage.now);
+  }
+
+  nodeStopped(node: Computer, how: Stopped): void {
+    this.#rest?.nodeStopped(node, how);
   }
 
   nodeCrashed(node: Computer): void {

@@ -7,6 +7,7 @@ import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import { type LogIndex, NO_INDEX, type NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
+import type { Stopped } from "../../src/node/protocol.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
 import { type Call, History } from "../clients/history.ts";
@@ -165,6 +166,10 @@ export class FoundingCheckers implements Observer {
 
   nodeStarted(node: Computer): void {
     this.#checkers.get(node)?.nodeStarted(this.#as(node));
+  }
+
+  nodeStopped(node: Computer, how: Stopped): void {
+    this.#checkers.get(node)?.nodeStopped(this.#as(node), how);
   }
 
   diskTampered(node: Computer): void {

@@ -5,6 +5,7 @@ import { nameOf } from "../../src/base/cluster-members.ts";
 import type { DiskOperation } from "../../src/base/disk.ts";
 import type { NodeId, Term } from "../../src/base/ids.ts";
 import { CATALOGUE_FILE } from "../../src/log/file-names.ts";
+import type { Stopped } from "../../src/node/protocol.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { Computer, Stage } from "../observe/observer.ts";
 import type { Report } from "./violation.ts";
@@ -67,6 +68,11 @@ export class IdleCluster {
   #areDisksFull = false;
   /** A member has found old damage and started again. It opens its log, and peers refill it. */
   #hasRestarted = false;
+  /**
+   * Nodes that have found old damage, each with the term whose leader may have to go because of it.
+   * A node is forgotten if it has a leader again before the cluster has recovered.
+   */
+  readonly #endedTerms = new Map<NodeId, Term>();
 
   constructor(stage: Stage, report: Report) {
     this.#stage = stage;
@@ -95,11 +101,16 @@ export class IdleCluster {
         });
   }
 
-  /** Removed nodes are not checked. Null while there is no leader. */
-  #members(): ReadonlySet<NodeId> | null {
+  #leader(): RaftStatus | null {
     let leader: RaftStatus | null = null;
     for (const { raft } of this.#stage.nodes)
       if (raft?.role === "leader" && raft.term > (leader?.term ?? 0)) leader = raft;
+    return leader;
+  }
+
+  /** Removed nodes are not checked. Null while there is no leader. */
+  #members(): ReadonlySet<NodeId> | null {
+    const leader = this.#leader();
     return leader === null ? null : new Set(leader.membership.members.map(({ id }) => nameOf(id)));
   }
 
@@ -110,6 +121,29 @@ export class IdleCluster {
 
   nodeStarted({ name }: Computer): void {
     this.#hasRestarted ||= this.#resting?.has(name) === true;
+  }
+
+  /** A stop because of damage ends the term only if the node leads, or the leader needs it. */
+  nodeStopped({ name, disk, raft: own }: Computer, how: Stopped): void {
+    const leader = this.#leader();
+    if (leader === null || how.kind !== "failed" || !how.why.includes("damaged")) return;
+    if (!disk.isDamaged) return;
+    const others = this.#stage.nodes.filter((node) => node.name !== name && !node.isOutside);
+    const { voters, outgoing } = leader.membership;
+    const isNeeded = [voters, outgoing].some((half) => {
+      const left = half.filter((voter) => others.some(({ raft }) => raft?.self === voter));
+      return half.length > 0 && 2 * left.length <= half.length;
+    });
+    if (own?.self === leader.self || isNeeded) this.#endedTerms.set(name, leader.term);
+  }
+
+  /** A leader hands over when it finds a corrupt entry. */
+  #followDamage({ name, raft, disk }: Computer): void {
+    if (raft === null) return;
+    if (raft.role === "leader" && raft.isHoled && disk.isDamaged)
+      this.#endedTerms.set(name, raft.term);
+    else if (this.#resting === null && raft.leader !== null && raft.transferTo === null)
+      this.#endedTerms.delete(name);
   }
 
   sent({ name }: Computer): void {
@@ -132,12 +166,15 @@ export class IdleCluster {
     resting.reads++;
   }
 
-  afterTurn({ name, raft }: Computer): void {
+  afterTurn(node: Computer): void {
+    const { name, raft } = node;
+    this.#followDamage(node);
     const resting = this.#resting?.get(name);
     if (resting === undefined) return;
     resting.turns++;
     if (raft === null || raft.term === resting.term) return;
     if (this.#isLedFromOutside || this.#areDisksFull) return;
+    if ([...this.#endedTerms.values()].some((term) => term >= resting.term)) return;
     const first = `${name} was in term ${resting.term} when the cluster had recovered`;
     const facts = [first, `without any fault since then, it is in term ${raft.term}`] as const;
     this.#report({ property: "stable-when-healed", facts, node: name });

@@ -155,6 +155,65 @@ describe("an idle cluster", () => {
     expect(findings).toEqual([]);
   });
 
+  describe("with old damage (seed 1401320)", () => {
+    const DAMAGED = { kind: "failed", why: "the log is damaged in 1.store" } as const;
+    let [leader, follower, other] = [] as unknown as [Computer, Computer, Computer];
+
+    beforeEach(() => {
+      [leader, follower, other] = nodes as unknown as [Computer, Computer, Computer];
+      for (const node of nodes) Object.assign(node, { disk: { isDamaged: true } });
+      Object.assign(leader, { raft: status(N1, { role: "leader", term: 4, leader: N1 }) });
+    });
+
+    function mayElect(): boolean {
+      rest.afterTurn({ ...follower, raft: status(N2, { term: 5 }) });
+      return findings.length === 0;
+    }
+
+    it("may elect another leader if the present one stops", () => {
+      rest.recovered();
+      rest.nodeStopped(leader, DAMAGED);
+      expect(mayElect()).toBe(true);
+    });
+
+    it("is reported if the leader stops for another reason, or on an intact disk", () => {
+      rest.recovered();
+      rest.nodeStopped(leader, { kind: "failed", why: "the disk failed" });
+      Object.assign(leader.disk, { isDamaged: false });
+      rest.nodeStopped(leader, DAMAGED);
+      expect(mayElect()).toBe(false);
+    });
+
+    it.each([true, false])("may elect if a follower stops that is needed: %s", (isNeeded) => {
+      Object.assign(other, { isOutside: isNeeded });
+      rest.recovered();
+      rest.nodeStopped(follower, DAMAGED);
+      expect(mayElect()).toBe(isNeeded);
+    });
+
+    it.each([true, false])("counts an earlier stop unless the node is back: %s", (isBack) => {
+      Object.assign(other, { isOutside: true });
+      rest.nodeStopped(follower, DAMAGED);
+      if (isBack) rest.afterTurn({ ...follower, raft: status(N2, { term: 4, leader: N1 }) });
+      rest.recovered();
+      expect(mayElect()).toBe(!isBack);
+    });
+
+    it("does not count the stop of an earlier leader", () => {
+      Object.assign(leader, { raft: status(N1, { role: "leader", term: 3 }) });
+      rest.nodeStopped(leader, DAMAGED);
+      rest.recovered();
+      expect(mayElect()).toBe(false);
+    });
+
+    it.each([true, false])("may elect if a corrupt entry is on the leader: %s", (isLeader) => {
+      rest.recovered();
+      const node = isLeader ? leader : other;
+      rest.afterTurn({ ...node, raft: { ...node.raft, isHoled: true } } as Computer);
+      expect(mayElect()).toBe(isLeader);
+    });
+  });
+
   it("is not checked for nodes that have failed for ever", () => {
     for (const node of nodes) node.isOutside = true;
     second(9999, 9999);
