@@ -7,6 +7,7 @@ import type { EntryHead } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
 import { baseOfStore, HARD_STATE_FILE, MANIFEST_FILE } from "../../src/log/file-names.ts";
 import { decodeHardState, type HardStateSlot } from "../../src/log/hard-state.ts";
+import { decodeSegmentHeader, SEGMENT_HEADER_BYTES } from "../../src/log/segment-header.ts";
 import { isZeroFrom } from "../../src/log/store-scan.ts";
 import type { DiskImage } from "../world/disk-view.ts";
 import type { CopiedDamage, FileRules } from "../world/sim-disk.ts";
@@ -90,7 +91,8 @@ function lastIndexIn(image: DiskImage, truncateFrom: LogIndex | null): LogIndex 
   const last = image.get(name);
   if (last === undefined) return null;
   // An empty one looks as if it was created just before a crash.
-  if (isZeroFrom(last, 0)) return ((baseOfStore(name) ?? 1) - 1) as LogIndex;
+  if (isZeroFrom(last, 0) || (stores.length > 1 && looksUnfinished(last)))
+    return ((baseOfStore(name) ?? 1) - 1) as LogIndex;
   // Recovery continues after a corrupt entry that is known to have been durable.
   for (let corruptThrough = 0; ; ) {
     const mayBeCorrupt = ({ index }: EntryHead) => index <= corruptThrough;
@@ -101,4 +103,9 @@ function lastIndexIn(image: DiskImage, truncateFrom: LogIndex | null): LogIndex 
     if (provenIndex <= corruptThrough) return null;
     corruptThrough = provenIndex;
   }
+}
+
+/** Whether a store has no valid header and only zeros after it. Recovery removes such a store. */
+function looksUnfinished(store: Uint8Array): boolean {
+  return decodeSegmentHeader(store).kind === "malformed" && isZeroFrom(store, SEGMENT_HEADER_BYTES);
 }
