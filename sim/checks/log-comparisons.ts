@@ -66,6 +66,8 @@ export class LogComparisons implements Observer {
     // A disk that lags begins many stores in a row, and too much may be uncommitted for a digest.
     const isCalm = raft?.role === "leader" && raft.lastIndex - raft.commitIndex <= 2;
     if (!isCalm || raft.membership.voters.length < 2 || host?.log().room !== "plenty") return;
+    // A leader that hands over refuses all entries, also digests.
+    if (raft.transferTo !== null) return;
     const count = (this.#undigested[place] ?? 0) + 1;
     this.#undigested[place] = count;
     if (count > UNDIGESTED_MAX)

@@ -13,6 +13,8 @@ import type { Computer, Observer, Stage, Violation } from "../../sim/observe/obs
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
 import { EMPTY_BYTES } from "../../src/base/bytes.ts";
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
+import type { LogIndex, OpId } from "../../src/base/ids.ts";
+import { storeFile } from "../../src/log/file-names.ts";
 import { LOG_REPLACED } from "../../src/node/backups.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
 import { memberOf, N1, N2, N3, status } from "./cluster.ts";
@@ -147,6 +149,20 @@ test.each([
   const why = "entries 1 to 2 differ from those that the cluster agreed on";
   comparisons.nodeStopped(outvoted, { kind: "failed", why });
   expect(broken).toEqual(expected);
+});
+
+test.each([
+  [null, ["logs-compared"]],
+  [memberOf(N2), []],
+])("A leader seals segments without a digest, and hands over to %s (seed 1400749)", (to, found) => {
+  const comparisons = attached(new LogComparisons());
+  const host = { log: () => ({ room: "plenty" }) };
+  const leader = { ...node({ ...LEADER, transferTo: to }), host } as unknown as Computer;
+  for (let base = 1; base <= 9; base++) {
+    const file = storeFile(base as LogIndex);
+    comparisons.operationSubmitted(leader, { kind: "create", file, opId: base as OpId });
+  }
+  expect(broken).toEqual(found);
 });
 
 test.each([
