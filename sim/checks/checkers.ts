@@ -351,6 +351,10 @@ export class Checkers implements Observer {
     this.#snapshots?.gossiped(node);
   }
 
+  peerFailed(node: Computer, member: NodeId): void {
+    this.#elections?.peerFailed(node.name, member);
+  }
+
   operationSubmitted(node: Computer): void {
     this.#needless?.worked(node);
     this.#look(node);

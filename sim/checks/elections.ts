@@ -34,6 +34,8 @@ interface Watched {
   lastReceived: LeaderMessage | null;
   /** Vote requests without a reply, with the last leader message before each. */
   readonly asked: Map<string, LeaderMessage | null>;
+  /** Peers that gossip has reported as failed, while the report may wait in the mailbox. */
+  readonly failed: Set<NodeId>;
   /** The latest term in a message that must raise the node's term. */
   latestTerm: Term;
   pendingTerm: NewerTerm | null;
@@ -60,6 +62,8 @@ export class Elections {
   readonly #refusalMicros: number;
   /** With gossip, a node may stand sooner, because gossip can report its leader as failed. */
   readonly #isGossiping: boolean;
+  /** Whether a follower stops refusing candidates when it learns that its leader is gone. */
+  readonly #dropsLostLeader: boolean;
   /**
    * A leader must step down after this time without a quorum: twice the longest election timeout,
    * for slow clocks and waiting messages.
@@ -73,6 +77,7 @@ export class Elections {
     this.#report = report;
     this.#refusalMicros = options.electionTimeoutMinMs * 500;
     this.#isGossiping = discovery !== null;
+    this.#dropsLostLeader = options.lostLeaderDivisor > 1;
     this.#patience = options.electionTimeoutMaxMs * 2000;
     const share = Math.ceil(options.turnEventsMax / MAIL_CLASSES.length);
     this.#mailTurns = Math.ceil(options.mailboxEventsMax / share) + SPARE_TURNS;
@@ -91,6 +96,16 @@ export class Elections {
   linkLost(node: NodeId, peer: NodeId): void {
     const watched = this.#of(node);
     if (watched.lastReceived?.from === peer) watched.lastReceived = null;
+    // The node may handle the loss before the requests that wait.
+    for (const [key, before] of watched.asked)
+      if (before?.from === peer) watched.asked.set(key, null);
+  }
+
+  /** Gossip reports a peer as failed, rightly or not. The node treats this like a lost link. */
+  peerFailed(node: NodeId, peer: NodeId): void {
+    if (!this.#dropsLostLeader) return;
+    this.linkLost(node, peer);
+    this.#of(node).failed.add(peer);
   }
 
   /** The node has closed a link of this peer, and does not read what waited on it. */
@@ -120,7 +135,9 @@ export class Elections {
     }
     if (!mustBeBelieved(message)) return;
     if (term > watched.latestTerm) watched.latestTerm = term;
-    if (kind === "append-request" && message.entries.length === 0 && term >= raft.term)
+    const isHeartbeat = kind === "append-request" && message.entries.length === 0;
+    // A heartbeat may overtake the report that its sender has failed.
+    if (isHeartbeat && term >= raft.term && !watched.failed.has(from))
       watched.lastReceived = { from, at: now, term };
     if (kind === "append-reply" && term === raft.term) watched.answeredAt.set(from, now);
     if (term > raft.term) this.#termReceived(node, watched, from, message);
@@ -173,6 +190,7 @@ export class Elections {
     const before = watched.last;
     watched.turns++;
     watched.last = raft;
+    if (watched.failed.size > 0 && node.host?.mail().admin === 0) watched.failed.clear();
     if (raft === null) return;
     if (raft.role !== "leader" || before?.role !== "leader" || before.term !== raft.term) {
       watched.since = now;
@@ -223,6 +241,7 @@ export class Elections {
         last: null,
         lastReceived: null,
         asked: new Map(),
+        failed: new Set(),
         latestTerm: 0 as Term,
         pendingTerm: null,
         strange: new Map(),

@@ -196,6 +196,10 @@ export class FoundingCheckers implements Observer {
     this.#watchOf(node)?.gossiped(this.#as(node));
   }
 
+  peerFailed(node: Computer, member: NodeId): void {
+    this.#watchOf(node)?.peerFailed(this.#as(node), member);
+  }
+
   nodeResumed(node: Computer): void {
     this.#watchOf(node)?.nodeResumed(this.#as(node));
   }

@@ -313,6 +313,7 @@ export class SimComputer extends SimServer implements Computer {
         telemetry: { notice: (notice) => this.#noticed(notice) },
         kept: this.#keptGossip,
         looked: (...look) => this.#parts.observers.notify("discoveryLooked", this, ...look),
+        peerFailed: (member) => this.#parts.observers.notify("peerFailed", this, member),
       });
       if (this.isPaused) this.#discovery.pause();
     });

@@ -104,6 +104,7 @@ export interface DiscoveryLife {
   readonly telemetry: Telemetry;
   readonly kept: KeptGossip;
   readonly looked: (now: Instant, view: DiscoveryView, change: MembershipChange | null) => void;
+  readonly peerFailed: (member: NodeId) => void;
 }
 
 export class SimDiscovery {
@@ -155,7 +156,9 @@ export class SimDiscovery {
       { clock, network: this.#endpoint, telemetry, prng },
       {
         memberChanged: ({ kind, member }) => {
-          if (kind === "fail") host.discovered({ kind: "peer-failed", name: member.node });
+          if (kind !== "fail") return;
+          life.peerFailed(member.node);
+          host.discovered({ kind: "peer-failed", name: member.node });
         },
         answered: (answer) => this.#gossipAnswered(answer),
         changed: () => {

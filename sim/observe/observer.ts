@@ -111,6 +111,8 @@ export interface Observer {
   noticed?(node: Computer, notice: Notice): void;
   /** The node's gossip took a turn. */
   gossiped?(node: Computer): void;
+  /** The node's gossip reports that a member has failed. The report enters the mailbox next. */
+  peerFailed?(node: Computer, member: NodeId): void;
   /** The node's discovery has looked, at `now` of the node's clock, and asks for `change`. */
   discoveryLooked?(
     node: Computer,

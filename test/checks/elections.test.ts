@@ -106,6 +106,52 @@ describe("a follower", () => {
     expect(findings).toEqual([]);
   });
 
+  describe("whose gossip reports a failure (seed 1404299)", () => {
+    beforeEach(() => {
+      const plan = { ...PLAN, options: { ...PLAN.options, lostLeaderDivisor: 3 } };
+      elections = new Elections(plan, (finding) => void findings.push(finding));
+    });
+
+    it.each([
+      [N1, 3, 0],
+      [N3, 3, 1],
+      [N1, 1, 1],
+    ])("may vote only if that ends its wait: %s, divisor %i", (peer, lostLeaderDivisor, count) => {
+      const plan = { ...PLAN, options: { ...PLAN.options, lostLeaderDivisor } };
+      elections = new Elections(plan, (finding) => void findings.push(finding));
+      elections.afterTurn(follower, 0);
+      elections.taken(follower, N1, heartbeat(3), ms(10));
+      elections.peerFailed(N2, peer);
+      elections.taken(follower, N3, preVote(4), ms(20));
+      elections.sent(follower, N3, preGrant(4), ms(20));
+      expect(findings).toHaveLength(count);
+    });
+
+    it.each([
+      [0, 1],
+      [1, 0],
+    ])("must obey a later heartbeat, unless the report waits: %i waiting", (admin, count) => {
+      const host = { ...follower.host, mail: () => ({ admin }) };
+      elections.peerFailed(N2, N1);
+      elections.afterTurn({ ...follower, host } as unknown as Computer, 0);
+      elections.taken(follower, N1, heartbeat(3), ms(10));
+      elections.taken(follower, N3, preVote(4), ms(20));
+      elections.sent(follower, N3, preGrant(4), ms(20));
+      expect(findings).toHaveLength(count);
+    });
+
+    it("may grant a request that waited, although a heartbeat follows it", () => {
+      const host = { ...follower.host, mail: () => ({ admin: 0 }) };
+      elections.taken(follower, N1, heartbeat(3), ms(10));
+      elections.taken(follower, N3, preVote(4), ms(11));
+      elections.peerFailed(N2, N1);
+      elections.afterTurn({ ...follower, host } as unknown as Computer, ms(12));
+      elections.taken(follower, N1, heartbeat(3), ms(13));
+      elections.sent(follower, N3, preGrant(4), ms(14));
+      expect(findings).toEqual([]);
+    });
+  });
+
   it.each([
     [N1, []],
     [N3, ["leader-loyalty"]],
