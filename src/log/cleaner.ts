@@ -11,7 +11,7 @@
 // applied again from this disk.
 
 import { assert } from "../base/assert.ts";
-import { type FrozenBytes, viewOf } from "../base/bytes.ts";
+import { equalBytes, type FrozenBytes, viewOf } from "../base/bytes.ts";
 import {
   brokenLink,
   type EntryHead,
@@ -182,7 +182,7 @@ export class Cleaner {
     const file = old.store + TEMPORARY_SUFFIX;
     let copy: Copy | null = null;
     try {
-      copy = yield* copyOf(old, file, request, this.#parts.options);
+      copy = yield* copyOf(old, file, request, this.#parts);
     } catch (thrown) {
       // It is no error if a trim has removed the old store, or if a full disk has no room for a
       // copy.
@@ -287,14 +287,15 @@ interface Copy {
 
 /**
  * Writes the entries of a segment into `file`, without the records that are not needed, and syncs
- * it. Null if the segment is damaged, which readers and scrubs report.
+ * it. Null if the segment is damaged, which readers and scrubs report, or if it was misread.
  */
 function* copyOf(
   old: Segment,
   file: string,
   request: CopyRequest,
-  { identity, sizes }: LogOptions,
+  { options, corruptEntries }: CleanerParts,
 ): Flow<Copy | null> {
+  const { identity, sizes } = options;
   const segment = new Segment(old.before);
   const header = yield* readSealedHeader(old, identity);
   if (typeof header === "string") return null;
@@ -313,6 +314,9 @@ function* copyOf(
     const bytes = yield* readAt(old.store, position, Math.min(wanted, old.end - position));
     const found = copied(bytes, segment, last, request);
     const { length, needs, parts, end, point } = found;
+    // The copy would make a misread permanent, so new damage must be the same in a second read.
+    const isNew = found.corrupt.some(({ head }) => corruptEntries.at(head.index) === null);
+    if (isNew && !equalBytes(bytes, yield* readAt(old.store, position, bytes.length))) return null;
     isChanged ||= found.isChanged;
     corrupt.push(...found.corrupt);
     if (length === 0 && (needs <= wanted || needs > old.end - position)) return null;
