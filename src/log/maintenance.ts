@@ -28,6 +28,7 @@ import {
   DiskError,
   type Flow,
   type FlowRunner,
+  Gate,
   type Mutex,
   type Operation,
   perform,
@@ -122,6 +123,8 @@ export class Maintenance {
    * worth doing.
    */
   #installing = 0;
+  /** Opened when an installation is complete. */
+  readonly #installed = new Gate();
   #isReplacing = false;
 
   constructor(parts: MaintenanceParts) {
@@ -551,11 +554,14 @@ export class Maintenance {
     this.#installing--;
     space.retry();
     this.#parts.mutex.unlock();
+    this.#installed.open();
     this.#maybeWork();
   }
 
   *#readBase(readId: number): Flow<void> {
     for (;;) {
+      // An installation moves the start at once. Its checkpoint gets its name much later.
+      while (this.#installing > 0) yield this.#installed;
       const start = this.#start;
       if (start.index === 0) {
         this.#parts.reports.next.bases.push({ kind: "none", readId });

@@ -209,7 +209,7 @@ export type LogEvent =
   | { readonly kind: "prioritize"; readonly upTo: LogIndex }
   /**
    * Verify the checkpoint with which the log begins and return its header, for a peer that is too
-   * far behind. Answered by one LogBase with this id.
+   * far behind. Answered by one LogBase with this id; after an installation, if one is under way.
    */
   | { readonly kind: "read-base"; readonly readId: number }
   /**

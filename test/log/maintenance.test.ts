@@ -463,6 +463,15 @@ describe("an installation", () => {
     expect(again.opened?.hardState).toEqual(hardStateOf(6));
   });
 
+  test("answers a request for the base with its checkpoint, whenever the request comes", () => {
+    for (let steps = 0, isDone = false; !isDone; steps++) {
+      const { driver } = checkpointed();
+      driver.submit({ hardState: hardStateOf(5), install: received(driver, AT) });
+      for (let left = steps; left > 0; left--) isDone = !driver.perform();
+      expect(driver.readBase()).toMatchObject({ kind: "base", base: { at: AT } });
+    }
+  });
+
   test("is no damage to a scrub that begins meanwhile", () => {
     for (const event of [{ kind: "check-sizes" }, { kind: "scrub", bytesMax: 1 }] as const) {
       const { driver } = checkpointed({ ...SMALL, mayRepairOnline: () => true });
