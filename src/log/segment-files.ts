@@ -17,6 +17,7 @@ import {
   SEGMENT_HEADER_BYTES,
   type SegmentHeader,
 } from "./segment-header.ts";
+import type { Segments } from "./segments.ts";
 
 const START = 0 as Position;
 
@@ -127,6 +128,22 @@ export function* sealIndex(segment: Segment): Flow<void> {
   }
   segment.index.moveOut();
   yield* perform({ kind: "flush-map", file }, { kind: "sync", file }, { kind: "unmap", file });
+}
+
+/**
+ * Seals the index of a segment that has just ended, while the log continues. On a full disk the
+ * file is removed as in ifRoomForIndex, unless other work has taken it over meanwhile.
+ */
+export function* sealEndedIndex(segment: Segment, segments: Segments): Flow<void> {
+  try {
+    yield* sealIndex(segment);
+  } catch (thrown) {
+    if (!isFull(thrown)) throw thrown;
+    // A removal deletes the file, and a truncation writes it again.
+    if (!segments.has(segment) || segment === segments.active) return;
+    // A released index is no longer in memory. A read rebuilds its file from the store.
+    if (segment.hasIndexFile && !segment.isReleased) yield* removeIndex(segment);
+  }
 }
 
 /**

@@ -52,7 +52,7 @@ import {
   dropFiles,
   mapIndex,
   removeUnfinished,
-  sealIndex,
+  sealEndedIndex,
   writeIndex,
 } from "./segment-files.ts";
 import type { Segments } from "./segments.ts";
@@ -538,7 +538,7 @@ export class Writer {
     if (isAhead) space.preallocated();
     else space.preallocationFailed();
     this.#parts.reports.next.rolled = segment.before;
-    runner.start(sealIndex(old), failed);
+    runner.start(sealEndedIndex(old, segments), failed);
     // Last, because the old segment may be removed at once.
     this.#parts.rolled();
   }

@@ -174,6 +174,82 @@ describe("a stop on a full disk", () => {
   });
 });
 
+// A file system that copies on write needs room to overwrite a file.
+describe("an index that is not mapped, and finds no room when its segment ends", () => {
+  const INDEX = "00000000000000000001.index";
+  const entries = entriesAfter(LOG_START, 1, 10);
+  const isIndexWrite = (operation: DiskOperation) =>
+    operation.kind === "write-at" && operation.file === INDEX;
+
+  /** Performs all operations but those on the first index. */
+  function runOthers(driver: LogDriver): void {
+    const next = () => driver.disk.waiting.find((file) => file !== INDEX) ?? null;
+    while (driver.perform(next()));
+  }
+
+  /** The first segment has ended. The write of its index waits, and will fail. */
+  function ended(): LogDriver {
+    const disk = new FakeDisk();
+    disk.failure = { when: ({ kind }) => kind === "map", code: "EIO" };
+    const driver = new LogDriver(disk, SMALL).open();
+    driver.submit({ hardState: hardStateOf(1), entries });
+    runOthers(driver);
+    expect(disk.waiting).toEqual([INDEX]);
+    disk.failure = { when: isIndexWrite, code: "ENOSPC" };
+    return driver;
+  }
+
+  function expectEntries(driver: LogDriver, expected: readonly Entry[]): void {
+    expect(driver.poisoned).toBeNull();
+    expect(driver.allEntries()).toEqual(expected);
+    expect(reopened(driver.disk.killImage(), SMALL).allEntries()).toEqual(expected);
+  }
+
+  test("stays in memory, and is saved with the next checkpoint", () => {
+    const driver = ended().run();
+    expectEntries(driver, entries);
+    driver.checkpoint(endOf(entries)).run();
+    expect(driver.log.memory()?.segments[0]?.isReleased).toBe(true);
+    expectEntries(driver, entries);
+    expect(driver.log.status().lastRebuilt).toBeNull();
+  });
+
+  test("is rebuilt if a checkpoint has released it meanwhile", () => {
+    const driver = ended();
+    runOthers(driver.checkpoint(endOf(entries)));
+    expectEntries(driver.run(), entries);
+    expectEntries(driver.trim(endOf(entries).endOffset).run(), []);
+  });
+
+  test("is removed once if a trim removes its segment meanwhile", () => {
+    const driver = ended();
+    runOthers(driver.trim(endOf(entries).endOffset).checkpoint(endOf(entries)));
+    expectEntries(driver.run(), []);
+    expect(driver.disk.killImage().has(INDEX)).toBe(false);
+  });
+
+  test("is removed once if an installation removes its segment meanwhile", () => {
+    const driver = ended();
+    const at = { ...endOf(entries), index: 900 as LogIndex };
+    const install = { at, membership: NO_MEMBERS, state: stateAt(at.index) };
+    runOthers(driver.receive(install, 0, install.state.length));
+    driver.submit({ install });
+    runOthers(driver);
+    expectEntries(driver.run(), []);
+  });
+
+  test("is left to a truncation that makes its segment active again", () => {
+    const driver = ended();
+    driver.submit({ hardState: hardStateOf(2), truncateFrom: 3 as LogIndex });
+    runOthers(driver);
+    driver.perform(INDEX);
+    driver.disk.failure = { when: isIndexWrite, code: "ENOSPC" };
+    expect(driver.run().log.status().room).toBe("full");
+    expectEntries(driver.retry(), entries.slice(0, 2));
+    expect(driver.log.status().room).toBe("plenty");
+  });
+});
+
 describe("the reserve", () => {
   test("exists after the first opening, and after every other", () => {
     const driver = openedLog(RESERVED);
