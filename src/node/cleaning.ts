@@ -81,8 +81,12 @@ export class Cleaning {
   committed(now: Instant): void {
     const { state } = this.#replica;
     const { trimCount } = state.topics;
-    if (state !== this.#state) this.#compacting.reset();
-    else if (trimCount > this.#trims) this.#hasTrims = true;
+    if (state !== this.#state) {
+      this.#compacting.reset();
+      // The new state counts from its snapshot, and entries after that may be committed already.
+      this.#trims = 0;
+    }
+    if (trimCount > this.#trims) this.#hasTrims = true;
     this.#state = state;
     this.#trims = trimCount;
     if (this.#next === NEVER && this.#passesBefore === null) this.#rest(now);

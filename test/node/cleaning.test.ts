@@ -61,6 +61,16 @@ test("a trim in an idle log gets a checkpoint of its own", () => {
   expect([replica.requested, steps.length]).toEqual([1, 1]);
 });
 
+test.each([
+  [0, NEVER],
+  [1, at(61)],
+])("a snapshot is installed, and %i trims after it are committed at once", (trimCount, due) => {
+  const { cleaning, topics, replica } = setUp();
+  replica.state = { topics: { ...topics, trimCount } };
+  cleaning.committed(at(1));
+  expect(cleaning.deadline).toBe(due);
+});
+
 test("a log that cannot be cleaned yet, as on a full disk, is asked again only after a while", () => {
   const { cleaning, topics, replica, steps } = setUp();
   const settings = { ...TOPIC_SETTINGS, cleanup: "compact" };
