@@ -32,6 +32,8 @@ interface Life {
   /** Null until the log is open. */
   commitIndex: LogIndex | null;
   checkpointIndex: LogIndex;
+  /** The last entry of the snapshot that has replaced its log. Earlier trims leave it no work. */
+  snapshotIndex: LogIndex;
   trim: Trim | null;
   /** When it last had a reason to begin, or did something on its disk. */
   activeAt: Instant;
@@ -56,8 +58,7 @@ export class FreedSpace {
     life.activeAt = now;
     if (result.kind === "failed") life.hasFailed ||= result.code !== "ENOENT";
     else if (operation.kind === "rename") {
-      // The trims before a snapshot are not applied one by one.
-      if (indexOfInstall(operation.to) !== null) life.trim = null;
+      life.snapshotIndex = indexOfInstall(operation.to) ?? life.snapshotIndex;
       life.checkpointIndex = indexOfCheckpoint(operation.to) ?? life.checkpointIndex;
     }
   }
@@ -68,12 +69,15 @@ export class FreedSpace {
     const life = this.#lifeOf(node, now);
     // The life before may have ended before it had freed the space.
     const from = life.commitIndex ?? NO_INDEX;
-    if (life.commitIndex === null)
-      life.checkpointIndex = host.memory()?.log.checkpoints.at(-1) ?? NO_INDEX;
+    // The first turn that is seen may be a late one: an empty node is watched only from its first
+    // write on (founding-checkers.ts). By then it may have committed a trim, and made its pass.
+    const isFirst = life.commitIndex === null;
+    if (isFirst) life.checkpointIndex = host.memory()?.log.checkpoints.at(-1) ?? NO_INDEX;
     life.commitIndex = raft.commitIndex;
     for (let index = raft.commitIndex; index > from; index--) {
       if (!this.#isTrim(index)) continue;
-      life.trim = { index, passes: host.log().cleanPasses, checkpointIndex: life.checkpointIndex };
+      const passes = isFirst ? 0 : host.log().cleanPasses;
+      life.trim = { index, passes, checkpointIndex: life.checkpointIndex };
       life.activeAt = now;
       return;
     }
@@ -93,9 +97,11 @@ export class FreedSpace {
 
   /** At the end of a run: a node that is at rest and keeps what it should have freed. */
   findKept(now: Instant): Finding | null {
-    for (const [node, { life, trim, activeAt, hasFailed, isBackingUp }] of this.#lives) {
+    for (const [node, known] of this.#lives) {
+      const { life, trim, snapshotIndex, activeAt, hasFailed, isBackingUp } = known;
       const { name, host, disk } = node;
       if (trim === null || life !== node.life || hasFailed || node.isOutside) continue;
+      if (trim.index <= snapshotIndex) continue;
       if (now - activeAt < QUIET_MICROS || disk.isBusy || disk.isDamaged || disk.hasLied) continue;
       if (isBackingUp || host?.status().state !== "serving") continue;
       const kept =
@@ -154,7 +160,8 @@ export class FreedSpace {
   #lifeOf(node: Computer, now: Instant): Life {
     const known = this.#lives.get(node);
     if (known?.life === node.life) return known;
-    const begun = { commitIndex: null, checkpointIndex: NO_INDEX, trim: null, hasFailed: false };
+    const indexes = { commitIndex: null, checkpointIndex: NO_INDEX, snapshotIndex: NO_INDEX };
+    const begun = { ...indexes, trim: null, hasFailed: false };
     const life: Life = { life: node.life, activeAt: now, isBackingUp: false, ...begun };
     this.#lives.set(node, life);
     return life;

@@ -13,7 +13,7 @@ import { concat, freeze } from "../../src/base/bytes.ts";
 import type { Answer } from "../../src/base/client-requests.ts";
 import type { DiskOperation } from "../../src/base/disk.ts";
 import type { Instant, LogIndex, Term } from "../../src/base/ids.ts";
-import { incomingFile, topicFile } from "../../src/log/file-names.ts";
+import { incomingFile, installFile, topicFile } from "../../src/log/file-names.ts";
 import { encodeFrame } from "../../src/node/frame-wire.ts";
 import { encodeSnapshot } from "../../src/node/snapshot-wire.ts";
 import { RouteBytes } from "../../src/node/wire-head.ts";
@@ -104,12 +104,17 @@ test("a node reports no more of a snapshot than it has written", () => {
   }
 });
 
-/** The node has committed the deletion of a topic with records, at time 0. */
-function afterDeletion(): FreedSpace {
+/** Each entry deletes a topic with records. */
+function amongDeletions(): FreedSpace {
   const control = { kind: "topic", change: { kind: "delete", name: "a" } };
   const committed = { at: () => ({ control }) } as unknown as CommittedLog;
   const topics = { topicAt: () => ({ partitions: [{ batches: [{}] }] }) } as unknown as TopicModel;
-  const checker = new FreedSpace(committed, topics);
+  return new FreedSpace(committed, topics);
+}
+
+/** The node has committed the deletion of a topic with records, at time 0. */
+function afterDeletion(): FreedSpace {
+  const checker = amongDeletions();
   checker.afterTurn(node, 0 as Instant);
   raft.commitIndex = 1;
   checker.afterTurn(node, 0 as Instant);
@@ -131,6 +136,31 @@ test("a node cleans its log after a topic with records is deleted", () => {
   expect(checker.findKept(2_000_000 as Instant)?.property).toBe("space-freed");
   cleanPasses = 1;
   expect(checker.findKept(2_000_000 as Instant)).toBeNull();
+});
+
+test.each([
+  [7, "after", undefined],
+  [7, "before", undefined],
+  [8, "after", "space-freed"],
+  [8, "before", "space-freed"],
+])("deletion %i is seen %s snapshot 7 is installed (seeds 1405655, 1407518)", (at, when, kept) => {
+  const checker = amongDeletions();
+  const rename = { kind: "rename", from: incomingFile(INDEX), to: installFile(INDEX) };
+  raft.commitIndex = at;
+  if (when === "before") checker.afterTurn(node, 0 as Instant);
+  checker.completed(node, operationOf(rename), DONE, 0 as Instant);
+  checker.afterTurn(node, 0 as Instant);
+  expect(checker.findKept(2_000_000 as Instant)?.property).toBe(kept);
+});
+
+test("a pass counts that an empty node has made before it is watched", () => {
+  const checker = amongDeletions();
+  [raft.commitIndex, cleanPasses] = [1, 1];
+  checker.afterTurn(node, 0 as Instant);
+  expect(checker.findKept(2_000_000 as Instant)).toBeNull();
+  raft.commitIndex = 2;
+  checker.afterTurn(node, 0 as Instant);
+  expect(checker.findKept(2_000_000 as Instant)?.property).toBe("space-freed");
 });
 
 test("a node gives up its disk only after an error of it", () => {
