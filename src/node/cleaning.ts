@@ -3,7 +3,15 @@
 // checkpoint that covers them, one segment at a time, so that clients do not notice it. The copying
 // itself is in src/log/cleaner.ts. Nodes clean at different times.
 
-import { after, type Instant, type MemberId, type Micros, millis, NEVER } from "../base/ids.ts";
+import {
+  after,
+  type Instant,
+  type LogIndex,
+  type MemberId,
+  type Micros,
+  millis,
+  NEVER,
+} from "../base/ids.ts";
 import type { LogSizes } from "../base/log-sizes.ts";
 import type { Packing } from "../ports/packing.ts";
 import type { State } from "../state/state.ts";
@@ -35,6 +43,8 @@ export class Cleaning {
   #hasTrims = false;
   /** How many passes the log had completed before this one; null while none is in progress. */
   #passesBefore: number | null = null;
+  /** The checkpoint with which the log began this pass; null until it has begun. */
+  #passAt: LogIndex | null = null;
   /** When the last step began. */
   #stepAt = 0 as Instant;
 
@@ -123,6 +133,7 @@ export class Cleaning {
   #start(now: Instant): void {
     this.#hasTrims = false;
     this.#passesBefore = this.#replica.cleanPasses;
+    this.#passAt = null;
     this.#next = after(now, this.#slice);
   }
 
@@ -142,6 +153,7 @@ export class Cleaning {
       this.#compacting.read(now, at, (then) => this.#pause(then));
     } else if (cleanPasses > this.#passesBefore) {
       this.#compacting.finish(now, this.#replica.cleanedTo);
+      this.#keepMissedTrims();
       this.#passesBefore = null;
       this.#rest(now);
     } else if (this.#replica.isCleaning) this.#pause(now);
@@ -155,9 +167,22 @@ export class Cleaning {
       this.#replica.stepLog(now, { kind: "clean", at, startOf, bytesMax: 1, ...compacted });
       // The log does nothing if it cannot be cleaned yet, which may last while the disk is full.
       const hasBegun = this.#replica.isCleaning || this.#replica.cleanPasses > cleanPasses;
+      if (hasBegun) this.#passAt ??= at;
       if (hasBegun) this.#pause(now);
       else this.#next = after(now, this.#slice);
     }
+  }
+
+  /**
+   * A pass misses the trims after the checkpoint with which it began, so they need another one. A
+   * checkpoint ends before a trim if the disk or the state machine lags, or if it is taken late.
+   */
+  #keepMissedTrims(): void {
+    const { checkpointIndex, state } = this.#replica;
+    const { lastTrimIndex } = state.topics;
+    if (this.#hasTrims || lastTrimIndex <= (this.#passAt ?? 0)) return;
+    this.#hasTrims = true;
+    if (checkpointIndex < lastTrimIndex) this.#replica.takeCheckpoint();
   }
 
   /** Compaction may have much to do, so it takes half of the time; trims are not urgent. */

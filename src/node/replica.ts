@@ -818,6 +818,12 @@ export class Replica {
     this.#checkpointDue = true;
   }
 
+  /** The same without waiting for output of Raft. An idle node without peers has none. */
+  takeCheckpoint(): void {
+    this.requestCheckpoint();
+    this.#maybeCheckpoint();
+  }
+
   /** Whether the log is freeing space now. */
   get isCleaning(): boolean {
     return this.#log.isCleaning;

@@ -6,7 +6,13 @@ import type { PartitionInfo, TopicInfo, TopicPlace } from "../base/client-reques
 import type { Control, EntryHead, LogPoint } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import type { Generation, GroupChange } from "../base/groups.ts";
-import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
+import {
+  type LogIndex,
+  NO_INDEX,
+  type Offset,
+  type PartitionId,
+  type WallMs,
+} from "../base/ids.ts";
 import { DEFAULT_TOPIC, type TopicChange } from "../base/topics.ts";
 import {
   type Group,
@@ -97,6 +103,7 @@ export class TopicState {
    */
   #trims: Trim[] = [];
   #trimCount = 0;
+  #lastTrimIndex = NO_INDEX;
   /** Where partitions began that were trimmed after the index of the last `startsAsOf`. */
   #earlierStarts = new Map<PartitionId, Offset>();
 
@@ -308,6 +315,7 @@ export class TopicState {
     this.#trimCount += trimmed.length;
     for (const trim of trimmed) {
       this.#trims.push(trim);
+      this.#lastTrimIndex = index;
       const { id, startOffset } = trim;
       if (!this.#earlierStarts.has(id)) this.#earlierStarts.set(id, startOffset);
     }
@@ -318,6 +326,11 @@ export class TopicState {
   /** How many committed trims and deletions of partitions there were since the start. */
   get trimCount(): number {
     return this.#trimCount;
+  }
+
+  /** The entry of the last of them; or 0. */
+  get lastTrimIndex(): LogIndex {
+    return this.#lastTrimIndex;
   }
 
   /**

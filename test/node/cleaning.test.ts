@@ -11,7 +11,8 @@ const at = (seconds: number) => (seconds * 1_000_000) as Instant;
 
 function setUp(isUsed = false) {
   const steps: LogEvent[] = [];
-  const topics = { isUsed, trimCount: 0, startsAsOf: () => () => null, compacted: [] };
+  const trims = { trimCount: 0, lastTrimIndex: 0, startsAsOf: () => () => null };
+  const topics = { isUsed, ...trims, compacted: [] };
   const replica = {
     state: { topics },
     checkpointIndex: 40,
@@ -19,6 +20,8 @@ function setUp(isUsed = false) {
     isCleaning: false,
     requested: 0,
     requestCheckpoint: () => void replica.requested++,
+    taken: 0,
+    takeCheckpoint: () => void replica.taken++,
     stepLog: (_: Instant, event: LogEvent) => void steps.push(event),
   };
   const cleaning = new Cleaning(replica as unknown as Replica, () => undefined);
@@ -59,6 +62,53 @@ test("a trim in an idle log gets a checkpoint of its own", () => {
   cleaning.alarm(at(61));
   cleaning.alarm(at(63));
   expect([replica.requested, steps.length]).toEqual([1, 1]);
+});
+
+/** The log copies one segment, and ends its pass with the next step. `between` runs in between. */
+function runPass({ cleaning, replica }: ReturnType<typeof setUp>, between = () => {}): void {
+  const { stepLog } = replica;
+  const step = (effect: () => unknown) => {
+    replica.stepLog = (now, event) => void [stepLog(now, event), effect()];
+    cleaning.alarm(cleaning.deadline);
+  };
+  step(() => Object.assign(replica, { isCleaning: true }));
+  replica.isCleaning = false;
+  between();
+  step(() => replica.cleanPasses++);
+  replica.stepLog = stepLog;
+  cleaning.alarm(cleaning.deadline);
+}
+
+test.each([
+  ["stays behind the trim", 40, 1],
+  ["reaches the trim only during the pass", 41, 0],
+])("a second pass follows if the checkpoint %s", (_, index, taken) => {
+  const parts = setUp();
+  const { cleaning, topics, replica, steps } = parts;
+  Object.assign(topics, { trimCount: 1, lastTrimIndex: 41 });
+  cleaning.committed(at(1));
+  // The disk or the state machine lags, so this checkpoint ends before the trim.
+  cleaning.checkpointTaken(at(10));
+  runPass(parts, () => Object.assign(replica, { checkpointIndex: index }));
+  expect([cleaning.deadline, replica.taken]).toEqual([at(76), taken]);
+  replica.checkpointIndex = 41;
+  cleaning.alarm(at(76));
+  runPass(parts);
+  expect(steps).toMatchObject([{ at: 40 }, { at: index }, { at: 41 }, { at: 41 }]);
+  expect([cleaning.deadline, replica.taken]).toEqual([NEVER, taken]);
+});
+
+test("one pass is enough if the checkpoint reaches the trim before the log begins it", () => {
+  const parts = setUp();
+  const { cleaning, topics, replica } = parts;
+  Object.assign(topics, { trimCount: 1, lastTrimIndex: 41 });
+  cleaning.committed(at(1));
+  cleaning.checkpointTaken(at(10));
+  // The log ignores this step, because the checkpoint is not durable yet.
+  cleaning.alarm(at(12));
+  replica.checkpointIndex = 41;
+  runPass(parts);
+  expect([cleaning.deadline, replica.taken]).toEqual([NEVER, 0]);
 });
 
 test.each([

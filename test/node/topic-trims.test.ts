@@ -64,6 +64,19 @@ test("A trim says which entry is the first that its topic still needs", () => {
   expect(keptFrom(node)).toBeGreaterThan(indexes[2] ?? 0);
 });
 
+test("An idle node without peers frees the space of trimmed records", () => {
+  const node = startNode({ segmentBytesMax: 3072 });
+  // This record keeps the files, so only cleaning can free space.
+  node.append(two());
+  for (let n = 0; n < 30; n++) node.append(two(), { topic });
+  expect(node.append(trim(60), { topic })).toMatchObject({ kind: "appended" });
+  node.timeline.advanceTo(node.timeline.now + 300_000_000);
+  expect(node.host.log().freedBytes).toBeGreaterThan(20 * 200);
+  const { cleanPasses } = node.host.log();
+  node.timeline.advanceTo(node.timeline.now + 300_000_000);
+  expect(node.host.log().cleanPasses).toBe(cleanPasses);
+});
+
 test("A log with an empty topic drops all files that the default topic does not need", () => {
   const node = startNode({ segmentBytesMax: 3072 });
   for (let n = 1; n <= 60; n++) {
