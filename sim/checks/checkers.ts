@@ -516,8 +516,9 @@ export class Checkers implements Observer {
     this.#freedSpace?.healed(this.#parts().stage.now);
   }
 
-  recovered(): void {
-    this.#leaderless?.recovered();
+  /** `needsLeader` is false for a log that did not have to recover. */
+  recovered(needsLeader = true): void {
+    if (needsLeader) this.#leaderless?.recovered();
     this.#rest?.recovered();
   }
 

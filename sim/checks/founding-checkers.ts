@@ -20,7 +20,7 @@ import type {
   Stage,
   Violation,
 } from "../observe/observer.ts";
-import { mayFoundAgain, type Plan } from "../plan/plan.ts";
+import { clusterPlansOf, mayFoundAgain, type Plan } from "../plan/plan.ts";
 import { Checkers } from "./checkers.ts";
 
 /** A computer with the name that its cluster uses for it. */
@@ -140,13 +140,20 @@ export function checkersFor(plan: Plan, values = PLAIN_VALUES): Checkers | Found
   return mayFoundAgain(plan) ? new FoundingCheckers(values) : new Checkers(values);
 }
 
-export class FoundingCheckers implements Observer {
+/**
+ * A method of `Checkers` that is not forwarded is a type error, unless it is listed here. Only
+ * `FoundingCheckers` calls `meet`.
+ */
+type Forwarded = Omit<Checkers, "meet">;
+
+export class FoundingCheckers implements Observer, Forwarded {
   readonly #values: RecordValues;
   #foundings: FoundingLookup | null = null;
   readonly #watches = new Map<Founding, Checkers>();
   readonly #checkers = new Map<Computer, Checkers>();
   readonly #known = new Map<Computer, Computer>();
   #stage: Stage | null = null;
+  #isHealed = false;
 
   constructor(values = PLAIN_VALUES) {
     this.#values = values;
@@ -251,8 +258,14 @@ export class FoundingCheckers implements Observer {
     for (const watch of this.#left()) watch.excused();
   }
 
+  healed(): void {
+    this.#isHealed = true;
+    for (const watch of this.#watches.values()) watch.healed();
+  }
+
   recovered(): void {
-    for (const watch of this.#left()) watch.recovered();
+    const required = this.#required();
+    for (const watch of this.#left()) watch.recovered(required.includes(watch));
   }
 
   atEnd(): void {
@@ -263,6 +276,16 @@ export class FoundingCheckers implements Observer {
   #left(): Checkers[] {
     const left = [...this.#watches].filter(([founding]) => this.#foundings?.isThere(founding));
     return left.map(([, watch]) => watch);
+  }
+
+  /** The log of each planned cluster. One that was begun by mistake may never have a quorum. */
+  #required(): Checkers[] {
+    if (this.#stage === null) throw new Error("attach comes first");
+    const { plan, nodes: all } = this.#stage;
+    return clusterPlansOf(plan).flatMap(({ first, nodes }) => {
+      const founding = this.#foundings?.firstBy(all.slice(first, first + nodes)) ?? null;
+      return founding === null ? [] : (this.#watches.get(founding) ?? []);
+    });
   }
 
   /** The checkers of the node's log. To them, a node that joins this log has just started. */
@@ -311,6 +334,7 @@ export class FoundingCheckers implements Observer {
     });
     watch.attach(stage);
     stage.isOpen = true;
+    if (this.#isHealed) watch.healed();
     this.#watches.set(founding, watch);
     return watch;
   }

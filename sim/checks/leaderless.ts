@@ -45,7 +45,11 @@ export class Leaderless {
   }
 
   afterTurn({ name, raft }: Computer): void {
-    if (raft !== null && raft.term > this.#term) this.#term = raft.term;
+    if (raft !== null && raft.term > this.#term) {
+      // A restored log begins in a high term, and its node may first start at the time of healing.
+      if (this.#term === 0 && this.#termAtHealing !== null) this.#termAtHealing = raft.term - 1;
+      this.#term = raft.term;
+    }
     if (raft?.role === "leader") this.#leading.add(name);
     else if (!this.#leading.delete(name)) return;
     this.#follow();

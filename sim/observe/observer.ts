@@ -66,6 +66,8 @@ export interface FoundingLookup {
   of(computer: Computer): Founding | null;
   /** The founding of the node that answered the call last; null if no node did. */
   servedBy(call: Call): Founding | null;
+  /** The first founding by one of these computers that a disk still has; null if there is none. */
+  firstBy(computers: readonly Computer[]): Founding | null;
   /** Whether any disk still has this log. */
   isThere(founding: Founding): boolean;
 }
