@@ -3,6 +3,7 @@
 // checkpoint that covers them, one segment at a time, so that clients do not notice it. The copying
 // itself is in src/log/cleaner.ts. Nodes clean at different times.
 
+import type { SegmentDigest } from "../base/entry.ts";
 import {
   after,
   type Instant,
@@ -11,6 +12,7 @@ import {
   type Micros,
   millis,
   NEVER,
+  NO_INDEX,
 } from "../base/ids.ts";
 import type { LogSizes } from "../base/log-sizes.ts";
 import type { Packing } from "../ports/packing.ts";
@@ -41,6 +43,12 @@ export class Cleaning {
   #trims = 0;
   /** Some of them may still have space to free. */
   #hasTrims = false;
+  /** Up to this entry the log may have trims that the state has not counted. */
+  #uncountedTo = NO_INDEX;
+  /** The entries of sealed segments that wait for their commit; null if there are none. */
+  #sealed: Pick<SegmentDigest, "firstIndex" | "lastIndex"> | null = null;
+  /** The end of the last segment that was sealed after a trim. A checkpoint must cover it. */
+  #sealedTo = NO_INDEX;
   /** How many passes the log had completed before this one; null while none is in progress. */
   #passesBefore: number | null = null;
   /** The checkpoint with which the log began this pass; null until it has begun. */
@@ -69,9 +77,9 @@ export class Cleaning {
     return this.#next;
   }
 
-  /** Whether entries may be read for compaction. */
+  /** Whether entries may be read for compaction, or a sealed segment waits for its commit. */
   get awaitsEntries(): boolean {
-    return this.#passesBefore !== null;
+    return this.#passesBefore !== null || this.#sealed !== null;
   }
 
   /** The log was opened. It may have been closed before its space was freed. */
@@ -79,11 +87,13 @@ export class Cleaning {
     this.#links = links;
     this.#state = this.#replica.state;
     this.#hasTrims = this.#state.topics.isUsed;
+    if (this.#hasTrims) this.#uncountedTo = this.#replica.checkpointIndex;
     if (this.#hasTrims) this.#next = after(now, this.#patience);
   }
 
   stop(): void {
     this.#links = null;
+    this.#sealed = null;
     this.#next = NEVER;
   }
 
@@ -99,7 +109,31 @@ export class Cleaning {
     if (trimCount > this.#trims) this.#hasTrims = true;
     this.#state = state;
     this.#trims = trimCount;
+    this.#noticeSealed();
     if (this.#next === NEVER && this.#passesBefore === null) this.#rest(now);
+  }
+
+  /** A segment that ends with `last` was sealed. */
+  sealed(now: Instant, last: LogIndex): void {
+    const segment = this.#links === null ? null : this.#replica.segmentDigest(last);
+    if (segment === null) return;
+    const first = Math.min(segment.firstIndex, this.#sealed?.firstIndex ?? last) as LogIndex;
+    this.#sealed = { firstIndex: first, lastIndex: last };
+    this.committed(now);
+  }
+
+  /**
+   * A pass leaves out a segment until it is sealed and committed. So the segment needs another pass
+   * if there was a trim after its first entry. Segments that begin after the last trim need none.
+   */
+  #noticeSealed(): void {
+    const { state } = this.#replica;
+    if (this.#sealed === null || this.#sealed.lastIndex > state.committed.index) return;
+    const { firstIndex, lastIndex } = this.#sealed;
+    this.#sealed = null;
+    if (Math.max(state.topics.lastTrimIndex, this.#uncountedTo) < firstIndex) return;
+    this.#sealedTo = lastIndex;
+    this.#hasTrims = true;
   }
 
   /**
@@ -176,13 +210,14 @@ export class Cleaning {
   /**
    * A pass misses the trims after the checkpoint with which it began, so they need another one. A
    * checkpoint ends before a trim if the disk or the state machine lags, or if it is taken late.
+   * The same holds for the end of a segment that was sealed after a trim.
    */
   #keepMissedTrims(): void {
     const { checkpointIndex, state } = this.#replica;
-    const { lastTrimIndex } = state.topics;
-    if (this.#hasTrims || lastTrimIndex <= (this.#passAt ?? 0)) return;
+    const needed = Math.max(state.topics.lastTrimIndex, this.#sealedTo);
+    if (this.#hasTrims || needed <= (this.#passAt ?? 0)) return;
     this.#hasTrims = true;
-    if (checkpointIndex < lastTrimIndex) this.#replica.takeCheckpoint();
+    if (checkpointIndex < needed) this.#replica.takeCheckpoint();
   }
 
   /** Compaction may have much to do, so it takes half of the time; trims are not urgent. */

@@ -600,6 +600,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     if (output.rolled !== null) {
       this.#replica.rolled();
       this.#retaining.rolled(this.#now);
+      this.#cleaning.sealed(this.#now, output.rolled.index);
       this.#crashPoints?.reached("segment-roll");
     }
     if (output.trimmed !== null) this.#replica.trimmed(this.#now, output.trimmed.base);

@@ -183,6 +183,15 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     replace: "",
   },
   {
+    name: "sealed-segment-not-cleaned",
+    breaks: "Records that are trimmed in the active segment keep their space after it is sealed.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/node/topic-trims.test.ts"] },
+    file: "src/node/node.ts",
+    find: "      this.#cleaning.sealed(this.#now, output.rolled.index);\n",
+    replace: "",
+  },
+  {
     name: "idle-node-takes-no-checkpoint-for-trim",
     breaks: "An idle node without peers never frees the space of trimmed or deleted topics.",
     properties: [],

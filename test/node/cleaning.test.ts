@@ -1,7 +1,7 @@
 // The log is cleaned after a checkpoint that covers a trim, one segment at a time.
 
 import { expect, test } from "vitest";
-import { type Instant, NEVER } from "../../src/base/ids.ts";
+import { type Instant, type LogIndex, NEVER } from "../../src/base/ids.ts";
 import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
 import type { LogEvent } from "../../src/log/protocol.ts";
 import { Cleaning } from "../../src/node/cleaning.ts";
@@ -138,6 +138,29 @@ test("a log that cannot be cleaned yet, as on a full disk, is asked again only a
 
 test("a node that was stopped before it had cleaned does it after the start", () => {
   expect(setUp(true).cleaning.deadline).toBe(at(60));
+});
+
+test("a segment that may have trims from before the start is cleaned when it is committed", () => {
+  const parts = setUp(true);
+  const { cleaning, replica, steps } = parts;
+  const committed = { index: 49 };
+  Object.assign(replica.state, { committed });
+  Object.assign(replica, { segmentDigest: (last: number) => ({ firstIndex: last - 19 }) });
+  const pass = () => [cleaning.alarm(cleaning.deadline), runPass(parts)];
+  pass();
+  cleaning.sealed(at(100), 50 as LogIndex);
+  expect([cleaning.deadline, cleaning.awaitsEntries]).toEqual([NEVER, true]);
+  committed.index = 70;
+  cleaning.committed(at(101));
+  expect([cleaning.deadline, cleaning.awaitsEntries]).toEqual([at(161), false]);
+  // The checkpoint of this pass ends before the segment does.
+  pass();
+  expect(replica.taken).toBe(1);
+  replica.checkpointIndex = 50;
+  pass();
+  expect(steps.at(-1)).toMatchObject({ at: 50 });
+  cleaning.sealed(at(300), 70 as LogIndex);
+  expect([cleaning.deadline, cleaning.awaitsEntries]).toEqual([NEVER, false]);
 });
 
 test("the log is cleaned again after a repair, because a corrupt entry keeps its segment", () => {

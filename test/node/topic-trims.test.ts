@@ -77,6 +77,25 @@ test("An idle node without peers frees the space of trimmed records", () => {
   expect(node.host.log().cleanPasses).toBe(cleanPasses);
 });
 
+test("Records that are trimmed in the active segment are cleaned once it is sealed", () => {
+  const node = startNode({ segmentBytesMax: 8192 });
+  const rest = () => node.timeline.advanceTo(node.timeline.now + 300_000_000);
+  // This record keeps the files, so only cleaning can free space.
+  node.append(two());
+  for (let n = 0; n < 4; n++) node.append(two(), { topic });
+  expect(node.append(trim(8), { topic })).toMatchObject({ kind: "appended" });
+  rest();
+  expect([node.host.status().disk.segments, node.host.log().freedBytes]).toEqual([1, 0]);
+  for (let n = 0; n < 20; n++) node.append(two());
+  rest();
+  const { freedBytes, cleanPasses } = node.host.log();
+  expect(freedBytes).toBeGreaterThanOrEqual(4 * 200);
+  // Later segments have no trimmed records.
+  for (let n = 0; n < 60; n++) node.append(two());
+  rest();
+  expect(node.host.log().cleanPasses).toBe(cleanPasses);
+});
+
 test("A log with an empty topic drops all files that the default topic does not need", () => {
   const node = startNode({ segmentBytesMax: 3072 });
   for (let n = 1; n <= 60; n++) {
