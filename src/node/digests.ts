@@ -6,7 +6,16 @@
 
 import { controlDraft } from "../base/control.ts";
 import type { EntryHead, SegmentDigest } from "../base/entry.ts";
-import type { Instant, LogIndex, MemberId, WallMs } from "../base/ids.ts";
+import {
+  after,
+  earlier,
+  type Instant,
+  type LogIndex,
+  type MemberId,
+  millis,
+  NEVER,
+  type WallMs,
+} from "../base/ids.ts";
 import type { LogSizes } from "../base/log-sizes.ts";
 import { takeAll } from "../base/machine.ts";
 import { digestAfter, NO_DIGEST } from "../log/digest.ts";
@@ -31,6 +40,9 @@ interface Reading {
 
 /** Digests that wait until their entries are on this disk; more of them are not compared. */
 const WAITING_MAX = 64;
+/** A digest that Raft has refused is proposed again after this time, unless too many wait. */
+const RETRY_AFTER = millis(250);
+const UNSENT_MAX = 64;
 
 export interface DigestCounts {
   readonly checked: number;
@@ -43,8 +55,9 @@ export class Digests {
   readonly #disputes: Disputes;
   readonly #readBytes: number;
   readonly #waiting: Claim[] = [];
-  /** Last entries of sealed segments whose digests wait for room on the disk. */
+  /** Last entries of sealed segments whose digests wait for room on the disk, or were refused. */
   readonly #unsent: LogIndex[] = [];
+  #retryAt: Instant = NEVER;
   #reading: Reading | null = null;
   #checked = 0;
   #unchecked = 0;
@@ -53,6 +66,16 @@ export class Digests {
     this.#readBytes = sizes.digestReadBytes ?? READ_BYTES;
     this.#replica = replica;
     this.#disputes = disputes;
+  }
+
+  get deadline(): Instant {
+    return this.#retryAt;
+  }
+
+  alarm(now: Instant): void {
+    if (now < this.#retryAt) return;
+    this.#retryAt = NEVER;
+    this.roomChanged(now);
   }
 
   get counts(): DigestCounts {
@@ -81,9 +104,16 @@ export class Digests {
       const segment = isLeader ? this.#replica.segmentDigest(last) : null;
       if (segment === null) continue;
       const draft = controlDraft({ kind: "digest", ...segment }, 0 as WallMs);
-      // If this entry is refused, only one comparison is missing.
-      this.#replica.propose(now, draft, () => undefined);
+      this.#replica.propose(now, draft, ({ kind }, then) => {
+        if (kind === "refused") this.#retryLater(then, last);
+      });
     }
+  }
+
+  /** A leader refuses entries while it transfers its leadership, or too much is uncommitted. */
+  #retryLater(now: Instant, last: LogIndex): void {
+    if (this.#unsent.length < UNSENT_MAX) this.#unsent.push(last);
+    this.#retryAt = earlier(this.#retryAt, after(now, RETRY_AFTER));
   }
 
   /** An entry is committed. */

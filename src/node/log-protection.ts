@@ -65,7 +65,7 @@ export class LogProtection {
     const own = earlier(this.#scrubbing.deadline, this.#handover.deadline);
     const peers = earlier(this.#entryRepair?.deadline ?? NEVER, this.#refilling?.deadline ?? NEVER);
     const members = earlier(this.#disputes.deadline, this.#lostTrims?.deadline ?? NEVER);
-    return earlier(earlier(own, peers), members);
+    return earlier(earlier(own, peers), earlier(members, this.#digests.deadline));
   }
 
   /** Whether it waits for room on the disk, for missing entries, or to compare entries. */
@@ -107,6 +107,7 @@ export class LogProtection {
   alarm(now: Instant): void {
     this.#scrubbing.alarm(now);
     this.#disputes.alarm(now);
+    this.#digests.alarm(now);
   }
 
   /** Another member sends the digest of entries on which members disagree. */

@@ -206,6 +206,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     replace: "const TRIM_EXCESS = 1;",
   },
   {
+    name: "refused-digest-forgotten",
+    breaks: "A segment is never compared if the leader refuses entries when it is sealed.",
+    ...foundBy("test/node/digests.test.ts"),
+    file: "src/node/digests.ts",
+    find: 'if (kind === "refused") this.#retryLater(then, last);',
+    replace: "",
+  },
+  {
     name: "digest-waits-for-room",
     breaks: "A digest waits for room on the only disk, and blocks every trim.",
     ...foundBy(LOG_PROTECTION),
