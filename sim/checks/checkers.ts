@@ -157,7 +157,7 @@ export class Checkers implements Observer {
       hardState: (node) => voteOn(this.#watched(node)),
     };
     const safety = new Safety(voters, durability, report);
-    this.#losses = new LostEntries(safety.committed, report);
+    this.#losses = new LostEntries(safety.committed, termBefore, report);
     this.#incompleteLogs = new IncompleteLogs(report);
     const meaning = new ReplicatedState(safety.committed, stage.plan.options.producersMax, report);
     const topics = new TopicModel(safety.committed, report);

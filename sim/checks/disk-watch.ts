@@ -297,18 +297,23 @@ export class DiskWatch {
   }
 
   /**
-   * The checkpoint with which a log after a loss begins, if it includes the entry. Then a trim
-   * removed the segments in between.
+   * The checkpoint with which a log after a loss begins, if it includes the entry. The segments in
+   * between were trimmed or lost, and a refill may be restoring them.
    */
   #baseBehindLoss(index: LogIndex): LogPoint | null {
-    const next = this.#stores.find(({ base }) => base > index);
-    if (next === undefined || this.find(index) !== null) return null;
-    if (!this.#view.survivesPowerLoss(next.file, 0, SEGMENT_HEADER_BYTES)) return null;
-    const base = this.#checkpointFrom((next.base - 1) as LogIndex);
-    // If the checkpoint also covers entries after the loss, the disk must have them.
-    return base === null || base.index === next.base - 1 || this.#isBehindLoss(base.index)
-      ? base
-      : null;
+    // A refilled store ends the loss only once its name is durable.
+    const own = this.find(index) === null ? null : this.#storeOf(index);
+    if (own !== null && this.#view.survivesPowerLoss(own.file, 0, 0)) return null;
+    // Recovery tries each later store, because more files may be damaged.
+    for (const next of this.#stores) {
+      if (next.base <= index) continue;
+      if (!this.#view.survivesPowerLoss(next.file, 0, SEGMENT_HEADER_BYTES)) continue;
+      const base = this.#checkpointFrom((next.base - 1) as LogIndex);
+      if (base === null) return null;
+      // If the checkpoint also covers entries after the loss, the disk must have them.
+      if (base.index === next.base - 1 || this.#isBehindLoss(base.index)) return base;
+    }
+    return null;
   }
 
   #isBehindLoss(index: LogIndex): boolean {

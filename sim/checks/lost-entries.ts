@@ -24,6 +24,7 @@ type TermBefore = (index: LogIndex, lastTerm: Term) => Term | null;
 
 export class LostEntries {
   readonly #committed: CommittedLog;
+  readonly #termBefore: TermBefore;
   readonly #report: Report;
   readonly #owed = new Map<NodeId, Owed>();
   /**
@@ -32,8 +33,9 @@ export class LostEntries {
    */
   readonly #judged = new Map<NodeId, number>();
 
-  constructor(committed: CommittedLog, report: Report) {
+  constructor(committed: CommittedLog, termBefore: TermBefore, report: Report) {
     this.#committed = committed;
+    this.#termBefore = termBefore;
     this.#report = report;
   }
 
@@ -106,7 +108,8 @@ export class LostEntries {
     this.#owed.delete(node);
     for (const [index, term] of terms) {
       if (this.#committed.at(index)?.term !== term || (disk.base?.index ?? 0) >= index) continue;
-      const has = disk.keptTermAt(index);
+      // A node may vote while it refills the start of its log: a checkpoint covers those entries.
+      const has = disk.keptTermAt(index, this.#termBefore);
       if (has === term) continue;
       const first = `${node} reports that it has recovered all lost entries`;
       const second = `its disk surely has only ${has ?? "nothing"} of ${this.#committed.describe(index)}`;

@@ -458,6 +458,42 @@ it("has the checkpoint that covers lost files (seed 1300508)", () => {
   expect([kept(1), kept(8), kept(9), kept(10)]).toEqual([3, 3, 4, null]);
 });
 
+it("has the checkpoint behind a second gap", () => {
+  const bench = new Bench();
+  bench.begin();
+  const [middle, at] = [pointAfter(entry(4, 3)), pointAfter(entry(9, 4))];
+  const kept = () => bench.watch.keptTermAt(2 as LogIndex, () => 3 as Term);
+  bench.beginStore(middle, first(5, 3, 3));
+  bench.checkpoint(at);
+  bench.do({ kind: "sync-dir" });
+  expect(kept()).toBeNull();
+  bench.beginStore(at);
+  bench.do({ kind: "sync-dir" });
+  expect(kept()).toBe(3);
+});
+
+it("has the checkpoint that covers a refilled store until the name of that is durable", () => {
+  const bench = new Bench();
+  bench.begin();
+  const at = pointAfter(entry(9, 4));
+  const kept = () => bench.watch.keptTermAt(1 as LogIndex, () => 3 as Term);
+  bench.beginStore(at);
+  bench.checkpoint(at);
+  bench.do({ kind: "sync-dir" });
+  const copy = `${STORE}.tmp`;
+  const [clusterId, instanceId] = ["0".repeat(32), "1".repeat(32)];
+  const header = encodeSegmentHeader({ before: LOG_START, clusterId, instanceId });
+  bench.do({ kind: "create", file: copy });
+  bench.write(copy, 0, header, frameOf(first(1, 3, 0)));
+  bench.do({ kind: "rename", from: copy, to: STORE });
+  expect(kept()).toBe(3);
+  // From now on the store itself counts, and it was never synced.
+  bench.do({ kind: "sync-dir" });
+  expect(kept()).toBeNull();
+  bench.sync(STORE);
+  expect(kept()).toBe(3);
+});
+
 it("lists the durable entries behind lost files, which a node owes if it cuts them", () => {
   const bench = new Bench();
   bench.begin();

@@ -17,6 +17,8 @@ class Stage {
   isDamaged = true;
   loss: number | undefined = 5;
   terms: number[] = [1, 1, 1];
+  /** The index of a checkpoint of term 1 behind lost files; 0: there is none. */
+  covered = 0;
   isReadable = true;
   sequence = 5;
   readonly losses: LostEntries;
@@ -27,7 +29,7 @@ class Stage {
       describe: (index: number) => `entry ${index}`,
     };
     const report = ({ property }: { property: string }) => void this.found.push(property);
-    this.losses = new LostEntries(committed as unknown as CommittedLog, report);
+    this.losses = new LostEntries(committed as unknown as CommittedLog, (_, term) => term, report);
   }
 
   noted(when: "noted" | "wentDown" = "noted"): this {
@@ -36,7 +38,8 @@ class Stage {
       noted: this.isReadable ? { hardState: { loss }, sequence, truncateFrom: 2 } : null,
       base: null,
       certainHeads: () => terms.map((term, n) => ({ index: n + 1, term })),
-      keptTermAt: (index: number) => terms[index - 1] ?? null,
+      keptTermAt: (index: number, termBefore?: (index: number, last: number) => number) =>
+        terms[index - 1] ?? (index <= this.covered ? termBefore?.(index, 1) : null) ?? null,
     };
     const node = { name: N1, disk: { isDamaged } };
     this.losses[when](node as unknown as Computer, disk as unknown as DiskWatch);
@@ -85,6 +88,15 @@ test("a node that counts as recovered without a committed entry that it had is f
   stage.loss = undefined;
   stage.terms = [1, 1];
   expect(stage.noted().found).toEqual(["mended-whole"]);
+});
+
+test.each([
+  ["all", 3, []],
+  ["only some", 2, ["mended-whole"]],
+])("a node recovers with a checkpoint for %s of its lost files (1409541)", (_, covered, found) => {
+  const stage = new Stage().noted();
+  Object.assign(stage, { loss: undefined, terms: [1], covered });
+  expect(stage.noted().found).toEqual(found);
 });
 
 test.each([
