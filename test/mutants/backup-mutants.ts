@@ -55,7 +55,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     file: "src/node/backups.ts",
     find: "{ from, lastIndex: cut.index, bytesMax }",
     replace: "{ from, lastIndex: this.#replica.state.committed.index, bytesMax }",
-    knownSeed: 2,
+    knownSeed: 3,
   },
   {
     name: "backup-keeps-deleted-key",

@@ -331,7 +331,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     file: "src/log/cleaner.ts",
     find: "corruptEntries.forget((index) => index >= old.baseIndex && index <= old.lastIndex);",
     replace: "corruptEntries.forget((index) => index >= old.baseIndex && index < old.lastIndex);",
-    knownSeed: 134,
+    knownSeed: 20,
   },
   {
     name: "compaction-launders-corrupt-body",

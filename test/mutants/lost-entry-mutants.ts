@@ -168,7 +168,7 @@ export const LOST_ENTRY_MUTANTS: readonly Mutant[] = [
     file: "src/raft/lost-entries.ts",
     find: 'if (loss === this.#loss) return "recovering";',
     replace: 'if (this.#loss !== 0) return "recovering";',
-    knownSeed: 80,
+    knownSeed: 254,
   },
   {
     name: "repair-judged-by-checkpoint-members",

@@ -149,7 +149,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/replica.ts",
     find: "return Math.min(this.#state.committed.index, this.#log.durableIndex) as LogIndex;",
     replace: "return this.#state.committed.index;",
-    knownSeed: 20,
+    knownSeed: 39,
   },
   {
     name: "snapshot-continued-after-restart",
@@ -287,7 +287,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/append-sender.ts",
     find: 'return raft?.role === "leader" && raft.term === term;',
     replace: "return raft !== null && term <= raft.term;",
-    knownSeed: 82,
+    knownSeed: 91,
   },
   {
     name: "refill-served-four-times",

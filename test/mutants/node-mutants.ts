@@ -658,7 +658,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/clocks.ts",
     find: "if (set.length > this.#witnesses && !doubtsLeap) this.#believed = middle;",
     replace: "if (set.length >= this.#witnesses && !doubtsLeap) this.#believed = middle;",
-    knownSeed: 17,
+    knownSeed: 23,
   },
   {
     name: "uncommitted-limit-ignores-reserve",
@@ -668,7 +668,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     find: "return Math.min(sizes.uncommittedBytesMax, entriesBytes - Math.floor(entriesBytes / 8));",
     replace:
       "return Math.max(sizes.uncommittedBytesMax, entriesBytes - Math.floor(entriesBytes / 8));",
-    knownSeed: 197,
+    knownSeed: 272,
   },
   {
     name: "lost-majority-stays-reported",
@@ -712,7 +712,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     name: "peer-clock-set-back-ignored",
     breaks: "The leader goes on using a member's wrong time after its clock was set back.",
-    properties: ["log-time-right"],
+    properties: ["log-time-right", "solo-run"],
     file: "src/node/clocks.ts",
     find: "Math.abs(known - offset) < CHANGE_MS_MIN",
     replace: "offset - known < CHANGE_MS_MIN",

@@ -219,7 +219,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: "src/node/clocks.ts",
     find: "else this.#doubtedSince ??= millisOf(now);",
     replace: "else this.#doubtedSince = millisOf(now);",
-    knownSeed: 17,
+    knownSeed: 41,
   },
   {
     name: "retention-is-not-held-after-a-start",
@@ -238,7 +238,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: "src/node/retaining.ts",
     find: "hold !== null || isUnsure ?",
     replace: "hold !== null && isUnsure ?",
-    knownSeed: 17,
+    knownSeed: 26,
   },
   {
     name: "unsure-leader-stamps-leapt-clock",

@@ -59,7 +59,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/server.ts",
     find: "return lastIndex < log.lastIndex;",
     replace: "return false;",
-    knownSeed: 2,
+    knownSeed: 6,
   },
   {
     name: "quorum-half",
@@ -149,7 +149,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     find: 'outbox.verdict({ kind: "unknown", proposalId });',
     replace:
       'outbox.verdict({ kind: "refused", proposalId, why: "not-leader", leader: successor });',
-    knownSeed: 2,
+    knownSeed: 6,
   },
   {
     name: "log-time-follows-wall-clock",
@@ -185,7 +185,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/leader.ts",
     find: "this.#peers.reachedByQuorum(NEVER, contactAtOf) as Instant;",
     replace: "NEVER as Instant;",
-    knownSeed: 5,
+    knownSeed: 3,
   },
   {
     name: "heartbeat-every-millisecond",

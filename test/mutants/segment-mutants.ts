@@ -101,7 +101,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/segment.ts",
     find: "this.#digests.length = this.index.count;",
     replace: "",
-    knownSeed: 5,
+    knownSeed: 11,
   },
   {
     name: "topic-file-of-other-bytes",
@@ -386,7 +386,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
         this.#forget(entries.slice(kept));
         write.entries = entries.slice(0, kept);
       }`,
-    knownSeed: 290,
+    knownSeed: 131,
   },
   {
     name: "read-by-time-skips-equal-times",
@@ -442,7 +442,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/flow.ts",
     find: "while (this.#taken) yield this.#gate;",
     replace: "if (this.#taken) yield this.#gate;",
-    knownSeed: 56,
+    knownSeed: 5,
   },
   {
     name: "refill-keeps-segments-before-new-begin",
@@ -585,7 +585,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/segment-recovery.ts",
     find: "Math.max(state.durableIndex, cleanStop?.endIndex ?? 0, checkpoint?.at.index ?? 0)",
     replace: "Math.max(state.durableIndex, cleanStop?.endIndex ?? 0)",
-    knownSeed: 41,
+    knownSeed: 68,
   },
   {
     name: "no-due-time-for-active-segment",
@@ -633,7 +633,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/trimmed.ts",
     find: "keptFrom: Math.min(one.keptFrom, other.keptFrom) as LogIndex,",
     replace: "keptFrom: Math.max(one.keptFrom, other.keptFrom) as LogIndex,",
-    knownSeed: 41,
+    knownSeed: 83,
   },
   {
     name: "given-up-snapshot-file-unlinked-twice",
@@ -652,7 +652,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/partition-reader.ts",
     find: "begin > (search.offset ?? begin) || entries.length === 0;",
     replace: "begin === Number.POSITIVE_INFINITY;",
-    knownSeed: 44,
+    knownSeed: 20,
   },
   {
     name: "two-differences-are-marked-at-once",

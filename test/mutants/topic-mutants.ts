@@ -155,7 +155,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
   {
     name: "full-member-not-notified-of-topic-trims",
     breaks: "A member whose disk is full of topics' records never has room for the trim's entry.",
-    properties: ["recovers-after-healing"],
+    properties: ["recovers-after-healing", "solo-run"],
     file: "src/raft/replication.ts",
     find: "...(kept === null ? {} : { keptFrom: kept })",
     replace: "...{}",
@@ -233,7 +233,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topics.ts",
     find: "      startOffset: Math.max(before.startOffset, startOffset) as Offset,\n",
     replace: "      startOffset,\n",
-    knownSeed: 5,
+    knownSeed: 2,
   },
   {
     name: "append-removes-fence",
@@ -411,7 +411,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/node/fetches.ts",
     find: 'if ("endOffset" in readable && fetch.from >= readable.endOffset) continue;',
     replace: 'if ("code" in readable || fetch.from >= readable.endOffset) continue;',
-    knownSeed: 2,
+    knownSeed: 8,
   },
   {
     name: "partition-search-goes-the-wrong-way",
@@ -471,7 +471,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/log/partition-retention.ts",
     find: "if (segment.lastIndex < since) continue;",
     replace: "if (segment.baseIndex < since) continue;",
-    knownSeed: 5,
+    knownSeed: 65,
   },
   {
     name: "undecided-topic-trim-stays-busy",
