@@ -59,9 +59,13 @@ function ask(request: object): Answer {
 }
 
 function append(draft: Draft, place = {}): void {
+  const send = () => {
+    wait(5);
+    return ask({ kind: "append", draft, expectedEndOffset: null, ...place });
+  };
   // With such small segments, the node refuses an append while a digest is not committed.
-  wait(5);
-  const answer = ask({ kind: "append", draft, expectedEndOffset: null, ...place });
+  let answer = send();
+  if (answer.kind === "fault" && answer.fault.code === "overloaded") answer = send();
   expect(answer.kind === "fault" ? answer.fault : null).toBeNull();
 }
 
@@ -216,7 +220,8 @@ test.each([3, 4, 5, 6])("one backup reads again after a compaction: %i", async (
   // These entries fill a segment of the node, but not one of the backup once they are compacted.
   for (let n = 0; n < puts; n++) put("pear", "x".repeat(1500));
   put("pear", "3");
-  wait(2000);
+  // The node also writes the digests that it has refused, one at a time.
+  wait(5000);
   await take();
   expect(streams).toHaveLength(2);
   expect((await take()).files).toBe(0);
