@@ -131,6 +131,7 @@ export class Cleaning {
     if (this.#sealed === null || this.#sealed.lastIndex > state.committed.index) return;
     const { firstIndex, lastIndex } = this.#sealed;
     this.#sealed = null;
+    this.#compacting.sealed(lastIndex);
     if (Math.max(state.topics.lastTrimIndex, this.#uncountedTo) < firstIndex) return;
     this.#sealedTo = lastIndex;
     this.#hasTrims = true;
@@ -181,6 +182,9 @@ export class Cleaning {
         this.#start(now);
         this.#replica.requestCheckpoint();
       } else this.#rest(now);
+      // Compaction reads up to the checkpoint, which an idle node without peers would never take.
+      const isAlone = state.committedMembership.members.length === 1;
+      if (isCompacting && isAlone) this.#replica.takeCheckpoint();
     } else if (!this.#compacting.isRead) {
       this.#stepAt = now;
       this.#next = NEVER;

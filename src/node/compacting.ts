@@ -68,6 +68,8 @@ interface Found {
   readonly deletionsBefore: LogIndex;
   /** Everything that is replaced before this entry was removed; 0 if some could not be. */
   readonly through: LogIndex;
+  /** The last entry with records that was read; 0 if there was none. */
+  readonly lastRead: LogIndex;
 }
 
 /** When deletions may be removed. */
@@ -89,6 +91,8 @@ interface Chosen {
   end: Offset;
   /** Entries up to this one are read. */
   lastIndex: LogIndex;
+  /** The last of them with records of this partition. */
+  lastRead: LogIndex;
   /** "rest": more is left for the next time. */
   state: "reading" | "whole" | "rest" | "failed";
 }
@@ -122,6 +126,8 @@ export class Compacting {
   /** How far each other member has compacted. */
   readonly #others = new Map<MemberId, Map<PartitionId, LogIndex>>();
   #job: Job | null = null;
+  /** The end of the last segment that was sealed and committed. */
+  #sealedTo = NO_INDEX;
 
   constructor(
     replica: CompactedLog,
@@ -154,6 +160,11 @@ export class Compacting {
     this.#deletions.clear();
   }
 
+  /** A segment that ends with `last` is sealed and committed, so the log can clean it. */
+  sealed(last: LogIndex): void {
+    this.#sealedTo = last;
+  }
+
   /** Chooses the partitions that are worth it; false if there are none. */
   begin(now: Instant): boolean {
     const { state } = this.#replica;
@@ -184,7 +195,9 @@ export class Compacting {
     const deletionsBefore = this.#deletionsBefore(now, topic, id);
     const { found, rest } = known;
     const due = deletionsBefore > found.deletionsBefore ? found.deletions : 0;
-    const changes = Math.max(0, endOffset - Math.max(known.end, startOffset)) + due;
+    // The last pass could not clean the active segment. Once that is sealed, it counts as a change.
+    const left = known.through < found.lastRead && found.lastRead <= this.#sealedTo ? 1 : 0;
+    const changes = Math.max(0, endOffset - Math.max(known.end, startOffset)) + due + left;
     const waited = (now - known.at) / this.#patience;
     const isEnough =
       changes > 0 &&
@@ -192,7 +205,8 @@ export class Compacting {
       changes >= (this.#sizes.compactRecordsMin ?? RECORDS_MIN) * (1 - waited / WAIT_FOR_RECORDS);
     if (!isEnough && rest === null) return null;
     const from = Math.max(rest?.from ?? 0, startOffset) as Offset;
-    return { id, topic, from, deletionsBefore, end: from, lastIndex: NO_INDEX, state: "reading" };
+    const unread = { end: from, lastIndex: NO_INDEX, lastRead: NO_INDEX };
+    return { id, topic, from, deletionsBefore, ...unread, state: "reading" };
   }
 
   /** Records that delete a key may be removed if their entries are before this one. */
@@ -259,7 +273,7 @@ export class Compacting {
     const job = this.#job;
     this.#job = null;
     if (job === null) return;
-    for (const { id, topic, end, lastIndex, state, deletionsBefore } of job.read) {
+    for (const { id, topic, end, lastIndex, lastRead, state, deletionsBefore } of job.read) {
       const before = this.#known.get(id);
       if (before === undefined) continue;
       const { rest } = before;
@@ -271,10 +285,12 @@ export class Compacting {
         deletions: job.latest.deletionsOf(id) + (rest?.found.deletions ?? 0),
         deletionsBefore: earlierOf(deletionsBefore, rest?.found.deletionsBefore),
         through: earlierOf(cleanTo, rest?.found.through),
+        lastRead: Math.max(lastRead, rest?.found.lastRead ?? 0) as LogIndex,
       };
       if (state === "rest") this.#known.set(id, { ...before, rest: { from: end, found } });
       else if (state === "failed") {
-        this.#known.set(id, { ...before, at: now, end, rest: null });
+        const unread = { ...before.found, lastRead: NO_INDEX };
+        this.#known.set(id, { ...before, at: now, end, found: unread, rest: null });
         const place = this.#replica.state.topics.placeOf(id);
         const why = "this node cannot read its records; it is tried again when there are new ones";
         this.#notice("warn", "compaction-failed", { ...place, offset: end, why });
@@ -319,7 +335,13 @@ export class Compacting {
 }
 
 const NO_LIMIT = Number.MAX_SAFE_INTEGER as LogIndex;
-const NOTHING: Found = { keys: 0, deletions: 0, deletionsBefore: NO_INDEX, through: NO_INDEX };
+const NOTHING: Found = {
+  keys: 0,
+  deletions: 0,
+  deletionsBefore: NO_INDEX,
+  through: NO_INDEX,
+  lastRead: NO_INDEX,
+};
 
 function firstSight(at: Instant, end: Offset): Known {
   return { at, end, found: NOTHING, through: NO_INDEX, rest: null };
@@ -342,6 +364,7 @@ function take(
     if (!job.latest.add(entry)) return "failed";
     chosen.end = endOf(entry);
     chosen.lastIndex = entry.index;
+    chosen.lastRead = entry.index;
   }
   if (job.latest.bytes > keysBytesMax) return "rest";
   if (entries.length > 0) return "reading";

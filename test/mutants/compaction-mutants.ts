@@ -15,6 +15,10 @@ const BY_NODE = {
   properties: [],
   hunt: { by: "tests", files: ["test/node/compacting.test.ts"] },
 } as const;
+const BY_QUIET = {
+  properties: [],
+  hunt: { by: "tests", files: ["test/node/quiet-compaction.test.ts"] },
+} as const;
 
 export const COMPACTION_MUTANTS: readonly Mutant[] = [
   {
@@ -341,5 +345,21 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     find: "if (!isBodyWhole(bytes, at, head)) return null;",
     replace: "if (compaction === undefined && !isBodyWhole(bytes, at, head)) return null;",
     knownSeed: 134,
+  },
+  {
+    name: "sealed-segment-is-not-compacted-again",
+    breaks: "Replaced records of the active segment stay until their partition gets new records.",
+    ...BY_QUIET,
+    file: "src/node/cleaning.ts",
+    find: "    this.#compacting.sealed(lastIndex);\n",
+    replace: "",
+  },
+  {
+    name: "idle-node-compacts-without-checkpoint",
+    breaks: "An idle node without peers never compacts the records after its last checkpoint.",
+    ...BY_QUIET,
+    file: "src/node/cleaning.ts",
+    find: "if (isCompacting && isAlone) this.#replica.takeCheckpoint();",
+    replace: "if (isCompacting && isAlone) this.#replica.requestCheckpoint();",
   },
 ];

@@ -1,0 +1,99 @@
+// A partition that gets no more records is still compacted to its end, and then left alone. The
+// node is a real one on the simulator's clock and disk.
+
+import { beforeEach, expect, test, vi } from "vitest";
+import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
+import { controlDraft } from "../../src/base/control.ts";
+import { bodyOf, type Draft, isEmptied } from "../../src/base/entry.ts";
+import { millis, type RequestId, type WallMs } from "../../src/base/ids.ts";
+import { decodeBatch, draftOf } from "../../src/base/record-batch.ts";
+import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
+import { decodeUtf8, encodeUtf8 } from "../../src/base/utf8.ts";
+import { Compacting } from "../../src/node/compacting.ts";
+import { runAlone } from "./lone-node.ts";
+
+const NOW = 5 as WallMs;
+const PLACE = { topic: { name: "prices", partition: 0 } };
+const PATIENCE_MS = 1000;
+/** A day, if the patience were a minute. */
+const DAY_MS = 1440 * PATIENCE_MS;
+
+let node: ReturnType<typeof runAlone>;
+let serial = 0;
+
+const wait = (ms: number) => node.timeline.advanceTo(node.timeline.now + millis(ms));
+
+function ask(request: object): Answer {
+  const requestId = ++serial as RequestId;
+  node.host.offer({ ...request, requestId } as ClientRequest);
+  for (;;) {
+    const answer = node.answers.find((found) => found.requestId === requestId);
+    if (answer !== undefined) return answer;
+    wait(1);
+  }
+}
+
+function append(draft: Draft, place = {}): void {
+  wait(20);
+  expect(ask({ kind: "append", draft, expectedEndOffset: null, ...place }).kind).not.toBe("fault");
+}
+
+/** An empty value deletes the key. */
+function put(key: string, value: string): void {
+  append(draftOf([{ key: encodeUtf8(key), value: encodeUtf8(value) }], NOW), PLACE);
+}
+
+/** Fills the segment with records of the default topic. */
+function fill(): void {
+  for (let n = 0; n < 10; n++) append(draftOf([{ value: new Uint8Array(400) }], NOW));
+}
+
+/** What a reader gets, as "key:value". */
+function records(): string[] {
+  const answer = ask({ kind: "fetch", ...PLACE, from: 0, bytesMax: 65_536, wait: false });
+  if (!("entries" in answer)) throw new Error(JSON.stringify(answer));
+  return answer.entries
+    .flatMap((entry) => (isEmptied(entry) ? [] : (decodeBatch(bodyOf(entry)) ?? [])))
+    .map(({ key, value }) => `${decodeUtf8(key ?? new Uint8Array())}:${decodeUtf8(value)}`);
+}
+
+beforeEach(() => {
+  node = runAlone({ options: { segmentBytesMax: 4096, cleanAfter: millis(PATIENCE_MS) } });
+  const settings = { ...TOPIC_SETTINGS, cleanup: "compact", tombstoneMs: 100 } as const;
+  const change = { kind: "create", name: "prices", partitions: 1, settings } as const;
+  append(controlDraft({ kind: "topic", change }, NOW));
+  // The first key stays, so that the node cannot simply trim the partition.
+  put("fig", "1");
+  put("apple", "2");
+  put("apple", "");
+  put("pear", "3");
+});
+
+function expectIdle(): void {
+  const finish = vi.spyOn(Compacting.prototype, "finish");
+  wait(2 * DAY_MS);
+  const passes = finish.mock.calls.length;
+  finish.mockRestore();
+  expect(passes).toBe(0);
+}
+
+test("records that were compacted in the active segment go when it is full", () => {
+  wait(10 * PATIENCE_MS);
+  // With this entry, a checkpoint covers all records even if the node takes none while it is idle.
+  append(draftOf([{ value: new Uint8Array(1) }], NOW));
+  wait(DAY_MS);
+  expect(records()).toEqual(["fig:1", "apple:2", "apple:", "pear:3"]);
+  expectIdle();
+  fill();
+  wait(3 * DAY_MS);
+  expect(records()).toEqual(["fig:1", "pear:3"]);
+  expectIdle();
+});
+
+test("an idle node without peers compacts the records after its last checkpoint", () => {
+  fill();
+  put("pear", "4");
+  wait(3 * DAY_MS);
+  expect(records()).toEqual(["fig:1", "pear:4"]);
+  expectIdle();
+});
