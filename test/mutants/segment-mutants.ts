@@ -585,7 +585,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/segment-recovery.ts",
     find: "Math.max(state.durableIndex, cleanStop?.endIndex ?? 0, checkpoint?.at.index ?? 0)",
     replace: "Math.max(state.durableIndex, cleanStop?.endIndex ?? 0)",
-    knownSeed: 68,
+    knownSeed: 41,
   },
   {
     name: "no-due-time-for-active-segment",

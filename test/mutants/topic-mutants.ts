@@ -196,7 +196,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topics.ts",
     find: "const dependsOn = known?.changedIndex ?? this.#changedIndex;",
     replace: "const dependsOn = 0 as LogIndex;",
-    knownSeed: 8,
+    knownSeed: 2,
   },
   {
     name: "segment-without-table-of-topics",
