@@ -14,7 +14,7 @@ function setUp(isUsed = false) {
   const trims = { trimCount: 0, lastTrimIndex: 0, startsAsOf: () => () => null };
   const topics = { isUsed, ...trims, compacted: [] };
   const replica = {
-    state: { topics },
+    state: { topics, committedMembership: { members: [] } },
     checkpointIndex: 40,
     cleanPasses: 7,
     isCleaning: false,
