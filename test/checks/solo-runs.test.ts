@@ -6,6 +6,7 @@ import { GroupsRun } from "../../sim/solo/groups/groups-run.ts";
 import { demandEven } from "../../sim/solo/groups/shares.ts";
 import { LogRun } from "../../sim/solo/log/log-run.ts";
 import { CompactionRun } from "../../sim/solo/node/compaction-run.ts";
+import { ConsensusRun } from "../../sim/solo/raft/consensus-run.ts";
 import { runSolo } from "../../sim/solo/solo-runs.ts";
 import type { PartitionId } from "../../src/base/ids.ts";
 
@@ -25,6 +26,10 @@ test("a log is cut at the gap of a refill if all checkpoints after it are corrup
 
 test("trimmed records do not count again when their topic is deleted during compaction", () => {
   expect(runSolo("1401053", 400, { compaction: (prng) => new CompactionRun(prng) })).toBeNull();
+});
+
+test("an invalid message may be the first step after half of a transfer's time", () => {
+  expect(runSolo("1411712", 400, { consensus: (prng) => new ConsensusRun(prng) })).toBeNull();
 });
 
 test("a finding names the part, the step and the wrong value", () => {

@@ -184,10 +184,15 @@ function strike(cluster: Cluster, pick: number): void {
   cluster.take(node);
   // The reply to a read may have carried a commit index. The next output cancels its deadline.
   cluster.take(node);
-  const { dropped: before, lastDropped: _, ...state } = node.raft.status();
-  const { deadline } = node.raft;
   const bad = badMessage(load, from, to, Math.floor(pick / letters.length));
   if (!bad.isCounted && load.term > node.raft.term) return;
+  // After half of a transfer's time the leader stops waiting for commits. That moment has no
+  // deadline: the next step tells the successor. So an event that changes nothing comes first.
+  if (node.raft.role === "leader" && node.raft.status().transferTo !== null) {
+    cluster.turn(node, { kind: "log-unread", isUnread: node.raft.isUnread });
+  }
+  const { dropped: before, lastDropped: _, ...state } = node.raft.status();
+  const { deadline } = node.raft;
   cluster.step(node, { kind: "received", from: bad.from, message: bad.message });
   const { dropped, lastDropped, ...stateAfter } = node.raft.status();
   const output = node.raft.takeOutput();
