@@ -116,7 +116,7 @@ test.each([
   [1, at(61)],
 ])("a snapshot is installed, and %i trims after it are committed at once", (trimCount, due) => {
   const { cleaning, topics, replica } = setUp();
-  replica.state = { topics: { ...topics, trimCount } };
+  replica.state = { ...replica.state, topics: { ...topics, trimCount } };
   cleaning.committed(at(1));
   expect(cleaning.deadline).toBe(due);
 });
