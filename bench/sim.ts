@@ -13,6 +13,7 @@ import { runInNewContext } from "node:vm";
 
 import type { Computer } from "../sim/observe/observer.ts";
 import { type Plan, type PlanDraft, planOf } from "../sim/plan/plan.ts";
+import { DEFAULT_PROFILE } from "../sim/plan/profiles.ts";
 import { drawPlan } from "../sim/plan/swarm.ts";
 import { runPlan } from "../sim/run.ts";
 import type { Size } from "./row.ts";
@@ -84,7 +85,7 @@ function paceOf(
 
 /** Runs seeds one after another in one process. */
 async function seedRows(count: number): Promise<Row[]> {
-  const what = `swarm, ${count} seeds`;
+  const what = `${count} default seeds`;
   const part = Math.ceil(count * FIRST_PART);
   const plans = seeds(count);
   let pace = measure(take(plans, part));
@@ -122,7 +123,7 @@ function tellProgress({ cpuMs }: Pace, count: number, { heapMb, rssMb }: Memory)
 }
 
 function* seeds(count: number): Generator<Plan> {
-  for (let seed = 1; seed <= count; seed++) yield drawPlan(String(seed));
+  for (let seed = 1; seed <= count; seed++) yield drawPlan(String(seed), DEFAULT_PROFILE);
 }
 
 /** Yields the next `count` plans, and leaves `plans` open for the ones after them. */

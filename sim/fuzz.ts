@@ -28,7 +28,7 @@ import { FuzzResults } from "./commands/fuzz-results.ts";
 import { importMutants } from "./commands/mutants.ts";
 import { type PoolOptions, runSeeds, type SeedOutcome } from "./commands/seed-pool.ts";
 import { SEED_WORKER } from "./commands/seed-worker.ts";
-import type { Profile } from "./plan/profiles.ts";
+import { DEFAULT_PROFILE, type Profile } from "./plan/profiles.ts";
 import { EXIT_USAGE } from "./run.ts";
 
 interface Options {
@@ -62,7 +62,7 @@ function makeCommand(): Command {
     .description("Runs fresh seeds until the time is over, and groups equal failures.")
     .option("--budget <time>", "for all seeds: 90s, 10m, 2h", parseSpanMs, 600_000)
     .option("--jobs <count>", "number of worker processes", parseCount, 1)
-    .option("--profile <name>", "what goes wrong, as in npm run sim", parseProfile, "swarm")
+    .option("--profile <name>", "what goes wrong, as in npm run sim", parseProfile, DEFAULT_PROFILE)
     .option("--timeout <time>", "for one seed", parseSpanMs, 120_000)
     .option("--heap <mb>", "for one process", parseCount, 1024)
     .option("--from <seed>", "number of the first fresh seed (default: after the last)", parseWhole)

@@ -56,7 +56,7 @@ import {
 } from "./observe/report.ts";
 import { Trace } from "./observe/trace.ts";
 import type { Plan } from "./plan/plan.ts";
-import { PROFILE_NOTES, PROFILES, type Profile } from "./plan/profiles.ts";
+import { DEFAULT_PROFILE, PROFILE_NOTES, PROFILES, type Profile } from "./plan/profiles.ts";
 import { drawPlan } from "./plan/swarm.ts";
 import { EXIT_CODES, EXIT_USAGE, runPlan } from "./run.ts";
 import type { RunPlan } from "./shrink/shrink-failure.ts";
@@ -96,7 +96,12 @@ function makeCommand(): Command {
     .option("--seeds <count>", "run this number of seeds", parseCount)
     .option("--from <seed>", "the first seed of --seeds", parseWhole, 1)
     .option("--jobs <count>", "number of worker processes", parseCount, 1)
-    .option("--profile <name>", `which faults: ${PROFILES.join(", ")}`, parseProfile, "swarm")
+    .option(
+      "--profile <name>",
+      `which faults: ${PROFILES.join(", ")}`,
+      parseProfile,
+      DEFAULT_PROFILE,
+    )
     .option("--plan <file>", "run a plan file, such as scenarios/*.json")
     .option("--mutant <name>", "add this bug to the code, and find a seed that detects it")
     .addOption(rare("--replay <dir>", "replay the recordings of `cairn agent --record`"))
@@ -154,7 +159,8 @@ async function run(options: Options, print: Print): Promise<number> {
   if (modes.length > 1 && !isMutantWithRun)
     throw new UsageError(`choose one of --${modes.join(" and --")}`);
   const isDrawn = modes.every((mode) => mode.startsWith("seed") || mode === "diff");
-  if (options.profile !== "swarm" && !isDrawn)
+  // Mutants run with "swarm", so that it may be named there, too.
+  if (options.profile !== DEFAULT_PROFILE && options.profile !== "swarm" && !isDrawn)
     throw new UsageError("--profile works only with --seed, --seeds and --diff");
   checkSingleRunOptions(options, modes);
   if (options.check === true && options.seeds === undefined) return check(options, modes, print);
@@ -221,7 +227,7 @@ function planToDiff({ plan, diff, profile }: Options): Plan {
 
 /** The flag that repeats the profile of this command. */
 function profileOf({ profile }: Options): string {
-  return profile === "swarm" ? "" : ` --profile ${profile}`;
+  return profile === DEFAULT_PROFILE ? "" : ` --profile ${profile}`;
 }
 
 async function runBrokenPlan(

@@ -1,4 +1,4 @@
-// The state machine of default plans, and its check. The machine only remembers how far it has got,
+// The state machine of swarm plans, and its check. The machine only remembers how far it has got,
 // which is enough to see every entry that is skipped, repeated, altered or not committed, and every
 // checkpoint that has the machine's state of another entry.
 

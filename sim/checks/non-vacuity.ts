@@ -74,16 +74,20 @@ export function runsByMark(runs: readonly MarkCounts[]): [Mark, number][] {
 }
 
 /**
- * The situations that a large batch did not reach, in words; null if it is small or reached all.
- * Only the profile "swarm" has to: the others have too few faults of some kinds.
+ * How many runs of a profile count as one for these sizes. Most runs of "quick" are excerpts. Other
+ * profiles need not reach every situation: they have too few faults of some kinds.
  */
+const RUNS_FOR_ONE: Partial<Record<Profile, number>> = { swarm: 1, quick: 5 };
+
+/** The situations that a large batch did not reach, in words; null if it is small or reached all. */
 export function describeMissedMarks(
   profile: Profile,
   runs: number,
   reached: readonly (readonly [Mark, number])[],
 ): string | null {
-  if (profile !== "swarm" || runs < MARKED_RUNS_MIN) return null;
-  const isRequired = (mark: Mark) => runs >= RARELY_MARKED_RUNS_MIN || !RARE_MARKS.has(mark);
+  const size = runs / (RUNS_FOR_ONE[profile] ?? Number.POSITIVE_INFINITY);
+  if (size < MARKED_RUNS_MIN) return null;
+  const isRequired = (mark: Mark) => size >= RARELY_MARKED_RUNS_MIN || !RARE_MARKS.has(mark);
   const missed = reached.filter(([mark, count]) => count === 0 && isRequired(mark));
   if (missed.length === 0) return null;
   return `no run reached: ${missed.map(([mark]) => `${mark} (${MARKS[mark]})`).join(", ")}`;

@@ -2,7 +2,7 @@
 
 import { setImmediate } from "node:timers/promises";
 
-import type { Profile } from "../plan/profiles.ts";
+import { DEFAULT_PROFILE, type Profile } from "../plan/profiles.ts";
 import { runSeeds } from "./seed-pool.ts";
 import { runSeed, SEED_WORKER, type SeedOfProfile, type TimedReport } from "./seed-worker.ts";
 
@@ -18,7 +18,7 @@ export async function runBatch(
   seeds: readonly string[],
   jobs: number,
   progress: (done: number) => void,
-  profile: Profile = "swarm",
+  profile: Profile = DEFAULT_PROFILE,
   signal: AbortSignal = new AbortController().signal,
 ): Promise<TimedReport[]> {
   const planned = seeds.map((seed) => ({ seed, profile }));

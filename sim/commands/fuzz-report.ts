@@ -4,7 +4,7 @@
 import { describeEmptyRuns, describeMissedMarks } from "../checks/non-vacuity.ts";
 import { plural } from "../observe/format.ts";
 import { describeMarkTable } from "../observe/report.ts";
-import type { Profile } from "../plan/profiles.ts";
+import { DEFAULT_PROFILE, type Profile } from "../plan/profiles.ts";
 import { EXIT_CODES } from "../run.ts";
 import type { FailureGroup, FuzzResults } from "./fuzz-results.ts";
 
@@ -93,12 +93,12 @@ function describeGroup(group: FailureGroup, profile: Profile): string[] {
   const { verdict, property, facts, seeds } = group;
   const named = seeds.slice(0, SEEDS_NAMED_MAX).join(", ");
   const more = seeds.length > SEEDS_NAMED_MAX ? ", ..." : "";
-  const flag = profile === "swarm" ? "" : ` --profile ${profile}`;
+  const flag = profile === DEFAULT_PROFILE ? "" : ` --profile ${profile}`;
   return [
     `${seeds.length} x ${verdict}: ${property}, seeds ${named}${more}`,
     ...facts.slice(0, FACTS_NAMED_MAX).map((fact, at) => `  ${at + 1}. ${fact}`),
     `  replay: npm run sim -- --seed ${seeds[0]}${flag}`,
-    ...(profile === "swarm" ? [`  shrink: npm run sim -- shrink --seed ${seeds[0]}`] : []),
+    `  shrink: npm run sim -- shrink --seed ${seeds[0]}${flag}`,
   ];
 }
 

@@ -7,6 +7,7 @@ import { plural } from "../observe/format.ts";
 import { describeViolation } from "../observe/report.ts";
 import type { Plan } from "../plan/plan.ts";
 import { encodeBriefly } from "../plan/plan-draft.ts";
+import { DEFAULT_PROFILE, type Profile } from "../plan/profiles.ts";
 import { drawPlan } from "../plan/swarm.ts";
 import { EXIT_CODES, EXIT_USAGE, runPlan } from "../run.ts";
 import { type RunPlan, sizeOf } from "../shrink/shrink-failure.ts";
@@ -15,6 +16,7 @@ import {
   PROGRESS_AFTER_MS,
   type Print,
   parseCount,
+  parseProfile,
   parseSeed,
   readPlan,
   runCommand,
@@ -24,6 +26,7 @@ import { importMutants } from "./mutants.ts";
 
 interface Options {
   readonly seed?: string;
+  readonly profile?: Profile;
   readonly plan?: string;
   readonly mutant?: string;
   readonly out?: string;
@@ -38,6 +41,8 @@ export async function shrinkMain(args: readonly string[], print: Print): Promise
     const options = command.opts<Options>();
     if (options.seed !== undefined && options.plan !== undefined)
       throw new UsageError("choose one of --seed and --plan");
+    if (options.profile !== undefined && options.seed === undefined)
+      throw new UsageError("--profile works only with --seed");
     if (options.mutant !== undefined) return shrinkMutant(options.mutant, options, print);
     const plan = originalOf(options);
     if (plan === null)
@@ -50,6 +55,7 @@ function makeCommand(): Command {
   return new Command("npm run sim -- shrink")
     .description("Makes the plan of a failing run as small as possible.")
     .option("--seed <name>", "shrink the plan of this seed", parseSeed)
+    .option("--profile <name>", "the profile of --seed, as in npm run sim", parseProfile)
     .option("--plan <file>", "shrink a plan file, such as scenarios/*.json")
     .option("--mutant <name>", "add this bug first; without a seed, shrink the first that fails")
     .option("--out <file>", "where to save the plan (default: .cairn/shrunk/NAME.json)")
@@ -61,9 +67,11 @@ function makeCommand(): Command {
     );
 }
 
-function originalOf({ seed, plan }: Options): Plan | null {
+function originalOf({ seed, profile, plan, mutant }: Options): Plan | null {
   if (plan !== undefined) return readPlan(plan);
-  return seed === undefined ? null : drawPlan(seed);
+  // `npm run sim -- --mutant` names seeds of the profile "swarm".
+  const usual = mutant === undefined ? DEFAULT_PROFILE : "swarm";
+  return seed === undefined ? null : drawPlan(seed, profile ?? usual);
 }
 
 function nameOf({ seed, plan }: Options): string {

@@ -2,6 +2,7 @@
 
 /** The profiles and what each is for. */
 export const PROFILE_NOTES = {
+  quick: "mostly short excerpts of plans of the profile swarm; every third seed has a whole one",
   swarm: "some of all faults in each seed",
   calm: "hardly any faults",
   disks: "mostly faults of disks",
@@ -13,4 +14,6 @@ export const PROFILE_NOTES = {
 } as const;
 /** A set of faults from which plans are drawn. */
 export type Profile = keyof typeof PROFILE_NOTES;
+/** The profile of the commands, unless a flag names another. */
+export const DEFAULT_PROFILE: Profile = "quick";
 export const PROFILES = Object.keys(PROFILE_NOTES) as readonly Profile[];

@@ -1,4 +1,4 @@
-// Draws the episodes with which most default plans begin. An episode is one ordinary trouble of a
+// Draws the episodes with which most swarm plans begin. An episode is one ordinary trouble of a
 // cluster, which a crowd of requests and a second event meet. Random faults cause each of these in
 // few plans, and the next crash often hides what went wrong. So an episode has a healthy cluster to
 // itself, and no fault follows it until all members have caught up.
@@ -47,6 +47,19 @@ const RETURN_MS = 400;
 /** The plan after some episodes. A few plans have none, so that their faults meet an empty log. */
 export function withEpisodes(prng: Prng, plan: Plan, turn: Turn): Plan {
   if (prng.chance(1, 20)) return plan;
+  // Plans with topics are slow anyway, so they get all episodes.
+  const count = plan.nodes > 4 || plan.calmAtMs !== undefined ? 1 : 2;
+  return withRows(prng, plan, () =>
+    prng.shuffled(EPISODES[turn]).slice(0, turn === "topics" ? undefined : count),
+  );
+}
+
+/** The plan after an outage and `count` episodes. An excerpt may have no other fault. */
+export function withExcerptEpisodes(prng: Prng, plan: Plan, turn: Turn, count: number): Plan {
+  return withRows(prng, plan, () => [[outage], ...prng.shuffled(EPISODES[turn]).slice(0, count)]);
+}
+
+function withRows(prng: Prng, plan: Plan, drawRows: () => (readonly Episode[])[]): Plan {
   const { options, operations, calmAtMs } = plan;
   const features = featuresOf(plan);
   const crowds = new Crowds(features);
@@ -57,10 +70,7 @@ export function withEpisodes(prng: Prng, plan: Plan, turn: Turn): Plan {
   let endMs = FOUNDING_MS + electionMs;
   crowds.send(endMs - 100, crowds.drawFirst(prng));
   crowds.send(endMs, crowds.drawWrites(prng));
-  // Most seeds stay quick. Plans with topics are slow anyway, so they get all episodes.
-  const count = plan.nodes > 4 || calmAtMs !== undefined ? 1 : 2;
-  const rows = prng.shuffled(EPISODES[turn]).slice(0, turn === "topics" ? undefined : count);
-  for (const [nth, some] of rows.entries()) {
+  for (const [nth, some] of drawRows().entries()) {
     const own = prng.fork(`episode ${nth}`);
     const [leader = 0, other = 0] = own.shuffled(others);
     const beginMs = endMs + CASTING_MS;
@@ -86,7 +96,7 @@ export function withEpisodes(prng: Prng, plan: Plan, turn: Turn): Plan {
   });
 }
 
-function later<Row extends { readonly atMs: number }>(row: Row, byMs: number): Row {
+export function later<Row extends { readonly atMs: number }>(row: Row, byMs: number): Row {
   return { ...row, atMs: row.atMs + byMs };
 }
 
@@ -115,6 +125,21 @@ function fill({ send, crowds, plan }: Scene, atMs: number): void {
 function crowd({ send, crowds, prng }: Scene, atMs: number, node: number): void {
   send(atMs, ...crowds.drawWrites(prng));
   send(atMs + prng.pick([0, 3, 10]), ...crowds.drawReads(prng, node));
+}
+
+/**
+ * A follower is cut off during a stream of appends. Another node loses its power while it writes
+ * them, and so does the follower when it catches up. Then the leader hands over.
+ */
+function outage({ prng, leader, follower, other, send, strike }: Scene): number {
+  const effect = { nth: prng.between(1, 3), of: "sync", edge: "before" } as const;
+  const crash = { kind: "crash", how: "power", downMs: 20 } as const;
+  strike({ kind: "partition", side: [follower], atMs: 0, forMs: 100 });
+  strike({ ...crash, node: prng.pick([other, other, leader]), effect, atMs: 0 });
+  strike({ ...crash, node: follower, effect: { ...effect, nth: 1 }, atMs: 100 });
+  send(5, { kind: "append-stream", batches: 16 }, { kind: "append" });
+  send(100, { kind: "transfer", to: other });
+  return 100;
 }
 
 /** A follower is away while the others trim their log, so that it needs a snapshot. */

@@ -1,4 +1,4 @@
-// Draws what changes a whole default plan with few rows: a user's state machine, a disk that stalls
+// Draws what changes a whole swarm plan with few rows: a user's state machine, a disk that stalls
 // and goes on, slow reads, crashes in installations and first starts, a backup for an empty disk, a
 // clock that is ahead, small limits, and a consumer group on the default topic.
 

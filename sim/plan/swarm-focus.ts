@@ -1,4 +1,4 @@
-// The focus and the size of a plan. The focus of a default plan is the subject whose features and
+// The focus and the size of a plan. The focus of a swarm plan is the subject whose features and
 // faults it nearly always has; seeds take turns. Most plans have few other faults: a cluster that
 // is down most of the time compacts nothing and completes no change of members.
 
@@ -14,15 +14,40 @@ const STORMY_FIFTHS: Readonly<Record<Turn, number>> = { consensus: 2, storage: 1
 /** Null in other profiles than `swarm`. */
 export type Focus = Subject | null;
 
-/** A seed that is not a number gets a random subject. */
 export function turnOf(seed: string, prng: Prng): Turn {
-  const turn = /^\d{1,15}$/.test(seed) ? Number(seed) : prng.fork("turn").below(TURNS.length);
-  return TURNS[turn % TURNS.length] as Turn;
+  return itemOf(TURNS, seed, prng.fork("turn"));
+}
+
+/** What a seed of the profile "quick" runs of the plan of a turn. */
+export interface Slot {
+  readonly turn: Turn;
+  readonly isWhole: boolean;
+}
+
+/**
+ * Any three seeds in a row have an excerpt of each short turn, and a whole plan. Most whole plans
+ * have topics, because excerpts have none.
+ */
+const SLOTS: readonly Slot[] = (
+  ["topics", "consensus", "topics", "topics", "storage", "topics"] as const
+).flatMap((turn) => [
+  { turn: "consensus", isWhole: false },
+  { turn: "storage", isWhole: false },
+  { turn, isWhole: true },
+]);
+
+export function slotOf(seed: string, prng: Prng): Slot {
+  return itemOf(SLOTS, seed, prng.fork("slot"));
+}
+
+/** Seeds take turns. A seed that is not a number gets a random item. */
+function itemOf<Item>(items: readonly Item[], seed: string, prng: Prng): Item {
+  const place = /^\d{1,15}$/.test(seed) ? Number(seed) : prng.below(items.length);
+  return items[place % items.length] as Item;
 }
 
 /** Some plans have many faults in place of the situations of their turn. */
-export function focusOf(seed: string, prng: Prng): Subject {
-  const turn = turnOf(seed, prng);
+export function focusOf(turn: Turn, prng: Prng): Subject {
   return prng.chance(STORMY_FIFTHS[turn], 5) ? "faults" : turn;
 }
 

@@ -106,6 +106,7 @@ const MOMENT_MAKERS: readonly MishapMaker[] = [
 
 /** Every seed of the profile has some of these, and more of them than of others. */
 const FAVOURITES: Readonly<Record<Profile, ReadonlySet<MishapMaker>>> = {
+  quick: new Set(),
   swarm: new Set(),
   calm: new Set(),
   disks: new Set(DISK_MAKERS),
@@ -146,7 +147,7 @@ export function drawMishaps(
     // Most mishaps of this profile are mistakes of operators; others come in between.
     if (profile === "operator" && (NOT_WHILE_FOUNDING.has(make) || own.chance(2, 3))) continue;
     if (!own.chance(isMany ? 32 : in32, 32)) continue;
-    // A default run should lose unsynced data at least once, and not every crash does that.
+    // A swarm run should lose unsynced data at least once, and not every crash does that.
     const least = profile === "swarm" && make === drawCrashMidWrite ? 2 : 1;
     for (let left = own.between(least, isMany ? manyMax : timesMax); left > 0; left--)
       mishaps.push(...make(own, nodes, drawInstant(own, spanMs, isFounding), healAtMs));

@@ -11,6 +11,7 @@ import { withClassicGroup } from "./swarm-classic-groups.ts";
 import { drawConsumers } from "./swarm-consumers.ts";
 import { withEnding } from "./swarm-endings.ts";
 import { withEpisodes } from "./swarm-episodes.ts";
+import { drawExcerpt, type Source } from "./swarm-excerpts.ts";
 import { withExtras } from "./swarm-extras.ts";
 import {
   type Focus,
@@ -18,6 +19,8 @@ import {
   type Size,
   type Subject,
   sizeOf,
+  slotOf,
+  type Turn,
   turnOf,
   USUAL_SIZE,
 } from "./swarm-focus.ts";
@@ -49,38 +52,75 @@ type OperationDraft = PlanDraft["operations"][number];
 
 const SOLO_STEPS = 400;
 
-/**
- * The plan that the commands run for a seed. A few default plans are those of other profiles,
- * because no others have gossip, a single founder, a second cluster or a restored backup. They take
- * the place of plans with many faults. Some short plans are written for situations that random
- * faults hardly ever cause: rarities have one, and drills have several in a row.
- */
+/** The plan that the commands run for a seed. */
 export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
+  return drawWith(seed, profile, drawMixedPlan);
+}
+
+/**
+ * The plan of a seed. Equal seeds give equal plans. Plans of the profiles "quick" and "swarm" have
+ * one log, so that an invariant may compare the state machines of all nodes.
+ */
+export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan {
+  return drawWith(seed, profile, drawWholePlan);
+}
+
+function drawWith(
+  seed: string,
+  profile: Profile,
+  drawWhole: (seed: string, turn: Turn) => Plan,
+): Plan {
+  if (profile === "operator") return drawMistakenPlan(seed);
   const root = new Prng(seed).fork("plan");
-  const focus = profile === "swarm" ? focusOf(seed, root.fork("focus")) : null;
+  if (profile === "swarm") return drawWhole(seed, turnOf(seed, root.fork("focus")));
+  if (profile !== "quick")
+    return withAbsences(root.fork("absences"), drawRandomPart(seed, profile, null, null));
+  const { turn, isWhole } = slotOf(seed, root.fork("focus"));
+  return isWhole ? drawWhole(seed, turn) : drawExcerpt(root.fork("excerpt"), drawParts(seed, turn));
+}
+
+/**
+ * A few whole plans are those of other profiles, because no others have gossip, a single founder, a
+ * second cluster or a restored backup. They take the place of plans with many faults. Some short
+ * plans are written for situations that random faults hardly ever cause: rarities have one, and
+ * drills have several in a row.
+ */
+function drawMixedPlan(seed: string, turn: Turn): Plan {
+  const root = new Prng(seed).fork("plan");
+  const focus = focusOf(turn, root.fork("focus"));
   if (focus === "faults") {
     if (root.fork("mistaken").chance(1, 7)) return drawUnmixedPlan(seed, "operator");
     if (root.fork("gossiping").chance(1, 15)) return drawUnmixedPlan(seed, "discovery");
     if (root.fork("busy log").chance(1, 7)) return drawBusyPlan(seed);
   }
-  if (profile === "swarm" && root.fork("as rarity").chance(1, 13)) return drawRarePlan(seed);
+  if (root.fork("as rarity").chance(1, 13)) return drawRarePlan(seed, turn);
   if (focus === "topics" && root.fork("instead scenes").chance(3, 13)) return drawDrillPlan(seed);
-  return drawUnmixedPlan(seed, profile);
+  return drawWholePlan(seed, turn);
 }
 
-/**
- * The plan of a seed. Equal seeds give equal plans. Default plans have one log, so that an
- * invariant may compare the state machines of all nodes.
- */
-export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan {
-  if (profile === "operator") return drawMistakenPlan(seed);
+/** Episodes, random faults, a last situation, and changes of members after healing. */
+function drawWholePlan(seed: string, turn: Turn): Plan {
   const root = new Prng(seed).fork("plan");
-  const focus = profile === "swarm" ? focusOf(seed, root.fork("focus")) : null;
-  const turn = focus === null ? null : turnOf(seed, root.fork("focus"));
+  const changed = withFinalChanges(root.fork("final changes"), drawParts(seed, turn).ended);
+  return withEpisodes(root.fork("episodes"), changed, turn);
+}
+
+function drawParts(seed: string, turn: Turn): Source {
+  const root = new Prng(seed).fork("plan");
+  const focus = focusOf(turn, root.fork("focus"));
+  const plain = drawRandomPart(seed, "swarm", focus, turn);
+  const varied = withRaftExtras(root.fork("raft"), plain, focus);
+  const random = withExtras(root.fork("extras"), varied, focus);
+  return { turn, focus, random, ended: withLastSituation(root, random, focus) };
+}
+
+/** A cluster with its clients, and faults at random times. */
+function drawRandomPart(seed: string, profile: Profile, focus: Focus, turn: Focus): Plan {
+  const root = new Prng(seed).fork("plan");
   const outline = drawOutline(root, profile, focus, turn);
   const { size, founders, healAtMs, changes } = outline;
   const { nodes } = changes;
-  const plan = planOf({
+  return planOf({
     format: 1,
     seed,
     nodes,
@@ -100,8 +140,6 @@ export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan 
     ...(focus === "topics" ? { soloSteps: SOLO_STEPS } : {}),
     outside: profile === "calm" ? [] : drawOutside(root.fork("outside"), founders),
   });
-  if (turn === null) return withAbsences(root.fork("absences"), plan);
-  return withEpisodes(root.fork("episodes"), withLastParts(root, plan, focus), turn);
 }
 
 /** What plans of all profiles have: a cluster, its options, and the work on the default topic. */
@@ -116,7 +154,7 @@ interface Outline {
   readonly isTrimmed: boolean;
 }
 
-/** What differs between default plans and those of other profiles. */
+/** What differs between swarm plans and those of other profiles. */
 interface Contents extends Pick<PlanDraft, "options" | "network"> {
   readonly operations: readonly OperationDraft[];
   readonly mishaps: readonly PlanDraft["mishaps"][number][];
@@ -155,7 +193,7 @@ function drawProfiled(root: Prng, outline: Outline, profile: Profile): Contents 
   };
 }
 
-/** Default plans also have consumer groups, and situations that need several things at once. */
+/** Swarm plans also have consumer groups, and situations that need several things at once. */
 function drawFocused(root: Prng, outline: Outline, focus: Subject): Contents {
   const { size, founders, healAtMs, changes } = outline;
   const { nodes } = changes;
@@ -195,22 +233,15 @@ function drawFocused(root: Prng, outline: Outline, focus: Subject): Contents {
 }
 
 /** What comes after all other faults and operations. */
-function withLastParts(root: Prng, plan: Plan, focus: Focus): Plan {
-  const varied = withRaftExtras(root.fork("raft"), plan, focus);
-  const extras = withExtras(root.fork("extras"), varied, focus);
+function withLastSituation(root: Prng, plan: Plan, focus: Focus): Plan {
   // Plans with this focus get no overlaps, to stay short.
-  if (focus === "faults")
-    return withFinalChanges(
-      root.fork("final changes"),
-      withEnding(root.fork("ending"), extras, focus),
-    );
-  const extended = withOverlaps(root.fork("overlaps"), extras, focus);
+  if (focus === "faults") return withEnding(root.fork("ending"), plan, focus);
+  const extended = withOverlaps(root.fork("overlaps"), plan, focus);
   // Only plans with topics get both an overlap and an ending.
-  const isComplete = extended !== extras && focus !== "topics";
+  const isComplete = extended !== plan && focus !== "topics";
   const ended = isComplete ? extended : withEnding(root.fork("ending"), extended, focus);
   const reformed = withReforms(root.fork("reforms"), ended, focus);
-  const grouped = withClassicGroup(root.fork("classic group"), reformed);
-  return withFinalChanges(root.fork("final changes"), withWideTopic(root.fork("wide"), grouped));
+  return withWideTopic(root.fork("wide"), withClassicGroup(root.fork("classic group"), reformed));
 }
 
 const TRIMMING: ReadonlySet<string> = new Set(["disk-filled", "shorten-retention"]);
@@ -224,11 +255,10 @@ function drawBusyPlan(seed: string): Plan {
 }
 
 /** One rare situation. A slow one takes the place of a plan with topics, which is slow too. */
-function drawRarePlan(seed: string): Plan {
+function drawRarePlan(seed: string, turn: Turn): Plan {
   const root = new Prng(seed).fork("rare plan");
   const options = drawOptions(root.fork("options"), sizeOf(root.fork("size"), "storage"));
   const draft = { format: 1, seed, options, disk: drawDisk(root.fork("disk")) } as const;
-  const turn = turnOf(seed, new Prng(seed).fork("plan").fork("focus"));
   return planOf(withRarity(root.fork("rarity"), draft, turn === "topics"));
 }
 

@@ -12,7 +12,7 @@ const CLIENTS_MAX = 4;
 /** The plan of a seed for this number of processes. Equal seeds give equal plans. */
 export function drawProtocolPlan(seed: string, processes: number): Plan {
   const prng = new Prng(seed).fork("protocol plan");
-  // Default plans are tuned to the features of Cairn, and often change with them.
+  // Swarm plans are tuned to the features of Cairn, and often change with them.
   const { network, disk, healAtMs } = drawUnmixedPlan(seed, "disks");
   const mishaps = drawMishaps(prng.fork("mishaps"), processes, healAtMs, "swarm");
   return planOf({

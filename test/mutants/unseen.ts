@@ -18,7 +18,7 @@ import {
   runCommand,
   UsageError,
 } from "../../sim/commands/command-line.ts";
-import type { Profile } from "../../sim/plan/profiles.ts";
+import { DEFAULT_PROFILE, type Profile } from "../../sim/plan/profiles.ts";
 import { Progress } from "../../src/console/terminal.ts";
 import { buildSources, repositoryRoot } from "./build.ts";
 import type { Edit, Kill } from "./mutant.ts";
@@ -130,7 +130,7 @@ export function unseenMain(args: readonly string[], print: Print): Promise<numbe
     .option("--only <names...>", "these bugs")
     .option("--seeds <count>", "at most this many seeds", parseCount, 2000)
     .option("--from <seed>", "the first seed", parseCount, 1)
-    .option("--profile <name>", "which faults, as in npm run sim", parseProfile, "swarm")
+    .option("--profile <name>", "which faults, as in npm run sim", parseProfile, DEFAULT_PROFILE)
     .addHelpText("after", "\nExit: 0 measured, 1 a seed fails without any bug, 64 usage");
   return runCommand(command, args, print, () => measure(command.opts<Options>(), print));
 }

@@ -56,7 +56,7 @@ describe("a seed", () => {
   });
 
   test("gives the same digest in any process, time zone, locale, directory and hash seed", () => {
-    const here = runPlan(drawPlan("42")).digest;
+    const here = runPlan(drawPlan("42", "quick")).digest;
     const elsewhere: Surroundings[] = [
       {},
       {

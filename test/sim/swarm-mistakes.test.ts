@@ -1,4 +1,4 @@
-// Mistakes of operators in random plans: every kind occurs, and the default seeds have a few of
+// Mistakes of operators in random plans: every kind occurs, and the swarm seeds have a few of
 // them.
 
 import { isDeepStrictEqual } from "node:util";
@@ -40,7 +40,7 @@ test("in a few plans of the profile a majority has empty disks, and one node has
   }
 });
 
-test("in some of the default seeds all nodes are restarted, never with a majority of empty disks", () => {
+test("in some of the swarm seeds all nodes are restarted, never with a majority of empty disks", () => {
   const isOfOperators = (plan: Plan) => isDeepStrictEqual(plan, drawPlan(plan.seed, "operator"));
   const plans = plansOf("swarm", 120).filter((plan) => !isOfOperators(plan));
   expect(plans.length).toBeLessThan(120);

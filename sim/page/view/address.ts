@@ -1,5 +1,6 @@
 // What the page shows, as the part of its address behind the "#". A link repeats the run exactly.
 
+import { DEFAULT_PROFILE } from "../../plan/profiles.ts";
 import type { RunSource } from "../engine.ts";
 import { decodeActions, encodeActions, type UserAction } from "../user-actions.ts";
 
@@ -52,7 +53,7 @@ function sourceOf(parts: URLSearchParams): RunSource | null {
   if (seed === null) return null;
   if (nodes >= 1 && nodes <= 6) return { kind: "playground", seed, nodes: Math.floor(nodes) };
   // The engine refuses a profile that does not exist.
-  const profile = (parts.get("profile") ?? "swarm") as Extract<
+  const profile = (parts.get("profile") ?? DEFAULT_PROFILE) as Extract<
     RunSource,
     { kind: "seed" }
   >["profile"];

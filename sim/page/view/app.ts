@@ -1,5 +1,6 @@
 // The page: shows a timeline, and requests a new one after each action of the user.
 
+import { DEFAULT_PROFILE } from "../../plan/profiles.ts";
 import type { NodeState, Timeline } from "../timeline.ts";
 import type { UserAction } from "../user-actions.ts";
 import { keyOfButtons, makeButtons, type NewAction } from "./action-buttons.ts";
@@ -55,7 +56,11 @@ class App {
     }
     fillSources(
       (source) => this.#change({ source, actions: [] }),
-      () => this.#change({ source: { kind: "seed", seed: "17", profile: "swarm" }, actions: [] }),
+      () =>
+        this.#change({
+          source: { kind: "seed", seed: "17", profile: DEFAULT_PROFILE },
+          actions: [],
+        }),
     );
     fillBugs(this.#engine.bugs, (bug) => this.#change({ bug }));
     this.#listen();
@@ -198,7 +203,7 @@ class App {
     byId<HTMLInputElement>("seed").addEventListener("change", ({ target }) => {
       const seed = (target as HTMLInputElement).value.trim();
       if (seed !== "")
-        this.#change({ source: { kind: "seed", seed, profile: "swarm" }, actions: [] });
+        this.#change({ source: { kind: "seed", seed, profile: DEFAULT_PROFILE }, actions: [] });
     });
     document.addEventListener("keydown", (event) => this.#press(event));
     addEventListener("resize", () => {
