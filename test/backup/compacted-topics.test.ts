@@ -10,7 +10,6 @@ import { takeBackup } from "../../src/backup/bucket-backup.ts";
 import { type BucketBackup, encodeObject } from "../../src/backup/bucket-manifest.ts";
 import { bucketSource, chosenBackup } from "../../src/backup/bucket-source.ts";
 import { loadBackup } from "../../src/backup/load-backup.ts";
-import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import { controlDraft } from "../../src/base/control.ts";
 import { bodyOf, type Draft, type Entry, isEmptied } from "../../src/base/entry.ts";
 import type { Founding } from "../../src/base/founding.ts";
@@ -46,22 +45,10 @@ beforeEach(() => {
   streams = [];
 });
 
-const wait = (ms: number) => node.timeline.advanceTo(node.timeline.now + millis(ms));
-
-function ask(request: object): Answer {
-  const requestId = ++serial as RequestId;
-  node.host.offer({ ...request, requestId } as ClientRequest);
-  for (;;) {
-    const answer = node.answers.find((found) => found.requestId === requestId);
-    if (answer !== undefined) return answer;
-    wait(1);
-  }
-}
-
 function append(draft: Draft, place = {}): void {
   const send = () => {
-    wait(5);
-    return ask({ kind: "append", draft, expectedEndOffset: null, ...place });
+    node.wait(5);
+    return node.ask({ kind: "append", draft, expectedEndOffset: null, ...place });
   };
   // With such small segments, the node refuses an append while a digest is not committed.
   let answer = send();
@@ -103,7 +90,7 @@ function deleteApple(): void {
   for (const value of ["3", "4", "5"]) {
     put("pear", value);
     fill();
-    wait(2000);
+    node.wait(2000);
   }
 }
 
@@ -112,7 +99,7 @@ function take(atFile: (files: number, name: string) => void = () => undefined) {
   const release = (requestId: RequestId) => void node.host.offer({ kind: "cancel", requestId });
   const asked = { status: () => node.host.status(), release };
   const requests = new BackupRequests(
-    { ...asked, ask: async (_: unknown, request: object) => ask(request) },
+    { ...asked, ask: async (_: unknown, request: object) => node.ask(request) },
     { refusal: () => null },
     millis(1000),
     SEGMENT_BYTES,
@@ -192,7 +179,7 @@ describe("a deletion that comes and goes", () => {
       if (isBroken || files < 10) return;
       isBroken = true;
       // The node ends the backup of a silent client.
-      wait(61_000);
+      node.wait(61_000);
       deleteApple();
       throw new Error("broken off");
     });
@@ -221,7 +208,7 @@ test.each([3, 4, 5, 6])("one backup reads again after a compaction: %i", async (
   for (let n = 0; n < puts; n++) put("pear", "x".repeat(1500));
   put("pear", "3");
   // The node also writes the digests that it has refused, one at a time.
-  wait(5000);
+  node.wait(5000);
   await take();
   expect(streams).toHaveLength(2);
   expect((await take()).files).toBe(0);
@@ -249,7 +236,7 @@ describe("while a backup is read, the node keeps", () => {
     beginLate();
     await take((files) => files === 1 && deleteApple());
     expect(await restoredKeys()).toEqual({ fig: "1", apple: APPLE });
-    wait(5000);
+    node.wait(5000);
     await take();
     expect(await restoredKeys()).toEqual({ fig: "1", pear: "5" });
   });
@@ -263,7 +250,7 @@ describe("while a backup is read, the node keeps", () => {
       if (files !== 1) return;
       change({ kind: "delete", name: "prices" });
       fill();
-      wait(2000);
+      node.wait(2000);
     });
     expect(await restoredKeys()).toEqual({ fig: "1", apple: APPLE, plum: large });
   });

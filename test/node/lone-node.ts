@@ -3,8 +3,8 @@
 import { SimClock, SimWall } from "../../sim/world/sim-clock.ts";
 import { SimDisk } from "../../sim/world/sim-disk.ts";
 import { Timeline } from "../../sim/world/timeline.ts";
-import type { Answer } from "../../src/base/client-requests.ts";
-import type { NodeId } from "../../src/base/ids.ts";
+import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
+import { millis, type NodeId, type RequestId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { createNode } from "../../src/node/create-node.ts";
@@ -71,5 +71,17 @@ export function runAlone(node: LoneNode) {
   before?.(host);
   host.start();
   timeline.advanceTo(micros);
-  return { host, notices, answers, timeline };
+  let requests = 0;
+  const wait = (ms: number) => timeline.advanceTo(timeline.now + millis(ms));
+  /** Offers a request, and lets time pass until it is answered. */
+  const ask = (request: object): Answer => {
+    const requestId = ++requests as RequestId;
+    host.offer({ ...request, requestId } as ClientRequest);
+    for (;;) {
+      const answer = answers.find((found) => found.requestId === requestId);
+      if (answer !== undefined) return answer;
+      wait(1);
+    }
+  };
+  return { host, notices, answers, timeline, wait, ask };
 }

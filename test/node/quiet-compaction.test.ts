@@ -2,10 +2,9 @@
 // node is a real one on the simulator's clock and disk.
 
 import { beforeEach, expect, test, vi } from "vitest";
-import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import { controlDraft } from "../../src/base/control.ts";
 import { bodyOf, type Draft, isEmptied } from "../../src/base/entry.ts";
-import { millis, type RequestId, type WallMs } from "../../src/base/ids.ts";
+import { millis, type WallMs } from "../../src/base/ids.ts";
 import { decodeBatch, draftOf } from "../../src/base/record-batch.ts";
 import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
 import { decodeUtf8, encodeUtf8 } from "../../src/base/utf8.ts";
@@ -19,23 +18,12 @@ const PATIENCE_MS = 1000;
 const DAY_MS = 1440 * PATIENCE_MS;
 
 let node: ReturnType<typeof runAlone>;
-let serial = 0;
-
-const wait = (ms: number) => node.timeline.advanceTo(node.timeline.now + millis(ms));
-
-function ask(request: object): Answer {
-  const requestId = ++serial as RequestId;
-  node.host.offer({ ...request, requestId } as ClientRequest);
-  for (;;) {
-    const answer = node.answers.find((found) => found.requestId === requestId);
-    if (answer !== undefined) return answer;
-    wait(1);
-  }
-}
 
 function append(draft: Draft, place = {}): void {
-  wait(20);
-  expect(ask({ kind: "append", draft, expectedEndOffset: null, ...place }).kind).not.toBe("fault");
+  node.wait(20);
+  expect(node.ask({ kind: "append", draft, expectedEndOffset: null, ...place }).kind).not.toBe(
+    "fault",
+  );
 }
 
 /** An empty value deletes the key. */
@@ -50,7 +38,7 @@ function fill(): void {
 
 /** What a reader gets, as "key:value". */
 function records(): string[] {
-  const answer = ask({ kind: "fetch", ...PLACE, from: 0, bytesMax: 65_536, wait: false });
+  const answer = node.ask({ kind: "fetch", ...PLACE, from: 0, bytesMax: 65_536, wait: false });
   if (!("entries" in answer)) throw new Error(JSON.stringify(answer));
   return answer.entries
     .flatMap((entry) => (isEmptied(entry) ? [] : (decodeBatch(bodyOf(entry)) ?? [])))
@@ -71,21 +59,21 @@ beforeEach(() => {
 
 function expectIdle(): void {
   const finish = vi.spyOn(Compacting.prototype, "finish");
-  wait(2 * DAY_MS);
+  node.wait(2 * DAY_MS);
   const passes = finish.mock.calls.length;
   finish.mockRestore();
   expect(passes).toBe(0);
 }
 
 test("records that were compacted in the active segment go when it is full", () => {
-  wait(10 * PATIENCE_MS);
+  node.wait(10 * PATIENCE_MS);
   // With this entry, a checkpoint covers all records even if the node takes none while it is idle.
   append(draftOf([{ value: new Uint8Array(1) }], NOW));
-  wait(DAY_MS);
+  node.wait(DAY_MS);
   expect(records()).toEqual(["fig:1", "apple:2", "apple:", "pear:3"]);
   expectIdle();
   fill();
-  wait(3 * DAY_MS);
+  node.wait(3 * DAY_MS);
   expect(records()).toEqual(["fig:1", "pear:3"]);
   expectIdle();
 });
@@ -93,7 +81,7 @@ test("records that were compacted in the active segment go when it is full", () 
 test("an idle node without peers compacts the records after its last checkpoint", () => {
   fill();
   put("pear", "4");
-  wait(3 * DAY_MS);
+  node.wait(3 * DAY_MS);
   expect(records()).toEqual(["fig:1", "pear:4"]);
   expectIdle();
 });
