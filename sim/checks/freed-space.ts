@@ -32,7 +32,7 @@ interface Life {
   /** Null until the log is open. */
   commitIndex: LogIndex | null;
   checkpointIndex: LogIndex;
-  /** The last entry of the snapshot that has replaced its log. Earlier trims leave it no work. */
+  /** The last index of the snapshot that replaced its log. Earlier trims have nothing to free. */
   snapshotIndex: LogIndex;
   trim: Trim | null;
   /** When it last had a reason to begin, or did something on its disk. */

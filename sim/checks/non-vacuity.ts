@@ -79,7 +79,7 @@ export function runsByMark(runs: readonly MarkCounts[]): [Mark, number][] {
  */
 const RUNS_FOR_ONE: Partial<Record<Profile, number>> = { swarm: 1, quick: 5 };
 
-/** The situations that a large batch did not reach, in words; null if it is small or reached all. */
+/** The situations that a large batch missed, in words; null if it is small or reached all. */
 export function describeMissedMarks(
   profile: Profile,
   runs: number,

@@ -818,7 +818,7 @@ export class Replica {
     this.#checkpointDue = true;
   }
 
-  /** The same without waiting for output of Raft. An idle node without peers has none. */
+  /** Takes a checkpoint without waiting for output of Raft, which an idle single node lacks. */
   takeCheckpoint(): void {
     this.requestCheckpoint();
     this.#maybeCheckpoint();

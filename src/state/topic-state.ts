@@ -328,7 +328,7 @@ export class TopicState {
     return this.#trimCount;
   }
 
-  /** The entry of the last of them; or 0. */
+  /** The index of the last committed trim or deletion of a partition since the start; 0 if none. */
   get lastTrimIndex(): LogIndex {
     return this.#lastTrimIndex;
   }

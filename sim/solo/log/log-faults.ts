@@ -34,7 +34,7 @@ export class LogFaults {
   #wasOpenedLacking = false;
   /** The last entry that the log lacked when it was opened; null if none, or if it is refilled. */
   #gapEnd: LogIndex | null = null;
-  /** Whether an opening since the last restart had no intact checkpoint that covers that gap. */
+  /** Whether the log was opened without an intact checkpoint for that gap since the restart. */
   #wasGapUncovered = false;
   /** Whether the log was cut at that gap, and the leader has not sent the lost entries yet. */
   #isCutAtGap = false;
