@@ -555,7 +555,9 @@ function* repairTail(
 ): Flow<number> {
   const file = segment.store;
   const tornEnd = scan.verdict.kind === "torn-tail" ? scan.verdict.tornEnd : scan.end;
-  let zeroEnd: number = tornEnd;
+  // A partial write can end the file before `tornEnd`, which is padded. The file must not grow,
+  // because the disk may be full.
+  let zeroEnd = Math.min(tornEnd, segment.storeFileBytes);
   if (facts.cleanStop === null) {
     const chunkBytes = facts.options.sizes?.scanChunkBytes ?? SCAN_CHUNK_BYTES;
     let from = scan.lastMarkerPosition ?? 0;
@@ -566,7 +568,7 @@ function* repairTail(
       from = position + paddedLength(FRAME_HEADER_BYTES + head.bodyLength);
     }
     yield* writeAgain(file, from, scan.end, chunkBytes);
-    zeroEnd = Math.max(tornEnd, segment.storeFileBytes);
+    zeroEnd = segment.storeFileBytes;
   }
   if (zeroEnd > scan.end) {
     const parts = zeros(zeroEnd - scan.end);

@@ -512,6 +512,33 @@ describe("a directory on a full disk", () => {
     );
   });
 
+  test("needs no room to repair its last store, wherever a partial write has ended it", () => {
+    const driver = openedLog({ ...options, preallocateBytes: 0 });
+    const store = files(driver.disk, ".store")[0] as string;
+    driver.write({ entries: entries.slice(0, 2) });
+    const start = driver.disk.killImage().get(store)?.length ?? 0;
+    driver.write({ entries: entries.slice(2, 3) });
+    const whole = driver.disk.killImage().get(store) as Uint8Array;
+    expect(whole.length).toBeGreaterThan(start);
+    for (let length = start; length < whole.length; length++) {
+      const disk = new FakeDisk(driver.disk.killImage().set(store, whole.slice(0, length)));
+      disk.room = 0;
+      const again = new LogDriver(disk, options).open();
+      expect(again.refused).toBeNull();
+      const kept = again.allEntries().length;
+      expect(kept).toBeGreaterThanOrEqual(2);
+      // This disk writes the part that fits. Another one may refuse the whole write.
+      for (const each of disk.performed) {
+        if (each.kind !== "write-at" || each.file !== store) continue;
+        const end = each.parts.reduce((sum, part) => sum + part.length, each.position as number);
+        expect(end).toBeLessThanOrEqual(length);
+      }
+      disk.room = PLENTY;
+      again.write({ entries: entries.slice(kept, 5) });
+      expect(reopened(disk.killImage(), options).allEntries()).toEqual(entries.slice(0, 5));
+    }
+  });
+
   test("keeps the mark of its last clean stop, which counts no more", () => {
     const disk = new FakeDisk(left(true));
     disk.room = 0;
