@@ -173,6 +173,11 @@ export function* recoverSegments(facts: RecoveryFacts): Flow<RecoveredSegments> 
   // power cut then removed it, the entries that are cut now would look lost.
   if (facts.state.truncateFrom !== null) yield* perform(...writeSlots(facts.state, [facts.slot]));
   yield* removeStores(facts, dropped);
+  // A process that died during the truncation may have removed files without syncing the directory.
+  // A power cut must not bring them back once the record is cleared. `removeStores` syncs it, too.
+  if (facts.state.truncateFrom !== null && dropped.length === 0) {
+    yield* perform({ kind: "sync-dir" });
+  }
   const tornBytes = yield* repairTail(facts, last.segment, scan, corruptEntries);
   for (const recovered of chain.slice(0, -1)) {
     if (recovered.scan === null) continue;

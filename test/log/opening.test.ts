@@ -155,3 +155,21 @@ test("a disk that fails while a directory is opened is the reason of the refusal
   expect(driver.refused).toMatchObject({ kind: "disk-failed", fault: { code: "disk-failed" } });
   expect(driver.close().closed).toBe(true);
 });
+
+test("a truncation survives a killed process and then a power loss during the opening", () => {
+  const options = { ...OPTIONS, indexEntriesMax: 3 };
+  const entries = entriesAfter(LOG_START, 1, 8);
+  for (let steps = 0, isDone = false; !isDone; steps++) {
+    const driver = openedLog(options).write({ entries });
+    driver.submit({ hardState: hardStateOf(2), truncateFrom: 3 as LogIndex });
+    for (let step = 0; step < steps; step++) isDone = !driver.perform();
+    const again = new LogDriver(driver.disk.restart(), options);
+    again.afterEach = () => {
+      const left = again.disk.powerLossImage({ take: () => 0, index: () => null });
+      const third = reopened(left, options);
+      expect(third.refused).toBeNull();
+      expect([entries, entries.slice(0, 2)]).toContainEqual(third.allEntries());
+    };
+    expect(again.open().refused).toBeNull();
+  }
+});
