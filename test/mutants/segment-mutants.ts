@@ -464,6 +464,22 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     replace: "",
   },
   {
+    name: "torn-tail-zeroed-beyond-file",
+    breaks: "A log whose last write was partial does not open on a full disk.",
+    ...foundBy(["test/log/full-disk.test.ts"]),
+    file: "src/log/segment-recovery.ts",
+    find: "zeroEnd = segment.storeFileBytes;",
+    replace: "zeroEnd = Math.max(tornEnd, segment.storeFileBytes);",
+  },
+  {
+    name: "truncation-completed-without-directory-sync",
+    breaks: "A power loss brings back a segment that a truncation has removed, behind a gap.",
+    ...foundBy(["test/log/opening.test.ts"]),
+    file: "src/log/segment-recovery.ts",
+    find: "facts.state.truncateFrom !== null && dropped.length === 0",
+    replace: "facts.state.truncateFrom !== null && dropped.length < 0",
+  },
+  {
     name: "full-state-outlasts-its-reason",
     breaks: "A log counts as full for ever after a trim found no room for a new segment.",
     ...foundBy(["test/log/full-disk.test.ts"]),
