@@ -61,12 +61,16 @@ export class Replication {
   beginRound(now: Instant): void {
     this.#now = now;
     this.#round += 1;
+    this.#noteUncommitted(now);
+    for (const peer of this.#peers) this.#sendHeartbeat(peer);
+  }
+
+  #noteUncommitted(now: Instant): void {
     const { log, commitIndex } = this.#server;
     if (log.lastIndex === commitIndex) this.#uncommitted = null;
     else if (this.#uncommitted?.after !== commitIndex) {
       this.#uncommitted = { after: commitIndex, since: now };
     }
-    for (const peer of this.#peers) this.#sendHeartbeat(peer);
   }
 
   /**
@@ -74,6 +78,8 @@ export class Replication {
    * enough.
    */
   flush(now: Instant): void {
+    // A leader without peers has no regular rounds that would notice waiting entries.
+    if (this.#peers.size === 0) this.#noteUncommitted(now);
     this.#deadline = NEVER;
     for (const peer of this.#peers) {
       this.#replicate(now, peer);

@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { demandSame } from "../../sim/solo/expectations.ts";
 import { GroupsRun } from "../../sim/solo/groups/groups-run.ts";
 import { demandEven } from "../../sim/solo/groups/shares.ts";
+import { LeaderRun } from "../../sim/solo/leader/leader-run.ts";
 import { LogRun } from "../../sim/solo/log/log-run.ts";
 import { CompactionRun } from "../../sim/solo/node/compaction-run.ts";
 import { ConsensusRun } from "../../sim/solo/raft/consensus-run.ts";
@@ -30,6 +31,11 @@ test("trimmed records do not count again when their topic is deleted during comp
 
 test("an invalid message may be the first step after half of a transfer's time", () => {
   expect(runSolo("1411712", 400, { consensus: (prng) => new ConsensusRun(prng) })).toBeNull();
+});
+
+test("a stall that began while the leader had no peers counts from its start", () => {
+  const name = "the leader of Raft";
+  expect(runSolo("13409", 400, { [name]: (prng) => new LeaderRun(prng) })).toBeNull();
 });
 
 test("a finding names the part, the step and the wrong value", () => {

@@ -4,7 +4,13 @@
 import { describe, expect, test } from "vitest";
 
 import { controlDraft } from "../../src/base/control.ts";
-import type { LogIndex, Offset, WallMs, WriteId } from "../../src/base/ids.ts";
+import {
+  after,
+  type LogIndex,
+  type Offset,
+  type WallMs,
+  type WriteId,
+} from "../../src/base/ids.ts";
 import { appendRequest, at, id, logOf, ms, Subject, term, voteRequest } from "./subject.ts";
 
 const FULL = { kind: "disk-full", isFull: true } as const;
@@ -188,6 +194,22 @@ describe("a leader", () => {
     expect(toldAfter(20)).toBe(7);
     leader.propose(1);
     expect([toldAfter(8), toldAfter(4)]).toEqual([7, 9]);
+  });
+
+  test.each([
+    [500, 7],
+    [600, 9],
+  ])("counts the %i ms that a trim has waited before there was any peer", (waited, told) => {
+    const startOffset = (index: number) => (index > 1 ? 9 : 7) as Offset;
+    const options = { startOffset, diskPatience: ms(600) };
+    const leader = new Subject("a", { options, voters: ["a"] }).lead();
+    leader.autoPersist = false;
+    leader.propose(1);
+    // Without peers there is no alarm, so the next event is the change.
+    leader.now = after(leader.now, ms(waited));
+    leader.change(2, ["a"], ["b"]);
+    ackFull(leader, "b", 0, 3).forget().elapse(ms(60));
+    expect(leader.sent("append-request").at(-1)).toMatchObject({ to: "b", startOffset: told });
   });
 
   test("hands over to a peer with room rather than to one with a longer log", () => {
