@@ -49,6 +49,7 @@ import { findUnheld } from "./held-records.ts";
 import { checkHistory } from "./history.ts";
 import { IdleCluster } from "./idle-cluster.ts";
 import { IncompleteLogs } from "./incomplete-logs.ts";
+import { LateSyncs } from "./late-syncs.ts";
 import { Leaderless } from "./leaderless.ts";
 import { LedTerms } from "./led-terms.ts";
 import { checkLogTime } from "./log-time.ts";
@@ -114,6 +115,7 @@ export class Checkers implements Observer {
   #leaderless: Leaderless | null = null;
   #ledTerms: LedTerms | null = null;
   #retiring: RetiringLeaders | null = null;
+  #lateSyncs: LateSyncs | null = null;
   #promptness: PromptLeaders | null = null;
   #snapshots: RepeatedSnapshots | null = null;
   #answers: DueAnswers | null = null;
@@ -182,6 +184,7 @@ export class Checkers implements Observer {
     this.#leaderless = new Leaderless(stage, report);
     this.#ledTerms = new LedTerms(stage.plan.options.batchBytesMax, report);
     this.#retiring = new RetiringLeaders(stage.plan, report);
+    this.#lateSyncs = new LateSyncs(stage.plan.options.heartbeatIntervalMs);
     this.#promptness = new PromptLeaders(termBefore, report);
     this.#snapshots = new RepeatedSnapshots(stage.plan, report);
     this.#answers = new DueAnswers(safety.lineage, safety.committed, report, () => stage.now);
@@ -334,6 +337,7 @@ export class Checkers implements Observer {
     this.#snapshots?.afterTurn(node);
     this.#retiring?.afterTurn(node, now);
     this.#incompleteLogs?.afterTurn(node.name, node.raft);
+    this.#lateSyncs?.afterTurn(node.name, node.raft, now);
     this.#promptness?.afterTurn(node);
     this.#groupProgress?.afterTurn(node, now);
     this.#leaps?.afterTurn(node, now);
@@ -681,11 +685,12 @@ export class Checkers implements Observer {
       }
       // Segments with records of topics stay until those are trimmed, too.
       if (this.#hasTopicRecords(raft.commitIndex)) continue;
+      const dueIndex = this.#lateSyncs?.dueIndex(name, raft.commitIndex, stage.now);
+      const dueOffset = this.#meaning?.startOffsetAt(dueIndex ?? raft.commitIndex) ?? startOffset;
       // A node does without a checkpoint that it has misread, until it starts again.
-      const file =
-        isIntact && !disk.hasMisread ? this.#disk(name).needlessStore(startOffset) : null;
+      const file = isIntact && !disk.hasMisread ? this.#disk(name).needlessStore(dueOffset) : null;
       if (file === null) continue;
-      const first = `${name} knows that all records before offset ${startOffset} are trimmed`;
+      const first = `${name} knows that all records before offset ${dueOffset} are trimmed`;
       const facts = [first, `it keeps ${file}, and has a checkpoint to begin behind it`];
       stage.report({ property: "trim-applied", facts, node: name, at: stage.now });
       return;
