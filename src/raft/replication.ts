@@ -121,11 +121,13 @@ export class Replication {
 
   /**
    * A heartbeat refers only to entries that the peer is known to have. So it may overtake appends
-   * that are in flight, and the peer can answer it at once.
+   * that are in flight, and the peer can answer it at once. It carries the whole commit index:
+   * the peer commits only what matches, but a peer that has restarted must learn that it is behind.
    */
   #sendHeartbeat(peer: Progress): void {
-    const known = Math.min(peer.matchIndex, this.#server.commitIndex) as LogIndex;
-    this.#sendEmpty(peer, peer.matchIndex, known, this.#peers.recoveryTargetOf(peer));
+    const { commitIndex } = this.#server;
+    const known = Math.min(peer.matchIndex, commitIndex) as LogIndex;
+    this.#sendEmpty(peer, peer.matchIndex, commitIndex, this.#peers.recoveryTargetOf(peer));
     peer.commitSent(known);
   }
 

@@ -267,6 +267,13 @@ describe("a pipeline", () => {
     expect(leader.peer("b")).toMatchObject({ mode: "replicate", matchIndex: 4, inFlight: 0 });
   });
 
+  test("that is behind learns the leader's commit index from a heartbeat", () => {
+    const leader = piping(2, 64_000).propose(1).propose(2).ack("c", 3);
+    leader.forget().elapse(ms(50));
+    const heartbeats = leader.sent("append-request").filter(({ to }) => to === "b");
+    expect(heartbeats).toMatchObject([{ prevIndex: 1, commitIndex: 3, entries: [] }]);
+  });
+
   test("that is only slow is queried, and nothing is sent again", () => {
     const leader = piping(2, 64_000).propose(1).propose(2).forget();
     leader.elapse(ms(50)).ack("b", 1).elapse(ms(50)).ack("b", 1);
@@ -375,7 +382,7 @@ describe("a heartbeat", () => {
     leader.elapse(ms(50));
     const beats = leader.sent("append-request");
     expect(beats).toMatchObject([
-      { to: "b", prevIndex: 1, prevTerm: 1, commitIndex: 1, entries: [] },
+      { to: "b", prevIndex: 1, prevTerm: 1, commitIndex: 2, entries: [] },
       { to: "c", prevIndex: 2, prevTerm: 1, commitIndex: 2, entries: [] },
     ]);
   });

@@ -266,7 +266,9 @@ export class LeaderWatch {
       const isSafe = mend === undefined || this.#isHeld(status, mend.index);
       this.#demand(isSafe, "a recovery ends only when a majority has its target");
       link.sentAt = now;
-      link.sentCommit = Math.max(link.sentCommit, send.message.commitIndex);
+      // A heartbeat refers to the empty log if the peer's last entry is trimmed.
+      const matched = send.message.prevIndex || (peerOf(status, send.to)?.matchIndex ?? 0);
+      link.sentCommit = Math.max(link.sentCommit, Math.min(send.message.commitIndex, matched));
     }
   }
 
