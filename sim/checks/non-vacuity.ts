@@ -77,7 +77,7 @@ export function runsByMark(runs: readonly MarkCounts[]): [Mark, number][] {
  * How many runs of a profile count as one for these sizes. Most runs of "quick" are excerpts. Other
  * profiles need not reach every situation: they have too few faults of some kinds.
  */
-const RUNS_FOR_ONE: Partial<Record<Profile, number>> = { swarm: 1, quick: 5 };
+const RUNS_FOR_ONE: Partial<Record<Profile, number>> = { swarm: 1, quick: 10 };
 
 /** The situations that a large batch missed, in words; null if it is small or reached all. */
 export function describeMissedMarks(

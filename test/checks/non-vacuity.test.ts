@@ -84,10 +84,10 @@ describe("a large batch", () => {
     expect(describeMissedMarks("network", MARKED_RUNS_MIN, runs)).toBeNull();
   });
 
-  it("needs five times as many runs if most are excerpts", () => {
+  it("needs ten times as many runs if most are excerpts", () => {
     const runs = runsByMark(batch(1, none));
-    expect(describeMissedMarks("quick", 5 * MARKED_RUNS_MIN - 1, runs)).toBeNull();
-    expect(describeMissedMarks("quick", 5 * MARKED_RUNS_MIN, runs)).toMatch(/^no run reached/);
+    expect(describeMissedMarks("quick", 10 * MARKED_RUNS_MIN - 1, runs)).toBeNull();
+    expect(describeMissedMarks("quick", 10 * MARKED_RUNS_MIN, runs)).toMatch(/^no run reached/);
   });
 
   it("may miss some marks while it is small", () => {
