@@ -146,7 +146,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: "src/raft/raft.ts",
     find: 'for (const read of this.#server.reads.takeAll()) leader.requestRead({ kind: "here", ...read });',
     replace: "this.#server.reads.takeAll();",
-    knownSeed: 2,
+    knownSeed: 5,
   },
   {
     name: "any-lost-peer-is-the-leader",

@@ -102,7 +102,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: "src/log/writer.ts",
     find: "const stale = zeros(segment.end - cut);",
     replace: "const stale = zeros(0);",
-    knownSeed: 2,
+    knownSeed: 3,
   },
   {
     name: "truncation-not-synced",
@@ -378,7 +378,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     name: "only-leader-notices-trims-for-cleaning",
     breaks: "Followers never free the space of trimmed or replaced topic records.",
     properties: ["space-freed"],
-    knownSeed: 62,
+    knownSeed: 23,
     file: "src/node/node.ts",
     find: "if (hasCommitted && this.#background.isAwake) this.#cleaning.committed(this.#now);",
     replace:

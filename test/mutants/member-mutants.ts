@@ -122,7 +122,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: "src/node/node.ts",
     find: "if (this.#ledTerm !== null) this.#appends.leadershipLost();",
     replace: "",
-    knownSeed: 2,
+    knownSeed: 3,
   },
   {
     name: "waiting-read-not-notified",

@@ -640,7 +640,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "src/node/replica.ts",
     find: 'if (event.kind === "disk-done" && this.#isDiskHung) this.#reportDisk(false);',
     replace: 'if (event.kind === "disk-done" && this.#isDiskHung) this.#isDiskHung = false;',
-    knownSeed: 2,
+    knownSeed: 18,
   },
   {
     name: "applier-keeps-skipping-after-snapshot",

@@ -121,7 +121,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/follower.ts",
     find: "const verified = (prevIndex + entries.length) as LogIndex;",
     replace: "const verified = server.log.lastIndex;",
-    knownSeed: 2,
+    knownSeed: 4,
   },
   {
     name: "read-before-quorum-round",
@@ -176,7 +176,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "src/raft/raft.ts",
     find: "return !transfer && this.#role.hasLiveLeader(this.#now);",
     replace: "return false && transfer;",
-    knownSeed: 2,
+    knownSeed: 8,
   },
   {
     name: "no-check-quorum",

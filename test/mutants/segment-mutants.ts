@@ -65,7 +65,7 @@ export const SEGMENT_MUTANTS: readonly Mutant[] = [
     file: "src/log/writer.ts",
     find: "      yield* mapIndex(segment);\n    }\n    this.#durable = point;",
     replace: "      yield* mapIndex(segment);\n    }",
-    knownSeed: 2,
+    knownSeed: 3,
   },
   {
     name: "retention-by-the-oldest-record",

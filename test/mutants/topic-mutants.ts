@@ -141,7 +141,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topic.ts",
     find: "if (startOffset < endOffset && keptFrom < first) first = keptFrom;",
     replace: "if (keptFrom < first) first = keptFrom;",
-    knownSeed: 2,
+    knownSeed: 11,
   },
   {
     name: "trim-without-kept-topics-not-recorded",
@@ -196,7 +196,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     file: "src/state/topics.ts",
     find: "const dependsOn = known?.changedIndex ?? this.#changedIndex;",
     replace: "const dependsOn = 0 as LogIndex;",
-    knownSeed: 2,
+    knownSeed: 20,
   },
   {
     name: "segment-without-table-of-topics",
