@@ -73,7 +73,7 @@ describe("a fuzzing run", () => {
 
   test("names each kind of failure once, with its facts and how to see it again", () => {
     const tally = tallyOf(PASSED, reported("2", "lost-write"));
-    const texts = describeFuzz(tally, 1000, "swarm");
+    const texts = describeFuzz(tally, 1000, "quick");
     expect(texts[0]).toBe(
       "2 seeds, 2.0 seeds/s, 200 events/s, 0.000000 simulated years, " +
         `1 of ${tally.marks.size} situations, 1 failure of 1 kind, in 0:01`,
@@ -84,6 +84,10 @@ describe("a fuzzing run", () => {
       "  2. n2 did not",
       "  replay: npm run sim -- --seed 2",
       "  shrink: npm run sim -- shrink --seed 2",
+    ]);
+    expect(describeFuzz(tally, 1000, "swarm").slice(-2)).toEqual([
+      "  replay: npm run sim -- --seed 2 --profile swarm",
+      "  shrink: npm run sim -- shrink --seed 2 --profile swarm",
     ]);
   });
 
