@@ -159,7 +159,7 @@ async function run(options: Options, print: Print): Promise<number> {
   if (modes.length > 1 && !isMutantWithRun)
     throw new UsageError(`choose one of --${modes.join(" and --")}`);
   const isDrawn = modes.every((mode) => mode.startsWith("seed") || mode === "diff");
-  // Mutants run with "swarm", so that it may be named there, too.
+  // Every mode accepts "swarm", because mutants run with that profile.
   if (options.profile !== DEFAULT_PROFILE && options.profile !== "swarm" && !isDrawn)
     throw new UsageError("--profile works only with --seed, --seeds and --diff");
   checkSingleRunOptions(options, modes);

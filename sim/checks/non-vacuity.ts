@@ -74,10 +74,10 @@ export function runsByMark(runs: readonly MarkCounts[]): [Mark, number][] {
 }
 
 /**
- * How many runs of a profile count as one for these sizes. Most runs of "quick" are excerpts. Other
- * profiles need not reach every situation: they have too few faults of some kinds.
+ * The batch sizes above are multiplied by this factor. "quick" needs more runs, because most are
+ * excerpts. Other profiles need not reach every situation: they have too few faults of some kinds.
  */
-const RUNS_FOR_ONE: Partial<Record<Profile, number>> = { swarm: 1, quick: 10 };
+const SIZE_FACTORS: Partial<Record<Profile, number>> = { swarm: 1, quick: 10 };
 
 /** The situations that a large batch missed, in words; null if it is small or reached all. */
 export function describeMissedMarks(
@@ -85,7 +85,7 @@ export function describeMissedMarks(
   runs: number,
   reached: readonly (readonly [Mark, number])[],
 ): string | null {
-  const size = runs / (RUNS_FOR_ONE[profile] ?? Number.POSITIVE_INFINITY);
+  const size = runs / (SIZE_FACTORS[profile] ?? Number.POSITIVE_INFINITY);
   if (size < MARKED_RUNS_MIN) return null;
   const isRequired = (mark: Mark) => size >= RARELY_MARKED_RUNS_MIN || !RARE_MARKS.has(mark);
   const missed = reached.filter(([mark, count]) => count === 0 && isRequired(mark));
