@@ -9,6 +9,7 @@
 
 import type { LogIndex } from "../base/ids.ts";
 import { findCheckpoints } from "./checkpoint-files.ts";
+import { isFull } from "./disk-space.ts";
 import { indexOfCheckpoint, isLeftover, MANIFEST_FILE } from "./file-names.ts";
 import { type Flow, type Operation, perform } from "./flow.ts";
 import { type HardStateSlot, type SlotNumber, withLoss, writeSlots } from "./hard-state.ts";
@@ -103,6 +104,12 @@ export function* completeCut(
   for (const file of voided) files.delete(file);
   if (manifest.cleanStop === null) return manifest;
   const running: Manifest = { identity: manifest.identity, cleanStop: null };
-  yield* replaceFile(MANIFEST_FILE, [encodeManifest(running)]);
-  return running;
+  try {
+    yield* replaceFile(MANIFEST_FILE, [encodeManifest(running)]);
+    return running;
+  } catch (thrown) {
+    if (!isFull(thrown)) throw thrown;
+    // The mark stays. It no longer counts, because the cut has raised the hard state's sequence.
+    return manifest;
+  }
 }

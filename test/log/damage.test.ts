@@ -26,8 +26,11 @@ import {
   CATALOGUE_FILE,
   indexOfCheckpoint,
   installFile,
+  MANIFEST_FILE,
+  RESERVE_FILE,
 } from "../../src/log/file-names.ts";
 import type { LogPlace } from "../../src/log/lookup.ts";
+import { decodeManifest } from "../../src/log/manifest.ts";
 import type { LogOptions, LogRead } from "../../src/log/protocol.ts";
 import { cases } from "../effort.ts";
 import { sameFrame, samePoint } from "./crash-model.ts";
@@ -393,11 +396,22 @@ describe.each(TRUTHS.slice(0, 3))("a directory that was %s and may recover", (_,
     expect(cut).toBeGreaterThan(cases(5));
   });
 
-  test("is cut in the same way after any interruption, and only once", () => {
+  test.each([
+    ["with room", Number.MAX_SAFE_INTEGER],
+    ["on a full disk", 0],
+  ])("is cut %s in the same way after any interruption, and only once", (_, room) => {
     const spoiled = rotten(truth);
-    const driver = new LogDriver(new FakeDisk(spoiled.image), RECOVERING);
+    const disk = new FakeDisk(
+      new Map([...spoiled.image].filter(([file]) => file !== RESERVE_FILE)),
+    );
+    const driver = new LogDriver(disk, RECOVERING);
     const images: DiskImage[] = [];
-    driver.afterEach = () => images.push(driver.disk.killImage());
+    disk.room = room;
+    driver.afterEach = () => {
+      images.push(disk.killImage());
+      // Another program takes the space of removed files at once.
+      disk.room = room;
+    };
     driver.open();
     const loss = driver.opened?.hardState.loss;
     expect(loss).toBeGreaterThan(0);
@@ -409,6 +423,8 @@ describe.each(TRUTHS.slice(0, 3))("a directory that was %s and may recover", (_,
       expect(again.opened?.hardState).toEqual(driver.opened?.hardState);
       expect(again.opened?.checkpoint).toEqual(driver.opened?.checkpoint);
     }
+    const manifest = decodeManifest(disk.killImage().get(MANIFEST_FILE) as Uint8Array);
+    if (room > 0) expect(manifest).toMatchObject({ manifest: { cleanStop: null } });
     const later = reopened(images.at(-1) as DiskImage, SMALL);
     expect(later.opened).toMatchObject({ lost: null, hardState: { loss } });
   });

@@ -125,11 +125,20 @@ export const LOST_ENTRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "clean-stop-survives-truncation",
-    breaks: "A log that was cut after a clean stop is reported as cut again after a crash.",
+    breaks: "A log that was cut after a clean stop keeps the mark of that stop.",
     properties: [],
     file: "src/log/lost-end.ts",
     find: "if (manifest.cleanStop === null) return manifest;",
     replace: "if (manifest.cleanStop === null || truncateFrom > 0) return manifest;",
+    hunt: LOG_TESTS,
+  },
+  {
+    name: "cut-needs-room-for-manifest",
+    breaks: "A log that has lost its end after a clean stop does not open on a full disk.",
+    properties: [],
+    file: "src/log/lost-end.ts",
+    find: "if (!isFull(thrown)) throw thrown;",
+    replace: "if (!isFull(thrown) || truncateFrom > 0) throw thrown;",
     hunt: LOG_TESTS,
   },
   {
