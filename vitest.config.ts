@@ -8,38 +8,45 @@ import type { Reporter, TestModule } from "vitest/node";
 
 import { ENGINE_OPTIONS } from "./sim/commands/seed-pool.ts";
 
-/**
- * What takes long: real processes, and chance at work. Unit tests and other runs cover the same.
- */
-const LONG = [
-  ...[
-    "agent-process",
-    "backup",
-    "consumer-groups",
-    "demo",
-    "dev",
-    "discovery",
-    "hostile-callers",
-    "mirror",
-    "package",
-    "readme",
-  ],
-  ...["recipe", "recover", "replay", "security", "warm-up"],
-].map((name) => `test/e2e/${name}.test.ts`);
-LONG.push(
-  ...["examples/key-value", "examples/orders", "examples/protocols"]
-    .concat(["examples/simulate-your-own"])
-    .concat(["properties/*", "contract/recorded-crashes", "sim-mutants/*"])
-    .concat([
-      "sim/client-library",
-      "sim/crash-points",
-      "sim/group-programs",
-      "sim/plan-arbitrary",
-      "sim/shrink-main",
-      "sim/unbounded",
-    ])
-    .map((name) => `test/${name}.test.ts`),
+const filesOf = (...names: string[]): string[] => names.map((name) => `test/${name}.test.ts`);
+
+/** Long tests that start processes. They run in CI, but not in `npm test`. */
+const LONG_PROCESSES = filesOf(
+  "e2e/agent-process",
+  "e2e/backup",
+  "e2e/consumer-groups",
+  "e2e/demo",
+  "e2e/dev",
+  "e2e/discovery",
+  "e2e/hostile-callers",
+  "e2e/mirror",
+  "e2e/package",
+  "e2e/readme",
+  "e2e/recipe",
+  "e2e/recover",
+  "e2e/replay",
+  "e2e/security",
+  "e2e/warm-up",
+  "examples/key-value",
+  "examples/orders",
+  "examples/protocols",
+  "examples/simulate-your-own",
 );
+
+/** Long tests that only compute. They also run in CI, but not in `npm test`. */
+const LONG_SIMULATIONS = filesOf(
+  "contract/recorded-crashes",
+  "log/crash",
+  "properties/*",
+  "sim-mutants/*",
+  "sim/client-library",
+  "sim/crash-points",
+  "sim/group-programs",
+  "sim/plan-arbitrary",
+  "sim/shrink-main",
+  "sim/unbounded",
+);
+const SLOW_FOLDERS = ["test/batch/**", "test/deep/**", "test/deploy/**", "test/interop/**"];
 
 interface Suite {
   readonly include: string[];
@@ -51,13 +58,13 @@ interface Suite {
 const suites: Readonly<Record<string, Suite>> = {
   default: {
     include: ["test/**/*.test.ts"],
-    exclude: ["test/batch/**", "test/deep/**", "test/deploy/**", "test/interop/**", ...LONG],
+    exclude: [...SLOW_FOLDERS, ...LONG_PROCESSES, ...LONG_SIMULATIONS],
   },
   // What CI runs each time besides: a hundred seeds, bugs that they have to find, long stories.
   batch: {
-    include: ["test/batch/**/*.test.ts", "test/hostile/**/*.test.ts"],
+    include: ["test/batch/**/*.test.ts", "test/hostile/**/*.test.ts", ...LONG_SIMULATIONS],
     exclude: [],
-    own: LONG,
+    own: LONG_PROCESSES,
   },
   // For hours; and what chance `npm test` tries, ten times as long.
   deep: {
@@ -163,7 +170,6 @@ const exclude = ["**/node_modules/**", "dist/**", ...suite.exclude];
 export default defineConfig({
   test: {
     pool: "forks",
-    maxWorkers: 2,
     passWithNoTests: !existsSync(`test/${suiteName}`) && suiteName !== "default",
     reporters: ["default", closingLine],
     projects: [
@@ -175,6 +181,8 @@ export default defineConfig({
           include: suite.include,
           exclude: [...exclude, ...ownProcess],
           isolate: false,
+          maxWorkers: 2,
+          sequence: { groupOrder: 2 },
           // As in batches of seeds: simulated runs take a tenth less.
           execArgv: [...ENGINE_OPTIONS],
         },
@@ -186,6 +194,9 @@ export default defineConfig({
           name: "own",
           include: suite.own ?? ownProcess,
           exclude,
+          // These mostly wait for processes and sockets, so three of them fit on two cores.
+          maxWorkers: 3,
+          sequence: { groupOrder: 1 },
         },
       },
     ],

@@ -136,7 +136,7 @@ describe("the gate", () => {
   });
 
   test("changes nothing by looking: a taped run has the digest of one that is not", () => {
-    const drawn = drawPlan("5", "calm");
+    const drawn = drawPlan("3");
     const tape = new DigestTape(3);
     const taped = tape.taped(runPlan(drawn, [tape.formatter], null, tape).digest);
     expect(taped.digest).toBe(runPlan(drawn).digest);
@@ -160,8 +160,8 @@ describe("elsewhere", () => {
   test("a run that is another one there is parted from the one here", { timeout: 60_000 }, () => {
     const [elsewhere] = ENVIRONMENTS;
     if (elsewhere === undefined) throw new Error("there is nowhere else");
-    const other = tapedElsewhere({ seed: "12", profile: "calm" }, elsewhere);
-    const compared = compareRuns(tapedHere(drawPlan("11", "calm")), other);
+    const other = tapedElsewhere({ seed: "12", profile: "quick" }, elsewhere);
+    const compared = compareRuns(tapedHere(drawPlan("13", "quick")), other);
     expect(compared).toMatchObject({ kind: "different", first: { event: expect.any(Number) } });
   });
 });
@@ -181,11 +181,11 @@ describe("npm run sim -- --check", () => {
   });
 
   test("runs a sample of a batch elsewhere", { timeout: 120_000 }, async () => {
-    const { lines } = await run("--seeds", "2", "--from", "30", "--profile", "calm", "--check");
+    const { lines } = await run("--seeds", "2", "--from", "3", "--profile", "swarm", "--check");
     const checked = lines.filter((line) => line.startsWith("SAME seed"));
     expect(checked.map((line) => line.split(":")[0])).toEqual([
-      "SAME seed 30, here and again",
-      `SAME seed 30, here and ${ENVIRONMENTS[0]?.name}`,
+      "SAME seed 3, here and again",
+      `SAME seed 3, here and ${ENVIRONMENTS[0]?.name}`,
     ]);
   });
 

@@ -34,7 +34,7 @@ function digestElsewhere(seed: string, surroundings: Surroundings): string {
 
 describe("a seed", () => {
   test("gives the same report twice in one process", () => {
-    for (const seed of someOf(["1", "56", "3"], 2)) {
+    for (const seed of someOf(["1", "3", "56"], 2)) {
       const [first, again] = [runPlan(drawPlan(seed)), runPlan(drawPlan(seed))];
       expect(again).toEqual(first);
       expect(first.digest).toMatch(/^[0-9a-f]{16}$/);

@@ -149,17 +149,17 @@ describe("npm run sim", () => {
   });
 
   test("runs many seeds and prints the speed", async () => {
-    const { code, lines } = await run("--seeds", "3", "--from", "7");
+    const { code, lines } = await run("--seeds", "3", "--from", "21");
     expect(lines[0]).toMatch(
       /^3 seeds in \d+\.\d s, 1 job: \d+\.\d seeds\/s, \d+ events\/s, simulated : wall \d+ : 1$/,
     );
     expect(lines.at(-1)).toMatch(code === 0 ? /^PASS 3 seeds/ : /^UNKNOWN 3 seeds: only \d of 3/);
   });
 
-  test("exits with 4 if a batch had too few faults to prove anything", async () => {
-    const { lines } = await run("--seeds", "3", "--from", "7", "--json");
+  test("prints one report for each seed with --json", async () => {
+    const { lines } = await run("--seeds", "3", "--from", "21", "--json");
     expect(lines.length).toBe(3);
-    expect(lines.map((line) => JSON.parse(line).seed)).toEqual(["7", "8", "9"]);
+    expect(lines.map((line) => JSON.parse(line).seed)).toEqual(["21", "22", "23"]);
   });
 });
 
