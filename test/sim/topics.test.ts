@@ -105,6 +105,29 @@ test("A member that has heard no leader since its start does not skip such recor
   expect(refused).toBeGreaterThan(0);
 });
 
+test("A member that restarts while it catches up learns from heartbeats that it is behind", () => {
+  const often = { atMs: 4400, times: 20, everyMs: 4 };
+  const read = { kind: "topic-read", ...often, topic: 0, node: 2, client: 4 } as const;
+  const trim = { kind: "topic-trim", client: 3, atMs: 1800, topic: 0, keep: 24 } as const;
+  // It gets entries without their records and some records behind that gap, but not the trim. After
+  // its restart only heartbeats reach it.
+  const lost = { kind: "rule", message: "append-request", verdict: "drop", skip: 40 } as const;
+  const mishaps = [
+    { kind: "stop", node: 2, atMs: 900, downMs: 2600 },
+    { ...lost, to: [2], atMs: 3500, forMs: 1500 },
+    { kind: "stop", node: 2, atMs: 4000, downMs: 50 },
+  ] satisfies PlanDraft["mishaps"];
+  const options = { ...SMALL, appendBytesMax: 1024, redialMaxMs: 60, cacheBytesMax: 0 };
+  let refused = 0;
+  const answered = ({ raft }: Computer, answer: Answer) => {
+    if (answer.kind !== "fault" || answer.fault.code !== "not-serving") return;
+    if (answer.fault.state === "mending" && raft?.leader) refused++;
+  };
+  const operations = [...WORK, trim, { ...read, by: "follow" } as const];
+  run({ operations, mishaps, options }, [{ answered }]);
+  expect(refused).toBeGreaterThan(0);
+});
+
 test("Disks that are full of topics' records have room again after a trim", () => {
   const filled = [0, 1, 2].map((node) => {
     return { kind: "disk-filled", node, roomBytes: 4096, atMs: 1200 } as const;
