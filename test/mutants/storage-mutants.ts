@@ -614,6 +614,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     replace: ";",
   },
   {
+    name: "stall-without-peers-not-counted",
+    breaks: "A leader's first peer has a full disk, and gets an uncommitted trim late.",
+    ...foundBy("test/raft/full-disks.test.ts"),
+    file: "src/raft/replication.ts",
+    find: "if (this.#peers.size === 0) this.#noteUncommitted(now);",
+    replace: "",
+  },
+  {
     name: "repairable-directory-given-up",
     breaks: "An error advises emptying a directory that the next start would repair.",
     ...foundBy("test/sim/refusal-advice.test.ts"),

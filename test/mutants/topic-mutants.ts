@@ -300,6 +300,15 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
     replace: "",
   },
   {
+    name: "heartbeat-hides-that-member-is-behind",
+    breaks: "A member that restarts while it catches up skips records that the leader has removed.",
+    properties: [],
+    hunt: { by: "tests", files: ["test/sim/topics.test.ts"] },
+    file: "src/raft/replication.ts",
+    find: "this.#sendEmpty(peer, peer.matchIndex, commitIndex,",
+    replace: "this.#sendEmpty(peer, peer.matchIndex, known,",
+  },
+  {
     name: "reader-waits-for-trimmed-records",
     breaks: "A reader that waits is not told that its records were trimmed, until later ones come.",
     properties: [],
