@@ -8,6 +8,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readFileSync,
+  realpathSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
@@ -128,7 +129,8 @@ async function inNewFolder(
 ): Promise<Build> {
   const cache = path.join(root, "node_modules", ".cache", "cairn-mutants");
   mkdirSync(cache, { recursive: true });
-  const folder = mkdtempSync(path.join(cache, `${name}-`));
+  // Coverage names files by their real paths, and node_modules may be a symbolic link.
+  const folder = mkdtempSync(path.join(realpathSync(cache), `${name}-`));
   const remove = () => rmSync(folder, { recursive: true, force: true });
   try {
     await fill(folder);
