@@ -11,7 +11,7 @@
 // applied again from this disk.
 
 import { assert } from "../base/assert.ts";
-import { equalBytes, type FrozenBytes, viewOf } from "../base/bytes.ts";
+import { concat, equalBytes, type FrozenBytes, freeze, viewOf, zeros } from "../base/bytes.ts";
 import {
   brokenLink,
   type EntryHead,
@@ -311,12 +311,12 @@ function* copyOf(
   let isChanged = false;
   const corrupt: CorruptEntry[] = [];
   for (let position = SEGMENT_HEADER_BYTES; position < old.end; ) {
-    const bytes = yield* readAt(old.store, position, Math.min(wanted, old.end - position));
+    const bytes = yield* readPadded(old, position, Math.min(wanted, old.end - position));
     const found = copied(bytes, segment, last, request);
     const { length, needs, parts, end, point } = found;
     // The copy would make a misread permanent, so new damage must be the same in a second read.
     const isNew = found.corrupt.some(({ head }) => corruptEntries.at(head.index) === null);
-    if (isNew && !equalBytes(bytes, yield* readAt(old.store, position, bytes.length))) return null;
+    if (isNew && !equalBytes(bytes, yield* readPadded(old, position, bytes.length))) return null;
     isChanged ||= found.isChanged;
     corrupt.push(...found.corrupt);
     if (length === 0 && (needs <= wanted || needs > old.end - position)) return null;
@@ -332,6 +332,13 @@ function* copyOf(
   return segment.lastIndex === old.lastIndex && segment.digest === old.digest
     ? { segment, last, isChanged, corrupt }
     : null;
+}
+
+/** Reads from a store, and adds the last frame's padding if a partial write has left it out. */
+function* readPadded(segment: Segment, position: number, length: number): Flow<FrozenBytes> {
+  const bytes = yield* readAt(segment.store, position, length);
+  if (bytes.length === length || paddedLength(position + bytes.length) < segment.end) return bytes;
+  return freeze(concat([bytes, ...zeros(length - bytes.length)]));
 }
 
 interface Copied {

@@ -6,7 +6,8 @@ import type { Fault } from "../base/faults.ts";
 import type { LogIndex } from "../base/ids.ts";
 import type { CorruptEntries } from "./corrupt-entries.ts";
 import { digestAfter, NO_DIGEST } from "./digest.ts";
-import { type Flow, type FlowRunner, perform, readAt, sizesOf } from "./flow.ts";
+import { DiskError, type Flow, type FlowRunner, perform, readAt, sizesOf } from "./flow.ts";
+import { paddedLength } from "./frame.ts";
 import type { Identity, ScrubStatus } from "./protocol.ts";
 import type { Segment } from "./segment.ts";
 import { readSealedHeader } from "./segment-files.ts";
@@ -81,11 +82,45 @@ export class Scrub {
       const sizes = yield* sizesOf(...there);
       for (const segment of some) {
         const position = sizes[there.indexOf(segment.store)] ?? 0;
-        if (position >= segment.end || !this.#parts.segments.has(segment)) continue;
+        const isShort = yield* this.#isCutShort(segment, position);
+        if (!isShort || !this.#parts.segments.has(segment)) continue;
         const what = `the file ends here, but had ${segment.end} bytes when it was sealed`;
         this.#parts.damaged(segment, { code: "damaged", file: segment.store, position, what });
       }
     }
+  }
+
+  /**
+   * A partial write may have left out the padding of the last frame, which is no damage. Only the
+   * frames show whether more is missing. They are read twice, because a disk may return a wrong
+   * byte now and then.
+   */
+  *#isCutShort(segment: Segment, fileBytes: number): Flow<boolean> {
+    if (fileBytes >= segment.end) return false;
+    if (paddedLength(fileBytes) < segment.end) return true;
+    try {
+      return (yield* this.#lacksFrame(segment)) && (yield* this.#lacksFrame(segment));
+    } catch (thrown) {
+      if (!(thrown instanceof DiskError)) throw thrown;
+      // A trim has removed the store, or it cannot be read now. The next check tries again.
+      return false;
+    }
+  }
+
+  /** Whether the frames end before the segment does. Wrong bodies do not matter here. */
+  *#lacksFrame(segment: Segment): Flow<boolean> {
+    const { identity, chunkBytes } = this.#parts;
+    const scan = new StoreScan({
+      header: { ...identity, before: segment.before },
+      chunkBytes,
+      truncateFrom: null,
+      mayBeCorrupt: () => true,
+      visit: () => undefined,
+    });
+    for (let wanted = scan.wanted; wanted !== null; wanted = scan.wanted) {
+      scan.take(yield* readAt(segment.store, wanted.position, wanted.length));
+    }
+    return scan.end < segment.end;
   }
 
   /**

@@ -25,6 +25,10 @@ test("a log is cut at the gap of a refill if all checkpoints after it are corrup
   expect(runSolo("1401254", 400, { [name]: (prng) => new LogRun(prng, "faults") })).toBeNull();
 });
 
+test("a log works after it has sealed a store that ends inside the padding of a frame", () => {
+  expect(runSolo("3023", 400, { "the log": (prng) => new LogRun(prng) })).toBeNull();
+});
+
 test("trimmed records do not count again when their topic is deleted during compaction", () => {
   expect(runSolo("1401053", 400, { compaction: (prng) => new CompactionRun(prng) })).toBeNull();
 });
