@@ -703,7 +703,8 @@ export class Checkers implements Observer {
     const members = safety.memberships.committed?.members.map(({ id }) => id) ?? [];
     const startOffset = this.#meaning?.startOffset ?? (0 as Offset);
     const { lastIndex } = safety.committed;
-    const finding = findUnheld(stage.nodes, { members, startOffset, lastIndex }, this.#topics);
+    const committed = { members, startOffset, lastIndex };
+    const finding = findUnheld(stage.nodes, committed, this.#topics, this.#topicAnswers);
     if (finding !== null) stage.report({ ...finding, at: stage.now });
   }
 

@@ -235,10 +235,15 @@ export class CompactedTopics {
     return null;
   }
 
-  /** Whether compaction may have removed all records of a batch. */
-  isReplaced(partition: PartitionModel, { offset, end }: TopicBatch, tombstoneMs: number): boolean {
+  /** Whether compaction, which ended at entry `until`, may have removed all records of a batch. */
+  isReplaced(
+    partition: PartitionModel,
+    { offset, end }: TopicBatch,
+    tombstoneMs: number,
+    until: number,
+  ): boolean {
     const { records, byKey } = this.#follow(partition);
-    const last = this.#committed.lastIndex;
+    const last = Math.min(this.#committed.lastIndex, until);
     for (let at = offset; at < end; at++) {
       if (!this.#mayMiss(byKey, records[at] ?? null, last, tombstoneMs)) return false;
     }

@@ -3,6 +3,7 @@
 
 import type { LogIndex, MemberId, Offset } from "../../src/base/ids.ts";
 import type { Computer } from "../observe/observer.ts";
+import type { TopicAnswers } from "./topic-answers.ts";
 import { describePartition, type TopicModel } from "./topic-model.ts";
 import type { Finding } from "./violation.ts";
 
@@ -17,7 +18,12 @@ export function findUnheld(
   nodes: readonly Computer[],
   { lastIndex, members, startOffset }: Committed,
   topics: Pick<TopicModel, "findKept"> | null,
+  answers: Pick<TopicAnswers, "isReplaced"> | null,
 ): Finding | null {
+  // A trim names the first entry that its leader has from the new start on. That entry is later
+  // than the start if compaction has removed the records between them.
+  const isGone: TopicAnswers["isReplaced"] = (partition, batch) =>
+    batch.index < partition.keptFrom && answers?.isReplaced(partition, batch) === true;
   const inside = nodes.filter(({ isOutside }) => !isOutside);
   // Retention may have proposed a trim a moment ago.
   if (inside.some(({ raft }) => raft?.role === "leader" && raft.lastIndex > lastIndex)) return null;
@@ -26,7 +32,7 @@ export function findUnheld(
     if (host === null || raft === null || raft.isHoled || !members.includes(raft.self)) continue;
     const log = host.log();
     const before = (log.startIndex - 1) as LogIndex;
-    const kept = topics?.findKept(before, lastIndex, fromStart, () => false) ?? null;
+    const kept = topics?.findKept(before, lastIndex, fromStart, isGone) ?? null;
     if (kept === null && log.startOffset <= startOffset) continue;
     const what =
       kept === null

@@ -70,9 +70,12 @@ export class TopicAnswers {
   }
 
   /** Whether compaction may have removed all records of a batch. */
-  isReplaced({ settings }: TopicVersion, partition: PartitionModel, batch: TopicBatch): boolean {
-    const { cleanup, tombstoneMs } = settings;
-    return cleanup !== "delete" && this.#compacted.isReplaced(partition, batch, tombstoneMs);
+  isReplaced(partition: PartitionModel, batch: TopicBatch): boolean {
+    // The gaps stay when a topic is no longer compacted.
+    const compaction = this.#model.compactionOf(partition, this.#committed.lastIndex);
+    if (compaction === null || batch.index >= compaction.until) return false;
+    const { settings, until } = compaction;
+    return this.#compacted.isReplaced(partition, batch, settings.tombstoneMs, until);
   }
 
   /** As `CompactedTopics.firstNeeded`. */

@@ -31,6 +31,8 @@ export interface PartitionModel {
   readonly ordinal: number;
   readonly batches: TopicBatch[];
   readonly starts: Since<number>[];
+  /** The first entry that must be kept, as the trims say. */
+  keptFrom: number;
   readonly fences: Since<string>[];
   /** The last epoch of each producer. */
   readonly epochs: Map<number, number>;
@@ -125,14 +127,14 @@ export class TopicModel {
     lastIndex: LogIndex,
     asOf: LogIndex,
     startOf: (id: PartitionId) => Offset,
-    isReplaced: (topic: TopicVersion, partition: PartitionModel, batch: TopicBatch) => boolean,
+    isReplaced: (partition: PartitionModel, batch: TopicBatch) => boolean,
   ): { readonly in: PartitionModel; readonly batch: TopicBatch } | null {
     for (const topic of this.topicsAt(asOf)) {
       for (const partition of topic.partitions) {
         const { startOffset } = boundsAt(partition, asOf);
         const start = Math.max(startOffset, startOf(partition.id));
         const batch = partition.batches.find((each) => {
-          return each.end > start && !isReplaced(topic, partition, each);
+          return each.end > start && !isReplaced(partition, each);
         });
         if (batch !== undefined && batch.index <= lastIndex) return { in: partition, batch };
       }
@@ -193,6 +195,8 @@ export class TopicModel {
       const before = partition?.starts.at(-1)?.value ?? 0;
       const value = Math.max(before, control.startOffset);
       partition?.starts.push({ index, value });
+      if (partition !== null)
+        partition.keptFrom = Math.max(partition.keptFrom, control.partition.keptFrom);
     } else if (control?.kind === "fence" && control.partition !== undefined) {
       this.#living(control.partition)?.fences.push({ index, value: control.token });
     }
@@ -216,7 +220,7 @@ export class TopicModel {
       const id = this.#nextId++ as PartitionId;
       const ordinal = partitions.length;
       const partition = {
-        ...{ id, topic: name, ordinal },
+        ...{ id, topic: name, ordinal, keptFrom: 0 },
         ...{ batches: [], starts: [], fences: [], epochs: new Map<number, number>() },
       };
       partitions.push(partition);

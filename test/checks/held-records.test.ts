@@ -11,7 +11,7 @@ function propertyOf({ startOffset = 5, keptIndex = 4, ...more }) {
   const node = { name: "n0", raft, host: { log: () => ({ startIndex: 4, startOffset }) } };
   const kept = { in: { topic: "t", ordinal: 0 }, batch: { index: keptIndex } };
   const topics = { findKept: (last: number) => (keptIndex <= last ? kept : null) };
-  return findUnheld([node as never], COMMITTED as never, topics as never)?.property ?? null;
+  return findUnheld([node as never], COMMITTED as never, topics as never, null)?.property ?? null;
 }
 
 test.each([

@@ -3,6 +3,7 @@
 
 import { expect, test } from "vitest";
 import { CommittedLog } from "../../sim/checks/committed-log.ts";
+import { findUnheld } from "../../sim/checks/held-records.ts";
 import { TopicAnswers } from "../../sim/checks/topic-answers.ts";
 import { checkTopicAppends } from "../../sim/checks/topic-appends.ts";
 import { boundsAt, TopicModel } from "../../sim/checks/topic-model.ts";
@@ -23,7 +24,7 @@ import { draftOf } from "../../src/base/record-batch.ts";
 import { TOPIC_SETTINGS, type TopicChange } from "../../src/base/topics.ts";
 import { headsOf, NODE } from "./entries.ts";
 
-type Part = Partial<Pick<EntryHead, "kind" | "control" | "partition">>;
+type Part = Partial<Pick<EntryHead, "kind" | "control" | "partition" | "bodyCrc">>;
 
 /** A model of these committed entries, and what it found. */
 function modelOf(...parts: readonly Part[]) {
@@ -241,4 +242,53 @@ test("An append is at its offset, in its partition, and only once", () => {
   expect(check(1, 0, 2, 8)).toBe("partition-owned");
   expect(check(0, 0, 2, 7)).toBe("duplicate");
   expect(check(0, 0, 2, 9)).toBe("phantom");
+});
+
+/** The log of a member begins at entry 3, after the first record of a topic. Its key is 1. */
+function unheldAfter(cleanup: "compact" | "delete", ...later: readonly Part[]): string | null {
+  const settings = { ...TOPIC_SETTINGS, cleanup };
+  const parts = [
+    change({ kind: "create", name: "a", partitions: 1, settings }),
+    keyed(0, 1),
+    ...later,
+  ];
+  const { model, answers } = modelOf(...parts);
+  for (const key of [1, 2])
+    answers.asked({ kind: "append", topic: {}, draft: draftWith(key) } as never);
+  const host = { log: () => ({ startIndex: 3, startOffset: 0 }) };
+  const node = { name: "n0", raft: { self: "n0" }, host };
+  const committed = { lastIndex: parts.length, members: ["n0"], startOffset: 0 };
+  return findUnheld([node as never], committed as never, model, answers)?.property ?? null;
+}
+
+function draftWith(key: number) {
+  return draftOf([{ key: Uint8Array.of(key), value: Uint8Array.of(7) }], 0 as WallMs);
+}
+
+function keyed(offset: number, key: number): Part {
+  return { ...records(1, offset), bodyCrc: draftWith(key).bodyCrc };
+}
+
+function trimKeeping(keptFrom: number): Part {
+  const partition = { id: 1 as PartitionId, keptFrom: keptFrom as LogIndex };
+  return { kind: "trim", control: { kind: "trim", startOffset: 0 as Offset, partition } };
+}
+
+test("A member may lack replaced records that a committed trim skips (seed 19124)", () => {
+  expect(unheldAfter("compact", keyed(1, 1), trimKeeping(3))).toBeNull();
+  expect(unheldAfter("compact", keyed(1, 2), trimKeeping(3))).toBe("records-held");
+  expect(unheldAfter("compact", keyed(1, 1), trimKeeping(2))).toBe("records-held");
+  expect(unheldAfter("compact", keyed(1, 1))).toBe("records-held");
+  expect(unheldAfter("delete", keyed(1, 1), trimKeeping(3))).toBe("records-held");
+});
+
+test("Records that were replaced before compaction ended may be gone, and no others", () => {
+  const end = change({
+    kind: "configure",
+    name: "a",
+    partitions: null,
+    settings: { cleanup: "delete" },
+  });
+  expect(unheldAfter("compact", keyed(1, 1), end, trimKeeping(3))).toBeNull();
+  expect(unheldAfter("compact", end, keyed(1, 1), trimKeeping(4))).toBe("records-held");
 });
