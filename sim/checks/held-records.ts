@@ -20,8 +20,8 @@ export function findUnheld(
   topics: Pick<TopicModel, "findKept"> | null,
   answers: Pick<TopicAnswers, "isReplaced"> | null,
 ): Finding | null {
-  // A trim names the first entry that its leader has from the new start on. That entry is later
-  // than the start if compaction has removed the records between them.
+  // A trim names the first entry to keep. If the leader has compacted the records at the new start
+  // offset, the trim names a later entry, and members may remove the entries before it.
   const isGone: TopicAnswers["isReplaced"] = (partition, batch) =>
     batch.index < partition.keptFrom && answers?.isReplaced(partition, batch) === true;
   const inside = nodes.filter(({ isOutside }) => !isOutside);

@@ -109,8 +109,8 @@ test("A member that restarts while it catches up learns from heartbeats that it 
   const often = { atMs: 4400, times: 20, everyMs: 4 };
   const read = { kind: "topic-read", ...often, topic: 0, node: 2, client: 4 } as const;
   const trim = { kind: "topic-trim", client: 3, atMs: 1800, topic: 0, keep: 24 } as const;
-  // It gets entries without their records and some records behind that gap, but not the trim. After
-  // its restart only heartbeats reach it.
+  // The member gets entries whose records were removed, and some later records, but not the trim.
+  // After its restart, only heartbeats reach it.
   const lost = { kind: "rule", message: "append-request", verdict: "drop", skip: 40 } as const;
   const mishaps = [
     { kind: "stop", node: 2, atMs: 900, downMs: 2600 },
