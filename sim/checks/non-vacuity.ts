@@ -50,7 +50,7 @@ export function describeWeakBatch(runs: readonly Counts[]): string | null {
  */
 export function describeEmptyRuns(mute: number, runs: number): string | null {
   if (mute * 100 <= runs * EMPTY_PERCENT_MAX) return null;
-  return `in ${mute} of ${runs} runs had no leader, or no acknowledged append`;
+  return `${mute} of ${runs} runs had no leader, or no acknowledged append`;
 }
 
 /** A batch of at least this size must reach every rare situation. */

@@ -47,7 +47,7 @@ describe("a batch", () => {
   it("may have runs that prove nothing, but not more than one in ten", () => {
     expect(describeEmptyRuns(0, 1)).toBeNull();
     expect(describeEmptyRuns(10, 100)).toBeNull();
-    expect(describeEmptyRuns(11, 100)).toMatch(/^in 11 of 100 runs had no leader/);
+    expect(describeEmptyRuns(11, 100)).toMatch(/^11 of 100 runs had no leader/);
     expect(describeEmptyRuns(1, 1)).not.toBeNull();
   });
 

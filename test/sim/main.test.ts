@@ -156,6 +156,12 @@ describe("npm run sim", () => {
     expect(lines.at(-1)).toMatch(code === 0 ? /^PASS 3 seeds/ : /^UNKNOWN 3 seeds: only \d of 3/);
   });
 
+  test("exits with 4 if too few runs of a batch met all faults", async () => {
+    const { code, lines } = await run("--seeds", "1", "--from", "13");
+    expect(lines.at(-1)).toMatch(/^UNKNOWN 1 seed: only 0 of 1 runs met all faults/);
+    expect(code).toBe(4);
+  });
+
   test("prints one report for each seed with --json", async () => {
     const { lines } = await run("--seeds", "3", "--from", "21", "--json");
     expect(lines.length).toBe(3);
