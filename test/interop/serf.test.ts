@@ -2,7 +2,7 @@
 // which scripts/ci-tools installs, this fails under CAIRN_REQUIRE_ALL=1 and says so otherwise.
 
 import { type ChildProcess, spawn } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -48,13 +48,13 @@ function spawnMember(nodeName: string, contact: string): ChildProcess {
 
 /**
  * Rumors pass a member by once in a few hundred times: of 2,037 new tags of a member of ours, 5
- * reached a given stock agent after more than 5 s. A push/pull mends that, 30 s later at most; the
- * rest is for a busy machine.
+ * reached a given stock agent after more than 5 s. A push/pull repairs that, 30 s later at most;
+ * the rest is for a busy machine.
  */
 const SPREAD_MS_MAX = 60_000;
 const PATIENT = { timeout: 6 * SPREAD_MS_MAX };
 
-/** Nothing mends a query that has passed a member by. */
+/** Tries up to four times. Gossip may lose a query, or deliver an event without coalescing it. */
 async function expectSoon(ask: () => Promise<unknown>, wanted: unknown): Promise<void> {
   for (let tries = 1; ; tries++) {
     const got = await ask();
@@ -194,35 +194,48 @@ describe.skipIf(isExcused)("members among stock Serf agents", () => {
     }, SPREAD_MS_MAX);
   });
 
-  test("receive agents' events, and agents ours, and of a burst the last", PATIENT, async () => {
-    const everybody = [...ours.keys()];
+  /** Waits until all receivers have the payload `last`. Returns their events with `word`. */
+  const eventsUpTo = async (last: string, word: string): Promise<string[]> => {
+    const atAgent = (name: string) =>
+      (existsSync(path.join(folder, name)) ? eventsOf(name).split("\n") : []).map(
+        (payload) => `${name}: ${payload}`,
+      );
+    const all = (text: string) =>
+      [...received, ...atAgent("alpha"), ...atAgent("beta")].filter((line) => line.includes(text));
+    await until(() => all(last).length >= ours.size + 2, SPREAD_MS_MAX);
+    return all(word).sort();
+  };
+
+  test("receive agents' events, and agents ours", PATIENT, async () => {
     await agentAt(0).command("event", "-coalesce=false", "news", "from alpha");
     await our("two").userEvent("news", "from two", { coalesce: false });
-    for (const count of ["1", "2", "3"])
-      await agentAt(1).command("event", "burst", `beta ${count}`);
-    const wanted = everybody.flatMap((name) => [
-      `${name}: news from alpha`,
-      `${name}: news from two`,
-      `${name}: burst beta 3, the last`,
-    ]);
-    await until(() => received.length >= wanted.length, SPREAD_MS_MAX);
-    expect(received.toSorted()).toEqual(wanted.toSorted());
-    received.length = 0;
-    for (const count of ["1", "2", "3"]) await our("one").userEvent("burst", `one ${count}`);
-    const lines = (name: string) =>
-      eventsOf(name)
-        .split("\n")
-        .filter((line) => line !== "")
-        .sort();
-    const atAgents = ["beta 3", "from alpha", "from two", "one 3"];
-    for (const name of ["alpha", "beta"]) {
-      await until(() => lines(name).length >= atAgents.length, SPREAD_MS_MAX);
-      expect(lines(name)).toEqual(atAgents);
+    for (const payload of ["from alpha", "from two"]) {
+      const wanted = [
+        ...["alpha", "beta"].map((name) => `${name}: ${payload}`),
+        ...[...ours.keys()].map((name) => `${name}: news ${payload}`),
+      ];
+      expect(await eventsUpTo(payload, payload)).toEqual(wanted.sort());
     }
-    await until(() => received.length >= everybody.length, SPREAD_MS_MAX);
-    expect(received.toSorted()).toEqual(
-      everybody.map((name) => `${name}: burst one 3, the last`).sort(),
-    );
+  });
+
+  // A push/pull does not say which events may coalesce. If it overtakes the rumor, an earlier event
+  // is delivered too, here as in Serf. So a burst may need another try.
+  test.each([
+    ["an agent", "beta", (payload: string) => agentAt(1).command("event", "burst", payload)],
+    ["a member of ours", "one", (payload: string) => our("one").userEvent("burst", payload)],
+  ])("receive only the last event of a burst from %s", PATIENT, async (_, sender, send) => {
+    let tries = 0;
+    const burst = async () => {
+      const word = `${sender}-${++tries}`;
+      for (const count of [1, 2, 3]) await send(`${word} ${count}`);
+      const events = await eventsUpTo(`${word} 3`, word);
+      return events.map((line) => line.replace(word, sender));
+    };
+    const wanted = [
+      ...["alpha", "beta"].map((name) => `${name}: ${sender} 3`),
+      ...[...ours.keys()].map((name) => `${name}: burst ${sender} 3, the last`),
+    ];
+    await expectSoon(burst, wanted.sort());
   });
 
   test("answer agents' queries, and agents answer ours", { timeout: 180_000 }, async () => {
