@@ -283,11 +283,17 @@ describe.skipIf(isExcused)("members among stock Serf agents", () => {
   });
 
   test("are reached, say agents, and members of ours", { timeout: 60_000 }, async () => {
-    const successOf = async () => {
-      const said = await agentAt(0).command("reachability");
-      return said.includes("Successfully contacted all live nodes");
+    const success = "Successfully contacted all live nodes";
+    const reachability = async () => {
+      try {
+        const said = await agentAt(0).command("reachability");
+        return said.includes(success) ? success : said;
+      } catch (error) {
+        // The command exits with 1 if an acknowledgement is missing.
+        return `${error} ${(error as { stdout?: string }).stdout}`;
+      }
     };
-    await expectSoon(successOf, true);
+    await expectSoon(reachability, success);
     const ackedAtTwo = async () => {
       const query = await our("two").query("_serf_ping", "", { requestAck: true });
       return await query.ended;
