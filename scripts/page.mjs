@@ -27,9 +27,9 @@ const BUGS = [
 export async function buildPage() {
   if (existsSync(output) && newest(SOURCES) <= statSync(output).mtimeMs) return output;
   const { rolldown } = await import("rolldown");
-  const { MUTANTS } = await load("dist/test/mutants/catalogue.js");
+  const { applies, mutantNamed } = await load("dist/test/mutants/catalogue.js");
   const { mutate } = await load("dist/test/mutants/mutant.js");
-  const chosen = BUGS.map((name) => MUTANTS.find((mutant) => mutant.name === name));
+  const chosen = BUGS.filter(applies).map(mutantNamed);
   const [app, engine, ...broken] = await Promise.all([
     bundle(rolldown, "sim/page/view/app.ts", null),
     bundle(rolldown, "sim/page/worker.ts", null),

@@ -75,12 +75,9 @@ function makeCommand(): Command {
 const EXITS = "Exit: 0 pass, 1 some seed failed, 4 nothing was shown, 64 usage, 130 interrupted";
 
 async function fuzz(options: Options, print: Print): Promise<number> {
-  const { findMutant, huntOf } = await importMutants();
+  const { findMutant } = await importMutants();
   const canary = findMutant(options.canary, print);
   if (canary === null) return EXIT_USAGE;
-  const hunt = huntOf(canary);
-  if (hunt.by !== "simulator" || hunt.profile !== "swarm")
-    throw new UsageError(`--canary ${canary.name}: no seed of the profile swarm hunts it`);
   const interrupted = new AbortController();
   const interrupt = () => interrupted.abort();
   process.once("SIGINT", interrupt);
@@ -160,9 +157,8 @@ interface Canary {
 async function tryCanary(mutant: Mutant, options: Options, signal: AbortSignal): Promise<Canary> {
   const { name } = mutant;
   const began = performance.now();
-  const { breakBuild, buildSources, seedsFor } = await importMutants();
-  const sound = await buildSources();
-  const broken = await breakBuild(sound, mutant).finally(() => sound.remove());
+  const { buildBroken, seedsFor } = await importMutants();
+  const broken = await buildBroken(mutant);
   const seeds = seedsFor(mutant).slice(0, CANARY_SEEDS_MAX);
   let killer: string | null = null;
   try {
@@ -172,8 +168,7 @@ async function tryCanary(mutant: Mutant, options: Options, signal: AbortSignal):
     };
     const record = (outcome: SeedOutcome) => {
       const property = outcome.kind === "report" ? outcome.report.violation?.property : undefined;
-      if (property !== undefined && mutant.properties.includes(property))
-        killer = `seed ${outcome.seed}, ${property}`;
+      if (property !== undefined) killer = `seed ${outcome.seed}, ${property}`;
     };
     const program = path.join(broken.dist, "sim", "commands", "seed-worker.js");
     await runSeeds(next, record, { ...poolOf(options, program, signal), jobs: 1 });

@@ -4,13 +4,12 @@ import { UsageError } from "./command-line.ts";
 
 export async function importMutants(): Promise<Mutants> {
   try {
-    const [run, load, build, mutant] = await Promise.all([
+    const [run, catalogue, build] = await Promise.all([
       import("../../test/mutants/run.ts"),
-      import("../../test/mutants/load.ts"),
+      import("../../test/mutants/catalogue.ts"),
       import("../../test/mutants/build.ts"),
-      import("../../test/mutants/mutant.ts"),
     ]);
-    return { ...run, ...load, ...build, ...mutant };
+    return { ...run, ...catalogue, ...build };
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "ERR_MODULE_NOT_FOUND") throw error;
     throw new UsageError(
@@ -20,6 +19,5 @@ export async function importMutants(): Promise<Mutants> {
 }
 
 export type Mutants = typeof import("../../test/mutants/run.ts") &
-  typeof import("../../test/mutants/load.ts") &
-  typeof import("../../test/mutants/build.ts") &
-  typeof import("../../test/mutants/mutant.ts");
+  typeof import("../../test/mutants/catalogue.ts") &
+  typeof import("../../test/mutants/build.ts");

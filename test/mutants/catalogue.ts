@@ -1,98 +1,31 @@
-// All mutants by name: known bugs, from the Raft paper and thesis and from bug reports of real
-// systems. `npm test` checks that each can be applied and detects some of them; `npm run mutants`
-// measures all.
+// The canaries: historic or instructive bugs that seeds must find. A canary that survives shows
+// that the simulator has lost a fault or a check.
 
-import { BACKUP_MUTANTS } from "./backup-mutants.ts";
-import { CLIENT_MUTANTS } from "./client-mutants.ts";
-import { CODEC_MUTANTS } from "./codec-mutants.ts";
-import { COMPACTION_MUTANTS } from "./compaction-mutants.ts";
-import { CONSENSUS_MUTANTS } from "./consensus-mutants.ts";
-import { CONSUMER_MUTANTS } from "./consumer-mutants.ts";
-import { CORE_MUTANTS } from "./core-mutants.ts";
-import { CORRUPT_ENTRY_MUTANTS } from "./corrupt-entry-mutants.ts";
-import { DISCOVERY_MUTANTS } from "./discovery-mutants.ts";
-import { FOUNDING_MUTANTS } from "./founding-mutants.ts";
-import { GOSSIP_MUTANTS } from "./gossip-mutants.ts";
-import { GROUP_MUTANTS } from "./group-mutants.ts";
-import { INPUT_MUTANTS } from "./input-mutants.ts";
-import { LATE_MESSAGE_MUTANTS } from "./late-message-mutants.ts";
-import { LOG_MUTANTS } from "./log-mutants.ts";
-import { LOST_ENTRY_MUTANTS } from "./lost-entry-mutants.ts";
-import { MEMBER_MUTANTS } from "./member-mutants.ts";
-import type { Mutant } from "./mutant.ts";
-import { NODE_MUTANTS } from "./node-mutants.ts";
-import { OPERATOR_MUTANTS } from "./operator-mutants.ts";
-import { RAFT_MUTANTS } from "./raft-mutants.ts";
-import { SEGMENT_MUTANTS } from "./segment-mutants.ts";
-import { SETTINGS_MUTANTS } from "./settings-mutants.ts";
-import { STATE_MUTANTS } from "./state-mutants.ts";
-import { STORAGE_MUTANTS } from "./storage-mutants.ts";
-import { TOPIC_MUTANTS } from "./topic-mutants.ts";
-import { USER_EVENT_MUTANTS } from "./user-event-mutants.ts";
+import { readFileSync } from "node:fs";
+import path from "node:path";
 
-export const MUTANTS: readonly Mutant[] = [
-  ...RAFT_MUTANTS,
-  ...LATE_MESSAGE_MUTANTS,
-  ...CORE_MUTANTS,
-  ...LOST_ENTRY_MUTANTS,
-  ...CORRUPT_ENTRY_MUTANTS,
-  ...INPUT_MUTANTS,
-  ...LOG_MUTANTS,
-  ...NODE_MUTANTS,
-  ...CONSUMER_MUTANTS,
-  ...GROUP_MUTANTS,
-  ...CODEC_MUTANTS,
-  ...BACKUP_MUTANTS,
-  ...GOSSIP_MUTANTS,
-  ...USER_EVENT_MUTANTS,
-  ...DISCOVERY_MUTANTS,
-  ...STORAGE_MUTANTS,
-  ...OPERATOR_MUTANTS,
-  ...FOUNDING_MUTANTS,
-  ...SETTINGS_MUTANTS,
-  ...CLIENT_MUTANTS,
-  ...SEGMENT_MUTANTS,
-  ...MEMBER_MUTANTS,
-  ...STATE_MUTANTS,
-  ...COMPACTION_MUTANTS,
-  ...CONSENSUS_MUTANTS,
-  ...TOPIC_MUTANTS,
-];
+import { isStale, type Mutant, repositoryRoot } from "./mutant.ts";
 
-/** One of each kind, which seeds detect within seconds. CI runs these every time. */
-export const EVERYDAY_MUTANTS = named(
-  "ack-before-fsync",
-  "leader-counts-unsynced-self",
-  "votes-not-persisted",
-  "quorum-half",
-  "old-term-commit",
-  "restart-commits-its-log",
-  "log-time-follows-wall-clock",
-  "directory-not-synced",
-  "truncation-not-synced",
-  "duplicate-sequence-accepted",
-  "uncommitted-read",
-);
+export const CANARIES_FILE: string = path.join(repositoryRoot(), "test/mutants/canaries.json");
 
-/** The same for plans on the Raft core alone. */
-export const EVERYDAY_CORE_MUTANTS = named(
-  "joint-commit-by-new-voters-alone",
-  "joint-election-by-new-voters-alone",
-  "membership-in-force-when-committed",
-  "membership-change-before-own-commit",
-  "overlapping-membership-changes",
-  "removed-leader-counts-itself",
-  "truncated-membership-kept",
-  "conflicting-log-kept-after-snapshot",
-  "reply-to-any-read-accepted",
-  "non-voter-never-becomes-candidate",
-  "recovery-ends-too-early",
-);
+export const MUTANTS: readonly Mutant[] = JSON.parse(readFileSync(CANARIES_FILE, "utf8"));
 
-function named(...names: readonly string[]): readonly Mutant[] {
-  return names.map((name) => {
-    const mutant = MUTANTS.find((each) => each.name === name);
-    if (mutant === undefined) throw new Error(`no mutant ${name} in the catalogue`);
-    return mutant;
-  });
+/** Every canary must fail within this many seeds of the profile "swarm". */
+export const SEEDS_MAX = 300;
+
+export function mutantNamed(name: string): Mutant {
+  const mutant = MUTANTS.find((known) => known.name === name);
+  if (mutant === undefined) throw new Error(`there is no mutant "${name}"`);
+  return mutant;
+}
+
+/** Tests and the page leave out a stale canary. Only `npm run mutants` fails because of it. */
+export function applies(name: string): boolean {
+  return !isStale(mutantNamed(name));
+}
+
+/** The seeds to try, the known one first. */
+export function seedsFor({ knownSeed }: Mutant): string[] {
+  const seeds = Array.from({ length: SEEDS_MAX }, (_, nth) => nth + 1);
+  return [...new Set([knownSeed, ...seeds])].map(String);
 }

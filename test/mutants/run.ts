@@ -1,17 +1,14 @@
 // `npm run sim -- --mutant NAME`: adds a bug to the code and finds a seed that detects it.
 
 import { EXIT_CODES, EXIT_USAGE } from "../../sim/run.ts";
-import { type Build, breakBuild, buildSources } from "./build.ts";
-import { MUTANTS } from "./catalogue.ts";
-import { huntOf, type Kill, type Mutant } from "./mutant.ts";
+import { buildBroken } from "./build.ts";
+import { MUTANTS, SEEDS_MAX, seedsFor } from "./catalogue.ts";
+import { isStale, type Mutant } from "./mutant.ts";
+import type { Kill } from "./seed-runner.ts";
 import { SeedRunnerProcess } from "./seed-runner-process.ts";
-import { runTests } from "./test-run.ts";
-
-/** Every mutant must fail within this many seeds. */
-export const SEEDS_MAX = 200;
 
 /**
- * Runs the mutant with `seed`, or with seeds 1, 2, ... until one fails. Returns the exit code of
+ * Runs the mutant with `seed`, or with several seeds until one fails. Returns the exit code of
  * the failing run, 4 if no seed fails, or 64 if the name is unknown.
  */
 export async function runMutant(
@@ -24,7 +21,7 @@ export async function runMutant(
   print(`mutant   ${mutant.name}: ${mutant.breaks}`);
   for (const line of describeEdit(mutant)) print(line);
   const began = performance.now();
-  const kill = await huntOnce(mutant, seed === null ? seedsUpTo(SEEDS_MAX) : [seed]);
+  const kill = await findKill(mutant, seed === null ? seedsFor(mutant) : [seed]);
   const seconds = ((performance.now() - began) / 1000).toFixed(1);
   if (kill === null) {
     const where = seed === null ? `${SEEDS_MAX} seeds` : `seed ${seed}`;
@@ -33,60 +30,34 @@ export async function runMutant(
   }
   print("");
   for (const line of describeKill(kill)) print(line);
-  if (huntOf(mutant).by === "simulator")
-    print(`replay: npm run sim -- --mutant ${mutant.name} --seed ${kill.seed}`);
+  print(`replay: npm run sim -- --mutant ${mutant.name} --seed ${kill.seed}`);
   print(`KILLED ${mutant.name} by seed ${kill.seed}, ${kill.property}, in ${seconds} s`);
   return EXIT_CODES[kill.verdict];
 }
 
-/** Prints all names if this one is unknown. */
+/** Prints an error and returns null if the mutant is unknown or stale. */
 export function findMutant(name: string, print: (line: string) => void): Mutant | null {
   const mutant = MUTANTS.find((known) => known.name === name);
-  if (mutant !== undefined) return mutant;
+  if (mutant !== undefined) {
+    if (!isStale(mutant)) return mutant;
+    print(`error: the mutant "${name}" no longer applies to ${mutant.file}`);
+    return null;
+  }
   print(`error: there is no mutant "${name}"; the mutants are:`);
   for (const known of MUTANTS) print(`  ${known.name.padEnd(34)} ${known.breaks}`);
   return null;
 }
 
-/** 1, 2, ... */
-function seedsUpTo(count: number): string[] {
-  return Array.from({ length: count }, (_, at) => String(at + 1));
-}
-
-/** The seeds to try, the known one first. */
-export function seedsFor(mutant: Mutant): string[] {
-  const known = String(mutant.knownSeed ?? 1);
-  return [known, ...seedsUpTo(SEEDS_MAX).filter((seed) => seed !== known)];
-}
-
-async function huntOnce(mutant: Mutant, seeds: readonly string[]): Promise<Kill | null> {
-  const sound = await buildSources();
-  try {
-    return await killMutant(sound, mutant, seeds);
-  } finally {
-    sound.remove();
-  }
-}
-
-/** Runs seeds on a broken copy of the build until one fails; null if none does. */
-export async function killMutant(
-  sound: Build,
-  mutant: Mutant,
-  seeds: readonly string[],
-): Promise<Kill | null> {
-  const hunt = huntOf(mutant);
-  if (hunt.by === "tests") return (await runTests(hunt.files, mutant)).kill;
-  const broken = await breakBuild(sound, mutant);
-  const hunter = new SeedRunnerProcess(broken);
+async function findKill(mutant: Mutant, seeds: readonly string[]): Promise<Kill | null> {
+  const runner = new SeedRunnerProcess(await buildBroken(mutant), "swarm");
   try {
     for (const seed of seeds) {
-      const { kill } = await hunter.run(hunt, seed);
+      const kill = await runner.run(seed);
       if (kill !== null) return kill;
     }
     return null;
   } finally {
-    hunter.stop();
-    broken.remove();
+    runner.close();
   }
 }
 

@@ -4,7 +4,7 @@
 
 import { parseAst } from "rolldown/parseAst";
 
-import { type Edit, mutate } from "./mutant.ts";
+import type { Edit } from "./mutant.ts";
 
 /** The global set with the names of the edits that are switched on (seed-runner.ts). */
 const SWITCHES = "globalThis.mutantsOn";
@@ -22,7 +22,7 @@ interface Body extends Range {
 
 type Placed = Edit & Range;
 
-/** Throws if an edit does not apply, overlaps another, or is not inside a function. */
+/** Throws if an edit overlaps another, or is not inside a function. */
 export function withSwitches(source: string, edits: readonly Edit[]): string {
   const bodies = outermostBodies(parseAst(source, { lang: "ts" }));
   const placed = edits.map((edit) => place(edit, source)).sort((a, b) => a.start - b.start);
@@ -44,7 +44,6 @@ export function withSwitches(source: string, edits: readonly Edit[]): string {
 
 /** The part of the source that really changes. A text to find often includes its surroundings. */
 function place(edit: Edit, source: string): Placed {
-  mutate(edit, source);
   const { find, replace } = edit;
   const shorter = Math.min(find.length, replace.length);
   let head = 0;

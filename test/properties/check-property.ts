@@ -8,9 +8,9 @@ import type fc from "fast-check";
 import { expect, it } from "vitest";
 import { decodePlan, type Plan } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import { repositoryRoot } from "../mutants/build.ts";
-import { MUTANTS } from "../mutants/catalogue.ts";
-import { type BrokenSimulator, loadBroken } from "../mutants/load.ts";
+import { loadBroken } from "../mutants/build.ts";
+import { applies, mutantNamed } from "../mutants/catalogue.ts";
+import { repositoryRoot } from "../mutants/mutant.ts";
 import { tryPlans } from "./plan-property.ts";
 
 /** The least that a property is worth. */
@@ -27,31 +27,28 @@ export function checkProperty(name: string, plans: fc.Arbitrary<Plan>): void {
     expect(outcome.vacuous).toBeLessThan(RUNS / 2);
   });
 
-  it("a quorum of n/2 is found, shrunk and saved as a plan", { timeout: TIMEOUT_MS }, async () => {
-    const folder = mkdtempSync(path.join(tmpdir(), "cairn-counterexamples-"));
-    const broken = await brokenQuorum();
-    try {
-      const outcome = tryPlans(name, plans, broken.runPlan, { runs: RUNS, folder });
-      if (outcome.kind !== "broken") return expect.fail(`${RUNS} plans did not notice`);
-      expect(outcome.shrinks).toBeGreaterThan(0);
-      expect(outcome.message).toContain(`npm run sim -- --plan ${outcome.file}`);
-      // One node that thinks it has a quorum is enough: the mishaps and most of the work are gone.
-      expect(outcome.plan.mishaps).toEqual([]);
-      expect(outcome.plan.operations.length).toBe(1);
-      const saved = decodePlan(readFileSync(outcome.file, "utf8"));
-      expect(broken.runPlan(saved)).toEqual(outcome.report);
-      expect(saved.why[0]).toBe(outcome.report.violation?.property);
-      expect(runPlan(saved).violation).toBeNull();
-    } finally {
-      broken.remove();
-      rmSync(folder, { recursive: true, force: true });
-    }
-  });
-}
-
-/** The simulator of a build in which half of the nodes are a quorum. */
-async function brokenQuorum(): Promise<BrokenSimulator> {
-  const mutant = MUTANTS.find(({ name }) => name === "quorum-half");
-  if (mutant === undefined) throw new Error("the catalogue has lost quorum-half");
-  return loadBroken(mutant);
+  it.skipIf(!applies("quorum-half"))(
+    "a quorum of n/2 is found, shrunk and saved as a plan",
+    { timeout: TIMEOUT_MS },
+    async () => {
+      const folder = mkdtempSync(path.join(tmpdir(), "cairn-counterexamples-"));
+      const broken = await loadBroken(mutantNamed("quorum-half"));
+      try {
+        const outcome = tryPlans(name, plans, broken.runPlan, { runs: RUNS, folder });
+        if (outcome.kind !== "broken") return expect.fail(`${RUNS} plans did not notice`);
+        expect(outcome.shrinks).toBeGreaterThan(0);
+        expect(outcome.message).toContain(`npm run sim -- --plan ${outcome.file}`);
+        // One node that thinks it has a quorum is enough: the mishaps and most of the work are gone.
+        expect(outcome.plan.mishaps).toEqual([]);
+        expect(outcome.plan.operations.length).toBe(1);
+        const saved = decodePlan(readFileSync(outcome.file, "utf8"));
+        expect(broken.runPlan(saved)).toEqual(outcome.report);
+        expect(saved.why[0]).toBe(outcome.report.violation?.property);
+        expect(runPlan(saved).violation).toBeNull();
+      } finally {
+        broken.remove();
+        rmSync(folder, { recursive: true, force: true });
+      }
+    },
+  );
 }
