@@ -39,7 +39,7 @@ export {
   CairnError,
   type RecordToAppend,
 } from "./client/client.ts";
-export type { Stopped } from "./node/protocol.ts";
+export type { Stopped, StopReason } from "./node/protocol.ts";
 export type { StateMachine } from "./state/state-machine.ts";
 
 /** The contents of PEM files that belong together. */

@@ -11,7 +11,7 @@ import type { RaftStatus } from "../raft/protocol.ts";
 import type { DigestCounts } from "./digests.ts";
 import type { Links } from "./links.ts";
 import { addressNow, membersOf, unfoundedMembers } from "./members.ts";
-import type { NodeOptions, Stopped } from "./protocol.ts";
+import type { NodeOptions, Stopped, StopReason } from "./protocol.ts";
 import type { Replica } from "./replica.ts";
 
 export type Phase = "new" | "opening" | "serving" | "poisoned" | "stopping" | "stopped" | "refused";
@@ -110,6 +110,13 @@ const START_AGAIN =
 
 const REMEDIES = { replace: KEEP_DIRECTORY, upgrade: "run the newer build" } as const;
 
+export function stopReasonOf(refusal: OpenRefusal): StopReason {
+  if (refusal.kind === "disk-failed") return "disk-failed";
+  if (refusal.kind === "another-directory") return "wrong-directory";
+  if (refusal.kind === "newer-format" || refusal.remedy === "upgrade") return "unknown-format";
+  return refusal.remedy === "replace" ? "log-differs" : "log-damaged";
+}
+
 /** One line that says what is wrong with a data directory and what to do. */
 export function describeRefusal(refusal: OpenRefusal): string {
   switch (refusal.kind) {
@@ -187,7 +194,7 @@ export const LACKS_START =
   "back, or use `cairn recover`";
 
 export function failedDisk(fault: Fault): Stopped {
-  return { kind: "failed", why: `the disk failed: ${messageOf(fault)}` };
+  return { kind: "failed", reason: "disk-failed", why: `the disk failed: ${messageOf(fault)}` };
 }
 
 function describeIdentity(identity: Identity): string {

@@ -64,9 +64,10 @@ import {
   notServing,
   type Phase,
   RECOVERING,
+  stopReasonOf,
 } from "./node-status.ts";
 import { OutputDraft } from "./output.ts";
-import type { NodeEvent, NodeOptions, NodeOutput, Stopped } from "./protocol.ts";
+import type { NodeEvent, NodeOptions, NodeOutput, Stopped, StopReason } from "./protocol.ts";
 import { Reads } from "./reads.ts";
 import { type EncodedState, type RaftListener, Replica } from "./replica.ts";
 import { Requests, type Standing } from "./requests.ts";
@@ -595,7 +596,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     if (output.opened !== null) this.#becomeServing(output.opened);
     if (output.refused !== null) {
       this.#damage = describeRefusal(output.refused);
-      this.#stopWith("log-refused", this.#damage);
+      this.#stopWith("log-refused", stopReasonOf(output.refused), this.#damage);
     }
     if (output.rolled !== null) {
       this.#replica.rolled();
@@ -693,11 +694,11 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
   #becomeServing(opened: LogOpened): void {
     this.#isOpened = true;
     if (!this.#replica.maybeRestore(this.#now, opened)) {
-      this.#stopWith("log-refused", NO_MEMBERSHIP);
+      this.#stopWith("log-refused", "unknown-format", NO_MEMBERSHIP);
       return;
     }
     if (this.#applier?.maybeBegin(opened, this.#replica.state.takeMachine()) === false) {
-      this.#stopWith("machine-lost", MACHINE_LOST);
+      this.#stopWith("machine-lost", "machine-lost", MACHINE_LOST);
       return;
     }
     // The machine has thrown.
@@ -848,11 +849,11 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     };
   }
 
-  #stopWith(what: string, why: string): void {
+  #stopWith(what: string, reason: StopReason, why: string): void {
     this.#phase = "refused";
     this.#protection.stop();
     this.#output.notice("error", what, { why });
-    this.#output.stopped({ kind: "failed", why });
+    this.#output.stopped({ kind: "failed", reason, why });
   }
 
   /**
@@ -872,7 +873,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     const what = error instanceof Error ? error.message : String(error);
     const why = `the state machine failed in ${method}: ${what}`;
     this.#output.notice("error", "machine-failed", { why });
-    this.#ending ??= { kind: "failed", why, thrown: error };
+    this.#ending ??= { kind: "failed", reason: "machine-failed", why, thrown: error };
   }
 
   #stop(): void {

@@ -194,4 +194,29 @@ export type Stopped =
    * The directory cannot be used, or the disk or the user's state machine failed: one line for the
    * operator, and what the machine threw.
    */
-  | { readonly kind: "failed"; readonly why: string; readonly thrown?: unknown };
+  | {
+      readonly kind: "failed";
+      /** For programs. A node always sets it. */
+      readonly reason?: StopReason;
+      readonly why: string;
+      readonly thrown?: unknown;
+    };
+
+/** Why a node failed. Later releases may add reasons. */
+export type StopReason =
+  /** A disk operation returned an error. */
+  | "disk-failed"
+  /** A file of the log is corrupt or missing. The next start may repair it. */
+  | "log-damaged"
+  /** Committed entries have valid checksums, but differ from those of a majority. */
+  | "log-differs"
+  /** The leader lacks entries that this node knows as committed. */
+  | "log-diverged"
+  /** The data directory belongs to another node or cluster. */
+  | "wrong-directory"
+  /** This release cannot read the data directory. */
+  | "unknown-format"
+  /** The user's state machine threw. */
+  | "machine-failed"
+  /** The log is trimmed, and its checkpoint has no state of the user's state machine. */
+  | "machine-lost";
