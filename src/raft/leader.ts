@@ -154,12 +154,13 @@ export class Leader {
    */
   beat(now: Instant): void {
     if (now >= this.#nextHeartbeat && !this.hasLostQuorum(now)) this.#roundIsDue = true;
+    // A beat moves the deadline, so a host may go for ever without a "deadline" event.
+    this.#peers.timePassed(now);
   }
 
   timePassed(now: Instant): void {
     this.beat(now);
     if (now >= this.#handover.deadline) this.#handover.handOver(now);
-    this.#peers.timePassed(now);
     for (const { readId } of this.#reads.takeLate(now)) {
       this.#server.outbox.readVerdict({ kind: "refused", readId, leader: this.leader });
     }

@@ -40,3 +40,14 @@ describe("a deadline that passes before all messages are read", () => {
     expect(follower.elapse(ms(0)).raft.role).toBe("pre-candidate");
   });
 });
+
+test("a leader that gets only beats stops replicating to a removed member", () => {
+  const leader = new Subject("a").lead("b").ack("b", 1).change(1, ["a", "b"]);
+  expect(leader.status.peers).toHaveLength(2);
+  for (let round = 0; round < 20; round++) {
+    leader.ack("b", leader.raft.lastIndex);
+    leader.now = leader.raft.deadline;
+    leader.step({ kind: "beat" });
+  }
+  expect(leader.status.peers.map(({ peer }) => peer)).toEqual(["b"]);
+});
