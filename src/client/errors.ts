@@ -144,6 +144,10 @@ export function errorOfCall(error: ServiceError, address: string): CairnError {
   const message = `${address}: ${error.details}`;
   const large = tooLarge(error);
   if (large !== null) return new CairnError("malformed", `${address}: ${large}`);
+  if (error.code === status.UNIMPLEMENTED && /cairn\.v1\.(Topics|Groups)\//.test(error.details)) {
+    const why = `${address} runs a release without topics: upgrade all members first`;
+    return new CairnError("topics-unsupported", why, { facts: { nodes: address } });
+  }
   if (error.code === status.CANCELLED) return new CairnError("cancelled", message);
   if (error.code === status.DEADLINE_EXCEEDED) return new CairnError("deadline-exceeded", message);
   return new CairnError("unreachable", message, { facts: { grpcStatus: String(error.code) } });
