@@ -48,26 +48,28 @@ export function runAlone(node: LoneNode) {
   const answers: Answer[] = [];
   const rest = { origin: 0, driftPpm: 0, wall: new SimWall(timeline, 0) };
   const ring = { rings: () => undefined, rang: () => undefined };
-  const host = createNode(
-    { ...OPTIONS, ...options },
-    {
-      clock: new SimClock(timeline, { ...rest, ...ring, prng: new Prng("clock") }),
-      disk: wrap?.(disk) ?? disk,
-      network: {
-        dial: () => undefined,
-        send: () => true,
-        close: () => undefined,
-        attach: () => undefined,
+  const boot = () =>
+    createNode(
+      { ...OPTIONS, ...options },
+      {
+        clock: new SimClock(timeline, { ...rest, ...ring, prng: new Prng("clock") }),
+        disk: wrap?.(disk) ?? disk,
+        network: {
+          dial: () => undefined,
+          send: () => true,
+          close: () => undefined,
+          attach: () => undefined,
+        },
+        clients: { answer: (answer) => answers.push(answer) },
+        telemetry: { notice: (notice) => notices.push(notice) },
+        prng: new Prng("node"),
+        recorder: recorder ?? null,
+        crashPoints: null,
+        machine,
+        stopped: () => undefined,
       },
-      clients: { answer: (answer) => answers.push(answer) },
-      telemetry: { notice: (notice) => notices.push(notice) },
-      prng: new Prng("node"),
-      recorder: recorder ?? null,
-      crashPoints: null,
-      machine,
-      stopped: () => undefined,
-    },
-  );
+    );
+  let host = boot();
   before?.(host);
   host.start();
   timeline.advanceTo(micros);
@@ -83,5 +85,14 @@ export function runAlone(node: LoneNode) {
       wait(1);
     }
   };
-  return { host, notices, answers, timeline, wait, ask };
+  /** Stops the node cleanly, and returns a new one on the same disk. */
+  const restart = (): NodeHost => {
+    host.stop();
+    wait(1000);
+    disk.crash("process");
+    host = boot();
+    host.start();
+    return host;
+  };
+  return { restart, host, notices, answers, timeline, wait, ask };
 }

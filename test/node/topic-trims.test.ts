@@ -64,6 +64,21 @@ test("A trim says which entry is the first that its topic still needs", () => {
   expect(keptFrom(node)).toBeGreaterThan(indexes[2] ?? 0);
 });
 
+test.each([
+  ["the log", 0],
+  ["a checkpoint", 12],
+])("Space is freed after a restart, if the trim is in %s", (_, later) => {
+  const node = startNode({ segmentBytesMax: 3072 });
+  node.append(two());
+  for (let n = 0; n < 30; n++) node.append(two(), { topic });
+  node.append(trim(60), { topic });
+  for (let n = 0; n < later; n++) node.append(two());
+  expect(node.host.log().freedBytes).toBe(0);
+  const restarted = node.restart();
+  node.wait(300_000);
+  expect(restarted.log().freedBytes).toBeGreaterThan(20 * 200);
+});
+
 test("An idle node without peers frees the space of trimmed records", () => {
   const node = startNode({ segmentBytesMax: 3072 });
   // This record keeps the files, so only cleaning can free space.

@@ -1,8 +1,9 @@
 // Claims of the paper's sections 6 and 8, and of the thesis, about elections: disruptive servers,
 // pre-votes, check-quorum and learners. claims.md lists the tests of all claims.
 import { describe, expect, test } from "vitest";
+import type { Micros } from "../../src/base/ids.ts";
 import { appendReply, five, follower, leader, preCandidate, voteReply } from "./roles.ts";
-import { appendRequest, id, logOf, ms, Subject, term, voteRequest } from "./subject.ts";
+import { appendRequest, id, logOf, ms, optionsOf, Subject, term, voteRequest } from "./subject.ts";
 
 describe("sections 6 and 8, and the thesis", () => {
   test("a server that has just received a leader's message neither votes nor adopts a term (6)", () => {
@@ -151,3 +152,14 @@ describe("sections 6 and 8, and the thesis", () => {
     ]);
   });
 });
+
+test.each([3, 4])(
+  "a server in term 3 that votes in term %i then waits a whole timeout",
+  (asked) => {
+    const server = new Subject("a", { term: 3 });
+    server.elapse((server.raft.deadline - 1) as Micros).receive("b", voteRequest(asked, 0, 0));
+    expect(server.sent("vote-reply")).toMatchObject([{ granted: true }]);
+    const { electionTimeoutMin } = optionsOf("a");
+    expect(server.raft.deadline).toBeGreaterThanOrEqual(server.now + electionTimeoutMin);
+  },
+);

@@ -85,6 +85,15 @@ describe("a follower that receives a snapshot", () => {
     expect(server.writes).toEqual([]);
   });
 
+  test.each([1, 2, 3, 4])("never replaces a log that agrees with it at index %i", (index) => {
+    const log = [1, 1, 2, 2];
+    for (const base of [0, 2, 4]) {
+      const server = bring(new Subject("a", { term: 3, log, base }), index, log[index - 1] ?? 0);
+      expect(server.writes).toEqual([]);
+      expect(server.status).toMatchObject({ lastIndex: 4, commitIndex: Math.max(base, index) });
+    }
+  });
+
   test("confirms no entry after the snapshot that its leader has not compared", () => {
     const server = bring(new Subject("a", { log: [1, 1, 2, 2], term: 2 }), 3, 2, { term: 3 });
     expect(server.sent("append-reply")).toMatchObject([{ matchIndex: 3, conflict: null }]);

@@ -25,6 +25,8 @@ export class ServerWatch {
   #writes: { readonly writeId: number; readonly at: Instant }[] = [];
   /** The last append from the leader that it follows; null if its connection has closed since. */
   #contactAt: Instant | null = null;
+  /** When it last voted for a candidate; null once it has heard from a leader. */
+  #votedAt: Instant | null = null;
   /** The term in which the leader must be told of a heartbeat or of a first reader. */
   #owesReplyIn: number | null = null;
   /** Whether the last acknowledgement said that no client reads here. */
@@ -50,7 +52,11 @@ export class ServerWatch {
     if (isStanding) this.#demand(!this.#isHoled, "a candidate has no corrupt entries");
     if (isStanding && before.role === "follower") {
       this.#demand(!isStuck, "a server whose disk hangs does not stand");
+      const hasWaited =
+        this.#votedAt === null || now >= this.#votedAt + this.#options.electionTimeoutMin;
+      this.#demand(hasWaited, "a server that has voted waits a whole timeout");
     }
+    if (after.leader !== null) this.#votedAt = null;
     if (event.kind === "received" && after.dropped === before.dropped) {
       this.#received(now, event.message, before, after);
     }
@@ -151,6 +157,7 @@ export class ServerWatch {
       if (message.preVote) this.#demand(isSame, "a pre-vote changes nothing");
       else if (isLed && !message.transfer) this.#demand(isSame, "a live leader is not deposed");
       if (isSame || after.votedFor === null) return;
+      this.#votedAt = now;
       const lead = message.lastTerm - before.lastTerm || message.lastIndex - before.lastIndex;
       this.#demand(lead >= 0, "a vote goes to a log that is not behind");
     } else if (message.kind === "append-request" && message.term === after.term) {

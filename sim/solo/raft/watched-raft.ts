@@ -48,8 +48,14 @@ export class WatchedRaft extends Raft {
 
   override step(now: Instant, event: RaftEvent): void {
     const before = this.status();
+    const at = event.kind === "snapshot-received" ? event.snapshot.at : null;
+    const agreesFrom = at !== null && this.termAt(at.index) === at.term ? this.startIndex : null;
     super.step(now, event);
     this.#event = event;
+    if (agreesFrom !== null) {
+      const isKept = this.startIndex === agreesFrom && this.lastIndex === before.lastIndex;
+      this.#demand(isKept, "a snapshot never replaces a log that agrees with it");
+    }
     this.#now = now;
     this.#hasStepped = true;
     this.#server.afterStep(now, event, before);
