@@ -7,6 +7,7 @@ import { randomBytes } from "node:crypto";
 import { DIRECT_AFTER } from "../adapters/disk/direct-io.ts";
 import { FileDisk } from "../adapters/disk/file-disk.ts";
 import type { IndexMaps } from "../adapters/disk/file-index.ts";
+import { isCopiedDirectory, markAsOriginal } from "../adapters/disk/origin-file.ts";
 import type { CallWatcher } from "../adapters/grpc/grpc-interceptor.ts";
 import { GZIP_PACKING } from "../adapters/gzip-packing.ts";
 import { OsClock } from "../adapters/os-clock.ts";
@@ -15,7 +16,9 @@ import { PortMux } from "../adapters/port-mux.ts";
 import type { MembershipChange } from "../base/client-requests.ts";
 import type { Fault } from "../base/faults.ts";
 import { millis } from "../base/ids.ts";
+import type { Notice } from "../base/notice.ts";
 import { Prng } from "../base/prng.ts";
+import { describeError } from "../console/exit.ts";
 import { createNode } from "../node/create-node.ts";
 import type { NodeHost, Recorder } from "../node/ports.ts";
 import type { NodeOptions, Stopped } from "../node/protocol.ts";
@@ -63,13 +66,19 @@ export class NodeAssembly {
   readonly #service: LogService;
   readonly #mux: PortMux;
   readonly #telemetry: Telemetry;
+  readonly #dataDir: string;
+  readonly #isCopy: boolean;
+  /** Null until the directory is known to be up to date. */
+  #marking: Promise<void> | null = null;
 
   constructor(given: AgentConfig, parts: AssemblyParts) {
     const { telemetry, authorizer, machine, anonymousSubject } = parts;
     this.#telemetry = telemetry;
     const { limits, openFilesMax } = fitToDescriptors(given.limits, telemetry);
     const config = { ...given, limits };
-    const options = nodeOptionsOf(config);
+    this.#dataDir = config.dataDir;
+    this.#isCopy = isCopiedDirectory(config.dataDir);
+    const options = { ...nodeOptionsOf(config), isCopy: this.#isCopy };
     const seed = randomBytes(16).toString("hex");
     this.#disk = new FileDisk({
       directory: config.dataDir,
@@ -106,7 +115,7 @@ export class NodeAssembly {
       disk: parts.measured(this.#disk),
       network: this.links,
       clients: this.#service,
-      telemetry,
+      telemetry: { notice: (notice) => this.#noticed(notice) },
       prng: new Prng(seed),
       recorder: parts.recorder?.(options, seed) ?? null,
       machine,
@@ -115,6 +124,21 @@ export class NodeAssembly {
       stopped: resolve,
     });
     this.#service.attach(this.host);
+  }
+
+  /** A copy stays one, also over restarts, until it has caught up. */
+  #noticed(notice: Notice): void {
+    this.#telemetry.notice(notice);
+    if (notice.what === (this.#isCopy ? "copy-caught-up" : "log-opened"))
+      this.#marking = this.#mark();
+  }
+
+  /** A full disk must not keep the node from starting or stopping. */
+  #mark(): Promise<void> {
+    return markAsOriginal(this.#dataDir).catch((error: unknown) => {
+      const facts = { why: describeError(error) };
+      this.#telemetry.notice({ level: "warn", what: "origin-not-written", facts });
+    });
   }
 
   get indexKind(): FileDisk["indexKind"] {
@@ -205,6 +229,7 @@ export class NodeAssembly {
     this.#mux.destroy();
     this.clock.close();
     await this.#disk.close();
+    await this.#marking?.then(() => this.#mark());
   }
 
   #openPort({ listenHost, listenPort, limits }: AgentConfig, telemetry: Telemetry): PortMux {

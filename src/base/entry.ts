@@ -341,3 +341,11 @@ export function brokenLink(before: LogPoint, entry: EntryHead): string | null {
   if (entry.timestamp < before.timestamp && entry.kind !== "clock") return "timestamp went back";
   return null;
 }
+
+/** Index and term identify an entry, and with it all entries before it (Raft paper, 5.3). */
+export type EntryId = Pick<LogPoint, "index" | "term">;
+
+/** Whether a log that ends with `one` is less up to date than one that ends with `other` (5.4.1). */
+export function isBehind(one: EntryId, other: EntryId): boolean {
+  return one.term === other.term ? one.index < other.index : one.term < other.term;
+}

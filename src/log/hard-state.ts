@@ -13,12 +13,13 @@
 //  24   8  term                       496   8  version 2: the loss being recovered from
 // 304   1  1 with a founding           508   4  CRC-32C
 // 305  57  the cluster's founding (src/base/founding.ts)
+// 464  16  index and term of an entry that was committed at the last clean stop, or zeros
 //
 // A release that does not know foundings ignores this one, and leaves it out when it writes.
 
 import { assert } from "../base/assert.ts";
 import { getU64, putU64, viewOf } from "../base/bytes.ts";
-import type { HardState } from "../base/entry.ts";
+import type { EntryId, HardState } from "../base/entry.ts";
 import { type Founding, getFounding, putFounding } from "../base/founding.ts";
 import {
   isCount,
@@ -36,6 +37,7 @@ import { areCounts, beginSector, closeSector, openSector, SECTOR_BYTES } from ".
 export const HARD_STATE_VERSION = 2;
 /** Used while no entries are lost, so that older releases can read it. */
 const WHOLE_VERSION = 1;
+const COMMITTED_AT = 464;
 const KEPT_FROM_AT = 480;
 const TRIM_OFFSET_AT = 488;
 const LOSS_AT = 496;
@@ -67,6 +69,8 @@ export interface HardStateSlot {
   readonly trimOffset?: Offset;
   /** Likewise: entries before this one have no records of other topics that must be kept. */
   readonly keptFrom?: LogIndex;
+  /** The last entry that was known as committed at a clean stop. */
+  readonly committed?: EntryId;
 }
 
 export type DecodedHardState =
@@ -82,6 +86,8 @@ export function encodeSlot(slot: HardStateSlot): Uint8Array {
   if (loss !== undefined) putU64(view, LOSS_AT, loss);
   if (slot.trimOffset !== undefined) putU64(view, TRIM_OFFSET_AT, slot.trimOffset);
   if (slot.keptFrom !== undefined) putU64(view, KEPT_FROM_AT, slot.keptFrom);
+  putU64(view, COMMITTED_AT, slot.committed?.index ?? 0);
+  putU64(view, COMMITTED_AT + 8, slot.committed?.term ?? 0);
   bytes[FOUNDING_AT] = founding === null ? 0 : 1;
   if (founding !== null) putFounding(bytes, FOUNDING_AT + 1, founding);
   const vote = votedFor === null ? new Uint8Array(0) : encodeUtf8(votedFor);
@@ -131,7 +137,17 @@ export function decodeSlot(bytes: Uint8Array, slot: SlotNumber): DecodedHardStat
   const founding = bytes[at + FOUNDING_AT] === 1 ? getFounding(bytes, at + FOUNDING_AT + 1) : null;
   if (
     vote === null ||
-    !areCounts(view, 16, 24, 32, 40, TRIM_OFFSET_AT, KEPT_FROM_AT) ||
+    !areCounts(
+      view,
+      16,
+      24,
+      32,
+      40,
+      TRIM_OFFSET_AT,
+      KEPT_FROM_AT,
+      COMMITTED_AT,
+      COMMITTED_AT + 8,
+    ) ||
     !isCount(loss ?? 0) ||
     loss === 0
   ) {
@@ -140,6 +156,10 @@ export function decodeSlot(bytes: Uint8Array, slot: SlotNumber): DecodedHardStat
   const truncateFrom = getU64(view, 32);
   const trimOffset = getU64(view, TRIM_OFFSET_AT) as Offset;
   const keptFrom = getU64(view, KEPT_FROM_AT) as LogIndex;
+  const committed = {
+    index: getU64(view, COMMITTED_AT) as LogIndex,
+    term: getU64(view, COMMITTED_AT + 8) as Term,
+  };
   const state: HardStateSlot = {
     hardState: {
       term: getU64(view, 24) as Term,
@@ -152,6 +172,7 @@ export function decodeSlot(bytes: Uint8Array, slot: SlotNumber): DecodedHardStat
     durableIndex: getU64(view, 40) as LogIndex,
     ...(trimOffset === 0 ? {} : { trimOffset }),
     ...(keptFrom === 0 ? {} : { keptFrom }),
+    ...(committed.index === 0 ? {} : { committed }),
   };
   return { kind: "hard-state", slot, state };
 }

@@ -149,6 +149,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
   #reserveAfter = RESERVE_AFTER;
   #closing = false;
   #closeBegun = false;
+  #commitIndexAtClose = NO_INDEX;
   #hasDifference = false;
   readonly #reports = new Reports();
 
@@ -234,6 +235,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
         break;
       case "close":
         this.#closing = true;
+        this.#commitIndexAtClose = event.commitIndex ?? NO_INDEX;
         if (this.#state === "open") this.#state = "closing";
         break;
       default:
@@ -789,7 +791,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
     // Writes that wait for room were never acknowledged, so closing does not wait for them.
     assert(opened.writer.idle || opened.space.isFull, "closed before all was written");
     assert(opened.reader.idle, "closed before all was read");
-    yield* closeDirectory(opened);
+    yield* closeDirectory(opened, this.#commitIndexAtClose);
     this.#state = "closed";
     this.#reports.next.closed = true;
   }
@@ -865,7 +867,7 @@ function cutPoint(parts: Opened, start: LogPoint, from: LogIndex): LogPoint {
  * Makes everything in the directory durable, and then records a clean stop in its manifest. Nothing
  * may be written or read any more.
  */
-function* closeDirectory(parts: Opened): Flow<void> {
+function* closeDirectory(parts: Opened, commitIndex: LogIndex): Flow<void> {
   const { identity, writer, segments, hardState, space, maintenance } = parts;
   writer.stop();
   // The installation waits for room. The next opening completes it, as after a crash.
@@ -873,9 +875,15 @@ function* closeDirectory(parts: Opened): Flow<void> {
   yield* ifRoomForIndex(segments.active, sealIndex(segments.active));
   yield* perform({ kind: "sync", file: segments.active.store });
   const endIndex = writer.durable.index;
-  const cleanStop = { endIndex, hardSequence: hardState.current.sequence };
-  const manifest = encodeManifest({ identity, cleanStop });
   try {
+    // A checkpoint may be a whole segment behind. With this, no leader can replace the rest either.
+    const index = Math.min(commitIndex, endIndex) as LogIndex;
+    if (index > Math.max(maintenance.start.index, hardState.current.committed?.index ?? NO_INDEX)) {
+      const committed = { index, term: parts.termRuns.at(index) };
+      yield* hardState.put((current) => ({ ...current, committed }));
+    }
+    const cleanStop = { endIndex, hardSequence: hardState.current.sequence };
+    const manifest = encodeManifest({ identity, cleanStop });
     yield* space.withReserve(() => replaceFile(MANIFEST_FILE, [manifest]));
   } catch (thrown) {
     // Nothing is lost: the next opening recovers as after a crash.

@@ -245,6 +245,7 @@ export function openedOf(directory: OpenDirectory): LogOpened {
     cleanStop,
     hardState: hardState.current.hardState,
     founding: hardState.current.founding,
+    committed: hardState.current.committed,
     checkpoint: checkpoints.newest,
     skipped: checkpoints.skipped,
     base: start,

@@ -2,7 +2,15 @@
 
 import type { FrozenBytes } from "../base/bytes.ts";
 import type { DiskOperation, DiskResult } from "../base/disk.ts";
-import type { Entry, EntryHead, HardState, LogPoint, LogWrite, TermRun } from "../base/entry.ts";
+import type {
+  Entry,
+  EntryHead,
+  EntryId,
+  HardState,
+  LogPoint,
+  LogWrite,
+  TermRun,
+} from "../base/entry.ts";
 import type { Damage, Fault } from "../base/faults.ts";
 import type { Founding } from "../base/founding.ts";
 import type { LogIndex, NodeId, Offset, OpId, PartitionId, WallMs, WriteId } from "../base/ids.ts";
@@ -241,7 +249,11 @@ export type LogEvent =
   /** The log's deadline has passed. */
   | { readonly kind: "deadline" }
   /** Complete what is pending, mark the directory as cleanly stopped, then report `closed`. */
-  | { readonly kind: "close" };
+  | {
+      readonly kind: "close";
+      /** The last committed entry, which the next opening reports. */
+      readonly commitIndex?: LogIndex;
+    };
 
 /** Says which records are replaced by later ones. It does not change while it is in use. */
 export interface Compaction {
@@ -376,6 +388,8 @@ export interface LogOpened {
   readonly hardState: HardState;
   /** See LogWrite. */
   readonly founding: Founding | null;
+  /** The last entry that was known as committed at a clean stop. */
+  readonly committed?: EntryId | undefined;
   /** The newest that can be read; null if there is none. */
   readonly checkpoint: Checkpoint | null;
   /** Checkpoints that could not be read, for the operator. */

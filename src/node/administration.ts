@@ -103,6 +103,7 @@ export class Administration {
       membership,
       isCommitted: state.membershipIndex <= state.committed.index,
       greetings,
+      configured: this.#founders.list,
       refusalAt,
       startOf,
       hindranceOf: (entrant) => this.#oldLogs.hindranceOf(now, entrant, links),

@@ -50,6 +50,8 @@ export interface ChangeView {
   /** Whether the entry with `membership` is known to be committed. */
   readonly isCommitted: boolean;
   readonly greetings: readonly Greeting[];
+  /** The addresses in this node's settings. After a move they differ from the membership's. */
+  readonly configured?: readonly MemberAddress[];
   readonly notLeader: () => Fault;
   /** As Links.refusalAt. */
   readonly refusalAt: (address: string) => string | null;
@@ -242,7 +244,8 @@ export class Changes {
    * learner first. A later leader can do the second half, because the membership says which learner
    * is owed a vote.
    */
-  #replacement(now: Instant, { self, membership, greetings }: ChangeView): Operation | null {
+  #replacement(now: Instant, view: ChangeView): Operation | null {
+    const { self, membership, greetings, configured = [] } = view;
     if (!this.#replacesWiped) return null;
     for (const { id, isOwedVote } of membership.members) {
       if (!isOwedVote || this.#isPaused(now, id)) continue;
@@ -253,8 +256,11 @@ export class Changes {
     for (const { id, address } of membership.members) {
       if (id === self || this.#isPaused(now, id)) continue;
       if (greetings.some(({ member }) => member === id)) continue;
+      const movedTo = configured.find((member) => member.id === nameOf(id))?.address;
       const there = greetings.find((greeting) => {
-        return isOtherInstance(greeting.member, id) && greeting.address === address;
+        return (
+          isOtherInstance(greeting.member, id) && [address, movedTo].includes(greeting.address)
+        );
       });
       if (there === undefined) continue;
       if (now < this.#nextReplacement) {
@@ -263,7 +269,7 @@ export class Changes {
       }
       this.#nextReplacement = after(now, PATIENCE);
       const name: NodeId = nameOf(id);
-      const change = { kind: "replace", name, withName: name, withAddress: address } as const;
+      const change = { kind: "replace", name, withName: name, withAddress: there.address } as const;
       return operation(null, change, now);
     }
     return null;

@@ -205,3 +205,12 @@ function describeIdentity(identity: Identity): string {
 export const MACHINE_LOST =
   "the log was trimmed, and its checkpoint has no state of this program's machine: start with the " +
   "directory of a node that ran with the machine, or with an empty one in such a cluster";
+
+export function describeDivergence(leader: string): string {
+  return (
+    `the leader ${leader} lacks entries that this node knows as committed, so other members have ` +
+    "lost data or were rolled back. This node keeps them and stops. Save its records with `cairn " +
+    "log dump`, or make a new cluster of it with `cairn recover`; to give them up, start it with " +
+    "an empty directory"
+  );
+}

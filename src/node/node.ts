@@ -34,6 +34,7 @@ import type { Raft } from "../raft/raft.ts";
 import { State } from "../state/state.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import { Administration } from "./administration.ts";
+import { AdmissionWatch } from "./admission-watch.ts";
 import { AppendSender } from "./append-sender.ts";
 import { Appends } from "./appends.ts";
 import { Applier, type MachineFailed } from "./applier.ts";
@@ -44,6 +45,7 @@ import { Clocks } from "./clocks.ts";
 import { type ClusterInfo, describeClusterInfo } from "./cluster-info.ts";
 import { hasCompactedEntry } from "./compacted-entries.ts";
 import { ConsumerGroups } from "./consumer-groups.ts";
+import { CopiedLog } from "./copied-log.ts";
 import { CrashPointWatch } from "./crash-point-watch.ts";
 import { Fetches } from "./fetches.ts";
 import { Founders } from "./founding.ts";
@@ -53,6 +55,7 @@ import { LogProtection } from "./log-protection.ts";
 import { lostVoters } from "./members.ts";
 import type { NodeMemory } from "./memory.ts";
 import {
+  describeDivergence,
   describeLoss,
   describeLostMajority,
   describeMissing,
@@ -107,6 +110,8 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
   readonly #retaining: Retaining;
   readonly #requests: Requests;
   readonly #founders: Founders;
+  readonly #copiedLog: CopiedLog;
+  readonly #admission: AdmissionWatch;
   /** Links and snapshots are added when the node starts to serve. */
   readonly #background: Background;
   #phase: Phase = "new";
@@ -179,10 +184,12 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     this.#appends = new Appends(options, this.#replica, protection, clocks, this.#output);
     this.#retaining = new Retaining(options, this.#replica, this.#clocks, notice);
     this.#logClock = new LogClock(this.#replica, this.#clocks, notice);
+    this.#copiedLog = new CopiedLog(options.isCopy === true, this.#replica, this.#output);
+    this.#admission = new AdmissionWatch(options, this.#replica, this.#output);
     this.#requests = this.#makeRequests();
     const timed = [this.#retaining, this.#logClock, this.#groups, this.#cleaning];
     const own = [this.#reads, this.#backups, this.#protection, this.#admin, ...timed];
-    this.#background = new Background([...own, this.#founders]);
+    this.#background = new Background([...own, this.#founders, this.#copiedLog, this.#admission]);
   }
 
   #makeRequests(): Requests {
@@ -428,6 +435,10 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     if (raft === null || raft.dropped === before) return;
     this.#background.wake();
     this.#links?.dropped(this.#now, from, raft.lastDropped ?? "for no reason");
+    if (!raft.hasDiverged || this.#ending !== null) return;
+    const why = describeDivergence(nameOf(from));
+    this.#output.notice("error", "log-diverged", { leader: nameOf(from), term: raft.term, why });
+    this.#ending = { kind: "failed", reason: "log-diverged", why };
   }
 
   #snapshotReceived(from: MemberId, message: SnapshotMessage): void {
@@ -520,11 +531,13 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     this.#logClock.advance(this.#now);
     if (this.#links !== null) this.#admin.advance(this.#now, this.#links);
     this.#groups.advance(this.#now);
+    if (this.#links !== null) this.#copiedLog.advance(this.#now, this.#links);
   }
 
   #endBackground(): void {
     if (this.#links === null) return;
     this.#protection.speak(this.#links);
+    this.#admission.advance(this.#now, this.#links);
     // Whether this node gives up its cluster for another one depends on its records.
     const conflict = this.#founders.clusterConflict(this.#now, this.#links);
     if (this.#phase === "serving" && conflict === null) this.#background.rest();
@@ -882,7 +895,8 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
     const fault: Fault = { code: "not-serving", state: "stopping" };
     this.#quit(fault);
     this.#fetches.refuseAll(fault);
-    if (this.#poison === null) this.#replica.stepLog(this.#now, { kind: "close" });
+    const commitIndex = this.#replica.state.committed.index;
+    if (this.#poison === null) this.#replica.stepLog(this.#now, { kind: "close", commitIndex });
     else this.#becomeStopped(failedDisk(this.#poison));
   }
 

@@ -93,6 +93,8 @@ export interface NodeOptions extends Omit<RaftOptions, "self" | "startOffset" | 
    * kept in a folder when another cluster lists this node.
    */
   readonly givesUpFounding?: string;
+  /** The data directory is a copy, and may be older than its original: see copied-log.ts. */
+  readonly isCopy?: boolean;
   /** Whether the leader replaces a member that lost its disk by the new instance at its address. */
   readonly autoReplaceWiped: boolean;
 }

@@ -521,7 +521,7 @@ export class Replica {
   maybeRestore(now: Instant, opened: LogOpened): boolean {
     this.#now = now;
     this.#logTimeSince = now;
-    const { checkpoint, hardState, tail, identity } = opened;
+    const { checkpoint, hardState, tail, identity, committed } = opened;
     // The node crashed before the first entry was durable, so no other node knows of that founding.
     const isVoid = opened.end.index === NO_INDEX && hardState.loss === undefined;
     this.#founding = isVoid ? null : opened.founding;
@@ -539,7 +539,7 @@ export class Replica {
     const membership = this.#state.committedMembership;
     this.#follow(membership);
     this.#self = memberId(this.#options.name, identity.instanceId);
-    this.#startRaft({ hardState, membership, base, start: opened.base, termRuns, tail });
+    this.#startRaft({ hardState, membership, base, committed, start: opened.base, termRuns, tail });
     this.#maybeTrim();
     return true;
   }

@@ -117,7 +117,7 @@ export type DecodedMessage = PeerMessage | { readonly kind: "malformed"; readonl
 /** Fields of a hello in every version; since version 2 the address follows. */
 const HELLO_BYTES = 25;
 /** Members that a hello names, for log messages; the others are left out. */
-const NAMES_MAX = 16;
+export const HELLO_NAMES_MAX = 16;
 const REACH_BYTES = 24;
 const HAS_LOG = 1;
 const ID_GIVEN = 2;
@@ -164,7 +164,7 @@ function encodeClusterInfo(clusterInfo: HelloClusterInfo | undefined): Uint8Arra
     (clusterInfo.claim === "member" ? LISTS_YOU : 0) |
     (clusterInfo.claim === "wanted" ? WANTS_YOU : 0) |
     (founding === null ? 0 : FOUNDED);
-  const names = members.slice(0, NAMES_MAX).map(encodeUtf8);
+  const names = members.slice(0, HELLO_NAMES_MAX).map(encodeUtf8);
   const named = names.flatMap((name) => [new Uint8Array([name.length]), name]);
   const begin = new Uint8Array(founding === null ? 1 : 1 + FOUNDING_BYTES);
   begin[0] = flags;

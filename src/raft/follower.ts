@@ -20,6 +20,8 @@ export type AppendRequest = Extract<RaftMessage, { kind: "append-request" }>;
 
 export class Follower {
   readonly kind = "follower";
+  /** See Raft.hasDiverged. */
+  hasDiverged = false;
   readonly #server: Server;
   /** Drawn once. Each contact with the leader moves the deadline by the same timeout. */
   readonly #timeout: Micros;
@@ -110,13 +112,14 @@ export class Follower {
    */
   appendRequested(now: Instant, from: MemberId, request: AppendRequest): string | null {
     if (this.#leader !== null && this.#leader !== from) return "a second leader in this term";
-    const { log, commitIndex } = this.#server;
+    const { log } = this.#server;
     const matches = this.#matches(request);
-    if (!matches && request.prevIndex <= commitIndex) return "contradicts a committed entry";
+    if (!matches && this.#server.isCommitted(request.prevIndex))
+      return this.#diverge("contradicts");
     const known = matches ? this.#knownEntries(request) : 0;
     const first = matches ? request.entries[known] : undefined;
     if (first !== undefined) {
-      if (first.index <= commitIndex) return "replaces a committed entry";
+      if (this.#server.isCommitted(first.index)) return this.#diverge("replaces");
       const broken = brokenLink(log.pointAt((first.index - 1) as LogIndex), first);
       if (broken !== null) return broken;
     }
@@ -137,7 +140,8 @@ export class Follower {
     const { at } = snapshot;
     const here = server.log.termAt(at.index);
     const isKnown = at.index <= server.commitIndex;
-    if (isKnown && here !== null && here !== at.term) return "contradicts a committed entry";
+    if (server.isCommitted(at.index) && here !== null && here !== at.term)
+      return this.#diverge("contradicts");
     this.#contacted(now, from, round);
     if (isKnown) {
       // The leader has every committed entry, so the logs are equal up to our commit index.
@@ -227,6 +231,11 @@ export class Follower {
     if (ours === 0 || loss !== ours || this.#matchIndex() < index) return;
     journal.recovered();
     this.#ackIsDue = true;
+  }
+
+  #diverge(how: "contradicts" | "replaces"): string {
+    this.hasDiverged = true;
+    return `${how} a committed entry`;
   }
 
   #verify(index: LogIndex): void {

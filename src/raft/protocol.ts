@@ -10,6 +10,7 @@ import type {
   Draft,
   Entry,
   EntryHead,
+  EntryId,
   HardState,
   LogPoint,
   LogWrite,
@@ -221,6 +222,12 @@ export type RaftEvent =
    * that clients read and learns of commits promptly: see `commitNoticeDelay`.
    */
   | { readonly kind: "log-unread"; readonly isUnread: boolean }
+  /**
+   * The host's disk may be an older copy, whose original acknowledged entries up to `floor`. The
+   * server votes only for logs that reach that far, its own included, and for none while the floor
+   * is unknown. LOG_START lifts the restriction.
+   */
+  | { readonly kind: "vote-floor"; readonly floor: EntryId | "unknown" }
   /** Messages to this peer are being lost, perhaps because its connection closed. Only a hint. */
   | { readonly kind: "peer-unreachable"; readonly peer: MemberId };
 
@@ -411,6 +418,8 @@ export interface RaftRestored {
   readonly membership: Membership;
   /** The last entry that is known to be committed: the place of the newest checkpoint. */
   readonly base: LogPoint;
+  /** A later entry that was committed before the restart. No leader may replace it. */
+  readonly committed?: EntryId | undefined;
   /** The terms of the entries up to `base`, ascending. */
   readonly termRuns: readonly TermRun[];
   /** The log begins after this place. Absent if nothing was ever trimmed. */

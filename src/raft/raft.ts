@@ -132,6 +132,14 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     return this.#role.kind === "leader" && this.#role.isQuorumFull;
   }
 
+  /**
+   * Whether the leader of this term has tried to replace a committed entry. That happens only if
+   * members have lost entries unnoticed. This server keeps its entries, and its host should stop.
+   */
+  get hasDiverged(): boolean {
+    return this.#role.kind === "follower" && this.#role.hasDiverged;
+  }
+
   /** Whether the host reported that no client reads here. */
   get isUnread(): boolean {
     return this.#server.isUnread;
@@ -272,6 +280,9 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
       case "log-unread":
         this.#server.isUnread = event.isUnread;
         if (role.kind === "follower" && !event.isUnread) role.readersReturned();
+        break;
+      case "vote-floor":
+        this.#server.voteFloor = event.floor;
         break;
       case "disk-full":
         this.#server.disk.setFull(this.#now, event.isFull);

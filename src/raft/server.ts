@@ -2,8 +2,15 @@
 // vote, the log, the commit index, and what is to be written and sent. Each role works on it.
 
 import { assert } from "../base/assert.ts";
-import type { Membership } from "../base/cluster-members.ts";
-import type { Entry, LogPoint, Snapshot } from "../base/entry.ts";
+import { brokenMembership, type Membership } from "../base/cluster-members.ts";
+import {
+  type Entry,
+  type EntryId,
+  isBehind,
+  LOG_START,
+  type LogPoint,
+  type Snapshot,
+} from "../base/entry.ts";
 import type { LogIndex, MemberId, Micros, Term } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
 import { Configuration } from "./configuration.ts";
@@ -34,23 +41,16 @@ export class Server {
   hasCorruptEntries = false;
   /** No client reads committed entries here. */
   isUnread = false;
+  /** See the event "vote-floor". */
+  voteFloor: EntryId | "unknown" = LOG_START;
+  /** The last entry of the log that was known as committed before the restart. */
+  readonly #committedBefore: LogIndex;
   /** Invariant: never falls, and is at most log.lastIndex. */
   #commitIndex: LogIndex;
 
   constructor(options: RaftOptions, restored: RaftRestored) {
-    const { self, electionTimeoutMin, electionTimeoutMax } = options;
-    assert(
-      electionTimeoutMin < electionTimeoutMax,
-      "electionTimeoutMin is below electionTimeoutMax",
-    );
-    assert(
-      options.heartbeatInterval < electionTimeoutMin,
-      "heartbeatInterval is below electionTimeoutMin",
-    );
-    assert(options.appendsInFlightMax >= 1, "appendsInFlightMax is at least 1");
-    assert((options.bytesInFlightMax ?? 1) >= 1, "bytesInFlightMax is at least 1");
-    assert((options.lostLeaderDivisor ?? 1) >= 1, "lostLeaderDivisor is at least 1");
-    assert((options.recentEntriesMax ?? 1) >= 1, "recentEntriesMax is at least 1");
+    const { self, electionTimeoutMax } = options;
+    checkConfiguration(options, restored.membership);
     this.options = options;
     this.self = self;
     this.configuration = new Configuration(self, restored.base.index, restored.membership);
@@ -65,6 +65,8 @@ export class Server {
     assert(diskPatience >= electionTimeoutMax, "diskPatience is at least electionTimeoutMax");
     this.disk = new DiskHealth(this.journal, diskPatience);
     this.#commitIndex = restored.base.index;
+    const { index, term } = restored.committed ?? restored.base;
+    this.#committedBefore = this.log.termAt(index) === term ? index : restored.base.index;
     this.#electionTimeouts = options.prng.fork("raft.election");
     assert(
       restored.hardState.term >= this.log.lastTerm,
@@ -87,7 +89,18 @@ export class Server {
 
   /** Whether the log has every entry with its body, as a leader's must. */
   get isWhole(): boolean {
-    return this.loss === 0 && !this.hasCorruptEntries;
+    return this.loss === 0 && !this.hasCorruptEntries && this.#reachesFloor(this.log);
+  }
+
+  #reachesFloor({ lastIndex, lastTerm }: Pick<VoteRequest, "lastIndex" | "lastTerm">): boolean {
+    const floor = this.voteFloor;
+    if (floor === LOG_START) return true;
+    return floor !== "unknown" && !isBehind({ index: lastIndex, term: lastTerm }, floor);
+  }
+
+  /** Whether the entry at `index` is known to be committed, now or from before the restart. */
+  isCommitted(index: LogIndex): boolean {
+    return index <= this.#commitIndex || index <= this.#committedBefore;
   }
 
   /** Whether it may stand for election. For an exception see Follower.mayStand. */
@@ -119,6 +132,7 @@ export class Server {
   wouldVoteFor(candidate: MemberId, request: VoteRequest): boolean {
     const { votedFor, term } = this;
     if (request.term < term || this.loss !== 0) return false;
+    if (!this.#reachesFloor(request)) return false;
     if (request.term === term && votedFor !== null && votedFor !== candidate) return false;
     return !this.isAheadOf(request);
   }
@@ -189,4 +203,25 @@ export class Server {
     const { electionTimeoutMin, electionTimeoutMax } = this.options;
     return this.#electionTimeouts.between(electionTimeoutMin, electionTimeoutMax - 1) as Micros;
   }
+}
+
+const POSITIVE_OPTIONS = [
+  "heartbeatInterval",
+  "appendBytesMax",
+  "appendsInFlightMax",
+  "bytesInFlightMax",
+  "uncommittedBytesMax",
+  "lostLeaderDivisor",
+  "recentEntriesMax",
+] as const;
+
+/** A host's mistake must not become a wrong majority: a voter that is listed twice counts twice. */
+function checkConfiguration(options: RaftOptions, membership: Membership): void {
+  const { self, heartbeatInterval, electionTimeoutMin, electionTimeoutMax } = options;
+  const broken = brokenMembership(membership);
+  assert(broken === null, "the membership is valid", broken);
+  assert(typeof self === "string" && self !== "", "the server has an id");
+  assert(electionTimeoutMin < electionTimeoutMax, "electionTimeoutMin is below electionTimeoutMax");
+  assert(heartbeatInterval < electionTimeoutMin, "heartbeatInterval is below electionTimeoutMin");
+  for (const name of POSITIVE_OPTIONS) assert((options[name] ?? 1) >= 1, `${name} is at least 1`);
 }
