@@ -304,6 +304,7 @@ function addMirror(root: Command): void {
     .option("--topics <LIST>", "topics to copy, such as orders,team-* [default]")
     .option("--name <NAME>", "name of this mirror [the source's cluster id]")
     .addOption(rare("--begin <OFFSET>", "first offset of a new mirror [the source's first]"))
+    .option("--skip-gaps", "continue after records that the source has trimmed")
     .option("--follow", "wait for new records until Ctrl-C")
     .option("--json", "print one JSON object at the end")
     .notes(`Offsets and times are the target's own (docs/operations.md).
@@ -311,7 +312,7 @@ function addMirror(root: Command): void {
 Example:
   cairn mirror --from 10.0.0.1:8400 --from-certs-dir certs \\
     --to 10.1.0.1:8400 --to-certs-dir other/certs --follow`)
-    .action(async (flags) => (await import("./mirror.ts")).runMirror(flags));
+    .action(async (flags) => (await import("./mirror/command.ts")).runMirror(flags));
 }
 
 function addBench(root: Command): void {
