@@ -1,5 +1,5 @@
 // A million crash images: workloads drawn from seeds, in every order of files, stopped at every
-// effect, as test/log/crash.test.ts does with its few.
+// effect, as test/properties/log-crashes.test.ts does with its few.
 import { expect, test } from "vitest";
 
 import { Prng } from "../../src/base/prng.ts";
@@ -11,7 +11,7 @@ import { OPTIONS } from "../log/driver.ts";
 
 const IMAGES = 1_000_000;
 
-test("a million crash images each open to a log that was asked for", ({ task }) => {
+test("a million crash images each open to a log that was asked for", () => {
   let images = 0;
   let nested = 0;
   let seed = 1;
@@ -36,7 +36,6 @@ test("a million crash images each open to a log that was asked for", ({ task }) 
     nested += enumeration.nested;
   }
   const said = `${images} crash images of ${seed - 1} workloads, ${nested} recoveries crashed`;
-  Object.assign(task.meta, { said });
   process.stdout.write(`${said}\n`);
   expect(images).toBeGreaterThanOrEqual(IMAGES);
 }, 7_200_000);

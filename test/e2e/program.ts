@@ -1,29 +1,20 @@
-// Real processes of the program for end-to-end tests: builds it, runs commands to their end, and
+// Real processes of the program for end-to-end tests: runs commands to their end, and
 // keeps some running. Every process is ended when the tests of the file are done.
 
-import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll } from "vitest";
+import { afterAll } from "vitest";
 
 export const repository = fileURLToPath(new URL("../../", import.meta.url));
 export const mainFile = path.join(repository, "dist", "src", "main.js");
 
-/**
- * To be called once in each test file that starts processes: they run what the sources say now,
- * never an older dist, and are ended when the file is done.
- */
+/** Ends the processes that a test file has started when the file is done. */
 export function useProgram(): void {
   afterAll(() => {
     for (const child of children) child.kill("SIGKILL");
-  });
-  beforeAll(() => {
-    const build = spawnSync(process.execPath, [path.join(repository, "scripts", "build.mjs")], {
-      encoding: "utf8",
-    });
-    if (build.status !== 0) throw new Error(`the build failed: ${build.stdout}${build.stderr}`);
   });
 }
 

@@ -9,9 +9,9 @@ import { Prng } from "../../src/base/prng.ts";
 import { storeFile } from "../../src/log/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { cases } from "../effort.ts";
-import { Enumeration } from "./crash-enumeration.ts";
-import { REPORTED_BY_STATE } from "./crash-model.ts";
-import { type Step, Workload } from "./crash-workload.ts";
+import { Enumeration } from "../log/crash-enumeration.ts";
+import { REPORTED_BY_STATE } from "../log/crash-model.ts";
+import { type Step, Workload } from "../log/crash-workload.ts";
 import {
   entriesAfter,
   hardStateOf,
@@ -22,7 +22,7 @@ import {
   reopened,
   takingTurns,
   topicsAfter,
-} from "./driver.ts";
+} from "../log/driver.ts";
 
 /** Small enough that a few entries roll, and a zeroed slot shows. */
 const TINY: LogOptions = {

@@ -19,10 +19,10 @@ interface Call {
   readonly result: unknown;
 }
 
-const { calls } = vi.hoisted(() => ({ calls: [] as Call[] }));
-
-vi.mock("node:fs", async (load) => {
-  const fs = await load<Record<string, unknown>>();
+// This runs before the imports, and changes node:fs for the rest of this file's process.
+const calls = vi.hoisted(() => {
+  const calls: Call[] = [];
+  const fs: Record<string, unknown> = process.getBuiltinModule("node:fs");
   const recorded = ["open", "close", "writeFile", "fsync", "rename"].flatMap((name) => {
     const plain = fs[name] as (...args: unknown[]) => void;
     const sync = fs[`${name}Sync`] as (...args: unknown[]) => unknown;
@@ -43,7 +43,9 @@ vi.mock("node:fs", async (load) => {
       [`${name}Sync`, tracedSync],
     ];
   });
-  return { ...fs, ...Object.fromEntries(recorded) };
+  Object.assign(fs, Object.fromEntries(recorded));
+  process.getBuiltinModule("node:module").syncBuiltinESMExports();
+  return calls;
 });
 
 const folder = mkdtempSync(path.join(tmpdir(), "cairn-durable-"));

@@ -26,6 +26,7 @@ import type {
 import type { Disk } from "../../src/ports/disk.ts";
 import { INDEX_KINDS } from "../adapters/index-kinds.ts";
 import { until } from "../adapters/peer-end.ts";
+import { directoryImage, RecordingDisk } from "../contract/recording-disk.ts";
 import { crashImages } from "../log/crash-images.ts";
 import {
   type Bounds,
@@ -39,7 +40,6 @@ import {
 } from "../log/crash-model.ts";
 import { entriesAfter, entriesOf, hardStateOf, headerOf, OPTIONS } from "../log/driver.ts";
 import { type DiskImage, digestOf } from "../log/fake-disk.ts";
-import { directoryImage, RecordingDisk } from "./recording-disk.ts";
 
 const SMALL: LogOptions = {
   ...OPTIONS,

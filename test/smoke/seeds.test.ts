@@ -1,0 +1,15 @@
+// A few simulated clusters, started by the command that the README names. CI runs a hundred.
+
+import { expect, test } from "vitest";
+import { Running, repository, useFolder, useProgram } from "../e2e/program.ts";
+
+useProgram();
+const cwd = useFolder();
+
+test("ten seeds pass", { timeout: 300_000 }, async () => {
+  const args = [`${repository}dist/sim/main.js`, "--seeds", "10", "--from", "1", "--jobs", "1"];
+  expect(await new Running(process.execPath, args, { cwd }).ended).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/^PASS 10 /m),
+  });
+});
