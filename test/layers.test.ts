@@ -1,0 +1,60 @@
+// Imports point downwards only (docs/design.md). Biome checks cycles and purity; its import rule
+// sees only specifiers, and so cannot tell src/gossip from src/adapters/gossip.
+
+import { readdirSync, readFileSync } from "node:fs";
+import path from "node:path";
+import { expect, test } from "vitest";
+
+const root = path.resolve(import.meta.dirname, "..");
+
+const MACHINES = ["raft", "gossip", "log", "state", "groups"];
+const CORE = ["base", ...MACHINES, "ports", "node"];
+const HOST = [...CORE, "service", "adapters", "console"];
+
+/** What each layer may import besides itself. "type x" allows only `import type`. */
+const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
+  base: [],
+  console: [],
+  ...Object.fromEntries(MACHINES.map((machine) => [machine, ["base"]])),
+  ports: ["type base"],
+  proto: ["base"],
+  client: ["base", "proto"],
+  node: CORE,
+  service: CORE,
+  adapters: ["base", "ports", "service", "proto", "type node"],
+  offline: HOST,
+  backup: [...HOST, "offline"],
+  agent: [...HOST, "offline", "backup"],
+  // It loads the mutants from test/.
+  sim: [...HOST, "proto", "client", "test"],
+};
+
+/** The commands and the entries of the package, which may import every layer. */
+const TOP = ["cli", "src"];
+
+function layerOf(file: string): string {
+  const [top = "", folder] = path.dirname(file).split(path.sep);
+  return top === "src" ? (folder ?? top) : top;
+}
+
+function importsOf(file: string) {
+  const pattern = /(?:^(?:import|export) (type )?(?:[^;"]*from )?|\bimport\()"(\.[^"]+)"/gm;
+  const matches = [...readFileSync(path.join(root, file), "utf8").matchAll(pattern)];
+  return matches.map(([, kind = "", specifier = ""]) => {
+    return { file, kind, target: path.join(path.dirname(file), specifier) };
+  });
+}
+
+test.each(["src", "sim"])("%s imports only from lower layers", (folder) => {
+  const imports = readdirSync(path.join(root, folder), { recursive: true, encoding: "utf8" })
+    .filter((name) => name.endsWith(".ts"))
+    .flatMap((name) => importsOf(path.join(folder, name)));
+  const forbidden = imports.filter(({ file, kind, target }) => {
+    const [from, to] = [layerOf(file), layerOf(target)];
+    if (TOP.includes(from)) return to === "test";
+    const allowed = [from, ...(MAY_IMPORT[from] ?? [])];
+    return !allowed.includes(to) && !allowed.includes(kind + to);
+  });
+  expect(imports).not.toEqual([]);
+  expect(forbidden).toEqual([]);
+});
