@@ -21,18 +21,11 @@ export class AgentMetrics {
   readonly #metrics: Metrics | null;
   #server: MetricsServer | null = null;
 
-  /** A warm-up runs the same code, but its calls are "unreported". */
-  constructor(
-    { metrics: address }: AgentConfig,
-    version: string,
-    logger: Logger,
-    calls: "reported" | "unreported" = "reported",
-  ) {
-    const isReported = calls === "reported";
+  constructor({ metrics: address }: AgentConfig, version: string, logger: Logger) {
     this.#address = address;
-    this.#metrics = address === null ? null : new Metrics(version, isReported);
+    this.#metrics = address === null ? null : new Metrics(version);
     const counting = this.#metrics === null ? [] : [new MetricsWatcher(this.#metrics)];
-    this.watchers = [...counting, new TraceWatcher(version, isReported), new LogWatcher(logger)];
+    this.watchers = [...counting, new TraceWatcher(version), new LogWatcher(logger)];
   }
 
   /** The same telemetry, counted if there are metrics. */

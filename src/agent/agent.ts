@@ -31,7 +31,6 @@ import { splitAddress } from "./member-names.ts";
 import { NodeAssembly } from "./node-assembly.ts";
 import { type PodName, StatefulSet } from "./stateful-set.ts";
 import { finishSettingAside, setLogAside } from "./superseded-log.ts";
-import { removeWarmUpFiles, WarmUp } from "./warm-up.ts";
 
 /** Calls in progress get this share of the stop timeout to finish. */
 const GRACE_SHARE = 0.5;
@@ -78,7 +77,6 @@ export async function runAgent(
   if (doubt !== null) log.logger.warn({ why: doubt }, "address-not-reachable");
   try {
     await finishSettingAside(config.dataDir);
-    await removeWarmUpFiles(config.dataDir);
     let end = await new Agent(config, security, log, version).run();
     while (isToRestart(end)) {
       if (end.kind === "superseded") {
@@ -120,9 +118,6 @@ class Agent {
   readonly #backups: AgentBackups | null;
   /** Resolves when the node has started, or will not start. */
   #starting: Promise<boolean> = Promise.resolve(false);
-  readonly #warmUp: WarmUp | null;
-  /** Resolves when no warm-up runs. */
-  #warming: Promise<void> = Promise.resolve();
   #isEnding = false;
   #stop: (why: string) => void = () => undefined;
 
@@ -151,8 +146,6 @@ class Agent {
       measured: (disk) => this.#metrics.measured(disk),
       recorder: (options, seed) => this.#openRecorder(options, seed),
     });
-    this.#warmUp = config.warmsUp ? new WarmUp(config, version, this.#logger) : null;
-    this.#node.isWarmingUp = config.warmsUp;
     security.watch(telemetry, { server: this.#node.servers, peer: this.#node.links });
   }
 
@@ -251,8 +244,7 @@ class Agent {
   async #serve(): Promise<never> {
     const isServing = !this.#isEnding && (await this.#node.untilServing());
     if (isServing) {
-      if (this.#warmUp === null) this.#reportServing();
-      else this.#warming = this.#warm(this.#warmUp);
+      this.#reportServing();
       const { ownBackups: requests, host } = this.#node;
       const status = () => host.status();
       await this.#backups?.schedule({ version: this.#version, requests, status });
@@ -289,21 +281,6 @@ class Agent {
       if (this.#isEnding) await discovery.close(host.status());
     }
     return new Promise(() => undefined);
-  }
-
-  /** Runs beside the node, which takes part in its cluster meanwhile. */
-  async #warm(warmUp: WarmUp): Promise<void> {
-    const node = this.#node;
-    await warmUp.run(() => {
-      if (this.#isEnding) return "the agent stops";
-      // Their calls would have to wait for those of the warm-up.
-      const isCalled = node.servers.connections > 0 && node.inFlight > 0;
-      return isCalled && node.host.status().role === "leader"
-        ? "this node leads, and clients call it"
-        : null;
-    });
-    node.isWarmingUp = false;
-    if (!this.#isEnding) this.#reportServing();
   }
 
   #followReplicas(pod: PodName): StatefulSet {
@@ -347,7 +324,6 @@ class Agent {
       this.#logger.warn({ graceMs, inFlight }, "calls-cut-off");
     }
     const end = await this.#closeNode();
-    await this.#warming;
     this.#recording?.close();
     this.#repeated.close();
     isClosed = true;

@@ -62,8 +62,6 @@ export interface AgentConfig {
   readonly index: "auto" | "mmap" | "file";
   /** Small writes may run on the event loop's thread (adapters/disk/direct-io.ts). */
   readonly directWrites: boolean;
-  /** See warm-up.ts. */
-  readonly warmsUp: boolean;
   readonly recordDir: string | null;
   readonly electionTimeoutMs: number;
   readonly heartbeatMs: number;
@@ -290,6 +288,8 @@ export function loadAgentConfig(
 
 function buildConfig(settings: Settings, securesLinks: boolean): AgentConfig | null {
   const take = <T>(key: string) => settings.take<T>(key);
+  // It has no effect, but a wrong value is still an error.
+  take("warm-up");
   const place = buildMembers(settings);
   const certsDir = take<string>("certs-dir");
   const everything = certsDir === undefined || place === null ? null : filesIn(certsDir, place);
@@ -320,7 +320,6 @@ function buildConfig(settings: Settings, securesLinks: boolean): AgentConfig | n
     limits: take<Limits>("limits") ?? DEFAULT_LIMITS,
     index: settings.valueOf<AgentConfig["index"]>("index"),
     directWrites: settings.valueOf<boolean>("direct-writes"),
-    warmsUp: settings.valueOf<boolean>("warm-up"),
     recordDir: take<string>("record") ?? null,
     electionTimeoutMs,
     heartbeatMs,

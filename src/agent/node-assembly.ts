@@ -150,10 +150,6 @@ export class NodeAssembly {
     return this.#service.isReady;
   }
 
-  set isWarmingUp(isWarmingUp: boolean) {
-    this.#service.isWarmingUp = isWarmingUp;
-  }
-
   /** Client requests in progress. */
   get inFlight(): number {
     return this.#service.inFlight;

@@ -290,7 +290,7 @@ export const SETTINGS: ReadonlyMap<string, Setting> = new Map([
   setting("limits", "LIST", "connections=100,... (docs/settings.md)", limits),
   choice("index", "KIND", ["auto", "mmap", "file"], "auto"),
   setting("direct-writes", "BOOL", "make small disk writes synchronously", onOff, true),
-  setting("warm-up", "BOOL", "optimize the code before it is ready", onOff, false),
+  setting("warm-up", "BOOL", "has no effect; accepted for old settings", onOff, false),
   setting("record", "DIR", "record all events, for cairn sim --replay", file),
   amount("election-timeout-ms", "MS", "elect after MS..2*MS without a leader", [20, 600_000], 1000),
   amount("heartbeat-ms", "MS", "heartbeat interval [election timeout / 5]", [5, 60_000]),

@@ -53,7 +53,7 @@ const PRODUCE_REQUEST = message<{ readonly record: typeof RECORD.empty }>("Produ
   record: nested(1, RECORD),
 });
 
-/** For a client: the warm-up of an agent, benchmarks and tests. */
+/** For a client: benchmarks and tests. */
 export function encodeProduceRequest(value: Uint8Array): Buffer {
   return PRODUCE_REQUEST.encode({ record: { value } });
 }

@@ -107,8 +107,6 @@ export class LogService implements Clients {
   /** Backups for this process itself, without an access check. */
   readonly ownBackups: BackupRequests;
   readonly #readiness: Readiness;
-  /** The node serves calls meanwhile, but is not ready. */
-  isWarmingUp = false;
   readonly #packing: Packing;
   /** Counts appends without a key, which go to a topic's partitions in turn. */
   #turn = 0;
@@ -155,7 +153,7 @@ export class LogService implements Clients {
 
   /** For health checks, without an access check. */
   get isReady(): boolean {
-    return this.#readiness.look() && !this.isWarmingUp;
+    return this.#readiness.look();
   }
 
   /** The id of this node's cluster; null while its log is empty. */

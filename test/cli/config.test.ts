@@ -55,7 +55,6 @@ describe("defaults", () => {
       aclModelFile: null,
       aclPolicyFile: null,
       directWrites: true,
-      warmsUp: false,
       recordDir: null,
       index: "auto",
     });

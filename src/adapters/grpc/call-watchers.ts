@@ -4,7 +4,6 @@
 import { type Metadata, status as Status } from "@grpc/grpc-js";
 import {
   context,
-  ProxyTracerProvider,
   propagation,
   ROOT_CONTEXT,
   SpanKind,
@@ -94,9 +93,8 @@ const metadataGetter: TextMapGetter<Metadata> = {
 export class TraceWatcher implements CallWatcher {
   readonly #tracer: Tracer;
 
-  /** If `isExported` is false, even an SDK gets no spans. */
-  constructor(version: string, isExported = true) {
-    this.#tracer = (isExported ? trace : new ProxyTracerProvider()).getTracer("cairnlog", version);
+  constructor(version: string) {
+    this.#tracer = trace.getTracer("cairnlog", version);
   }
 
   began({ path, metadata }: BegunCall): CallWatch | null {

@@ -27,8 +27,7 @@ export class Metrics {
   readonly diskBytes: Counter<"direction">;
   readonly diskInFlight: Gauge;
 
-  /** The metrics of the process install observers that cannot be removed. */
-  constructor(version: string, hasProcessMetrics = true) {
+  constructor(version: string) {
     const registers = [this.registry];
     const counter = <Label extends string>(name: string, help: string, labelNames: Label[] = []) =>
       new Counter({ name, help, labelNames, registers });
@@ -75,7 +74,7 @@ export class Metrics {
       "node",
     ]);
     build.set({ version, node: process.version }, 1);
-    if (hasProcessMetrics) collectDefaultMetrics({ register: this.registry });
+    collectDefaultMetrics({ register: this.registry });
   }
 
   /** The text for Prometheus. */
