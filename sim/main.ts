@@ -7,6 +7,7 @@ import { Command, Option } from "commander";
 import { addHelpAll } from "../src/cli/help.ts";
 import {
   describeEmptyRuns,
+  describeExcusedRuns,
   describeMissedMarks,
   describeWeakBatch,
   runsByMark,
@@ -307,9 +308,10 @@ async function runSeeds(count: number, options: Options, print: Print): Promise<
   const timed = await runBatch(seeds, jobs, makeProgress(count), profile, interrupted.signal);
   process.off("SIGINT", interrupt);
   const wallMs = performance.now() - began;
+  const excusedShare = countExcused(timed) / timed.length;
   if (options.json === true)
     for (const { report, wallMs: seedMs } of timed)
-      print(JSON.stringify({ ...report, wallMs: Math.round(seedMs) }));
+      print(JSON.stringify({ ...report, wallMs: Math.round(seedMs), excusedShare }));
   else for (const line of describeBatch(timed, wallMs, options)) print(line);
   const failed = firstFailure(timed);
   if (failed !== undefined) return EXIT_CODES[failed.report.verdict];
@@ -327,8 +329,10 @@ const WITHOUT_DANGERS: ReadonlySet<Profile> = new Set(["calm", "discovery", "ope
 function whyTooWeak(timed: readonly TimedReport[], { profile }: Options): string | null {
   const reports = timed.map(({ report }) => report);
   const mute = reports.filter(({ verdict }) => verdict === "unknown").length;
-  const emptyRuns = describeEmptyRuns(mute, reports.length);
-  if (emptyRuns !== null || WITHOUT_DANGERS.has(profile)) return emptyRuns;
+  const tooFew =
+    describeEmptyRuns(mute, reports.length) ??
+    describeExcusedRuns(profile, countExcused(timed), reports.length);
+  if (tooFew !== null || WITHOUT_DANGERS.has(profile)) return tooFew;
   return (
     describeWeakBatch(reports.map(({ counts }) => counts)) ??
     describeMissedMarks(profile, reports.length, runsByMark(reports.map(({ marks }) => marks)))
@@ -387,12 +391,16 @@ function describeExcuses(timed: readonly TimedReport[]): string {
   const all = timed.map(({ report }) => report.counts);
   const outside = all.filter((counts) => counts.outside > 0).length;
   const damaged = all.filter((counts) => counts.disksLost > 0).length;
-  const spared = all.filter((counts) => counts.spared > 0).length;
-  const excused = all.filter((counts) => counts.excused > 0).length;
+  const excused = countExcused(timed);
+  const percent = ((100 * excused) / Math.max(1, timed.length)).toFixed(1);
   return (
-    `nodes that failed for good: in ${outside} runs (${spared} needed a node that ` +
-    `should have), damaged disks in ${damaged}; no recovery required in ${excused}`
+    `excused: ${excused} of ${plural(timed.length, "run")} (${percent} %); ` +
+    `nodes failed for good in ${outside}, disks in ${damaged}`
   );
+}
+
+function countExcused(timed: readonly TimedReport[]): number {
+  return timed.filter(({ report }) => report.isExcused).length;
 }
 
 function firstFailure(timed: readonly TimedReport[]): TimedReport | undefined {

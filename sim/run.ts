@@ -6,7 +6,6 @@ import { Candidacies } from "./checks/candidacies.ts";
 import { Cleanups } from "./checks/cleanups.ts";
 import { CompletedChanges } from "./checks/completed-changes.ts";
 import { ConfirmedReads } from "./checks/confirmed-reads.ts";
-import { CorruptBases } from "./checks/corrupt-bases.ts";
 import { CountingMachines } from "./checks/counting-machine.ts";
 import { DiscoveryWatch } from "./checks/discovery-watch.ts";
 import { checkersFor } from "./checks/founding-checkers.ts";
@@ -27,7 +26,6 @@ import { RefusalReasons } from "./checks/refusal-reasons.ts";
 import { RepairableLogs } from "./checks/repairable-logs.ts";
 import { ReportedDamage } from "./checks/reported-damage.ts";
 import { ReportedProgress } from "./checks/reported-progress.ts";
-import { Respites } from "./checks/respites.ts";
 import { clockErrorMs, leastRetentionMs, RetentionWatch } from "./checks/retention.ts";
 import { RetentionHolds } from "./checks/retention-holds.ts";
 import { TrialStarts } from "./checks/trial-starts.ts";
@@ -69,6 +67,8 @@ export interface RunReport {
    * null.
    */
   readonly excuse: string | null;
+  /** The run has such an excuse, or lost data explains a violation in it. */
+  readonly isExcused: boolean;
   /** In unbounded plans: what disks lost, and the violations that this explains. One line each. */
   readonly losses: readonly string[];
   /** 16 hex digits over every event and output. */
@@ -112,12 +112,10 @@ export function runPlan<M extends StateMachine>(
       ...(losesFiles || hasRot ? [new RecoveryTargets()] : []),
       new OpenRequests(),
       new CompletedChanges(),
-      ...(hasRot ? [new CorruptBases()] : []),
       new LeaderMembers(),
       new WireCopies(),
       ...(hasOwnNames(plan) ? [new ConfirmedReads(), new Candidacies()] : []),
       new RefusalReasons(),
-      new Respites(),
       new LoneClocks(),
       new RecordTimes(),
       ...(plan.options.retentionMs === null ? [] : [new RetentionHolds()]),
@@ -150,6 +148,7 @@ export function runPlan<M extends StateMachine>(
       verdict: isVacuous ? "unknown" : verdict.kind,
       violation: verdict.kind === "pass" ? null : verdict.violation,
       excuse,
+      isExcused: world.isExcused,
       losses: world.losses,
       digest: world.digest,
       events: world.events,

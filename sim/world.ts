@@ -7,7 +7,7 @@
 // networks and randomness. Everything that happens is an event on one timeline, and every choice is
 // drawn from the seed of the plan. So equal plans give equal runs, event for event.
 
-import { assert, InvariantViolation } from "../src/base/assert.ts";
+import { assert } from "../src/base/assert.ts";
 import type { Entry } from "../src/base/entry.ts";
 import { type Instant, NEVER, type NodeId } from "../src/base/ids.ts";
 import { Prng } from "../src/base/prng.ts";
@@ -21,10 +21,11 @@ import { PLAIN_VALUES, type RecordValues } from "./clients/sim-record.ts";
 import { SimCluster } from "./cluster/cluster.ts";
 import { type ComputerParts, type MachineOf, membersOf, SimComputer } from "./cluster/computer.ts";
 import { Interruptions } from "./cluster/interruptions.ts";
+import { Losses } from "./cluster/losses.ts";
 import { Mishaps } from "./cluster/mishaps.ts";
 import { NODE_FRAMES } from "./cluster/node-frames.ts";
 import { makeGossipNetwork } from "./cluster/sim-discovery.ts";
-import { UnboundedLosses } from "./cluster/unbounded-losses.ts";
+import { explainsStop, Supervisor } from "./cluster/supervisor.ts";
 import { Digest } from "./observe/digest.ts";
 import type { DigestTape } from "./observe/digest-tape.ts";
 import type { Computer, Observer, Stage, Violation } from "./observe/observer.ts";
@@ -59,6 +60,8 @@ interface Idle {
 }
 
 const GOAL_CHECK_MICROS = 20_000;
+/** A leader replaces one wiped member in this time (docs/operate.md). */
+const REPLACEMENT_MS = 30_000;
 const IDLE_ELECTION_TIMEOUTS = 4;
 /** The time that a linearizable read may take, even if the leader changes once more. */
 const TAIL_ELECTION_TIMEOUTS = 4;
@@ -68,9 +71,6 @@ const FINAL_CHANGES_MS = 20_000;
 const ABSENT_STEP_MS = 2 * 5000;
 /** Long enough to distinguish the steady cost of gossip from the last rumors. */
 const GOSSIP_IDLE_MICROS = 10_000_000;
-
-/** The time that an agent takes to move an old data directory away and start with an empty one. */
-const NEW_DIRECTORY_MICROS = 100_000;
 
 /** One run. Make it with a plan and observers, call `run` once, and read the results. */
 export class World implements Stage {
@@ -90,10 +90,11 @@ export class World implements Stage {
   readonly #clusters: readonly SimCluster[];
   readonly #mishaps: Mishaps;
   readonly #interruptions: Interruptions;
-  /** Null in bounded plans, whose disks never lose more than the cluster can survive. */
-  readonly #losses: UnboundedLosses | null;
+  readonly #supervisor = new Supervisor(this.#timeline);
+  readonly #losses = new Losses(this);
   #verdict: Verdict | null = null;
   #hasBegun = false;
+  #hasNoQuorum = false;
 
   constructor(
     plan: Plan,
@@ -106,7 +107,6 @@ export class World implements Stage {
     this.plan = plan;
     this.#tape = tape;
     tape?.begin(this.#digest);
-    this.#losses = plan.bounded ? null : new UnboundedLosses();
     this.foundings = mayFoundAgain(plan) ? new FoundingTracker() : null;
     this.#interruptions = new Interruptions((mishap) => this.#mishaps.beginSoon(mishap));
     const own = [this.#losses, this.foundings, this.#interruptions].filter(
@@ -134,6 +134,8 @@ export class World implements Stage {
       this.#network,
       this.#clusters,
       this.#observers,
+      this.#supervisor,
+      this.#losses,
       plan.bounded,
     );
     this.#observers.notify("attach", this);
@@ -155,7 +157,12 @@ export class World implements Stage {
 
   /** What disks lost in an unbounded plan, and the violations that this explains. */
   get losses(): readonly string[] {
-    return this.#losses?.describe() ?? [];
+    return this.#losses.describe();
+  }
+
+  /** Whether the cluster did not have to recover, or lost data has explained a violation. */
+  get isExcused(): boolean {
+    return this.#hasNoQuorum || this.#losses.hasExplained;
   }
 
   /** Frames that a node has sent and that are on their way, and those that it had no room for. */
@@ -175,18 +182,27 @@ export class World implements Stage {
    * call goes on from there.
    */
   runUntil(instant: Instant): Verdict | null {
-    if (!this.#hasBegun) this.#begin();
+    while (this.#verdict === null && this.next <= instant) this.step();
+    return this.#verdict;
+  }
+
+  /** The instant of the next event. */
+  get next(): number {
+    return this.#hasBegun ? this.#timeline.next : 0;
+  }
+
+  /** Runs one event; null if there is no verdict yet. Between two steps promises may settle. */
+  step(): Verdict | null {
+    if (this.#verdict !== null) return this.#verdict;
     try {
-      while (this.#verdict === null && this.#timeline.next <= instant) {
+      if (!this.#hasBegun) this.#begin();
+      else {
         this.#timeline.advance();
-        this.#tape?.note(this.#timeline.eventCount, this.#timeline.now);
+        this.#tape?.note(this.events, this.now);
       }
     } catch (error) {
-      const violation = this.#describeThrown(error);
-      // A node may fail an assertion because its disk lost too much. The run ends there.
-      const isFromNode = error instanceof InvariantViolation && violation.node !== null;
-      if (isFromNode && this.#isExplained(violation)) return { kind: "pass" };
-      return { kind: "crash", violation };
+      // No fault excuses a failed assertion.
+      this.#verdict = { kind: "crash", violation: this.#describeThrown(error) };
     }
     return this.#verdict;
   }
@@ -208,7 +224,7 @@ export class World implements Stage {
 
   /** Whether lost disks explain the violation, so that it is noted and does not fail the run. */
   #isExplained(violation: Violation): boolean {
-    return this.#losses?.maybeExplain(violation) === true;
+    return this.#losses.maybeExplain(violation);
   }
 
   #calm(): void {
@@ -275,29 +291,42 @@ export class World implements Stage {
     if (step === undefined) this.#pass();
     else if ("idleMicros" in step)
       this.#timeline.after(step.idleMicros, () => this.#continue(steps));
-    else this.#await(step, this.now + step.boundMs * 1000, () => this.#continue(steps));
+    else this.#await(step, () => this.#continue(steps));
   }
 
   /** Calls `then` once the goal is reached. A goal that is missed fails the run. */
-  #await(goal: Goal, deadline: number, then: () => void): void {
-    const missing = goal.missing();
-    if (missing === null) {
-      then();
-      return;
-    }
-    const isLate = this.now >= deadline;
-    const excuse = this.#firstOf((cluster) => cluster.excuse(isLate));
-    if (excuse !== null) {
-      this.#observers.notify("excused", excuse);
-      this.#pass();
-    } else if (!isLate) {
-      this.#timeline.after(GOAL_CHECK_MICROS, () => this.#await(goal, deadline, then));
-    } else {
-      const facts = [missing, `this has to end within ${goal.boundMs} ms without any mishap`];
-      const violation = { property: goal.property, facts, at: this.now, node: null };
-      if (this.#isExplained(violation)) then();
-      else this.#verdict ??= { kind: "liveness", violation };
-    }
+  #await(goal: Goal, then: () => void): void {
+    const extraMs = Math.max(0, this.#losses.emptied - 1) * REPLACEMENT_MS;
+    const deadlines = [goal.boundMs, goal.boundMs + extraMs].map((ms) => this.now + ms * 1000);
+    const look = (): void => {
+      const missing = goal.missing();
+      if (missing === null) then();
+      else if (this.now < (deadlines[0] as number)) this.#timeline.after(GOAL_CHECK_MICROS, look);
+      else if (this.#maybeExcuse()) this.#pass();
+      else if (deadlines.length > 1) {
+        deadlines.shift();
+        look();
+      } else {
+        const facts = [
+          missing,
+          `this has to end within ${goal.boundMs + extraMs} ms without any fault`,
+        ];
+        const violation = { property: goal.property, facts, at: this.now, node: null };
+        this.#verdict ??= { kind: "liveness", violation };
+      }
+    };
+    look();
+  }
+
+  /** True if the cluster does not have to recover. */
+  #maybeExcuse(): boolean {
+    const excuse = this.#losses.hasForked
+      ? "lost data has led to a second history"
+      : this.#firstOf((cluster) => cluster.excuse());
+    if (excuse === null) return false;
+    this.#hasNoQuorum = true;
+    this.#observers.notify("excused", excuse);
+    return true;
   }
 
   #pass(): void {
@@ -372,31 +401,14 @@ export class World implements Stage {
 
   #stopped(computer: SimComputer, how: Stopped): void {
     this.#observers.notify("nodeStopped", computer, how);
-    if (how.kind === "superseded") this.#startEmpty(computer);
-    else if (how.kind === "loads-backup") {
-      computer.loadBackup(how.founding);
-      this.#timeline.after(NEW_DIRECTORY_MICROS, () => computer.maybeStart());
-    } else if (how.kind === "clean") this.#mishaps.stopped(computer);
-    else if (!this.#mishaps.stoppedByDisk(computer, how.why)) this.#stoppedAlone(computer, how.why);
-  }
-
-  /** As an agent does when the cluster has replaced its node: it starts with an empty directory. */
-  #startEmpty(computer: SimComputer): void {
-    computer.retire();
-    computer.replaceDisk(new Map(), null);
-    this.#timeline.after(NEW_DIRECTORY_MICROS, () => computer.maybeStart());
-  }
-
-  /** A node stopped, and no mishap of its disk explains it. */
-  #stoppedAlone(computer: SimComputer, why: string): void {
+    if (how.kind !== "failed" || explainsStop(how.reason, computer, this.#losses.hasForked)) {
+      this.#supervisor.stopped(computer, how);
+      return;
+    }
     const { name } = computer;
-    const facts = [`${name} stopped by itself: ${why}`, "no mishap of the plan explains this"];
+    const facts = [`${name} stopped by itself: ${how.why}`, `no fault explains ${how.reason}`];
     const violation = { property: "keeps-running", facts, at: this.now, node: name };
-    // A node that was started on a copy of another node's disk is right to refuse to run.
-    if (computer.isCopy || this.#isExplained(violation)) {
-      computer.retire();
-      computer.lose();
-    } else this.#verdict ??= { kind: "crash", violation };
+    this.#verdict ??= { kind: "crash", violation };
   }
 
   #reportAltered(entry: Entry, computer: SimComputer): void {
@@ -457,6 +469,10 @@ export class World implements Stage {
       members: membersOf(this.plan),
       gossip: this.#gossip,
       machineOf,
+      starts: (computer) => {
+        this.#mishaps.judgeDisk(computer);
+        if (this.#losses.emptied > 0 && this.#clusters[0]?.isEmpty) this.#losses.foundersEmptied();
+      },
       answered: (computer, answer) => {
         this.#digest.mixText(answer.kind);
         this.#digest.mixCount(answer.requestId);

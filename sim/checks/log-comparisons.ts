@@ -103,16 +103,16 @@ export class LogComparisons implements Observer {
 
   noticed(node: Computer, { what }: Notice): void {
     const forged = this.#forged;
-    if (what === "log-differs" && forged === null)
-      this.#checkInnocent(node, "reports a difference");
+    // Both sides report a difference. Only the wrong one may stop (sim/cluster/supervisor.ts).
+    if (what === "log-differs" && !this.#stage?.nodes.some(({ disk }) => disk.hasForeignBytes))
+      this.#report("damage-real", node, "reports a difference", "no disk has foreign entries");
     if (what === "log-opened" && forged?.node === node && forged.hasStopped)
       this.#report("logs-compared", node, "was outvoted, and has stopped", "it starts again");
   }
 
   nodeStopped(node: Computer, how: Stopped): void {
-    if (how.kind !== "failed" || !how.why.includes("differ from those")) return;
-    if (this.#forged?.node === node) this.#forged.hasStopped = true;
-    else this.#checkInnocent(node, "takes its own entries for wrong");
+    const isOutvoted = how.kind === "failed" && how.reason === "log-differs";
+    if (isOutvoted && this.#forged?.node === node) this.#forged.hasStopped = true;
   }
 
   /** The mishap ends, and takes the node away if it still runs. */
@@ -128,13 +128,6 @@ export class LogComparisons implements Observer {
     if (waitedMs < DISPUTE_MS || isKept !== true) return;
     const first = `has a forged entry ${forged.index}`;
     this.#report("logs-compared", node, first, `it runs ${waitedMs} ms after the leader's digest`);
-  }
-
-  #checkInnocent(node: Computer, what: string): void {
-    // A write that was lost or misdirected may leave other entries with valid checksums.
-    if (this.#stage?.nodes.some(({ disk }) => disk.hasLied) === true) return;
-    if (this.#forged === null && this.#stage?.nodes.some(({ disk }) => disk.isDamaged)) return;
-    this.#report("damage-real", node, what, "it has the entries that were committed");
   }
 
   // ---- scrubbing ----

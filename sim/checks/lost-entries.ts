@@ -5,7 +5,6 @@
 
 import type { LogPoint } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId, Term } from "../../src/base/ids.ts";
-import { baseOfStore } from "../../src/log/file-names.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
 import type { Computer } from "../observe/observer.ts";
 import type { CommittedLog } from "./committed-log.ts";
@@ -77,9 +76,6 @@ export class LostEntries {
    * no violation, because an older image of the disk may also have had it.
    */
   wentDown(node: Computer, disk: DiskWatch): void {
-    // The watch knows of a store whose name the disk has lost only until the next start. The node
-    // may crash again before it has recorded that loss.
-    if (hasLostStore(node)) this.tampered(node.name, disk);
     const loss = disk.noted?.hardState.loss ?? 0;
     // A loss has the number of the write that records it. If the disk is back before that write,
     // the crash undid it, and the node has not reported a recovery. It still owes the entries.
@@ -133,12 +129,4 @@ export class LostEntries {
   #found(property: Property, node: NodeId, first: string, second: string): void {
     this.#report({ property, facts: [first, second], node });
   }
-}
-
-/** Whether a power loss took a store whose name the disk had reported as durable. */
-function hasLostStore({ disk }: Computer): boolean {
-  if (!disk.hasLied) return false;
-  const found = new Set(disk.files);
-  const written = [...disk.writtenImage().keys()];
-  return written.some((file) => baseOfStore(file) !== null && !found.has(file));
 }

@@ -53,6 +53,23 @@ export function describeEmptyRuns(mute: number, runs: number): string | null {
   return `${mute} of ${runs} runs had no leader, or no acknowledged append`;
 }
 
+/** In a smaller batch, a few excused runs are a large share by chance. */
+const EXCUSED_RUNS_MIN = 100;
+/** The most excused runs, in per cent. Two profiles destroy the disks of a majority on purpose. */
+const EXCUSED_PERCENT_MAX = 5;
+const EXCUSED_PERCENTS_MAX: Partial<Record<Profile, number>> = { operator: 35, unbounded: 90 };
+
+/** Why the batch proves too little, given how many of its runs were excused; else null. */
+export function describeExcusedRuns(
+  profile: Profile,
+  excused: number,
+  runs: number,
+): string | null {
+  const percentMax = EXCUSED_PERCENTS_MAX[profile] ?? EXCUSED_PERCENT_MAX;
+  if (runs < EXCUSED_RUNS_MIN || excused * 100 <= runs * percentMax) return null;
+  return `${excused} of ${runs} runs were excused, and at most ${percentMax} % may be`;
+}
+
 /** A batch of at least this size must reach every rare situation. */
 export const MARKED_RUNS_MIN = 200;
 

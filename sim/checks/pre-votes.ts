@@ -37,7 +37,10 @@ export class PreVotes {
     if (message?.kind !== "vote-request") {
       if (message?.kind !== "vote-reply") watched.contactAt = now;
     } else if (message.preVote) {
-      const isDue = isFree(node.raft, message) && now - watched.contactAt > this.#patience;
+      const isDue =
+        !node.isRolledBack &&
+        isFree(node.raft, message) &&
+        now - watched.contactAt > this.#patience;
       watched.asked.set(from, watched.asked.has(from) ? null : { request: message, isDue });
     }
   }

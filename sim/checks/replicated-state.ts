@@ -94,6 +94,8 @@ export class ReplicatedState {
    */
   latest(node: NodeId, tail: readonly EntryHead[], { index, bytes }: EncodedState): void {
     this.#follow();
+    // A commit that the model lacks was reported when it happened.
+    if (index - tail.length > this.#committed.lastIndex) return;
     const from = this.#state.stateAt((index - tail.length) as LogIndex);
     const state = State.restore(this.#producersMax, from.at, encodeStateAt(from, EMPTY_BYTES));
     for (const head of tail) state?.append(head);

@@ -8,7 +8,6 @@ import {
   type LogPoint,
 } from "../../src/base/entry.ts";
 import type { LogIndex, Position } from "../../src/base/ids.ts";
-import { withFrame } from "../../src/log/frame.ts";
 import { decodeSegmentHeader, type SegmentHeader } from "../../src/log/segment-header.ts";
 import { type ScanOptions, StoreScan, type StoreVerdict } from "../../src/log/store-scan.ts";
 
@@ -47,7 +46,7 @@ export function scanStore(
   const entries: ScannedEntry[] = [];
   const visit = (head: EntryHead, position: Position) => {
     const end = position + FRAME_HEADER_BYTES + head.bodyLength;
-    const entry = withFrame(head, freeze(bytes.subarray(position, end)));
+    const entry = { ...head, frame: freeze(bytes.subarray(position, end)) };
     entries.push({ entry, position });
   };
   const lacks = mayBeCorrupt === undefined ? {} : { mayBeCorrupt };

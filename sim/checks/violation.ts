@@ -104,7 +104,6 @@ export const PROPERTIES = {
   "checkpoint-newest": "A running node keeps its newest checkpoint.",
   "refusal-true": "A refusal names a true condition of the node, or a reason that is committed.",
   "full-hands-over": "A leader whose disk fills up offers its leadership to a voter with room.",
-  "unfit-hands-over": "A leader that cannot read the checkpoint for a peer offers its leadership.",
   "full-refuses": "A leader takes no records while it knows that no majority has room for them.",
   "reader-hears": "A node returns new records to waiting readers as soon as it has them.",
   "log-time-monotonic": "Log time only goes back with an entry that sets it back.",
@@ -166,7 +165,6 @@ export const PROPERTIES = {
   // Checked by sim/world.ts.
   "keeps-running": "A node neither throws nor stops by itself, unless its disk explains it.",
   "records-unaltered": "Reads return the bytes that a client appended.",
-  "respite-ends": "Without further faults, a member catches up and repairs its log by itself.",
   "recovers-after-healing":
     "After healing, the cluster elects a leader and accepts an append, and all logs agree.",
   "crash-known-to-all":

@@ -7,9 +7,7 @@ import type { Offset } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { reserveBytesOf } from "../../src/node/reserve.ts";
 import { findFalselyAlive, findFalselyDead } from "../checks/discovery-watch.ts";
-import { proveUnelectable } from "../checks/electable.ts";
 import type { FoundingTracker } from "../checks/foundings.ts";
-import { proveTooFull } from "../checks/full-quorum.ts";
 import type { ClientPath } from "../clients/client-path.ts";
 import { FinalChanges } from "../clients/final-changes.ts";
 import type { Call, History } from "../clients/history.ts";
@@ -21,6 +19,9 @@ import type { Founding, FoundingLookup } from "../observe/observer.ts";
 import type { ClusterPlan, Plan, Target } from "../plan/plan.ts";
 import type { Timeline } from "../world/timeline.ts";
 import type { SimComputer } from "./computer.ts";
+import { DiskDamage } from "./disk-damage.ts";
+import { type LeftDisk, proveNoQuorum } from "./excuse.ts";
+import { logIn } from "./node-files.ts";
 import { Quorums, takesPart } from "./quorums.ts";
 
 /** The number of records that the clients of one cluster may write. */
@@ -47,6 +48,7 @@ export class SimCluster {
   readonly clusterPlan: ClusterPlan;
   readonly computers: readonly SimComputer[];
   readonly quorums: Quorums;
+  readonly damage: DiskDamage;
   readonly workload: Workload;
   readonly #parts: ClusterParts;
   readonly #context: ClientContext;
@@ -58,8 +60,9 @@ export class SimCluster {
     this.#parts = parts;
     this.clusterPlan = clusterPlan;
     this.computers = computers.slice(clusterPlan.first, clusterPlan.first + clusterPlan.nodes);
-    const founders = this.computers.slice(0, clusterPlan.founders).map(({ member }) => member);
+    const founders = this.#founders.map(({ member }) => member);
     this.quorums = new Quorums(computers, founders, (computer) => this.#isOurs(computer));
+    this.damage = new DiskDamage(clusterPlan.nodes, this.quorums, parts.plan.bounded);
     this.#context = this.#makeContext();
     this.workload = new Workload(clusterPlan.operations, this.#context, prng);
   }
@@ -183,22 +186,17 @@ export class SimCluster {
 
   /** Whether a member has still not caught up since the last respite began. */
   isResting(): boolean {
-    return this.findLagging() !== null;
-  }
-
-  /** Such a member, or null. */
-  findLagging(): SimComputer | null {
     const index = this.#restsUntil;
-    if (index === null) return null;
-    const lagging = this.#ours.find((computer) => {
+    if (index === null) return false;
+    const isLagging = this.#ours.some((computer) => {
       const { raft, host, isLost } = computer;
       if (isLost || this.#isNoMember(computer)) return false;
       if (raft === null || raft.isMending || raft.isHoled) return true;
       if (isJoint(raft.membership) || host?.status().disk.room === "full") return true;
       return Math.min(raft.commitIndex, raft.durableIndex) < index;
     });
-    if (lagging === undefined) this.#restsUntil = null;
-    return lagging ?? null;
+    if (!isLagging) this.#restsUntil = null;
+    return isLagging;
   }
 
   /** Why the cluster has not recovered yet, in one sentence; null once it has. */
@@ -237,38 +235,33 @@ export class SimCluster {
     return this.workload.whyBusy;
   }
 
-  /**
-   * Why the cluster does not have to recover: too few nodes are left, or, once its time is up, no
-   * node that is left can win an election, or those that are left cannot commit a trim.
-   */
-  excuse(isLate: boolean): string | null {
-    const { founders } = this.clusterPlan;
-    const lost = this.computers.filter(({ isLost }) => isLost);
-    const outside = this.computers.filter(({ isLost, isOutside }) => isOutside && !isLost);
-    const isLeft = ({ isLost, isOutside }: SimComputer) => !isLost && !isOutside;
-    const left = this.computers.filter(isLeft);
-    if (this.isUnfounded) {
-      // If all founders are up, nothing excuses a cluster that is not bootstrapped.
-      if (this.computers.slice(0, founders).filter(isLeft).length === founders) return null;
-      return "not all founders are left, and they had not bootstrapped the cluster";
-    }
-    // In bounded plans only nodes fail that the others can do without.
-    const quorum = Math.floor(founders / 2) + 1;
-    if (left.length >= quorum || this.quorums.hasQuorum(isLeft))
-      return isLate ? (proveUnelectable(left) ?? this.#proveTooFull()) : null;
-    const gone = [
-      { what: "damaged", computers: lost },
-      { what: "failed for good", computers: outside },
-    ].filter(({ computers }) => computers.length > 0);
-    const names = gone.map(({ what, computers }) => {
-      return `${computers.map(({ name }) => name).join(" ")} ${what}`;
+  /** Why the cluster cannot recover, judged by its disks; null if it has to. */
+  excuse(): string | null {
+    if (this.#isAbsorbed) return null;
+    const { options } = this.#parts.plan;
+    const left = this.#ours.filter(({ isLost, isOutside }) => !isLost && !isOutside);
+    // While all nodes are there, a trim must free any number of full disks.
+    const spareBytes = left.length === this.#ours.length ? Infinity : reserveBytesOf(options);
+    const disks = left.flatMap(({ disk }): LeftDisk[] => {
+      const log = logIn(disk.writtenImage(), options.producersMax);
+      const hasRoomFor = (bytes: number) => bytes <= spareBytes || disk.hasRoomFor(bytes);
+      const isDamaged = disk.isDamaged || disk.hasWrongNames;
+      return log === null ? [] : [{ ...log, isDamaged, hasRoomFor }];
     });
-    return `${names.join(" and ")}: ${left.length} left, and a quorum is ${quorum}`;
+    // A node that has not even made its directory is stuck, and empty founders have to bootstrap.
+    const canBootstrap = this.#founders.every((each) => left.includes(each));
+    const isNew = disks.every(({ end }) => end.index === 0);
+    return disks.length < left.length || (canBootstrap && isNew) ? null : proveNoQuorum(disks);
   }
 
-  #proveTooFull(): string | null {
-    const reserveBytes = reserveBytesOf(this.#parts.plan.options);
-    return proveTooFull(this.computers, reserveBytes, (counts) => this.quorums.hasQuorum(counts));
+  /** Whether no founder has a log on its disk. */
+  get isEmpty(): boolean {
+    const { producersMax } = this.#parts.plan.options;
+    return this.#founders.every(({ disk }) => !logIn(disk.durableImage(), producersMax)?.end.index);
+  }
+
+  get #founders(): readonly SimComputer[] {
+    return this.computers.slice(0, this.clusterPlan.founders);
   }
 
   /**

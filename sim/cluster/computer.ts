@@ -23,7 +23,6 @@ import type {
 import { foundingAfter } from "../../src/node/refounding.ts";
 import type { CrashPoint, CrashPoints } from "../../src/ports/crash-points.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
-import { NODE_FILES } from "../checks/disk-memory.ts";
 import { SIM_PACKING } from "../clients/sim-packing.ts";
 import type { Digest } from "../observe/digest.ts";
 import type { Computer } from "../observe/observer.ts";
@@ -34,6 +33,7 @@ import { addressOf, nameOf, type ServerParts, SimServer } from "../world/server.
 import type { ClockTurn } from "../world/sim-clock.ts";
 import type { SimGossipNetwork } from "../world/sim-gossip-network.ts";
 import type { SimEndpoint } from "../world/sim-network.ts";
+import { NODE_FILES } from "./node-files.ts";
 import { loadedDisk } from "./restored-disk.ts";
 import { contactsOf, isLate, type KeptGossip, SimDiscovery } from "./sim-discovery.ts";
 
@@ -60,6 +60,8 @@ export interface ComputerParts extends ServerParts {
   /** Null in plans without discovery. */
   readonly gossip: SimGossipNetwork | null;
   readonly machineOf: MachineOf;
+  /** A node is about to start on what its disk holds. */
+  readonly starts: (computer: SimComputer) => void;
   /** A node answers a client. */
   readonly answered: (computer: SimComputer, answer: Answer) => void;
   /** A disk operation is about to take effect, or just did. The node may crash here. */
@@ -94,6 +96,7 @@ export class SimComputer extends SimServer implements Computer {
   member: NodeId;
   /** Its disk is a copy of another node's disk. */
   isCopy = false;
+  isRolledBack = false;
   isGossipCut = false;
   /** The entries of a backup that the node may load while its log is empty; null for none. */
   backup: readonly Entry[] | null = null;
@@ -157,7 +160,7 @@ export class SimComputer extends SimServer implements Computer {
     return this.raft ?? this.#lastRaft;
   }
 
-  /** Its disk is damaged or has lost data. The node is not started again. */
+  /** The node refuses its disk, or the plan has taken the disk away. It is not started again. */
   get isLost(): boolean {
     return this.#isLost;
   }
@@ -230,6 +233,7 @@ export class SimComputer extends SimServer implements Computer {
   start(): void {
     assert(this.#host === null, "a computer runs one node at a time", this.name);
     const { network, observers, plan } = this.#parts;
+    this.#parts.starts(this);
     this.#raft = undefined;
     const { prng, origin } = this.beginLife();
     const clock = this.makeClock(
@@ -327,6 +331,7 @@ export class SimComputer extends SimServer implements Computer {
 
   #noticed(notice: Notice): void {
     this.#parts.digest.mixText(notice.what);
+    if (notice.what === "copy-caught-up") this.isRolledBack = false;
     if (notice.what === "founded-twice") {
       this.#isDisputed = true;
       this.#parts.disputed();
@@ -353,16 +358,13 @@ export class SimComputer extends SimServer implements Computer {
   crash(kind: CrashKind): void {
     if (this.#host !== null) this.#unplug(kind);
     const loss = this.disk.crash(kind);
-    const hasForgotten = this.#mustNotStart();
     this.#parts.observers.notify("nodeCrashed", this, kind, loss);
-    if (hasForgotten) this.lose();
   }
 
   /** Takes down a node that has stopped by itself. */
   retire(): void {
     this.#unplug("process");
     this.disk.crash("process");
-    if (this.#mustNotStart()) this.lose();
   }
 
   /**
@@ -394,14 +396,8 @@ export class SimComputer extends SimServer implements Computer {
 
   /** The node has stopped to load its backup. At the next start its disk contains it. */
   loadBackup(founding: Founding): void {
-    this.retire();
     const image = this.disk.durableImage();
     this.disk.replace(loadedDisk(image, this.backup ?? [], founding, this.member));
-  }
-
-  /** The disk was damaged while the node was down. The next start may not notice. */
-  rottedWhileDown(): void {
-    if (this.#host === null && this.#mustNotStart()) this.lose();
   }
 
   /** The node is never started again. */
@@ -409,19 +405,6 @@ export class SimComputer extends SimServer implements Computer {
     if (this.#isLost) return;
     this.#isLost = true;
     this.#parts.observers.notify("diskLost", this);
-  }
-
-  /**
-   * True if the node must not start, because it would not notice that its disk lost durable data.
-   * In an unbounded plan it starts all the same.
-   */
-  #mustNotStart(): boolean {
-    const { forgotten } = this.disk;
-    if (forgotten === null || this.#isLost) return false;
-    if (this.#parts.plan.bounded) return true;
-    this.disk.accept();
-    this.#parts.observers.notify("diskForgot", this, forgotten);
-    return false;
   }
 
   protected paused(): void {
@@ -545,7 +528,7 @@ const FOUNDING_MARGIN_MS = 200;
 
 function nodeOptionsOf(
   plan: Plan,
-  { member: name, address, clusterId, retentionMs }: SimComputer,
+  { member: name, address, clusterId, retentionMs, isRolledBack }: SimComputer,
   members: readonly MemberAddress[],
 ): NodeOptions {
   const {
@@ -564,6 +547,7 @@ function nodeOptionsOf(
   return {
     ...bounds,
     ...(retentionMs === undefined ? {} : { retentionMs }),
+    isCopy: isRolledBack,
     name,
     clusterId,
     address,

@@ -9,7 +9,6 @@ import type { CrashPoint } from "../../src/ports/crash-points.ts";
 import { isVitalFile } from "../checks/bit-rot.ts";
 import { forgeryFor } from "../checks/forgery.ts";
 import { fileOf, lostStoreIn } from "../checks/named-files.ts";
-import { RESPITE_MS_MAX } from "../checks/respites.ts";
 import { MomentDetector } from "../observe/moment-detector.ts";
 import type { Observers } from "../observe/observers.ts";
 import type { Moment, Plan, PlannedMishap, PlannedOutsider, Target } from "../plan/plan.ts";
@@ -21,9 +20,11 @@ import type { SimNetwork } from "../world/sim-network.ts";
 import type { Timeline } from "../world/timeline.ts";
 import type { SimCluster } from "./cluster.ts";
 import type { SimComputer } from "./computer.ts";
-import { DiskDamage, NODES_REPAIR } from "./disk-damage.ts";
+import type { DiskDamage } from "./disk-damage.ts";
+import type { Losses } from "./losses.ts";
 import { Replacements } from "./replacements.ts";
-import { Restarter } from "./restarter.ts";
+import { describeSilentLoss, findSilentLoss, type SilentLoss } from "./silent-loss.ts";
+import type { Supervisor } from "./supervisor.ts";
 
 /** Many entries are committed, and half of the bytes of an entry are its header. */
 const PLACES_TRIED = 40;
@@ -84,21 +85,21 @@ export class Mishaps {
   #awaited: { readonly planned: PlannedMoment; left: number }[] = [];
   /** The mishaps that can strike any program. */
   readonly #common: CommonMishaps;
-  readonly #downUntil = new Map<number, number>();
-  readonly #restarter: Restarter;
+  readonly #supervisor: Supervisor;
+  readonly #losses: Losses;
   /** Nodes that are recovering lost entries. */
   readonly #recovering = new Set<SimComputer>();
   readonly #disks: readonly ClusterDisks[];
   #leastDiskBytes = 0;
   #isHealed = false;
-  /** A respite that begins during another one does not count. */
-  #respites = 0;
 
   constructor(
     timeline: Timeline,
     network: SimNetwork,
     clusters: readonly SimCluster[],
     observers: Observers,
+    supervisor: Supervisor,
+    losses: Losses,
     isBounded: boolean,
   ) {
     this.#timeline = timeline;
@@ -116,13 +117,10 @@ export class Mishaps {
         pathsMended: (...cut) => observers.notify("pathsMended", ...cut),
       },
     );
-    this.#restarter = new Restarter(timeline);
+    this.#supervisor = supervisor;
+    this.#losses = losses;
     this.#disks = clusters.map((cluster) => {
-      const { computers, quorums } = cluster;
-      const hasQuorum = (lost: ReadonlySet<number>) =>
-        quorums.hasQuorum(({ place }) => !lost.has(place));
-      const rules = { nodesRepair: NODES_REPAIR, isBounded, hasQuorum };
-      const damage = new DiskDamage(computers.length, rules);
+      const { computers, quorums, damage } = cluster;
       const canSpareDisks = (without: readonly SimComputer[]) => cluster.canSpareDisks(without);
       const parts = { timeline, computers, damage, quorums, isBounded, observers };
       const replacements = new Replacements({ ...parts, canSpareDisks });
@@ -138,7 +136,7 @@ export class Mishaps {
     for (const mishap of plan.mishaps) {
       if (mishap.atMs >= plan.healAtMs) continue;
       this.#timeline.at(mishap.atMs * 1000, () => this.#begin(mishap));
-      if (mishap.kind === "older-image" || mishap.kind === "restore" || mishap.kind === "wipe")
+      if ("ageMs" in mishap || mishap.kind === "wipe")
         this.#disksOf(this.find(mishap.node)).replacements.prepare(mishap);
     }
     for (const computer of this.#computers)
@@ -153,7 +151,7 @@ export class Mishaps {
    * A disk operation is about to take effect, or just did. A planned crash may have waited for it.
    */
   effect(computer: SimComputer, operation: DiskOperation, edge: "before" | "after"): void {
-    if (edge === "after") this.#restarter.look(computer);
+    if (edge === "after") this.#supervisor.watch(computer);
     if (edge === "after")
       this.#reach(computer, this.#moments?.applied(computer, operation), "outside");
     const struck = this.#armed.due(computer, operation, edge);
@@ -200,16 +198,23 @@ export class Mishaps {
     this.#crash(computer, struck.planned.how, struck.planned.downMs);
   }
 
-  /** A node stopped as it was asked to. It starts again when its time is up. */
-  stopped(computer: SimComputer): void {
-    computer.retire();
-    const due = Math.max(this.#downUntil.get(computer.place) ?? 0, this.#timeline.now);
-    this.#timeline.at(due, () => computer.maybeStart());
+  /**
+   * Called before a node starts. Only now is it known whether damage has hit the disk's last writes.
+   * If the plan does not allow that loss, the damage is taken back. The node starts in any case.
+   */
+  judgeDisk(computer: SimComputer): void {
+    const { disk } = computer;
+    const loss = silentLossOf(computer);
+    if (loss !== null && !this.#maybeLoseSilently(computer, loss)) disk.undoDamage(loss.positions);
+    if (disk.acceptNames()) this.#observers.notify("diskTampered", computer);
   }
 
-  /** A node stopped by itself. True if its disk explains it; the node is then restarted. */
-  stoppedByDisk(computer: SimComputer, why: string): boolean {
-    return this.#restarter.stopped(computer, why);
+  #maybeLoseSilently(computer: SimComputer, loss: SilentLoss): boolean {
+    const { cluster, damage } = this.#disksOf(computer);
+    if (!damage.allows(computer, loss) || !cluster.canSpareDisks([computer])) return false;
+    this.#losses.lostSilently(computer, loss);
+    this.#observers.notify("diskForgot", computer, describeSilentLoss(loss));
+    return true;
   }
 
   /** Ends the mishaps that last, and those that wait for their moment. */
@@ -230,8 +235,7 @@ export class Mishaps {
       computer.disk.losses.disarm();
       if (computer.isCopy) this.#takeAway(computer);
       if (computer.maybeCorrect() && computer.host !== null) computer.crash("process");
-      this.#restarter.maybeTakeDown(computer);
-      computer.maybeStart();
+      this.#supervisor.restartIfDown(computer);
     }
     // "leader" means the current leader; after the first failure another node may lead.
     const failing = outside.map(({ node, how }) => ({ computer: this.find(node), how }));
@@ -328,10 +332,10 @@ export class Mishaps {
         // Interruptions observes the requests, and calls `beginSoon`.
         return;
       case "respite":
-        this.#rest(mishap);
+        this.#first.rest(mishap.isGuided);
         return;
       case "stop":
-        this.#beginStop(mishap);
+        this.#supervisor.stop(this.find(mishap.node), mishap.downMs);
         return;
       case "disk-error":
       case "bit-rot":
@@ -363,20 +367,10 @@ export class Mishaps {
         this.#mistake(mishap);
         return;
       case "wipe":
+      case "rollback":
       case "older-image":
         this.#disksOf(this.find(mishap.node)).replacements.begin(mishap, this.find(mishap.node));
     }
-  }
-
-  #rest({ isGuided, mustEnd }: Extract<PlannedMishap, { kind: "respite" }>): void {
-    if (!this.#first.isResting()) this.#respites++;
-    this.#first.rest(isGuided);
-    if (mustEnd !== true) return;
-    const nth = this.#respites;
-    this.#timeline.after(RESPITE_MS_MAX * 1000, () => {
-      const lagging = this.#isHealed || nth !== this.#respites ? null : this.#first.findLagging();
-      if (lagging !== null) this.#observers.notify("respiteOverdue", lagging);
-    });
   }
 
   #beginCrash({ node, how, effect, downMs }: PlannedCrash): void {
@@ -435,20 +429,11 @@ export class Mishaps {
     });
   }
 
-  #beginStop({ node, downMs }: Extract<PlannedMishap, { kind: "stop" }>): void {
-    const computer = this.find(node);
-    this.#downUntil.set(computer.place, this.#timeline.now + downMs * 1000);
-    computer.host?.stop();
-  }
-
   #rot({ node, file, bits }: Extract<PlannedMishap, { kind: "bit-rot" }>): void {
     const computer = this.find(node);
     const { disk, place } = computer;
     const { damage } = this.#disksOf(computer);
-    const mayDamage = ({ index }: PlaceOfRot) => {
-      if (index === null) return damage.maybeLose(place);
-      return damage.maybeDamage(place, { first: index, last: index });
-    };
+    const mayDamage = () => damage.maybeLose(place);
     const flipped =
       file === "uncommitted" || file === "records" || file === "topic-records"
         ? rotBodies(computer, file, bits, mayDamage)
@@ -462,8 +447,7 @@ export class Mishaps {
     // because a node that is asked to stop still opens its log to the end.
     const state = computer.host?.log().state;
     const isOpening = state === "new" || state === "opening";
-    if (isOpening && disk.findForgotten() !== null) this.#crash(computer, "process", 0);
-    else computer.rottedWhileDown();
+    if (isOpening && silentLossOf(computer) !== null) this.#crash(computer, "process", 0);
   }
 
   #forge(mishap: Extract<PlannedMishap, { kind: "forge" }>): void {
@@ -497,7 +481,7 @@ export class Mishaps {
     computer: SimComputer,
   ): void {
     if (computer.host !== null) computer.crash("process");
-    if (computer.isLost) return;
+    this.judgeDisk(computer);
     const image = computer.disk.writtenImage();
     const file = fileOf(which, [...image.keys()].sort());
     const bytes = file === null ? undefined : image.get(file);
@@ -505,17 +489,21 @@ export class Mishaps {
     const isVital = isVitalFile(file, image.keys());
     if (isVital && !this.#disksOf(computer).damage.maybeLose(computer.place)) return;
     const kept = how === "delete" ? null : how === "empty" ? 0 : bytes.length >> 1;
+    const left = new Map(computer.disk.readImage());
+    if (kept === null) left.delete(file);
+    else left.set(file, left.get(file)?.subarray(0, kept) ?? bytes);
+    const loss = findSilentLoss(left, image);
+    if (loss !== null && !this.#maybeLoseSilently(computer, loss)) return;
     computer.disk.tamper(file, kept, isVital);
     const lost = lostStoreIn(file, image);
     if (lost !== null) this.#observers.notify("storeLost", computer, lost);
     this.#observers.notify("diskTampered", computer);
-    computer.rottedWhileDown();
   }
 
   #beginErrors(mishap: Extract<PlannedMishap, { kind: "disk-error" }>): void {
     const computer = this.find(mishap.node);
     const { errors } = computer.disk;
-    this.#restarter.patience(computer, mishap.restartMs);
+    this.#supervisor.setRestartWait(computer, mishap.restartMs);
     errors.begin(mishap);
     this.#common.endLater(mishap, () => errors.end(mishap));
   }
@@ -557,6 +545,10 @@ export class Mishaps {
       this.#common.endLater(mishap, this.find(mishap.node).disk.stall());
     else this.find(mishap.node).disk.losses.arm(mishap.how, mishap.nth);
   }
+}
+
+function silentLossOf({ disk }: SimComputer): SilentLoss | null {
+  return disk.isDamaged ? findSilentLoss(disk.readImage(), disk.writtenImage()) : null;
 }
 
 /** Flips up to `bits` bits in bodies of entries of a kind, or not known to be committed. */

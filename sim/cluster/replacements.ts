@@ -16,9 +16,12 @@ import type { Quorums } from "./quorums.ts";
 import { backupOf, restoredDisk } from "./restored-disk.ts";
 
 export type PlannedRestart = Extract<PlannedMishap, { kind: "restart" }>;
-export type PlannedReplacement = Extract<PlannedMishap, { kind: "wipe" | "older-image" }>;
+export type PlannedReplacement = Extract<
+  PlannedMishap,
+  { kind: "wipe" | "older-image" | "rollback" }
+>;
 type PlannedRestore = Extract<PlannedMishap, { kind: "restore" }>;
-type PlannedOlderImage = Extract<PlannedMishap, { kind: "older-image" }>;
+type PlannedOlderImage = Extract<PlannedMishap, { kind: "older-image" | "rollback" }>;
 
 /** How often a waiting mishap looks again. */
 const LOOK_MICROS = 20_000;
@@ -62,7 +65,8 @@ export class Replacements {
     if (computer === undefined || ageMs === undefined) return;
     timeline.at(Math.max(planned.atMs - ageMs, 0) * 1000, () => {
       const image = computer.disk.durableImage();
-      if (planned.kind === "older-image") this.#images.set(planned, image);
+      if (planned.kind === "older-image" || planned.kind === "rollback")
+        this.#images.set(planned, image);
       else this.#backUp(planned, image, computer.known?.commitIndex ?? NO_INDEX);
     });
   }
@@ -181,12 +185,14 @@ export class Replacements {
 
   #replace(planned: PlannedReplacement, computer: SimComputer): void {
     const { timeline } = this.#parts;
-    const isOlder = planned.kind === "older-image";
+    const isOlder = planned.kind !== "wipe";
+    const returns = planned.kind === "rollback" || planned.returns;
+    computer.isRolledBack = planned.kind === "rollback";
     const image = isOlder ? (this.#images.get(planned) ?? NOTHING) : NOTHING;
     computer.replaceDisk(image, isOlder ? planned.ageMs : null);
     computer.backup = this.#backups.get(planned) ?? null;
-    if (planned.returns && !isOlder) this.#returning.add(computer);
-    if (planned.returns) timeline.after(planned.downMs * 1000, () => computer.maybeStart());
+    if (returns && !isOlder) this.#returning.add(computer);
+    if (returns) timeline.after(planned.downMs * 1000, () => computer.maybeStart());
     else computer.lose();
   }
 

@@ -1,8 +1,6 @@
 // Makes the disk of a restored cluster from the committed entries of another disk, as `cairn
 // restore` makes a directory. It runs the real log on a disk that takes no time.
 
-import type { FrozenBytes } from "../../src/base/bytes.ts";
-import { freeze } from "../../src/base/bytes.ts";
 import { type Entry, type HardState, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { Founding } from "../../src/base/founding.ts";
 import { type LogIndex, NO_TERM, type NodeId, type Term, type WallMs } from "../../src/base/ids.ts";
@@ -10,33 +8,15 @@ import { hardStateUpTo } from "../../src/log/hard-state.ts";
 import type { Identity } from "../../src/log/protocol.ts";
 import { foundingAfter, refoundingEntries } from "../../src/node/refounding.ts";
 import { hasTopicRecords, makesCompacted } from "../../src/service/backup-files.ts";
-import { DiskWatch } from "../checks/disk-watch.ts";
 import { QuickLog } from "../checks/quick-log.ts";
 import type { DiskImage } from "../world/disk-view.ts";
+import { entriesIn } from "./node-files.ts";
 
 /** The entries of a disk up to an index; null if its log does not begin with the first entry. */
 export function backupOf(image: DiskImage, lastIndex: LogIndex): readonly Entry[] | null {
-  const written = () => image;
-  const is = () => true;
-  const state = {
-    crashes: 0,
-    isDamaged: false,
-    hasLied: false,
-    hasMisread: false,
-    isBusy: false,
-    files: [],
-  };
-  const view = { ...state, has: is, survivesPowerLoss: is };
-  const watch = new DiskWatch(
-    { ...view, durableImage: written, writtenImage: written },
-    { wrote: () => undefined },
+  const entries = entriesIn(image).filter(
+    ({ index }, at) => index === at + 1 && index <= lastIndex,
   );
-  watch.reload();
-  const entries: Entry[] = [];
-  for (const { head, frame } of watch.entries()) {
-    if (head.index !== entries.length + 1 || head.index > lastIndex) break;
-    entries.push({ ...head, frame: freeze(frame.slice()) as FrozenBytes });
-  }
   return entries.length === 0 ? null : entries;
 }
 

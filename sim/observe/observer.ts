@@ -42,6 +42,8 @@ export interface Computer {
   readonly gossip: GossipStatus | null;
   /** Down for good, because its disk is damaged or has lost durable data. */
   readonly isLost: boolean;
+  /** Its directory is an older copy, the node knows that, and it has not caught up yet. */
+  readonly isRolledBack?: boolean;
   /** The process does not run, but is still there. */
   readonly isPaused: boolean;
   /** It failed for good at the time of healing, and the cluster must recover without it. */
@@ -137,7 +139,7 @@ export interface Observer {
   bitsRotted?(node: Computer, bits: number): void;
   /** An entry on the disk of a stopped node was changed, and its checksums are valid. */
   entryForged?(node: Computer, index: LogIndex): void;
-  /** An operator deleted or cut off a file of a stopped node. */
+  /** An operator deleted or cut off a file of a stopped node, or its disk lost a confirmed name. */
   diskTampered?(node: Computer): void;
   /**
    * The operator's change has damaged a store of the log, but not the last one. Called before
@@ -158,10 +160,10 @@ export interface Observer {
   clusterRestored?(node: Computer, nodes: readonly Computer[]): void;
   /** A stopped node will start with a copy of the disk of another node. */
   diskCopied?(node: Computer, of: Computer): void;
-  /** In unbounded plans: a node is about to start on a disk that has lost `what`. */
+  /** A node is about to start on a disk that has lost `what`, and may not notice. */
   diskForgot?(node: Computer, what: string): void;
   /**
-   * The node stays down for good: it found its disk damaged, or would not have noticed the damage.
+   * The node stays down for good: it refuses its disk, or the plan has taken the disk away.
    */
   diskLost?(node: Computer): void;
   /** A mishap cut the paths from `from` to `to`, and back if both ways. */
@@ -172,8 +174,6 @@ export interface Observer {
   nodeLeftOutside?(node: Computer, how: PlannedOutsider["how"]): void;
   /** The plan wanted the node to fail for good, but the others would not be a quorum without it. */
   nodeSpared?(node: Computer): void;
-  /** A respite that must end has not, because of this node. */
-  respiteOverdue?(node: Computer): void;
   /** The cluster does not have to recover; `proof` says why. */
   excused?(proof: string): void;
   /** The cluster has recovered. From here on clients send nothing. */

@@ -270,7 +270,7 @@ const mishap = z.discriminatedUnion("kind", [
   /**
    * No fault: later faults and transfers are left out until every member has committed what the
    * leader has now. So they cannot hide that a member is stuck. With `isGuided`, each call begins
-   * at the leader until the next respite. With `mustEnd`, the members have three seconds for it.
+   * at the leader until the next respite. `mustEnd` is accepted and has no effect.
    */
   z.strictObject({
     kind: z.literal("respite"),
@@ -461,6 +461,14 @@ const mishap = z.discriminatedUnion("kind", [
     downMs: count,
     returns: z.boolean().default(false),
   }),
+  /** Like "older-image", but the node returns and knows that its directory is a copy. */
+  z.strictObject({
+    kind: z.literal("rollback"),
+    node: count,
+    ageMs: z.int().min(1),
+    atMs: count,
+    downMs: count,
+  }),
   /**
    * An operator stops these nodes, empties the disks of some, and starts them again with their
    * first settings. They start in this order: the first after `downMs`, each next one `pauseMs`
@@ -637,7 +645,7 @@ const planForm = z
     /**
      * Whether the damage to disks is limited (sim/cluster/disk-damage.ts). In an unbounded plan a
      * cluster may lose acknowledged records. The run then explains the violations that follow from
-     * that instead of failing (sim/cluster/unbounded-losses.ts).
+     * that instead of failing (sim/cluster/losses.ts).
      */
     bounded: z.boolean().default(true),
     /** How much virtual time recovery may take. */

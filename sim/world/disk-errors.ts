@@ -22,14 +22,18 @@ export class DiskErrors {
   readonly #prng: Prng;
   readonly #spells = new Set<DiskSpell>();
   #refused = 0;
-  #changesRefused = 0;
   #misread = 0;
 
   constructor(prng: Prng) {
     this.#prng = prng;
   }
 
-  /** Operations of the current life that failed or returned a wrong byte. */
+  /** Operations of the current life that failed. */
+  get refused(): number {
+    return this.#refused;
+  }
+
+  /** Those that failed or returned a wrong byte. */
   get met(): number {
     return this.#refused + this.#misread;
   }
@@ -39,15 +43,9 @@ export class DiskErrors {
     return this.#misread;
   }
 
-  /** Failed operations of the current life that would have changed the disk. */
-  get changesRefused(): number {
-    return this.#changesRefused;
-  }
-
   /** A new node starts on the disk. */
   beginLife(): void {
     this.#refused = 0;
-    this.#changesRefused = 0;
     this.#misread = 0;
   }
 
@@ -66,7 +64,6 @@ export class DiskErrors {
       const isMeant = error === "full" ? grows : errorOf(operation) === error;
       if (error === "misread" || !isMeant || !this.#prng.chance(failPerMille, 1000)) continue;
       this.#refused++;
-      if (error === "write" || error === "sync") this.#changesRefused++;
       return error === "full" ? "ENOSPC" : "EIO";
     }
     return null;

@@ -55,8 +55,6 @@ export interface FileRules<Kind = string> {
   isVital(file: string, directory: Iterable<string>): boolean;
   /** Null if nothing in the file matters. */
   drawPlaceOfRot(kind: Kind, image: Uint8Array, prng: Prng): PlaceOfRot | null;
-  /** What a program that starts on `read` would lose without noticing, in words; null: nothing. */
-  forgottenIn(read: DiskImage, written: DiskImage): string | null;
   /** The wrong parts that a copy has taken over from a file, which reads as `read`. */
   copiedDamage?(copy: Uint8Array, read: Uint8Array, written: Uint8Array): readonly CopiedDamage[];
 }
@@ -72,7 +70,6 @@ const NO_RULES: FileRules = {
   isOfVitalKind: () => false,
   isVital: () => false,
   drawPlaceOfRot: () => null,
-  forgottenIn: () => null,
 };
 
 type WriteAt = Extract<DiskOperation, { kind: "write-at" }>;
@@ -119,10 +116,10 @@ export class SimDisk implements Disk, DiskView {
    * All names as they were written, if a power loss took some that had been reported as durable.
    */
   #written: ReadonlyMap<string, SimFile> | null = null;
-  #forgotten: string | null = null;
   /** Files that the node needs and that an operator removed, until the node makes them again. */
   readonly #tampered = new Set<string>();
-  readonly #lostFiles = new Set<string>();
+  readonly #wrongNames = new Set<string>();
+  #isForged = false;
   /** Operations of earlier lives are ignored. */
   #life = 0;
   /** How many times longer each operation takes. */
@@ -283,8 +280,6 @@ export class SimDisk implements Disk, DiskView {
       content.rot(position, 1 << this.#prng.below(8));
       flipped++;
     }
-    // No node runs that could notice. What the next one would have lost is judged as after a crash.
-    if (flipped > 0 && this.#inbox === null) this.#lookForForgotten();
     return flipped;
   }
 
@@ -294,7 +289,6 @@ export class SimDisk implements Disk, DiskView {
    */
   tamper(file: string, kept: number | null, isVital: boolean): void {
     assert(this.#inbox === null, "an operator changes only the files of a stopped node");
-    const before = this.writtenImage();
     const files = new Map(this.#names.seen);
     const content = files.get(file);
     files.delete(file);
@@ -308,13 +302,12 @@ export class SimDisk implements Disk, DiskView {
     }
     this.#names.replace(files);
     this.#written = null;
-    if (!isVital) return;
-    this.#tampered.add(file);
-    this.#forgotten = this.#files.forgottenIn(this.#readImage(), before);
+    if (isVital) this.#tampered.add(file);
   }
 
   /** From now on reads return these bytes with valid checksums, although no node wrote them. */
   forge(file: string, position: number, bytes: Uint8Array): void {
+    this.#isForged = true;
     this.#names.seen.get(file)?.overlay(position, bytes);
   }
 
@@ -335,9 +328,14 @@ export class SimDisk implements Disk, DiskView {
     return this.losses.hasStruck;
   }
 
-  /** Files whose confirmed names a power loss took, until a node makes them again. */
-  get lostFiles(): readonly string[] {
-    return [...this.#lostFiles];
+  /** A power loss has undone a confirmed change of a vital name, and no node has repeated it. */
+  get hasWrongNames(): boolean {
+    return this.#wrongNames.size > 0;
+  }
+
+  /** It has held bytes with valid checksums that were not written there. */
+  get hasForeignBytes(): boolean {
+    return this.#isForged || this.hasLied;
   }
 
   get hasMisread(): boolean {
@@ -348,16 +346,22 @@ export class SimDisk implements Disk, DiskView {
     return this.#files.isVital(file, this.#names.seen.keys());
   }
 
-  /** What a node that starts now would have lost without noticing; null if nothing. */
-  get forgotten(): string | null {
-    return this.#forgotten;
+  /** Takes back the lost names, and the damage in these files from these positions on. */
+  undoDamage(positions: ReadonlyMap<string, number>): void {
+    if (this.#written !== null) {
+      for (const file of changedNames(this.#written, this.#names.seen))
+        this.#wrongNames.delete(file);
+      this.#names.replace(this.#written);
+    }
+    this.#written = null;
+    for (const [file, position] of positions) this.#names.seen.get(file)?.undoDamage(position);
   }
 
-  /** From now on, what can be read counts as what was written. */
-  accept(): void {
-    for (const content of this.#names.seen.values()) content.accept();
+  /** From now on the names that a power loss has left count as written. True if they differ. */
+  acceptNames(): boolean {
+    const haveChanged = this.#written !== null;
     this.#written = null;
-    this.#forgotten = null;
+    return haveChanged;
   }
 
   /** Replaces the disk of a stopped computer: by an older image, or by an empty one. */
@@ -373,9 +377,8 @@ export class SimDisk implements Disk, DiskView {
     this.#names.replace(new Map(files));
     this.#capacityBytes = this.#profile.capacityBytes;
     this.#tampered.clear();
-    this.#lostFiles.clear();
+    this.#wrongNames.clear();
     this.#written = null;
-    this.#forgotten = null;
   }
 
   get crashes(): number {
@@ -419,21 +422,11 @@ export class SimDisk implements Disk, DiskView {
     this.#held = [];
     this.#busyUntil.clear();
     this.#stuck.clear();
-    this.#lookForForgotten();
     return loss;
   }
 
-  #lookForForgotten(): void {
-    this.#forgotten = this.findForgotten();
-  }
-
-  /** Like `forgotten`, but also while a node runs. */
-  findForgotten(): string | null {
-    return this.isDamaged ? this.#files.forgottenIn(this.#readImage(), this.writtenImage()) : null;
-  }
-
   /** What a node that starts now would read. */
-  #readImage(): DiskImage {
+  readImage(): DiskImage {
     return imageOf(this.#names.seen, (content) => content.read(0, content.length));
   }
 
@@ -567,13 +560,13 @@ export class SimDisk implements Disk, DiskView {
     if (this.#names.seen.has(file)) return failed("EEXIST", `${file} exists`);
     this.#names.create(file, new SimFile());
     this.#tampered.delete(file);
-    this.#lostFiles.delete(file);
+    this.#wrongNames.delete(file);
     return DONE;
   }
 
   #rename(from: string, to: string): DiskResult {
     this.#tampered.delete(to);
-    this.#lostFiles.delete(to);
+    this.#wrongNames.delete(to);
     this.#keepDamage(this.#names.seen.get(from), this.#names.seen.get(to));
     return this.#names.rename(from, to) ? DONE : failed("ENOENT", `${from} does not exist`);
   }
@@ -640,13 +633,11 @@ export class SimDisk implements Disk, DiskView {
       lostBytes += lost.lostBytes;
       tornWrites += lost.tornWrites;
     }
-    // Names that are gone, and removed files that exist again.
-    const { seen: found } = this.#names;
-    const isVitalWrong = [...durable.keys(), ...found.keys()].some((file) => {
-      return this.#files.isOfVitalKind(file) && found.get(file) !== durable.get(file);
-    });
-    if (isVitalWrong) this.#written = durable;
-    for (const file of durable.keys()) if (!found.has(file)) this.#lostFiles.add(file);
+    for (const file of changedNames(durable, this.#names.seen)) {
+      if (!this.#files.isVital(file, durable.keys())) continue;
+      this.#written ??= durable;
+      this.#wrongNames.add(file);
+    }
     return { lostBytes, tornWrites, lostNames };
   }
 
@@ -665,6 +656,11 @@ export class SimDisk implements Disk, DiskView {
       drawExponential(this.#prng, mean) * this.#slowdownOf(operation, mean) * (isSlow ? 100 : 1);
     return 1 + Math.min(micros, OPERATION_MICROS_MAX);
   }
+}
+
+/** Names that are gone, are back, or stand for another file. */
+function changedNames(before: ReadonlyMap<string, SimFile>, after: typeof before): string[] {
+  return [...before.keys(), ...after.keys()].filter((file) => before.get(file) !== after.get(file));
 }
 
 /** The names whose operations have to stay in order. */

@@ -94,14 +94,9 @@ export class SimFile {
     }
   }
 
-  /** From now on, the wrong bytes count as what was written. */
-  accept(): void {
-    if (!this.isWrong) return;
-    const bytes = this.read(0, this.length);
-    this.#wrong.clear();
-    this.#unsynced = [];
-    this.#cached.write(0, bytes);
-    this.#durable.write(0, bytes);
+  /** The bytes from `position` on read as they were written again. */
+  undoDamage(position: number): void {
+    for (const at of this.#wrongWithin(position, this.length)) this.#wrong.delete(at);
   }
 
   /** Writes the parts one after another. A gap before them reads as zeros. */

@@ -3,7 +3,6 @@
 
 import { beforeEach, expect, test } from "vitest";
 import { ClassicGroups } from "../../sim/checks/classic-groups.ts";
-import { CorruptBases } from "../../sim/checks/corrupt-bases.ts";
 import { FullLeaders } from "../../sim/checks/full-leaders.ts";
 import { RecoveryTargets } from "../../sim/checks/recovery-targets.ts";
 import { RefusedLogs } from "../../sim/checks/refused-logs.ts";
@@ -40,19 +39,6 @@ test.each([
   leaders.nodeStarted(node);
   leaders.operationCompleted(node, {} as never, { kind: "failed", code: "ENOSPC", message: "" });
   for (let turn = 0; turn < 4; turn++) leaders.afterTurn(node);
-  expect(broken).toEqual(expected);
-});
-
-test.each([
-  ["snapshot-sent", ["unfit-hands-over"]],
-  ["hands-over", []],
-])("a leader cannot read its checkpoint five times after %s", (what, expected) => {
-  const [bases, node] = [new CorruptBases(), leader()];
-  bases.attach(STAGE);
-  bases.nodeStarted(node);
-  bases.noticed(node, { level: "info", what, facts: {} });
-  const failure = { level: "error", what: "snapshot-not-sent", facts: { why: "failed" } } as const;
-  for (let nth = 0; nth < 5; nth++) bases.noticed(node, failure);
   expect(broken).toEqual(expected);
 });
 

@@ -5,7 +5,6 @@ import { beforeEach, expect, test } from "vitest";
 import { LostMajority, mayLoseMajority } from "../../sim/checks/lost-majority.ts";
 import { type Call, History } from "../../sim/clients/history.ts";
 import { AUDITOR_BASE } from "../../sim/clients/workload.ts";
-import { UnboundedLosses } from "../../sim/cluster/unbounded-losses.ts";
 import type { Computer, Stage, Violation } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { memberId, membershipOf } from "../../src/base/cluster-members.ts";
@@ -84,13 +83,6 @@ test("a majority with empty disks may lose records", () => {
   watch.noticed(nodes[1] as Computer, REPORT);
   watch.atEnd();
   expect(found()).toEqual([]);
-});
-
-test("neither of them is explained by a loss", () => {
-  const beyond = new UnboundedLosses();
-  beyond.diskReplaced(nodes[0] as Computer, null);
-  for (const property of ["majority-loss-reported", "gone-with-majority"])
-    expect(beyond.maybeExplain({ property, facts: [] })).toBe(false);
 });
 
 test("both are checked only if disks lose all or nothing, and any number of disks may", () => {

@@ -140,18 +140,6 @@ test.each([
 });
 
 test.each([
-  [true, []],
-  [false, ["damage-real"]],
-])("A node is outvoted, and its entry was forged: %s", (isForged, expected) => {
-  const comparisons = attached(new LogComparisons());
-  const outvoted = node(FOLLOWER);
-  if (isForged) comparisons.entryForged(outvoted, FOLLOWER.lastIndex);
-  const why = "entries 1 to 2 differ from those that the cluster agreed on";
-  comparisons.nodeStopped(outvoted, { kind: "failed", why });
-  expect(broken).toEqual(expected);
-});
-
-test.each([
   [null, ["logs-compared"]],
   [memberOf(N2), []],
 ])("A leader seals segments without a digest, and hands over to %s (seed 1400749)", (to, found) => {

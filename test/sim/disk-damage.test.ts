@@ -6,7 +6,6 @@ import { DiskDamage } from "../../sim/cluster/disk-damage.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { type RunReport, runPlan } from "../../sim/run.ts";
 import { SimFile } from "../../sim/world/sim-file.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
 
 describe("damage to disks", () => {
   test.each([
@@ -15,50 +14,16 @@ describe("damage to disks", () => {
     [4, 1],
     [5, 2],
   ])("of %i nodes allows damage on %i", (nodes, lostMax) => {
-    const damage = new DiskDamage(nodes);
+    const damage = new DiskDamage(nodes, { hasQuorum: () => true }, true);
     const places = Array.from({ length: nodes }, (_, place) => place);
     expect(places.filter((place) => damage.maybeLose(place)).length).toBe(lostMax);
   });
 
   test("allows more damage on a disk that counts as lost", () => {
-    const damage = new DiskDamage(3);
+    const damage = new DiskDamage(3, { hasQuorum: () => true }, true);
     expect(damage.maybeLose(2)).toBe(true);
     expect(damage.maybeLose(1)).toBe(false);
     expect(damage.maybeLose(2)).toBe(true);
-  });
-});
-
-describe("the damage of nodes that repair themselves", () => {
-  const range = (first: number, last: number) => {
-    return { first: first as LogIndex, last: last as LogIndex };
-  };
-
-  test("allows damage on every disk, but never of one entry on more than a minority", () => {
-    const damage = new DiskDamage(3, { nodesRepair: true });
-    expect(damage.maybeDamage(0, range(1, 10))).toBe(true);
-    expect(damage.maybeDamage(1, range(11, 20))).toBe(true);
-    expect(damage.maybeDamage(2, range(21, 30))).toBe(true);
-    expect(damage.maybeDamage(2, range(20, 25))).toBe(false);
-    expect(damage.maybeDamage(2, range(5, 25))).toBe(false);
-    expect(damage.maybeDamage(0, range(5, 10))).toBe(true);
-    expect(damage.maybeLose(1)).toBe(false);
-  });
-
-  test("counts by entry, not by the number of disks with damage in a range", () => {
-    const damage = new DiskDamage(5, { nodesRepair: true });
-    expect(damage.maybeDamage(0, range(1, 10))).toBe(true);
-    expect(damage.maybeDamage(1, range(11, 20))).toBe(true);
-    expect(damage.maybeDamage(2, range(1, 20))).toBe(true);
-    expect(damage.maybeDamage(3, range(10, 11))).toBe(false);
-    expect(damage.maybeDamage(3, range(21, 22))).toBe(true);
-  });
-
-  test("forgets damage that was repaired", () => {
-    const damage = new DiskDamage(3, { nodesRepair: true });
-    expect(damage.maybeLose(0)).toBe(true);
-    expect(damage.maybeLose(1)).toBe(false);
-    damage.restored(0);
-    expect(damage.maybeLose(1)).toBe(true);
   });
 });
 

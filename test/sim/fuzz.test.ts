@@ -32,6 +32,7 @@ function reported(seed: string, property: string | null): SeedOutcome {
     verdict: property === null ? "pass" : "safety",
     violation: property === null ? null : { property, facts, at: 0 as Instant, node: null },
     excuse: null,
+    isExcused: false,
     losses: [],
     digest: "0",
     events: 100,

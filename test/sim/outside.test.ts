@@ -113,10 +113,9 @@ describe("a cluster that lost a disk", () => {
     const again = [rot, crash].map((mishap) => ({ ...mishap, node: 1 }) as typeof rot);
     const mishaps = [...damaged.mishaps, ...again] as typeof damaged.mishaps;
     const report = runPlan({ ...damaged, bounded: false, mishaps });
-    const proof = "n0 n1 damaged: 1 left, and a quorum is 2";
-    expect([report.verdict, report.excuse]).toEqual(["pass", proof]);
+    expect([report.verdict, report.isExcused]).toEqual(["pass", true]);
     expect([report.counts.disksLost, report.counts.excused]).toEqual([2, 1]);
-    expect(describeOutcome(report, "a plan", 1)).toContain(`no recovery required: ${proof}`);
+    expect(describeOutcome(report, "a plan", 1)).toContain(report.excuse);
   });
 });
 

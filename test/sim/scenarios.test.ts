@@ -286,6 +286,11 @@ const OCCURRED: Readonly<
     expect(counts.tornWrites).toBeGreaterThan(0);
     expect(counts.lossyCrashes).toBeGreaterThan(2);
   },
+  "rolled-back-voter-waits": (_, { counts, losses }) => {
+    // Only the disk of the node that is down has the last appends.
+    expect(losses.join()).toContain("commit-durable-quorum");
+    expect(counts).toMatchObject({ disksReplaced: 1, lost: 0, excused: 0 });
+  },
   "vote-forgotten-by-power-loss": (dangers, { counts }) => {
     expect(dangers.votesInDoubt).toBeGreaterThan(1);
     expect(counts.leaders).toBeGreaterThan(1);

@@ -4,8 +4,8 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { NODE_FILES } from "../../sim/checks/disk-memory.ts";
 import { scanStore } from "../../sim/checks/scanned-store.ts";
+import { NODE_FILES } from "../../sim/cluster/node-files.ts";
 import type { CrashKind } from "../../sim/world/disk-view.ts";
 import { SimDisk } from "../../sim/world/sim-disk.ts";
 import { SECTOR_BYTES } from "../../sim/world/sim-file.ts";
@@ -349,9 +349,9 @@ describe("a disk that does not do what it acknowledged", () => {
       bench.crash("power");
       const isLost = !bench.disk.files.includes("hard-state");
       lost.add(isLost);
-      expect(bench.disk.lostFiles).toEqual(isLost ? ["hard-state"] : []);
+      expect(bench.disk.hasWrongNames).toBe(isLost);
       bench.perform(create("hard-state"));
-      expect(bench.disk.lostFiles).toEqual([]);
+      expect(bench.disk.hasWrongNames).toBe(false);
     }
     expect(lost).toEqual(new Set([true, false]));
   });

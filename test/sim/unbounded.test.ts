@@ -1,70 +1,13 @@
 // Runs with more losses than a cluster can survive: only missing records that are explained by a
 // loss on disks are accepted.
 
+import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
-import { UnboundedLosses } from "../../sim/cluster/unbounded-losses.ts";
 import { main } from "../../sim/main.ts";
-import type { Computer, Stage } from "../../sim/observe/observer.ts";
 import { type Plan, planOf } from "../../sim/plan/plan.ts";
 import { PROFILES } from "../../sim/plan/profiles.ts";
 import { drawPlan } from "../../sim/plan/swarm.ts";
 import { runPlan } from "../../sim/run.ts";
-
-const node = { name: "n1" } as unknown as Computer;
-const broken = (property: string) => ({ property, facts: ["one", "other"] });
-
-describe("the explained failures", () => {
-  test("are none before a disk has lost something", () => {
-    expect(new UnboundedLosses().maybeExplain(broken("lost-write"))).toBe(false);
-  });
-
-  test("are those that depend on entries, once entries are lost, and not those that depend on votes", () => {
-    const beyond = new UnboundedLosses();
-    beyond.diskForgot(node, "its entries 4 to 5");
-    expect(beyond.maybeExplain(broken("lost-write"))).toBe(true);
-    expect(beyond.maybeExplain(broken("lost-write"))).toBe(true);
-    expect(beyond.maybeExplain(broken("election-safety"))).toBe(false);
-    expect(beyond.describe()).toEqual([
-      "0.000 s: n1 has lost its entries 4 to 5",
-      "explains lost-write (2 times): one; other",
-    ]);
-  });
-
-  test("are those that depend on votes, once a vote is lost", () => {
-    const forgetful = new UnboundedLosses();
-    forgetful.diskForgot(node, "its hard state of term 4, vote n2");
-    expect(forgetful.maybeExplain(broken("election-safety"))).toBe(true);
-    const older = new UnboundedLosses();
-    older.diskReplaced(node, 700);
-    expect(older.maybeExplain(broken("one-vote-a-term"))).toBe(true);
-    // A new instance has no vote of the old one's.
-    const empty = new UnboundedLosses();
-    empty.diskReplaced(node, null);
-    expect(empty.maybeExplain(broken("one-vote-a-term"))).toBe(false);
-    expect(empty.maybeExplain(broken("lost-write"))).toBe(true);
-  });
-
-  test("are those that depend on votes, once all founders are empty and found again (seed 63003)", () => {
-    const beyond = new UnboundedLosses();
-    const nodes = ["n0", "n1", "n2"].map((name) => ({ name }) as unknown as Computer);
-    const stage = { now: 0, nodes, plan: { founders: 2 } } as unknown as Stage;
-    beyond.attach(stage);
-    beyond.diskReplaced(nodes[0] as Computer, null);
-    beyond.diskReplaced(nodes[2] as Computer, null);
-    expect(beyond.maybeExplain(broken("log-matching"))).toBe(false);
-    beyond.diskReplaced(nodes[1] as Computer, null);
-    expect(beyond.maybeExplain(broken("log-matching"))).toBe(true);
-  });
-
-  test.each(["records-unaltered", "phantom", "torn-batch", "promise-vote", "poison-silent"])(
-    "never include %s",
-    (property) => {
-      const beyond = new UnboundedLosses();
-      beyond.diskReplaced(node, null);
-      expect(beyond.maybeExplain(broken(property))).toBe(false);
-    },
-  );
-});
 
 /** All disks are set back by as much; who comes back is the voter that it was. */
 function planOfOlderImages(bounded: boolean): Plan {
@@ -99,6 +42,14 @@ test("only one of the three disks may be replaced by an older image", () => {
   expect(counts.disksReplaced).toBe(1);
   expect(counts.lost).toBe(0);
   expect(losses).toEqual([]);
+});
+
+test("a rolled-back voter that does not know it elects a leader without acknowledged records", () => {
+  const file = new URL("../../scenarios/rolled-back-voter-waits.json", import.meta.url);
+  const text = readFileSync(file, "utf8").replace('"rollback"', '"older-image", "returns": true');
+  const { counts, losses } = runPlan(planOf(JSON.parse(text)));
+  expect(counts.lost).toBeGreaterThan(0);
+  expect(losses.join()).toContain("leader-completeness");
 });
 
 describe("a profile", () => {

@@ -247,6 +247,8 @@ export class LeaderWatch {
   #sent(now: Instant, send: Send, status: RaftStatus): void {
     const link = this.#links.get(send.to);
     if (link === undefined) return;
+    // A round that began before the peer was added reaches it first with entries.
+    if (send.kind !== "message") this.#round = Math.max(this.#round, send.round);
     if (send.kind === "snapshot") link.snapshotAt = send.at;
     else if (send.kind === "entries") {
       link.sentCommit = Math.max(link.sentCommit, Math.min(send.commitIndex, send.lastIndex));

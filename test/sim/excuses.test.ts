@@ -1,0 +1,87 @@
+// What the simulator does not excuse.
+
+import { expect, test } from "vitest";
+import { describeExcusedRuns } from "../../sim/checks/non-vacuity.ts";
+import { Losses } from "../../sim/cluster/losses.ts";
+import { explainsStop } from "../../sim/cluster/supervisor.ts";
+import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
+import { planOf } from "../../sim/plan/plan.ts";
+import { runPlan } from "../../sim/run.ts";
+import { World } from "../../sim/world.ts";
+import { assert } from "../../src/base/assert.ts";
+
+const operations = [{ kind: "append", client: 0, atMs: 700, times: 10, everyMs: 20 }];
+const PLAN = { format: 1, seed: "excuses", nodes: 3, operations, healAtMs: 2000, settleMs: 4000 };
+
+test.each([
+  [{ errors: { refused: 1 } }, ["disk-failed"]],
+  [{ hasMisread: true }, ["log-damaged"]],
+  [{ isDamaged: true }, ["log-damaged"]],
+  [{ hasForeignBytes: true }, ["log-differs"]],
+  [{}, []],
+])("a disk with %j explains the stops %j", (faults, expected) => {
+  const computer = { disk: { errors: { refused: 0 }, ...faults } } as never;
+  const reasons = [
+    "disk-failed",
+    "log-damaged",
+    "log-differs",
+    "log-diverged",
+    "wrong-directory",
+    "unknown-format",
+  ] as const;
+  expect(reasons.filter((reason) => explainsStop(reason, computer, false))).toEqual(expected);
+});
+
+test.each([
+  ["an emptied disk", false, null, ["commit-durable-quorum"]],
+  ["an older disk", false, 700, ["commit-durable-quorum", "leader-completeness"]],
+  ["a loss in a bounded plan", true, 700, []],
+])("%s explains only what it can cause", (_, bounded, ageMs, expected) => {
+  const losses = new Losses({ plan: { bounded }, now: 0, nodes: [] } as unknown as Stage);
+  losses.diskReplaced({ name: "n1", disk: { files: [] } } as unknown as Computer, ageMs);
+  const properties = [
+    "duplicate",
+    "recovers-after-healing",
+    "commit-durable-quorum",
+    "leader-completeness",
+    "phantom",
+  ];
+  const isExplained = (property: string) =>
+    losses.maybeExplain({ property, facts: [], node: null });
+  expect(properties.filter(isExplained)).toEqual(expected);
+});
+
+test("an assertion that fails in a node's turn fails the run, whatever was lost", () => {
+  const mishaps = [
+    { kind: "older-image", node: 0, ageMs: 700, atMs: 1500, downMs: 9, returns: true },
+  ];
+  const failing: Observer = { operationSubmitted: ({ life }) => assert(life === 1, "one life") };
+  const report = runPlan(planOf({ ...PLAN, mishaps, bounded: false }), [failing]);
+  expect(report).toMatchObject({ verdict: "crash", violation: { node: "n0" } });
+});
+
+test("healing leaves a node with a damaged disk running", () => {
+  const mishaps = [{ kind: "bit-rot", node: 1, file: "manifest", bits: 1, atMs: 1500 }];
+  const report = runPlan(planOf({ ...PLAN, mishaps }));
+  expect(report).toMatchObject({ verdict: "pass", counts: { rottenBits: 1, crashes: 0 } });
+});
+
+test("nodes with intact disks are not excused by what they report", () => {
+  const lying: Observer = {
+    nodeStarted: ({ host }) => {
+      if (host === null) return;
+      const truth = host.raft.bind(host);
+      host.raft = () => {
+        const raft = truth();
+        return raft && { ...raft, role: "follower", isHoled: true };
+      };
+    },
+  };
+  expect(new World(planOf({ ...PLAN, mishaps: [] }), [lying]).run().kind).toBe("liveness");
+});
+
+test("a large batch with many excused runs proves too little", () => {
+  expect(describeExcusedRuns("quick", 30, 200)).not.toBeNull();
+  expect(describeExcusedRuns("quick", 3, 200)).toBeNull();
+  expect(describeExcusedRuns("quick", 3, 10)).toBeNull();
+});
