@@ -4,7 +4,7 @@
 // change with any minor version, so package.json pins that.
 //
 //   import { registerCairnResolver, resolverOptions } from "cairnlog/resolver";
-//   registerCairnResolver();
+//   registerCairnResolver(grpc);
 //   new LogClient("cairn:///10.0.0.1:8400", credentials, resolverOptions(pems));
 //
 // grpc-js tells a picker neither the method of a call nor which endpoint leads. The resolver
@@ -85,8 +85,17 @@ let isRegistered = false;
 /**
  * Makes all grpc-js clients of this process accept targets such as
  * `cairn:///10.0.0.1:8400,10.0.0.2:8400`. It may be called several times.
+ *
+ * Pass your program's `@grpc/grpc-js` module. It throws if that is a second copy, whose clients
+ * would take such targets for DNS names.
  */
-export function registerCairnResolver(): void {
+export function registerCairnResolver(grpc?: { readonly experimental: object }): void {
+  const theirs: { registerResolver?: unknown } = grpc?.experimental ?? experimental;
+  if (theirs.registerResolver !== experimental.registerResolver) {
+    const what = "the program has another copy of @grpc/grpc-js than cairnlog";
+    const how = "install the version that `npm ls @grpc/grpc-js` shows for cairnlog, then dedupe";
+    throw new CairnError("malformed", `registerCairnResolver: ${what}: ${how}`);
+  }
   if (isRegistered) return;
   isRegistered = true;
   experimental.registerResolver(SCHEME, CairnResolver);

@@ -69,6 +69,12 @@ export interface GroupUndo {
 
 const NO_GENERATION: Generation = { number: 0, protocol: null, members: [] };
 
+/** A group as it is stored. Valid until the table changes. */
+export interface GroupView {
+  readonly group: Group;
+  readonly offsets: ReadonlyMap<PartitionId, { readonly offset: number }>;
+}
+
 export class GroupTable {
   readonly #groupsMax: number;
   readonly #offsetsMax: number;
@@ -232,6 +238,11 @@ export class GroupTable {
   sorted(): GroupWithOffsets[] {
     const groups = [...this.#byName.values()].map(withOffsets);
     return groups.sort((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  /** The groups that have not expired. PERF: copies no offsets. */
+  live(now: WallMs): readonly GroupView[] {
+    return [...this.#byName.values()].filter(({ group }) => !isExpired(group, now));
   }
 
   /** Restores the groups of a checkpoint. */

@@ -19,6 +19,7 @@ import {
   type GroupLimits,
   GroupTable,
   type GroupUndo,
+  type GroupView,
   type GroupWithOffsets,
 } from "./groups.ts";
 import {
@@ -218,6 +219,11 @@ export class TopicState {
   groups(now: WallMs): readonly GroupWithOffsets[] {
     const groups = this.#committedGroups.sorted();
     return groups.flatMap(({ name }) => this.#committedGroups.get(name, now) ?? []);
+  }
+
+  /** The same groups, unsorted and without copies of their offsets. */
+  groupViews(now: WallMs): readonly GroupView[] {
+    return this.#committedGroups.live(now);
   }
 
   /** The groups with members, for a new leader. */

@@ -49,11 +49,11 @@ const known = new Map(
   ),
 );
 
-const GIVEN_BY_PROMETHEUS = ["le", "instance", "job"];
+const GIVEN_BY_PROMETHEUS = ["le", "instance", "job", "cairn_cluster"];
 
 /** What a query says that no metric of ours has. */
 function unknownIn(query: string): string[] {
-  const names = query.match(/\bcairn_\w+/g) ?? [];
+  const names = query.match(/\bcairn_(?!cluster\b)\w+/g) ?? [];
   const metricsOf = names.map((name) => known.get(name));
   const wrong = names.filter((name) => !known.has(name));
   const inBraces = [...query.matchAll(/\{([^}]*)\}/g)].flatMap(([, inner = ""]) =>
@@ -126,7 +126,6 @@ test("the dashboard shows every metric except those for probes or tables", () =>
     "cairn_log_index",
     "cairn_log_scrub_passes_total",
     "cairn_log_segments",
-    "cairn_members",
     "cairn_raft_holed",
     "cairn_rpc_messages_total",
     "cairn_rpc_started_total",

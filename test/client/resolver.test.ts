@@ -6,6 +6,7 @@ import {
   ChannelCredentials,
   Client,
   connectivityState,
+  experimental,
   type ServiceError,
   status,
 } from "@grpc/grpc-js";
@@ -286,4 +287,10 @@ describe("the lists of methods for the leader and for followers", () => {
     const known = [...LEADERS_METHODS, ...READS, ...anybody].sort();
     expect([...new Set(methods.flatMap(methodsIn))].sort()).toEqual(known);
   });
+});
+
+test("a second copy of grpc-js is refused", () => {
+  registerCairnResolver({ experimental });
+  const copy = { experimental: { ...experimental, registerResolver: () => undefined } };
+  expect(() => registerCairnResolver(copy)).toThrow(expect.objectContaining({ code: "malformed" }));
 });

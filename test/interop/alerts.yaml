@@ -6,7 +6,7 @@ tests:
   - name: the first failure of a disk is told of, though its series did not exist before
     interval: 15s
     input_series:
-      - series: cairn_disk_failures_total{instance="n1", operation="read", code="EIO"}
+      - series: cairn_disk_failures_total{job="cairn", instance="n1", operation="read", code="EIO"}
         values: _x8 1x20
     alert_rule_test:
       - eval_time: 1m
@@ -14,7 +14,7 @@ tests:
       - eval_time: 3m
         alertname: CairnDiskFailed
         exp_alerts:
-          - exp_labels: { severity: critical, instance: n1, operation: read, code: EIO }
+          - exp_labels: { severity: critical, job: cairn, instance: n1, operation: read, code: EIO }
             exp_annotations:
               summary: "n1: its disk has failed since it was started"
               what_to_do: "After a failed write or sync the node acknowledges nothing. Replace the disk, begin with an empty directory."
@@ -22,9 +22,9 @@ tests:
   - name: leadership that goes round is told of, though each member led only twice
     interval: 1m
     input_series:
-      - series: cairn_raft_term{instance="n1"}
+      - series: cairn_raft_term{job="cairn", instance="n1"}
         values: 7x20 9x4 12x10
-      - series: cairn_raft_term{instance="n2"}
+      - series: cairn_raft_term{job="cairn", instance="n2"}
         values: 7x21 9x4 12x9
     alert_rule_test:
       - eval_time: 20m
@@ -42,7 +42,7 @@ tests:
     input_series:
       - series: up{job="cairn", instance="n1"}
         values: 1x4 0x40
-      - series: cairn_node_knows_leader{instance="n1"}
+      - series: cairn_node_knows_leader{job="cairn", instance="n1"}
         values: 1x4 stale
     alert_rule_test:
       - eval_time: 1m
@@ -58,9 +58,9 @@ tests:
   - name: backups that stopped are missed, whichever member took them
     interval: 1m
     input_series:
-      - series: cairn_backup_begin_seconds{instance="n1", to="s3://backups/a"}
+      - series: cairn_backup_begin_seconds{job="cairn", instance="n1", to="s3://backups/a"}
         values: -400000x130
-      - series: cairn_backup_begin_seconds{instance="n2", to="s3://backups/a"}
+      - series: cairn_backup_begin_seconds{job="cairn", instance="n2", to="s3://backups/a"}
         values: -171000x130
     alert_rule_test:
       - eval_time: 80m
@@ -76,9 +76,9 @@ tests:
   - name: a consumer group that falls behind is reported, one with a steady backlog is not
     interval: 1m
     input_series:
-      - series: cairn_group_behind_records{instance="n1", group="billing", topic="orders"}
+      - series: cairn_group_behind_records{job="cairn", instance="n1", group="billing", topic="orders"}
         values: 1000+100x90
-      - series: cairn_group_behind_records{instance="n1", group="reports", topic="orders"}
+      - series: cairn_group_behind_records{job="cairn", instance="n1", group="reports", topic="orders"}
         values: 5000x90
     alert_rule_test:
       - eval_time: 20m
@@ -86,7 +86,31 @@ tests:
       - eval_time: 80m
         alertname: CairnGroupBehind
         exp_alerts:
-          - exp_labels: { severity: warning, instance: n1, group: billing, topic: orders }
+          - exp_labels: { severity: warning, job: cairn, instance: n1, group: billing, topic: orders }
             exp_annotations:
               summary: "The consumer group billing falls behind in orders"
               what_to_do: "cairn groups describe shows its members: start more of them, or find out why they are slow."
+
+  - name: clusters are judged apart, also when pods have no address
+    interval: 1m
+    input_series:
+      # a is healthy, b lacks a pod, c has no leader, and all pods of d vanish.
+      - { series: 'up{job="cairn", cairn_cluster="a"}', values: 1x20 }
+      - { series: 'up{job="cairn", cairn_cluster="b"}', values: 1x20 }
+      - { series: 'up{job="cairn", cairn_cluster="c"}', values: 1x20 }
+      - { series: 'up{job="cairn", cairn_cluster="d"}', values: 1 1 stale }
+      - { series: 'cairn_node_knows_leader{job="cairn", cairn_cluster="a"}', values: 1x20 }
+      - { series: 'cairn_node_knows_leader{job="cairn", cairn_cluster="b"}', values: 1x20 }
+      - { series: 'cairn_node_knows_leader{job="cairn", cairn_cluster="c"}', values: 0+0x20 }
+      - { series: 'cairn_node_knows_leader{job="cairn", cairn_cluster="d"}', values: 1 1 stale }
+      - { series: 'cairn_raft_role{job="cairn", cairn_cluster="a", role="leader"}', values: 1x20 }
+      - { series: 'cairn_raft_role{job="cairn", cairn_cluster="b", role="leader"}', values: 1x20 }
+      - { series: 'cairn_members{job="cairn", cairn_cluster="a"}', values: 1x20 }
+      - { series: 'cairn_members{job="cairn", cairn_cluster="b"}', values: 2x20 }
+    promql_expr_test:
+      - expr: count by (alertname, cairn_cluster) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="CairnNodeMissing", cairn_cluster="b"}', value: 1 }
+          - { labels: '{alertname="CairnNoLeader", cairn_cluster="c"}', value: 1 }
+          - { labels: '{alertname="CairnNoLeader", cairn_cluster="d"}', value: 1 }

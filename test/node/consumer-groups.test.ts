@@ -85,7 +85,20 @@ test("metrics say how many records a group has not processed, and how many a top
   expect(host.topicMetrics()).toEqual({
     topics: [{ name: "a", appended: 10, records: 8 }],
     groups: [{ name: "g", members: 1, behind: new Map([["a", 3 + 1]]) }],
+    groupsOmitted: 0,
   });
+});
+
+test("metrics have a limited number of groups, and count the others", () => {
+  const { host, timeline } = runAlone({});
+  const offsets = [{ partition: 0 as PartitionId, offset: 0 as Offset, metadata: "" }];
+  for (let n = 1; n <= 2100; n++) {
+    const change = { kind: "commit", group: `g${n}`, by: null, offsets } as const;
+    host.offer(appendOf({ kind: "group", change }, n));
+    if (n % 100 === 0) timeline.advanceTo((timeline.now + 300_000) as Instant);
+  }
+  const { groups, groupsOmitted } = host.topicMetrics();
+  expect([groups.length, groupsOmitted]).toEqual([2000, 100]);
 });
 
 test("a group without members is idle since the last one left, not since the last record", () => {

@@ -248,7 +248,7 @@ export class MemoryNode implements NodeHost {
   }
 
   topicMetrics() {
-    return { topics: [], groups: [] };
+    return { topics: [], groups: [], groupsOmitted: 0 };
   }
 
   get #founding(): Founding | null {

@@ -251,7 +251,15 @@ describe("health", () => {
 
   test("is SERVING while the node serves and knows the leader", async () => {
     const server = await servers.start();
-    for (const service of ["", "log.v1.Log", "cairn.v1.Log", "cairn.v1.Admin", "liveness"]) {
+    for (const service of [
+      "",
+      "log.v1.Log",
+      "cairn.v1.Log",
+      "cairn.v1.Admin",
+      "cairn.v1.Topics",
+      "cairn.v1.Groups",
+      "liveness",
+    ]) {
       await expect.poll(() => check(server, service)).toBe("SERVING");
     }
     await expect(check(server, "nonsense")).rejects.toThrow("nonsense");

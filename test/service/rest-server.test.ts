@@ -584,6 +584,27 @@ describe("HTTP", () => {
     expect([conditional.status, cluster.texts]).toEqual([412, ["a"]]);
   });
 
+  test("the ETag of a topic's record holds until the topic is replaced", async () => {
+    cluster.founding = "a".repeat(32);
+    const desk = await start();
+    const get = (etag: string) => {
+      return ask(desk, "GET", "/topics/a/records/0", { headers: { "if-none-match": etag } });
+    };
+    let etag = '"none"';
+    for (const _ of ["first", "second"]) {
+      await desk.service.topics.create(new Caller("root"), {
+        name: "a",
+        partitions: 1,
+        settings: {},
+      });
+      await ask(desk, "POST", "/topics/a/records", { body });
+      const fresh = await get(etag);
+      etag = fresh.headers.etag ?? "";
+      expect([fresh.status, (await get(etag)).status]).toEqual([200, 304]);
+      await desk.service.topics.delete(new Caller("root"), "a");
+    }
+  });
+
   test("a client that waits for leave to send its body gets it only if the body is read", async () => {
     const desk = await start({ bodyBytesMax: 1000 });
     const asked = async (path: string, length: number) => {

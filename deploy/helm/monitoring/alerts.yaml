@@ -1,5 +1,5 @@
-# Alert rules for Prometheus, on the metrics of docs/observability.md. Adjust times and thresholds to
-# your cluster.
+# Alert rules for Prometheus. They expect the job `cairn`, and with several clusters a target label
+# `cairn_cluster` that tells them apart. Adjust times and thresholds to your cluster.
 groups:
   - name: cairn
     rules:
@@ -10,16 +10,26 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           what_to_do: "One member of three may be down. Look at its log; start it again with the same data directory."
+      - alert: CairnNodeMissing
+        # A pod without an address is no target, so it has no `up`.
+        expr: max by (cairn_cluster) (cairn_members{job="cairn"}) > count by (cairn_cluster) (up{job="cairn"})
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Prometheus finds fewer nodes than the cluster should have"
+          what_to_do: "Look for a pod that is Pending, or a member that is not among the targets."
       - alert: CairnNoLeader
-        # Of nodes that are all down there is nothing to take the greatest of.
-        expr: max(cairn_node_knows_leader) == 0 or absent(cairn_node_knows_leader)
+        # A cluster whose targets have all vanished is remembered for an hour.
+        expr: >-
+          count by (cairn_cluster) (max_over_time(up{job="cairn"}[1h]) or absent_over_time(up{job="cairn"}[1h]))
+          unless max by (cairn_cluster) (cairn_node_knows_leader{job="cairn"}) == 1
         for: 15s
         labels: { severity: critical }
         annotations:
           summary: "No member knows who leads: nothing can be appended"
           what_to_do: "Count the voters that run and reach each other (cairn members): a majority is needed."
       - alert: CairnTwoLeaders
-        expr: sum(cairn_raft_role{role="leader"}) > 1
+        expr: sum by (cairn_cluster) (cairn_raft_role{job="cairn", role="leader"}) > 1
         for: 30s
         labels: { severity: warning }
         annotations:
@@ -27,13 +37,13 @@ groups:
           what_to_do: "The older one has lost its majority and cannot commit: look for a broken network between them."
       - alert: CairnLeaderChanges
         # By the term, which outlives a restart; the counters of events do not.
-        expr: max(max_over_time(cairn_raft_term[15m]) - min_over_time(cairn_raft_term[15m])) > 3
+        expr: max by (cairn_cluster) (max_over_time(cairn_raft_term{job="cairn"}[15m]) - min_over_time(cairn_raft_term{job="cairn"}[15m])) > 3
         labels: { severity: warning }
         annotations:
           summary: "Leadership changed more than three times in a quarter of an hour"
           what_to_do: "Look at disk times (cairn_disk_operation_seconds) and the network before raising election-timeout-ms."
       - alert: CairnFollowerBehind
-        expr: max by (peer) (cairn_raft_peer_lag_entries) > 10000
+        expr: max by (cairn_cluster, peer) (cairn_raft_peer_lag_entries{job="cairn"}) > 10000
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -41,66 +51,73 @@ groups:
           what_to_do: "While it is behind, another failure may cost the majority: look at its disk and its link."
       - alert: CairnDiskFailed
         # No increase(): a first failure makes its series, which then has grown by nothing.
-        expr: cairn_disk_failures_total{code="EIO"} > 0 or cairn_node_state{state="poisoned"} == 1
+        expr: cairn_disk_failures_total{job="cairn", code="EIO"} > 0 or cairn_node_state{job="cairn", state="poisoned"} == 1
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }}: its disk has failed since it was started"
           what_to_do: "After a failed write or sync the node acknowledges nothing. Replace the disk, begin with an empty directory."
       - alert: CairnMending
-        expr: cairn_raft_mending == 1
+        expr: cairn_raft_mending{job="cairn"} == 1
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }}: its disk lost acknowledged entries, and it does not vote until it has them back"
           what_to_do: "Keep the other members up: it gets the entries from them. Then replace the disk."
       - alert: CairnDiskFull
-        expr: cairn_log_room{room="full"} == 1
+        expr: cairn_log_room{job="cairn", room="full"} == 1
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }}: no room on the disk"
-          what_to_do: "Add space, or remove old records: cairn admin trim OFFSET."
+          what_to_do: "Add space (docs/deploy.md), or remove old records: cairn admin trim OFFSET."
       - alert: CairnSlowSync
-        expr: histogram_quantile(0.99, sum by (le, instance) (rate(cairn_disk_operation_seconds_bucket{operation="sync"}[5m]))) > 0.25
+        expr: histogram_quantile(0.99, sum by (cairn_cluster, le, instance) (rate(cairn_disk_operation_seconds_bucket{job="cairn", operation="sync"}[5m]))) > 0.25
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }}: one sync in a hundred takes over a quarter of a second"
           what_to_do: "Every acknowledgement waits for a sync: look for other programs that use that disk."
       - alert: CairnRefusals
-        expr: sum by (instance) (rate(cairn_rpc_handled_total{code="RESOURCE_EXHAUSTED"}[5m])) > 1
+        expr: sum by (cairn_cluster, instance) (rate(cairn_rpc_handled_total{job="cairn", code="RESOURCE_EXHAUSTED"}[5m])) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} refuses calls because it has too many"
           what_to_do: "Batch appends, spread reads over the followers, or raise the limits (docs/settings.md)."
       - alert: CairnDenied
-        expr: increase(cairn_notices_total{what="denied"}[5m]) > 10
+        expr: increase(cairn_notices_total{job="cairn", what="denied"}[5m]) > 10
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has denied more than ten calls in five minutes"
           what_to_do: "The audit lines in its log name the subjects: a missing rule, or an attack."
       - alert: CairnLogLinesDropped
-        expr: increase(cairn_notices_dropped_total[15m]) > 0
+        expr: increase(cairn_notices_dropped_total{job="cairn"}[15m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has lost log lines because nobody read them in time"
           what_to_do: "Look at what its standard output goes to: a log collector that stopped, a full disk."
       - alert: CairnCertificateEnds
-        expr: cairn_certificate_end_seconds - time() < 14 * 24 * 3600
+        expr: cairn_certificate_end_seconds{job="cairn"} - time() < 14 * 24 * 3600
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }}: the certificate for {{ $labels.to }} ends within two weeks"
           what_to_do: "cairn certs ... --renew; a running agent takes it into use by itself."
       - alert: CairnBackupOld
-        expr: time() - max by (to) (cairn_backup_begin_seconds) > 2 * 24 * 3600
+        expr: time() - max by (cairn_cluster, to) (cairn_backup_begin_seconds{job="cairn"}) > 2 * 24 * 3600
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.to }} has no backup from the last two days"
           what_to_do: "The members' logs say why: look for backup-failed. With a longer backup-every, raise the limit."
       - alert: CairnGroupBehind
-        expr: min_over_time(cairn_group_behind_records[30m]) > 1000 and deriv(cairn_group_behind_records[30m]) > 0
+        expr: min_over_time(cairn_group_behind_records{job="cairn"}[30m]) > 1000 and deriv(cairn_group_behind_records{job="cairn"}[30m]) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "The consumer group {{ $labels.group }} falls behind in {{ $labels.topic }}"
           what_to_do: "cairn groups describe shows its members: start more of them, or find out why they are slow."
+      - alert: CairnGroupsOmitted
+        expr: cairn_groups_omitted{job="cairn"} > 0
+        for: 1h
+        labels: { severity: info }
+        annotations:
+          summary: "Some consumer groups have no metrics, because there are too many"
+          what_to_do: "Delete unused groups, or watch them with cairn groups list."

@@ -13,7 +13,14 @@ import { bytes, message, repeated } from "../../proto/message.ts";
 import { SharedInterval } from "../shared-interval.ts";
 
 /** The names that a readiness probe may use; "" is the whole server. */
-const READY_SERVICES = ["", "log.v1.Log", "cairn.v1.Log", "cairn.v1.Admin"] as const;
+const READY_SERVICES = [
+  "",
+  "log.v1.Log",
+  "cairn.v1.Log",
+  "cairn.v1.Admin",
+  "cairn.v1.Topics",
+  "cairn.v1.Groups",
+] as const;
 export const LIVENESS_SERVICE = "liveness";
 
 const UPDATE_EVERY_MS = 250;

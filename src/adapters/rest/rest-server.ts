@@ -6,6 +6,7 @@ import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { assert } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
+import type { TopicTarget } from "../../base/rpc-messages.ts";
 import { CLUSTER_METADATA } from "../../base/rpc-messages.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Caller, type CallOrigin } from "../../service/caller.ts";
@@ -306,16 +307,13 @@ export class RestServer {
     if (isFault(span)) return span;
     const place = await placeToRead(this.#service, caller, topic, query);
     if (isFault(place)) return place;
-    if (status !== null) return answerPrecondition(response, status);
     const { target, startOffset } = place;
     if (isOne) {
       const offset = numberOf("offset", parsed.offset);
       if (isFault(offset)) return offset;
-      const answer = await this.#service.consume(caller, offset, target);
-      if (answer.kind === "fault") return answer.fault;
-      answerJson(response, `{"record":${jsonOfRecord(answer.record)}}`);
-      return null;
+      return this.#consume(caller, offset, request, response, target);
     }
+    if (status !== null) return answerPrecondition(response, status);
     const lines = new RecordLines(response);
     const limit = request.method === "HEAD" ? Math.min(span.limit, 1) : span.limit;
     const from = span.from ?? startOffset;
@@ -329,12 +327,15 @@ export class RestServer {
     offset: number,
     request: IncomingMessage,
     response: ServerResponse,
+    topic?: TopicTarget,
   ): Promise<Fault | HttpRefusal | null> {
-    const answer = await this.#service.consume(caller, offset);
+    const answer = await this.#service.consume(caller, offset, topic);
     if (answer.kind === "fault") return answer.fault;
-    // Within one cluster, a record never changes.
+    // A record never changes, but its topic can be replaced, and compaction can put a later record
+    // in its place.
     const { cluster } = this.#service;
-    const tag = cluster === null ? null : `"${cluster}/${offset}"`;
+    const log = topic === undefined ? cluster : `${cluster}/${topic.id ?? 0}`;
+    const tag = cluster === null ? null : `"${log}/${answer.record.offset}"`;
     if (tag !== null) response.setHeader("etag", tag);
     const status = preconditionOf(request, tag);
     if (status !== null) return answerPrecondition(response, status);

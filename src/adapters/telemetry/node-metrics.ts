@@ -140,8 +140,10 @@ export class NodeMetrics {
     for (const name of ["cairn_topic_records", members, behind]) this.#gauges.get(name)?.reset();
     const appended = this.#counters.get("cairn_topic_appended_records_total");
     appended?.reset();
+    this.#set("cairn_groups_omitted", 0);
     if (this.#sources.host.raft()?.role !== "leader") return;
-    const { topics, groups } = this.#sources.host.topicMetrics();
+    const { topics, groups, groupsOmitted } = this.#sources.host.topicMetrics();
+    this.#set("cairn_groups_omitted", groupsOmitted);
     for (const topic of topics) {
       this.#set("cairn_topic_records", topic.records, { topic: topic.name });
       appended?.inc({ topic: topic.name }, topic.appended);
@@ -224,6 +226,7 @@ const GAUGES = {
     "Records of a topic; on the leader only, and not with more than 1000 topics.",
     ["topic"],
   ],
+  cairn_groups_omitted: ["Consumer groups beyond the limit of 4,000 series or 50,000 partitions."],
   cairn_group_members: ["Members of a consumer group; on the leader only.", ["group"]],
   cairn_group_behind_records: [
     "Records of a topic that a consumer group has not processed; on the leader only.",
