@@ -3,9 +3,7 @@ name: cairn
 
 x-node: &node
   image: cairn
-  build:
-    context: ..
-    dockerfile: deploy/Dockerfile
+  pull_policy: never
   depends_on:
     certs:
       condition: service_completed_successfully
@@ -28,6 +26,10 @@ x-node: &node
 services:
   certs:
     image: cairn
+    # Only one service builds the image: several builds of one tag collide.
+    build:
+      context: ..
+      dockerfile: deploy/Dockerfile
     command: [certs, cluster, n1, n2, n3, --dir, /certs]
     network_mode: none
     read_only: true

@@ -30,7 +30,10 @@ jobs:
       - name: Compare the tag with the package's version
         run: test "v$(node -p 'require("./package.json").version')" = "$GITHUB_REF_NAME"
       - run: npm ci
-      - run: npm publish --provenance --access public
+      # npm refuses a package whose repository differs from the one in its provenance.
+      - name: Name the repository
+        run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
+      - run: npm publish --provenance --access public --tag ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}
 
   image:
     needs: package
@@ -55,8 +58,9 @@ jobs:
         run: |
           docker buildx build . --file deploy/Dockerfile --platform linux/amd64,linux/arm64 \
             --tag "$REGISTRY/cairn:${GITHUB_REF_NAME#v}" --provenance=true --sbom=true --push
-      - name: Push the chart
+      - name: Package the chart
         run: |
           version=${GITHUB_REF_NAME#v}
+          sed -i "s|^  repository: cairn$|  repository: $REGISTRY/cairn|" deploy/helm/values.yaml
           helm package deploy/helm --version "$version" --app-version "$version"
-          helm push "cairn-$version.tgz" "oci://$REGISTRY/charts"
+      - run: helm push "cairn-${GITHUB_REF_NAME#v}.tgz" "oci://$REGISTRY/charts"

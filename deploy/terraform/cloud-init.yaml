@@ -1,6 +1,6 @@
 #cloud-config
 hostname: ${name}
-packages: [g++, make, nodejs, npm, python3]
+packages: [curl, g++, make, python3]
 write_files:
   # The disk of the log is attached after the first start.
   - path: /usr/local/sbin/mount-log
@@ -14,4 +14,17 @@ write_files:
       echo "$disk /var/lib/cairn ext4 defaults,nofail 0 2" >> /etc/fstab
       systemctl daemon-reload
       mount /var/lib/cairn
-runcmd: [/usr/local/sbin/mount-log]
+  # Debian's Node.js is past its end of life. Run this again to update.
+  - path: /usr/local/sbin/install-node
+    permissions: "0755"
+    content: |
+      #!/bin/sh -e
+      from=https://nodejs.org/dist/latest-v22.x
+      cd "$(mktemp -d)"
+      curl -fsS --retry 5 "$from/SHASUMS256.txt" | grep 'linux-${arch}.tar.gz$' > sum
+      read -r _ file < sum
+      curl -fsS --retry 5 -O "$from/$file"
+      sha256sum --check sum
+      rm -rf /usr/local/lib/node_modules/npm
+      tar -xzf "$file" -C /usr/local --strip-components=1 --no-same-owner
+runcmd: [/usr/local/sbin/mount-log, /usr/local/sbin/install-node]

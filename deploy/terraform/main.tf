@@ -6,7 +6,7 @@ terraform {
   required_providers {
     aws = {
       source  = "hashicorp/aws"
-      version = ">= 6.0"
+      version = ">= 6.10"
     }
   }
 }
@@ -25,7 +25,6 @@ data "aws_subnet" "node" {
   id       = each.value
 }
 
-# Debian 13 has Node.js 20.
 data "aws_ami" "debian" {
   owners      = ["136693071363"]
   most_recent = true
@@ -99,9 +98,12 @@ resource "aws_instance" "node" {
   key_name      = var.key_name
   user_data = templatefile("${path.module}/cloud-init.yaml", {
     name = each.key
+    arch = var.architecture == "amd64" ? "x64" : "arm64"
     disk = "nvme-Amazon_Elastic_Block_Store_${replace(aws_ebs_volume.log[each.key].id, "-", "")}"
   })
   tags = { Name = "${var.name}-${each.key}" }
+
+  iam_instance_profile = var.instance_profile
 
   primary_network_interface { network_interface_id = aws_network_interface.node[each.key].id }
   metadata_options { http_tokens = "required" }

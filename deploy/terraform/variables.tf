@@ -51,3 +51,9 @@ variable "disk_gib" {
   type    = number
   default = 100
 }
+
+variable "instance_profile" {
+  description = "An IAM instance profile whose role may use the bucket for backups"
+  type        = string
+  default     = null
+}

@@ -33,9 +33,10 @@ describe.skipIf(programs === null)("the Terraform files", () => {
     expect(JSON.parse(tofu("validate", "-json"))).toMatchObject({ valid: true, error_count: 0 });
   });
 
-  test("prepare the disk with a script that a shell can read", () => {
+  test("prepare the machine with scripts that a shell can read", () => {
     const text = readFileSync(path.join(terraform, "cloud-init.yaml"), "utf8");
-    const [script] = parse(text).write_files;
-    run("sh", ["-n"], { input: script.content });
+    for (const script of parse(text).write_files) run("sh", ["-n"], { input: script.content });
+    const image = readFileSync(path.join(deployFolder, "Dockerfile"), "utf8");
+    expect(text).toContain(`latest-v${/FROM node:(\d+)/.exec(image)?.[1]}.x`);
   });
 });

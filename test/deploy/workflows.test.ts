@@ -1,13 +1,39 @@
-// GitHub's workflows, read by actionlint.
+// GitHub's workflows, read by actionlint, and the steps of a release that need no registry.
 
+import { cpSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
+import { parse } from "yaml";
 
-import { repository } from "../e2e/program.ts";
+import { repository, useFolder } from "../e2e/program.ts";
 import { fetchTool, run } from "./tools.ts";
 
 const programs = fetchTool("conda");
+const cwd = useFolder();
 
 test.skipIf(programs === null)("actionlint finds no fault in the workflows", () => {
   expect(run(path.join(programs ?? "", "actionlint"), ["-no-color"], { cwd: repository })).toBe("");
+});
+
+test.skipIf(programs === null)("a release names its repository and its image", () => {
+  const { jobs } = parse(readFileSync(`${repository}.github/workflows/release.yml`, "utf8"));
+  const steps = [...jobs.package.steps, ...jobs.image.steps];
+  for (const file of ["package.json", "deploy/helm"]) {
+    cpSync(path.join(repository, file), path.join(cwd, file), { recursive: true });
+  }
+  const env = {
+    PATH: `${process.env["PATH"]}:${programs}`,
+    HOME: cwd,
+    npm_config_update_notifier: "false",
+    GITHUB_SERVER_URL: "https://git.example.com",
+    GITHUB_REPOSITORY: "a/b",
+    GITHUB_REF_NAME: "v1.2.3",
+    REGISTRY: "images.example.com/a",
+  };
+  const shell = (line: string) => run("bash", ["-ec", line], { cwd, env });
+  for (const name of ["Name the repository", "Package the chart"]) {
+    shell(steps.find((step) => step.name === name).run);
+  }
+  expect(shell("cat package.json")).toContain("git+https://git.example.com/a/b.git");
+  expect(shell("helm template a cairn-1.2.3.tgz")).toContain("images.example.com/a/cairn:1.2.3");
 });
