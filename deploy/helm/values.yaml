@@ -1,7 +1,10 @@
 # values.schema.json checks these values. docs/deploy.md explains how the cluster follows `replicas`.
 
-# Voters: 3 survive the loss of 1, 5 the loss of 2. `kubectl scale` does the same.
+# Voters: 3 survive the loss of 1, 5 the loss of 2.
 replicas: 3
+
+# The name of the StatefulSet and its Service; RELEASE-cairn if empty. Never change it: it names the volumes.
+fullnameOverride: ""
 
 image:
   # Build and push it first: deploy/Dockerfile.
@@ -14,7 +17,7 @@ image:
 # Settings of docs/settings.md, such as `retention-bytes: 100000000000`.
 settings: {}
 
-# Lines of the access policy. Without any, only the client `root` may do something.
+# Lines of the access policy. The client `root` may always do everything.
 policy: ""
 
 certificates:
@@ -33,10 +36,16 @@ certificates:
   clients: [root]
   # The members' certificate is valid for so many pods.
   podsMax: 9
-  # More names under which clients reach the cluster.
+  # More names and IP addresses under which clients reach the cluster.
   hosts: []
 
-# Scheduled backups: docs/operations.md, "Object storage".
+gossip:
+  encrypt: true
+  # A Secret whose entry `keyring` is a JSON list of keys from `cairn keys generate`. If empty, the chart
+  # generates a key. `helm template` cannot keep one, so with Argo CD gossip is plain until you set this.
+  keySecret: ""
+
+# Scheduled backups: docs/backups.md.
 backups:
   # s3://bucket/path; none if empty.
   to: ""
@@ -49,10 +58,25 @@ backups:
   # A Secret whose entry `keys` encrypts the backups. Keep a copy elsewhere.
   keySecret: ""
 
+# Fills the new volume of a single pod from a backup, with the Secrets of `backups`: docs/deploy.md.
+restore:
+  # s3://bucket/path, or a path in one of extraVolumeMounts.
+  from: ""
+  # Only records up to this time, such as 2026-01-31T12:00:00Z.
+  until: ""
+
+# As in a pod's spec, for example for NODE_EXTRA_CA_CERTS and its file.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# Replaces the user and group 10001. For OpenShift, which assigns its own: { runAsNonRoot: true }.
+podSecurityContext: {}
+
 # Of the pods' service account, for example eks.amazonaws.com/role-arn.
 accountAnnotations: {}
 
-# The volume of each pod. It stays when its pod goes.
+# The volume of each pod. It stays when its pod goes. To grow it, see docs/deploy.md.
 persistence:
   size: 20Gi
   # The cluster's default if empty. Take a local or block volume, never a network file system.

@@ -6,7 +6,7 @@ metadata:
   {{- include "cairn.metadata" . | nindent 2 }}
   {{- with .Values.accountAnnotations }}
   annotations:
-    {{- toYaml . | nindent 4 }}
+    {{- include "cairn.texts" . | nindent 4 }}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -32,4 +32,4 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: {{ include "cairn.name" . }}
-    namespace: {{ .Release.Namespace }}
+    namespace: {{ .Release.Namespace | quote }}

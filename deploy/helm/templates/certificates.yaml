@@ -1,5 +1,5 @@
 {{- $name := include "cairn.name" . }}
-{{- $hosts := include "cairn.hosts" . | fromJsonArray }}
+{{- $hosts := include "cairn.hosts" . | fromJson }}
 {{- if eq .Values.certificates.source "helm" }}
 {{- /* The authority stays the same for ever: with another one the members would refuse each other. */}}
 {{- $ca := genCA (printf "%s CA" $name) 3650 }}
@@ -19,9 +19,9 @@ data:
   tls.key: {{ b64enc $ca.Key }}
 ---
 {{ include "cairn.signed" (dict "root" . "ca" $ca "name" "certificate" "subject" (printf "%s.peer.cairn" $name) "hosts" $hosts) }}
-{{- range .Values.certificates.clients }}
+{{- range uniq .Values.certificates.clients }}
 ---
-{{ include "cairn.signed" (dict "root" $ "ca" $ca "name" (printf "client-%s" .) "subject" . "hosts" list) }}
+{{ include "cairn.signed" (dict "root" $ "ca" $ca "name" (printf "client-%s" .) "subject" . "hosts" dict) }}
 {{- end }}
 {{- else if eq .Values.certificates.source "cert-manager" }}
 apiVersion: cert-manager.io/v1
@@ -33,12 +33,12 @@ spec:
   secretName: {{ $name }}-certificate
   commonName: {{ $name }}.peer.cairn
   dnsNames:
-    {{- toYaml $hosts | nindent 4 }}
-  ipAddresses: [127.0.0.1]
+    {{- toYaml $hosts.names | nindent 4 }}
+  ipAddresses: {{ toJson $hosts.addresses }}
   usages: [digital signature, key encipherment, server auth, client auth]
   issuerRef:
     {{- toYaml .Values.certificates.issuer | nindent 4 }}
-{{- range .Values.certificates.clients }}
+{{- range uniq .Values.certificates.clients }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
@@ -47,7 +47,7 @@ metadata:
   {{- include "cairn.metadata" $ | nindent 2 }}
 spec:
   secretName: {{ $name }}-client-{{ . }}
-  commonName: {{ . }}
+  commonName: {{ . | quote }}
   usages: [digital signature, key encipherment, client auth]
   issuerRef:
     {{- toYaml $.Values.certificates.issuer | nindent 4 }}

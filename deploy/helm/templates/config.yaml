@@ -1,3 +1,4 @@
+{{- define "cairn.settings" }}
 {{- $settings := dict
   "stateful-set" (include "cairn.name" .)
   "bind-addr" "0.0.0.0:7946"
@@ -19,6 +20,8 @@
 {{- if .keySecret }}{{ $_ := set $settings "backup-key-file" "/backup-key/keys" }}{{ end }}
 {{- end }}
 {{- end }}
+{{- mergeOverwrite $settings .Values.settings | toYaml }}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -26,7 +29,7 @@ metadata:
   {{- include "cairn.metadata" . | nindent 2 }}
 data:
   cairn.yaml: |
-    {{- mergeOverwrite $settings .Values.settings | toYaml | nindent 4 }}
+    {{- include "cairn.settings" . | nindent 4 }}
   # For commands in a pod.
   profile.yaml: |
     addresses: { pods: "{{ include "cairn.pods" . }}:8400" }
@@ -36,5 +39,8 @@ data:
       root: { cert: /root-client/tls.crt, key: /root-client/tls.key }
   {{- with .Values.policy }}
   policy.csv: |
+    p, root, *, produce
+    p, root, *, consume
+    p, root, *, admin
     {{- . | nindent 4 }}
   {{- end }}

@@ -1,6 +1,3 @@
-{{- if gt (int .Values.replicas) (int .Values.certificates.podsMax) }}
-{{- fail "replicas: the certificate is valid for fewer pods: raise certificates.podsMax" }}
-{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -19,31 +16,28 @@ spec:
       labels:
         {{- include "cairn.selector" . | nindent 8 }}
       annotations:
-        # Changed settings need a restart.
-        checksum/settings: {{ include (print $.Template.BasePath "/config.yaml") . | sha256sum }}
+        # Changed settings need a restart. Agents reload the policy.
+        checksum/settings: {{ include "cairn.settings" . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
+        {{- include "cairn.texts" . | nindent 8 }}
         {{- end }}
     spec:
       serviceAccountName: {{ include "cairn.name" . }}
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ .Values.stopSeconds }}
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+        {{- $user := .Values.podSecurityContext | default (dict "runAsUser" 10001 "runAsGroup" 10001 "fsGroup" 10001) }}
+        {{- $rest := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+        {{- mergeOverwrite $rest $user | toYaml | nindent 8 }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets:
         {{- range . }}
-        - name: {{ . }}
+        - name: {{ . | quote }}
         {{- end }}
       {{- end }}
       {{- with .Values.nodeSelector }}
       nodeSelector:
-        {{- toYaml . | nindent 8 }}
+        {{- include "cairn.texts" . | nindent 8 }}
       {{- end }}
       {{- with .Values.tolerations }}
       tolerations:
@@ -75,23 +69,8 @@ spec:
               {{- include "cairn.selector" . | nindent 14 }}
       containers:
         - name: cairn
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "cairn.container" . | nindent 10 }}
           args: [agent, --config-file, /etc/cairn/cairn.yaml]
-          env:
-            - name: CAIRN_NODE_NAME
-              valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            # The kubelet writes this name with the pod's own address into /etc/hosts.
-            - name: CAIRN_ADVERTISE_ADDR
-              value: $(CAIRN_NODE_NAME).{{ include "cairn.pods" . }}
-            - name: CAIRN_METRICS_ADDR
-              value: 0.0.0.0:9464
-            - name: CAIRN_PROFILE
-              value: /etc/cairn/profile.yaml
-          {{- with .Values.backups.credentialsSecret }}
-          envFrom:
-            - secretRef: { name: {{ . }} }
-          {{- end }}
           ports:
             - { name: grpc, containerPort: 8400 }
             - { name: gossip, containerPort: 7946 }
@@ -113,30 +92,23 @@ spec:
             httpGet: { path: /readyz, port: metrics }
             periodSeconds: 2
             timeoutSeconds: 5
-          resources:
-            {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
-          volumeMounts:
-            - { name: data, mountPath: /data }
-            - { name: settings, mountPath: /etc/cairn, readOnly: true }
-            - { name: certificate, mountPath: /certs, readOnly: true }
-            - { name: root-client, mountPath: /root-client, readOnly: true }
-            {{- if .Values.backups.keySecret }}
-            - { name: backup-key, mountPath: /backup-key, readOnly: true }
-            {{- end }}
       volumes:
         - name: settings
           configMap: { name: {{ include "cairn.name" . }} }
         - name: certificate
-          secret: { secretName: {{ include "cairn.certificate" . }}, defaultMode: 0440 }
+          secret: { secretName: {{ include "cairn.certificate" . | quote }}, defaultMode: 0440 }
         - name: root-client
           secret: { secretName: {{ include "cairn.name" . }}-client-root, defaultMode: 0440, optional: true }
         {{- with .Values.backups.keySecret }}
         - name: backup-key
-          secret: { secretName: {{ . }}, defaultMode: 0440 }
+          secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
+        {{- end }}
+        {{- with include "cairn.gossipSecret" . }}
+        - name: gossip-key
+          secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
@@ -144,8 +116,8 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.persistence.storageClass }}
-        storageClassName: {{ . }}
+        storageClassName: {{ . | quote }}
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.persistence.size }}
+            storage: {{ .Values.persistence.size | quote }}

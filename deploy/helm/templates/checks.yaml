@@ -1,0 +1,43 @@
+{{- /* Refuses what Kubernetes would refuse halfway through, or would never finish. */}}
+{{- $name := include "cairn.name" . }}
+{{- if .Release.IsInstall }}
+{{- if not (regexMatch "^[a-z][a-z0-9-]*$" $name) }}
+{{- fail (printf "%s cannot name a Service, which begins with a letter and has no dots: rename the release, or set fullnameOverride" $name) }}
+{{- end }}
+{{- if and (gt (len .Release.Name) 40) (not .Values.fullnameOverride) }}
+{{- fail (printf "the release's name has over 40 characters: set fullnameOverride (to %s if this release already has volumes)" $name) }}
+{{- end }}
+{{- end }}
+
+{{- if gt (int .Values.replicas) (int .Values.certificates.podsMax) }}
+{{- fail "replicas: the certificate is valid for fewer pods: raise certificates.podsMax" }}
+{{- end }}
+
+{{- $restore := .Values.restore | default dict }}
+{{- /* If it stayed on, pod 0 would answer the loss of its volume with a second cluster. */}}
+{{- if and $restore.from (ne (int .Values.replicas) 1) }}
+{{- fail "restore.from: restore with replicas=1, then remove `restore` and raise replicas" }}
+{{- end }}
+{{- if and $restore.until (not $restore.from) }}
+{{- fail "restore.until: needs restore.from" }}
+{{- end }}
+{{- $gossip := .Values.gossip | default dict }}
+{{- if and $gossip.keySecret (not (include "cairn.gossipSecret" .)) }}
+{{- fail "gossip.keySecret: has no effect with gossip.encrypt=false or the setting gossip-keyring-file" }}
+{{- end }}
+
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $size := (first .spec.volumeClaimTemplates).spec.resources.requests.storage }}
+{{- if ne (include "cairn.bytes" $size) (include "cairn.bytes" $.Values.persistence.size) }}
+{{- fail (printf "persistence.size: a StatefulSet cannot change it from %s. Enlarge the claims data-%s-N, run `kubectl delete statefulset %s --cascade=orphan`, and upgrade again" $size $name $name) }}
+{{- end }}
+{{- if and $restore.from (gt (int .spec.replicas) 1) }}
+{{- fail "restore.from: the release has several pods. Restore under another name, or uninstall it and delete its claims" }}
+{{- end }}
+{{- /* New pods could not join the old ones, and the update of the old ones would wait for them. */}}
+{{- $keys := "" }}
+{{- range .spec.template.spec.volumes }}{{ if eq .name "gossip-key" }}{{ $keys = .secret.secretName }}{{ end }}{{ end }}
+{{- if and (ne $keys (include "cairn.gossipSecret" $)) .spec.replicas (gt (int $.Values.replicas) (int .spec.replicas)) }}
+{{- fail (printf "replicas: this upgrade changes the keys of gossip. Upgrade with replicas=%d first, then add pods" (int .spec.replicas)) }}
+{{- end }}
+{{- end }}
