@@ -95,7 +95,7 @@ test("metrics have a limited number of groups, and count the others", () => {
   for (let n = 1; n <= 2100; n++) {
     const change = { kind: "commit", group: `g${n}`, by: null, offsets } as const;
     host.offer(appendOf({ kind: "group", change }, n));
-    if (n % 100 === 0) timeline.advanceTo((timeline.now + 300_000) as Instant);
+    if (n % 5 === 0) timeline.advanceTo((timeline.now + 300_000) as Instant);
   }
   const { groups, groupsOmitted } = host.topicMetrics();
   expect([groups.length, groupsOmitted]).toEqual([2000, 100]);
