@@ -131,7 +131,7 @@ export function runPlan<M extends StateMachine>(
     ];
     const machineOf = (name: NodeId, life: number) => machines?.make(name, life) ?? null;
     // Last, so that a violation in the cluster is the one that is reported.
-    const solo = plan.soloSteps === undefined ? [] : [new SoloRuns()];
+    const solo = [new SoloRuns()];
     const world = new World(
       plan,
       [...all, checkersFor(plan, values), ...solo],

@@ -3,7 +3,7 @@
 
 import { whyEmpty } from "../checks/non-vacuity.ts";
 import { isOperatorTask } from "../clients/operator.ts";
-import type { NetworkProfile, Plan, PlannedMishap } from "../plan/plan.ts";
+import { fuzzersOf, type NetworkProfile, type Plan, type PlannedMishap } from "../plan/plan.ts";
 import type { RunReport } from "../run.ts";
 import type { Mark } from "./coverage-marks.ts";
 import { describeTask, plural } from "./format.ts";
@@ -21,6 +21,8 @@ export function describePlan(plan: Plan): string[] {
   const clients = `lost ${network.clientDropPerMille}, late ${network.clientLatePerMille} per mille`;
   const lines = [
     ["why", plan.why.join(" ")],
+    ...Object.entries(plan.rows ?? {}).map(([heading, names]) => [heading, names.join(", ")]),
+    ["fuzzers", fuzzersOf(plan).join(", ")],
     ["cluster", `${describeNodes(plan)}, ${election}, heartbeat ${options.heartbeatIntervalMs} ms`],
     [
       "log",

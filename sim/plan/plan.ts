@@ -584,6 +584,29 @@ const walk = z.strictObject({
   keepsLeader: z.boolean().default(false),
 });
 
+/** The fuzzers of single components (sim/solo). */
+export const FUZZER_NAMES = [
+  "state",
+  "groups",
+  "retention",
+  "compaction",
+  "log",
+  "log-faults",
+  "leader",
+  "changes",
+  "links",
+  "fetches",
+  "snapshots",
+  "backups",
+  "repairs",
+  "change-plan",
+  "raft",
+  "applier",
+  "clocks",
+  "digests",
+] as const;
+export type FuzzerName = (typeof FUZZER_NAMES)[number];
+
 const planForm = z
   .strictObject({
     format: z.literal(1),
@@ -593,6 +616,8 @@ const planForm = z
     seed: z.string().min(1),
     /** Why this plan is kept, for people. */
     why: z.array(z.string()).default([]),
+    /** The rows of sim/plan/table.ts from which it was drawn, for people. */
+    rows: z.record(z.enum(["setup", "workloads", "faults"]), z.array(z.string())).optional(),
     nodes: z.int().min(1).max(7),
     /** The first nodes that bootstrap the cluster; the others wait to be added. Null: all nodes. */
     founders: z.int().min(1).nullable().default(null),
@@ -623,7 +648,9 @@ const planForm = z
     finalBlackout: z.boolean().default(false),
     /** Each node runs a state machine of the simulator, unless the run is given another one. */
     hasMachine: z.boolean().optional(),
-    /** After the cluster, some parts of a node run alone for so many steps (sim/solo). */
+    /** The fuzzers that run after the cluster. Absent: all if there are `soloSteps`, or none. */
+    fuzzers: z.array(z.enum(FUZZER_NAMES)).optional(),
+    /** The steps of each fuzzer. Absent: 400. */
     soloSteps: z.int().min(1).optional(),
     /** After healing, the cluster has to recover before a new append can help it. */
     recoversIdle: z.boolean().optional(),
@@ -752,6 +779,10 @@ function targetsOf(mishap: PlannedMishap): readonly Target[] {
     default:
       return [mishap.node];
   }
+}
+
+export function fuzzersOf({ fuzzers, soloSteps }: Plan): readonly FuzzerName[] {
+  return fuzzers ?? (soloSteps === undefined ? [] : FUZZER_NAMES);
 }
 
 /** One cluster of a plan. */

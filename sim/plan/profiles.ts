@@ -1,9 +1,9 @@
 // The profiles: which kinds of plans can be drawn from a seed.
 
-/** The profiles and what each is for. */
+/** The profiles and what each is for, in the order of the columns in sim/plan/table.ts. */
 export const PROFILE_NOTES = {
-  quick: "mostly short excerpts of plans of the profile swarm; every third seed has a whole one",
-  swarm: "some of all faults in each seed",
+  quick: "short plans with a few of all workloads and faults",
+  swarm: "longer plans with more of them",
   calm: "hardly any faults",
   disks: "mostly faults of disks",
   network: "mostly faults of the network",

@@ -3,8 +3,7 @@
 
 import { Prng } from "../../src/base/prng.ts";
 import { type Plan, type PlanDraft, planOf } from "../plan/plan.ts";
-import { drawUnmixedPlan } from "../plan/swarm.ts";
-import { drawMishaps } from "../plan/swarm-mishaps.ts";
+import { drawFaults, drawUnmixedPlan } from "../plan/swarm.ts";
 import { isCommonKind } from "../world/common-mishaps.ts";
 
 const CLIENTS_MAX = 4;
@@ -14,7 +13,7 @@ export function drawProtocolPlan(seed: string, processes: number): Plan {
   const prng = new Prng(seed).fork("protocol plan");
   // Swarm plans are tuned to the features of Cairn, and often change with them.
   const { network, disk, healAtMs } = drawUnmixedPlan(seed, "disks");
-  const mishaps = drawMishaps(prng.fork("mishaps"), processes, healAtMs, "swarm");
+  const mishaps = drawFaults(seed, processes, healAtMs);
   return planOf({
     format: 1,
     seed,

@@ -2,7 +2,7 @@
 // They go by the names of fields, so new mishaps need no code here.
 
 import { isOperatorTask } from "../clients/operator.ts";
-import { type Plan, planOf, type Target } from "../plan/plan.ts";
+import { fuzzersOf, type Plan, planOf, type Target } from "../plan/plan.ts";
 
 type Row = Readonly<Record<string, unknown>>;
 /** Simplifies a row, or returns it as it was. */
@@ -279,8 +279,12 @@ export function withLessSettling(plan: Plan): Row[] {
   if (finalChanges !== undefined) waits.unshift(unchanged);
   const { calmAtMs, ...rough } = plan;
   if (calmAtMs !== undefined) waits.unshift(rough);
-  const { soloSteps, ...clusterOnly } = plan;
-  if (soloSteps !== undefined) waits.unshift(clusterOnly);
+  const { soloSteps, fuzzers, ...clusterOnly } = plan;
+  const names = fuzzersOf(plan);
+  if (names.length > 1) waits.unshift(...names.map((name) => ({ ...plan, fuzzers: [name] })));
+  if (names.length > 0) waits.unshift(clusterOnly);
+  const { rows, ...unnamed } = plan;
+  if (rows !== undefined) waits.unshift(unnamed);
   const { recoversIdle, ...probedAtOnce } = plan;
   if (recoversIdle !== undefined) waits.unshift(probedAtOnce);
   const { hasTrials, ...withoutTrials } = plan;

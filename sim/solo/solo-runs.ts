@@ -6,6 +6,7 @@
 import { Prng } from "../../src/base/prng.ts";
 import type { Finding } from "../checks/violation.ts";
 import type { Observer, Stage } from "../observe/observer.ts";
+import { type FuzzerName, fuzzersOf } from "../plan/plan.ts";
 import { GroupsRun } from "./groups/groups-run.ts";
 import { LeaderRun } from "./leader/leader-run.ts";
 import { LogRun } from "./log/log-run.ts";
@@ -32,27 +33,30 @@ export interface SoloRun {
   end(): void;
 }
 
-export type SoloParts = Readonly<Record<string, (prng: Prng) => SoloRun>>;
+/** What a fuzzer tests, and how it begins. The words also seed its random numbers. */
+export type Fuzzer = readonly [subject: string, begin: (prng: Prng) => SoloRun];
 
-export const PARTS: SoloParts = {
-  "the state": (prng) => new StateRun(prng),
-  "the leader of consumer groups": (prng) => new GroupsRun(prng),
-  "the retention of topics": (prng) => new RetentionRun(prng),
-  compaction: (prng) => new CompactionRun(prng),
-  "the log": (prng) => new LogRun(prng),
-  "the log on a bad disk": (prng) => new LogRun(prng, "faults"),
-  "the leader of Raft": (prng) => new LeaderRun(prng),
-  "the part that changes members": (prng) => new ChangesRun(prng),
-  "the network of links": several(4, LinksRun),
-  "the queue of fetches": several(10, FetchesRun),
-  "the transfer of snapshots": several(2, SnapshotsRun),
-  "the source of backups": several(4, BackupsRun),
-  "the repair of entries": several(4, RepairsRun),
-  "the planner of membership changes": several(2, ChangePlanRun),
-  consensus: (prng) => new ConsensusRun(prng),
-  "the applier": several(3, ApplierRun),
-  "the part that keeps time": several(10, ClocksRun),
-  "the comparison of digests": several(5, DigestsRun),
+const STEPS = 400;
+
+export const FUZZERS: Readonly<Record<FuzzerName, Fuzzer>> = {
+  state: ["the state", (prng) => new StateRun(prng)],
+  groups: ["the leader of consumer groups", (prng) => new GroupsRun(prng)],
+  retention: ["the retention of topics", (prng) => new RetentionRun(prng)],
+  compaction: ["compaction", (prng) => new CompactionRun(prng)],
+  log: ["the log", (prng) => new LogRun(prng)],
+  "log-faults": ["the log on a bad disk", (prng) => new LogRun(prng, "faults")],
+  leader: ["the leader of Raft", (prng) => new LeaderRun(prng)],
+  changes: ["the part that changes members", (prng) => new ChangesRun(prng)],
+  links: ["the network of links", several(4, LinksRun)],
+  fetches: ["the queue of fetches", several(10, FetchesRun)],
+  snapshots: ["the transfer of snapshots", several(2, SnapshotsRun)],
+  backups: ["the source of backups", several(4, BackupsRun)],
+  repairs: ["the repair of entries", several(4, RepairsRun)],
+  "change-plan": ["the planner of membership changes", several(2, ChangePlanRun)],
+  raft: ["consensus", (prng) => new ConsensusRun(prng)],
+  applier: ["the applier", several(3, ApplierRun)],
+  clocks: ["the part that keeps time", several(10, ClocksRun)],
+  digests: ["the comparison of digests", several(5, DigestsRun)],
 };
 
 /** Independent runs of a part whose steps are cheap. */
@@ -71,8 +75,8 @@ function several(count: number, Run: new (prng: Prng) => SoloRun): (prng: Prng) 
 }
 
 /** The first promise that a part breaks, or null. */
-export function runSolo(seed: string, steps: number, parts: SoloParts = PARTS): Finding | null {
-  for (const [name, begin] of Object.entries(parts)) {
+export function runSolo(seed: string, steps: number, fuzzers: readonly Fuzzer[]): Finding | null {
+  for (const [name, begin] of fuzzers) {
     let step = 0;
     try {
       const run = begin(new Prng(seed).fork(`solo ${name}`));
@@ -96,7 +100,11 @@ export class SoloRuns implements Observer {
   atEnd(): void {
     if (this.#stage === null) return;
     const { plan, now } = this.#stage;
-    const finding = runSolo(plan.seed, plan.soloSteps ?? 0);
+    const finding = runSolo(
+      plan.seed,
+      plan.soloSteps ?? STEPS,
+      fuzzersOf(plan).map((name) => FUZZERS[name]),
+    );
     if (finding !== null) this.#stage.report({ ...finding, at: now });
   }
 }

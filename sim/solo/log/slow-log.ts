@@ -5,7 +5,7 @@ import { type Instant, NEVER, type NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { Log } from "../../../src/log/log.ts";
 import type { LogEvent, LogOptions, LogOutput } from "../../../src/log/protocol.ts";
-import { drawLogSizes } from "../../plan/swarm-storage.ts";
+import { drawLogSizes } from "../../plan/configuration.ts";
 import { SimDisk } from "../../world/sim-disk.ts";
 import { Timeline } from "../../world/timeline.ts";
 import { demand } from "../expectations.ts";

@@ -2,8 +2,7 @@
 // of production: its clock, its randomness and gRPC below it are simulated.
 
 import { type Plan, type PlanDraft, planOf } from "../../../sim/plan/plan.ts";
-import { drawPlan } from "../../../sim/plan/swarm.ts";
-import { drawMishaps } from "../../../sim/plan/swarm-mishaps.ts";
+import { drawFaults as drawAll, drawPlan } from "../../../sim/plan/swarm.ts";
 import { isCommonKind } from "../../../sim/world/common-mishaps.ts";
 import { World } from "../../../sim/world.ts";
 import type { Instant } from "../../../src/base/ids.ts";
@@ -23,7 +22,7 @@ export type Mishaps = PlanDraft["mishaps"];
 /** The faults of a seed that can strike any program, each over by FAULTS_MS. */
 function drawFaults(seed: string): Mishaps {
   const prng = new Prng(seed).fork("library plan");
-  const mishaps = drawMishaps(prng, 3, FAULTS_MS, "swarm").filter(
+  const mishaps = drawAll(prng.seed, 3, FAULTS_MS).filter(
     ({ kind }) => kind === "crash" || (isCommonKind(kind) && !kind.includes("wall")),
   );
   return mishaps.map((mishap) => {

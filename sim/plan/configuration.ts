@@ -1,0 +1,92 @@
+// Draws the options of the nodes, and the speeds of their network and disks. Most limits are far
+// smaller than those of a real node, so that a short run reaches them.
+
+import type { LogSizes } from "../../src/base/log-sizes.ts";
+import type { Prng } from "../../src/base/prng.ts";
+import type { PlanDraft } from "./plan.ts";
+import type { Options } from "./script.ts";
+
+export function drawConfiguration(prng: Prng): Pick<PlanDraft, "options" | "network" | "disk"> {
+  const electionTimeoutMinMs = prng.pick([150, 150, 200]);
+  return {
+    options: {
+      electionTimeoutMinMs,
+      electionTimeoutMaxMs: electionTimeoutMinMs * prng.pick([2, 2, 3]),
+      heartbeatIntervalMs: prng.pick([30, 50, 60, 60, 60, 60, 60, 60]),
+      appendBytesMax: prng.pick([1024, 8192, 65_536]),
+      appendsInFlightMax: prng.pick([1, 2, 8, 32]),
+      uncommittedBytesMax: prng.pick([32_768, 4_194_304]),
+      readsWaitingMax: prng.pick([2, 256]),
+      segmentBytesMax: prng.pick([6144, 8192, 8192, 16_384, 65_536]),
+      indexEntriesMax: prng.pick([64, 256, 1024]),
+      preallocateBytes: prng.pick([0, 0, 512, 4096, 16_384]),
+      cacheBytesMax: prng.pick([0, 4096, 65_536]),
+      mailboxEventsMax: prng.pick([16, 64, 256]),
+      turnEventsMax: prng.pick([1, 8, 8, 64, 64, 64, 64, 64]),
+      producersMax: prng.pick([32, 1024]),
+      lostLeaderDivisor: prng.pick([1, 1, 3]),
+      commitNoticeMicros: prng.chance(1, 8) ? 5000 : 0,
+      clockPatienceMs: prng.pick([3_600_000, 2400, 600]),
+      ...(prng.chance(1, 4) ? { recentEntriesMax: prng.pick([1, 4, 16]) } : {}),
+      ...(prng.chance(1, 4) ? { backupPatienceMs: prng.pick([120, 1000]) } : {}),
+      ...(prng.chance(1, 6) ? { requestsWaitingMax: 24 } : {}),
+    },
+    network: {
+      delayMinMicros: prng.pick([50, 200, 1000]),
+      delayMeanMicros: prng.pick([100, 500, 500, 2000, 5000]),
+      linkFramesMax: prng.pick([4, 32, 256, 256]),
+    },
+    disk: {
+      operationMeanMicros: prng.pick([10, 40, 200]),
+      syncMeanMicros: prng.pick([200, 1000, 4000]),
+      slowPerMille: prng.pick([0, 0, 1, 5]),
+    },
+  };
+}
+
+/** A scan reads whole sectors. */
+const SECTOR_BYTES = 512;
+
+/** These cause thousands of reads if they are small. */
+const COSTLY_SIZES: ReadonlySet<string> = new Set(["blocksMax", "compactReadBytes"]);
+
+/** Most plans have small sizes, each of them in most of these plans. */
+export function drawLogSizes(prng: Prng, { segmentBytesMax = 65_536 }: Options): Options {
+  if (!prng.chance(7, 8)) return {};
+  const sectors = Math.ceil(segmentBytesMax / prng.pick([2, 5]) / SECTOR_BYTES);
+  const all: Record<keyof LogSizes, readonly number[]> = {
+    scanChunkBytes: [sectors * SECTOR_BYTES],
+    checkpointFirstBytes: [64, 200],
+    checkpointPieceBytes: [200, 700],
+    readsInFlightMax: [1, 3],
+    readBytesMax: [3000, 8000],
+    probeBytes: [16, 200],
+    gapBytes: [0, 500],
+    spanBytesMax: [300, 2000],
+    spanSegmentsMax: [1, 2],
+    hintsMax: [0, 2],
+    blockSlots: [5, 16],
+    largeEntryBytes: [0, 300],
+    rowsAtOnce: [1, 3],
+    blocksMax: [2, 8],
+    groupBytesMax: [1000, 3000],
+    largeGroupBytes: [500],
+    slackMin: [1, 16],
+    surplusSealsMax: [0],
+    applyBytesMax: [1, 1500],
+    digestReadBytes: [1500],
+    compactReadBytes: [1, 1500],
+    compactRecordsMin: [20],
+    keysBytesMax: [400, 1500],
+    blockRecords: [1, 8],
+  };
+  const some = Object.entries(all).flatMap(([name, sizes]) => {
+    const own = prng.fork(name);
+    return own.chance(COSTLY_SIZES.has(name) ? 1 : 3, 4) ? [[name, own.pick(sizes)]] : [];
+  });
+  return {
+    logSizes: Object.fromEntries(some),
+    refillBytesMax: prng.pick([500, 3000]),
+    ...(prng.chance(1, 4) ? { backlogBytesMax: 4096 } : {}),
+  };
+}

@@ -1,0 +1,163 @@
+// The table from which all plans are drawn. A weight says how often a hundred plans of a profile
+// draw the row: with 150, every plan has it once and half of them twice. A row that conflicts with
+// an earlier one is left out (sim/plan/traits.ts).
+
+import { PROFILES, type Profile } from "./profiles.ts";
+
+// biome-ignore format: a table
+const WEIGHTS = {
+  // Setups (rows/setups.ts)
+  //                            quick swarm calm disks network unbounded discovery operator long
+  "five-nodes":                 [   12,   20,  33,   33,     33,       33,       33,      33,  33],
+  "slow-timers":                [    0,    0,   0,    0,      0,        0,        0,       0, 100],
+  "unbounded-damage":           [    0,    0,   0,    0,      0,      100,        0,       0,   0],
+  "no-faults":                  [    0,    0, 100,    0,      0,        0,        0,       0,   0],
+  "gossip-absences":            [  0.7,    2,   0,    0,      0,        0,       35,       0,   0],
+  "gossip":                     [  0.5,    1,   0,    0,      0,        0,      100,       0,   0],
+  "operator-mistakes":          [    2,    4,   0,    0,      0,        0,        0,     100,   0],
+  "spare-nodes":                [   15,   25,  25,   25,     25,       25,        0,       0,  25],
+  "default-topic-only":         [   38,   30,  40,   50,     50,       60,       60,       0,  50],
+  "topics":                     [  100,  100, 100,  100,    100,      100,      100,       0, 100],
+  "state-machine":              [   50,   50,   0,    0,      0,        0,        0,       0,   0],
+  "trial-starts":               [    6,   15,   0,   10,      0,        0,        0,       0,   0],
+  "scrubbing":                  [   10,   20,  25,   25,      0,       25,        0,       0,   0],
+  "unordered-network":          [   60,   70,   0,   70,    100,       70,       70,      70,  70],
+  "lossy-network":              [   25,   35,   0,   50,    100,       50,       70,      70,  50],
+  "skewed-clocks":              [   35,   40,  50,   50,     50,       50,       50,      50,  50],
+  "crash-in-first-start":       [   20,   30,   0,   30,      0,        0,       30,       0,   0],
+  "crash-after-snapshot":       [   15,   25,   0,   25,      0,        0,        0,       0,  25],
+
+  // Workloads (rows/workloads.ts)
+  //                            quick swarm calm disks network unbounded discovery operator long
+  "appends":                    [  150,  200, 400,  400,    400,      400,      300,     300, 400],
+  "pipelined-appends":          [    8,   12,  12,   12,     12,       12,       12,      12,  12],
+  "reads":                      [   70,  100, 200,  100,    100,      100,      100,     100, 200],
+  "cursors":                    [   40,   70, 100,   70,     70,       70,       70,      70, 100],
+  "fencing":                    [   15,   30,  33,   33,     33,       33,       33,      33,  33],
+  "trims":                      [   15,   30,  30,   40,     30,       30,       30,       0,  30],
+  "retention":                  [   12,   25,  25,   25,     25,       25,       25,       0,  25],
+  "backups":                    [   12,   30,  33,   33,     33,       33,        0,       0,  33],
+  "transfers":                  [   20,   35,  33,   33,     33,       33,        0,       0,  33],
+  "member-changes":             [   22,   35,  40,   40,     40,       40,        0,       0,  40],
+  "topic-traffic":              [   60,  130, 150,  100,    100,      100,      100,       0, 150],
+  "topic-churn":                [   12,   30,  30,   30,     30,       30,       30,       0,  30],
+  "topic-retention":            [   18,   40,  30,   30,     30,       30,       30,       0,  30],
+  "late-compaction":            [   15,   40,  30,   30,     20,        0,        0,       0,  30],
+  "cleaning":                   [   15,   40,   0,   50,      0,        0,        0,       0,   0],
+  "consumer-group":             [   20,   50,  50,   20,     30,        0,        0,       0,   0],
+  "classic-group":              [   12,   35,  30,   10,     20,        0,        0,       0,   0],
+
+  // Random faults (rows/faults.ts)
+  //                            quick swarm calm disks network unbounded discovery operator long
+  "outage":                     [  100,  100,   0,  100,    100,      100,      100,     100, 100],
+  "crash":                      [   15,   30,   0,   60,     40,       60,       60,      30,  90],
+  "crash-at-disk-operation":    [   25,  130,   0,  250,    150,      150,      150,      60, 600],
+  "crash-in-election":          [   15,   30,   0,   50,     50,       50,       60,      30, 400],
+  "crash-in-maintenance":       [   15,   30,   0,   90,     20,       50,       30,      10, 400],
+  "crash-loop":                 [    4,    8,   0,   15,     10,       15,       15,       5,  20],
+  "blackout":                   [    6,   12,   0,   30,     10,       60,       25,      10,  50],
+  "restart-all":                [    3,    6,   0,    0,      0,        0,        0,       0,   0],
+  "pause":                      [    8,   16,   0,   30,     40,       30,       40,      15,  90],
+  "busy-processes":             [   10,   16,   0,   10,     10,        0,        0,       0,   0],
+  "partition":                  [   15,   35,   0,   60,    160,       60,       90,      40, 200],
+  "one-way":                    [    8,   16,   0,   25,    130,       25,       40,      20,  90],
+  "pairs-cut":                  [    8,   16,   0,   25,    130,       25,       40,      15,  70],
+  "flapping":                   [    3,    6,   0,   10,     70,       10,       15,       5,  20],
+  "clog":                       [    6,   12,   0,   20,    130,       20,       30,      15,  60],
+  "storm":                      [    4,    8,   0,   15,     80,       15,       25,      10,  40],
+  "broken-links":               [    9,   18,   0,   25,    180,       25,       40,      20,  80],
+  "corrupt-frames":             [    4,    8,   0,   15,     80,       15,       25,      10,  40],
+  "frame-rule":                 [   10,   20,   0,   30,     90,       30,       40,      20,  90],
+  "overlapping-reads":          [   20,   30,   0,    0,     50,        0,        0,       0,   0],
+  "new-address":                [    8,   14,   0,    0,     20,        0,        0,       0,   0],
+  "clock-step":                 [    6,   12,   0,   30,     30,       30,       30,      20,  90],
+  "clock-leap":                 [    4,    8,   0,   15,     15,       15,       15,       5,  25],
+  "shorter-retention":          [    2,    4,   0,    5,      5,        5,        5,       0,   5],
+  "slow-disk":                  [    5,   10,   0,  130,     15,       20,        0,       0,  40],
+  "slow-reads":                 [    8,   16,   0,   50,      0,        0,        0,       0,   0],
+  "disk-stall":                 [    6,   14,   0,   30,      0,        0,        0,       0,   0],
+  "disk-hang":                  [    3,    7,   0,   70,     10,       20,        0,       0,  30],
+  "disk-error":                 [    8,   16,   0,  150,     15,       30,        0,       0,  40],
+  "file-fault":                 [   25,   50,   0,  150,      0,        0,        0,       0,   0],
+  "misreads":                   [    5,   10,   0,  130,     10,      130,        0,       0,  30],
+  "filled-disks":               [    6,   12,   0,   50,     10,       10,        0,       0,  20],
+  "bit-rot":                    [    8,   16,   0,  150,     15,       30,        0,       0,  30],
+  "lost-write":                 [    5,   10,   0,  130,     15,      160,        0,       0,  30],
+  "lost-file":                  [    7,   14,   0,   80,     10,       15,        0,       0,  20],
+  "replaced-disk":              [    9,   18,   0,   80,     20,      160,        0,       0,  50],
+
+  // Scenes (rows/scenes.ts)
+  //                            quick swarm calm disks network unbounded discovery operator long
+  "deposed-leader":             [   20,   45,   0,    0,      0,        0,        0,       0,   0],
+  "two-leaders":                [   20,   35,   0,    0,      0,        0,        0,       0,   0],
+  "joint-change":               [   12,   25,   0,    0,      0,        0,        0,       0,   0],
+  "restart-under-load":         [   12,   25,   0,    0,      0,        0,        0,       0,   0],
+  "full-disk":                  [   11,   25,   0,    0,      0,        0,        0,       0,   0],
+  "corrupt-reads":              [    8,   18,   0,    0,      0,        0,        0,       0,   0],
+  "slow-repair":                [   14,   30,   0,    0,      0,        0,        0,       0,   0],
+  "repeated-loss":              [  1.5,    3,   0,    0,      0,        0,        0,       0,   0],
+  "trimmed-refill":             [    2,    5,   0,    0,      0,        0,        0,       0,   0],
+  "snapshot":                   [   14,   25,   0,    0,      0,        0,        0,       0,   0],
+  "snapshot-over-tail":         [    2,    4,   0,    0,      0,        0,        0,       0,   0],
+  "snapshot-after-entries":     [    4,    8,   0,    0,      0,        0,        0,       0,   0],
+  "overtaken-snapshots":        [  1.5,    4,   0,    0,      0,        0,        0,       0,   0],
+  "snapshot-during-reads":      [  1.5,    4,   0,    0,      0,        0,        0,       0,   0],
+  "busy-log":                   [  1.5,    4,   0,    0,      0,        0,        0,       0,   0],
+  "slow-return":                [    2,    5,   0,    0,      0,        0,        0,       0,   0],
+  "wide-topic":                 [  1.5,    4,   0,    0,      0,        0,        0,       0,   0],
+
+  // Endings (rows/endings.ts). A plan has one at most.
+  //                            quick swarm calm disks network unbounded discovery operator long
+  "partial-change":             [   15,   20,   0,    0,      0,        0,        0,       0,   0],
+  "outdated-member":            [  0.7,    2,   0,    0,      0,        0,        0,       0,   0],
+  "removed-member":             [    2,    4,   0,    0,      0,        0,        0,       0,   0],
+  "comeback":                   [    3,    6,   0,    0,      0,        0,        0,       0,   0],
+  "rebalance":                  [    6,   12,   0,    0,      0,        0,        0,       0,   0],
+  "full-leader":                [  1.5,    3,   0,    0,      0,        0,        0,       0,   0],
+  "lost-trim":                  [    2,    5,   0,    0,      0,        0,        0,       0,   0],
+  "emptied-log":                [    2,    5,   0,    0,      0,        0,        0,       0,   0],
+  "forged-entry":               [    5,   10,   0,    0,      0,        0,        0,       0,   0],
+  "topic-growth":               [    2,    4,   0,    0,      0,        0,        0,       0,   0],
+  "ageing":                     [    3,    6,   0,    0,      0,        0,        0,       0,   0],
+  "leap-with-retention":        [    3,    6,   0,    0,      0,        0,        0,       0,   0],
+  "leap-and-back":              [    2,    4,   0,    0,      0,        0,        0,       0,   0],
+  "election-with-wrong-clocks": [    4,    8,   0,    0,      0,        0,        0,       0,   0],
+
+  // After healing (rows/setups.ts)
+  //                            quick swarm calm disks network unbounded discovery operator long
+  "permanent-failure":          [   35,   40,   0,   50,     50,       50,       50,       0,  50],
+  "final-changes":              [   20,   50,   0,    0,      0,        0,        0,       0,   0],
+  "final-blackout":             [   20,   30,   0,    0,      0,        0,        0,       0,   0],
+  "idle-recovery":              [   50,   50,   0,    0,      0,        0,        0,       0,   0],
+
+  // Fuzzers of single components (sim/solo)
+  //                            quick swarm calm disks network unbounded discovery operator long
+  "fuzz-state":                 [   16,   32,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-groups":                [   18,   36,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-retention":             [   30,   60,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-compaction":            [   25,   50,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-log":                   [   14,   28,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-log-faults":            [   16,   32,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-leader":                [   18,   36,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-changes":               [   20,   40,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-links":                 [   16,   32,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-fetches":               [   14,   28,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-snapshots":             [   18,   36,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-backups":               [   25,   50,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-repairs":               [   25,   50,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-change-plan":           [   20,   40,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-raft":                  [   14,   28,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-applier":               [   25,   50,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-clocks":                [   16,   32,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-digests":               [   18,   36,   0,    0,      0,        0,        0,       0,   0],
+} as const satisfies Record<string, { readonly length: 9 }>;
+export type RowName = keyof typeof WEIGHTS;
+
+/** How long workloads and random faults last. */
+export const LENGTH_MS: Readonly<Record<Profile, number>> = {
+  quick: 1600, swarm: 4000, calm: 8000, disks: 10_000, network: 14_000, unbounded: 10_000, discovery: 10_000, operator: 10_000, long: 3_600_000,
+};
+
+export function weightOf(name: RowName, profile: Profile): number {
+  return WEIGHTS[name][PROFILES.indexOf(profile)] ?? 0;
+}
