@@ -27,7 +27,7 @@ export function meetsAllFaults(counts: Counts): boolean {
 
 /**
  * How many runs of a batch must have done so, in per cent. Some plans have fewer faults,
- * which would disturb a rare situation (swarm-tails.ts).
+ * which would disturb a rare situation.
  */
 export const FAULTS_MET_PERCENT_MIN = 70;
 /** The most runs without a leader or an acknowledged append, in per cent. */

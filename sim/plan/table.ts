@@ -84,7 +84,8 @@ const WEIGHTS = {
   "bit-rot":                    [    8,   16,   0,  150,     15,       30,        0,       0,  30],
   "lost-write":                 [    5,   10,   0,  130,     15,      160,        0,       0,  30],
   "lost-file":                  [    7,   14,   0,   80,     10,       15,        0,       0,  20],
-  "replaced-disk":              [    9,   18,   0,   80,     20,      160,        0,       0,  50],
+  "replaced-disk":              [    9,   18,   0,  110,     20,      160,        0,       0,  50],
+  "rollback":                   [    3,    6,   0,   40,      0,       40,        0,       0,  20],
 
   // Scenes (rows/scenes.ts)
   //                            quick swarm calm disks network unbounded discovery operator long
@@ -96,6 +97,7 @@ const WEIGHTS = {
   "corrupt-reads":              [    8,   18,   0,    0,      0,        0,        0,       0,   0],
   "slow-repair":                [   14,   30,   0,    0,      0,        0,        0,       0,   0],
   "repeated-loss":              [  1.5,    3,   0,    0,      0,        0,        0,       0,   0],
+  "silent-loss":                [    3,    6,   0,   20,      0,        0,        0,       0,   0],
   "trimmed-refill":             [    2,    5,   0,    0,      0,        0,        0,       0,   0],
   "snapshot":                   [   14,   25,   0,    0,      0,        0,        0,       0,   0],
   "snapshot-over-tail":         [    2,    4,   0,    0,      0,        0,        0,       0,   0],
@@ -155,7 +157,15 @@ export type RowName = keyof typeof WEIGHTS;
 
 /** How long workloads and random faults last. */
 export const LENGTH_MS: Readonly<Record<Profile, number>> = {
-  quick: 1600, swarm: 4000, calm: 8000, disks: 10_000, network: 14_000, unbounded: 10_000, discovery: 10_000, operator: 10_000, long: 3_600_000,
+  quick: 1600,
+  swarm: 4000,
+  calm: 8000,
+  disks: 10_000,
+  network: 14_000,
+  unbounded: 10_000,
+  discovery: 10_000,
+  operator: 10_000,
+  long: 3_600_000,
 };
 
 export function weightOf(name: RowName, profile: Profile): number {

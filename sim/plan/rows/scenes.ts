@@ -196,6 +196,16 @@ export const SCENES = {
     for (const atMs of [200, 550, 900]) s.strike(atMs, ...loseEnd(s.follower));
     s.forMs = 1150 + RETURN_MS;
   },
+  /** A node loses its last writes, and nothing on its disk shows that. */
+  "silent-loss"(s) {
+    const node = s.pick(s.follower, s.follower, s.leader);
+    fill(s, 0);
+    s.send(310, { kind: "append" });
+    if (s.oneIn(2)) s.strike(300, { kind: "lost-write", node, how: "phantom" });
+    else s.strike(400, { kind: "lose-file", node, file: "last-store", downMs: 20 });
+    s.strike(400, { ...crash(s, node), how: "power" });
+    s.forMs = 400 + 2 * RETURN_MS;
+  },
   /** A follower loses several stores. The log is trimmed before, in or after the gap. */
   "trimmed-refill"(s) {
     const [node, log] = [s.follower, sharedLog(s)];
