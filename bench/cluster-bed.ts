@@ -11,7 +11,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import type { Client } from "@grpc/grpc-js";
 
 import { certificateFolder, LocalCluster } from "../src/cli/dev/local-cluster.ts";
-import { statusResponse, transferRequest } from "../src/proto/cairn-admin.ts";
+import { statusResponse } from "../src/proto/cairn-admin.ts";
 import { Malformed } from "../src/proto/fields.ts";
 import { EMPTY_MESSAGE, encodeProduceRequest } from "../src/proto/log-v1.ts";
 import { EtcdCluster, findEtcd } from "./etcd.ts";
@@ -28,7 +28,6 @@ const REVIVED_MS = 1_000;
 export const PRODUCE = "/log.v1.Log/Produce";
 export const CHECK_TAIL = "/cairn.v1.Log/CheckTail";
 const STATUS = "/cairn.v1.Admin/Status";
-const TRANSFER = "/cairn.v1.Admin/TransferLeadership";
 
 export type Strike = "SIGKILL" | "SIGSTOP";
 
@@ -138,21 +137,6 @@ export class CairnCluster implements Struck {
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
     throw new Error(`the cluster has no leader after ${LEADER_MS_MAX} ms`);
-  }
-
-  /** Stops all members and starts them again. */
-  async restart(moreFlags: readonly string[] = []): Promise<void> {
-    await this.#local.stopAll();
-    await this.#local.startAll(moreFlags);
-  }
-
-  /** Makes another member the leader. */
-  async changeLeader(): Promise<void> {
-    const { name, address } = await this.leader();
-    const to = this.#local.names.find((each) => each !== name) ?? "";
-    const client = openChannel(address, this.#pems);
-    await call(client, TRANSFER, transferRequest.encode({ to }));
-    client.close();
   }
 
   strike(name: string, signal: Strike): void {

@@ -12,7 +12,6 @@ import { type Bed, CHECK_TAIL } from "./cluster-bed.ts";
 import {
   APPEND,
   BATCH_RECORDS,
-  BOOK,
   batchRequest,
   checked,
   ETCD,
@@ -82,11 +81,11 @@ export async function consume(run: Run): Promise<Row[]> {
     );
   };
   const rows: Row[] = [];
-  for (const [inFlight, ofBook] of [[1, 2_769] as const, [16, 8_948] as const]) {
+  for (const inFlight of [1, 16]) {
     const what = `Consume, ${inFlight} in flight`;
     step(what);
     const { perSecond } = checked(what, await consumed(inFlight));
-    rows.push(row("cluster", what, perSecond, "1/s", BOOK, ofBook));
+    rows.push(row("cluster", what, perSecond, "1/s"));
   }
   rows.push(await consumeBesideEtcd(run, consumed));
   const { inFiles, inMemory } = await appendForReading(bed);
@@ -104,7 +103,7 @@ export async function consume(run: Run): Promise<Row[]> {
       readLoop(client, "/log.v1.Log/ConsumeStream", request, loop(1), stretch.records),
     );
     const { perSecond } = checked(what, streamed);
-    rows.push(row("cluster", what, perSecond, "records/s", BOOK, 112_041));
+    rows.push(row("cluster", what, perSecond, "records/s"));
   }
   return rows;
 }

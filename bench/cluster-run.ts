@@ -15,11 +15,6 @@ export const VALUE_BYTES = 256;
 export const BATCH_RECORDS = 256;
 export const ETCD = "etcd";
 export const APPEND = "/cairn.v1.Log/Append";
-/**
- * The log of the book with mutual TLS and without any fsync, measured with the same load on an idle
- * machine with two cores on 2026-11-20.
- */
-export const BOOK = "book";
 
 /** How long a run takes, how often it is repeated, and where it shows its progress. */
 export interface Run {

@@ -26,7 +26,6 @@ import { consume, readBatches } from "./cluster-reads.ts";
 import {
   APPEND,
   BATCH_RECORDS,
-  BOOK,
   batchRequest,
   checked,
   ETCD,
@@ -39,7 +38,6 @@ import {
 } from "./cluster-run.ts";
 import { quantile } from "./elections.ts";
 import { EtcdCluster, encodePut, PUT, putOnce } from "./etcd.ts";
-import { firstAppends } from "./first-appends.ts";
 import {
   ask,
   closedLoop,
@@ -50,7 +48,7 @@ import {
   streamLoop,
 } from "./load.ts";
 import type { Size } from "./row.ts";
-import { type Measured, type Row, row } from "./row.ts";
+import { type Row, row } from "./row.ts";
 import { measureWatchers } from "./watchers.ts";
 
 const CONCURRENCIES = [1, 16, 64, 256] as const;
@@ -80,30 +78,26 @@ const PARTS = {
   read: { isRepeated: true, steps: ({ rounds }) => 3 * rounds, measure: readBatches },
   watchers: { steps: () => 1, measure: async () => measureWatchers() },
   idle: { steps: () => 4, measure: idle },
-  failover: { steps: ({ failovers }) => 3 * failovers, measure: failover },
-  // The others run only by their names; `steady` also with --long.
-  first: { isRepeated: true, steps: ({ rounds }) => 4 * rounds, measure: firstAppends },
+  failover: { steps: ({ failovers }) => 4 * failovers, measure: failover },
+  // Runs only by name, or with --long.
   steady: { steps: () => STEADY_MS / 2000, measure: steady },
 } satisfies Record<string, Part>;
 
 export const CLUSTER_PARTS: readonly string[] = Object.keys(PARTS);
-const USUAL_PARTS = CLUSTER_PARTS.filter((name) => name !== "steady" && name !== "first");
+const USUAL_PARTS = CLUSTER_PARTS.filter((name) => name !== "steady");
 
-export async function runClusterBench(
-  size: Size,
-  only: readonly string[] | null,
-): Promise<Measured> {
+export async function runClusterBench(size: Size, only: readonly string[] | null): Promise<Row[]> {
   const names = only ?? (size === "long" ? ["steady"] : USUAL_PARTS);
   const parts = Object.entries(PARTS).filter(([name]) => names.includes(name));
   const isQuick = size === "quick";
   const sizes = {
     loop: (inFlight: number) => {
-      return { inFlight, warmUpMs: 500, measuredMs: isQuick ? 700 : 2000 };
+      return { inFlight, warmUpMs: 250, measuredMs: isQuick ? 700 : 1000 };
     },
-    rounds: isQuick ? 1 : 5,
-    warmUpMs: isQuick ? 2_000 : 6_000,
-    failovers: isQuick ? 2 : 20,
-    idleMs: isQuick ? 3_000 : 10_000,
+    rounds: isQuick ? 1 : 3,
+    warmUpMs: isQuick ? 2_000 : 4_000,
+    failovers: isQuick ? 2 : 5,
+    idleMs: isQuick ? 3_000 : 5_000,
     isBeside: true,
   };
   const total = parts.reduce((sum, [, { steps }]) => sum + steps(sizes), 0);
@@ -115,10 +109,10 @@ export async function runClusterBench(
       const step = (note: string) => progress.update(++done, note);
       const run: Run = { ...sizes, bed, step };
       await warmUp(run);
-      const measured = new Map<string, readonly Row[]>();
+      const rows: Row[] = [];
       for (const [name, part] of parts) {
         try {
-          measured.set(name, await inRounds(part, run));
+          rows.push(...(await inRounds(part, run)));
         } catch (error) {
           // The other parts are still worth measuring.
           process.stderr.write(`${name}: ${error instanceof Error ? error.message : error}\n`);
@@ -127,7 +121,7 @@ export async function runClusterBench(
       }
       progress.stop();
       if (hasEtcd) sayEtcd(bed);
-      return { rows: [...measured.values()].flat(), plots: [], parts: measured };
+      return rows;
     });
   } finally {
     progress.stop();
@@ -159,7 +153,7 @@ export async function runAgainst(
   directory: string,
   size: Size,
   only: readonly string[] | null,
-): Promise<Measured> {
+): Promise<Row[]> {
   const mainFile = path.resolve(directory, "dist/src/main.js");
   if (!existsSync(mainFile)) throw new Error(`${mainFile} is missing: build that directory first`);
   const names = only ?? COMPARED_PARTS;
@@ -180,7 +174,7 @@ export async function runAgainst(
   const progress = new Progress("cluster", 2 * rounds * each, 0);
   let done = 0;
   const step = (note: string) => progress.update(++done, note);
-  const compare = async (beds: readonly Bed[]): Promise<Measured> => {
+  const compare = async (beds: readonly Bed[]): Promise<Row[]> => {
     const measured = beds.map((): Row[] => []);
     for (const bed of beds) await warmUp({ ...sizes, bed, step });
     for (let round = 0; round < rounds; round++)
@@ -192,7 +186,7 @@ export async function runAgainst(
       const mib = cairn.pids.reduce((sum, pid) => sum + residentMiB(pid), 0);
       measured[at]?.push(row("cluster", "memory of the three, afterwards", mib, "MiB"));
     }
-    return { rows: compared(measured[0] ?? [], measured[1] ?? [], directory), plots: [] };
+    return compared(measured[0] ?? [], measured[1] ?? [], directory);
   };
   try {
     return await onBed(false, (own) => onBed(false, (other) => compare([own, other]), mainFile));
@@ -315,8 +309,8 @@ async function produceStreams({ bed, loop, step }: Run): Promise<Row[]> {
   const many = await measured(STREAMS, 1);
   const one = await measured(1, STREAMS);
   return [
-    row("cluster", many.what, many.perSecond, "records/s", BOOK, 23_364),
-    row("cluster", one.what, one.perSecond, "records/s", BOOK, 6_476),
+    row("cluster", many.what, many.perSecond, "records/s"),
+    row("cluster", one.what, one.perSecond, "records/s"),
   ];
 }
 
@@ -355,6 +349,7 @@ async function idle({ bed, idleMs, step }: Run): Promise<Row[]> {
   return [
     row("cluster", "idle: CPU of all three", percent, "% of a core"),
     row("cluster", "idle: CPU of one node", percent / pids.length, "% of a core"),
+    row("cluster", "idle: memory of the largest node", Math.max(...pids.map(residentMiB)), "MiB"),
   ];
 }
 
@@ -365,9 +360,7 @@ async function failover(run: Run): Promise<Row[]> {
     const ours = await outages(run, bed.cairn, failovers, signal, produceOnce);
     const { etcd } = bed;
     const theirs =
-      etcd instanceof EtcdCluster
-        ? await outages(run, etcd, Math.ceil(failovers / 4), signal, putOnce)
-        : [];
+      etcd instanceof EtcdCluster ? await outages(run, etcd, failovers, signal, putOnce) : [];
     const beside = theirs.length === 0 ? null : ETCD;
     for (const [name, share] of [["median", 0.5] as const, ["worst", 1] as const]) {
       const what = `${signal} of the leader, ${name} of ${failovers}`;

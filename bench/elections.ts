@@ -4,9 +4,8 @@
 
 import { type Micros, millis } from "../src/base/ids.ts";
 import { Prng } from "../src/base/prng.ts";
-import { type Chart, chartOf, type Distribution, type Panel, type Published } from "./chart.ts";
 import { broadcastTime, withoutLeader } from "./election-trial.ts";
-import { type Measured, type Row, row } from "./row.ts";
+import { type Row, row } from "./row.ts";
 
 const TRIALS = 1000;
 
@@ -49,64 +48,29 @@ export function quantile(sorted: readonly number[], share: number): number {
   return sorted[Math.max(0, Math.ceil(sorted.length * share) - 1)] ?? Number.NaN;
 }
 
-export async function runElectionsBench(quick: boolean): Promise<Measured> {
+export async function runElectionsBench(quick: boolean): Promise<Row[]> {
   const trials = quick ? TRIALS / 10 : TRIALS;
   const prng = new Prng("bench/elections");
   const broadcasts = sorted(trials, () => broadcastTime(prng));
-  const panels = [
-    panelOf("150 ms timeouts with more and more randomness", BY_RANDOMNESS, trials),
-    panelOf("shorter and longer timeouts, as random as they are long", BY_LENGTH, trials),
-  ];
   const broadcast = quantile(broadcasts, 0.5);
-  const rows = [
+  return [
     row("elections", "broadcast to four, median", broadcast, "ms", "thesis: about", 15),
-    ...panels.flatMap(({ rows }) => rows),
+    ...[...BY_RANDOMNESS, ...BY_LENGTH].flatMap((setting) => rowsOf(setting, trials)),
   ];
-  const chart: Chart = {
-    title: `Without a leader after a crash: ${trials} trials each, virtual time`,
-    unit: "ms from the crash to the next leader's first heartbeat",
-    panels: panels.map(({ panel }) => panel),
-  };
-  return { rows, plots: [{ file: "elections.svg", svg: chartOf(chart) }] };
 }
 
-function panelOf(
-  title: string,
-  settings: readonly Setting[],
-  trials: number,
-): { readonly rows: Row[]; readonly panel: Panel } {
-  const rows: Row[] = [];
-  const distributions: Distribution[] = [];
-  const published: Published[] = [];
-  for (const setting of settings) {
-    const name = `${setting.minMs} to ${setting.maxMs} ms`;
-    const values = distributionOf(setting, trials);
-    distributions.push({ name, values });
-    for (const [statistic, of] of STATISTICS) {
-      const known = setting.published?.[statistic] ?? null;
-      const reference = known === null ? null : referenceOf(setting);
-      rows.push(row("elections", `${name}: ${statistic}`, of(values), "ms", reference, known));
-    }
-    published.push(...ringsOf(setting));
-  }
-  return { rows, panel: { title, distributions, published } };
+function rowsOf(setting: Setting, trials: number): Row[] {
+  const name = `${setting.minMs} to ${setting.maxMs} ms`;
+  const values = distributionOf(setting, trials);
+  return STATISTICS.map(([statistic, of]) => {
+    const known = setting.published?.[statistic] ?? null;
+    const reference = known === null ? null : referenceOf(setting);
+    return row("elections", `${name}: ${statistic}`, of(values), "ms", reference, known);
+  });
 }
 
 const referenceOf = ({ minMs, maxMs }: Setting): string =>
   minMs === maxMs ? "thesis: above" : "thesis";
-
-/** A mean is not a point on a curve of shares. */
-function ringsOf({ minMs, maxMs, published = {} }: Setting): Published[] {
-  const rings: Published[] = [];
-  const { median, max } = published;
-  if (median !== undefined && minMs < maxMs) {
-    rings.push({ name: `thesis, ${minMs} to ${maxMs}: median`, value: median, share: 0.5 });
-  }
-  if (max !== undefined) {
-    rings.push({ name: `thesis, ${minMs} to ${maxMs}: worst`, value: max, share: 1 });
-  }
-  return rings;
-}
 
 /** In milliseconds, ascending. */
 function distributionOf({ minMs, maxMs }: Setting, trials: number): number[] {

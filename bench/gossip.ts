@@ -6,7 +6,6 @@
 import { millis } from "../src/base/ids.ts";
 import { Progress } from "../src/console/terminal.ts";
 import { LAN_PROFILE } from "../src/gossip/profiles.ts";
-import { chartOf } from "./chart.ts";
 import {
   type Detection,
   type FalseFailures,
@@ -15,8 +14,7 @@ import {
   type SizeResults,
   WITHOUT_LIFEGUARD,
 } from "./gossip-trials.ts";
-import { type LineChart, lineChartOf } from "./line-chart.ts";
-import { type Measured, type Row, row } from "./row.ts";
+import { type Row, row } from "./row.ts";
 
 /** Probe intervals until a crashed member is first probed: e/(e-1) (SWIM, section 3.1). */
 const SWIM_FIRST_PROBE_S = 1.58;
@@ -60,7 +58,7 @@ interface SlowResults {
   readonly lifeguard: FalseFailures;
 }
 
-export async function runGossipBench(quick: boolean): Promise<Measured> {
+export async function runGossipBench(quick: boolean): Promise<Row[]> {
   const effort = quick ? QUICK : USUAL;
   const work = workOf(effort);
   const progress = new Progress("gossip", work.total);
@@ -79,11 +77,10 @@ export async function runGossipBench(quick: boolean): Promise<Measured> {
     progress.update(work.done, `${count} slow members of ${effort.slowSize}`);
   }
   progress.stop();
-  const rows = [
+  return [
     ...bySize.flatMap(([size, results]) => rowsOfSize(size, results)),
     ...slow.flatMap((results) => rowsOfSlow(effort.slowSize, results)),
   ];
-  return { rows, plots: plotsOf(effort, bySize, slow) };
 }
 
 /** The number of members whose run takes about as long as this one. */
@@ -146,93 +143,6 @@ function rowsOfSlow(size: number, { slow, without, lifeguard }: SlowResults): Ro
 
 /** Without any remaining failure, the factor is at least the previous number. */
 const factorOf = (before: number, after: number): number => before / Math.max(1, after);
-
-function plotsOf(
-  { slowSize }: Effort,
-  bySize: readonly (readonly [number, SizeResults])[],
-  slow: readonly SlowResults[],
-): Measured["plots"] {
-  const detection = chartOf({
-    title: "A member crashes: by when it is known (LAN timing, virtual time)",
-    unit: "seconds since the crash",
-    panels: [
-      panelOf("The first suspects it", bySize, ({ suspectedMs }) => suspectedMs),
-      panelOf("The first knows it", bySize, ({ knownMs }) => knownMs),
-      panelOf("The last knows it", bySize, ({ knownByAllMs }) => knownByAllMs),
-    ],
-  });
-  return [
-    { file: "gossip-detection.svg", svg: detection },
-    { file: "gossip-load.svg", svg: lineChartOf(loadChart(bySize)) },
-    { file: "gossip-slow.svg", svg: lineChartOf(slowChart(slowSize, slow)) },
-  ];
-}
-
-function panelOf(
-  title: string,
-  bySize: readonly (readonly [number, SizeResults])[],
-  of: (one: Detection) => number,
-) {
-  const distributions = bySize.map(([size, { detections }]) => {
-    const values = detections.map((one) => of(one) / 1000).sort((a, b) => a - b);
-    return { name: `${size} members`, values };
-  });
-  return { title, distributions, published: [] };
-}
-
-function loadChart(bySize: readonly (readonly [number, SizeResults])[]): LineChart {
-  const points = (of: (results: SizeResults) => number) =>
-    bySize.map(([size, results]) => [size, of(results)] as const);
-  return {
-    title: "What gossip costs a member, and how fast changes spread (LAN timing, virtual time)",
-    unit: "members",
-    panels: [
-      {
-        title: "Sent by a member",
-        unit: "packets a second",
-        lines: [
-          { name: "at rest", points: points(({ atRest }) => atRest.packets) },
-          { name: "with rumors", points: points(({ withRumors }) => withRumors.packets) },
-        ],
-      },
-      {
-        title: "Sent by a member",
-        unit: "bytes a second",
-        lines: [
-          { name: "at rest", points: points(({ atRest }) => atRest.bytes) },
-          { name: "with rumors", points: points(({ withRumors }) => withRumors.bytes) },
-        ],
-      },
-      {
-        title: "Until the last member knows",
-        unit: "ms",
-        lines: [{ name: "median", points: points(({ spreadsMs }) => medianOf(spreadsMs)) }],
-      },
-    ],
-  };
-}
-
-function slowChart(size: number, results: readonly SlowResults[]): LineChart {
-  const points = (of: (one: SlowResults) => number) =>
-    results.map((one) => [one.slow, Math.max(1, of(one))] as const);
-  const panel = (title: string, of: (counts: FalseFailures) => number) => ({
-    title,
-    unit: "false failures, 1 or more",
-    isLogarithmic: true,
-    lines: [
-      { name: "without Lifeguard", points: points(({ without }) => of(without)) },
-      { name: "with Lifeguard", points: points(({ lifeguard }) => of(lifeguard)) },
-    ],
-  });
-  return {
-    title: `Healthy members declared failed while others of ${size} are slow`,
-    unit: "slow members",
-    panels: [
-      panel("By all members", ({ byAll }) => byAll),
-      panel("By healthy members", ({ byHealthy }) => byHealthy),
-    ],
-  };
-}
 
 const meanOf = (values: readonly number[]): number =>
   values.reduce((sum, value) => sum + value, 0) / values.length;

@@ -2,18 +2,15 @@
 
 import { Command, CommanderError } from "commander";
 
-import { writeFigures } from "./page.ts";
-import { type Measured, type Row, type Size, table } from "./row.ts";
+import { type Row, type Size, table } from "./row.ts";
 
 /** `only` is null for all parts, else names of `parts`. */
-type Bench = (size: Size, only: readonly string[] | null) => Promise<readonly Row[] | Measured>;
-type SmallBench = (quick: boolean) => Promise<readonly Row[] | Measured>;
+type Bench = (size: Size, only: readonly string[] | null) => Promise<readonly Row[]>;
+type SmallBench = (quick: boolean) => Promise<readonly Row[]>;
 
 interface Listed {
   readonly what: string;
   readonly load: () => Promise<Bench>;
-  /** The page in docs with its results. */
-  readonly page?: string;
   readonly hasLong?: boolean;
   /** The names that --only takes. */
   readonly parts?: () => Promise<readonly string[]>;
@@ -25,36 +22,30 @@ function sized(bench: SmallBench): Bench {
 
 const BENCHES: Readonly<Record<string, Listed>> = {
   cluster: {
-    what: "three real agents, mTLS, fsync before every acknowledgement, beside etcd",
+    what: "three real agents, mTLS, fsync before every acknowledgement, beside etcd and NATS",
     load: async () => (await import("./cluster.ts")).runClusterBench,
-    page: "performance.md",
     hasLong: true,
     parts: async () => (await import("./cluster.ts")).CLUSTER_PARTS,
   },
   profile: {
     what: "CPU time per record in the leader, a follower and the client; needs Linux's perf",
     load: async () => (await import("./profile.ts")).runProfileBench,
-    page: "performance.md",
   },
   raft: {
     what: "the consensus core of three nodes in one process, no disk, no sockets",
     load: async () => sized((await import("./raft.ts")).runRaftBench),
-    page: "raft.md",
   },
   elections: {
     what: "the thesis's election experiment in virtual time: how long nobody leads after a crash",
     load: async () => sized((await import("./elections.ts")).runElectionsBench),
-    page: "raft.md",
   },
   gossip: {
     what: "gossip in virtual time: detection, dissemination and load, and slow members",
     load: async () => sized((await import("./gossip.ts")).runGossipBench),
-    page: "gossip.md",
   },
   log: {
     what: "the log engine on real files, beside raw writes and syncs of the same bytes",
     load: async () => sized((await import("./log.ts")).runLogBench),
-    page: "log.md",
   },
   topics: {
     what: "many topics: memory, checkpoints, and three agents beside the default topic",
@@ -63,7 +54,6 @@ const BENCHES: Readonly<Record<string, Listed>> = {
   sim: {
     what: "the simulator: simulated time and events per second, what seeds take, memory",
     load: async () => (await import("./sim-process.ts")).runSimBench,
-    page: "simulation.md",
     hasLong: true,
   },
 };
@@ -74,7 +64,6 @@ interface Options {
   readonly json: boolean;
   readonly quick: boolean;
   readonly long: boolean;
-  readonly docs: boolean;
   readonly only?: string;
   readonly against?: string;
 }
@@ -92,7 +81,6 @@ async function main(): Promise<void> {
     .option("--long", "runs of an hour and more, where there are any", false)
     .option("--only <parts>", "some parts of a bench that has parts, as a,b,c")
     .option("--against <directory>", "cluster only: measure the build there in turn with this one")
-    .option("--docs", "write the figures and plots into the page of docs that shows them", false)
     .exitOverride();
   try {
     command.parse();
@@ -108,7 +96,7 @@ async function main(): Promise<void> {
     process.exitCode = EXIT_USAGE;
     return;
   }
-  const { json, quick, long, docs, against, only: wanted } = command.opts<Options>();
+  const { json, quick, long, against, only: wanted } = command.opts<Options>();
   const only = wanted?.split(",") ?? null;
   const wrong = await wrongUsage(name, bench, command.opts<Options>());
   if (wrong !== null) {
@@ -119,34 +107,22 @@ async function main(): Promise<void> {
   if (!json) process.stdout.write(`${name}: ${bench.what}\n`);
   const size = long ? "long" : quick ? "quick" : "usual";
   const run = await bench.load();
-  const result =
+  const rows =
     against === undefined
       ? await run(size, only)
       : await (await import("./cluster.ts")).runAgainst(against, size, only);
-  const measured: Measured = "rows" in result ? result : { rows: result, plots: [] };
-  const { rows } = measured;
   const text = json ? rows.map((row) => JSON.stringify(row)).join("\n") : table(rows);
   process.stdout.write(`${text}\n`);
-  if (!docs || bench.page === undefined) return;
-  if (measured.parts === undefined) {
-    writeFigures(bench.page, name, measured, long ? `${name} --long` : name);
-    return;
-  }
-  for (const [part, rows] of measured.parts) {
-    writeFigures(bench.page, `${name} ${part}`, { rows, plots: [] }, `${name} --only ${part}`);
-  }
 }
 
 /** What is wrong with the arguments for this benchmark; null if nothing is. */
 async function wrongUsage(
   name: string,
   bench: Listed,
-  { long, docs, against, only }: Options,
+  { long, against, only }: Options,
 ): Promise<string | null> {
   if (long && bench.hasLong !== true) return `${name} has no long runs`;
-  if (against !== undefined && (name !== "cluster" || docs))
-    return "--against goes with cluster, and not with --docs";
-  if (docs && bench.page === undefined) return `no page of docs shows the figures of ${name}`;
+  if (against !== undefined && name !== "cluster") return "--against goes with cluster";
   const parts = (await bench.parts?.()) ?? [];
   const unknown = only?.split(",").find((part) => !parts.includes(part));
   if (unknown === undefined) return null;

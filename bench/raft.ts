@@ -28,16 +28,6 @@ const KEPT_ENTRIES = 8192;
 const SLAB_BYTES = 64 * 1024;
 
 /**
- * Writes per second as published in openraft's README: its own framework, no disk, other hardware.
- */
-const OPENRAFT: ReadonlyMap<number, number> = new Map([
-  [1, 33_000],
-  [64, 912_000],
-  [256, 1_810_000],
-  [4096, 3_500_000],
-]);
-
-/**
  * Committed proposals per second of CPU time, with all threads of this process, for 1, 64, 256 and
  * 4096 proposals per turn. `quick` measures for a shorter time.
  */
@@ -45,13 +35,12 @@ export async function runRaftBench(quick: boolean): Promise<Row[]> {
   const seconds = quick ? 0.5 : 2;
   const rows: Row[] = [];
   let steady: Speed | null = null;
-  for (const [perTurn, published] of OPENRAFT) {
+  for (const perTurn of [1, 64, 256, 4096]) {
     measure(perTurn, seconds / 4);
     const speed = measure(perTurn, seconds);
     if (perTurn === 256) steady = speed;
     const what = `${perTurn} proposals a turn`;
-    const reference = "openraft README, other machine";
-    rows.push(row("raft", what, speed.rate, "proposals/s", reference, published));
+    rows.push(row("raft", what, speed.rate, "proposals/s"));
   }
   const [early, late] = steady?.leastMiB ?? [0, 0];
   const what = "heap at 256 a turn, second half";

@@ -15,20 +15,6 @@ export interface Row {
   readonly ratio: number | null;
 }
 
-/** A picture for the docs that shows the same values as the rows. */
-export interface Plot {
-  /** Its file name in docs. */
-  readonly file: string;
-  readonly svg: string;
-}
-
-export interface Measured {
-  readonly rows: readonly Row[];
-  readonly plots: readonly Plot[];
-  /** The same rows by part, for pages that have a separate place for each part. */
-  readonly parts?: ReadonlyMap<string, readonly Row[]>;
-}
-
 /** A row with its ratio. */
 export function row(
   bench: string,
@@ -43,13 +29,12 @@ export function row(
   return { bench, case: what, value, unit, reference, referenceValue: other, ratio };
 }
 
-/** A number with four significant digits and separated thousands. */
+/** A number with three significant digits and separated thousands. */
 export function readable(value: number): string {
-  if (value >= 1000) return Math.round(value).toLocaleString("en-US").replaceAll(",", " ");
-  return String(Number(value.toPrecision(4)));
+  return value.toLocaleString("en-US", { maximumSignificantDigits: 3 });
 }
 
-/** The rows as a table of at most 80 columns. */
+/** The rows as an aligned table. */
 export function table(rows: readonly Row[]): string {
   const cells = rows.map((one) => [
     one.case,
@@ -67,7 +52,6 @@ export function table(rows: readonly Row[]): string {
         .join("  ")
         .trimEnd(),
     )
-    .map((line) => (line.length > 80 ? `${line.slice(0, 79)}…` : line))
     .join("\n");
 }
 

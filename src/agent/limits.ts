@@ -1,6 +1,5 @@
 // The limits of an agent that operators can change: `--limits connections=100,calls=64`, or a map
-// in the configuration file. docs/settings.md explains each; a test compares its table with this
-// one.
+// in the configuration file. `npm run docs` copies their comments into the reference.
 
 import { z } from "zod";
 
@@ -14,7 +13,6 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 const GIB = 1024 * MIB;
 
-/** In the order of docs/settings.md. */
 export const LIMITS = {
   /** Client connections to the gRPC port, including TLS handshakes in progress. */
   connections: { standard: 4096, low: 1, high: 65_536 },

@@ -68,7 +68,7 @@ export class ClusterIdentity {
     if (found === undefined || this.#id === null) return null;
     const now = this.#ids.get(found) ?? "";
     const what = `${found} is of cluster ${now} now, and was of ${this.#id}`;
-    const why = "the cluster was founded anew, or restored from a backup";
+    const why = "the cluster was bootstrapped again, or restored from a backup";
     const facts = { cluster: now, expected: this.#id, address: found };
     return new CairnError("other-cluster", `${what}: ${why}; ${ADVICE}`, { facts });
   }

@@ -235,9 +235,6 @@ const REMEDIES: Readonly<Record<CairnErrorCode, Remedy>> = {
   closed: "give-up",
 };
 
-/** docs/messages.md explains each of them. */
-export const ERROR_CODES = Object.keys(REMEDIES) as readonly CairnErrorCode[];
-
 /** An error after which the call may have been carried out. */
 export function inDoubt(error: CairnError): CairnError {
   const message = `outcome unknown, it may have happened: ${error.message}`;

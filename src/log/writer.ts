@@ -62,7 +62,7 @@ export const GROUP_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
  * From this size on, writing a group takes longer than growing the file, and zeros ahead would only
- * be overwritten at once. Measured, see docs/log.md.
+ * be overwritten at once. See docs/design.md#the-log.
  */
 const LARGE_GROUP_BYTES = 64 * 1024;
 

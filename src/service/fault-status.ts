@@ -178,7 +178,7 @@ const table: Table = {
     code: GRPC.unavailable,
     message:
       state === "founded-twice"
-        ? "the node founded a cluster of its own and is a member of another one: ask another node"
+        ? "the node bootstrapped a cluster of its own and is a member of another one: ask another node"
         : `node is ${state}: ask another one, or try again`,
     retryAfterMs: OPENING_RETRY_MS,
   }),
@@ -244,7 +244,7 @@ function factsOf(fault: Fault): Record<string, string> {
   return facts;
 }
 
-/** docs/rest.md lists them, too. */
+/** docs/reference.md#error-codes lists them, too. */
 export const HTTP_STATUS: Readonly<Record<FaultCode, number>> = {
   // Misdirected Request: the body names the leader.
   "not-leader": 421,

@@ -1,4 +1,4 @@
-// The commands of docs/single-node.md on three machines: one node serves, is backed up, and grows
+// The commands of docs/getting-started.md on three machines: one node serves, and grows
 // to three. Its first node restarts meanwhile, and no record is lost.
 
 import { beforeAll, describe, expect, test } from "vitest";
@@ -7,7 +7,7 @@ import { type Running, useProgram } from "../e2e/program.ts";
 import { hasMachines, type Machine, useNetwork } from "./machines.ts";
 import { blocksOf } from "./page.ts";
 
-const PAGE = "docs/single-node.md";
+const PAGE = "docs/getting-started.md";
 useProgram();
 
 describe.skipIf(!hasMachines)("one node", () => {
@@ -34,19 +34,14 @@ describe.skipIf(!hasMachines)("one node", () => {
   });
 
   test("starts and takes records", async () => {
-    const [begin, use = ""] = blocksOf("Start", PAGE);
+    const [begin, use = ""] = blocksOf("Run one node", PAGE);
     const { agents, others } = split(begin);
     on("n1").run(others.join("\n"));
     agent = on("n1").start(agents[0] ?? "");
     await agent.says(/"msg":"became-leader"/);
-    on("n1").run(`cat > access.log <<'END'\n${records}\nEND\n${use}`);
+    const produce = "cairn produce --addr 10.0.0.1:8400 --certs-dir certs";
+    on("n1").run(`${produce} <<'END'\n${records}\nEND\n${use}`);
     expect(read("10.0.0.1")).toBe(records);
-  });
-
-  test("is backed up and restored", () => {
-    const today = new Date().toISOString().slice(0, 10);
-    const lines = blocksOf("Back up", PAGE).join("\n").replaceAll("2026-01-31", today);
-    expect(on("n1").run(`mkdir -p /backups\n${lines}`)).toContain("cairn agent");
   });
 
   test("grows to three, though it restarts in between", async () => {
@@ -66,7 +61,7 @@ describe.skipIf(!hasMachines)("one node", () => {
     on("n1").run(second);
     on("n1").run("pkill -TERM -x node");
     await agent.ended;
-    agent = on("n1").start(split(blocksOf("Start", PAGE)[0]).agents[0] ?? "");
+    agent = on("n1").start(split(blocksOf("Run one node", PAGE)[0]).agents[0] ?? "");
     await agent.says(/"msg":"serving"/);
     on("n1").run(third);
     for (const address of ["10.0.0.1", "10.0.0.2", "10.0.0.3"]) expect(read(address)).toBe(records);

@@ -15,9 +15,10 @@ import {
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { writeProfile } from "../../src/cli/profile.ts";
 import { createNode, type EmbeddedNode } from "../../src/embedded-node.ts";
-import { Running, repository, useFolder } from "../e2e/program.ts";
+import { blocksOf } from "../deploy/page.ts";
+import { mainFile, Running, repository, useFolder } from "../e2e/program.ts";
 
-const pages = ["README.md", "docs/client.md", "docs/topics.md", "docs/embedding.md"];
+const pages = ["README.md", "docs/client.md", "docs/embedding.md"];
 // Inside the repository, where "cairnlog/client" is this very package.
 const folder = useFolder(true);
 const certs = path.join(folder, "certs");
@@ -94,6 +95,19 @@ test("the examples of the pages compile and run", { timeout: 60_000 }, async () 
   }).ended;
   expect(stderr).toBe("");
   expect(code).toBe(0);
-  expect(stdout).toContain("-- README-1\n0 first\n1 second\n");
+  expect(stdout).toContain("-- README-1\n0 2 apples\n");
+  // Both examples of groups commit their work.
+  const again = await new Running(process.execPath, ["out/README-1.js"], { cwd: folder }).ended;
+  expect(again).toMatchObject({ code: 0, stdout: "1 2 apples\n" });
+  const committed = await node.client.group("audit").committed("default");
+  expect(committed).toEqual([await node.client.checkTail()]);
   expect(stdout).toContain("-- embedding-1\n{ apple: 2, pear: 1 }\n");
+});
+
+test("the first commands of Getting started run", { timeout: 60_000 }, async () => {
+  const cairn = `cairn() { '${process.execPath}' '${mainFile}' "$@"; }`;
+  const script = [cairn, ...blocksOf("Try it", "docs/getting-started.md")].join("\n");
+  const { code, stdout } = await new Running("bash", ["-ec", script], { cwd: folder }).ended;
+  expect(code).toBe(0);
+  expect(stdout).toMatch(/home.*checkout/s);
 });

@@ -1,4 +1,4 @@
-// The Go and the Python program of docs/other-languages.md: clients are generated as the page says,
+// The Go and the Python program of docs/client.md: clients are generated as the page says,
 // by the compilers of Debian, and run against a development cluster.
 
 import { spawnSync } from "node:child_process";
@@ -10,7 +10,7 @@ import { LocalCluster } from "../../src/cli/dev/local-cluster.ts";
 import { mainFile, repository, useFolder, useProgram } from "../e2e/program.ts";
 
 useProgram();
-const page = readFileSync(path.join(repository, "docs", "other-languages.md"), "utf8");
+const page = readFileSync(path.join(repository, "docs", "client.md"), "utf8");
 const folder = useFolder();
 const goModule = path.join(folder, "go", "src", "example");
 const tools = `eval "$('${repository}scripts/ci-tools' env)"`;
@@ -18,8 +18,8 @@ const found = spawnSync("bash", ["-c", tools], { encoding: "utf8" });
 let cluster: LocalCluster;
 let address: string;
 
-function blockOf(language: string): string {
-  return new RegExp(`\`\`\`${language}\\n([\\s\\S]*?)\`\`\``).exec(page)?.[1] ?? "";
+function example(name: string): Buffer {
+  return readFileSync(path.join(repository, "examples", "grpc", name));
 }
 
 /** The page's line that begins with `start`, with the repository's own files. */
@@ -59,7 +59,7 @@ describe.skipIf(isExcused)("the page for other languages", () => {
   afterAll(() => cluster?.stopAll());
 
   test("has a Python program that runs", () => {
-    writeFileSync(path.join(folder, "example.py"), blockOf("python"));
+    writeFileSync(path.join(folder, "example.py"), example("example.py"));
     const plugin = '--plugin=protoc-gen-grpc_python="$(command -v grpc_python_plugin)"';
     const generate = commandOf("python -m grpc_tools.protoc");
     run(generate.replace("python -m grpc_tools.protoc", `"$CAIRN_PROTOC" ${plugin}`), folder);
@@ -69,7 +69,7 @@ describe.skipIf(isExcused)("the page for other languages", () => {
 
   test("has a Go program that runs", () => {
     mkdirSync(goModule, { recursive: true });
-    writeFileSync(path.join(goModule, "main.go"), blockOf("go"));
+    writeFileSync(path.join(goModule, "main.go"), example("main.go"));
     run(commandOf("protoc ").replace("protoc ", '"$CAIRN_PROTOC" '), goModule);
     run(`export GOPATH="$GOPATH:${folder}/go"; go build -o '${folder}/example' .`, goModule);
     expect(run(`./example ${address}`, folder)).toMatch(/^\d+ from Go\n$/);

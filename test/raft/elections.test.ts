@@ -1,11 +1,10 @@
 // The election experiment of the thesis (9.3), compared with its results. In virtual time, so the
 // numbers are equal on every machine.
 import { describe, expect, test } from "vitest";
-import { chartOf } from "../../bench/chart.ts";
 import { quantile, runElectionsBench } from "../../bench/elections.ts";
 
 describe("five servers whose leader crashes", async () => {
-  const { rows, plots } = await runElectionsBench(true);
+  const rows = await runElectionsBench(true);
   const value = (name: string) => rows.find((row) => row.case === name)?.value ?? Number.NaN;
 
   test("exchange messages in the thesis's 15 ms", () => {
@@ -33,14 +32,6 @@ describe("five servers whose leader crashes", async () => {
     );
     expect(medians).toEqual([...medians].sort((a, b) => a - b));
   });
-
-  test("appear in the chart next to the thesis's results, one curve per setting", () => {
-    const [plot] = plots;
-    expect(plot?.file).toBe("elections.svg");
-    expect(plot?.svg.match(/stroke-width="1.6"/g)).toHaveLength(11);
-    expect(plot?.svg.match(/<circle/g)).toHaveLength(3);
-    expect(plot?.svg).toContain("thesis, 150 to 155: median");
-  });
 });
 
 test("a quantile is the smallest value that the given share of values does not exceed", () => {
@@ -48,13 +39,4 @@ test("a quantile is the smallest value that the given share of values does not e
   expect([0, 0.1, 0.5, 0.9, 0.91, 1].map((share) => quantile(values, share))).toEqual([
     1, 1, 5, 9, 10, 10,
   ]);
-});
-
-test("a chart has a text description that a page can contain", () => {
-  const distributions = [{ name: "a < b", values: [1, 10, 100] }];
-  const panels = [{ title: "t & u", distributions, published: [] }];
-  const svg = chartOf({ title: "title", unit: "ms", panels });
-  expect(svg).toContain("a &lt; b");
-  expect(svg).toContain("t &amp; u");
-  expect(svg).not.toMatch(/NaN|undefined/);
 });

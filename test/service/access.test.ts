@@ -1,17 +1,10 @@
 // The access table, with scripted rights: which right each method needs, and what the audit log
 // records.
 
-import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 
 import type { Notice } from "../../src/base/notice.ts";
-import {
-  ACCESS,
-  Access,
-  type AccessTable,
-  AUTHENTICATED,
-  sufficientFor,
-} from "../../src/service/access.ts";
+import { ACCESS, Access, type AccessTable, sufficientFor } from "../../src/service/access.ts";
 import { Caller } from "../../src/service/caller.ts";
 
 const RIGHTS = new Set(["ann * produce", "bob * consume", "eve * admin", "cat cursor/a consume"]);
@@ -119,16 +112,6 @@ describe("access", () => {
     const method = "/log.v1.Log/Produce";
     expect(access.refusalOfMethod(from(null, method, false), method)).toBeNull();
     expect(access.refusalOfMethod(from(null, method, true), method)?.code).toBe("unauthenticated");
-  });
-
-  test("is in docs/security.md as it is in the table", () => {
-    const text = readFileSync(new URL("../../docs/security.md", import.meta.url), "utf8");
-    const rows = [...text.matchAll(/^\| `([^`]*\/[^`]*)` \| (\w+) \| `([^`]+)` \|$/gm)];
-    const said = rows.map(([, method, action, object]) => [
-      method,
-      action === AUTHENTICATED ? AUTHENTICATED : { object, action },
-    ]);
-    expect(Object.fromEntries(said)).toEqual(ACCESS);
   });
 
   test("to describe is implied by every other action, and no other one is implied", () => {

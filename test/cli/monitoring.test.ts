@@ -1,4 +1,4 @@
-// Compares docs/observability.md, the dashboard and the alert rules with the existing metrics.
+// Compares the dashboard and the alert rules with the existing metrics.
 
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
@@ -130,12 +130,4 @@ test("the dashboard shows every metric except those for probes or tables", () =>
     "cairn_rpc_messages_total",
     "cairn_rpc_started_total",
   ]);
-});
-
-test("the page has every metric with its labels and its meaning", () => {
-  const page = readFileSync("docs/observability.md", "utf8");
-  const rows = [...page.matchAll(/^\| `(cairn_\w+)` \|([^|]*)\| (.*) \|$/gm)];
-  const said = rows.map(([, name, labels = "", help]) => [name, labels.trim(), help]);
-  const want = described.map(({ name, labels, help }) => [name, labels.join(", "), help]);
-  expect(said).toEqual(want);
 });

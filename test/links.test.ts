@@ -1,17 +1,20 @@
-// Checks that the links between the README, the changelog and the pages under docs/ have existing
-// files and headings as targets.
+// Links lead to existing files and headings: those in Markdown, and the pages of the manual that
+// source, messages, help and deployment files name.
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
 
-const pages = [
-  "README.md",
-  "CHANGELOG.md",
-  ...readdirSync("docs")
-    .filter((name) => name.endsWith(".md"))
-    .map((name) => path.join("docs", name)),
-];
+const FOLDERS = ["bench", "deploy", "docs", "examples", "proto", "scripts", "sim", "src", "test"];
+const files = FOLDERS.flatMap((folder) =>
+  readdirSync(folder, { recursive: true, withFileTypes: true }),
+)
+  .filter((entry) => entry.isFile())
+  .map((entry) => path.join(entry.parentPath, entry.name))
+  // The template's links are checked in the page made from it.
+  .filter((file) => !file.endsWith("template.md"))
+  .concat("README.md", "CHANGELOG.md");
+const pages = files.filter((file) => file.endsWith(".md"));
 
 /** A heading as GitHub makes an anchor of it. */
 function anchorOf(heading: string): string {
@@ -39,4 +42,15 @@ test.each(pages)("the links of %s have existing targets", (page) => {
   const links = [...text.matchAll(/\]\(([^)\s]+)\)/g)].map(([, link = ""]) => link);
   const own = links.filter((link) => !/^[a-z]+:/.test(link));
   expect(own.filter((link) => isBroken(page, link))).toEqual([]);
+});
+
+test("the pages that other files name exist", () => {
+  const named = files
+    .filter((file) => !/^test\b.*\.json$/.test(file))
+    .flatMap((file) => {
+      const links = readFileSync(file, "utf8").match(/\bdocs\/[\w-]+\.md(?:#[\w-]+)?/g) ?? [];
+      return links.map((link) => ({ file, link }));
+    });
+  expect(named).not.toEqual([]);
+  expect(named.filter(({ link }) => isBroken("README.md", link))).toEqual([]);
 });

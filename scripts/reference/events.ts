@@ -1,19 +1,7 @@
-// Compares docs/messages.md with the sources: it has every event that an agent logs and every error
-// code, and no others.
+// Finds the names of log events in the source, so that the reference can list exactly those.
 
 import { readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
-import { expect, test } from "vitest";
-import { ERROR_CODES } from "../../src/client/errors.ts";
-
-const page = readFileSync("docs/messages.md", "utf8");
-const [events = "", codes = ""] = page.split("\n## Error codes\n");
-
-/** The names in the first cells of a part's tables, sorted. */
-function rowsOf(part: string): string[] {
-  const cells = [...part.matchAll(/^\| (`[^|]+`) \|/gm)].map(([, cell = ""]) => cell);
-  return cells.flatMap((cell) => [...cell.matchAll(/`([^`]+)`/g)].map(([, name = ""]) => name));
-}
 
 /** Functions that log an event, beside those that are called with a level. */
 const LOGS = /^(notice|tell|report|warn|log|stopWith|logger\.(debug|info|warn|error))$/;
@@ -64,15 +52,12 @@ const MADE: Readonly<Record<string, readonly string[]>> = {
   // biome-ignore-end lint/suspicious/noTemplateCurlyInString: as they stand in the source
 };
 
-test("the page of messages has every event that is logged, and no other", () => {
+export function loggedEvents(): ReadonlySet<string> {
   const files = readdirSync("src", { recursive: true, encoding: "utf8" });
-  const found = files
-    .filter((file) => file.endsWith(".ts"))
-    .flatMap((file) => eventsIn(path.join("src", file)))
-    .flatMap((name) => MADE[name] ?? [name]);
-  expect(rowsOf(events).sort()).toEqual([...new Set(found)].sort());
-});
-
-test("the page of messages has every error code, and no other", () => {
-  expect(rowsOf(codes).sort()).toEqual([...ERROR_CODES].sort());
-});
+  // Commands print messages, not events.
+  const sources = files.filter(
+    (file) => file.endsWith(".ts") && !file.startsWith(`cli${path.sep}`),
+  );
+  const names = sources.flatMap((file) => eventsIn(path.join("src", file)));
+  return new Set(names.flatMap((name) => MADE[name] ?? [name]));
+}

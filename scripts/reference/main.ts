@@ -1,0 +1,128 @@
+// `npm run docs` writes docs/reference.md: template.md, filled with tables from the program's own
+// definitions. With --check it writes nothing, and fails if the page is stale.
+
+import { readFileSync, writeFileSync } from "node:fs";
+import { parseArgs } from "node:util";
+import type { Command } from "commander";
+
+import { Metrics } from "../../src/adapters/telemetry/metrics.ts";
+import { NodeMetrics } from "../../src/adapters/telemetry/node-metrics.ts";
+import { LIMITS } from "../../src/agent/limits.ts";
+import { SETTINGS } from "../../src/agent/settings.ts";
+import { createProgram } from "../../src/cli/commands.ts";
+import { EXIT } from "../../src/console/exit.ts";
+import { ACCESS } from "../../src/service/access.ts";
+import { HTTP_STATUS } from "../../src/service/fault-status.ts";
+import { ERRORS } from "./errors.ts";
+import { loggedEvents } from "./events.ts";
+
+const PAGE = "docs/reference.md";
+const TEMPLATE = "scripts/reference/template.md";
+
+type Row = readonly string[];
+
+const code = (text: string): string => `\`${text}\``;
+
+function table(head: Row, rows: readonly Row[]): string {
+  const line = (row: Row): string =>
+    `| ${row.map((cell) => cell.replaceAll("|", "\\|")).join(" | ")} |`;
+  return [line(head), `|${"---|".repeat(head.length)}`, ...rows.map(line)].join("\n");
+}
+
+function settings(): Row[] {
+  return [...SETTINGS.values()].map(({ name, argument, help, schema }) => {
+    // A numeric setting names its range when it refuses a value.
+    const refusal = schema.safeParse(-1).error?.issues[0]?.message ?? "";
+    const range = argument.includes(":") ? undefined : /from (\d+ to \d+)$/.exec(refusal)?.[1];
+    const values = range?.replace(`to ${Number.MAX_SAFE_INTEGER}`, "or more");
+    return [code(`${name} ${argument}`.trim()), values === undefined ? help : `${help}; ${values}`];
+  });
+}
+
+/** The meaning of a limit is its doc comment. */
+function limits(): Row[] {
+  const source = readFileSync("src/agent/limits.ts", "utf8");
+  return Object.entries(LIMITS).map(([name, { standard, low, high }]) => {
+    const comment = new RegExp(`/\\*\\*((?:(?!\\*/)[^])*)\\*/\\s+"?${name}"?:`).exec(source)?.[1];
+    if (comment === undefined) throw new Error(`the limit ${name} has no doc comment`);
+    return [code(name), `${standard} (${low}–${high})`, comment.replace(/\n\s*\*?/g, "").trim()];
+  });
+}
+
+function commands(root: Command): Row[] {
+  return root.commands.map((command) => {
+    const below = command.commands.map((each) => code(each.name())).join(", ");
+    const summary = command.summary() || command.description();
+    return [code(command.name()), below === "" ? summary : `${summary} (${below})`];
+  });
+}
+
+function access(): Row[] {
+  const methods = new Map<string, Set<string>>();
+  for (const [method, need] of Object.entries(ACCESS)) {
+    const action = typeof need === "string" ? "any certificate" : code(need.action);
+    methods.set(
+      action,
+      (methods.get(action) ?? new Set<string>()).add(method.replace(/^\/.*\./, "")),
+    );
+  }
+  return [...methods].map(([action, names]) => [action, [...names].map(code).join(", ")]);
+}
+
+function metrics(): Row[] {
+  const { registry } = new Metrics("");
+  // Listing the metrics reads no values, so they need no source.
+  new NodeMetrics(registry, {} as ConstructorParameters<typeof NodeMetrics>[1]);
+  const own = registry.getMetricsAsArray().filter(({ name }) => name.startsWith("cairn_"));
+  return own.map((metric) => {
+    const labels = "labelNames" in metric ? String(metric.labelNames) : "";
+    return [code(labels === "" ? metric.name : `${metric.name}{${labels}}`), metric.help];
+  });
+}
+
+function errors(): Row[] {
+  const statuses = new Map(Object.entries(HTTP_STATUS));
+  return Object.entries(ERRORS).map(([name, text]) => [
+    code(name),
+    `${statuses.get(name) ?? ""}`,
+    text,
+  ]);
+}
+
+function eventMismatches(template: string): string[] {
+  const firstCells = template.match(/^\| `[^|]+/gm) ?? [];
+  const listed: string[] = firstCells.join().match(/[\w-]+/g) ?? [];
+  const logged = loggedEvents();
+  return [
+    ...[...logged]
+      .filter((name) => !listed.includes(name))
+      .map((name) => `describe the event ${name}`),
+    ...listed.filter((name) => !logged.has(name)).map((name) => `nothing logs the event ${name}`),
+  ].map((problem) => `${TEMPLATE}: ${problem}`);
+}
+
+function render(template: string): string {
+  const program = createProgram({ version: "0", mainFile: "", settings: null });
+  const parts: Readonly<Record<string, string>> = {
+    settings: table(["setting", "meaning"], settings()),
+    limits: table(["limit", "default (range)", "meaning"], limits()),
+    exits: Object.entries(EXIT)
+      .map(([name, value]) => `${value} (${name})`)
+      .join(", "),
+    commands: table(["command", "purpose"], commands(program)),
+    access: table(["action", "methods"], access()),
+    metrics: table(["metric", "meaning"], metrics()),
+    errors: table(["code", "HTTP", "meaning"], errors()),
+  };
+  const body = template.replace(/\{\{(\w+)\}\}/g, (all, name: string) => parts[name] ?? all);
+  return `<!-- Generated by \`npm run docs\` from scripts/reference. Do not edit. -->\n${body}`;
+}
+
+const { values } = parseArgs({ options: { check: { type: "boolean" } } });
+const template = readFileSync(TEMPLATE, "utf8");
+const problems = eventMismatches(template);
+const page = render(template);
+if (values.check !== true) writeFileSync(PAGE, page);
+else if (readFileSync(PAGE, "utf8") !== page) problems.push(`${PAGE} is stale: run npm run docs`);
+for (const problem of problems) process.stderr.write(`${problem}\n`);
+if (problems.length > 0) process.exitCode = 1;
