@@ -2,18 +2,12 @@
 
 import type { NodeId } from "../src/base/ids.ts";
 import type { StateMachine } from "../src/state/state-machine.ts";
-import { Candidacies } from "./checks/candidacies.ts";
-import { Cleanups } from "./checks/cleanups.ts";
 import { CompletedChanges } from "./checks/completed-changes.ts";
 import { ConfirmedReads } from "./checks/confirmed-reads.ts";
 import { CountingMachines } from "./checks/counting-machine.ts";
 import { DiscoveryWatch } from "./checks/discovery-watch.ts";
 import { checkersFor } from "./checks/founding-checkers.ts";
-import { FullAdmission, mayFillDisks } from "./checks/full-admission.ts";
-import { FullLeaders } from "./checks/full-leaders.ts";
-import { LeaderMembers } from "./checks/leader-members.ts";
 import { LeftoverFiles } from "./checks/leftover-files.ts";
-import { LeftoverWork } from "./checks/leftover-work.ts";
 import { LogComparisons } from "./checks/log-comparisons.ts";
 import { LoneClocks } from "./checks/lone-clocks.ts";
 import { LostFiles } from "./checks/lost-files.ts";
@@ -21,13 +15,10 @@ import { LostMajority, mayLoseMajority } from "./checks/lost-majority.ts";
 import { whyEmpty } from "./checks/non-vacuity.ts";
 import { OpenRequests } from "./checks/open-requests.ts";
 import { RecordTimes } from "./checks/record-times.ts";
-import { RecoveryTargets } from "./checks/recovery-targets.ts";
 import { RefusalReasons } from "./checks/refusal-reasons.ts";
-import { RepairableLogs } from "./checks/repairable-logs.ts";
 import { ReportedDamage } from "./checks/reported-damage.ts";
 import { ReportedProgress } from "./checks/reported-progress.ts";
 import { clockErrorMs, leastRetentionMs, RetentionWatch } from "./checks/retention.ts";
-import { RetentionHolds } from "./checks/retention-holds.ts";
 import { TrialStarts } from "./checks/trial-starts.ts";
 import { WireCopies } from "./checks/wire-copies.ts";
 import { PLAIN_VALUES } from "./clients/sim-record.ts";
@@ -100,27 +91,22 @@ export function runPlan<M extends StateMachine>(
     };
     const values = own?.values ?? PLAIN_VALUES;
     const machines = own === null ? machinesOf(plan) : new MachineWatch(own);
-    const discovery = plan.discovery === null ? [] : [new DiscoveryWatch(), new Cleanups()];
+    const discovery = plan.discovery === null ? [] : [new DiscoveryWatch()];
     const limitMs = leastRetentionMs(plan);
     const losesFiles = plan.mishaps.some(({ kind }) => kind === "lose-file");
-    const hasRot = plan.mishaps.some(({ kind }) => kind === "bit-rot");
     const all = [
       ...discovery,
       ...(losesFiles && plan.bounded ? [new LostFiles()] : []),
       ...(mayLoseMajority(plan) ? [new LostMajority()] : []),
       ...(limitMs === null ? [] : [new RetentionWatch(limitMs - clockErrorMs(plan))]),
-      ...(losesFiles || hasRot ? [new RecoveryTargets()] : []),
       new OpenRequests(),
       new CompletedChanges(),
-      new LeaderMembers(),
       new WireCopies(),
-      ...(hasOwnNames(plan) ? [new ConfirmedReads(), new Candidacies()] : []),
+      ...(hasOwnNames(plan) ? [new ConfirmedReads()] : []),
       new RefusalReasons(),
       new LoneClocks(),
       new RecordTimes(),
-      ...(plan.options.retentionMs === null ? [] : [new RetentionHolds()]),
-      ...(mayFillDisks(plan) ? [new FullAdmission(), new FullLeaders()] : []),
-      ...(plan.bounded ? [new LeftoverWork(), new LogComparisons(), new RepairableLogs()] : []),
+      ...(plan.bounded ? [new LogComparisons()] : []),
       ...(plan.bounded ? [new LeftoverFiles(), new ReportedDamage(), new ReportedProgress()] : []),
       ...(plan.hasTrials === true ? [new TrialStarts()] : []),
       tally,

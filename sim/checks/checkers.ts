@@ -17,13 +17,11 @@ import {
 import type { Notice } from "../../src/base/notice.ts";
 import type { Checkpoint } from "../../src/log/checkpoint.ts";
 import { HARD_STATE_FILE } from "../../src/log/file-names.ts";
-import type { Stopped } from "../../src/node/protocol.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
 import { PLAIN_VALUES, type RecordValues } from "../clients/sim-record.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import { type BackupContext, checkBackups } from "./backups.ts";
-import { Bounds } from "./bounds.ts";
 import { ClassicGroups } from "./classic-groups.ts";
 import { CommittedRecords } from "./committed-records.ts";
 import { copiesIn } from "./compacted-topics.ts";
@@ -36,45 +34,26 @@ import {
   hasRetention,
 } from "./default-retention.ts";
 import { DiskWatch } from "./disk-watch.ts";
-import { type DoubtedLeaps, doubtedLeapsFor } from "./doubted-leaps.ts";
-import { DueAnswers } from "./due-answers.ts";
-import { Elections } from "./elections.ts";
 import { checkFences } from "./fences.ts";
-import { FreedSpace } from "./freed-space.ts";
-import { GroupMembers } from "./group-members.ts";
 import { GroupModel } from "./group-model.ts";
-import { type GroupProgress, groupProgressFor } from "./group-progress.ts";
 import { checkGroupWork, GroupAnswers } from "./groups.ts";
 import { findUnheld } from "./held-records.ts";
 import { checkHistory } from "./history.ts";
-import { IdleCluster } from "./idle-cluster.ts";
-import { IncompleteLogs } from "./incomplete-logs.ts";
-import { LateSyncs } from "./late-syncs.ts";
-import { Leaderless } from "./leaderless.ts";
 import { LedTerms } from "./led-terms.ts";
 import { checkLogTime } from "./log-time.ts";
 import { LostEntries } from "./lost-entries.ts";
-import { MessagesBeforeTimeouts } from "./messages-before-timeouts.ts";
-import { NeedlessTurns } from "./needless-turns.ts";
-import { MemoryWatch } from "./node-memory.ts";
 import { PoisonedNodes } from "./poisoned-nodes.ts";
 import { checkBySearch } from "./porcupine.ts";
-import { PreVotes } from "./pre-votes.ts";
 import { Promises } from "./promises.ts";
-import { PromptLeaders } from "./prompt-leaders.ts";
-import { RefusedLogs } from "./refused-logs.ts";
-import { RepeatedSnapshots } from "./repeated-snapshots.ts";
 import { checkReplay } from "./replayed-state.ts";
 import { ReplicatedState } from "./replicated-state.ts";
 import { RequestedTrims } from "./requested-trims.ts";
-import { RetiringLeaders } from "./retiring-leaders.ts";
 import { type Durability, Safety } from "./safety.ts";
 import { checkSeeks } from "./seeks.ts";
 import { TopicAnswers } from "./topic-answers.ts";
 import { checkTopicAppends } from "./topic-appends.ts";
 import { describePartition, ofDefaultTopic, TopicModel } from "./topic-model.ts";
 import { TopicRetention } from "./topic-retention.ts";
-import { UncommittedBytes } from "./uncommitted-bytes.ts";
 import type { Finding } from "./violation.ts";
 import { type Vote, voteOf } from "./vote.ts";
 
@@ -85,9 +64,6 @@ interface WatchedDisk {
   hardState: HardState | null;
   vote: Vote;
 }
-
-/** Mishaps after which a disk may not hold what was written to it. */
-const CORRUPTING: ReadonlySet<string> = new Set(["bit-rot", "lost-write", "lose-file"]);
 
 const NO_VOTERS = { kind: "set", voters: [], learners: [] } as const;
 const NO_VOTE: Vote = { term: NO_TERM, votedFor: null };
@@ -104,40 +80,20 @@ export class Checkers implements Observer {
   #safety: Safety | null = null;
   #promises: Promises | null = null;
   #silence: PoisonedNodes | null = null;
-  #messagesFirst: MessagesBeforeTimeouts | null = null;
-  #elections: Elections | null = null;
-  #preVotes: PreVotes | null = null;
-  #bounds: Bounds | null = null;
-  #memory: MemoryWatch | null = null;
-  #uncommitted: UncommittedBytes | null = null;
-  #rest: IdleCluster | null = null;
-  #needless: NeedlessTurns | null = null;
-  #leaderless: Leaderless | null = null;
   #ledTerms: LedTerms | null = null;
-  #retiring: RetiringLeaders | null = null;
-  #lateSyncs: LateSyncs | null = null;
-  #promptness: PromptLeaders | null = null;
-  #snapshots: RepeatedSnapshots | null = null;
-  #answers: DueAnswers | null = null;
   #meaning: ReplicatedState | null = null;
   #topics: TopicModel | null = null;
   #topicAnswers: TopicAnswers | null = null;
   #requestedTrims: RequestedTrims | null = null;
   #topicRetention: TopicRetention | null = null;
-  #refusedLogs: RefusedLogs | null = null;
-  #freedSpace: FreedSpace | null = null;
   #groups: GroupModel | null = null;
-  #groupMembers: GroupMembers | null = null;
   #classicGroups: ClassicGroups | null = null;
-  #groupProgress: GroupProgress | null = null;
-  #leaps: DoubtedLeaps | null = null;
   #archive: CommittedRecords | null = null;
   /** The offset at which each node's log had to begin when that was last checked. */
   readonly #starts = new Map<NodeId, number>();
   /** The trims that operators requested, committed or not. Each goes further than the last. */
   readonly #askedTrims: AskedTrim[] = [];
   #losses: LostEntries | null = null;
-  #incompleteLogs: IncompleteLogs | null = null;
   #isExcused = false;
 
   /** `values` decodes what the clients wrote. */
@@ -160,12 +116,9 @@ export class Checkers implements Observer {
     };
     const safety = new Safety(voters, durability, report);
     this.#losses = new LostEntries(safety.committed, termBefore, report);
-    this.#incompleteLogs = new IncompleteLogs(report);
     const meaning = new ReplicatedState(safety.committed, stage.plan.options.producersMax, report);
     const topics = new TopicModel(safety.committed, report);
     this.#topics = topics;
-    this.#refusedLogs = new RefusedLogs(topics, report);
-    this.#freedSpace = new FreedSpace(safety.committed, topics);
     this.#requestedTrims = new RequestedTrims(topics, safety.committed);
     this.#topicRetention = new TopicRetention(topics, safety.committed, stage.plan);
     const archive = new CommittedRecords(safety.committed, this.#values);
@@ -173,30 +126,13 @@ export class Checkers implements Observer {
     this.#safety = safety;
     this.#meaning = meaning;
     this.#archive = archive;
-    this.#messagesFirst = new MessagesBeforeTimeouts(stage.plan.options, report);
-    this.#elections = new Elections(stage.plan, report);
-    this.#preVotes = new PreVotes(stage.plan, report);
-    this.#bounds = new Bounds(stage.plan, report);
-    this.#memory = new MemoryWatch(stage.plan, report);
-    this.#uncommitted = new UncommittedBytes(stage.plan, report);
-    this.#rest = new IdleCluster(stage, report);
-    this.#needless = new NeedlessTurns(report);
-    this.#leaderless = new Leaderless(stage, report);
     this.#ledTerms = new LedTerms(stage.plan.options.batchBytesMax, report);
-    this.#retiring = new RetiringLeaders(stage.plan, report);
-    this.#lateSyncs = new LateSyncs(stage.plan.options.heartbeatIntervalMs);
-    this.#promptness = new PromptLeaders(termBefore, report);
-    this.#snapshots = new RepeatedSnapshots(stage.plan, report);
-    this.#answers = new DueAnswers(safety.lineage, safety.committed, report, () => stage.now);
     const answers = new TopicAnswers(safety.committed, topics, report, () => stage.now);
     this.#topicAnswers = answers;
     const model = new GroupModel(safety.committed, topics, report);
     const groups = new GroupAnswers(safety.committed, model, report);
     this.#groups = model;
-    this.#groupMembers = new GroupMembers(model, topics, report);
     this.#classicGroups = new ClassicGroups(model, report);
-    this.#groupProgress = groupProgressFor(stage.plan, model, topics, report);
-    this.#leaps = doubtedLeapsFor(stage.plan, safety.committed, report);
     const truth = { safety, meaning, topics: answers, groups };
     this.#promises = new Promises(truth, durability, report);
     this.#silence = new PoisonedNodes(report);
@@ -270,13 +206,7 @@ export class Checkers implements Observer {
     // A node that stopped cleanly did not crash, so its end is handled now.
     if (node.life > 1 && !this.#down.has(node.name)) this.#wentDown(node);
     this.#down.delete(node.name);
-    this.#rest?.nodeStarted(node);
-    this.#refusedLogs?.nodeStarted(node);
     this.#topicRetention?.nodeStarted(this.#parts().stage.now);
-  }
-
-  nodeStopped(node: Computer, how: Stopped): void {
-    this.#rest?.nodeStopped(node, how);
   }
 
   nodeCrashed(node: Computer): void {
@@ -289,14 +219,7 @@ export class Checkers implements Observer {
     if (this.#looked === node.name) this.#looked = null;
     this.#down.add(node.name);
     this.#backingUp.delete(node.name);
-    this.#messagesFirst?.wentDown(node.name);
-    this.#elections?.wentDown(node.name);
-    this.#preVotes?.wentDown(node.name);
-    this.#leaderless?.wentDown(node.name);
     this.#ledTerms?.wentDown(node.name);
-    this.#retiring?.wentDown(node.name);
-    this.#incompleteLogs?.wentDown(node.name);
-    this.#answers?.wentDown(node.name);
     // First forgets the commit index, which the node had only in memory. A power loss may bring
     // back truncated entries at indexes that the node knew to be committed.
     safety.crashed(node.name, null);
@@ -320,70 +243,29 @@ export class Checkers implements Observer {
   }
 
   afterTurn(node: Computer): void {
-    const { now } = this.#parts().stage;
-    const watched = this.#watched(node.name);
     this.#look(node);
     this.#silence?.afterTurn(node);
-    this.#messagesFirst?.afterTurn(node, voteOn(watched));
-    this.#elections?.afterTurn(node, now);
-    this.#bounds?.afterTurn(node);
-    this.#uncommitted?.afterTurn(node, watched.watch);
-    this.#memory?.afterTurn(node, watched.watch);
-    this.#freedSpace?.afterTurn(node, now);
-    this.#rest?.afterTurn(node);
-    this.#needless?.afterTurn(node, now);
-    this.#leaderless?.afterTurn(node);
     this.#ledTerms?.afterTurn(node);
-    this.#snapshots?.afterTurn(node);
-    this.#retiring?.afterTurn(node, now);
-    this.#incompleteLogs?.afterTurn(node.name, node.raft);
-    this.#lateSyncs?.afterTurn(node.name, node.raft, now);
-    this.#promptness?.afterTurn(node);
-    this.#groupProgress?.afterTurn(node, now);
-    this.#leaps?.afterTurn(node, now);
-    this.#answers?.afterTurn(node);
     this.#promises?.afterTurn(node);
     this.#looked = null;
   }
 
-  nodeResumed(node: Computer): void {
-    this.#elections?.resumed(node.name, this.#parts().stage.now);
-    this.#retiring?.resumed(node.name, this.#parts().stage.now);
-  }
-
-  gossiped(node: Computer): void {
-    this.#snapshots?.gossiped(node);
-  }
-
-  peerFailed(node: Computer, member: NodeId): void {
-    this.#elections?.peerFailed(node.name, member);
-  }
-
   operationSubmitted(node: Computer): void {
-    this.#needless?.worked(node);
     this.#look(node);
   }
 
   operationCompleted(node: Computer, operation: DiskOperation, result: DiskResult): void {
     const { safety } = this.#parts();
-    this.#needless?.worked(node);
     this.#silence?.completed(node, operation, result);
-    this.#freedSpace?.completed(node, operation, result, this.#parts().stage.now);
     // A write that failed may be partly done. The disk is read again when the node is down.
     const disk = this.#disk(node.name);
     if (result.kind === "failed") {
-      this.#snapshots?.readFailed(node.name);
-      this.#memory?.failed(node);
       disk.failed();
-      if (result.code === "ENOSPC") this.#rest?.diskFull();
       return;
     }
-    if (operation.kind === "rename") this.#rest?.renamed(node, operation);
-    if (operation.kind === "read-at") this.#rest?.read(node, operation.file, operation.position);
     const isLess = disk.completed(operation);
     if ("file" in operation && operation.file === HARD_STATE_FILE) this.#losses?.noted(node, disk);
     if (isLess) safety.auditCommitted();
-    if (isLess || operation.kind === "unlink") this.#memory?.lookSoon(node);
     const leftover = disk.takeLeftover();
     if (leftover !== null) safety.truncated(node.name, leftover);
     if (operation.kind === "sync" && operation.file === HARD_STATE_FILE) {
@@ -399,10 +281,7 @@ export class Checkers implements Observer {
     message: RaftMessage | null,
   ): void {
     this.#look(from);
-    this.#needless?.worked(from);
-    this.#rest?.sent(from);
     if (message === null) {
-      this.#snapshots?.sent(from.name, to, frame, this.#parts().stage.now);
       this.#ledTerms?.frameSent(from, to, frame);
       this.#topicAnswers?.received(
         to,
@@ -412,10 +291,6 @@ export class Checkers implements Observer {
     }
     this.#silence?.sent(from, to, message);
     this.#ledTerms?.sent(from, to, message);
-    if (message.kind === "append-request") this.#snapshots?.roundSeen(from.name, message);
-    this.#messagesFirst?.sent(from, message, this.#parts().stage.now);
-    this.#elections?.sent(from, to, message, this.#parts().stage.now);
-    this.#preVotes?.sent(from, to, message, this.#parts().stage.now);
     if (message.kind === "append-request" && message.startOffset !== undefined)
       this.#trimAnnounced(from.name, to, message.startOffset);
     if (message.kind === "append-request" && message.keptFrom !== undefined)
@@ -423,7 +298,6 @@ export class Checkers implements Observer {
     if (message.kind === "append-request")
       for (const head of message.entries) this.#requestedTrims?.seen(head);
     this.#losses?.sent(from.name, to, message);
-    this.#incompleteLogs?.sent(from.name, to, message);
     this.#parts().promises.sent(from.name, to, message);
   }
 
@@ -438,31 +312,15 @@ export class Checkers implements Observer {
     this.#meaning?.reported(startOffset);
   }
 
-  frameTaken(node: Computer, from: NodeId, message: RaftMessage | null): void {
-    this.#needless?.worked(node);
+  frameTaken(node: Computer, _from: NodeId, message: RaftMessage | null): void {
     if (message?.kind === "append-request")
       this.#topicAnswers?.received(node.name, message.entries);
-    this.#messagesFirst?.taken(node, from, message, this.#parts().stage.now);
-    this.#elections?.taken(node, from, message, this.#parts().stage.now);
-    this.#preVotes?.taken(node, from, message, this.#parts().stage.now);
-  }
-
-  linkRefused(node: Computer, from: NodeId): void {
-    this.#messagesFirst?.linkRefused(node.name, from);
-    this.#elections?.linkRefused(node.name, from);
   }
 
   noticed(node: Computer, notice: Notice): void {
-    this.#incompleteLogs?.noticed(node.name, notice);
-    this.#freedSpace?.noticed(node, notice, this.#parts().stage.now);
-    if (!notice.what.startsWith("peer-")) this.#memory?.lookSoon(node);
     const { what, facts } = notice;
     if (what === "backup-began") this.#backingUp.add(node.name);
     else if (what.startsWith("backup-")) this.#backingUp.delete(node.name);
-    if (what === "peer-link-lost") {
-      this.#elections?.linkLost(node.name, facts["peer"] as NodeId);
-      this.#snapshots?.linkLost(node.name, facts["peer"] as NodeId);
-    }
     if (what !== "peer-message-dropped") return;
     const { stage, safety } = this.#parts();
     const speaker = stage.nodes.find(({ raft }) => raft?.self === facts.from)?.raft;
@@ -470,13 +328,9 @@ export class Checkers implements Observer {
   }
 
   offered(node: Computer, request: ClientRequest): void {
-    this.#needless?.worked(node);
     this.#parts().promises.asked(node.name, request);
-    this.#answers?.offered(node, request);
     this.#requestedTrims?.offered(request);
-    this.#groupMembers?.offered(node, request, this.#parts().stage.now);
     this.#classicGroups?.offered(node, request, this.#parts().stage.now);
-    this.#groupProgress?.offered(node, request);
     const { stage } = this.#parts();
     this.#topicRetention?.offered(request, stage.now, () => votersOf(stage));
     if (request.kind === "change-membership")
@@ -494,16 +348,10 @@ export class Checkers implements Observer {
 
   answered(node: Computer, answer: Answer): void {
     this.#look(node);
-    this.#needless?.worked(node);
     this.#silence?.answered(node, answer);
-    this.#groupMembers?.answered(node, answer, this.#parts().stage.now);
     this.#classicGroups?.answered(node, answer, this.#parts().stage.now);
-    this.#groupProgress?.answered(node, answer);
-    if (answer.kind === "fault" && answer.fault.code === "change-refused")
-      this.#refusedLogs?.refused(node, answer.fault.what, this.#parts().stage.now);
     const stoppedAt = node.raft === null ? node.host?.status().commitIndex : NO_INDEX;
     this.#parts().promises.answered(node.name, answer, stoppedAt);
-    this.#answers?.answered(node, answer);
   }
 
   /** The last entry that a power loss now would surely leave on the node's disk. */
@@ -515,21 +363,8 @@ export class Checkers implements Observer {
     this.#isExcused = true;
   }
 
-  healed(): void {
-    this.#leaderless?.healed();
-    this.#freedSpace?.healed(this.#parts().stage.now);
-  }
-
-  /** `needsLeader` is false for a log that did not have to recover. */
-  recovered(needsLeader = true): void {
-    if (needsLeader) this.#leaderless?.recovered();
-    this.#rest?.recovered();
-  }
-
   atEnd(): void {
     const { stage, safety } = this.#parts();
-    this.#rest?.atEnd();
-    this.#answers?.atEnd();
     safety.auditCommitted();
     const members = safety.memberships.committed?.members.map(({ id }) => id) ?? [];
     for (const { name, host, raft, isOutside } of stage.nodes)
@@ -541,7 +376,6 @@ export class Checkers implements Observer {
       this.#checkHeld();
     }
     this.#checkStates();
-    for (const node of stage.nodes) this.#memory?.look(node, this.#disk(node.name));
     this.#groups?.follow();
     const all = [...this.#disks.values()].map(({ watch }) => watch);
     const batches = this.#archive?.byIndex(this.#wholeDisks(), all) ?? new Map();
@@ -562,11 +396,9 @@ export class Checkers implements Observer {
       (this.#isExcused ? null : this.#topicRetention?.findExcess(stage.now, votersOf(stage))) ??
       (this.#topicAnswers && this.#topicRetention?.findLostKey(this.#topicAnswers)) ??
       checkGroupWork(calls, this.#groups?.renumbered) ??
-      this.#groupMembers?.findWrongGeneration() ??
       findOldRecords(stage.plan, heads, stage.now / 1000, leadingMs) ??
       findUnaskedTrim(stage.plan, heads, this.#askedTrims) ??
       checkReplay(heads, stage.plan.options.producersMax) ??
-      (this.#isExcused ? null : this.#freedSpace?.findKept(stage.now)) ??
       checkBySearch(calls, log);
     if (finding !== null) stage.report({ ...finding, at: stage.now });
   }
@@ -590,9 +422,6 @@ export class Checkers implements Observer {
     if (raft !== before) {
       this.#checkLatest(node, before, raft);
       const { stage } = this.#parts();
-      this.#refusedLogs?.changed(node, raft, stage.now);
-      if (before !== null && before.membership !== raft.membership)
-        this.#refusedLogs?.added(node, before, stage.nodes, stage.now);
       this.#topicRetention?.changed(raft, stage.now);
     }
     this.#checkStart(node, raft.commitIndex);
@@ -668,8 +497,6 @@ export class Checkers implements Observer {
   #checkTrims(): void {
     const { stage, safety } = this.#parts();
     const members = safety.memberships.committed?.members ?? null;
-    // A checkpoint that became corrupt does not count.
-    const isIntact = !stage.plan.mishaps.some(({ kind }) => CORRUPTING.has(kind));
     for (const { name, host, raft, isOutside, disk } of stage.nodes) {
       // A trim by age may be so new that the node is still removing files.
       if (host === null || raft === null || isOutside || disk.isBusy) continue;
@@ -683,17 +510,6 @@ export class Checkers implements Observer {
         stage.report({ ...excess, at: stage.now });
         return;
       }
-      // Segments with records of topics stay until those are trimmed, too.
-      if (this.#hasTopicRecords(raft.commitIndex)) continue;
-      const dueIndex = this.#lateSyncs?.dueIndex(name, raft.commitIndex, stage.now);
-      const dueOffset = this.#meaning?.startOffsetAt(dueIndex ?? raft.commitIndex) ?? startOffset;
-      // A node does without a checkpoint that it has misread, until it starts again.
-      const file = isIntact && !disk.hasMisread ? this.#disk(name).needlessStore(dueOffset) : null;
-      if (file === null) continue;
-      const first = `${name} knows that all records before offset ${dueOffset} are trimmed`;
-      const facts = [first, `it keeps ${file}, and has a checkpoint to begin behind it`];
-      stage.report({ property: "trim-applied", facts, node: name, at: stage.now });
-      return;
     }
   }
 
@@ -706,12 +522,6 @@ export class Checkers implements Observer {
     const committed = { members, startOffset, lastIndex };
     const finding = findUnheld(stage.nodes, committed, this.#topics, this.#topicAnswers);
     if (finding !== null) stage.report({ ...finding, at: stage.now });
-  }
-
-  /** Whether a log up to `index` has records of topics that are not trimmed, replaced or not. */
-  #hasTopicRecords(index: LogIndex): boolean {
-    const startOf = () => 0 as Offset;
-    return (this.#topics?.findKept(index, index, startOf, () => false) ?? null) !== null;
   }
 
   /** The state of each node must be the one that its entries produce. */

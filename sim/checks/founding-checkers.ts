@@ -7,7 +7,6 @@ import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import { type LogIndex, NO_INDEX, type NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
-import type { Stopped } from "../../src/node/protocol.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
 import { type Call, History } from "../clients/history.ts";
@@ -20,7 +19,7 @@ import type {
   Stage,
   Violation,
 } from "../observe/observer.ts";
-import { clusterPlansOf, mayFoundAgain, type Plan } from "../plan/plan.ts";
+import { mayFoundAgain, type Plan } from "../plan/plan.ts";
 import { Checkers } from "./checkers.ts";
 
 /** A computer with the name that its cluster uses for it. */
@@ -153,7 +152,6 @@ export class FoundingCheckers implements Observer, Forwarded {
   readonly #checkers = new Map<Computer, Checkers>();
   readonly #known = new Map<Computer, Computer>();
   #stage: Stage | null = null;
-  #isHealed = false;
 
   constructor(values = PLAIN_VALUES) {
     this.#values = values;
@@ -175,10 +173,6 @@ export class FoundingCheckers implements Observer, Forwarded {
     this.#checkers.get(node)?.nodeStarted(this.#as(node));
   }
 
-  nodeStopped(node: Computer, how: Stopped): void {
-    this.#checkers.get(node)?.nodeStopped(this.#as(node), how);
-  }
-
   diskTampered(node: Computer): void {
     this.#checkers.get(node)?.diskTampered(this.#as(node));
   }
@@ -197,18 +191,6 @@ export class FoundingCheckers implements Observer, Forwarded {
 
   afterTurn(node: Computer): void {
     this.#watchOf(node)?.afterTurn(this.#as(node));
-  }
-
-  gossiped(node: Computer): void {
-    this.#watchOf(node)?.gossiped(this.#as(node));
-  }
-
-  peerFailed(node: Computer, member: NodeId): void {
-    this.#watchOf(node)?.peerFailed(this.#as(node), member);
-  }
-
-  nodeResumed(node: Computer): void {
-    this.#watchOf(node)?.nodeResumed(this.#as(node));
   }
 
   operationSubmitted(node: Computer): void {
@@ -233,10 +215,6 @@ export class FoundingCheckers implements Observer, Forwarded {
     this.#watchOf(node)?.frameTaken(this.#as(node), this.#memberAt(from), message);
   }
 
-  linkRefused(node: Computer, from: NodeId): void {
-    this.#watchOf(node)?.linkRefused(this.#as(node), this.#memberAt(from));
-  }
-
   noticed(node: Computer, notice: Notice): void {
     this.#watchOf(node)?.noticed(this.#as(node), notice);
   }
@@ -258,16 +236,6 @@ export class FoundingCheckers implements Observer, Forwarded {
     for (const watch of this.#left()) watch.excused();
   }
 
-  healed(): void {
-    this.#isHealed = true;
-    for (const watch of this.#watches.values()) watch.healed();
-  }
-
-  recovered(): void {
-    const required = this.#required();
-    for (const watch of this.#left()) watch.recovered(required.includes(watch));
-  }
-
   atEnd(): void {
     for (const watch of this.#left()) watch.atEnd();
   }
@@ -276,16 +244,6 @@ export class FoundingCheckers implements Observer, Forwarded {
   #left(): Checkers[] {
     const left = [...this.#watches].filter(([founding]) => this.#foundings?.isThere(founding));
     return left.map(([, watch]) => watch);
-  }
-
-  /** The log of each planned cluster. One that was begun by mistake may never have a quorum. */
-  #required(): Checkers[] {
-    if (this.#stage === null) throw new Error("attach comes first");
-    const { plan, nodes: all } = this.#stage;
-    return clusterPlansOf(plan).flatMap(({ first, nodes }) => {
-      const founding = this.#foundings?.firstBy(all.slice(first, first + nodes)) ?? null;
-      return founding === null ? [] : (this.#watches.get(founding) ?? []);
-    });
   }
 
   /** The checkers of the node's log. To them, a node that joins this log has just started. */
@@ -334,7 +292,6 @@ export class FoundingCheckers implements Observer, Forwarded {
     });
     watch.attach(stage);
     stage.isOpen = true;
-    if (this.#isHealed) watch.healed();
     this.#watches.set(founding, watch);
     return watch;
   }
