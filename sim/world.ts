@@ -14,7 +14,7 @@ import { Prng } from "../src/base/prng.ts";
 import type { Stopped } from "../src/node/protocol.ts";
 import type { RaftMessage } from "../src/raft/protocol.ts";
 import { crashKnownWithinMs } from "../src/service/membership-api.ts";
-import { FoundingTracker } from "./checks/foundings.ts";
+import { FoundingTracker } from "./checks/clusters/foundings.ts";
 import { ClientPath } from "./clients/client-path.ts";
 import { History } from "./clients/history.ts";
 import { PLAIN_VALUES, type RecordValues } from "./clients/sim-record.ts";

@@ -21,41 +21,41 @@ import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
 import { PLAIN_VALUES, type RecordValues } from "../clients/sim-record.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
-import { type BackupContext, checkBackups } from "./backups.ts";
-import { ClassicGroups } from "./classic-groups.ts";
-import { CommittedRecords } from "./committed-records.ts";
-import { copiesIn } from "./compacted-topics.ts";
-import { checkCursors } from "./cursors.ts";
+import { ClassicGroups } from "./answers/classic-groups.ts";
+import { copiesIn } from "./answers/compacted-topics.ts";
+import { checkGroupWork, GroupAnswers } from "./answers/groups.ts";
+import { TopicAnswers } from "./answers/topic-answers.ts";
+import { DiskWatch } from "./disk/disk-watch.ts";
+import { PoisonedNodes } from "./disk/poisoned-nodes.ts";
+import { type BackupContext, checkBackups } from "./history/backups.ts";
+import { CommittedRecords } from "./history/committed-records.ts";
+import { checkCursors } from "./history/cursors.ts";
+import { checkFences } from "./history/fences.ts";
+import { checkHistory } from "./history/history.ts";
+import { checkBySearch } from "./history/porcupine.ts";
+import { checkSeeks } from "./history/seeks.ts";
+import { checkTopicAppends } from "./history/topic-appends.ts";
+import { LedTerms } from "./raft/led-terms.ts";
+import { LostEntries } from "./raft/lost-entries.ts";
+import { Promises } from "./raft/promises.ts";
+import { type Durability, Safety } from "./raft/safety.ts";
+import { type Vote, voteOf } from "./raft/vote.ts";
 import {
   type AskedTrim,
   findOldRecords,
   findTooManyBytes,
   findUnaskedTrim,
   hasRetention,
-} from "./default-retention.ts";
-import { DiskWatch } from "./disk-watch.ts";
-import { checkFences } from "./fences.ts";
-import { GroupModel } from "./group-model.ts";
-import { checkGroupWork, GroupAnswers } from "./groups.ts";
-import { findUnheld } from "./held-records.ts";
-import { checkHistory } from "./history.ts";
-import { LedTerms } from "./led-terms.ts";
-import { checkLogTime } from "./log-time.ts";
-import { LostEntries } from "./lost-entries.ts";
-import { PoisonedNodes } from "./poisoned-nodes.ts";
-import { checkBySearch } from "./porcupine.ts";
-import { Promises } from "./promises.ts";
-import { checkReplay } from "./replayed-state.ts";
-import { ReplicatedState } from "./replicated-state.ts";
-import { RequestedTrims } from "./requested-trims.ts";
-import { type Durability, Safety } from "./safety.ts";
-import { checkSeeks } from "./seeks.ts";
-import { TopicAnswers } from "./topic-answers.ts";
-import { checkTopicAppends } from "./topic-appends.ts";
-import { describePartition, ofDefaultTopic, TopicModel } from "./topic-model.ts";
-import { TopicRetention } from "./topic-retention.ts";
+} from "./retention/default-retention.ts";
+import { findUnheld } from "./retention/held-records.ts";
+import { checkLogTime } from "./retention/log-time.ts";
+import { RequestedTrims } from "./retention/requested-trims.ts";
+import { TopicRetention } from "./retention/topic-retention.ts";
+import { GroupModel } from "./state/group-model.ts";
+import { checkReplay } from "./state/replayed-state.ts";
+import { ReplicatedState } from "./state/replicated-state.ts";
+import { describePartition, ofDefaultTopic, TopicModel } from "./state/topic-model.ts";
 import type { Finding } from "./violation.ts";
-import { type Vote, voteOf } from "./vote.ts";
 
 /** A disk, its last known hard state, and the vote in it. */
 interface WatchedDisk {

@@ -14,16 +14,10 @@ import {
 import { decodeHardState, type HardStateSlot } from "../../src/log/hard-state.ts";
 import { decodeManifest } from "../../src/log/manifest.ts";
 import { State } from "../../src/state/state.ts";
-import {
-  drawPlaceOfRot,
-  isVitalFile,
-  type RotKind,
-  rotKindOf,
-  VITAL_KINDS,
-} from "../checks/bit-rot.ts";
-import { scanStore } from "../checks/scanned-store.ts";
+import { scanStore } from "../checks/disk/scanned-store.ts";
 import type { DiskImage } from "../world/disk-view.ts";
 import type { CopiedDamage, FileRules } from "../world/sim-disk.ts";
+import { drawPlaceOfRot, isVitalFile, type RotKind, rotKindOf, VITAL_KINDS } from "./bit-rot.ts";
 
 /** What simulated disks know of a node's files. */
 export const NODE_FILES: FileRules = {

@@ -8,7 +8,7 @@ import { hardStateUpTo } from "../../src/log/hard-state.ts";
 import type { Identity } from "../../src/log/protocol.ts";
 import { foundingAfter, refoundingEntries } from "../../src/node/refounding.ts";
 import { hasTopicRecords, makesCompacted } from "../../src/service/backup-files.ts";
-import { QuickLog } from "../checks/quick-log.ts";
+import { QuickLog } from "../checks/disk/quick-log.ts";
 import type { DiskImage } from "../world/disk-view.ts";
 import { entriesIn } from "./node-files.ts";
 

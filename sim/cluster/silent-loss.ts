@@ -14,7 +14,7 @@ import type { LogIndex } from "../../src/base/ids.ts";
 import { HARD_STATE_FILE, MANIFEST_FILE } from "../../src/log/file-names.ts";
 import { decodeFrame, FRAME_LIMITS, paddedLength } from "../../src/log/frame.ts";
 import { SEGMENT_HEADER_BYTES } from "../../src/log/segment-header.ts";
-import { scanStore } from "../checks/scanned-store.ts";
+import { scanStore } from "../checks/disk/scanned-store.ts";
 import type { DiskImage } from "../world/disk-view.ts";
 import { hardStateIn, storesIn } from "./node-files.ts";
 

@@ -4,8 +4,8 @@
 import { nameOf } from "../../src/base/cluster-members.ts";
 import { type Instant, type MemberId, millis } from "../../src/base/ids.ts";
 import { MAIL_CLASSES } from "../../src/node/mailbox.ts";
-import { CountingMachines } from "../checks/counting-machine.ts";
-import { checkersFor } from "../checks/founding-checkers.ts";
+import { checkersFor } from "../checks/clusters/founding-checkers.ts";
+import { CountingMachines } from "../checks/state/counting-machine.ts";
 import type { Plan } from "../plan/plan.ts";
 import { type Verdict, World } from "../world.ts";
 import { withDeterminismGuard } from "./determinism-guard.ts";

@@ -5,7 +5,7 @@ import { type Membership, NO_MEMBERS, nameOf } from "../../src/base/cluster-memb
 import type { MemberId, NodeId, Term } from "../../src/base/ids.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
-import { describeMembership } from "../checks/memberships.ts";
+import { describeMembership } from "../checks/raft/memberships.ts";
 import type { Moment } from "../plan/plan.ts";
 import type { CrashKind, CrashLoss } from "../world/disk-view.ts";
 import type { LostWrite } from "../world/lost-writes.ts";

@@ -1,6 +1,6 @@
 // How a solo run ends when its part breaks a promise.
 
-import { difference } from "../checks/replayed-state.ts";
+import { difference } from "../checks/state/replayed-state.ts";
 
 export class BrokenPromise extends Error {}
 

@@ -2,8 +2,8 @@
 
 import { beforeEach, describe, expect, test } from "vitest";
 
-import { checkBackups } from "../../sim/checks/backups.ts";
-import { checkLinearizable } from "../../sim/checks/linearizability.ts";
+import { checkBackups } from "../../sim/checks/history/backups.ts";
+import { checkLinearizable } from "../../sim/checks/history/linearizability.ts";
 import type { BackupFacts, Call } from "../../sim/clients/history.ts";
 import { type EntryHead, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { FaultCode } from "../../src/base/faults.ts";

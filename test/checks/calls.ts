@@ -2,7 +2,7 @@
 // linearizable, with ways to break them.
 
 import fc from "fast-check";
-import type { ClientLog } from "../../sim/checks/client-log.ts";
+import type { ClientLog } from "../../sim/checks/history/client-log.ts";
 import type { Call, Outcome, Question } from "../../sim/clients/history.ts";
 import {
   type Instant,

@@ -1,15 +1,15 @@
 // A cluster without running nodes, for the tests of the safety checkers: statuses, entries and
 // disks in a few words. The disks have exactly what a test puts on them.
 
-import { GroupModel } from "../../sim/checks/group-model.ts";
-import { GroupAnswers } from "../../sim/checks/groups.ts";
-import { Promises } from "../../sim/checks/promises.ts";
-import { ReplicatedState } from "../../sim/checks/replicated-state.ts";
-import { type Durability, Safety } from "../../sim/checks/safety.ts";
-import { TopicAnswers } from "../../sim/checks/topic-answers.ts";
-import { TopicModel } from "../../sim/checks/topic-model.ts";
+import { GroupAnswers } from "../../sim/checks/answers/groups.ts";
+import { TopicAnswers } from "../../sim/checks/answers/topic-answers.ts";
+import { Promises } from "../../sim/checks/raft/promises.ts";
+import { type Durability, Safety } from "../../sim/checks/raft/safety.ts";
+import { voteOf } from "../../sim/checks/raft/vote.ts";
+import { GroupModel } from "../../sim/checks/state/group-model.ts";
+import { ReplicatedState } from "../../sim/checks/state/replicated-state.ts";
+import { TopicModel } from "../../sim/checks/state/topic-model.ts";
 import type { Finding } from "../../sim/checks/violation.ts";
-import { voteOf } from "../../sim/checks/vote.ts";
 import { freeze } from "../../src/base/bytes.ts";
 import { membershipOf } from "../../src/base/cluster-members.ts";
 import type { Entry, HardState } from "../../src/base/entry.ts";

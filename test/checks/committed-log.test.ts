@@ -1,7 +1,7 @@
 // The list of committed entries with entries that no correct node writes.
 
 import { expect, test } from "vitest";
-import { CommittedLog } from "../../sim/checks/committed-log.ts";
+import { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
 import type { Finding } from "../../sim/checks/violation.ts";
 import type { EntryHead } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../src/base/ids.ts";

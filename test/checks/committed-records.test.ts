@@ -1,9 +1,9 @@
 // The committed records at the end of a run, from disks that begin at different entries.
 
 import { expect, test } from "vitest";
-import { MISSING } from "../../sim/checks/client-log.ts";
-import { CommittedLog } from "../../sim/checks/committed-log.ts";
-import { CommittedRecords, type KeptLog } from "../../sim/checks/committed-records.ts";
+import { MISSING } from "../../sim/checks/history/client-log.ts";
+import { CommittedRecords, type KeptLog } from "../../sim/checks/history/committed-records.ts";
+import { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
 import { PLAIN_VALUES } from "../../sim/clients/sim-record.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
 import type { LogIndex, Term, WallMs } from "../../src/base/ids.ts";

@@ -1,10 +1,10 @@
 // The checks of compacted topics, with entries and answers made by hand.
 
 import { expect, test } from "vitest";
-import type { CommittedLog } from "../../sim/checks/committed-log.ts";
-import { CompactedTopics, copiesIn } from "../../sim/checks/compacted-topics.ts";
-import { findReplaced } from "../../sim/checks/reported-progress.ts";
-import type { PartitionModel } from "../../sim/checks/topic-model.ts";
+import { CompactedTopics, copiesIn } from "../../sim/checks/answers/compacted-topics.ts";
+import { findReplaced } from "../../sim/checks/disk/reported-progress.ts";
+import type { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
+import type { PartitionModel } from "../../sim/checks/state/topic-model.ts";
 import { concat, freeze } from "../../src/base/bytes.ts";
 import type { ClientRequest } from "../../src/base/client-requests.ts";
 import type { Entry } from "../../src/base/entry.ts";

@@ -5,7 +5,7 @@ import {
   findOldRecords,
   findTooManyBytes,
   findUnaskedTrim,
-} from "../../sim/checks/default-retention.ts";
+} from "../../sim/checks/retention/default-retention.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../../src/base/entry.ts";

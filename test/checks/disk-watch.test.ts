@@ -1,7 +1,7 @@
 // The observer of a disk, with a simulated disk that really loses what was not synced.
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { DiskWatch } from "../../sim/checks/disk-watch.ts";
+import { DiskWatch } from "../../sim/checks/disk/disk-watch.ts";
 import type { DiskProfile } from "../../sim/plan/plan.ts";
 import { SimDisk } from "../../sim/world/sim-disk.ts";
 import { Timeline } from "../../sim/world/timeline.ts";

@@ -3,8 +3,8 @@
 
 import { describe, expect, test } from "vitest";
 
-import type { ClientLog } from "../../sim/checks/client-log.ts";
-import { checkFences } from "../../sim/checks/fences.ts";
+import type { ClientLog } from "../../sim/checks/history/client-log.ts";
+import { checkFences } from "../../sim/checks/history/fences.ts";
 import type { Call } from "../../sim/clients/history.ts";
 import type { EntryHead } from "../../src/base/entry.ts";
 import { appendedAt, asked, fencedWith, headsOf } from "./entries.ts";

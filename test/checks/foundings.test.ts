@@ -2,7 +2,7 @@
 // each case, and accepts those that only look like one.
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { FoundingTracker } from "../../sim/checks/foundings.ts";
+import { FoundingTracker } from "../../sim/checks/clusters/foundings.ts";
 import { History } from "../../sim/clients/history.ts";
 import type { Computer, Stage, Violation } from "../../sim/observe/observer.ts";
 import type { Answer } from "../../src/base/client-requests.ts";

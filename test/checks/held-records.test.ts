@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 
-import { findUnheld } from "../../sim/checks/held-records.ts";
+import { findUnheld } from "../../sim/checks/retention/held-records.ts";
 
 const COMMITTED = { lastIndex: 9, members: ["n0"], startOffset: 5 };
 

@@ -2,8 +2,8 @@
 // each other.
 
 import { describe, expect, it } from "vitest";
-import { MISSING } from "../../sim/checks/client-log.ts";
-import { checkHistory } from "../../sim/checks/history.ts";
+import { MISSING } from "../../sim/checks/history/client-log.ts";
+import { checkHistory } from "../../sim/checks/history/history.ts";
 import { describeFinding } from "../../sim/checks/violation.ts";
 import { acked, logOf, refused, returned, tail, unknown } from "./calls.ts";
 

@@ -1,7 +1,7 @@
 // Entries and snapshots that another node than the leader of their term sends are found.
 
 import { beforeEach, expect, test } from "vitest";
-import { LedTerms } from "../../sim/checks/led-terms.ts";
+import { LedTerms } from "../../sim/checks/raft/led-terms.ts";
 import type { Finding } from "../../sim/checks/violation.ts";
 import type { Computer } from "../../sim/observe/observer.ts";
 import { concat, EMPTY_BYTES, freeze } from "../../src/base/bytes.ts";

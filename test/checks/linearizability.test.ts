@@ -2,14 +2,14 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { checkHistory } from "../../sim/checks/history.ts";
-import { checkLinearizable } from "../../sim/checks/linearizability.ts";
+import { checkHistory } from "../../sim/checks/history/history.ts";
+import { checkLinearizable } from "../../sim/checks/history/linearizability.ts";
 import {
   checkBySearch,
   LOG_MODEL,
   operationsOf,
   searchLinearization,
-} from "../../sim/checks/porcupine.ts";
+} from "../../sim/checks/history/porcupine.ts";
 import {
   acked,
   type Case,

@@ -1,7 +1,7 @@
 // The checker of log time accepts wrong times only while clocks are wrong, or while a leader waits.
 import { expect, test } from "vitest";
 
-import { checkLogTime } from "../../sim/checks/log-time.ts";
+import { checkLogTime } from "../../sim/checks/retention/log-time.ts";
 import type { Stage } from "../../sim/observe/observer.ts";
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
 import { membershipOf } from "../../src/base/cluster-members.ts";

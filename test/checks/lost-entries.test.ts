@@ -1,9 +1,9 @@
 // The checker of lost entries: it finds logs that are cut without need, nodes that vote while they
 // recover, and nodes that end their recovery too early.
 import { expect, test } from "vitest";
-import type { CommittedLog } from "../../sim/checks/committed-log.ts";
-import type { DiskWatch } from "../../sim/checks/disk-watch.ts";
-import { LostEntries } from "../../sim/checks/lost-entries.ts";
+import type { DiskWatch } from "../../sim/checks/disk/disk-watch.ts";
+import type { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
+import { LostEntries } from "../../sim/checks/raft/lost-entries.ts";
 import type { Computer } from "../../sim/observe/observer.ts";
 import type { LogIndex, NodeId, Term } from "../../src/base/ids.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";

@@ -2,7 +2,7 @@
 // node without a majority that does not report it.
 
 import { beforeEach, expect, test } from "vitest";
-import { LostMajority, mayLoseMajority } from "../../sim/checks/lost-majority.ts";
+import { LostMajority, mayLoseMajority } from "../../sim/checks/clusters/lost-majority.ts";
 import { type Call, History } from "../../sim/clients/history.ts";
 import { AUDITOR_BASE } from "../../sim/clients/workload.ts";
 import type { Computer, Stage, Violation } from "../../sim/observe/observer.ts";

@@ -1,7 +1,7 @@
 // A step of the membership that changes more than operators asked for is found.
 
 import { expect, test } from "vitest";
-import { findUnasked } from "../../sim/checks/membership-details.ts";
+import { findUnasked } from "../../sim/checks/raft/membership-details.ts";
 import { type Member, membershipOf } from "../../src/base/cluster-members.ts";
 import { memberOf, N1, N2, N3 } from "./cluster.ts";
 

@@ -2,8 +2,8 @@
 // members that is called complete too early.
 
 import { beforeEach, expect, test } from "vitest";
-import { CompletedChanges } from "../../sim/checks/completed-changes.ts";
-import { OpenRequests } from "../../sim/checks/open-requests.ts";
+import { CompletedChanges } from "../../sim/checks/answers/completed-changes.ts";
+import { OpenRequests } from "../../sim/checks/answers/open-requests.ts";
 import type { Computer, Stage, Violation } from "../../sim/observe/observer.ts";
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";

@@ -2,9 +2,9 @@
 // and each difference is found.
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { CommittedLog } from "../../sim/checks/committed-log.ts";
-import { checkReplay, difference } from "../../sim/checks/replayed-state.ts";
-import { ReplicatedState } from "../../sim/checks/replicated-state.ts";
+import { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
+import { checkReplay, difference } from "../../sim/checks/state/replayed-state.ts";
+import { ReplicatedState } from "../../sim/checks/state/replicated-state.ts";
 import type { Finding } from "../../sim/checks/violation.ts";
 import { EMPTY_BYTES, freeze } from "../../src/base/bytes.ts";
 import type { Control, EntryHead } from "../../src/base/entry.ts";

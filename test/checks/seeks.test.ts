@@ -3,8 +3,8 @@
 
 import { describe, expect, test } from "vitest";
 
-import { checkLinearizable } from "../../sim/checks/linearizability.ts";
-import { checkSeeks } from "../../sim/checks/seeks.ts";
+import { checkLinearizable } from "../../sim/checks/history/linearizability.ts";
+import { checkSeeks } from "../../sim/checks/history/seeks.ts";
 import type { Consistency, Facts, Question } from "../../sim/clients/history.ts";
 import type { Offset } from "../../src/base/ids.ts";
 import { appendedAt, asked, headsOf, NODE } from "./entries.ts";

@@ -1,9 +1,9 @@
 // The check of trims by the limits of topics, with committed entries made by hand.
 
 import { expect, test } from "vitest";
-import { CommittedLog } from "../../sim/checks/committed-log.ts";
-import { TopicModel } from "../../sim/checks/topic-model.ts";
-import { TopicRetention } from "../../sim/checks/topic-retention.ts";
+import { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
+import { TopicRetention } from "../../sim/checks/retention/topic-retention.ts";
+import { TopicModel } from "../../sim/checks/state/topic-model.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import type { ClientRequest } from "../../src/base/client-requests.ts";
 import type { EntryHead } from "../../src/base/entry.ts";

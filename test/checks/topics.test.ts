@@ -2,11 +2,11 @@
 // entries and answers made by hand.
 
 import { expect, test } from "vitest";
-import { CommittedLog } from "../../sim/checks/committed-log.ts";
-import { findUnheld } from "../../sim/checks/held-records.ts";
-import { TopicAnswers } from "../../sim/checks/topic-answers.ts";
-import { checkTopicAppends } from "../../sim/checks/topic-appends.ts";
-import { boundsAt, TopicModel } from "../../sim/checks/topic-model.ts";
+import { TopicAnswers } from "../../sim/checks/answers/topic-answers.ts";
+import { checkTopicAppends } from "../../sim/checks/history/topic-appends.ts";
+import { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
+import { findUnheld } from "../../sim/checks/retention/held-records.ts";
+import { boundsAt, TopicModel } from "../../sim/checks/state/topic-model.ts";
 import type { Finding } from "../../sim/checks/violation.ts";
 import { History } from "../../sim/clients/history.ts";
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";

@@ -1,7 +1,7 @@
 // The checker that opens copies of disks. Each case runs a calm plan, and shows it a changed disk.
 
 import { expect, test } from "vitest";
-import { TrialStarts } from "../../sim/checks/trial-starts.ts";
+import { TrialStarts } from "../../sim/checks/disk/trial-starts.ts";
 import type { Computer, Stage } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";

@@ -4,7 +4,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
-import { scanStore } from "../../sim/checks/scanned-store.ts";
+import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 
 import { FileDisk } from "../../src/adapters/disk/file-disk.ts";
 import { chooseIndex } from "../../src/adapters/disk/index-maps.ts";

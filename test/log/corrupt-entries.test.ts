@@ -2,7 +2,7 @@
 // one, and is complete again once it gets the bytes back.
 
 import { describe, expect, test } from "vitest";
-import { scanStore } from "../../sim/checks/scanned-store.ts";
+import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 
 import { assert } from "../../src/base/assert.ts";
 import { freeze } from "../../src/base/bytes.ts";

@@ -1,7 +1,7 @@
 // Opens every distinct disk image that a crash may leave, and compares the log with the model, with
 // its stores read from end to end, and with a second opening. Some of the openings crash, too.
 
-import { type ScannedStore, scanStore } from "../../sim/checks/scanned-store.ts";
+import { type ScannedStore, scanStore } from "../../sim/checks/disk/scanned-store.ts";
 import { assert } from "../../src/base/assert.ts";
 import { EMPTY_BYTES, freeze } from "../../src/base/bytes.ts";
 import type { Entry } from "../../src/base/entry.ts";

@@ -6,7 +6,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { scanStore } from "../../sim/checks/scanned-store.ts";
+import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 
 import { assert } from "../../src/base/assert.ts";
 import { concat, freeze } from "../../src/base/bytes.ts";

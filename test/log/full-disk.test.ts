@@ -3,7 +3,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { scanStore } from "../../sim/checks/scanned-store.ts";
+import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 import { NO_MEMBERS } from "../../src/base/cluster-members.ts";
 import type { DiskOperation } from "../../src/base/disk.ts";
 import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";

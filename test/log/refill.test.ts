@@ -2,7 +2,7 @@
 // missing records are named, and the log is complete again once peers have sent them.
 import { describe, expect, test } from "vitest";
 
-import { scanStore } from "../../sim/checks/scanned-store.ts";
+import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 import { assert } from "../../src/base/assert.ts";
 import { type FrozenBytes, freeze, getU64, putU64, viewOf } from "../../src/base/bytes.ts";
 import { NO_MEMBERS } from "../../src/base/cluster-members.ts";

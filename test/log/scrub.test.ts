@@ -2,7 +2,7 @@
 // met.
 
 import { describe, expect, test } from "vitest";
-import { type ScannedEntry, scanStore } from "../../sim/checks/scanned-store.ts";
+import { type ScannedEntry, scanStore } from "../../sim/checks/disk/scanned-store.ts";
 
 import { freeze } from "../../src/base/bytes.ts";
 import { crc32c } from "../../src/base/crc32c.ts";

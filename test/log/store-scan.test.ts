@@ -4,7 +4,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { scanStore } from "../../sim/checks/scanned-store.ts";
+import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 import { concat, type FrozenBytes, freeze } from "../../src/base/bytes.ts";
 import { crc32c } from "../../src/base/crc32c.ts";
 import { type Entry, FRAME_HEADER_BYTES, LOG_START, pointAfter } from "../../src/base/entry.ts";

@@ -7,7 +7,7 @@ import {
   DiscoveryWatch,
   findFalselyAlive,
   findFalselyDead,
-} from "../../sim/checks/discovery-watch.ts";
+} from "../../sim/checks/clusters/discovery-watch.ts";
 import type { Computer, Observer, Stage, Violation } from "../../sim/observe/observer.ts";
 import { BadPlan, type PlanDraft, type PlannedMishap, planOf } from "../../sim/plan/plan.ts";
 import { drawPlan } from "../../sim/plan/swarm.ts";

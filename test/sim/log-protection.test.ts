@@ -4,7 +4,7 @@
 // full disk is trimmed and serves again.
 
 import { describe, expect, test } from "vitest";
-import { scanStore } from "../../sim/checks/scanned-store.ts";
+import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";

@@ -1,7 +1,7 @@
 // Retention: the leader trims what is beyond the limits, and all members remove the same records.
 
 import { expect, test } from "vitest";
-import { leastRetentionMs } from "../../sim/checks/retention.ts";
+import { leastRetentionMs } from "../../sim/checks/retention/retention.ts";
 import type { Observer, Stage } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";

@@ -4,7 +4,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { scanStore } from "../../sim/checks/scanned-store.ts";
+import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 import { NODE_FILES } from "../../sim/cluster/node-files.ts";
 import type { CrashKind } from "../../sim/world/disk-view.ts";
 import { SimDisk } from "../../sim/world/sim-disk.ts";

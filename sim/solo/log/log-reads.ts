@@ -7,7 +7,7 @@ import { type Entry, isEmptied, LOG_START, type LogPoint } from "../../../src/ba
 import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { LogEvent, LogRead, ReadFrom } from "../../../src/log/protocol.ts";
-import { answerOf } from "../../checks/trial-log.ts";
+import { answerOf } from "../../checks/disk/trial-log.ts";
 import { demand } from "../expectations.ts";
 import {
   bytesOf,

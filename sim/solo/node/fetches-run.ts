@@ -10,7 +10,7 @@ import type { LogIndex, Offset, PartitionId, RequestId, WallMs } from "../../../
 import type { Prng } from "../../../src/base/prng.ts";
 import type { LogRead, ReadFrom } from "../../../src/log/protocol.ts";
 import { type Fetch, Fetches, type FetchSource } from "../../../src/node/fetches.ts";
-import { answerOf } from "../../checks/trial-log.ts";
+import { answerOf } from "../../checks/disk/trial-log.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 import { recordsDraft } from "../state/state-proposals.ts";

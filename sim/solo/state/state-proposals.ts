@@ -9,7 +9,7 @@ import type { LogIndex, NodeId, Offset, PartitionId, WallMs } from "../../../src
 import type { Prng } from "../../../src/base/prng.ts";
 import { TOPIC_SETTINGS, type TopicChange, type TopicSettings } from "../../../src/base/topics.ts";
 import type { Conditions } from "../../../src/state/state.ts";
-import { NEW_PARTITION, type Tables } from "../../checks/state-model.ts";
+import { NEW_PARTITION, type Tables } from "../../checks/state/state-model.ts";
 
 export const TOPIC_NAMES: readonly string[] = ["b", "Orders", "orders", "a.1"];
 /** Of cursors, groups and members. */

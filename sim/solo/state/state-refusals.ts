@@ -4,8 +4,8 @@
 import type { Control, Draft } from "../../../src/base/entry.ts";
 import type { GroupChange } from "../../../src/base/groups.ts";
 import { ALL_PARTITIONS_MAX, type TopicChange } from "../../../src/base/topics.ts";
-import { hasExpired } from "../../checks/group-model.ts";
-import { NEW_PARTITION, type Tables } from "../../checks/state-model.ts";
+import { hasExpired } from "../../checks/state/group-model.ts";
+import { NEW_PARTITION, type Tables } from "../../checks/state/state-model.ts";
 import { HOUR_MS, type Proposal, type Scene } from "./state-proposals.ts";
 
 export interface Limits {

@@ -1,0 +1,124 @@
+// Checks that a change of members is answered as done only when a committed membership has it,
+// that the leader notes whom an operator has removed, and that it knows its members.
+
+import type { Answer, ClientRequest, MembershipChange } from "../../../src/base/client-requests.ts";
+import { isJoint, type Membership, nameOf } from "../../../src/base/cluster-members.ts";
+import type { MemberId, NodeId, RequestId } from "../../../src/base/ids.ts";
+import type { RaftStatus } from "../../../src/raft/protocol.ts";
+import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+import { describeMembership } from "../raft/memberships.ts";
+
+interface Asked {
+  readonly change: MembershipChange;
+  readonly node: Computer;
+  readonly life: number;
+  /** The member that it names at a leader; null if another change may come first. */
+  readonly named: {
+    readonly id: MemberId;
+    readonly raft: RaftStatus;
+    readonly isUp: boolean;
+  } | null;
+}
+
+export class CompletedChanges implements Observer {
+  #stage: Stage | null = null;
+  readonly #asked = new Map<RequestId, Asked>();
+
+  attach(stage: Stage): void {
+    this.#stage = stage;
+  }
+
+  offered(node: Computer, request: ClientRequest): void {
+    if (request.kind !== "change-membership") return;
+    const { change, requestId } = request;
+    const { life } = node;
+    const isBehind = [...this.#asked.values()].some(
+      (each) => each.node === node && each.life === life,
+    );
+    // Discovery asks for changes that are not seen here.
+    const isAlone = !isBehind && this.#stage?.plan.discovery === null;
+    this.#asked.set(requestId, {
+      change,
+      node,
+      life,
+      named: isAlone ? namedAt(node, change) : null,
+    });
+  }
+
+  answered(node: Computer, answer: Answer): void {
+    const asked = this.#asked.get(answer.requestId);
+    if (asked === undefined) return;
+    this.#asked.delete(answer.requestId);
+    const { raft, name } = node;
+    if (raft === null || this.#stage === null) return;
+    const { change, named } = asked;
+    const second = findMistake(answer, change, raft, named?.raft.term === raft.term ? named : null);
+    if (second === null) return;
+    const facts = [
+      `${name} has committed the membership ${describeMembership(raft.committedMembership)}`,
+      `${second}: ${JSON.stringify(change)}`,
+    ];
+    this.#stage.report({ property: "change-true", facts, at: this.#stage.now, node: name });
+  }
+}
+
+function namedAt({ raft, host }: Computer, change: MembershipChange): Asked["named"] {
+  if (raft?.role !== "leader" || !("name" in change) || isJoint(raft.membership)) return null;
+  const id = raft.membership.members.find((member) => nameOf(member.id) === change.name)?.id;
+  const isUp = host?.status().members.some((each) => each.id === change.name && each.isUp) === true;
+  return id === undefined ? null : { id, raft, isUp };
+}
+
+/** What is wrong with the answer; null if nothing is. */
+function findMistake(
+  answer: Answer,
+  change: MembershipChange,
+  { committedMembership: committed }: RaftStatus,
+  named: Asked["named"],
+): string | null {
+  if (answer.kind === "fault") {
+    const { fault } = answer;
+    const isUnknown =
+      fault.code === "change-refused" && fault.what.startsWith("no member is named");
+    return isUnknown && named !== null ? "it had this member, and says that it knows none" : null;
+  }
+  if (!isDoneIn(committed, change)) return "it answers that this change is complete";
+  const noted = committed.leftToOperator?.map(({ id }) => nameOf(id)) ?? [];
+  if (committed.voters.some((id) => noted.includes(nameOf(id))))
+    return "a voter is left to the operator after this change";
+  // The leader can only note a process that has said hello.
+  if (named?.isUp !== true || committed.founding === undefined) return null;
+  const { id, raft } = named;
+  const isRemoved = committed.members.every((member) => nameOf(member.id) !== nameOf(id));
+  const isDemoted = raft.membership.voters.includes(id) && committed.learners.includes(id);
+  const isForgotten = (isRemoved || isDemoted) && !noted.includes(nameOf(id));
+  return isForgotten ? "it has not noted that discovery must not undo this change" : null;
+}
+
+function isDoneIn(membership: Membership, change: MembershipChange): boolean {
+  if (isJoint(membership)) return false;
+  const voters = membership.voters.map(nameOf);
+  const learners = membership.learners.map(nameOf);
+  const addressOf = (name: NodeId) =>
+    membership.members.find(({ id }) => nameOf(id) === name)?.address ?? null;
+  switch (change.kind) {
+    case "add":
+      if (change.asVoter && !voters.includes(change.name)) return false;
+      return addressOf(change.name) === change.address;
+    case "remove":
+      return addressOf(change.name) === null;
+    case "promote":
+      return voters.includes(change.name);
+    case "demote":
+      return learners.includes(change.name);
+    case "replace":
+      if (change.name !== change.withName && addressOf(change.name) !== null) return false;
+      return addressOf(change.withName) !== null;
+    case "set":
+      return haveSame(voters, change.voters) && haveSame(learners, change.learners);
+  }
+}
+
+function haveSame(one: readonly NodeId[], other: readonly NodeId[]): boolean {
+  return one.length === other.length && one.every((name) => other.includes(name));
+}

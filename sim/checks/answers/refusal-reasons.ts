@@ -1,0 +1,276 @@
+// Checks refusals that name the node's own condition, for every kind of request: that it does not
+// lead, does not serve, has a full or failed disk, is busy or recovering, or ran out of time.
+// Clients repeat such requests or give up, so no other checker notices that the reason was false.
+// refusals.ts checks the reasons that rest on the log.
+
+import type { Answer, ClientRequest } from "../../../src/base/client-requests.ts";
+import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
+import type { Fault } from "../../../src/base/faults.ts";
+import type { NodeId, RequestId } from "../../../src/base/ids.ts";
+import type { Notice } from "../../../src/base/notice.ts";
+import { indexOfIncoming } from "../../../src/log/file-names.ts";
+import {
+  BACKUP_PATIENCE,
+  DISK_FULL,
+  ENTRY_REPAIRED,
+  LOG_REPLACED,
+} from "../../../src/node/backups.ts";
+import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
+import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+
+/** A time limit may pass sooner by this factor, because the clock of a node may be fast. */
+const FAST_CLOCK = 0.85;
+/** The longest time of an operation on a disk without faults. */
+const SLOW_DISK_MS = 1000;
+
+interface Open {
+  readonly request: ClientRequest;
+  readonly offeredAt: number;
+  /** `Life.unsettled` at that time; -1 if the node was no settled leader. */
+  readonly unsettled: number;
+  readonly wasOpening: boolean;
+  /** `Life.failures` at that time. A read that rebuilds an index fails with its write. */
+  readonly failures: number;
+  /** The requests without an answer at that time, and whether a backup was begun or requested. */
+  readonly waiting: number;
+  readonly wasBackingUp: boolean;
+}
+
+/** One life of a node. */
+interface Life {
+  readonly open: Map<RequestId, Open>;
+  readonly cancelled: Set<RequestId>;
+  /** Counts the states of Raft in which it was no settled leader, or had a new term. */
+  unsettled: number;
+  term: number;
+  /** The operations that its disk has refused. */
+  failures: number;
+  /** An operation other than a write or a sync has failed. */
+  hasFailedRead: boolean;
+  hasSnapshot: boolean;
+  /** A leader has sent it an entry from which records were removed. */
+  hasCompacted: boolean;
+  /** When it last answered a request of its backup; null while it makes none. */
+  backupAnsweredAt: number | null;
+}
+
+export class RefusalReasons implements Observer {
+  #stage: Stage | null = null;
+  /** By place. */
+  readonly #lives: Life[] = [];
+  /** A disk had no room, or a node lost entries: a leader does not count the room of that one. */
+  #mayLackRoom = false;
+  /** Nodes that have reported an incomplete log, or whose disks were damaged or failed. */
+  readonly #incomplete = new Set<Computer>();
+
+  attach(stage: Stage): void {
+    this.#stage = stage;
+  }
+
+  nodeStarted({ place }: Computer): void {
+    const facts = {
+      unsettled: 0,
+      term: 0,
+      failures: 0,
+      hasFailedRead: false,
+      hasSnapshot: false,
+      hasCompacted: false,
+      backupAnsweredAt: null,
+    };
+    this.#lives[place] = { open: new Map(), cancelled: new Set(), ...facts };
+  }
+
+  raftChanged({ place }: Computer, raft: RaftStatus): void {
+    const life = this.#lives[place];
+    this.#mayLackRoom ||= raft.isMending;
+    if (life === undefined) return;
+    if (!isSettled(raft) || raft.term !== life.term) life.unsettled++;
+    life.term = raft.term;
+  }
+
+  bitsRotted(node: Computer): void {
+    this.#incomplete.add(node);
+  }
+
+  diskTampered(node: Computer): void {
+    this.#incomplete.add(node);
+  }
+
+  diskCopied(node: Computer): void {
+    this.#incomplete.add(node);
+  }
+
+  frameTaken({ place }: Computer, _from: NodeId, message: RaftMessage | null): void {
+    const life = this.#lives[place];
+    if (message?.kind !== "append-request" || life === undefined) return;
+    for (const { isCompacted } of message.entries) life.hasCompacted ||= isCompacted === true;
+  }
+
+  operationCompleted(node: Computer, operation: DiskOperation, result: DiskResult): void {
+    const life = this.#lives[node.place];
+    if (life === undefined) return;
+    if (result.kind === "failed") {
+      life.failures++;
+      if (result.code !== "ENOENT") this.#incomplete.add(node);
+      life.hasFailedRead ||= operation.kind !== "write-at" && operation.kind !== "sync";
+      this.#mayLackRoom ||= result.code === "ENOSPC";
+    } else if (operation.kind === "sync" && !life.hasSnapshot)
+      life.hasSnapshot = indexOfIncoming(operation.file) !== null;
+  }
+
+  offered({ place, raft }: Computer, request: ClientRequest): void {
+    const life = this.#lives[place];
+    if (life === undefined) return;
+    if (request.kind === "cancel") {
+      life.cancelled.add(request.requestId);
+      return;
+    }
+    life.open.set(request.requestId, {
+      request,
+      offeredAt: this.#stage?.now ?? 0,
+      unsettled: isSettled(raft) ? life.unsettled : -1,
+      wasOpening: raft === null,
+      failures: life.failures,
+      waiting: life.open.size,
+      wasBackingUp: request.kind === "begin-backup" && isBackingUp(life),
+    });
+  }
+
+  answered(node: Computer, answer: Answer): void {
+    const life = this.#lives[node.place];
+    const open = life?.open.get(answer.requestId);
+    if (life === undefined || open === undefined) return;
+    life.open.delete(answer.requestId);
+    if (answer.kind.startsWith("backup-")) life.backupAnsweredAt = this.#stage?.now ?? 0;
+    if (answer.kind !== "fault") return;
+    const second = this.#contradict(answer.fault, open, life, node);
+    if (second === null) return;
+    const first = `${node.name} refuses "${open.request.kind}" with ${JSON.stringify(answer.fault)}`;
+    this.#report(node, first, second);
+  }
+
+  /** A backup mostly ends between two requests, and its client learns no reason. */
+  noticed(node: Computer, { what, facts }: Notice): void {
+    if (what === "log-lacks-start" || what === "log-has-holes") this.#incomplete.add(node);
+    const life = this.#lives[node.place];
+    if (life === undefined) return;
+    if (what === "backup-began") life.backupAnsweredAt ??= this.#stage?.now ?? 0;
+    if (what !== "backup-ended") return;
+    const first = `${node.name} ends a backup: ${facts["why"]}`;
+    const silentMs = this.#silentMs(life);
+    life.backupAnsweredAt = null;
+    const isForTime = /nothing was asked|took longer/.test(String(facts["why"]));
+    if (isForTime && silentMs < this.#backupPatienceMs * FAST_CLOCK)
+      this.#report(node, first, `it has answered its client ${silentMs} ms ago`);
+    if (facts["why"] === ENTRY_REPAIRED && !this.#mayBeIncomplete(node))
+      this.#report(node, first, "its log is complete");
+    if (facts["why"] === LOG_REPLACED && !life.hasSnapshot)
+      this.#report(node, first, "it has received no snapshot");
+    if (facts["why"] === DISK_FULL && life.failures === 0)
+      this.#report(node, first, "its disk has refused nothing");
+  }
+
+  /** The backup of a client that has gone would keep files, and refuse other backups. */
+  recovered(): void {
+    for (const node of this.#stage?.nodes ?? []) {
+      const life = this.#lives[node.place];
+      if (life === undefined || node.raft === null || node.isOutside || node.disk.isBusy) continue;
+      const silentMs = this.#silentMs(life);
+      if (silentMs * FAST_CLOCK < this.#backupPatienceMs + SLOW_DISK_MS) continue;
+      const facts = [`${node.name} makes a backup`, `nothing was asked of it for ${silentMs} ms`];
+      this.#stage?.report({ property: "work-ends", facts, at: this.#stage.now, node: node.name });
+    }
+  }
+
+  #silentMs({ backupAnsweredAt }: Life): number {
+    const now = this.#stage?.now ?? 0;
+    return Math.round((now - (backupAnsweredAt ?? now)) / 1000);
+  }
+
+  get #backupPatienceMs(): number {
+    return this.#stage?.plan.options.backupPatienceMs ?? BACKUP_PATIENCE / 1000;
+  }
+
+  #mayBeIncomplete(node: Computer): boolean {
+    const { isDamaged, hasLied, hasMisread } = node.disk;
+    return this.#incomplete.has(node) || isDamaged || hasLied || hasMisread;
+  }
+
+  #contradictMending({ request }: Open, life: Life, node: Computer): string | null {
+    // A node that is behind may lack records of topics.
+    if (request.kind === "fetch" && request.topic !== undefined) return null;
+    // The leader may have removed these records because of entries after the backup's end.
+    if (request.kind === "begin-backup" && (life.hasCompacted || life.hasSnapshot)) return null;
+    return this.#mayBeIncomplete(node) ? null : "its log is complete";
+  }
+
+  #contradictLoad(what: string, { waiting, wasBackingUp }: Open, life: Life): string | null {
+    const { requestsWaitingMax = 0 } = this.#stage?.plan.options ?? {};
+    if (what === "fetches" && waiting < requestsWaitingMax) return `${waiting} requests wait there`;
+    if (what !== "one backup at a time" || wasBackingUp || isBackingUp(life)) return null;
+    return "it makes no other backup";
+  }
+
+  /** What contradicts the reason; null if nothing does. */
+  #contradict(fault: Fault, open: Open, life: Life, node: Computer): string | null {
+    const { request } = open;
+    const { raft, host } = node;
+    switch (fault.code) {
+      case "not-leader":
+      case "outcome-unknown": {
+        // A leader takes over the groups only with its first commit.
+        if (request.kind === "group-member" || open.unsettled !== life.unsettled) return null;
+        const leads = isSettled(raft) && raft?.term === life.term;
+        return leads && host?.status().state === "serving" ? "it has led all the time" : null;
+      }
+      case "not-serving":
+        if (fault.state === "founded-twice") return null;
+        if (fault.state === "mending") return this.#contradictMending(open, life, node);
+        return !open.wasOpening && host?.status().state === "serving" ? "it serves" : null;
+      case "deadline-exceeded": {
+        const waited = (this.#stage?.now ?? 0) - open.offeredAt;
+        const limit = "within" in request ? request.within : undefined;
+        const isDue = limit !== undefined && waited >= limit * FAST_CLOCK;
+        return isDue ? null : `the request has waited ${waited} of ${limit} microseconds`;
+      }
+      case "cancelled": {
+        const whole = request.kind === "read-backup" ? request.backupId : request.requestId;
+        const isCancelled = life.cancelled.has(request.requestId) || life.cancelled.has(whole);
+        return isCancelled ? null : "no client has cancelled it";
+      }
+      case "disk-failed":
+        // A node that cannot write still serves what is committed.
+        if (isPlainRead(request) && open.failures === life.failures && !life.hasFailedRead)
+          return "no read of its disk has failed";
+        return life.failures > 0 ? null : "its disk has refused nothing";
+      case "overloaded":
+        return this.#contradictLoad(fault.what, open, life);
+      case "offset-out-of-range": {
+        const isToCome = fault.offset >= Math.max(fault.startOffset, fault.endOffset);
+        return request.kind === "fetch" && request.wait && isToCome ? "it is to wait" : null;
+      }
+      case "disk-full":
+        return this.#mayLackRoom ? null : "every disk has had room";
+      default:
+        return null;
+    }
+  }
+
+  #report({ name }: Computer, ...facts: [string, string]): void {
+    this.#stage?.report({ property: "refusal-true", facts, at: this.#stage.now, node: name });
+  }
+}
+
+function isBackingUp({ backupAnsweredAt, open }: Life): boolean {
+  if (backupAnsweredAt !== null) return true;
+  return [...open.values()].some(({ request }) => request.kind === "begin-backup");
+}
+
+function isSettled(raft: RaftStatus | null): boolean {
+  return raft?.role === "leader" && raft.isVoter && raft.transferTo === null;
+}
+
+function isPlainRead(request: ClientRequest): boolean {
+  const { kind } = request;
+  return kind === "fetch" ? !request.wait : kind === "read-topics" || kind === "read-groups";
+}

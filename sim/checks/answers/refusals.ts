@@ -1,0 +1,69 @@
+// Checks the reasons of refused appends. A refusal is definite, so it must rest on entries that are
+// committed: an uncommitted one may be truncated, and then the reason was never true.
+
+import type { ClientRequest } from "../../../src/base/client-requests.ts";
+import type { Control } from "../../../src/base/entry.ts";
+import type { Fault } from "../../../src/base/faults.ts";
+import type { LogIndex } from "../../../src/base/ids.ts";
+import type { CommittedLog } from "../raft/committed-log.ts";
+
+type Append = Extract<ClientRequest, { kind: "append" }>;
+
+/**
+ * What contradicts the reason of a refusal; null if nothing does. `from` is the last entry that the
+ * node had committed when it was asked: the reason must have been true then or later.
+ */
+export function contradict(
+  fault: Fault,
+  { draft, fencingToken }: Append,
+  committed: CommittedLog,
+  from: LogIndex,
+): string | null {
+  switch (fault.code) {
+    case "end-offset-mismatch":
+      return fault.endOffset <= committed.endOffset
+        ? null
+        : `all committed records end at offset ${committed.endOffset}`;
+    case "fenced-off": {
+      const tokens = since(committed, from, (control) =>
+        control.kind === "fence" && control.partition === undefined ? control.token : undefined,
+      );
+      // Before the first fence the token is empty.
+      const isTrue = tokens.some((token) => (token ?? "") !== fencingToken);
+      return isTrue ? null : `the committed fence has had the token "${fencingToken}" since then`;
+    }
+    case "cursor-mismatch": {
+      const { control } = draft;
+      // The cursor may have expired.
+      if (fault.offset === null || control?.kind !== "cursor") return null;
+      const offsets = since(committed, from, (other) =>
+        other.kind === "cursor" && other.name === control.name ? other.offset : undefined,
+      );
+      if (offsets.includes(fault.offset)) return null;
+      return `since then ${control.name} was at ${offsets.map((at) => at ?? "no offset").join(", ")}`;
+    }
+    default:
+      return null;
+  }
+}
+
+/**
+ * The values after entry `from` and after each later one that changes them. `read` returns
+ * undefined for an entry that does not. Null: there was none yet.
+ */
+function since<Value>(
+  committed: CommittedLog,
+  from: LogIndex,
+  read: (control: Control) => Value | undefined,
+): (Value | null)[] {
+  const values: (Value | null)[] = [];
+  for (let index = committed.lastIndex; index > 0; index--) {
+    const control = committed.at(index as LogIndex)?.control;
+    const value = control === undefined ? undefined : read(control);
+    if (value === undefined) continue;
+    values.push(value);
+    if (index <= from) return values;
+  }
+  values.push(null);
+  return values;
+}

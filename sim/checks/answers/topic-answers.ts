@@ -1,0 +1,436 @@
+// Checks what nodes answer about topics, when they answer. An answer must have been true at some
+// moment between the request and the answer, as far as the node knew. A linearizable answer must
+// include everything that any node had committed when the request came.
+
+import type {
+  Answer,
+  ClientRequest,
+  TopicInfo,
+  TopicPlace,
+} from "../../../src/base/client-requests.ts";
+import type { Entry, EntryHead } from "../../../src/base/entry.ts";
+import type { Fault } from "../../../src/base/faults.ts";
+import type { Instant, LogIndex, NodeId, Offset } from "../../../src/base/ids.ts";
+import type { Call } from "../../clients/history.ts";
+import type { CommittedLog } from "../raft/committed-log.ts";
+import { printOf } from "../raft/lineage.ts";
+import {
+  boundsAt,
+  describePartition,
+  type PartitionModel,
+  type TopicBatch,
+  type TopicModel,
+  type TopicVersion,
+  valueAt,
+} from "../state/topic-model.ts";
+import type { Finding, Property, Report } from "../violation.ts";
+import { CompactedTopics } from "./compacted-topics.ts";
+
+type RequestOf<Kind extends ClientRequest["kind"]> = Extract<ClientRequest, { kind: Kind }>;
+type AnswerOf<Kind extends Answer["kind"]> = Extract<Answer, { kind: Kind }>;
+
+/** When a request came. */
+export interface TopicAsked {
+  readonly request: ClientRequest;
+  /**
+   * When the request came: the last entry that this node had committed, and the last that any node
+   * had.
+   */
+  readonly own: LogIndex;
+  readonly all: LogIndex;
+  /** The last entry that the node had committed when it took the request from its mailbox. */
+  readonly taken: LogIndex;
+}
+
+const TOPIC_REQUESTS: ReadonlySet<string> = new Set(["read-topics", "read-groups", "group-member"]);
+
+/** Whether a request concerns consumer groups, or topics other than the default one. */
+export function isAboutTopics(request: ClientRequest): boolean {
+  if (TOPIC_REQUESTS.has(request.kind)) return true;
+  if (request.kind === "append" && ["topic", "group"].includes(request.draft.kind)) return true;
+  return "topic" in request && request.topic !== undefined;
+}
+
+export class TopicAnswers {
+  readonly #committed: CommittedLog;
+  readonly #model: TopicModel;
+  readonly #report: Report;
+  readonly #compacted: CompactedTopics;
+
+  constructor(committed: CommittedLog, model: TopicModel, report: Report, now: () => Instant) {
+    this.#committed = committed;
+    this.#compacted = new CompactedTopics(committed, now);
+    this.#model = model;
+    this.#report = report;
+  }
+
+  /** A client sends a request to any node. */
+  asked(request: ClientRequest): void {
+    this.#compacted.asked(request);
+  }
+
+  /** Whether compaction may have removed all records of a batch. */
+  isReplaced(partition: PartitionModel, batch: TopicBatch): boolean {
+    // The gaps stay when a topic is no longer compacted.
+    const compaction = this.#model.compactionOf(partition, this.#committed.lastIndex);
+    if (compaction === null || batch.index >= compaction.until) return false;
+    const { settings, until } = compaction;
+    return this.#compacted.isReplaced(partition, batch, settings.tombstoneMs, until);
+  }
+
+  /** As `CompactedTopics.firstNeeded`. */
+  firstNeeded(...of: Parameters<CompactedTopics["firstNeeded"]>): number | null {
+    return this.#compacted.firstNeeded(...of);
+  }
+
+  /** Finds a backup that does not have the keys of a compacted topic as they were at its end. */
+  findWrongBackup(calls: readonly Call[]): Finding | null {
+    for (const { facts } of calls) {
+      if (facts?.kind !== "backup" || facts.skippedTo !== undefined) continue;
+      const { node, cut, heads } = facts;
+      const last = cut.index;
+      const entries = heads.filter((head): head is Entry => "frame" in head);
+      for (const { partitions, settings } of this.#model.topicsAt(last)) {
+        if (settings.cleanup === "delete") continue;
+        for (const partition of partitions) {
+          const { startOffset: from, endOffset } = boundsAt(partition, last);
+          const range = { from, endOffset, last, tombstoneMs: settings.tombstoneMs };
+          const found = this.#compacted.faultOfBackup(partition, range, entries);
+          if (found !== null) return { ...found, node };
+        }
+      }
+    }
+    return null;
+  }
+
+  /** As `CompactedTopics.checkpointed`. */
+  checkpointed(node: NodeId, index: LogIndex): void {
+    this.#compacted.checkpointed(node, index);
+  }
+
+  /** A node gets entries from a peer. */
+  received(node: NodeId, entries: readonly EntryHead[]): void {
+    this.#compacted.received(node, entries);
+  }
+
+  /** `now` is the last entry that the node has committed. */
+  answered(node: NodeId, asked: TopicAsked, answer: Answer, now: LogIndex): void {
+    const { request } = asked;
+    // A node that restarts its log from a snapshot may answer from an entry before the checkpoint.
+    const last = Math.min(now, this.#committed.lastIndex);
+    if (answer.kind === "topics") this.#checkTopics(node, asked, answer, last);
+    else if (answer.kind === "appended" && request.kind === "append") {
+      this.#checkAppended(node, request, answer);
+    } else if (answer.kind === "fetched" && request.kind === "fetch") {
+      this.#checkFetched(node, request, asked, answer, last);
+    } else if (answer.kind === "tail" && request.kind === "check-tail") {
+      this.#checkTail(node, request, asked, answer);
+    } else if (answer.kind === "fault") this.#checkFault(node, asked, answer.fault, last);
+  }
+
+  /**
+   * Why a waiting read should have been answered by now; null if it is right to wait. The node took
+   * the request after the entry `taken`.
+   */
+  whyAnswered(
+    node: NodeId,
+    { topic, from }: RequestOf<"fetch">,
+    taken: number,
+    index: number,
+  ): string | null {
+    if (topic === undefined || index > this.#committed.lastIndex) return null;
+    const partition = this.#placeAt(topic, taken);
+    if (partition === null || partition !== this.#placeAt(topic, index)) {
+      return `there is no ${placeOf(topic)} any more, or another one`;
+    }
+    const { startOffset, endOffset } = boundsAt(partition, index);
+    const settings = this.#model.topicAt(topic.name, index)?.settings;
+    if (settings !== undefined && settings.cleanup !== "delete") {
+      // Such a read skips what is trimmed or replaced, and waits if nothing is left.
+      const isDeleted = this.#placeAt(topic, this.#committed.lastIndex) !== partition;
+      const goneBefore = isDeleted ? endOffset : this.#trimmedBefore(partition);
+      const { tombstoneMs, compactAfterMs } = settings;
+      const range = { node, from: Math.max(from, startOffset), endOffset, goneBefore, last: index };
+      if (this.#compacted.mayHaveNone(partition, { ...range, tombstoneMs, compactAfterMs }))
+        return null;
+    }
+    return from < endOffset ? `${describePartition(partition)} ends at offset ${endOffset}` : null;
+  }
+
+  #checkAppended(node: NodeId, request: RequestOf<"append">, answer: AnswerOf<"appended">): void {
+    const { index, offset, duplicate } = answer;
+    const { topic, draft } = request;
+    const head = this.#committed.at(index);
+    if (topic === undefined || head === null || draft.kind !== "records") return;
+    const says = `${node} acknowledges records for ${placeOf(topic)} at offset ${offset}, entry ${index}`;
+    const version = this.#model.topicAt(topic.name, index);
+    const partition = version === null ? null : partitionIn(version, topic);
+    if (head.partition?.id !== partition?.id || head.partition?.offset !== offset) {
+      const own = partition === null ? "does not exist" : `is ${describePartition(partition)}`;
+      this.#found(
+        "partition-owned",
+        node,
+        says,
+        `that entry is ${printOf(head)}; the place ${own}`,
+      );
+    } else if (answer.partition !== partition?.ordinal) {
+      const second = `it names partition ${answer.partition} instead of ${partition?.ordinal}`;
+      this.#found("partition-owned", node, says, second);
+    } else if (head.partition?.count !== draft.count || head.bodyCrc !== draft.bodyCrc) {
+      const other = duplicate ? ", as a duplicate" : "";
+      this.#found(
+        "promise-answer",
+        node,
+        says + other,
+        `other records are there: ${printOf(head)}`,
+      );
+    } else if (version !== null && (isTooLarge(version, request) || lacksKeys(version, request))) {
+      const second = `the settings forbid these records: ${JSON.stringify(version.settings)}`;
+      this.#found("promise-answer", node, says, second);
+    }
+  }
+
+  #checkFetched(
+    node: NodeId,
+    request: RequestOf<"fetch">,
+    { own, taken }: TopicAsked,
+    { entries, endOffset, startOffset }: AnswerOf<"fetched">,
+    last: number,
+  ): void {
+    const { topic, from, notBefore } = request;
+    if (topic === undefined) return;
+    const first = entries[0]?.partition;
+    const says = `${node} answers a read of ${placeOf(topic)} from offset ${from}`;
+    const partition = first === undefined ? null : this.#model.partition(first.id);
+    const isTrue = this.#holds(own, last, (index) => {
+      const now = this.#placeAt(topic, index);
+      if (now === null || now !== partition) return false;
+      const bounds = boundsAt(now, index);
+      return bounds.endOffset === endOffset && bounds.startOffset === startOffset;
+    });
+    if (partition === null || !isTrue) {
+      const of = partition === null ? "no partition" : describePartition(partition);
+      const second = `records of ${of}, which has the offsets ${startOffset} to ${endOffset}`;
+      this.#found("partition-read", node, says, `${second}: not so between ${own} and ${last}`);
+      return;
+    }
+    // A reader that waits gets nothing from a topic that is created later with the same name.
+    if (!this.#holds(own, Math.min(taken, last), (at) => this.#placeAt(topic, at) === partition)) {
+      const second = `records of ${describePartition(partition)}, which is newer than the request`;
+      this.#found("partition-read", node, says, second);
+      return;
+    }
+    const began = first?.offset ?? 0;
+    // The gaps stay when a topic is no longer compacted.
+    const compaction = this.#model.compactionOf(partition, last);
+    if (compaction !== null) {
+      const { settings, until } = compaction;
+      const { tombstoneMs } = settings;
+      const compactAfterMs = this.#model.topicAt(topic.name, own)?.settings.compactAfterMs ?? 0;
+      const start = startOffset ?? 0;
+      const begin = notBefore === undefined ? Math.max(from, start) : began;
+      const isDeleted = this.#placeAt(topic, this.#committed.lastIndex) !== partition;
+      const goneBefore = isDeleted ? endOffset : this.#trimmedBefore(partition);
+      const range = { from: begin, startOffset: start, endOffset, goneBefore };
+      const isOver = this.#model.topicAt(topic.name, last)?.settings.cleanup === "delete";
+      const ages = { tombstoneMs, compactAfterMs: isOver ? 0 : compactAfterMs };
+      const fetched = { node, ...range, last, ...ages, until };
+      const found = this.#compacted.faultOf(partition, fetched, entries);
+      if (found !== null) this.#found(found.property, node, ...found.facts);
+      return;
+    }
+    this.#checkBatches(node, says, partition, entries);
+    if (notBefore === undefined) {
+      if (began <= from && began + (first?.count ?? 0) > from) return;
+      this.#found("poll-skip", node, says, `the first records begin at offset ${began}`);
+      return;
+    }
+    const start = Math.max(startOffset ?? 0, this.#trimmedBefore(partition));
+    const missed = partition.batches.find(({ timestamp, end, index }) => {
+      return timestamp >= notBefore && end <= began && end > start && index <= last;
+    });
+    const isSetBack = this.#committed.hasSetBack;
+    if (missed === undefined || isSetBack) return;
+    const has = `records from log time ${notBefore} on begin at offset ${missed.offset}, not ${began}`;
+    this.#found("read-by-time", node, says, has);
+  }
+
+  /**
+   * Where the partition begins by all committed entries. A node that has lost its newest checkpoint
+   * does not know yet of a trim whose records it has removed.
+   */
+  #trimmedBefore(partition: PartitionModel): Offset {
+    return boundsAt(partition, this.#committed.lastIndex).startOffset;
+  }
+
+  /** All entries are committed ones of the partition, without a gap. */
+  #checkBatches(
+    node: NodeId,
+    says: string,
+    partition: PartitionModel,
+    entries: readonly Entry[],
+  ): void {
+    let next = entries[0]?.partition?.offset;
+    for (const entry of entries) {
+      const { id, offset, count } = entry.partition ?? {};
+      if (id !== partition.id || offset !== next) {
+        const second = `after offset ${next} of ${describePartition(partition)}: ${printOf(entry)}`;
+        this.#found(id === partition.id ? "poll-skip" : "partition-read", node, says, second);
+        return;
+      }
+      next = ((offset as number) + (count as number)) as typeof next;
+    }
+  }
+
+  #checkTail(
+    node: NodeId,
+    { topic }: RequestOf<"check-tail">,
+    { all }: TopicAsked,
+    { endOffset }: AnswerOf<"tail">,
+  ): void {
+    if (topic === undefined) return;
+    const last = this.#committed.lastIndex;
+    const isTrue = this.#holds(all, last, (index) => {
+      const partition = this.#placeAt(topic, index);
+      return partition !== null && boundsAt(partition, index).endOffset === endOffset;
+    });
+    if (isTrue) return;
+    const says = `${node} tells a client that ${placeOf(topic)} ends at offset ${endOffset}`;
+    const first = `it did not between entry ${all}, which was committed before, and ${last}`;
+    this.#found("stale-read", node, first, says);
+  }
+
+  #checkTopics(
+    node: NodeId,
+    { own, request }: TopicAsked,
+    { topics }: AnswerOf<"topics">,
+    last: number,
+  ): void {
+    const names = request.kind === "read-topics" ? request.names : null;
+    const isTrue = this.#holds(own, last, (index) => {
+      const all = this.#model.topicsAt(index);
+      const known = all.filter(({ name }) => names === null || names.includes(name));
+      return (
+        known.length === topics.length &&
+        known.every((topic, at) => {
+          return isSameTopic(topic, topics[at] as TopicInfo, index);
+        })
+      );
+    });
+    if (isTrue) return;
+    const listed = topics.map(({ name, partitions }) => {
+      return `${name} (${partitions.map((each) => `${each.startOffset}-${each.endOffset}`).join(", ")})`;
+    });
+    const says = `${node} lists the topics ${listed.join(", ") || "none"}`;
+    this.#found("state-agrees", node, says, `there were others between entry ${own} and ${last}`);
+  }
+
+  /** The reason of a refusal must rest on committed entries. */
+  #checkFault(node: NodeId, { request, own }: TopicAsked, fault: Fault, last: number): void {
+    const isTrue = this.#reasonOf(request, fault);
+    if (isTrue === null || this.#holds(own, last, isTrue)) return;
+    const says = `${node} refuses a request: ${JSON.stringify(fault)}`;
+    this.#found("refusal-true", node, says, `that did not hold between entry ${own} and ${last}`);
+  }
+
+  #reasonOf(request: ClientRequest, fault: Fault): ((index: number) => boolean) | null {
+    const topic = "topic" in request ? request.topic : undefined;
+    const model = this.#model;
+    switch (fault.code) {
+      case "unknown-topic":
+        return (index) => model.topicAt(fault.topic, index) === null;
+      case "topic-deleted":
+        return topic?.id === undefined
+          ? null
+          : (at) => model.topicAt(topic.name, at)?.id !== topic.id;
+      case "record-too-large":
+      case "malformed": {
+        if (topic === undefined || request.kind !== "append") return null;
+        const isRefused = fault.code === "malformed" ? lacksKeys : isTooLarge;
+        // The node has reasons of its own, too.
+        const isOwn =
+          fault.code === "malformed"
+            ? !fault.what.includes("key")
+            : fault.bytes !== request.recordBytes;
+        if (isOwn) return null;
+        return (index) => {
+          const version = model.topicAt(topic.name, index);
+          return version !== null && isRefused(version, request);
+        };
+      }
+      case "topic-exists":
+        return (index) => model.topicAt(fault.existing, index) !== null;
+      case "unknown-partition":
+        return (index) => model.topicAt(fault.topic, index)?.partitions.length === fault.partitions;
+      case "offset-out-of-range":
+      case "end-offset-mismatch":
+      case "fenced-off": {
+        if (topic === undefined) return null;
+        const token = request.kind === "append" ? request.fencingToken : undefined;
+        return (index) => {
+          const version = model.topicAt(topic.name, index);
+          const partition = version === null ? null : partitionIn(version, topic);
+          if (partition === null) return false;
+          if (fault.code === "fenced-off")
+            return (valueAt(partition.fences, index) ?? "") !== token;
+          const { startOffset, endOffset } = boundsAt(partition, index);
+          const isStart = !("startOffset" in fault) || fault.startOffset === startOffset;
+          return isStart && fault.endOffset === endOffset;
+        };
+      }
+      default:
+        return null;
+    }
+  }
+
+  #placeAt(topic: TopicPlace, index: number): PartitionModel | null {
+    const version = this.#model.topicAt(topic.name, index);
+    return version === null ? null : partitionIn(version, topic);
+  }
+
+  /** Whether something was true after any entry of a range. The last one is the likeliest. */
+  #holds(from: number, to: number, isTrue: (index: number) => boolean): boolean {
+    for (let index = to; index >= from; index--) if (isTrue(index)) return true;
+    return isTrue(from);
+  }
+
+  #found(property: Property, node: NodeId, first: string, second: string): void {
+    this.#report({ property, facts: [first, second], node });
+  }
+}
+
+function partitionIn(
+  { partitions, id: own }: TopicVersion,
+  { partition, hash = 0, id = own }: TopicPlace,
+): PartitionModel | null {
+  if (id !== own) return null;
+  return partitions[partition ?? hash % partitions.length] ?? null;
+}
+
+function isTooLarge({ settings }: TopicVersion, { recordBytes = 0 }: RequestOf<"append">): boolean {
+  return recordBytes > (settings.recordBytesMax ?? Number.POSITIVE_INFINITY);
+}
+
+function lacksKeys({ settings }: TopicVersion, { isKeyed }: RequestOf<"append">): boolean {
+  return settings.cleanup !== "delete" && isKeyed === false;
+}
+
+function isSameTopic(topic: TopicVersion, info: TopicInfo, index: number): boolean {
+  const { name, partitions, settings } = info;
+  if (topic.name !== name || topic.partitions.length !== partitions.length) return false;
+  if (topic.id !== info.id || topic.createdAt !== info.createdAt) return false;
+  if (
+    JSON.stringify(Object.entries(topic.settings).sort()) !==
+    JSON.stringify(Object.entries(settings).sort())
+  ) {
+    return false;
+  }
+  return topic.partitions.every((partition, at) => {
+    const { startOffset, endOffset } = boundsAt(partition, index);
+    return partitions[at]?.startOffset === startOffset && partitions[at]?.endOffset === endOffset;
+  });
+}
+
+function placeOf({ name, partition, hash }: TopicPlace): string {
+  return partition === null ? `${name} (hash ${hash})` : `${name}/${partition}`;
+}

@@ -1,0 +1,190 @@
+// Checks gossip and discovery: one node bootstraps one cluster with the expected number of voters,
+// and only a member itself raises its incarnation. After healing, all running members know which
+// members are alive. sim/world.ts sets the time for that.
+
+import type { Answer, ClientRequest, MembershipChange } from "../../../src/base/client-requests.ts";
+import { nameOf } from "../../../src/base/cluster-members.ts";
+import type { NodeId, RequestId } from "../../../src/base/ids.ts";
+import type { Notice } from "../../../src/base/notice.ts";
+import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+
+/** Twice the usual number: one probe and one reply per second, whatever the size of the cluster. */
+const PACKETS_A_SECOND = 4;
+/** The number of rumors that may still spread when the cluster has recovered. */
+const LAST_FINDINGS = 40;
+/** Founders that know each other dial again, and say hello. A single one waits for claims. */
+const FOUNDING_MICROS = 3_000_000;
+
+export class DiscoveryWatch implements Observer {
+  #stage: Stage | null = null;
+  #founder: NodeId | null = null;
+  /** When each founder learned who the others are. Null once that proves nothing any more. */
+  #foundersKnownAt: number[] | null = [];
+  /** The highest incarnation that each member has used for itself. */
+  readonly #used = new Map<NodeId, number>();
+  /** Datagrams per node since the cluster recovered; null before. */
+  #sent: Map<NodeId, number> | null = null;
+  #since = 0;
+  /** Changes that operators requested and that have no answer yet. */
+  readonly #asked = new Map<RequestId, MembershipChange>();
+  /** Members that an operator removed, and how often their nodes had been started by then. */
+  readonly #removed = new Map<NodeId, number>();
+
+  attach(stage: Stage): void {
+    this.#stage = stage;
+  }
+
+  /** A crash or a lost link would end a deadlock of the founders, and hide it. */
+  mishapBegan(): void {
+    this.#foundersKnownAt = null;
+  }
+
+  #checkFounding(node: NodeId): void {
+    const known = this.#foundersKnownAt;
+    if (this.#stage === null || known === null) return;
+    const { now, plan } = this.#stage;
+    if (known.length !== plan.discovery?.expect || now - Math.max(...known) < FOUNDING_MICROS)
+      return;
+    const { dropPerMille, duplicatePerMille, reorderPerMille, transitFramesMax } = plan.network;
+    const faults = dropPerMille + duplicatePerMille + reorderPerMille + transitFramesMax;
+    if (faults > 0 || plan.second !== null) return;
+    const first = "all founders have known each other for seconds, and nothing has failed";
+    this.#report("founded-once", node, first, "none has bootstrapped the cluster");
+  }
+
+  /**
+   * A founder that lost its first entry in a crash may bootstrap again: no other node had the
+   * entry.
+   */
+  noticed({ name }: Computer, { what, facts }: Notice): void {
+    if (what === "discovery-change" && facts["kind"] === "add") {
+      this.#checkRemoved(name, facts["member"] as NodeId);
+    }
+    if (what === "founders-known") this.#foundersKnownAt?.push(this.#stage?.now ?? 0);
+    else if (what === "cluster-founded") this.#foundersKnownAt = null;
+    // If there may be several clusters, foundings.ts checks this.
+    if (what !== "cluster-founded" || this.#stage?.foundings != null) return;
+    this.#founder ??= name;
+    const expect = this.#stage?.plan.discovery?.expect ?? 0;
+    const voters = String(facts["voters"]).split(", ").length;
+    if (this.#founder !== name) {
+      const first = `${this.#founder} bootstrapped a cluster`;
+      this.#report("founded-once", name, first, `${name} bootstrapped one, too`);
+    } else if (voters !== expect) {
+      this.#report(
+        "founded-once",
+        name,
+        `${expect} voters were expected`,
+        `${name} bootstrapped a cluster with ${voters}`,
+      );
+    }
+  }
+
+  offered(_node: Computer, request: ClientRequest): void {
+    if (request.kind !== "change-membership") return;
+    const { change, requestId } = request;
+    if ("byDiscovery" in change) return;
+    this.#asked.set(requestId, change);
+    // It may be carried out even if its answer is lost.
+    if (change.kind !== "remove") this.#removed.clear();
+  }
+
+  answered({ raft }: Computer, { kind, requestId }: Answer): void {
+    const change = this.#asked.get(requestId);
+    this.#asked.delete(requestId);
+    if (kind !== "done" || change?.kind !== "remove") return;
+    const { name } = change;
+    const node = this.#stage?.nodes.find(({ member }) => member === name);
+    // The leader may not know the process yet, if it was restarted and has not said hello since.
+    const start = node?.host?.status().start;
+    const isKnown = raft?.membership.leftToOperator?.some((left) => {
+      return nameOf(left.id) === name && left.start === start;
+    });
+    if (isKnown && node !== undefined) this.#removed.set(name, node.life);
+  }
+
+  #checkRemoved(leader: NodeId, member: NodeId): void {
+    const life = this.#removed.get(member);
+    const node = this.#stage?.nodes.find((each) => each.member === member);
+    if (life === undefined || node?.life !== life) return;
+    const first = `an operator removed ${member}, which has not been restarted since`;
+    this.#report("removal-holds", leader, first, `discovery on ${leader} added it again`);
+  }
+
+  gossiped({ name, member, gossip }: Computer): void {
+    if (gossip === null) return;
+    this.#checkFounding(name);
+    this.#used.set(member, Math.max(this.#used.get(member) ?? 0, gossip.incarnation));
+    for (const { node, incarnation } of gossip.members) {
+      const used = this.#used.get(node) ?? 0;
+      if (incarnation <= used) continue;
+      const first = `${node} has used incarnations up to ${used}`;
+      this.#report(
+        "incarnation-owned",
+        name,
+        first,
+        `${name} knows it with incarnation ${incarnation}`,
+      );
+    }
+  }
+
+  recovered(): void {
+    this.#sent = new Map();
+    this.#since = this.#stage?.now ?? 0;
+  }
+
+  gossipSent({ name }: Computer): void {
+    this.#sent?.set(name, (this.#sent.get(name) ?? 0) + 1);
+  }
+
+  /** An idle member sends the same number of datagrams in a cluster of any size. */
+  atEnd(): void {
+    const { nodes = [], now = 0 } = this.#stage ?? {};
+    const seconds = (now - this.#since) / 1_000_000;
+    const most = LAST_FINDINGS + PACKETS_A_SECOND * seconds;
+    for (const { name, isLost, isOutside } of nodes) {
+      const sent = this.#sent?.get(name) ?? 0;
+      if (isLost || isOutside || sent <= most) continue;
+      const first = `${name} sent ${sent} datagrams in ${seconds} s in which nothing happened`;
+      this.#report("gossip-quiet-when-idle", name, first, `an idle member sends at most ${most}`);
+    }
+  }
+
+  #report(property: string, node: NodeId, ...facts: string[]): void {
+    this.#stage?.report({ property, facts, at: this.#stage.now, node });
+  }
+}
+
+type Gossiping = Computer & { readonly isPaused: boolean };
+
+/** A crashed node that a running one believes to be alive, in a sentence; null if there is none. */
+export function findFalselyAlive(computers: readonly Gossiping[]): string | null {
+  // A node that is only cut off counts as alive.
+  const gone = computers.filter(({ host, isPaused }) => host === null || isPaused);
+  for (const { name, gossip } of coreOf(computers)) {
+    const ghost = gone.find((other) => statusIn(gossip, other.member) === "alive");
+    if (ghost !== undefined) return `${name} believes that ${ghost.name}, which is down, is alive`;
+  }
+  return null;
+}
+
+/** A running node that another one does not believe to be alive; null if there is none. */
+export function findFalselyDead(computers: readonly Gossiping[]): string | null {
+  const core = coreOf(computers);
+  for (const { name, gossip } of core) {
+    if (gossip === null) return `${name} does not gossip`;
+    const missed = core.find((other) => statusIn(gossip, other.member) !== "alive");
+    if (missed === undefined) continue;
+    const status = statusIn(gossip, missed.member) ?? "nobody";
+    return `${name} believes that ${missed.name}, which is up, is ${status}`;
+  }
+  return null;
+}
+
+function coreOf(computers: readonly Gossiping[]): Gossiping[] {
+  return computers.filter(({ isLost, isOutside }) => !isLost && !isOutside);
+}
+
+function statusIn(gossip: Computer["gossip"], node: NodeId): string | undefined {
+  return gossip?.members.find((each) => each.node === node)?.status;
+}

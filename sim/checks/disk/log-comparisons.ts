@@ -1,0 +1,170 @@
+// Checks the work that finds damage which no client has met. Leaders write digests. A node with a
+// forged entry stops for good once it is outvoted, and no other node does. Scrubbing goes on, and
+// rests between its passes.
+
+import type { FrozenBytes } from "../../../src/base/bytes.ts";
+import type { DiskOperation } from "../../../src/base/disk.ts";
+import type { SegmentDigest } from "../../../src/base/entry.ts";
+import type { LogIndex, NodeId } from "../../../src/base/ids.ts";
+import type { Notice } from "../../../src/base/notice.ts";
+import { baseOfStore } from "../../../src/log/file-names.ts";
+import type { LogStatus } from "../../../src/log/protocol.ts";
+import type { Stopped } from "../../../src/node/protocol.ts";
+import type { Lane } from "../../../src/ports/network.ts";
+import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
+import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+import type { Property } from "../violation.ts";
+
+/** A node asks again after a second, and a disk may be slow. */
+const DISPUTE_MS = 1800;
+/** The digest of a segment may be refused, or its leader may be deposed first. */
+const UNDIGESTED_MAX = 8;
+/** Two slices of scrubbing (src/node/scrubbing.ts), and a read. */
+const SLICES_MS = 600;
+/** Clocks of nodes may be faster or slower by this factor. */
+const DRIFT_FACTOR = 1.15;
+
+interface Forged {
+  readonly node: Computer;
+  readonly index: LogIndex;
+  /** A leader's digest that covers the entry, and the entry that has it. */
+  claim: (SegmentDigest & { readonly index: LogIndex; readonly term: number }) | null;
+  /** When the node had committed that digest. */
+  knownAtMs: number;
+  hasStopped: boolean;
+}
+
+export class LogComparisons implements Observer {
+  #stage: Stage | null = null;
+  #forged: Forged | null = null;
+  /** By place: the stores that a leader has begun since its last digest; when the node started. */
+  readonly #undigested: number[] = [];
+  readonly #startedAtMs: number[] = [];
+  /** How far each node with sealed segments had scrubbed when the cluster had recovered. */
+  readonly #scrubbed = new Map<Computer, LogStatus["scrub"]>();
+  #recoveredAtMs = 0;
+
+  attach(stage: Stage): void {
+    this.#stage = stage;
+  }
+
+  nodeStarted(node: Computer): void {
+    this.#startedAtMs[node.place] = this.#nowMs;
+    this.#scrubbed.delete(node);
+  }
+
+  // ---- digests ----
+
+  entryForged(node: Computer, index: LogIndex): void {
+    const knownAtMs = Number.POSITIVE_INFINITY;
+    this.#forged = { node, index, claim: null, knownAtMs, hasStopped: false };
+  }
+
+  operationSubmitted(node: Computer, operation: DiskOperation): void {
+    if (operation.kind !== "create" || baseOfStore(operation.file) === null) return;
+    const { place, raft, host } = node;
+    // A disk that lags begins many stores in a row, and too much may be uncommitted for a digest.
+    const isCalm = raft?.role === "leader" && raft.lastIndex - raft.commitIndex <= 2;
+    if (!isCalm || raft.membership.voters.length < 2 || host?.log().room !== "plenty") return;
+    // A leader that hands over refuses all entries, also digests.
+    if (raft.transferTo !== null) return;
+    const count = (this.#undigested[place] ?? 0) + 1;
+    this.#undigested[place] = count;
+    if (count > UNDIGESTED_MAX)
+      this.#report("logs-compared", node, `has sealed ${count} segments`, "it sends no digest");
+  }
+
+  frameSent(
+    from: Computer,
+    _to: NodeId,
+    _lane: Lane,
+    _frame: FrozenBytes,
+    message: RaftMessage | null,
+  ): void {
+    if (message?.kind !== "append-request") return;
+    const forged = this.#forged;
+    for (const { control, index, term } of message.entries) {
+      if (control?.kind !== "digest") continue;
+      this.#undigested[from.place] = 0;
+      if (forged?.claim !== null) continue;
+      const { firstIndex, lastIndex } = control;
+      if (firstIndex <= forged.index && forged.index <= lastIndex)
+        forged.claim = { ...control, index, term };
+    }
+  }
+
+  raftChanged(node: Computer, { role, term, commitIndex }: RaftStatus): void {
+    if (role !== "leader") this.#undigested[node.place] = 0;
+    const forged = this.#forged;
+    if (forged?.node !== node || forged.claim?.term !== term) return;
+    if (commitIndex >= forged.claim.index)
+      forged.knownAtMs = Math.min(forged.knownAtMs, this.#nowMs);
+  }
+
+  noticed(node: Computer, { what }: Notice): void {
+    const forged = this.#forged;
+    // Both sides report a difference. Only the wrong one may stop (sim/cluster/supervisor.ts).
+    if (what === "log-differs" && !this.#stage?.nodes.some(({ disk }) => disk.hasForeignBytes))
+      this.#report("damage-real", node, "reports a difference", "no disk has foreign entries");
+    if (what === "log-opened" && forged?.node === node && forged.hasStopped)
+      this.#report("logs-compared", node, "was outvoted, and has stopped", "it starts again");
+  }
+
+  nodeStopped(node: Computer, how: Stopped): void {
+    const isOutvoted = how.kind === "failed" && how.reason === "log-differs";
+    if (isOutvoted && this.#forged?.node === node) this.#forged.hasStopped = true;
+  }
+
+  /** The mishap ends, and takes the node away if it still runs. */
+  diskLost(node: Computer): void {
+    const forged = this.#forged;
+    if (forged?.node !== node || forged.claim === null || node.raft === null) return;
+    const waitedMs = Math.round(this.#nowMs - forged.knownAtMs);
+    const { firstIndex } = forged.claim;
+    // Trimmed entries are not compared.
+    const isKept = this.#stage?.nodes.every(({ host }) => {
+      return (host?.memory()?.log.start.index ?? firstIndex) < firstIndex;
+    });
+    if (waitedMs < DISPUTE_MS || isKept !== true) return;
+    const first = `has a forged entry ${forged.index}`;
+    this.#report("logs-compared", node, first, `it runs ${waitedMs} ms after the leader's digest`);
+  }
+
+  // ---- scrubbing ----
+
+  recovered(): void {
+    this.#recoveredAtMs = this.#nowMs;
+    for (const node of this.#stage?.nodes ?? [])
+      if (node.host !== null && canScrub(node)) this.#scrubbed.set(node, node.host.log().scrub);
+  }
+
+  atEnd(): void {
+    const { scrubBytesPerSecond = 0, scrubEveryMs = 0 } = this.#stage?.plan.options ?? {};
+    const idleMs = Math.round(this.#nowMs - this.#recoveredAtMs);
+    const isDue = scrubBytesPerSecond > 0 && idleMs > (scrubEveryMs + SLICES_MS) * DRIFT_FACTOR;
+    for (const [node, before] of this.#scrubbed) {
+      if (node.host === null || node.disk.isBusy || !canScrub(node)) continue;
+      const { passes, bytes } = node.host.log().scrub;
+      const upMs = this.#nowMs - (this.#startedAtMs[node.place] ?? 0);
+      const passesMax = scrubBytesPerSecond === 0 ? 0 : 1 + (upMs * DRIFT_FACTOR) / scrubEveryMs;
+      const pace = `is to scrub ${scrubBytesPerSecond} bytes a second, every ${scrubEveryMs} ms`;
+      if (passes > passesMax)
+        this.#report("scrub-goes-on", node, pace, `it made ${passes} passes in ${upMs} ms`);
+      else if (isDue && passes === before.passes && bytes === before.bytes)
+        this.#report("scrub-goes-on", node, pace, `it has read nothing for ${idleMs} ms`);
+    }
+  }
+
+  get #nowMs(): number {
+    return Math.floor((this.#stage?.now ?? 0) / 1000);
+  }
+
+  #report(property: Property, { name }: Computer, first: string, second: string): void {
+    const facts = [`${name} ${first}`, second];
+    this.#stage?.report({ property, facts, at: this.#stage.now, node: name });
+  }
+}
+
+function canScrub({ host, disk, isOutside }: Computer): boolean {
+  return !isOutside && !disk.isDamaged && host?.memory()?.log.segments[0]?.isReleased === true;
+}

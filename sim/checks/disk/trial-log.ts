@@ -1,0 +1,85 @@
+// A log on a copy of a disk, and what its reads must return. The answers are computed from the list
+// of all entries, without indexes, tables or caches.
+
+import { equalBytes } from "../../../src/base/bytes.ts";
+import { type Entry, isEmptied } from "../../../src/base/entry.ts";
+import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
+import type { Prng } from "../../../src/base/prng.ts";
+import type { LogOpened, ReadFrom } from "../../../src/log/protocol.ts";
+import { QuickLog } from "./quick-log.ts";
+
+/** A log on a copy has done what it must not. The message says what. */
+export class Contradiction extends Error {}
+
+export class TrialLog extends QuickLog {
+  /** Returns the reason if the directory is refused. */
+  tryOpen(): LogOpened | string {
+    const outputs = this.run({ kind: "open" });
+    const [failure] = outputs.flatMap(({ refused, poisoned }) => refused ?? poisoned ?? []);
+    const [opened] = outputs.flatMap((output) => output.opened ?? []);
+    return failure === undefined && opened !== undefined ? opened : JSON.stringify(failure);
+  }
+
+  open(): LogOpened {
+    const opened = this.tryOpen();
+    if (typeof opened === "string") throw new Contradiction(`it does not open: ${opened}`);
+    return opened;
+  }
+
+  /**
+   * Reads at `target` in one of the ways that there are. `entries` are those that it has or lacks.
+   * With `mayFail` it may say that they are damaged or missing.
+   */
+  checkRead(entries: readonly Entry[], target: Entry, prng: Prng, mayFail: boolean): void {
+    const { start, lacksStart } = this.log;
+    const kept = lacksStart ? entries : entries.filter(({ index }) => index > start.index);
+    if (target.index <= start.index && !lacksStart) return;
+    const lastIndex = (target.index + prng.pick([0, 3, 1000, 1000])) as LogIndex;
+    const from = drawFrom(target, prng);
+    const bytesMax = prng.pick([1, 2000, 20_000]);
+    const outputs = this.run({ kind: "read", readId: 1, from, lastIndex, bytesMax });
+    const [read] = outputs.flatMap(({ reads }) => reads);
+    const asked = `a read from ${JSON.stringify(from)} up to entry ${lastIndex}`;
+    if (read === undefined) throw new Contradiction(`${asked} gets no answer`);
+    if (read.kind === "failed") {
+      if (mayFail && read.fault.code !== "offset-out-of-range") return;
+      throw new Contradiction(`${asked} fails: ${JSON.stringify(read.fault)}`);
+    }
+    const readable = kept.filter(({ index }) => index <= lastIndex);
+    const expected = answerOf(readable, from).slice(0, Math.max(1, read.entries.length));
+    const isRight =
+      expected.length === read.entries.length &&
+      read.entries.every(({ frame }, nth) => equalBytes(frame, (expected[nth] as Entry).frame));
+    if (isRight) return;
+    const [got, due] = [read.entries, expected].map((all) => all.map(({ index }) => index).join());
+    throw new Contradiction(`${asked} returns the entries [${got}] instead of [${due}]`);
+  }
+}
+
+function drawFrom({ index, offset, count, timestamp, partition }: Entry, prng: Prng): ReadFrom {
+  const at = (timestamp + prng.below(2)) as WallMs;
+  const ways: ReadFrom[] = [
+    { kind: "index", index },
+    { kind: "timestamp", at },
+  ];
+  if (count > 0) ways.push({ kind: "offset", offset: (offset + prng.below(count)) as Offset });
+  if (partition === undefined) return prng.pick(ways);
+  const place = { partition: partition.id, since: 1 as LogIndex };
+  const within = (partition.offset + prng.below(partition.count)) as Offset;
+  const byOffset = { kind: "partition", ...place, offset: within } as const;
+  return prng.pick([...ways, byOffset, byOffset, { kind: "partition-time", ...place, at }]);
+}
+
+/** All entries of the answer, if there were no limit of bytes. */
+export function answerOf(entries: readonly Entry[], from: ReadFrom): readonly Entry[] {
+  // Log time may have been set back, so a time can occur twice. The later one counts.
+  const older = "at" in from ? entries.findLastIndex(({ timestamp }) => timestamp < from.at) : -1;
+  return entries.slice(older + 1).filter((entry) => {
+    const { index, offset, count, partition } = entry;
+    if (from.kind === "index") return index >= from.index;
+    if (from.kind === "offset") return offset + count > from.offset;
+    if (!("partition" in from)) return true;
+    if (partition?.id !== from.partition || isEmptied(entry)) return false;
+    return from.kind === "partition-time" || partition.offset + partition.count > from.offset;
+  });
+}

@@ -1,0 +1,92 @@
+// Checks that a frame has the same bytes after it is decoded and encoded again. A field that is
+// lost or misread on the way does harm only in the rare situation that it is for.
+
+import type { FrozenBytes } from "../../../src/base/bytes.ts";
+import type { NodeId } from "../../../src/base/ids.ts";
+import { encodeCompacted } from "../../../src/node/compaction-wire.ts";
+import { encodeDigest } from "../../../src/node/digest-wire.ts";
+import { encodeFrame } from "../../../src/node/frame-wire.ts";
+import { encodeRaft } from "../../../src/node/raft-wire.ts";
+import { encodeRefill } from "../../../src/node/refill-wire.ts";
+import { encodeSnapshot } from "../../../src/node/snapshot-wire.ts";
+import { decodeMessage, encodeHello, type PeerMessage } from "../../../src/node/wire.ts";
+import { RouteBytes } from "../../../src/node/wire-head.ts";
+import type { Lane } from "../../../src/ports/network.ts";
+import type { RaftMessage } from "../../../src/raft/protocol.ts";
+import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+
+/** PERF: the first frames of each shape are checked, and then one in so many. */
+const FIRST_FRAMES = 6;
+const FRAMES_A_CHECK = 61;
+
+export class WireCopies implements Observer {
+  #stage: Stage | null = null;
+  /** By shape. */
+  readonly #counts = new Map<number, number>();
+
+  attach(stage: Stage): void {
+    this.#stage = stage;
+  }
+
+  frameSent(
+    { name }: Computer,
+    to: NodeId,
+    _lane: Lane,
+    frame: FrozenBytes,
+    message: RaftMessage | null,
+  ): void {
+    const shape = shapeOf(frame, message);
+    const count = this.#counts.get(shape) ?? 0;
+    this.#counts.set(shape, count + 1);
+    if (this.#stage === null || (count >= FIRST_FRAMES && count % FRAMES_A_CHECK !== 0)) return;
+    const decoded = decodeMessage(frame, frame.length + this.#stage.plan.options.batchBytesMax);
+    const wrong = decoded.kind === "malformed" ? decoded.what : findDifference(frame, decoded);
+    if (wrong === null) return;
+    const facts = [`${name} sends ${to} a frame of type ${frame[1]}`, `it is misread: ${wrong}`];
+    this.#stage.report({ property: "wire-faithful", facts, at: this.#stage.now, node: name });
+  }
+}
+
+/** The type, the length of the head, and the optional fields that do not change that length. */
+function shapeOf(frame: FrozenBytes, message: RaftMessage | null): number {
+  const isReply = message?.kind === "append-reply";
+  const isRefusal = isReply && message.conflict !== null;
+  const waits = isReply && message.waitingIndex !== undefined;
+  return (
+    (frame[1] ?? 0) | ((frame[3] ?? 0) << 8) | (Number(isRefusal) << 16) | (Number(waits) << 17)
+  );
+}
+
+/** The checksum of the head comes before this byte, and would hide where the frames differ. */
+const AFTER_CHECKSUM = 8;
+
+function findDifference(frame: FrozenBytes, decoded: PeerMessage): string | null {
+  let at = 0;
+  for (const part of encode(decoded))
+    for (let nth = 0; nth < part.length; nth++, at++)
+      if (part[nth] !== frame[at] && at >= AFTER_CHECKSUM) return `byte ${at} changes`;
+  return at === frame.length ? null : `${frame.length} bytes become ${at}`;
+}
+
+function encode(decoded: PeerMessage): Uint8Array[] {
+  const route = new RouteBytes(decoded.route);
+  switch (decoded.kind) {
+    case "hello":
+      return encodeHello(route, decoded.hello);
+    case "raft": {
+      const { message } = decoded;
+      const wallMs = message.kind === "append-reply" ? message.wallMs : undefined;
+      return encodeRaft(route, message, undefined, wallMs);
+    }
+    case "snapshot":
+      return encodeSnapshot(route, decoded.message);
+    case "digest":
+      return encodeDigest(route, decoded.message);
+    case "frame":
+      return encodeFrame(route, decoded.message);
+    case "refill":
+      return encodeRefill(route, decoded.message);
+    case "compacted":
+      return encodeCompacted(route, decoded.message);
+  }
+}

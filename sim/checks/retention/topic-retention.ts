@@ -1,0 +1,287 @@
+// Checks the trims that leaders propose because of a topic's limits. A trim removes only records
+// that exceed the limits. Old limits no longer count once a client knows that they were changed. At
+// the end of a run no partition exceeds its limits by much. sim/checks/retention.ts does it for the
+// default topic.
+
+import type { ClientRequest } from "../../../src/base/client-requests.ts";
+import { type EntryHead, FRAME_HEADER_BYTES } from "../../../src/base/entry.ts";
+import {
+  earlier,
+  type Instant,
+  type LogIndex,
+  NEVER,
+  NO_INDEX,
+  type Term,
+} from "../../../src/base/ids.ts";
+import type { TopicSettings } from "../../../src/base/topics.ts";
+import type { RaftStatus } from "../../../src/raft/protocol.ts";
+import type { Plan } from "../../plan/plan.ts";
+import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
+import type { CompactedTopics } from "../answers/compacted-topics.ts";
+import type { CommittedLog } from "../raft/committed-log.ts";
+import {
+  boundsAt,
+  describePartition,
+  type PartitionModel,
+  type TopicBatch,
+  type TopicModel,
+} from "../state/topic-model.ts";
+import type { Finding } from "../violation.ts";
+import { areMostClocksRight, clockErrorMs, commonLeapAtMs, mayTimeBeBehind } from "./retention.ts";
+
+type Limits = Pick<TopicSettings, "retentionBytes" | "retentionMs">;
+
+/** A leader looks at ages every second, or eight times within the limit if that is longer. */
+const CHECKS_IN_AGE = 8;
+/** How long a leader may take to apply the limits. */
+const PATIENCE_MS = 3000;
+/** Whole segments are removed, and the last one stays. Nodes may begin them at other entries. */
+const SEGMENTS_MAX = 3;
+
+/** When a trim was first written or sent. */
+interface Proposed {
+  readonly at: Instant;
+  /** The last entry that was committed on any node. */
+  readonly committed: LogIndex;
+  /** Full members were told that topics need no entry before this one. */
+  readonly announced: LogIndex;
+}
+
+export class TopicRetention {
+  readonly #model: TopicModel;
+  readonly #committed: CommittedLog;
+  readonly #plan: Plan;
+  readonly #segmentBytesMax: number;
+  /** Null: the clocks may be too wrong for any statement about ages. */
+  readonly #clockErrorMs: number | null;
+  readonly #hasSteps: boolean;
+  /** When all clocks leap ahead; null if they do not. */
+  readonly #leapAtMs: number | null;
+  /** Until then all nodes know that no record got older by that leap. */
+  #leapKnownUntil: Instant = NEVER;
+  /** When the records of a batch were first sent to a node, by their checksum. */
+  readonly #offeredAt = new Map<number, Instant>();
+  /** Batches that were sent while half of the running voters' clocks were behind. */
+  readonly #stampedBehind = new Set<number>();
+  /** Trims that clients have requested. */
+  readonly #requested = new Set<string>();
+  /** The highest of them for each place. */
+  readonly #furthest = new Map<string, number>();
+  readonly #proposed = new Map<string, Proposed>();
+  #leading: { readonly term: Term; readonly since: Instant } | null = null;
+
+  constructor(model: TopicModel, committed: CommittedLog, plan: Plan) {
+    this.#model = model;
+    this.#committed = committed;
+    this.#plan = plan;
+    this.#segmentBytesMax = plan.options.segmentBytesMax;
+    this.#clockErrorMs = areMostClocksRight(plan) ? clockErrorMs(plan) : null;
+    this.#leapAtMs = commonLeapAtMs(plan);
+    this.#hasSteps = plan.mishaps.some(({ kind }) => kind === "wall-step");
+  }
+
+  /** A node that starts after a leap of all clocks may not know of it. */
+  nodeStarted(now: Instant): void {
+    if (now / 1000 >= (this.#leapAtMs ?? 0))
+      this.#leapKnownUntil = earlier(this.#leapKnownUntil, now);
+  }
+
+  /** `voters` returns the places of the voters that run. */
+  offered(request: ClientRequest, now: Instant, voters: () => readonly number[] = () => []): void {
+    if (request.kind !== "append" || request.topic === undefined) return;
+    const { draft, topic } = request;
+    if (draft.kind === "records" && !this.#offeredAt.has(draft.bodyCrc)) {
+      this.#offeredAt.set(draft.bodyCrc, now);
+    }
+    if (draft.kind === "records" && this.#hasSteps && mayTimeBeBehind(this.#plan, voters())) {
+      this.#stampedBehind.add(draft.bodyCrc);
+    }
+    if (draft.control?.kind !== "trim") return;
+    this.#requested.add(trimName(topic.name, topic.partition ?? 0, draft.control.startOffset));
+    const place = `${topic.name}/${topic.partition ?? 0}`;
+    this.#furthest.set(place, Math.max(draft.control.startOffset, this.#furthest.get(place) ?? 0));
+  }
+
+  /** An entry was written or sent. Full members may have removed those before `announced`. */
+  seen({ control, index, term }: EntryHead, now: Instant, announced: LogIndex = NO_INDEX): void {
+    if (control?.kind !== "trim" || control.partition === undefined) return;
+    const key = `${index}@${term}`;
+    if (this.#proposed.has(key)) return;
+    this.#proposed.set(key, { at: now, committed: this.#committed.lastIndex, announced });
+  }
+
+  /** The Raft state of a node has changed. */
+  changed({ role, term }: RaftStatus, now: Instant): void {
+    if (role === "leader" && term > (this.#leading?.term ?? 0)) {
+      this.#leading = { term, since: now };
+    }
+  }
+
+  /** Finds a trim that has removed too much. */
+  findEarlyTrim(): Finding | null {
+    for (const partition of this.#model.partitions) {
+      let before = 0;
+      for (const { index, value } of partition.starts) {
+        const finding = value > before ? this.#checkTrim(partition, index, before, value) : null;
+        if (finding !== null) return finding;
+        before = value;
+      }
+    }
+    return null;
+  }
+
+  /** Finds a trim of a compacted topic that removes a record which nothing replaces. */
+  findLostKey(compacted: Pick<CompactedTopics, "firstNeeded">): Finding | null {
+    for (const partition of this.#model.partitions) {
+      const { topic, ordinal, starts } = partition;
+      // A full disk removes records for a requested trim, even if it is never committed.
+      let before = this.#furthest.get(`${topic}/${ordinal}`) ?? 0;
+      for (const { index, value } of starts) {
+        before = Math.max(before, this.#announcedStart(partition, index));
+        const isCompacted = this.#model.topicAt(topic, index)?.settings.cleanup === "compact";
+        const needed = isCompacted ? compacted.firstNeeded(partition, before, value, index) : null;
+        before = Math.max(before, value);
+        if (needed === null) continue;
+        const first = `nothing replaces offset ${needed} of ${describePartition(partition)}`;
+        const facts = [first, `entry ${index} trims it to offset ${value}`] as const;
+        return { property: "compaction-keeps", facts, node: null };
+      }
+    }
+    return null;
+  }
+
+  /** The trim in entry `index` may go this far to repeat one that full members were told of. */
+  #announcedStart({ batches }: PartitionModel, index: LogIndex): number {
+    const proposed = this.#proposed.get(`${index}@${this.#committed.at(index)?.term}`);
+    return batches.findLast((batch) => batch.index < (proposed?.announced ?? NO_INDEX))?.end ?? 0;
+  }
+
+  #checkTrim(
+    partition: PartitionModel,
+    index: LogIndex,
+    before: number,
+    startOffset: number,
+  ): Finding | null {
+    const { topic, ordinal, batches } = partition;
+    if (this.#requested.has(trimName(topic, ordinal, startOffset))) return null;
+    if (startOffset <= this.#announcedStart(partition, index)) return null;
+    const proposed = this.#proposed.get(`${index}@${this.#committed.at(index)?.term}`);
+    const limits = this.#limitsBetween(topic, proposed?.committed ?? index - 1, index - 1);
+    if (limits === null) return null;
+    const kept = batches.filter((batch) => batch.offset >= startOffset && batch.index < index);
+    const keptBytes = this.#bytesOf(kept);
+    const removed = batches.filter(({ offset, end }) => end > before && offset < startOffset);
+    const youngestMs = this.#ageOf(removed.at(-1), proposed?.at ?? (0 as Instant));
+    const isAllowed = limits.some(({ retentionBytes, retentionMs }) => {
+      const isTooMuch = retentionBytes !== null && keptBytes >= retentionBytes;
+      return isTooMuch || (retentionMs !== null && youngestMs >= retentionMs);
+    });
+    if (isAllowed) return null;
+    const asked = limits.map(describeLimits).join(" or ");
+    const first = `${describePartition(partition)} may keep ${asked}`;
+    const age = Number.isFinite(youngestMs) ? `, and removes one that is ${youngestMs} ms old` : "";
+    const second = `entry ${index} trims it to offset ${startOffset}: ${keptBytes} bytes stay${age}`;
+    return { property: "topic-retention-keeps", facts: [first, second], node: null };
+  }
+
+  /**
+   * The limits of a topic after each of these entries. Null: it is compacted, which also removes
+   * records.
+   */
+  #limitsBetween(topic: string, from: number, to: number): readonly Limits[] | null {
+    const found = new Set<TopicSettings>();
+    for (let index = Math.min(from, to); index <= to; index++) {
+      const settings = this.#model.topicAt(topic, index)?.settings;
+      if (settings !== undefined) found.add(settings);
+    }
+    const all = [...found];
+    return all.some(({ cleanup }) => cleanup !== "delete") ? null : all;
+  }
+
+  #bytesOf(batches: readonly TopicBatch[]): number {
+    return batches.reduce((sum, { index }) => {
+      return sum + FRAME_HEADER_BYTES + (this.#committed.at(index)?.bodyLength ?? 0);
+    }, 0);
+  }
+
+  /** The highest age in ms that a batch may have had by the clocks of the nodes. */
+  #ageOf(batch: TopicBatch | undefined, now: Instant): number {
+    const offeredAt = this.#offeredAt.get(batch?.bodyCrc ?? 0);
+    const isKnownLeap = this.#leapAtMs !== null && now < this.#leapKnownUntil;
+    const errorMs = isKnownLeap ? clockErrorMs(this.#plan) : this.#clockErrorMs;
+    if (errorMs === null || offeredAt === undefined) return Number.POSITIVE_INFINITY;
+    const ageMs = Math.ceil((now - offeredAt) / 1000) + errorMs;
+    if (batch === undefined || !this.#stampedBehind.has(batch.bodyCrc)) return ageMs;
+    // Log time then went on from the newest record, and missed the time until the leader's start.
+    return Math.max(ageMs, Math.ceil(WALL_AT_START_MS + now / 1000 - batch.timestamp) + errorMs);
+  }
+
+  /** How long the last leader has led. */
+  leadingMs(now: Instant): number {
+    return (now - (this.#leading?.since ?? now)) / 1000;
+  }
+
+  /**
+   * Finds a partition that still has records which its limits remove. `voters` are the places of
+   * the voters that run.
+   */
+  findExcess(now: Instant, voters: readonly number[]): Finding | null {
+    const leadingMs = this.leadingMs(now);
+    if (leadingMs < PATIENCE_MS) return null;
+    const isTimeBehind = mayTimeBeBehind(this.#plan, voters);
+    const last = this.#committed.lastIndex;
+    for (const { partitions, settings } of this.#model.topicsAt(last)) {
+      if (settings.cleanup !== "delete") continue;
+      for (const partition of partitions) {
+        const { startOffset } = boundsAt(partition, last);
+        const kept = partition.batches.filter(({ end }) => end > startOffset);
+        const bytes = this.#bytesOf(kept);
+        const oldMs = isTimeBehind ? null : this.#oldest(kept, now, settings, leadingMs);
+        const { retentionBytes } = settings;
+        const bytesMax = SEGMENTS_MAX * this.#segmentBytesMax + (retentionBytes ?? 0);
+        if (oldMs === null && (retentionBytes === null || bytes <= bytesMax)) continue;
+        const first = `${describePartition(partition)} may keep ${describeLimits(settings)}`;
+        const age = oldMs === null ? "" : `, the first of them ${Math.round(oldMs)} ms old`;
+        const second = `it still has ${bytes} bytes of records${age}`;
+        return { property: "topic-retention-applied", facts: [first, second], node: null };
+      }
+    }
+    return null;
+  }
+
+  /** The age of the first record, if it must be gone because of that; else null. */
+  #oldest(
+    [first]: readonly TopicBatch[],
+    now: Instant,
+    { retentionMs }: Limits,
+    leadingMs: number,
+  ): number | null {
+    const offeredAt = this.#offeredAt.get(first?.bodyCrc ?? 0);
+    if (first === undefined || offeredAt === undefined) return null;
+    if (this.#clockErrorMs === null || retentionMs === null) return null;
+    const slackMs = PATIENCE_MS + retentionMs / CHECKS_IN_AGE + this.#clockErrorMs;
+    const ageMs = (now - offeredAt) / 1000;
+    const isOld = (at: number) => now / 1000 - at > retentionMs + slackMs;
+    if (leadingMs < slackMs || !isOld(offeredAt / 1000)) return null;
+    // A segment stays until its last record is old enough.
+    let bytes = 0;
+    for (let index = first.index as number; bytes <= 2 * this.#segmentBytesMax; index++) {
+      const head = this.#committed.at(index as LogIndex);
+      if (head === null || !isOld(head.timestamp - WALL_AT_START_MS)) return null;
+      bytes += FRAME_HEADER_BYTES + head.bodyLength;
+    }
+    return ageMs;
+  }
+}
+
+function trimName(topic: string, partition: number, startOffset: number): string {
+  return `${topic}/${partition} ${startOffset}`;
+}
+
+function describeLimits({ retentionBytes, retentionMs }: Limits): string {
+  const limits = [
+    ...(retentionBytes === null ? [] : [`${retentionBytes} bytes`]),
+    ...(retentionMs === null ? [] : [`records for ${retentionMs} ms`]),
+  ];
+  return limits.join(" and ") || "everything";
+}

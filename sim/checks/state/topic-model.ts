@@ -1,0 +1,263 @@
+// Topics and their partitions as the committed entries describe them, at any index. It shares no
+// code with src/state/topics.ts, so that a bug there is not repeated here.
+
+import type { EntryHead } from "../../../src/base/entry.ts";
+import type { LogIndex, Offset, PartitionId } from "../../../src/base/ids.ts";
+import type { TopicSettings } from "../../../src/base/topics.ts";
+import type { CommittedLog } from "../raft/committed-log.ts";
+import { printOf } from "../raft/lineage.ts";
+import type { Report } from "../violation.ts";
+
+/** Some records of a partition. */
+export interface TopicBatch {
+  readonly index: LogIndex;
+  readonly offset: number;
+  /** The offset after the last record. */
+  readonly end: number;
+  readonly timestamp: number;
+  readonly bodyCrc: number;
+}
+
+/** A value that holds from an entry on. */
+interface Since<Value> {
+  readonly index: LogIndex;
+  readonly value: Value;
+}
+
+/** One partition of one topic. A topic that is created again has new partitions. */
+export interface PartitionModel {
+  readonly id: PartitionId;
+  readonly topic: string;
+  readonly ordinal: number;
+  readonly batches: TopicBatch[];
+  readonly starts: Since<number>[];
+  /** The first entry that must be kept, as the trims say. */
+  keptFrom: number;
+  readonly fences: Since<string>[];
+  /** The last epoch of each producer. */
+  readonly epochs: Map<number, number>;
+}
+
+export interface TopicVersion {
+  readonly name: string;
+  /** The index and the log time of the entry that created it. */
+  readonly id: number;
+  readonly createdAt: number;
+  readonly partitions: readonly PartitionModel[];
+  readonly settings: TopicSettings;
+}
+
+export class TopicModel {
+  readonly #committed: CommittedLog;
+  readonly #report: Report;
+  /** The versions of each topic by name in small letters; null: it was deleted. */
+  readonly #topics = new Map<string, Since<TopicVersion | null>[]>();
+  readonly #partitions = new Map<PartitionId, PartitionModel>();
+  #index = 0;
+  #nextId = 1;
+
+  constructor(committed: CommittedLog, report: Report) {
+    this.#committed = committed;
+    this.#report = report;
+  }
+
+  /** Whether any topic was ever created. */
+  get isUsed(): boolean {
+    this.#follow();
+    return this.#nextId > 1;
+  }
+
+  /** The topic after entry `index`; null if there is none with this name. */
+  topicAt(name: string, index: number): TopicVersion | null {
+    this.#follow();
+    const topic = valueAt(this.#topics.get(name.toLowerCase()) ?? [], index) ?? null;
+    return topic?.name === name ? topic : null;
+  }
+
+  /**
+   * If the topic of a partition was compacted up to entry `index`, or earlier: its last settings as
+   * such, and the entry that ended compaction for good. Otherwise null.
+   */
+  compactionOf(
+    partition: PartitionModel,
+    index: number,
+  ): { readonly settings: TopicSettings; readonly until: number } | null {
+    this.#follow();
+    const versions = this.#topics.get(partition.topic.toLowerCase()) ?? [];
+    const isCompacted = ({ value }: Since<TopicVersion | null>) =>
+      value?.partitions[partition.ordinal] === partition && value.settings.cleanup !== "delete";
+    const { settings } = versions.findLast((v) => v.index <= index && isCompacted(v))?.value ?? {};
+    if (settings === undefined) return null;
+    const next = versions[versions.findLastIndex(isCompacted) + 1];
+    const isPlain = next !== undefined && next.value !== null;
+    return { settings, until: isPlain ? next.index : Number.POSITIVE_INFINITY };
+  }
+
+  /** All topics after entry `index`, by name. */
+  topicsAt(index: number): TopicVersion[] {
+    this.#follow();
+    const all = [...this.#topics.values()].map((versions) => valueAt(versions, index) ?? null);
+    return all.filter((topic) => topic !== null).sort((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  /** The partitions of all topics, including deleted ones. */
+  get partitions(): Iterable<PartitionModel> {
+    this.#follow();
+    return this.#partitions.values();
+  }
+
+  partition(id: PartitionId): PartitionModel | null {
+    this.#follow();
+    return this.#partitions.get(id) ?? null;
+  }
+
+  /** Whether the topic of a partition exists after entry `index`. Number 0 is the default topic. */
+  isLiving(id: PartitionId, index: number): boolean {
+    this.#follow();
+    const { topic, ordinal } = this.#partitions.get(id) ?? { topic: "", ordinal: 0 };
+    return id === 0 || this.topicAt(topic, index)?.partitions[ordinal]?.id === id;
+  }
+
+  /**
+   * Finds a batch in an entry up to `lastIndex` that readers can still ask for, after entry `asOf`.
+   * `startOf` returns where a partition may also begin, because of a trim that is not committed.
+   * `isReplaced` tells whether compaction may have removed all records of a batch.
+   */
+  findKept(
+    lastIndex: LogIndex,
+    asOf: LogIndex,
+    startOf: (id: PartitionId) => Offset,
+    isReplaced: (partition: PartitionModel, batch: TopicBatch) => boolean,
+  ): { readonly in: PartitionModel; readonly batch: TopicBatch } | null {
+    for (const topic of this.topicsAt(asOf)) {
+      for (const partition of topic.partitions) {
+        const { startOffset } = boundsAt(partition, asOf);
+        const start = Math.max(startOffset, startOf(partition.id));
+        const batch = partition.batches.find((each) => {
+          return each.end > start && !isReplaced(partition, each);
+        });
+        if (batch !== undefined && batch.index <= lastIndex) return { in: partition, batch };
+      }
+    }
+    return null;
+  }
+
+  #follow(): void {
+    while (this.#index < this.#committed.lastIndex) {
+      const head = this.#committed.at((this.#index + 1) as LogIndex);
+      if (head === null) return;
+      this.#index++;
+      // PERF: most entries are not about topics.
+      if (head.partition !== undefined) this.#append(head, head.partition);
+      else if (head.control !== undefined) this.#control(head);
+    }
+  }
+
+  #append(head: EntryHead, { id, offset, count }: NonNullable<EntryHead["partition"]>): void {
+    const partition = this.#living(id);
+    if (partition === null) {
+      const second = `no topic has partition number ${id} at that entry`;
+      this.#report({ property: "partition-owned", facts: [printOf(head), second], node: null });
+      return;
+    }
+    const { endOffset } = boundsAt(partition, head.index);
+    if (offset !== endOffset || count < 1) {
+      const second = `the records of ${describePartition(partition)} end at offset ${endOffset}`;
+      this.#report({ property: "partition-offsets", facts: [printOf(head), second], node: null });
+    }
+    this.#checkEpoch(head, partition);
+    const { index, timestamp, bodyCrc } = head;
+    partition.batches.push({ index, offset, end: offset + count, timestamp, bodyCrc });
+  }
+
+  #checkEpoch(head: EntryHead, { epochs }: PartitionModel): void {
+    const { producerId, epoch } = head;
+    if (producerId === 0) return;
+    const last = epochs.get(producerId) ?? 0;
+    epochs.set(producerId, Math.max(last, epoch));
+    if (epoch >= last) return;
+    const second = `the producer has already appended there with epoch ${last}`;
+    this.#report({ property: "epoch-monotonic", facts: [printOf(head), second], node: null });
+  }
+
+  /** The partition, if its topic exists now. */
+  #living(id: PartitionId): PartitionModel | null {
+    const partition = this.#partitions.get(id) ?? null;
+    if (partition === null) return null;
+    const topic = this.#topics.get(partition.topic.toLowerCase())?.at(-1)?.value;
+    return topic?.partitions[partition.ordinal] === partition ? partition : null;
+  }
+
+  #control({ control, index, timestamp }: EntryHead): void {
+    if (control?.kind === "topic") this.#change(control.change, index, timestamp);
+    else if (control?.kind === "trim" && control.partition !== undefined) {
+      const partition = this.#living(control.partition.id);
+      const before = partition?.starts.at(-1)?.value ?? 0;
+      const value = Math.max(before, control.startOffset);
+      partition?.starts.push({ index, value });
+      if (partition !== null)
+        partition.keptFrom = Math.max(partition.keptFrom, control.partition.keptFrom);
+    } else if (control?.kind === "fence" && control.partition !== undefined) {
+      this.#living(control.partition)?.fences.push({ index, value: control.token });
+    }
+  }
+
+  #change(
+    change: Extract<NonNullable<EntryHead["control"]>, { kind: "topic" }>["change"],
+    index: LogIndex,
+    timestamp: number,
+  ): void {
+    const { name } = change;
+    const versions = this.#topics.get(name.toLowerCase()) ?? [];
+    this.#topics.set(name.toLowerCase(), versions);
+    const before = versions.at(-1)?.value ?? null;
+    if (change.kind === "delete") {
+      versions.push({ index, value: null });
+      return;
+    }
+    const partitions = [...(before?.partitions ?? [])];
+    while (partitions.length < (change.partitions ?? 0)) {
+      const id = this.#nextId++ as PartitionId;
+      const ordinal = partitions.length;
+      const partition = {
+        ...{ id, topic: name, ordinal, keptFrom: 0 },
+        ...{ batches: [], starts: [], fences: [], epochs: new Map<number, number>() },
+      };
+      partitions.push(partition);
+      this.#partitions.set(id, partition);
+    }
+    const settings = { ...before?.settings, ...change.settings } as TopicSettings;
+    const { id = index, createdAt = timestamp } = before ?? {};
+    versions.push({ index, value: { name, id, createdAt, partitions, settings } });
+  }
+}
+
+/** The same entries without producers and fences of other topics, for checkers of one log. */
+export function ofDefaultTopic(heads: readonly EntryHead[]): readonly EntryHead[] {
+  return heads.map((head) => {
+    const { control, ...rest } = head;
+    if (head.partition !== undefined) return { ...rest, producerId: 0 };
+    return control?.kind === "fence" && control.partition !== undefined ? rest : head;
+  });
+}
+
+/** Where the records of a partition begin and end after entry `index`. */
+export function boundsAt(
+  { batches, starts }: PartitionModel,
+  index: number,
+): { readonly startOffset: Offset; readonly endOffset: Offset } {
+  let at = batches.length - 1;
+  while (at >= 0 && (batches[at] as TopicBatch).index > index) at--;
+  const startOffset = (valueAt(starts, index) ?? 0) as Offset;
+  return { startOffset, endOffset: (batches[at]?.end ?? 0) as Offset };
+}
+
+export function valueAt<Value>(values: readonly Since<Value>[], index: number): Value | undefined {
+  let at = values.length - 1;
+  while (at >= 0 && (values[at] as Since<Value>).index > index) at--;
+  return values[at]?.value;
+}
+
+export function describePartition({ topic, ordinal, id }: PartitionModel): string {
+  return `${topic}/${ordinal} (number ${id})`;
+}
