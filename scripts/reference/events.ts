@@ -31,6 +31,8 @@ function eventsIn(file: string): string[] {
     const events = texts.map((each) => each.slice(1, -1));
     // Gossip also reports changes of members by this name.
     if (name === "report") return events.filter((each) => each.startsWith("gossip-"));
+    // The second text of a stop is its reason.
+    if (name === "stopWith") return events.slice(0, 1);
     return isLog ? events : [];
   });
   const made = [...text.matchAll(/\bwhat: ("[^"]+"|`[^`]+`),\s+facts\b/g)].map(([, name = ""]) =>

@@ -9,7 +9,7 @@ import { printOf } from "../raft/lineage.ts";
 import type { Property, Report } from "../violation.ts";
 import { type TopicModel, valueAt } from "./topic-model.ts";
 
-/** A group without members is forgotten after this long (docs/topics.md). */
+/** A group without members is forgotten after this long (docs/guarantees.md). */
 const IDLE_MS = 7 * 24 * 3_600_000;
 
 /** The state of a group from an entry on. */
