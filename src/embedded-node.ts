@@ -25,6 +25,7 @@ import {
 } from "./client/client.ts";
 import { describeError } from "./console/exit.ts";
 import type { Stopped } from "./node/protocol.ts";
+import { finishRestore } from "./offline/new-directory.ts";
 import type { StateMachine } from "./state/state-machine.ts";
 
 export type { FrozenBytes } from "./base/bytes.ts";
@@ -97,6 +98,10 @@ const LOOK_MS = 2;
 export async function createNode(options: CreateNodeOptions): Promise<EmbeddedNode> {
   const config = configOf(options);
   const lock = await lockDataDirectory(config.dataDir);
+  await finishRestore(config.dataDir).catch(async (error: unknown) => {
+    await lock.release();
+    throw error;
+  });
   await finishSettingAside(config.dataDir);
   const node = await openNode(config, options, lock).catch(async (error: unknown) => {
     await lock.release();

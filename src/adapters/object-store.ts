@@ -11,6 +11,18 @@ export interface StoredObject {
   readonly writtenMs: number;
 }
 
+/** A page may be empty although more follow. */
+export interface ObjectPage {
+  readonly objects: readonly StoredObject[];
+  /** The token of the next page; null after the last. */
+  readonly next: string | null;
+}
+
+/** Also true for addresses that openBucket refuses: they are no names of directories. */
+export function isBucketAddress(address: string): boolean {
+  return /^[a-z][a-z0-9+.-]+:\//i.test(address);
+}
+
 /** Keys are relative to the store's path. Rejects with a StoreError. */
 export interface ObjectStore {
   /** For people, such as s3://bucket/path. */
@@ -19,8 +31,8 @@ export interface ObjectStore {
   get(key: string): Promise<Uint8Array | null>;
   /** With `isNew` it replaces nothing: false if the object exists. */
   put(key: string, bytes: Uint8Array, isNew?: boolean): Promise<boolean>;
-  /** The next objects after the key `after`, in the order of their keys; none at the end. */
-  list(prefix: string, after: string): Promise<readonly StoredObject[]>;
+  /** One page of objects, in any order. `token` is null for the first. */
+  list(prefix: string, token: string | null): Promise<ObjectPage>;
   /** Deletes an object, if it exists. */
   remove(key: string): Promise<void>;
 }
@@ -86,8 +98,8 @@ export class RetryingStore implements ObjectStore {
     return found !== null && equalBytes(found, bytes);
   }
 
-  list(prefix: string, after: string): Promise<readonly StoredObject[]> {
-    return this.#retry(() => this.#store.list(prefix, after));
+  list(prefix: string, token: string | null): Promise<ObjectPage> {
+    return this.#retry(() => this.#store.list(prefix, token));
   }
 
   remove(key: string): Promise<void> {
@@ -96,12 +108,14 @@ export class RetryingStore implements ObjectStore {
 
   async #retry<Result>(attempt: () => Promise<Result>): Promise<Result> {
     const { now, sleep, random } = this.#time;
-    const begunMs = now();
+    // From the first failure on: a slow transfer may take longer than all retries.
+    let begunMs: number | null = null;
     for (let pauseMs = PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS)) {
       try {
         return await attempt();
       } catch (error) {
         if (!(error instanceof StoreError) || !error.isTemporary) throw error;
+        begunMs ??= now();
         const seconds = Math.round((now() - begunMs) / 1000);
         if (now() - begunMs >= PATIENCE_MS) {
           throw new StoreError(`${error.message}; given up after ${seconds} s`, false, error);

@@ -4,8 +4,10 @@
 // It uses only requests that all such servers know: no multipart uploads, no deletes of several
 // objects, and no checksums in trailers, which many refuse.
 
+import { createHash } from "node:crypto";
 import type { S3Client, S3ClientConfig } from "@aws-sdk/client-s3";
-import { type ObjectStore, type StoredObject, StoreError } from "./object-store.ts";
+import { concat } from "../base/bytes.ts";
+import { type ObjectPage, type ObjectStore, StoreError } from "./object-store.ts";
 
 type Sdk = typeof import("@aws-sdk/client-s3");
 
@@ -17,7 +19,15 @@ export interface S3Place {
   readonly endpoint: string | null;
 }
 
+export interface S3Credentials {
+  readonly accessKeyId: string;
+  readonly secretAccessKey: string;
+  readonly sessionToken?: string;
+}
+
 export interface S3Options {
+  /** Called for every request. Absent: the environment, a profile or a role has them. */
+  readonly credentials?: () => S3Credentials;
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Aborts requests. */
   readonly signal: AbortSignal;
@@ -27,10 +37,12 @@ export interface S3Options {
 
 const CONNECT_MS = 10_000;
 const SILENT_MS = 30_000;
-/** The time limit of a request, in addition to one second for every 64 KiB. */
-const ATTEMPT_MS = 60_000;
-const BYTES_A_MS_MIN = 64;
+/** Each byte that a request moves extends its time limit, as if it went at this speed. */
+const BYTES_A_MS_MIN = 4;
+const NOT_IMPLEMENTED = 501;
 const KEYS_MAX = 1000;
+/** About the size of a full page of a listing. */
+const PAGE_BYTES = 400 * KEYS_MAX;
 
 /** s3://bucket/path as its parts; null if it is no such address. */
 export function s3PlaceOf(address: string, endpoint: string | null): S3Place | null {
@@ -42,7 +54,9 @@ export function s3PlaceOf(address: string, endpoint: string | null): S3Place | n
 export class S3Store implements ObjectStore {
   readonly name: string;
   readonly #sdk: Sdk;
-  readonly #client: S3Client;
+  readonly #config: S3ClientConfig;
+  #client: S3Client;
+  readonly #silentMs: number;
   readonly #bucket: string;
   readonly #prefix: string;
   readonly #signal: AbortSignal;
@@ -58,7 +72,9 @@ export class S3Store implements ObjectStore {
     this.#bucket = bucket;
     this.#prefix = path === "" ? "" : `${path}/`;
     this.#signal = options.signal;
-    this.#client = new sdk.S3Client(configOf(endpoint, options));
+    this.#silentMs = options.silentMs ?? SILENT_MS;
+    this.#config = configOf(endpoint, options);
+    this.#client = new sdk.S3Client(this.#config);
   }
 
   static async open(place: S3Place, options: S3Options): Promise<S3Store> {
@@ -77,11 +93,11 @@ export class S3Store implements ObjectStore {
   async get(key: string): Promise<Uint8Array | null> {
     const command = new this.#sdk.GetObjectCommand(this.#at(key));
     try {
-      return await this.#limited(0, async (abortSignal) => {
+      return await this.#request(0, async (abortSignal, moved) => {
         const { Body: body, ContentLength: length } = await this.#client.send(command, {
           abortSignal,
         });
-        const bytes = (await body?.transformToByteArray()) ?? new Uint8Array(0);
+        const bytes = await download(body as AsyncIterable<Uint8Array>, moved);
         if (length === undefined || length === bytes.length) return bytes;
         throw new StoreError(`the answer has ${bytes.length} of ${length} bytes`, true);
       });
@@ -92,18 +108,20 @@ export class S3Store implements ObjectStore {
   }
 
   async put(key: string, bytes: Uint8Array, isNew = false): Promise<boolean> {
-    if (isNew && !this.#isConditional && (await this.#exists(key))) return false;
+    if (isNew && !this.#isConditional && (await this.get(key)) !== null) return false;
     const condition = isNew && this.#isConditional ? { IfNoneMatch: "*" } : {};
-    const input = { ...this.#at(key), Body: bytes, ContentLength: bytes.length, ...condition };
+    // Buckets with Object Lock require a checksum, and this one needs no trailer.
+    const checksum = { ContentMD5: createHash("md5").update(bytes).digest("base64") };
+    const input = { ...this.#at(key), Body: bytes, ...checksum, ...condition };
     const command = new this.#sdk.PutObjectCommand(input);
     try {
-      await this.#limited(bytes.length, (abortSignal) => {
+      await this.#request(bytes.length, (abortSignal) => {
         return this.#client.send(command, { abortSignal });
       });
       return true;
     } catch (error) {
       if (statusOf(error) === 412) return false;
-      if (isNew && this.#isConditional && statusOf(error) === 501) {
+      if (isNew && this.#isConditional && statusOf(error) === NOT_IMPLEMENTED) {
         this.#isConditional = false;
         return this.put(key, bytes, isNew);
       }
@@ -111,21 +129,25 @@ export class S3Store implements ObjectStore {
     }
   }
 
-  async list(prefix: string, after: string): Promise<readonly StoredObject[]> {
+  async list(prefix: string, token: string | null): Promise<ObjectPage> {
     const command = new this.#sdk.ListObjectsV2Command({
       Bucket: this.#bucket,
       Prefix: this.#prefix + prefix,
-      ...(after === "" ? {} : { StartAfter: this.#prefix + after }),
+      ...(token === null ? {} : { ContinuationToken: token }),
       MaxKeys: KEYS_MAX,
     });
     try {
-      const { Contents: found = [] } = await this.#limited(0, (abortSignal) => {
+      const page = await this.#request(PAGE_BYTES, (abortSignal) => {
         return this.#client.send(command, { abortSignal });
       });
-      return found.map(({ Key: key = "", Size: bytes = 0, LastModified: written }) => {
+      const { Contents: found = [], IsTruncated: hasMore, NextContinuationToken: next = "" } = page;
+      const objects = found.map(({ Key: key = "", Size: bytes = 0, LastModified: written }) => {
         const writtenMs = written?.getTime() ?? 0;
         return { key: key.slice(this.#prefix.length), bytes, writtenMs };
       });
+      if (hasMore !== true) return { objects, next: null };
+      if (next !== "" && next !== token) return { objects, next };
+      throw new StoreError("the server truncated the listing without a new token", false);
     } catch (error) {
       throw this.#described("listing it", error);
     }
@@ -134,42 +156,95 @@ export class S3Store implements ObjectStore {
   async remove(key: string): Promise<void> {
     const command = new this.#sdk.DeleteObjectCommand(this.#at(key));
     try {
-      await this.#limited(0, (abortSignal) => this.#client.send(command, { abortSignal }));
+      await this.#request(0, (abortSignal) => this.#client.send(command, { abortSignal }));
     } catch (error) {
       if (nameOf(error) !== "NoSuchKey") throw this.#described(`deleting ${key}`, error);
     }
-  }
-
-  async #exists(key: string): Promise<boolean> {
-    return (await this.list(key, "")).some((object) => object.key === key);
   }
 
   #at(key: string): { Bucket: string; Key: string } {
     return { Bucket: this.#bucket, Key: this.#prefix + key };
   }
 
-  /** Ends an attempt that makes progress, but too slowly to ever be useful. */
-  async #limited<Result>(
-    bytes: number,
-    attempt: (signal: AbortSignal) => Promise<Result>,
-  ): Promise<Result> {
-    const limit = AbortSignal.timeout(ATTEMPT_MS + Math.ceil(bytes / BYTES_A_MS_MIN));
-    return attempt(AbortSignal.any([this.#signal, limit]));
+  /** A client keeps the credentials that it has found. After a refusal, a new one looks again. */
+  async #request<Result>(bytes: number, attempt: Attempt<Result>): Promise<Result> {
+    try {
+      return await this.#limited(bytes, attempt);
+    } catch (error) {
+      if (![400, 401, 403].includes(statusOf(error)) || isTemporary(error)) throw error;
+      const { requestHandler, systemClockOffset } = this.#client.config;
+      this.#client = new this.#sdk.S3Client({ ...this.#config, requestHandler, systemClockOffset });
+      return this.#limited(bytes, attempt);
+    }
+  }
+
+  /** Ends an attempt that trickles. `bytes` are those whose progress the SDK does not show. */
+  async #limited<Result>(bytes: number, attempt: Attempt<Result>): Promise<Result> {
+    this.#signal.throwIfAborted();
+    const over = new AbortController();
+    const abort = () => over.abort();
+    let deadlineMs = performance.now() + 2 * this.#silentMs;
+    const moved = (more: number) => {
+      deadlineMs += more / BYTES_A_MS_MIN;
+    };
+    moved(bytes);
+    const timer = setInterval(() => performance.now() > deadlineMs && abort(), this.#silentMs);
+    this.#signal.addEventListener("abort", abort);
+    try {
+      return await attempt(over.signal, moved);
+    } catch (error) {
+      if (!over.signal.aborted) throw error;
+      throw new StoreError(`timed out: slower than ${BYTES_A_MS_MIN} kB/s`, true, error);
+    } finally {
+      clearInterval(timer);
+      this.#signal.removeEventListener("abort", abort);
+    }
   }
 
   #described(doing: string, error: unknown): Error {
     if (this.#signal.aborted) return this.#signal.reason;
     const status = statusOf(error);
     const name = nameOf(error);
-    const why = ADVICE[name] ?? plain((error as Error).message);
+    const why = ADVICE[name] ?? plain(error as Error);
     const code = [name, status === 0 ? "" : status].filter((part) => part !== "").join(" ");
     return new StoreError(`${this.name}: ${doing}: ${why} [${code}]`, isTemporary(error), error);
   }
 }
 
+type Attempt<Result> = (signal: AbortSignal, moved: (bytes: number) => void) => Promise<Result>;
+
+async function download(
+  body: AsyncIterable<Uint8Array>,
+  moved: (bytes: number) => void,
+): Promise<Uint8Array> {
+  const parts: Uint8Array[] = [];
+  try {
+    for await (const part of body) {
+      parts.push(part);
+      moved(part.length);
+    }
+  } catch (error) {
+    throw new StoreError(`the answer was cut off: ${plain(error as Error)}`, true, error);
+  }
+  return concat(parts);
+}
+
+/** The errors that the SDK would have retried. */
+const retryable = new WeakSet<object>();
+
+/** Only notes the SDK's verdict. RetryingStore retries, also downloads that break off. */
+const RETRY_STRATEGY: NonNullable<S3ClientConfig["retryStrategy"]> = {
+  acquireInitialRetryToken: async () => ({ getRetryCount: () => 0, getRetryDelay: () => 0 }),
+  refreshRetryTokenForRetry: async (_, { error, errorType }) => {
+    if (error !== undefined && errorType !== "CLIENT_ERROR") retryable.add(error);
+    throw error;
+  },
+  recordSuccess: () => undefined,
+};
+
 function configOf(
   endpoint: string | null,
-  { environment, silentMs = SILENT_MS }: S3Options,
+  { environment, credentials: read, silentMs = SILENT_MS }: S3Options,
 ): S3ClientConfig {
   const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = environment;
   const { AWS_SESSION_TOKEN: token, AWS_PROFILE: profile } = environment;
@@ -181,13 +256,16 @@ function configOf(
     ...(token === undefined ? {} : { sessionToken: token }),
   };
   return {
-    // Repeated by RetryingStore, with its own limits.
-    maxAttempts: 1,
+    retryStrategy: RETRY_STRATEGY,
     requestHandler: { connectionTimeout: CONNECT_MS, socketTimeout: silentMs },
     requestChecksumCalculation: "WHEN_REQUIRED",
     responseChecksumValidation: "WHEN_REQUIRED",
     // Otherwise the SDK looks for files and roles, as all programs with it do.
-    ...(isGiven ? { credentials } : {}),
+    ...(isGiven ? { credentials } : { ignoreCache: true }),
+    // The SDK asks again for credentials that have expired.
+    ...(read === undefined
+      ? {}
+      : { credentials: async () => ({ ...read(), expiration: new Date() }) }),
     ...(region === undefined ? {} : { region }),
     // Other servers rarely have a host name for each bucket, and any region.
     ...(endpoint === null
@@ -219,25 +297,23 @@ const ADVICE: Readonly<Record<string, string>> = {
     "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a profile, or a role",
 };
 
-/** Answers that other servers give in place of a status above 499. */
-const PASSING = new Set(["RequestTimeout", "SlowDown", "TooManyRequests", "Throttling"]);
-
 /** An error message without the parts that are about the SDK itself. */
-function plain(message: string): string {
-  return message.replace(/^@smithy\/\S+ - | \(configured by .*$/g, "");
+function plain(error: Error): string {
+  // Each address of the host has failed.
+  if (error instanceof AggregateError) return error.errors.map(plain).join(", ");
+  return error.message.replace(/^@smithy\/\S+ - | \(configured by .*$/g, "");
 }
 
 function isTemporary(error: unknown): boolean {
   if (error instanceof StoreError) return error.isTemporary;
   const status = statusOf(error);
-  const name = nameOf(error);
-  if (ADVICE[name] !== undefined) return false;
-  if (status >= 400) {
-    return status >= 500 || [408, 409, 429].includes(status) || PASSING.has(name);
-  }
-  // The answer was lost or cut off on the way. All other errors without a status are mistakes.
-  const isCut = Object.hasOwn(Object(error), "$response");
-  return isCut || /^E[A-Z]+$|^(Timeout|Abort)Error$/.test(name);
+  if (status === NOT_IMPLEMENTED) return false;
+  if (retryable.has(Object(error))) return true;
+  if (ADVICE[nameOf(error)] !== undefined) return false;
+  // Beyond the SDK's list: a proxy's timeout, and a conflict of two conditional writes.
+  if (status >= 300) return status === 408 || status === 409;
+  // The answer was garbled, or this machine's network is down.
+  return "$response" in Object(error) || "syscall" in Object(error);
 }
 
 function statusOf(error: unknown): number {
@@ -247,5 +323,5 @@ function statusOf(error: unknown): number {
 
 function nameOf(error: unknown): string {
   const { name = "", code } = (error ?? {}) as { name?: string; code?: unknown };
-  return typeof code === "string" && name === "Error" ? code : name;
+  return typeof code === "string" ? code : name;
 }

@@ -2,7 +2,8 @@
 // log, and the newest backup for a node that joins its cluster with an empty log.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { BackupBucket } from "../backup/backup-bucket.ts";
+import { BackupBucket } from "../backup/backup-bucket.ts";
+import { BackupKeys } from "../backup/backup-keys.ts";
 import { takeBackup } from "../backup/bucket-backup.ts";
 import { isLogEmpty, loadBackup } from "../backup/load-backup.ts";
 import { openBucket, randomSuffix } from "../backup/open-bucket.ts";
@@ -28,6 +29,7 @@ export interface ScheduleParts {
 
 /** How long the start of an empty node waits for the place of its backups. */
 const LOOK_MS_MAX = 10_000;
+const LOOK_AGAIN_MS = 5000;
 
 export class AgentBackups {
   readonly #config: AgentConfig;
@@ -51,32 +53,51 @@ export class AgentBackups {
   readonly newestMs = (): number => this.#schedule?.newestMs ?? 0;
 
   /**
-   * Call it before the node starts. If the log is empty, returns what the node is to know about
-   * backups, or loads the newest if the node is about to join the cluster `joins`. Rejects with a
-   * CommandError if the settings are wrong. A backup that cannot be read is only reported.
+   * Call it before the node starts. Loads the newest backup if the node is about to join the cluster
+   * `joins`. Otherwise tells an empty node about backups, also later if the store is slow or down:
+   * until then the node may join a cluster, but not bootstrap one. Rejects with a CommandError if
+   * the settings are wrong.
    */
-  async beforeStart(joins: Founding | null): Promise<BackupFinding | null> {
-    const { signal } = this.#stopped;
-    const bucket = await this.#open(signal);
-    if (joins !== null) return this.#load(bucket, joins);
-    if (!(await isLogEmpty(this.#config.dataDir))) return null;
-    const late = AbortSignal.timeout(LOOK_MS_MAX);
-    let failed: Error | null = null;
-    const impatient = await this.#open(AbortSignal.any([signal, late]), (error) => {
-      failed = error;
-    });
-    try {
-      const cluster = await impatient.cluster();
-      if (cluster === null) return null;
-      const newest = (await impatient.backups()).at(-1);
-      return findingOf(bucket, cluster.founding, newest?.lastIndex ?? null);
-    } catch (error) {
-      this.#reportNotLoaded(bucket, failed ?? error);
-      return null;
+  async beforeStart(joins: Founding | null, tell: (finding: BackupFinding) => void): Promise<void> {
+    const bucket = await this.#open();
+    if (joins !== null) {
+      // Without the backup, the node still must not found another cluster.
+      if (!(await this.#load(bucket, joins))) tell(findingOf(bucket, joins.id, null));
+      return;
     }
+    if (!(await isLogEmpty(this.#config.dataDir))) return;
+    tell({ ...findingOf(bucket, null, null), isUnknown: true });
+    await new Promise<void>((start) => {
+      setTimeout(start, LOOK_MS_MAX).unref();
+      this.#look(tell, start).then(start, start);
+    });
   }
 
-  async #load(bucket: BackupBucket, founding: Founding): Promise<BackupFinding | null> {
+  /** Asks until the store answers or the node has joined. Rejects when the agent stops. */
+  async #look(tell: (finding: BackupFinding) => void, refused: () => void): Promise<void> {
+    const { signal } = this.#stopped;
+    const report = (error: unknown) => {
+      const remedy = "an empty node bootstraps no cluster until it can read backup-to";
+      const facts = { from: this.to, why: describeError(error), remedy };
+      this.#telemetry.notice({ level: "warn", what: "backups-unknown", facts });
+    };
+    const bucket = await this.#open(report);
+    do {
+      try {
+        const cluster = await bucket.cluster();
+        const newest = cluster === null ? undefined : (await bucket.backups()).at(-1);
+        return tell(findingOf(bucket, cluster?.founding ?? null, newest?.lastIndex ?? null));
+      } catch (error) {
+        signal.throwIfAborted();
+        report(error);
+        refused();
+      }
+      await sleep(LOOK_AGAIN_MS, undefined, { signal });
+    } while (await isLogEmpty(this.#config.dataDir).catch(() => true));
+  }
+
+  /** False if it failed, which is only reported. */
+  async #load(bucket: BackupBucket, founding: Founding): Promise<boolean> {
     const { dataDir: directory, nodeName, clusterId } = this.#config;
     const from = bucket.name;
     this.#telemetry.notice({ level: "info", what: "backup-loading", facts: { from } });
@@ -85,30 +106,29 @@ export class AgentBackups {
       const { time: takenAt, end } = await loadBackup(bucket, node);
       const facts = { from, takenAt, lastIndex: end.index, endOffset: end.endOffset };
       this.#telemetry.notice({ level: "info", what: "backup-loaded", facts });
-      return null;
+      return true;
     } catch (error) {
-      this.#reportNotLoaded(bucket, error);
-      // Without the backup, the node still must not found another cluster.
-      return findingOf(bucket, founding.id, null);
+      if (this.#stopped.signal.aborted) return false;
+      const facts = { from, why: describeError(error) };
+      this.#telemetry.notice({ level: "warn", what: "backup-not-loaded", facts });
+      return false;
     }
-  }
-
-  #reportNotLoaded({ name: from }: BackupBucket, error: unknown): void {
-    if (this.#stopped.signal.aborted) return;
-    const facts = { from, why: describeError(error) };
-    this.#telemetry.notice({ level: "warn", what: "backup-not-loaded", facts });
   }
 
   /** Begins the schedule. */
   async schedule({ version, requests, status }: ScheduleParts): Promise<void> {
     const { signal } = this.#stopped;
-    const bucket = await this.#open(signal);
+    const bucket = await this.#open();
     const schedule = new ScheduledBackups(this.#place, {
       bucket,
       nodeName: this.#config.nodeName,
+      founding: () => status().founding?.id ?? null,
       take: (received) => {
+        // The key may have been rotated. If the file cannot be read, the backup fails.
+        const { keyFile } = this.#place;
+        const keys = keyFile === null ? null : BackupKeys.read(keyFile, "backup-key-file");
         return takeBackup({
-          bucket,
+          bucket: new BackupBucket(bucket.store, keys),
           version,
           open: (known) => messagesOf(requests, known),
           mayContinue: (error) => error instanceof NodeFault && error.code === "backup-ended",
@@ -141,21 +161,20 @@ export class AgentBackups {
 
   /** `failed` is called for each failure after which an operation is tried again. */
   #open(
-    signal: AbortSignal,
     failed = ({ message: why }: Error): void => {
       this.#telemetry.notice({ level: "warn", what: "backup-delayed", facts: { why } });
     },
   ): Promise<BackupBucket> {
-    const { to: address, endpoint, keyFile } = this.#place;
+    const { to: address, endpoint, credentialsDir, keyFile } = this.#place;
     const key = keyFile === null ? null : { path: keyFile, named: "backup-key-file" };
-    const place = { address, named: "backup-to", endpoint, keyFile: key };
-    return openBucket(place, { signal, failed });
+    const place = { address, named: "backup-to", endpoint, credentialsDir, keyFile: key };
+    return openBucket(place, { signal: this.#stopped.signal, failed });
   }
 }
 
 function findingOf(
   { name: place }: BackupBucket,
-  founding: string,
+  founding: string | null,
   lastIndex: number | null,
 ): BackupFinding {
   return { kind: "backup", founding, place, lastIndex: lastIndex as LogIndex | null };

@@ -1,7 +1,6 @@
 // `cairn agent`: runs one node. Reads the settings, locks the data directory, starts the node with
 // its servers (node-assembly.ts), and stops it on a signal.
 
-import { readdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { DataDirectoryInUse, lockDataDirectory } from "../adapters/disk/data-lock.ts";
@@ -19,6 +18,7 @@ import { onStopSignal } from "../console/signals.ts";
 import { printNote } from "../console/terminal.ts";
 import { whyUnusable } from "../console/text-file.ts";
 import type { NodeOptions, Stopped } from "../node/protocol.ts";
+import { finishRestore, isEmptyDirectory } from "../offline/new-directory.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import { AgentBackups } from "./agent-backups.ts";
 import { AgentDiscovery } from "./agent-discovery.ts";
@@ -76,6 +76,7 @@ export async function runAgent(
   const doubt = doubtOfAddress(config);
   if (doubt !== null) log.logger.warn({ why: doubt }, "address-not-reachable");
   try {
+    await finishRestore(config.dataDir);
     await finishSettingAside(config.dataDir);
     let end = await new Agent(config, security, log, version).run();
     while (isToRestart(end)) {
@@ -233,9 +234,8 @@ class Agent {
   async #start(joins: Founding | null): Promise<boolean> {
     const { gossip } = this.#config;
     if (gossip !== null) await AgentDiscovery.check(gossip);
-    const finding = (await this.#backups?.beforeStart(joins)) ?? null;
+    await this.#backups?.beforeStart(joins, (finding) => this.#node.host.discovered(finding));
     if (this.#isEnding) return false;
-    if (finding !== null) this.#node.host.discovered(finding);
     this.#node.host.start();
     return true;
   }
@@ -372,7 +372,7 @@ function refuseDirectory({ dataDir }: AgentConfig): (error: unknown) => never {
 /** An empty directory needs settings that say how its cluster begins, and where others reach it. */
 function checkFirstStart(config: AgentConfig): void {
   const { dataDir, mayCreate, gossip } = config;
-  if (!isEmpty(dataDir)) return;
+  if (!isEmptyDirectory(dataDir)) return;
   const doubt = doubtOfAddress(config);
   if (doubt !== null) throw new CommandError(`bind-addr: ${doubt}`, EXIT.usage);
   if (mayCreate || gossip !== null) return;
@@ -383,15 +383,6 @@ function checkFirstStart(config: AgentConfig): void {
     `data-dir: ${dataDir} is empty, and no setting names a cluster: ${how}`,
     EXIT.usage,
   );
-}
-
-/** True if it does not exist yet. A directory that cannot be read is reported when it is locked. */
-function isEmpty(directory: string): boolean {
-  try {
-    return readdirSync(directory).every((name) => name.startsWith("."));
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code === "ENOENT";
-  }
 }
 
 /** Clients and members get this node's address from the log. */

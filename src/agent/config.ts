@@ -86,6 +86,7 @@ export interface BackupConfig {
   readonly keepMs: number | null;
   readonly keyFile: string | null;
   readonly endpoint: string | null;
+  readonly credentialsDir: string | null;
 }
 
 /** The settings of gossip. */
@@ -350,10 +351,12 @@ function buildBackup(settings: Settings): BackupConfig | null {
     keepMs: take<number>("backup-keep"),
     keyFile: take<string>("backup-key-file"),
     endpoint: take<string>("s3-endpoint"),
+    credentialsDir: take<string>("s3-credentials-dir"),
   };
   if (to !== null) return { to, ...rest };
-  for (const key of ["backup-every", "backup-keep", "backup-key-file"]) {
-    if (settings.values.has(key)) settings.refuse(key, "needs backup-to, which says where");
+  for (const key of settings.values.keys()) {
+    if (/^(backup|s3)-/.test(key) && !settings.values.has("backup-to"))
+      settings.refuse(key, "needs backup-to, which says where");
   }
   return null;
 }
@@ -407,6 +410,10 @@ function buildMembers(settings: Settings): Place | null {
     a.id < b.id ? -1 : 1,
   );
   const gossip = buildGossip(settings, { listenHost, reached, bind, bootstrap });
+  const isOverruled = gossip === null && advertised !== null && advertised.host !== reached.host;
+  if (isOverruled && settings.values.has("advertise-addr")) {
+    settings.refuse("advertise-addr", `is not used: peers has this node at ${own?.address}`);
+  }
   const isDiscovered = gossip !== null && listed === undefined;
   const words = isDiscovered ? "discovered" : `members ${members.map(({ id }) => id).join(" ")}`;
   if (isDiscovered && isUnspecified(reached.host)) {

@@ -313,6 +313,7 @@ export const SETTINGS: ReadonlyMap<string, Setting> = new Map([
   setting("backup-keep", "TIME", "delete older backups, such as 30d [never]", duration),
   setting("backup-key-file", "FILE", "keys that encrypt backups [none]", file),
   setting("s3-endpoint", "URL", "server of backup-to [Amazon's]", text("expected a URL")),
+  setting("s3-credentials-dir", "DIR", "has the files AWS_ACCESS_KEY_ID, ...", file),
   amount("record-bytes-max", "BYTES", "largest record", [1, 16_777_216], 1024 * 1024),
   amount("stop-timeout-ms", "MS", "longest time for a clean stop", [100, 600_000], 10_000),
   choice("log-level", "LEVEL", ["debug", "info", "warn", "error"], "info"),

@@ -1,6 +1,6 @@
 // The backups in one path of object storage: lists, reads and deletes them.
 
-import type { ObjectStore, StoredObject } from "../adapters/object-store.ts";
+import type { ObjectPage, ObjectStore, StoredObject } from "../adapters/object-store.ts";
 import { CommandError } from "../console/exit.ts";
 import type { BackupKeys } from "./backup-keys.ts";
 import {
@@ -42,20 +42,25 @@ export class BackupBucket {
   /** The cluster that these backups belong to; null while there are none. */
   async cluster(): Promise<BucketCluster | null> {
     const bytes = await this.store.get(CLUSTER_KEY);
-    return bytes === null ? null : decodeCluster(`${this.name}/${CLUSTER_KEY}`, bytes);
+    if (bytes !== null) return decodeCluster(`${this.name}/${CLUSTER_KEY}`, bytes);
+    // It is the oldest object, so a lifecycle rule deletes it first.
+    const newest = (await this.backups()).at(-1);
+    return newest === undefined ? null : this.read(newest.key);
   }
 
-  /** Throws a CommandError if the path has another cluster's backups. */
-  async claim(cluster: BucketCluster): Promise<void> {
-    const text = encodeObject(cluster, null);
-    let owner = await this.cluster();
-    if (owner === null) {
-      if (await this.store.put(CLUSTER_KEY, Buffer.from(text), true)) return;
-      owner = await this.cluster();
-    }
-    if (owner?.founding === cluster.founding) return;
-    const what = `it has the backups of cluster ${owner?.founding}, and this is ${cluster.founding}`;
+  /** Throws a CommandError if the path has another cluster's backups. False if it has no owner. */
+  async checkOwner(founding: string | null): Promise<boolean> {
+    const owner = await this.cluster();
+    if (owner === null || owner.founding === founding) return owner !== null;
+    const what = `it has the backups of cluster ${owner.founding}, and this is ${founding ?? "another"}`;
     throw new CommandError(`${this.name}: ${what}: choose another path`);
+  }
+
+  /** Makes the path this cluster's. Throws as `checkOwner` does. */
+  async claim(cluster: BucketCluster): Promise<void> {
+    if (await this.checkOwner(cluster.founding)) return;
+    const bytes = Buffer.from(encodeObject(cluster, null));
+    if (!(await this.store.put(CLUSTER_KEY, bytes, true))) await this.checkOwner(cluster.founding);
   }
 
   /**
@@ -84,13 +89,23 @@ export class BackupBucket {
     return bytes === null ? null : decodeBackup(`${this.name}/${key}`, bytes, this.keys);
   }
 
+  /** Null also if it is corrupt. A store that fails still rejects: the backup may be fine. */
+  readIfIntact(key: string): Promise<BucketBackup | null> {
+    return this.read(key).catch((error: unknown) => {
+      if (error instanceof CommandError) return null;
+      throw error;
+    });
+  }
+
   async #all(prefix: string): Promise<StoredObject[]> {
     const all: StoredObject[] = [];
-    for (;;) {
-      const page = await this.store.list(prefix, all.at(-1)?.key ?? "");
-      if (page.length === 0) return all;
-      all.push(...page);
-    }
+    let token: string | null = null;
+    do {
+      const page: ObjectPage = await this.store.list(prefix, token);
+      all.push(...page.objects);
+      token = page.next;
+    } while (token !== null);
+    return all;
   }
 
   /**

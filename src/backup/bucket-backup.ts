@@ -142,9 +142,9 @@ class BackupRun {
   async begin(): Promise<void> {
     const { bucket, now } = this.#options;
     const newest = (await bucket.backups()).at(-1);
-    const unfinished = await bucket.read(UNFINISHED_KEY).catch(() => null);
+    const unfinished = await bucket.readIfIntact(UNFINISHED_KEY);
     const isRecent = now() - Date.parse(unfinished?.time ?? "") < BACKUP_MS_MAX / 2;
-    const complete = newest === undefined ? null : await bucket.read(newest.key).catch(() => null);
+    const complete = newest === undefined ? null : await bucket.readIfIntact(newest.key);
     if (bucket.keys === null && complete?.files.some(({ keyId }) => keyId !== null)) {
       const what = "the last backup there is encrypted, and this one has no key";
       const remedy = "give the file with the keys, or choose another path";
@@ -171,14 +171,14 @@ class BackupRun {
   }
 
   /**
-   * Its full segments and base, if the bucket has all of them and they use the current kind of
-   * encryption; otherwise none.
+   * Its full segments and base, if the bucket has all of them and they use the current key; otherwise
+   * none. So a backup needs one key only, and an old key can be retired.
    */
   #usable(backup: BucketBackup | null): BucketFile[] {
     const { keys } = this.#options.bucket;
     const files = backup?.files.filter(({ isFull }) => isFull) ?? [];
     const isUsable = files.every(({ object, bytes, keyId }) => {
-      const hasKey = keyId === null ? keys === null : keys !== null && keys.get(keyId) !== null;
+      const hasKey = keyId === (keys?.first.id ?? null);
       return hasKey && this.#stored.get(object)?.bytes === bytes;
     });
     return isUsable ? files : [];

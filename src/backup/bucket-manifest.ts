@@ -143,6 +143,18 @@ export function backupKey({ time, end }: BucketBackup, random: string): string {
   return `${BACKUPS_PREFIX}${compact}-${String(end.index).padStart(20, "0")}-${random}.json`;
 }
 
+/** Splits the address of one backup into its path and key. `key` is null for a path alone. */
+export function splitBackupAddress(address: string): { base: string; key: string | null } {
+  const [, base = address, key = null] =
+    /^(.+)\/(backups\/\d{8}T[^/]+\.json):?$/.exec(address) ?? [];
+  return { base, key };
+}
+
+/** The ids of the keys that a restore needs. */
+export function keyIdsOf({ files }: BucketBackup): string[] {
+  return [...new Set(files.flatMap(({ keyId }) => keyId ?? []))];
+}
+
 export interface ListedBackup {
   readonly key: string;
   /** When it began, in ms, by the clock of the machine that made it. */

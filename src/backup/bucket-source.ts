@@ -27,26 +27,76 @@ import { decrypted } from "./backup-keys.ts";
 import { NO_INSTANCE } from "./bucket-backup.ts";
 import type { BucketBackup, BucketFile } from "./bucket-manifest.ts";
 
-/** The newest backup, or the first one that has everything up to a time. */
+export interface ChosenBackup extends BucketBackup {
+  /** The address of the last backup before the wanted time. */
+  readonly older?: string;
+  /** The entries up to this one are from that backup. */
+  readonly olderIndex?: number;
+}
+
+export async function namedBackup(bucket: BackupBucket, key: string): Promise<BucketBackup> {
+  const backup = await bucket.read(key);
+  if (backup !== null) return backup;
+  throw new CommandError(
+    `${bucket.name}/${key} does not exist; \`backup list\` shows those that do`,
+  );
+}
+
+/**
+ * The newest backup, or one that reaches a time. A backup from after that time lacks what was
+ * trimmed, deleted or compacted in between, so the one before supplies all the entries that it has:
+ *
+ *   older  |=============|
+ *   newer        |-------|======= time ====|
+ */
 export async function chosenBackup(
   bucket: BackupBucket,
   untilMs: number | null,
-): Promise<BucketBackup> {
+): Promise<ChosenBackup> {
   const backups = await bucket.backups();
-  const newest = backups.at(-1);
-  if (newest === undefined) throw new CommandError(`${bucket.name} has no complete backup`);
-  const first =
-    untilMs === null ? newest : (backups.find(({ timeMs }) => timeMs >= untilMs) ?? null);
-  const { key } = first ?? newest;
-  const backup = await bucket.read(key);
-  if (backup === null) throw new CommandError(`${bucket.name}/${key} was deleted: try again`);
+  const first = backups.findIndex(({ timeMs }) => untilMs !== null && timeMs >= untilMs);
+  const [listed, ...earlier] = (first === -1 ? backups : backups.slice(0, first + 1)).toReversed();
+  if (listed === undefined) throw new CommandError(`${bucket.name} has no complete backup`);
+  let backup = await namedBackup(bucket, listed.key);
+  if (untilMs === null) return backup;
   // The clock of the cluster may be ahead of that of the machine which made the backup.
-  if (untilMs === null || first !== null || backup.end.timestamp >= untilMs) return backup;
-  const what = `the newest backup is of ${backup.time}, and so has not all records until then`;
-  throw new CommandError(
-    `--until: ${what}; leave it out to restore all that there are`,
-    EXIT.usage,
-  );
+  if (Math.max(Date.parse(backup.time), backup.end.timestamp) < untilMs) {
+    const what = `the newest backup is of ${backup.time}, and so has not all records until then`;
+    throw new CommandError(
+      `--until: ${what}; leave it out to restore all that there are`,
+      EXIT.usage,
+    );
+  }
+  for (const { key } of earlier) {
+    if (backup.end.timestamp <= untilMs) break;
+    const older = await bucket.readIfIntact(key);
+    if (older === null) continue;
+    const address = `${bucket.name}/${key}`;
+    const isUsable = await isReadable(bucket, older);
+    const reaches = older.end.timestamp > untilMs || Date.parse(older.time) === untilMs;
+    if (!reaches) return { ...(isUsable ? joined(older, backup) : backup), older: address };
+    if (isUsable) backup = older;
+  }
+  return backup;
+}
+
+async function isReadable(bucket: BackupBucket, { files }: BucketBackup): Promise<boolean> {
+  const { keys } = bucket;
+  const stored = await bucket.files();
+  return files.every(({ object, bytes, keyId }) => {
+    const hasKey = keyId === null ? keys === null : keys !== null && keys.get(keyId) !== null;
+    return hasKey && stored.get(object)?.bytes === bytes;
+  });
+}
+
+/** The newer backup alone if there are entries between the two. */
+function joined(older: BucketBackup, newer: BucketBackup): ChosenBackup {
+  const olderIndex = older.end.index;
+  const rest = newer.files.filter(({ end }) => end.index > olderIndex);
+  const hasGap = rest.some(({ name }) => name.endsWith(".checkpoint"));
+  // Releases without this field may have missed a tombstone, which the newer backup corrects.
+  const isStale = older.files.some(({ hasTopics }) => hasTopics === undefined);
+  return hasGap || isStale ? newer : { ...newer, files: [...older.files, ...rest], olderIndex };
 }
 
 export function bucketSource(bucket: BackupBucket, backup: BucketBackup): BackupSource {
@@ -59,17 +109,17 @@ async function* filesOf(
   backup: BucketBackup,
 ): AsyncGenerator<ArchivedFile, void, undefined> {
   const listed: BackedUpFile[] = [];
-  const base = backup.files.find(({ name }) => name.endsWith(".checkpoint")) ?? null;
   // The next object is on its way while this one is used.
   let next = contentOf(bucket, backup.files[0]);
   for (const [nth, file] of backup.files.entries()) {
     const content = await next;
     next = contentOf(bucket, backup.files[nth + 1]);
     next.catch(() => undefined);
-    const follows = nth === 1 && base !== null;
-    const { name, bytes } = follows
-      ? segmentAfter(base.end as LogPoint, file.name, content)
-      : { name: file.name, bytes: content };
+    const before = backup.files[nth - 1];
+    const { name, bytes } =
+      before !== undefined
+        ? segmentAfter(before.end as LogPoint, file.name, content)
+        : { name: file.name, bytes: content };
     const sha256 = createHash("sha256").update(bytes).digest("hex");
     listed.push({ name, bytes: bytes.length, crc32c: hexOfCrc(crc32c(bytes)), sha256 });
     yield { name, bytes };
@@ -103,7 +153,7 @@ async function contentOf(bucket: BackupBucket, file?: BucketFile): Promise<Froze
   throw new CommandError(`${named}: it was not encrypted with the key ${keyId}`);
 }
 
-/** The part of a segment that follows the base checkpoint, which may lie within it. */
+/** The part of a segment that follows the previous file, which may end within it. */
 function segmentAfter(at: LogPoint, name: string, bytes: FrozenBytes): ArchivedFile {
   const decoded = decodeSegmentHeader(bytes);
   if (decoded.kind !== "header" || decoded.header.before.index >= at.index) return { name, bytes };
@@ -118,7 +168,7 @@ function segmentAfter(at: LogPoint, name: string, bytes: FrozenBytes): ArchivedF
   }
   const point = last === null ? null : pointAfter(last);
   if (point?.term !== at.term || point.endOffset !== at.endOffset) {
-    throw new CommandError(`${name}: its entry ${at.index} is not the one of the checkpoint`);
+    throw new CommandError(`${name}: its entry ${at.index} differs from that of the previous file`);
   }
   const header = encodeSegmentHeader({ ...decoded.header, before: at });
   const rest = Buffer.concat([header, bytes.subarray(position)]);
@@ -141,7 +191,10 @@ function manifestOf(backup: BucketBackup, files: BackedUpFile[]): BackupManifest
 export function untilOf(text: string | undefined): WallMs | null {
   if (text === undefined) return null;
   const time = Date.parse(text);
-  if (/^\d{4}-\d\d-\d\d/.test(text) && !Number.isNaN(time)) return time as WallMs;
+  const day = text.slice(0, 10);
+  // Date.parse takes February 30 for a day in March.
+  const isDay = new Date(day).toJSON()?.slice(0, 10) === day;
+  if (isDay && !Number.isNaN(time)) return time as WallMs;
   throw new CommandError(
     `--until: expected a time such as 2026-01-31T12:00:00Z, got "${text}"`,
     EXIT.usage,

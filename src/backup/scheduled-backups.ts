@@ -25,6 +25,8 @@ export interface ScheduleTime {
 export interface ScheduledParts {
   readonly bucket: BackupBucket;
   readonly nodeName: string;
+  /** The identity of this node's cluster; null while it has none. */
+  readonly founding: () => string | null;
   /** `received` is to be awaited for each part of the log. */
   readonly take: (received: () => Promise<void>) => Promise<TakenBackup>;
   /** Null while this node cannot be copied. A leader lets the others go first. */
@@ -95,9 +97,10 @@ export class ScheduledBackups {
   }
 
   async #dueInMs(): Promise<number> {
-    const { bucket, time, nodeName } = this.#parts;
+    const { bucket, time, nodeName, founding } = this.#parts;
     const nowMs = time.now();
     const backups = await bucket.backups();
+    await bucket.checkOwner(founding());
     this.#newestMs = backups.findLast(({ timeMs }) => timeMs < nowMs + CLOCKS_MS)?.timeMs ?? null;
     const dueInMs = (this.#newestMs ?? 0) + this.#schedule.everyMs - nowMs;
     if (dueInMs > 0) return dueInMs;

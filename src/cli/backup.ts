@@ -3,7 +3,7 @@
 // cannot pass for a complete one.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { isBucketAddress } from "../backup/open-bucket.ts";
+import { isBucketAddress } from "../adapters/object-store.ts";
 import { concat, freeze } from "../base/bytes.ts";
 import {
   type BackupEvent,
@@ -13,7 +13,12 @@ import {
 } from "../client/client.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
 import { grouped, Progress, printNote, printResult, Rate } from "../console/terminal.ts";
-import { type BackupTarget, FILE_BYTES_MAX, STREAM, targetOf } from "../offline/backup-archive.ts";
+import {
+  type BackupTarget,
+  FILE_BYTES_MAX,
+  STREAM,
+  withTarget,
+} from "../offline/backup-archive.ts";
 import { BackupCheck } from "../offline/backup-check.ts";
 import {
   BACKUP_MANIFEST_FILE,
@@ -38,7 +43,10 @@ const UNITS: Readonly<Record<string, number>> = { "": 1, K: 1024, M: 1024 ** 2, 
 
 export async function runBackup(flags: BackupFlags, version: string): Promise<void> {
   if (flags.to === undefined) {
-    throw new CommandError("--to: name a directory, or - for standard output", EXIT.usage);
+    throw new CommandError(
+      "--to: name a directory, s3://bucket/path, or - for standard output",
+      EXIT.usage,
+    );
   }
   const rate = rateOf(flags.rate);
   const cluster = findTarget(flags);
@@ -48,20 +56,19 @@ export async function runBackup(flags: BackupFlags, version: string): Promise<vo
   }
   const interrupted = new AbortController();
   process.once("SIGINT", () => interrupted.abort());
-  const target = await targetOf(flags.to);
   const { signal } = interrupted;
   try {
-    const manifest = await withClient(cluster, {}, async (client) => {
-      try {
-        return await copyAndCheck(client, target, { version, rate, signal });
-      } catch (error) {
-        throw error instanceof CairnError ? withAdvice(error) : error;
-      }
-    });
-    await target.done();
+    const manifest = await withTarget(flags.to, (target) =>
+      withClient(cluster, {}, async (client) => {
+        try {
+          return await copyAndCheck(client, target, { version, rate, signal });
+        } catch (error) {
+          throw error instanceof CairnError ? withAdvice(error) : error;
+        }
+      }),
+    );
     await print(manifest, flags.to, flags.json === true);
   } catch (error) {
-    await target.abandon();
     if (signal.aborted)
       throw new CommandError("interrupted: the incomplete backup was removed", EXIT.interrupted);
     throw error;

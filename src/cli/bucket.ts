@@ -4,6 +4,8 @@
 import { StoreError } from "../adapters/object-store.ts";
 import type { BackupBucket } from "../backup/backup-bucket.ts";
 import { type TakenBackup, takeBackup } from "../backup/bucket-backup.ts";
+import { keyIdsOf, splitBackupAddress } from "../backup/bucket-manifest.ts";
+import { namedBackup } from "../backup/bucket-source.ts";
 import { openBucket, randomSuffix } from "../backup/open-bucket.ts";
 import type { BackupHead, CairnClient } from "../client/client.ts";
 import { CairnError } from "../client/client.ts";
@@ -14,6 +16,7 @@ import type { BackupMessage } from "../service/backup-requests.ts";
 
 export interface BucketFlags {
   readonly s3Endpoint?: string;
+  readonly s3CredentialsDir?: string;
   readonly keyFile?: string;
 }
 
@@ -23,7 +26,7 @@ const REPEAT_MS = 10_000;
 export async function withBucket<Result>(
   address: string,
   named: string,
-  { s3Endpoint, keyFile }: BucketFlags,
+  { s3Endpoint, s3CredentialsDir, keyFile }: BucketFlags,
   use: (bucket: BackupBucket, signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
   const interrupted = new AbortController();
@@ -36,7 +39,13 @@ export async function withBucket<Result>(
     printNote(`${error.message}: trying again`);
   };
   const key = keyFile === undefined ? null : { path: keyFile, named: "--key-file" };
-  const place = { address, named, endpoint: s3Endpoint ?? null, keyFile: key };
+  const place = {
+    address,
+    named,
+    endpoint: s3Endpoint ?? null,
+    credentialsDir: s3CredentialsDir ?? null,
+    keyFile: key,
+  };
   try {
     return await use(await openBucket(place, { signal, failed }), signal);
   } catch (error) {
@@ -100,14 +109,40 @@ export async function runListBackups(
   address: string,
   flags: BucketFlags & { readonly json?: boolean },
 ): Promise<void> {
-  const backups = await withBucket(address, address, flags, (bucket) => bucket.backups());
-  const output = new Output();
-  for (const { key, timeMs, lastIndex } of backups) {
-    const time = new Date(timeMs).toISOString();
-    const json = { backup: key, time, lastIndex };
-    const words = `${time}  up to entry ${grouped(lastIndex)}  ${key}`;
-    await output.line(flags.json === true ? JSON.stringify(json) : words);
-  }
-  await output.flush();
-  if (backups.length === 0) throw new CommandError(`${address} has no complete backup`);
+  const { base, key: only } = splitBackupAddress(address);
+  await withBucket(base, address, flags, async (bucket) => {
+    const backups = (await bucket.backups()).filter(({ key }) => only === null || key === only);
+    if (backups.length === 0) throw new CommandError(`${address} has no complete backup`);
+    const output = new Output();
+    for (const { key, timeMs, lastIndex } of backups) {
+      const time = new Date(timeMs).toISOString();
+      const keys = bucket.keys === null ? null : await keysOf(bucket, key);
+      const json = { backup: key, address: `${bucket.name}/${key}`, time, lastIndex, ...keys };
+      const words = [
+        time,
+        `up to entry ${grouped(lastIndex)}`,
+        ...describeKeys(keys),
+        json.address,
+      ];
+      await output.line(flags.json === true ? JSON.stringify(json) : words.join("  "));
+    }
+    await output.flush();
+  });
+}
+
+interface NeededKeys {
+  readonly keyIds: readonly string[];
+  /** Those that the key file lacks. */
+  readonly missingKeyIds: readonly string[];
+}
+
+async function keysOf(bucket: BackupBucket, key: string): Promise<NeededKeys> {
+  const keyIds = keyIdsOf(await namedBackup(bucket, key));
+  return { keyIds, missingKeyIds: keyIds.filter((id) => bucket.keys?.get(id) === null) };
+}
+
+function describeKeys(keys: NeededKeys | null): string[] {
+  if (keys === null) return [];
+  if (keys.keyIds.length === 0) return ["not encrypted"];
+  return keys.keyIds.map((id) => `key ${id}${keys.missingKeyIds.includes(id) ? " (missing)" : ""}`);
 }

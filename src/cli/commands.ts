@@ -3,6 +3,7 @@
 
 import { Option, type Command as PlainCommand } from "commander";
 import type * as Settings from "../agent/settings.ts";
+import { refuseIgnoredFlags } from "./flag-rules.ts";
 import { addHelpAll, addHelpAllCommands, Command } from "./help.ts";
 import { withProgramName } from "./hints.ts";
 
@@ -62,6 +63,7 @@ export function createProgram(program: Program): PlainCommand {
   addBench(root);
   addSim(root, program);
   addVersion(root, program);
+  refuseIgnoredFlags(root);
   addHelpAllWhereHidden(root);
   addHelpAllCommands(root, EVERYDAY);
   return root.notes(`Example:
@@ -757,7 +759,7 @@ function addBackup(root: Command, version: string): void {
     .summary("back up the log of a running node")
     .description(
       "Copy the log of a running node, and verify the copy. It has every record acknowledged " +
-        "before the start. Needs the action `admin`. See docs/operations.md.",
+        "before the start. Needs the action `admin`. See docs/backups.md.",
     )
     .configureHelp({ subcommandTerm: (command) => command.name() })
     .option("--to <PATH>", "a new directory, s3://bucket/path, or - for a tar stream")
@@ -798,6 +800,7 @@ function addBackup(root: Command, version: string): void {
 function withBucket(command: Command): Command {
   return command
     .option("--key-file <FILE>", "keys that encrypt an s3:// backup [none]")
+    .addOption(rare("--s3-credentials-dir <DIR>", "has the files AWS_ACCESS_KEY_ID, ..."))
     .addOption(rare("--s3-endpoint <URL>", "server of an s3:// address [Amazon's]"));
 }
 
@@ -808,10 +811,13 @@ function addRestore(root: Command): void {
     .description(
       "Create the data directory DIR from a backup: a directory, a tar file, the newest at " +
         "s3://bucket/path, or - for standard input. It is a new cluster of one node, with a new " +
-        "cluster id. DIR appears only when the whole backup has been verified.",
+        "cluster id. DIR is filled only if the whole backup is intact.",
     )
     .option("--until <TIME>", "only records up to this time, such as 2026-01-31T12:00:00Z")
-    .option("--node-name <NAME>", "the node's name [as in the backup; required with -]")
+    .addOption(rare("--allow-missing", "with --until: trim partitions that lack records"))
+    .addOption(rare("--if-empty", "do nothing if DIR has a log"))
+    .addOption(rare("--if-node <NAME>", "do nothing unless --node-name is NAME"))
+    .option("--node-name <NAME>", "the node's name [as in the backup; required for tar]")
     .option("--address <HOST:PORT>", "where other members reach it [as in the backup]")
     .option("--json", "print one JSON object at the end")
     .notes(`Example:
@@ -839,7 +845,7 @@ function addRecover(root: Command): void {
     .option("--json", "print one JSON object at the end")
     .notes(`Refuses if the given nodes and those that answer are a majority: start them
 instead. Corrupt entries are copied from the other directories. Read
-docs/recovery.md first.
+docs/backups.md first.
 
 Example:
   cairn recover /var/lib/cairn-n2`)

@@ -82,11 +82,15 @@ function isWhole({ findings }: Checked): boolean {
   return findings.every(({ level }) => level === "note");
 }
 
-/** Copies every file that will change to a directory next to this one. */
+/** Copies every file that will change to a directory next to this one, or else inside it. */
 async function copyOld(directory: string, files: readonly string[]): Promise<string> {
   const stamp = new Date().toISOString().replace(/[:.]/g, "-");
-  const kept = `${path.resolve(directory)}.before-repair-${stamp}`;
-  await makeDirectory(kept);
+  let kept = `${path.resolve(directory)}.before-repair-${stamp}`;
+  await makeDirectory(kept).catch(() => {
+    // The parent of a mount point is often read-only.
+    kept = path.resolve(directory, `.before-repair-${stamp}`);
+    return makeDirectory(kept);
+  });
   for (const file of new Set([...files, "manifest", "hard-state"])) {
     const from = path.join(directory, file);
     await copyDurably(from, path.join(kept, file)).catch(ignoreMissing);

@@ -5,7 +5,7 @@
 // prints the texts; src/offline compares the directories and copies the log.
 
 import { randomBytes } from "node:crypto";
-import { readdir, stat } from "node:fs/promises";
+import { stat } from "node:fs/promises";
 import { connect } from "node:net";
 import path from "node:path";
 
@@ -21,7 +21,8 @@ import { grouped, printNote, printResult } from "../console/terminal.ts";
 import { MANIFEST_FILE } from "../log/file-names.ts";
 import type { Identity } from "../log/protocol.ts";
 import { describeOffsets } from "../offline/log-files.ts";
-import { freeDirectory, makeCluster } from "../offline/new-cluster.ts";
+import { makeCluster } from "../offline/new-cluster.ts";
+import { freeDirectory, isEmptyDirectory } from "../offline/new-directory.ts";
 import { type Filled, filledFrom, machineIn, PartCopy } from "../offline/recover-copy.ts";
 import { largest, type Part, partsOf } from "../offline/recover-parts.ts";
 import {
@@ -109,7 +110,8 @@ async function lockDirectories(directories: readonly string[], locks: DataLock[]
   }
   for (const directory of directories) {
     if (!(await isThere(path.join(directory, MANIFEST_FILE)))) {
-      const why = (await isEmpty(directory)) ? EMPTY : "not the data directory of a node";
+      const isEmpty = (await isThere(directory)) && isEmptyDirectory(directory);
+      const why = isEmpty ? EMPTY : "not the data directory of a node";
       throw new CommandError(`${directory}: ${why}`, EXIT.usage);
     }
     try {
@@ -237,18 +239,12 @@ function isAnswered(address: string): Promise<boolean> {
 
 function freeInto({ into }: RecoverFlags, chosen: SurveyedLog): Promise<string> {
   const directory = into ?? `${path.resolve(chosen.directory)}-recovered`;
-  return freeDirectory(directory, `--into ${directory}`);
+  return freeDirectory(directory, `--into ${directory}`, "log");
 }
 
 const isThere = (file: string): Promise<boolean> =>
   stat(file).then(
     () => true,
-    () => false,
-  );
-
-const isEmpty = (directory: string): Promise<boolean> =>
-  readdir(directory).then(
-    (files) => files.every((file) => file.startsWith(".")),
     () => false,
   );
 

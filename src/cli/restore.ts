@@ -1,12 +1,19 @@
 // `cairn restore` and `cairn backup verify`: read a backup and check every byte. A restore creates
-// a new cluster of one node. The directory gets its name only after the whole backup was verified.
+// a new cluster of one node. The directory gets its files only after the whole backup was verified.
 
 import { randomBytes } from "node:crypto";
+import { isBucketAddress } from "../adapters/object-store.ts";
 import { refusalOfName, splitAddress } from "../agent/member-names.ts";
-import { bucketSource, chosenBackup, untilOf } from "../backup/bucket-source.ts";
-import { isBucketAddress } from "../backup/open-bucket.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../base/entry.ts";
-import type { NodeId, Term, WallMs } from "../base/ids.ts";
+import { keyIdsOf, splitBackupAddress } from "../backup/bucket-manifest.ts";
+import {
+  bucketSource,
+  type ChosenBackup,
+  chosenBackup,
+  namedBackup,
+  untilOf,
+} from "../backup/bucket-source.ts";
+import type { LogPoint } from "../base/entry.ts";
+import type { NodeId, Term } from "../base/ids.ts";
 import { decodeUtf8 } from "../base/utf8.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
 import { grouped, Progress, printNote, printResult } from "../console/terminal.ts";
@@ -18,14 +25,19 @@ import {
   type BackupManifest,
   decodeBackupManifest,
 } from "../offline/backup-manifest.ts";
-import { filesAndBytes, mebibytes } from "../offline/log-files.ts";
-import { freeDirectory, makeCluster, type NewEnd, type NewLog } from "../offline/new-cluster.ts";
+import { describeOffsets, filesAndBytes, mebibytes } from "../offline/log-files.ts";
+import { makeCluster, type NewEnd, type NewLog } from "../offline/new-cluster.ts";
+import { freeDirectory, hasLogEntries } from "../offline/new-directory.ts";
+import { type Gap, PointInTime } from "../offline/point-in-time.ts";
 import type { BackupContent } from "../service/backup-files.ts";
 import { type BucketFlags, withBucket } from "./bucket.ts";
 import { startHint } from "./hints.ts";
 
 export interface RestoreFlags extends BucketFlags {
   readonly until?: string;
+  readonly allowMissing?: boolean;
+  readonly ifEmpty?: boolean;
+  readonly ifNode?: string;
   readonly nodeName?: string;
   readonly address?: string;
   readonly json?: boolean;
@@ -69,11 +81,26 @@ function withSource<Result>(
   from: string,
   flags: BucketFlags,
   untilMs: number | null,
-  use: (source: BackupSource) => Promise<Result>,
+  use: (source: BackupSource, olderIndex?: number) => Promise<Result>,
 ): Promise<Result> {
   if (!isBucketAddress(from)) return sourceOf(from).then(use);
-  return withBucket(from, from, flags, async (bucket) => {
-    return use(bucketSource(bucket, await chosenBackup(bucket, untilMs)));
+  const { base, key } = splitBackupAddress(from);
+  return withBucket(base, from, flags, async (bucket) => {
+    const backup: ChosenBackup =
+      key === null ? await chosenBackup(bucket, untilMs) : await namedBackup(bucket, key);
+    const keyIds = keyIdsOf(backup);
+    if (bucket.keys !== null && keyIds.length === 0) {
+      const what = "this backup is not encrypted; if you expect that, leave the flag out";
+      throw new CommandError(`--key-file: ${what}`, EXIT.usage);
+    }
+    if (bucket.keys !== null && keyIds.some((id) => id !== bucket.keys?.first.id)) {
+      printNote(`this backup needs the keys ${keyIds.join(", ")}; ${bucket.keys.describe()}`);
+    }
+    return use(bucketSource(bucket, backup), backup.olderIndex).catch((error: unknown) => {
+      if (!(error instanceof CommandError) || backup.older === undefined) throw error;
+      const hint = `the last backup before that time is ${backup.older}`;
+      throw new CommandError([...error.lines, hint], error.exitCode);
+    });
   });
 }
 
@@ -82,7 +109,11 @@ export async function runRestore(
   directory: string,
   flags: RestoreFlags,
 ): Promise<void> {
-  await printRestored(await restore(from, directory, flags), flags.json === true);
+  const skip = (why: string) => printResult(flags, { skipped: why }, `not restored: ${why}`);
+  const { ifNode, ifEmpty, nodeName } = flags;
+  if (ifNode !== undefined && ifNode !== nodeName) return skip(`${nodeName} is not ${ifNode}`);
+  if (ifEmpty === true && (await hasLogEntries(directory))) return skip(`${directory} has a log`);
+  await printRestored(await restore(from, directory, flags), flags);
 }
 
 export interface Restored extends VerifiedBackup {
@@ -91,6 +122,9 @@ export interface Restored extends VerifiedBackup {
   readonly end: NewEnd;
   /** After the last restored entry. */
   readonly point: LogPoint;
+  /** See Losses. */
+  readonly missing: readonly Gap[];
+  readonly compacted: readonly Gap[];
 }
 
 /** Throws a CommandError that says what is wrong with the backup. Then nothing is created. */
@@ -100,16 +134,19 @@ export async function restore(
   flags: RestoreFlags,
 ): Promise<Restored> {
   checkAddress(flags.address);
-  const into = await freeDirectory(directory, directory);
+  const into = await freeDirectory(directory, directory, "log");
   const untilMs = untilOf(flags.until);
-  return withSource(from, flags, untilMs, (source) => fromSource(source, into, flags, untilMs));
+  return withSource(from, flags, untilMs, (source, olderIndex = 0) => {
+    const cut = untilMs === null ? null : new PointInTime(untilMs, olderIndex);
+    return fromSource(source, into, flags, cut);
+  });
 }
 
 async function fromSource(
   source: BackupSource,
   into: string,
   flags: RestoreFlags,
-  untilMs: WallMs | null,
+  cut: PointInTime | null,
 ): Promise<Restored> {
   // In a tar stream the name comes last, but the directory needs it first.
   const nodeName = (flags.nodeName ?? source.manifest?.nodeName ?? null) as NodeId | null;
@@ -121,24 +158,36 @@ async function fromSource(
   const clusterId = randomBytes(16).toString("hex");
   const identity: Identity = { clusterId, nodeName, instanceId: randomBytes(16).toString("hex") };
   return makeCluster(into, identity, async (log) => {
-    const part = new RestoredPart(log, untilMs);
-    return { ...(await fill(part, source, identity, flags)), into, identity };
+    return { ...(await fill(log, cut, source, identity, flags)), into, identity };
   });
 }
 
 async function fill(
-  part: RestoredPart,
+  log: NewLog,
+  cut: PointInTime | null,
   source: BackupSource,
   identity: Identity,
   flags: RestoreFlags,
-): Promise<VerifiedBackup & Pick<Restored, "end" | "point">> {
-  const whole = await readAll(source, "restored", (content) => part.add(content));
-  part.checkHasRecords();
+): Promise<Omit<Restored, "into" | "identity">> {
+  const whole = await readAll(source, "restored", (content) => {
+    const kept = cut?.take(content) ?? content;
+    return kept.kind === "checkpoint" ? log.base(kept.checkpoint) : log.append(kept.entries);
+  });
   const { manifest, check } = whole;
+  const { point } = cut ?? check;
+  const { missing = [], compacted = [], trims = [] } = cut?.end(check.state) ?? {};
+  if (missing.length > 0 && flags.allowMissing !== true) {
+    throw new CommandError([
+      "--until: records of that time are missing; they were removed before the backup was taken:",
+      ...missing.map(describeGap),
+      "restore an older backup, or add --allow-missing to let these partitions begin after them",
+    ]);
+  }
+  await log.appendControls(trims);
   const term = (Math.max(manifest.term, manifest.lastTerm) + 1) as Term;
   const address = flags.address ?? manifest.address;
   const { clusterId, nodeName, instanceId, time } = manifest;
-  const { index: lastIndex, term: lastTerm, endOffset } = part.point;
+  const { index: lastIndex, term: lastTerm, endOffset } = point;
   const until = flags.until === undefined ? {} : { until: flags.until };
   const record = {
     version: 1,
@@ -147,66 +196,19 @@ async function fill(
   };
   // The backup has no state of a user's state machine at its end. The next start applies the log.
   const at = check.point;
-  const isWhole = part.point.index === at.index;
+  const isWhole = point.index === at.index;
   const isKnown = isWhole && !manifest.hasMachine && at.index > manifest.baseIndex;
   const checkpoint = isKnown ? { at, state: check.state.encodeCommitted() } : null;
-  return { ...whole, end: { term, address, record, checkpoint }, point: part.point };
+  return { ...whole, end: { term, address, record, checkpoint }, point, missing, compacted };
 }
 
-/** Writes the log of a backup up to a time; the rest is only verified. */
-class RestoredPart {
-  readonly #log: NewLog;
-  readonly #untilMs: WallMs | null;
-  #point: LogPoint = LOG_START;
-  #isOver = false;
-  /** The first records that were left out; null while none were. */
-  #firstLater: Entry | null = null;
-  #hasRecords = false;
-
-  constructor(log: NewLog, untilMs: WallMs | null) {
-    this.#log = log;
-    this.#untilMs = untilMs;
-  }
-
-  /** After the last entry that was written. */
-  get point(): LogPoint {
-    return this.#point;
-  }
-
-  async add(content: BackupContent): Promise<void> {
-    const until = this.#untilMs ?? Number.POSITIVE_INFINITY;
-    if (content.kind === "checkpoint") {
-      const { at } = content.checkpoint;
-      if (at.timestamp > until) {
-        const what = `the backup begins with the log of ${new Date(at.timestamp).toISOString()}`;
-        throw new CommandError(`--until: ${what}; an older backup may have more`, EXIT.usage);
-      }
-      await this.#log.base(content.checkpoint);
-      this.#point = at;
-      return;
-    }
-    const { entries } = content;
-    const isLater = (entry: Entry) => this.#isOver || pointAfter(entry).timestamp > until;
-    const later = entries.findIndex(isLater);
-    if (later !== -1) this.#isOver = true;
-    const kept = later === -1 ? entries : entries.slice(0, later);
-    this.#hasRecords ||= kept.some(hasRecords);
-    this.#firstLater ??= entries.slice(kept.length).find(hasRecords) ?? null;
-    const last = kept.at(-1);
-    if (last === undefined) return;
-    await this.#log.append(kept);
-    this.#point = pointAfter(last);
-  }
-
-  /** Refuses to create a cluster without records from a backup that has some. */
-  checkHasRecords(): void {
-    if (this.#hasRecords || this.#firstLater === null) return;
-    const first = new Date(pointAfter(this.#firstLater).timestamp).toISOString();
-    throw new CommandError(`--until: the first record is of ${first}`, EXIT.usage);
-  }
+function describeGap({ topic, partition, startOffset, endOffset }: Gap): string {
+  return `  topic ${topic}, partition ${partition}: ${describeOffsets(startOffset, endOffset)}`;
 }
 
-const hasRecords = ({ kind }: Entry) => kind === "records";
+function warnOf(gaps: readonly Gap[], what: string): void {
+  if (gaps.length > 0) printNote([`warning: ${what}:`, ...gaps.map(describeGap)].join("\n"));
+}
 
 /** Reads every file in order, then the manifest. Awaits `each` before it reads the next file. */
 async function readAll(
@@ -244,8 +246,8 @@ function checkAddress(address: string | undefined): void {
 }
 
 async function printRestored(
-  { into, identity, manifest, check, end, point }: Restored,
-  asJson: boolean,
+  { into, identity, manifest, check, end, point, missing, compacted }: Restored,
+  flags: RestoreFlags,
 ): Promise<void> {
   const { nodeName } = identity;
   const { entries, bytes } = check;
@@ -255,7 +257,12 @@ async function printRestored(
   const count = grouped(isWhole ? entries : index - manifest.baseIndex);
   const facts = { directory: into, ...end.record, entries, bytes, address: end.address };
   if (check.missing !== null) printNote(`warning: ${check.missing}; all others are here`);
-  await printResult({ json: asJson }, facts, [
+  warnOf(missing, "these records are missing, and their partitions begin after them");
+  warnOf(compacted, "compaction may have removed values or tombstones of that time");
+  if (isWhole && (untilOf(flags.until) ?? 0) > Math.max(Date.parse(time), timestamp)) {
+    printNote(`warning: the backup is of ${time}; records from then to ${flags.until} are missing`);
+  }
+  await printResult(flags, { ...facts, missing, compacted }, [
     `${into} is a cluster of one: all ${count} entries up to ${grouped(index)}, ` +
       `offset ${grouped(endOffset)}, as of ${time}, verified.`,
     ...startHint(nodeName, end.address, into),

@@ -120,8 +120,10 @@ export class Founders {
     if (this.#backup !== null) this.#reportsBackupAt = after(now, ADMISSION_TIME);
   }
 
-  set backup(backup: BackupFinding) {
-    this.#backup = backup;
+  setBackup(now: Instant, backup: BackupFinding, links: Links | null): void {
+    this.#backup = backup.founding === null && backup.isUnknown !== true ? null : backup;
+    // Earlier hellos said that this node waits for no founder.
+    if (this.#backup === null && this.#replica.isEmpty) links?.setContacts(now, this.#list);
   }
 
   /**
@@ -265,14 +267,14 @@ export class Founders {
   }
 
   #reportBackup({ founding, place }: BackupFinding): void {
-    if (this.#reported === founding) return;
+    if (founding === null || this.#reported === founding) return;
     this.#reported = founding;
     this.#output.notice("error", "not-founding", {
       cluster: founding,
       why: `${place} has backups of this cluster, and no member of it answers`,
       remedy:
-        `if all its members are lost, restore it: cairn restore ${place} DIR; for a new cluster, ` +
-        "set backup-to to another place",
+        `if all its members are lost, stop this node and run: cairn restore ${place} DIR; ` +
+        "a restored or new cluster needs another backup-to",
     });
   }
 }

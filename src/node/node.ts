@@ -244,7 +244,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
         this.#peerFailed(event.name);
         return;
       case "backup":
-        this.#founders.backup = event;
+        this.#founders.setBackup(now, event, this.#links);
         return;
       case "stop":
         this.#stop();

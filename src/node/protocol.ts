@@ -139,12 +139,14 @@ export type Finding =
 /**
  * There are backups of a cluster, and this node may be a new member of it. With an empty log it
  * founds no other cluster, and loads the backup when a leader of that cluster admits it: see
- * Stopped. Only before `start`.
+ * Stopped. The first one comes before `start`; only an unknown one is followed by another.
  */
 export interface BackupFinding {
   readonly kind: "backup";
-  /** The identity of the cluster. */
-  readonly founding: string;
+  /** The identity of the cluster; null if there are no backups, or if that is unknown. */
+  readonly founding: string | null;
+  /** The store has not answered yet. The node may join a cluster, but founds none. */
+  readonly isUnknown?: true;
   /** For people. */
   readonly place: string;
   /** The last entry of the newest backup; null if there is none to load. */

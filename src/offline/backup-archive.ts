@@ -2,14 +2,14 @@
 // unpack. A backup gets its name only when it is complete. backup-check.ts checks the contents.
 
 import { createReadStream } from "node:fs";
-import { readFile, rename, rm, stat } from "node:fs/promises";
+import { readFile, stat } from "node:fs/promises";
 import path from "node:path";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 
 import tar from "tar-stream";
 
-import { makeDirectory, syncDirectory, writeNewFile } from "../adapters/disk/durable-files.ts";
+import { writeNewFile } from "../adapters/disk/durable-files.ts";
 import { type FrozenBytes, freeze } from "../base/bytes.ts";
 import { CommandError, describeError, EXIT } from "../console/exit.ts";
 import {
@@ -17,7 +17,7 @@ import {
   type BackupManifest,
   decodeBackupManifest,
 } from "./backup-manifest.ts";
-import { freeDirectory } from "./new-cluster.ts";
+import { fillDirectory, freeDirectory } from "./new-directory.ts";
 
 /** The folder in the stream, so that unpacking creates one folder. */
 const FOLDER = "cairn-backup";
@@ -32,54 +32,33 @@ export const STREAM = "-";
 /** Where the files are written, in order; the manifest is the last one. */
 export interface BackupTarget {
   file(name: string, bytes: Uint8Array): Promise<void>;
-  /** Everything is written: makes it durable, under its name. */
-  done(): Promise<void>;
-  /** Removes what was written. */
-  abandon(): Promise<void>;
 }
 
-export async function targetOf(to: string): Promise<BackupTarget> {
-  if (to !== STREAM) return DirectoryTarget.make(to);
+/** If `write` throws, a directory is left as it was, and a stream ends without its manifest. */
+export async function withTarget<Result>(
+  to: string,
+  write: (target: BackupTarget) => Promise<Result>,
+): Promise<Result> {
+  if (to !== STREAM) {
+    const into = await freeDirectory(to, `--to ${to}`, "backup");
+    return fillDirectory(into, "backup", (folder) => {
+      return write({ file: (name, bytes) => writeNewFile(path.join(folder, name), bytes) });
+    }).catch((error: Error) => {
+      throw "syscall" in error ? new CommandError(`--to ${to}: ${describeError(error)}`) : error;
+    });
+  }
   if (process.stdout.isTTY === true) {
     const how = "send it to a file or another command: cairn backup --to - > backup.tar";
     throw new CommandError(`--to -: a backup cannot be written to a terminal; ${how}`, EXIT.usage);
   }
-  return new TarTarget(process.stdout);
-}
-
-/** Written under a temporary name and renamed when it is complete. */
-class DirectoryTarget implements BackupTarget {
-  readonly #directory: string;
-  readonly #temporary: string;
-
-  private constructor(directory: string) {
-    this.#directory = directory;
-    this.#temporary = `${directory}.unfinished`;
-  }
-
-  static async make(to: string): Promise<DirectoryTarget> {
-    const target = new DirectoryTarget(await freeDirectory(to, `--to ${to}`));
-    await rm(target.#temporary, { recursive: true, force: true });
-    await makeDirectory(target.#temporary);
-    return target;
-  }
-
-  async file(name: string, bytes: Uint8Array): Promise<void> {
-    try {
-      await writeNewFile(path.join(this.#temporary, name), bytes);
-    } catch (error) {
-      throw new CommandError(`${path.join(this.#temporary, name)}: ${describeError(error)}`);
-    }
-  }
-
-  async done(): Promise<void> {
-    await syncDirectory(this.#temporary);
-    await rename(this.#temporary, this.#directory);
-    await syncDirectory(path.dirname(this.#directory));
-  }
-
-  async abandon(): Promise<void> {
-    await rm(this.#temporary, { recursive: true, force: true });
+  const target = new TarTarget(process.stdout);
+  try {
+    const result = await write(target);
+    await target.done();
+    return result;
+  } catch (error) {
+    await target.abandon();
+    throw error;
   }
 }
 

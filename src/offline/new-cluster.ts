@@ -1,23 +1,31 @@
 // Creates a data directory with a cluster of one node from another cluster's log: the entries, an
 // entry that records where they are from, and the new membership. `cairn recover` and `cairn
-// restore` both use it, with different sources. The directory gets its name when it is complete.
+// restore` both use it, with different sources.
 
 import { randomBytes } from "node:crypto";
-import { readdir, rename, rm } from "node:fs/promises";
 import path from "node:path";
-import { lockDataDirectory } from "../adapters/disk/data-lock.ts";
-import { syncDirectory, writeNewFile } from "../adapters/disk/durable-files.ts";
+import { writeNewFile } from "../adapters/disk/durable-files.ts";
 import { FileDisk } from "../adapters/disk/file-disk.ts";
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../base/entry.ts";
+import { controlDraft } from "../base/control.ts";
+import {
+  type Control,
+  type Entry,
+  headOf,
+  LOG_START,
+  type LogPoint,
+  pointAfter,
+} from "../base/entry.ts";
 import type { Founding } from "../base/founding.ts";
-import type { WallMs } from "../base/ids.ts";
-import { CommandError, describeError, EXIT } from "../console/exit.ts";
+import type { LogIndex, WallMs } from "../base/ids.ts";
+import { CommandError, describeError } from "../console/exit.ts";
 import type { Checkpoint } from "../log/checkpoint.ts";
+import { sealFrame } from "../log/frame.ts";
 import type { Identity } from "../log/protocol.ts";
 import { foundingAfter, type Refounding, refoundingEntries } from "../node/refounding.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";
 import { State } from "../state/state.ts";
+import { fillDirectory } from "./new-directory.ts";
 import { OfflineLog, offlineOptions } from "./offline-log.ts";
 
 /** In the new directory, with the same content as the entry of kind "recovered". */
@@ -32,33 +40,17 @@ export interface NewEnd extends Omit<Refounding, "founding"> {
   readonly checkpoint: Checkpoint | null;
 }
 
-/**
- * Writes to a temporary name, and renames when the directory is complete. `fill` writes the log and
- * returns its end; if it throws, nothing is left.
- */
+/** `fill` writes the log and returns its end; if it throws, nothing is left. */
 export async function makeCluster<Filled extends { readonly end: NewEnd }>(
   into: string,
   identity: Identity,
   fill: (log: NewLog) => Promise<Filled>,
 ): Promise<Filled> {
-  const temporary = `${into}.unfinished`;
-  await rm(temporary, { recursive: true, force: true });
   try {
-    const lock = await lockDataDirectory(temporary);
-    let filled: Filled;
-    try {
-      filled = await write(temporary, identity, fill);
-      await syncDirectory(temporary);
-    } finally {
-      await lock.release();
-    }
-    await rename(temporary, into);
-    await syncDirectory(path.dirname(into));
-    return filled;
+    return await fillDirectory(into, "log", (folder) => write(folder, identity, fill));
   } catch (error) {
-    await rm(temporary, { recursive: true, force: true });
     if (error instanceof CommandError) throw error;
-    throw new CommandError(`${temporary}: ${describeError(error)}`);
+    throw new CommandError(`${into}: ${describeError(error)}`);
   }
 }
 
@@ -114,6 +106,18 @@ export class NewLog {
     this.#former = foundingAfter(entries, this.#former);
   }
 
+  /** Appends entries that the old log did not have. */
+  async appendControls(controls: readonly Control[]): Promise<void> {
+    let before = this.#point;
+    const entries = controls.map((control) => {
+      const draft = controlDraft(control, before.timestamp);
+      const head = headOf(draft, (before.index + 1) as LogIndex, before.term, before);
+      before = pointAfter(head);
+      return { ...head, frame: sealFrame(head, draft.bytes) };
+    });
+    await this.append(entries);
+  }
+
   async end({ checkpoint, ...refounding }: NewEnd): Promise<void> {
     const hardState = { term: refounding.term, votedFor: null };
     const founding: Founding = {
@@ -129,15 +133,4 @@ export class NewLog {
     if (checkpoint !== null) this.#log.checkpoint(checkpoint);
     await this.#log.close();
   }
-}
-
-/** A directory that is missing or empty; `named` is the option with which it was given. */
-export async function freeDirectory(directory: string, named: string): Promise<string> {
-  const into = path.resolve(directory);
-  const files = await readdir(into).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === "ENOENT") return [];
-    throw new CommandError(`${named}: ${error.message}`, EXIT.usage);
-  });
-  if (files.length === 0) return into;
-  throw new CommandError(`${named}: the directory is not empty, choose another one`, EXIT.usage);
 }

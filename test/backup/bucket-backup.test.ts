@@ -215,13 +215,13 @@ describe("encryption", () => {
     );
   });
 
-  test("with a new first key continues; without the old key it begins anew", async () => {
+  test("needs only the first key after a rotation", async () => {
     log.append(40);
     await take({}, {}, keysOf(1));
     log.append(10);
     const continued = await take({}, {}, keysOf(2, 1));
-    expect(new Set(continued.backup.files.map(({ keyId }) => keyId)).size).toBe(2);
-    await expectWhole(0, keysOf(2, 1));
+    expect(new Set(continued.backup.files.map(({ keyId }) => keyId)).size).toBe(1);
+    await expectWhole(0, keysOf(2));
     const anew = await take({}, {}, keysOf(3));
     expect(new Set(anew.backup.files.map(({ keyId }) => keyId)).size).toBe(1);
     await expectWhole(0, keysOf(3));

@@ -1,6 +1,6 @@
 // Object storage in memory, with a clock that the test moves and failures that it asks for.
 
-import type { ObjectStore, StoredObject } from "../../src/adapters/object-store.ts";
+import type { ObjectPage, ObjectStore } from "../../src/adapters/object-store.ts";
 
 const PAGE = 3;
 
@@ -26,16 +26,19 @@ export class MemoryStore implements ObjectStore {
     return true;
   }
 
-  async list(prefix: string, after: string): Promise<readonly StoredObject[]> {
+  async list(prefix: string, token: string | null): Promise<ObjectPage> {
     await this.before("list", prefix);
-    const keys = [...this.objects.keys()].filter((key) => key.startsWith(prefix) && key > after);
-    return keys
+    // As after a run of delete markers.
+    if (token === null) return { objects: [], next: "" };
+    const keys = [...this.objects.keys()].filter((key) => key.startsWith(prefix) && key > token);
+    const objects = keys
       .sort()
       .slice(0, PAGE)
       .map((key) => {
         const { bytes = new Uint8Array(0), writtenMs = 0 } = this.objects.get(key) ?? {};
         return { key, bytes: bytes.length, writtenMs };
       });
+    return { objects, next: objects[PAGE - 1]?.key ?? null };
   }
 
   async remove(key: string): Promise<void> {

@@ -39,6 +39,7 @@ function start(name: string, { clockMs = 0, keepMs = null as number | null } = {
     {
       bucket,
       nodeName: name,
+      founding: () => log.founding,
       take: (received) => {
         return takeBackup({
           bucket,

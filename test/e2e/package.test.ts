@@ -73,7 +73,7 @@ async function run(name: string, source: string): Promise<string> {
 
 describe("the packed package", () => {
   test("has the pages that its messages name, and the page of the simulator", () => {
-    expect(existsSync(join(packed, "docs", "recovery.md"))).toBe(true);
+    expect(existsSync(join(packed, "docs", "backups.md"))).toBe(true);
     expect(existsSync(join(packed, "dist", "sim", "page", "page.html"))).toBe(true);
   });
 

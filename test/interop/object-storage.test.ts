@@ -196,7 +196,7 @@ describe.skipIf(isExcused)("a server of object storage", () => {
       const place = s3PlaceOf(address, endpoint);
       if (place === null) throw new Error(address);
       const store = await S3Store.open(place, { environment, signal });
-      return store.list("", "");
+      return store.list("", null);
     };
     await expect(listed("s3://missing/a", ENVIRONMENT)).rejects.toMatchObject({
       message: "s3://missing/a: listing it: the bucket does not exist [NoSuchBucket 404]",

@@ -59,6 +59,9 @@ export interface DataLock {
  * process alive.
  */
 export async function lockDataDirectory(directory: string): Promise<DataLock> {
+  if (process.platform === "win32") {
+    throw new Error("a data directory needs Linux or macOS: on Windows, use WSL 2 or a container");
+  }
   await makeDirectory(directory);
   const fd = await openAsync(directory, "r");
   const held: Server[] = [];

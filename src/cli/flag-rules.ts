@@ -1,0 +1,104 @@
+// Refuses flags that a command would otherwise ignore. The rules are checked before every action,
+// so nothing has been read or written yet. An agent's settings can also come from a file or the
+// environment; their rules are in src/agent/config.ts.
+
+import type { Command } from "commander";
+import { isBucketAddress } from "../adapters/object-store.ts";
+import { CommandError, EXIT } from "../console/exit.ts";
+
+interface Call {
+  /** Such as "backup verify". */
+  readonly name: string;
+  readonly args: readonly string[];
+  readonly values: Readonly<Record<string, unknown>>;
+  /** Whether all these flags were typed. */
+  has(...flags: string[]): boolean;
+}
+
+interface Rule {
+  readonly flags: readonly string[];
+  readonly isIgnored: (call: Call) => boolean;
+  readonly why: string;
+}
+
+function isLocalBackup({ name, args, values }: Call): boolean {
+  const place = name === "backup" ? values["to"] : args[0];
+  return typeof place === "string" && !isBucketAddress(place);
+}
+
+/** A rule holds for every command that has its flags. */
+const RULES: readonly Rule[] = [
+  {
+    flags: ["--key-file"],
+    isIgnored: isLocalBackup,
+    why: "only s3:// backups are encrypted; pipe a tar stream (-) through your own tool instead",
+  },
+  {
+    flags: ["--s3-endpoint", "--s3-credentials-dir"],
+    isIgnored: isLocalBackup,
+    why: "applies only to an s3:// address",
+  },
+  { flags: ["--allow-missing"], isIgnored: ({ has }) => !has("--until"), why: "needs --until" },
+  { flags: ["--if-node"], isIgnored: ({ has }) => !has("--node-name"), why: "needs --node-name" },
+  {
+    flags: ["--as", "--certs-dir"],
+    isIgnored: ({ has }) => has("--tls-cert-file"),
+    why: "does not go with --tls-cert-file, which names the certificate",
+  },
+  {
+    flags: ["--profile"],
+    isIgnored: ({ has }) =>
+      has("--addr", "--tls-cert-file") || has("--addr", "--certs-dir", "--as"),
+    why: "is not used: the other flags name both the addresses and the certificate",
+  },
+  {
+    flags: ["--fresh", "--json"],
+    isIgnored: ({ has }) => has("--start-again"),
+    why: "does not go with --start-again",
+  },
+  {
+    flags: ["--no-coalesce"],
+    isIgnored: ({ has }) => has("--watch"),
+    why: "applies to sending an event, not to --watch",
+  },
+  {
+    flags: ["--dir"],
+    isIgnored: ({ name, args }) => name === "certs show" && args.length > 0,
+    why: "does not go with FILES: give either",
+  },
+];
+
+/** A second value looks like an addition, but would replace the first. Other flags may override. */
+const SINGLE = ["--key-file", "--backup-key-file", "--to", "--topic", "--topics", "--partition"];
+
+/** Call it once all commands have been added. */
+export function refuseIgnoredFlags(root: Command): void {
+  const typed: string[] = [];
+  const listen = (command: Command): void => {
+    for (const option of command.options) {
+      command.on(`option:${option.name()}`, () => typed.push(`--${option.name()}`));
+    }
+    command.commands.forEach(listen);
+  };
+  listen(root);
+  root.hook("preAction", (_, command) => {
+    const problems = problemsOf(command, typed.splice(0));
+    if (problems.length > 0) throw new CommandError(problems, EXIT.usage);
+  });
+}
+
+function problemsOf(command: Command, typed: readonly string[]): string[] {
+  const { parent, args, options } = command;
+  const name = parent?.parent == null ? command.name() : `${parent.name()} ${command.name()}`;
+  const has = (...flags: string[]) => flags.every((flag) => typed.includes(flag));
+  const call = { name, args, values: command.optsWithGlobals(), has };
+  return [...new Set(typed)].flatMap((flag) => {
+    // The flags of `backup` are also parsed in front of its subcommands.
+    if (!options.some(({ long }) => long === flag)) return `${flag}: does not apply to ${name}`;
+    if (SINGLE.includes(flag) && typed.indexOf(flag) !== typed.lastIndexOf(flag)) {
+      return `${flag}: can be given only once`;
+    }
+    const rule = RULES.find(({ flags, isIgnored }) => flags.includes(flag) && isIgnored(call));
+    return rule === undefined ? [] : `${flag}: ${rule.why}`;
+  });
+}
