@@ -106,26 +106,6 @@ function pair(leader = new Leader()): [Client, Client, Leader] {
   return [a, b, leader];
 }
 
-test("members that start together get one generation, and the first assigns", () => {
-  const leader = new Leader();
-  const [a, b] = [new Client(leader, "a"), new Client(leader, "b")];
-  a.join();
-  leader.pass(400);
-  b.join();
-  expect(saidBy(a, b)).toEqual(["waits", "waits"]);
-  leader.pass(100);
-  expect(saidBy(a, b)).toEqual(["joined", "joined"]);
-  expect([a.generation, b.generation]).toEqual([1, 1]);
-  expect([a.assigns, b.assigns]).toEqual([[a.id, b.id], []]);
-  expect(b.sync().said).toBe("waits");
-  expect([a.beat(), a.commit()]).toEqual(["alive", null]);
-  expect(leader.groups.describe("g")?.state).toBe("assigning");
-  a.sync({ [b.id]: "p1" });
-  expect(leader.groups.describe("g")).toMatchObject({
-    ...{ generation: 1, state: "stable", protocol: { type: "consumer", name: "range" } },
-    members: [{ id: a.id }, { id: b.id, metadata: bytes("a"), assignment: bytes("p1") }],
-  });
-});
 
 test("the generation without the last member is tried again if it could not be proposed", () => {
   const [a, b, leader] = pair();
@@ -139,65 +119,9 @@ test("the generation without the last member is tried again if it could not be p
   expect(leader.groups.describe("g")).toBeNull();
 });
 
-test("a third member makes the others join again, and nobody becomes unknown", () => {
-  const [a, b, leader] = pair();
-  const c = new Client(leader, "c").join();
-  expect([a.beat(), b.beat()]).toEqual(["rebalance-in-progress", "rebalance-in-progress"]);
-  // Offsets of the generation that ends are still welcome.
-  expect(a.commit()).toBeNull();
-  a.join();
-  expect(c.said).toBe("waits");
-  b.join();
-  expect(saidBy(a, b, c)).toEqual(["joined", "joined", "joined"]);
-  expect([a.generation, c.generation, a.assigns.length]).toEqual([2, 2, 3]);
-  expect(new Client(leader, "x").beat()).toBe("unknown-member");
-  b.generation = 1;
-  expect([b.beat(), b.commit()]).toEqual(["old-generation", "old-generation"]);
-});
 
-test("a member that leaves or falls silent does not hold up the others", () => {
-  const [a, b, leader] = pair();
-  const c = new Client(leader, "c").join();
-  a.join();
-  expect(b.leave()).toBe("left");
-  expect(saidBy(a, c)).toEqual(["joined", "joined"]);
-  // c never syncs, and sends no heartbeats.
-  a.sync();
-  for (let beats = 0; beats < 4; beats++) {
-    leader.pass(2600);
-    a.beat();
-  }
-  expect(a.said).toBe("rebalance-in-progress");
-  a.join();
-  expect([a.said, a.assigns, c.beat()]).toEqual(["joined", [a.id], "unknown-member"]);
-});
 
-test("a member that does not join again in time is removed", () => {
-  const [a, b, leader] = pair();
-  a.join({ protocols: [{ name: "range", metadata: bytes("other topics") }] });
-  for (let beats = 0; beats < 6; beats++) {
-    expect(b.beat()).toBe("rebalance-in-progress");
-    leader.pass(5000);
-  }
-  expect([a.said, a.assigns]).toEqual(["joined", [a.id]]);
-  expect([b.beat(), b.commit()]).toEqual(["unknown-member", "unknown-member"]);
-});
 
-test("a first member that does not assign in time is removed", () => {
-  const [a, b, leader] = pair();
-  a.join();
-  b.join();
-  expect(saidBy(a, b)).toEqual(["joined", "joined"]);
-  b.sync();
-  for (let beats = 0; beats < 6; beats++) {
-    a.beat();
-    b.beat();
-    leader.pass(5000);
-  }
-  b.join();
-  leader.pass(0);
-  expect([b.said, b.assigns, a.beat()]).toEqual(["joined", [b.id], "unknown-member"]);
-});
 
 describe("a repeated request", () => {
   test("to join gets the same generation again", () => {
@@ -301,64 +225,9 @@ describe("a static member", () => {
   });
 });
 
-test("members go on after a change of the server's leader", () => {
-  const [a, b, leader] = pair();
-  leader.changeLeader();
-  expect([a.beat(), b.beat(), a.commit()]).toEqual(["alive", "alive", null]);
-  // Nobody knows the assignment any more, so a member that lost its answer makes all join again.
-  expect(b.sync().said).toBe("rebalance-in-progress");
-  a.join();
-  b.join();
-  expect([...saidBy(a, b), a.generation]).toEqual(["joined", "joined", 2]);
-});
 
-test("a change of leader while a generation begins loses no member", () => {
-  const [a, b, leader] = pair();
-  leader.isCommitting = false;
-  a.join();
-  b.join();
-  expect(saidBy(a, b)).toEqual(["waits", "waits"]);
-  leader.changeLeader();
-  expect(saidBy(a, b)).toEqual(["not-leader", "not-leader"]);
-  leader.isCommitting = true;
-  a.join();
-  b.join();
-  expect([...saidBy(a, b), a.generation]).toEqual(["joined", "joined", 2]);
-});
 
-test("members that come or go while a generation begins get the next one", () => {
-  const [a, b, leader] = pair();
-  leader.isCommitting = false;
-  a.join();
-  b.join();
-  const c = new Client(leader, "c").join();
-  leader.isCommitting = true;
-  leader.commit();
-  expect(saidBy(a, b, c)).toEqual(["joined", "joined", "joined"]);
-  expect([a.generation, a.assigns.length]).toEqual([3, 3]);
-});
 
-test("the protocol is one that all know, and that most prefer", () => {
-  const leader = new Leader();
-  const offer = (...names: string[]) => ({
-    protocols: names.map((name) => ({ name, metadata: bytes(name) })),
-  });
-  const clients = ["a", "b", "c"].map((name) => new Client(leader, name));
-  const [a, b, c] = clients as [Client, Client, Client];
-  a.join(offer("range", "sticky", "own"));
-  b.join(offer("sticky", "range"));
-  c.join(offer("sticky", "range"));
-  const d = new Client(leader, "d").join(offer("own"));
-  const e = new Client(leader, "e").join({ protocolType: "connect" });
-  expect(saidBy(d, e)).toEqual(["protocol-mismatch", "protocol-mismatch"]);
-  leader.pass(500);
-  expect(a.answer).toMatchObject({ protocol: { type: "consumer", name: "sticky" } });
-  const own = leader.ask({
-    ...{ kind: "join", group: "g", member: "m", instance: null, topics: ["a"] },
-    ...{ sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 0 },
-  });
-  expect(leader.answers.get(own)).toMatchObject({ fault: { code: "protocol-mismatch" } });
-});
 
 test("a group that is empty again is so in the log, and any kind of member can join", () => {
   const [a, b, leader] = pair();

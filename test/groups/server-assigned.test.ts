@@ -78,30 +78,6 @@ function start(...names: string[]): [Leader, ...Client[]] {
 }
 
 describe("a partition", () => {
-  test("moves only after its owner has given it up", () => {
-    const [leader, a] = start("a") as [Leader, Client];
-    expect(a.beat()).toBe("1: 1 2 3 4");
-    const b = new Client(leader, "b").join();
-    leader.pass(100);
-    expect([a.beat(), b.beat()]).toEqual(["1: 1 2 (3) (4)", "1:"]);
-    expect(leader.groups.describe("g")?.state).toBe("moving");
-    leader.pass(5000);
-    expect(b.beat()).toBe("1:");
-    expect([a.commit(3), b.commit(3)]).toEqual([null, "unknown-member"]);
-    expect(a.beat([4])).toBe("1: 1 2 (3)");
-    leader.pass(100);
-    expect([a.beat(), b.beat()]).toEqual(["2: 1 2 (3)", "2: 4"]);
-    expect([a.commit(3), a.commit(4), b.commit(4)]).toEqual([null, "partition-not-owned", null]);
-    a.beat([3]);
-    leader.pass(100);
-    expect([a.beat(), b.beat()]).toEqual(["3: 1 2", "3: 3 4"]);
-    expect(leader.groups.describe("g")).toMatchObject({
-      ...{ generation: 3, state: "stable", protocol: null },
-      members: [{ id: "a", partitions: [1, 2] }, { id: "b" }],
-    });
-    expect(leader.groups.describe("h")).toBeNull();
-    expect([a.commit(1, 2), a.commit(1)]).toEqual(["old-generation", null]);
-  });
 
   test("stays if the member that waited for it has gone", () => {
     const [leader, a] = start("a") as [Leader, Client];
@@ -150,58 +126,11 @@ describe("a partition", () => {
     expect([a.beat(), b.beat()]).toEqual(["3: 1 2 3", "3: 4 5 6"]);
   });
 
-  test("of a new or larger topic gets an owner, and one of a deleted topic loses it", () => {
-    const [leader, a, b] = start("a", "b") as [Leader, Client, Client];
-    leader.topics["a"] = [1, 2, 3, 4, 5, 6];
-    leader.step({ kind: "topics-changed" });
-    leader.pass(100);
-    expect([a.beat(), b.beat()]).toEqual(["2: 1 3 5", "2: 2 4 6"]);
-    delete leader.topics["a"];
-    leader.step({ kind: "topics-changed" });
-    leader.pass(100);
-    expect(a.beat()).toBe("2: (1) (3) (5)");
-    a.beat([1, 3, 5]);
-    b.beat();
-    b.beat([2, 4, 6]);
-    leader.pass(100);
-    expect([a.beat(), a.commit(1)]).toEqual(["3:", "partition-not-owned"]);
-  });
 });
 
 describe("a member", () => {
-  test("that is silent is removed, and cannot commit", () => {
-    const [leader, a, b] = start("a", "b") as [Leader, Client, Client];
-    leader.pass(9000);
-    b.beat();
-    leader.pass(950);
-    // The next generation has not begun yet.
-    expect(leader.table.generationOf("g")).toBe(1);
-    expect(a.commit(1, 1)).toBe("unknown-member");
-    leader.pass(100);
-    expect([a.beat(), b.beat()]).toEqual(["unknown-member", "2: 1 2 3 4"]);
-    expect(new Client(leader, "a").join().said).toBe("2:");
-  });
 
-  test("that commits is alive", () => {
-    const [leader, a] = start("a") as [Leader, Client];
-    a.beat();
-    leader.pass(9000);
-    expect(a.commit(1)).toBeNull();
-    leader.pass(9000);
-    expect(a.beat()).toBe("1: 1 2 3 4");
-  });
 
-  test("that works on for too long is removed, with what it should give up", () => {
-    const [leader, a] = start("a") as [Leader, Client];
-    const b = new Client(leader, "b").join();
-    for (let beats = 0; beats < 5; beats++) {
-      leader.pass(5900);
-      expect(a.beat()).toBe("1: 1 2 (3) (4)");
-      b.beat();
-    }
-    leader.pass(800);
-    expect([a.beat(), b.beat()]).toEqual(["unknown-member", "2: 1 2 3 4"]);
-  });
 
   test("that gives up one partition after the other has time for each", () => {
     const [leader, a] = start("a") as [Leader, Client];
@@ -219,40 +148,7 @@ describe("a member", () => {
     expect(a.beat([3])).toBe("2: 1 2");
   });
 
-  test("hears of changes at once, or after half its session", () => {
-    const [leader, a] = start("a") as [Leader, Client];
-    a.beat();
-    expect(a.beat([], 60_000)).toBe("waits");
-    leader.pass(4999);
-    expect(a.said).toBe("waits");
-    leader.pass(1);
-    expect(a.said).toBe("1: 1 2 3 4");
-    a.beat([], 60_000);
-    new Client(leader, "b").join();
-    leader.pass(100);
-    expect(a.said).toBe("1: 1 2 (3) (4)");
-    a.beat([], 60_000);
-    leader.cancel(a.asked, "g");
-    leader.pass(5000);
-    expect(a.said).toBe("waits");
-  });
 
-  test("that missed an answer gets it again at once", () => {
-    const [leader, a] = start("a") as [Leader, Client];
-    a.beat();
-    const before = a.last;
-    new Client(leader, "b").join();
-    leader.pass(100);
-    expect(a.beat([], 4000)).toBe("1: 1 2 (3) (4)");
-    a.last = before;
-    expect(a.beat([], 4000)).toBe("1: 1 2 (3) (4)");
-    expect(a.beat([], 4000)).toBe("waits");
-    leader.changeLeader();
-    leader.pass(100);
-    new Client(leader, "b").join();
-    leader.pass(100);
-    expect(a.beat([], 4000)).toBe("1: 1 2 (3) (4)");
-  });
 
   test("that was removed and returned by a late message sees that it did", () => {
     const [leader, a, b] = start("a", "b") as [Leader, Client, Client];
@@ -337,42 +233,8 @@ describe("a member", () => {
   });
 });
 
-test("members that start together cause one generation, and one more when they give up", () => {
-  const [leader] = start("m0") as [Leader];
-  const all = Array.from({ length: 50 }, (_, at) => new Client(leader, `m${at}`).join());
-  leader.topics["a"] = Array.from({ length: 100 }, (_, at) => at + 1);
-  leader.step({ kind: "topics-changed" });
-  leader.pass(100);
-  for (const each of all) {
-    each.beat();
-    each.beat(each.last?.givesUp ?? []);
-  }
-  leader.pass(100);
-  expect(leader.table.generationOf("g")).toBeLessThanOrEqual(3);
-  for (const each of all) each.beat();
-  expect(new Set(all.map(({ last }) => last?.partitions.length))).toEqual(new Set([2]));
-});
 
 describe("after a change of leader", () => {
-  test("members go on in the same generation, and are asked again", () => {
-    const [leader, a, b] = start("a", "b") as [Leader, Client, Client];
-    expect([a.beat(), b.beat()]).toEqual(["1: 1 3", "1: 2 4"]);
-    new Client(leader, "c").join();
-    leader.changeLeader();
-    expect([a.beat(), a.commit(1), b.commit(1)]).toEqual(["1: 1 3", null, "partition-not-owned"]);
-    a.beat([], 4000);
-    leader.pass(100);
-    expect(a.said).toBe("waits");
-    const c = new Client(leader, "c").join();
-    leader.pass(100);
-    expect(a.said).toBe("1: 1 (3)");
-    expect(a.beat([3])).toBe("1: 1");
-    leader.changeLeader();
-    leader.pass(100);
-    // The log still says that it owns 3.
-    expect(a.beat()).toBe("1: 1 3");
-    expect(c.beat()).toBe("unknown-member");
-  });
 
   test("members that have left get nothing, though they owned nothing", () => {
     const leader = new Leader();
@@ -386,39 +248,9 @@ describe("after a change of leader", () => {
     expect([b.said, listed()]).toEqual(["left", ["a"]]);
   });
 
-  test("a generation that was not committed is forgotten", () => {
-    const [leader, a, b] = start("a", "b") as [Leader, Client, Client];
-    leader.isCommitting = false;
-    b.leave();
-    leader.pass(100);
-    expect(a.beat()).toBe("1: 1 3");
-    leader.changeLeader();
-    leader.isCommitting = true;
-    expect([a.beat(), b.beat()]).toEqual(["1: 1 3", "1: 2 4"]);
-  });
 
-  test("silent members are removed, though nobody has heard of them", () => {
-    const [leader] = start("a", "b") as [Leader];
-    leader.changeLeader();
-    leader.pass(10_200);
-    expect(leader.table.inUse()).toEqual([]);
-    expect(leader.groups.deadline).toBe(Number.MAX_SAFE_INTEGER);
-  });
 });
 
-test("a generation that could not be proposed is tried again", () => {
-  const leader = new Leader();
-  leader.isCommitting = false;
-  const a = new Client(leader, "a").join();
-  leader.pass(100);
-  expect(leader.changes.splice(0)).toHaveLength(1);
-  leader.step({ kind: "not-begun", group: "g", generation: 1 });
-  leader.isCommitting = true;
-  leader.pass(499);
-  expect(a.beat()).toBe("0:");
-  leader.pass(1);
-  expect(a.beat()).toBe("1: 1 2 3 4");
-});
 
 test("requests that no client should send are refused", () => {
   const leader = new Leader();

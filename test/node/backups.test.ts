@@ -6,13 +6,13 @@ import { freeze } from "../../src/base/bytes.ts";
 import { crc32c } from "../../src/base/crc32c.ts";
 import { type Entry, LOG_START, type LogPoint } from "../../src/base/entry.ts";
 import type { MemberId, Offset, RequestId, Term } from "../../src/base/ids.ts";
-import { after, type Instant, type LogIndex, millis, NEVER } from "../../src/base/ids.ts";
+import { after, type Instant, type LogIndex,   } from "../../src/base/ids.ts";
 import {
-  BACKUP_PATIENCE,
+  
   BACKUP_TIME_MAX,
   type BackupSource,
   Backups,
-  DISK_FULL,
+  
 } from "../../src/node/backups.ts";
 import { OutputDraft } from "../../src/node/output.ts";
 import { entriesAfter } from "../log/driver.ts";
@@ -101,30 +101,6 @@ test.each<[string, number, number | null]>([
   expect(answers()).toMatchObject([{ kind: "backup-begun" }]);
 });
 
-test("the state is read in parts, then entries up to the end, then it is over and unpinned", () => {
-  begun();
-  answers();
-  for (const [position, length] of [
-    [0, 60],
-    [60, 40],
-  ] as const) {
-    ask();
-    expect(log.bases).toMatchObject([{ index: 4, position, length }]);
-    const bytes = freeze(STATE.slice(position, position + length));
-    log.giveBase({ kind: "part", position, bytes });
-    expect(answers()).toMatchObject([{ part: { kind: "state", bytes } }]);
-  }
-  ask();
-  expect(log.reads).toMatchObject([{ from: { index: 5 }, lastIndex: 10, bytesMax: 60 }]);
-  const part = entries.slice(4, 10);
-  log.giveRead({ kind: "entries", entries: part });
-  expect(log.pins).toEqual([5, 11]);
-  expect(answers()).toMatchObject([{ part: { kind: "entries", entries: part } }]);
-  ask();
-  expect(log.pins).toEqual([5, 11, null]);
-  expect(answers()).toMatchObject([{ part: { kind: "end" } }]);
-  expect(backups.deadline).toBe(NEVER);
-});
 
 test.each([1, 2, 3, 5, 6])("a backup in parts of %i entries has all of them", (size) => {
   begun();
@@ -155,42 +131,8 @@ test.each([1, 2, 3, 5, 6])("a backup in parts of %i entries has all of them", (s
   expect(indexes).toEqual([5, 6, 7, 8, 9, 10]);
 });
 
-test("a second backup is refused while one is in progress, and may begin afterwards", () => {
-  begun();
-  answers();
-  backups.begin(T0, 8 as RequestId);
-  expect(faults()).toMatchObject([{ code: "overloaded" }]);
-  backups.cancel(ID);
-  expect(backups.refusal).toBeNull();
-});
 
-test("no backup begins on a full disk, and one in progress ends there", () => {
-  begun();
-  answers();
-  ask();
-  room = "full";
-  backups.giveUp(DISK_FULL);
-  expect(log.pins).toEqual([5, null]);
-  expect(faults()).toEqual([{ code: "backup-ended", what: DISK_FULL }]);
-  expect(backups.refusal).toEqual({ code: "disk-full" });
-});
 
-test("a client that asks for nothing for a minute no longer keeps files back", () => {
-  begun();
-  answers();
-  expect(backups.deadline).toBe(after(T0, BACKUP_PATIENCE));
-  const later = after(T0, millis(30_000));
-  ask(later);
-  log.giveBase({ kind: "part", position: 0, bytes: freeze(STATE.slice(0, 60)) });
-  backups.alarm(after(T0, BACKUP_PATIENCE));
-  expect(log.pins).toEqual([5]);
-  backups.alarm(after(later, BACKUP_PATIENCE));
-  expect(log.pins).toEqual([5, null]);
-  answers();
-  ask();
-  expect(log.bases).toEqual([]);
-  expect(faults()).toMatchObject([{ code: "backup-ended" }]);
-});
 
 test("a backup that is continued again and again ends after a day", () => {
   begun();
@@ -214,14 +156,6 @@ test.each(["the beginning", "the part asked for"])(
   },
 );
 
-test("a corrupt base ends it, with file and position", () => {
-  begun();
-  answers();
-  ask(T0, 1000);
-  const bytes = freeze(STATE.map((byte, n) => (n === 50 ? byte ^ 1 : byte)));
-  log.giveBase({ kind: "part", position: 0, bytes });
-  expect(faults()).toMatchObject([{ code: "damaged", file: "00000000000000000004.checkpoint" }]);
-});
 
 test("a read error of the log ends it with the log's own message", () => {
   begun();

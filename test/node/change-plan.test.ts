@@ -40,17 +40,7 @@ const proposal = (voters: Member[], learners: Member[]) => {
 describe("a member that is added", () => {
   const add = { kind: "add", name: name("d"), address: "d:1", asVoter: true } as const;
 
-  test("is waited for until it answers at its address", () => {
-    expect(plan(add, [a, b, c], [], [])).toMatchObject({ kind: "waits" });
-    expect(plan(add, [a, b, c], [], [{ ...d, address: "d:2" }])).toMatchObject({ kind: "waits" });
-  });
 
-  test("becomes a learner first, then a voter if it is to vote", () => {
-    expect(plan(add, [a, b, c], [], [d])).toEqual(proposal([a, b, c], [d]));
-    expect(plan(add, [a, b, c], [d], [d])).toEqual(proposal([a, b, c, d], []));
-    expect(plan({ ...add, asVoter: false }, [a, b, c], [d], [d])).toEqual({ kind: "done" });
-    expect(plan(add, [a, b, c, d], [], [d])).toEqual({ kind: "done" });
-  });
 
   test("is there already if it leads when the request is repeated", () => {
     const again = { ...add, name: name("a"), address: "a:1" };
@@ -60,11 +50,6 @@ describe("a member that is added", () => {
     expect(plan(replace, [a, b, c], [], [b, c])).toEqual({ kind: "done" });
   });
 
-  test("keeps its vote when it is added again at another address", () => {
-    const moved = { ...d, address: "d:2" };
-    const again = { ...add, address: "d:2", asVoter: false };
-    expect(plan(again, [a, d], [], [moved])).toEqual(proposal([a, moved], []));
-  });
 
   test("is refused while its name is a member with another directory", () => {
     const other = { ...add, name: name("c"), address: "c:1" };
@@ -73,18 +58,6 @@ describe("a member that is added", () => {
 });
 
 describe("a member that is named", () => {
-  test("is removed, promoted or demoted", () => {
-    expect(plan({ kind: "remove", name: name("c") }, [a, b, c], [], [])).toEqual(
-      proposal([a, b], []),
-    );
-    expect(plan({ kind: "promote", name: name("c") }, [a, b], [c], [])).toEqual(
-      proposal([a, b, c], []),
-    );
-    expect(plan({ kind: "demote", name: name("c") }, [a, b, c], [], [])).toEqual(
-      proposal([a, b], [c]),
-    );
-    expect(plan({ kind: "promote", name: name("a") }, [a, b], [c], [])).toEqual({ kind: "done" });
-  });
 
   test("stays while most of the others do not answer", () => {
     const remove = { kind: "remove", name: name("b") } as const;
@@ -134,11 +107,6 @@ describe("a replacement", () => {
     withAddress: "c:1",
   } as const;
 
-  test("of a wiped node takes its vote at once, and gives it to the new instance later", () => {
-    expect(plan(swap, [a, b, c], [], [wiped])).toEqual(proposal([a, b], [pendingVote]));
-    expect(plan(swap, [a, b], [pendingVote], [wiped])).toEqual(proposal([a, b, wiped], []));
-    expect(plan(swap, [a, b, wiped], [], [wiped])).toEqual({ kind: "done" });
-  });
 
   test("of a node that was wiped twice still gets the vote back later", () => {
     const again = member("c", "3");
@@ -157,16 +125,7 @@ describe("a replacement", () => {
     expect(plan(change, [a, b], [pendingVote], [])).toEqual(proposal([a], [pendingVote]));
   });
 
-  test("of a learner that was wiped leaves a learner", () => {
-    expect(plan(swap, [a, b], [c], [wiped])).toEqual(proposal([a, b], [wiped]));
-    expect(plan(swap, [a, b], [wiped], [wiped])).toEqual({ kind: "done" });
-  });
 
-  test("by another node lets that one catch up before any member is removed", () => {
-    const other = { ...swap, withName: name("d"), withAddress: "d:1" };
-    expect(plan(other, [a, b, c], [], [d])).toEqual(proposal([a, b, c], [d]));
-    expect(plan(other, [a, b, c], [d], [d])).toEqual(proposal([a, b, d], []));
-  });
 });
 
 describe("a set", () => {

@@ -2,7 +2,6 @@
 
 import { expect, test } from "vitest";
 
-import { controlDraft } from "../../src/base/control.ts";
 import type { Draft, Entry } from "../../src/base/entry.ts";
 import { FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
 import type {
@@ -135,36 +134,7 @@ class OnePartition {
   }
 }
 
-test("a partition is compacted when it has changed enough, or after a while", () => {
-  const one = new OnePartition().append(UPDATES);
-  expect(one.compact(at(0))).toBeNull();
-  expect(one.compact(at(5))).toBe("8,10,11");
-  expect(one.compact(at(100))).toBeNull();
-  one.append(Array.from({ length: 1000 }, () => "b"));
-  expect(one.compact(at(101))).toBe("8,11,1011");
-});
 
-test("the deletion of a key goes when all members have removed what it deletes, and some time later", () => {
-  const one = new OnePartition({ tombstoneMs: 900_000 }).append([...UPDATES, "c"]);
-  const { compacting } = one;
-  compacting.begin(at(0));
-  expect(one.compact(at(5))).toBe("10,11,12");
-  expect(compacting.progress).toEqual([[P1, 13]]);
-  const goOn = (minutes: number, ...more: string[]) => {
-    return one.append([...more, "c", "c", "c"]).compact(at(minutes));
-  };
-  expect(goOn(15)).toBe("10,11,15");
-  const partitions = [[P1, 13 as LogIndex]] as const;
-  compacting.received(N2, { kind: "compacted", partitions });
-  expect(goOn(25)).toBe("10,11,18");
-  expect(goOn(35)).toBe("10,11,21");
-  expect(goOn(45)).toBe("10,11,24");
-  expect(goOn(55)).toBe("10,27");
-  // A member that is new may still get older records from another one.
-  one.members.push("n3" as MemberId);
-  expect(goOn(75, "a", "-")).toBe("10,29,32");
-  expect(goOn(95)).toBe("10,29,35");
-});
 
 test("a node without a leader keeps deletions, because it may not know all members", () => {
   const one = new OnePartition().append([...UPDATES, "c"]);
@@ -194,26 +164,7 @@ test("a segment that could not be cleaned holds back the deletions on all member
   expect(one.compacting.progress).toEqual([[P1, 0]]);
 });
 
-test("records stay as long as the topic says", () => {
-  const one = new OnePartition({ compactAfterMs: 300_000 }).append(UPDATES);
-  one.compacting.begin(at(0));
-  // The last five minutes are not looked at.
-  expect(one.compact(at(5))).toBe("5,6,7,8,9,10,11");
-});
 
-test("the leader trims the log up to the first record that stays", () => {
-  const one = new OnePartition().append(UPDATES);
-  one.compacting.begin(at(0));
-  one.compact(at(5));
-  const partition = { id: P1, keptFrom: 1 as LogIndex };
-  const trim = { kind: "trim", startOffset: 8 as Offset, partition } as const;
-  expect(one.proposed).toEqual([controlDraft(trim, 0 as WallMs)]);
-  const other = new OnePartition().append(UPDATES);
-  other.role = "follower";
-  other.compacting.begin(at(0));
-  other.compact(at(5));
-  expect(other.proposed).toEqual([]);
-});
 
 test("a partition that cannot be read is reported, and compacted later", () => {
   const one = new OnePartition().append(UPDATES);

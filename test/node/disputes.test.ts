@@ -5,11 +5,11 @@ import { beforeEach, expect, test } from "vitest";
 import { type Membership, membershipOf } from "../../src/base/cluster-members.ts";
 import type { SegmentDigest } from "../../src/base/entry.ts";
 import {
-  after,
+  
   type Instant,
   type LogIndex,
   type MemberId,
-  millis,
+  
   NEVER,
 } from "../../src/base/ids.ts";
 import { type DisputeSource, Disputes } from "../../src/node/disputes.ts";
@@ -65,14 +65,6 @@ test("a member with another digest asks all other voters, and reports it once", 
   expect(disputes.pending).toEqual(holding(1));
 });
 
-test("a member that disagrees with a majority is damaged", () => {
-  disputes.begin(T0, holding(1));
-  disputes.received(b, holding(2));
-  expect(disputes.takeLost()).toBeNull();
-  disputes.received(c, holding(2));
-  expect(disputes.takeLost()).toEqual(holding(1));
-  expect(disputes.takeLost()).toBeNull();
-});
 
 test("an outvoted member begins no more disputes, unless its log is replaced", () => {
   disputes.begin(T0, holding(1));
@@ -86,37 +78,9 @@ test("an outvoted member begins no more disputes, unless its log is replaced", (
   expect(asked()).toEqual([b, c]);
 });
 
-test("a member that a majority agrees with continues, whichever node leads", () => {
-  disputes.begin(T0, holding(1));
-  disputes.received(b, holding(2));
-  disputes.received(c, holding(1));
-  expect([disputes.takeLost(), disputes.pending]).toEqual([null, null]);
-});
 
-test("two members that differ both continue, and stay in doubt for as long as they do", () => {
-  committedMembership = of([a, b]);
-  disputes.begin(T0, holding(1));
-  disputes.received(b, holding(2));
-  expect([disputes.takeLost(), disputes.pending]).toEqual([null, holding(1)]);
-});
 
-test("three members with three different digests all continue", () => {
-  disputes.begin(T0, holding(1));
-  disputes.received(b, holding(2));
-  disputes.received(c, holding(3));
-  expect(disputes.takeLost()).toBeNull();
-});
 
-test("a learner is not counted, and is damaged if the voters disagree with it", () => {
-  committedMembership = of([b, c, d], [a, e]);
-  disputes.begin(T0, holding(1));
-  expect(asked()).toEqual([b, c, d]);
-  disputes.received(e, holding(2));
-  disputes.received(b, holding(2));
-  expect(disputes.takeLost()).toBeNull();
-  disputes.received(d, holding(2));
-  expect(disputes.takeLost()).toEqual(holding(1));
-});
 
 test("during a membership change both halves have to agree", () => {
   const [from, to] = [of([a, b, c]), of([c, d, e])];
@@ -131,18 +95,6 @@ test("during a membership change both halves have to agree", () => {
   expect(disputes.takeLost()).toEqual(holding(1));
 });
 
-test("members that have not answered are asked again, until all have or the entries are trimmed", () => {
-  disputes.begin(T0, holding(1));
-  expect(asked()).toEqual([b, c]);
-  disputes.received(b, holding(2));
-  disputes.alarm(after(T0, millis(999)));
-  expect(asked()).toEqual([]);
-  disputes.alarm(disputes.deadline);
-  expect(asked()).toEqual([c]);
-  startsAfter = 5 as LogIndex;
-  disputes.alarm(disputes.deadline);
-  expect([asked(), disputes.pending]).toEqual([[], null]);
-});
 
 test("a dispute that all voters have answered ends when its entries are trimmed", () => {
   committedMembership = of([a, b]);

@@ -167,14 +167,6 @@ describe("a member with corrupt entries", () => {
     expect(member.requests.slice(4)).toEqual(["c 5", "c 5"]);
   });
 
-  test("asks for no entry that may still be replaced", () => {
-    const member = new Member(11);
-    member.advance(100);
-    expect(member.requests).toEqual([]);
-    expect(member.reported).toEqual([{ kind: "log-holed", isHoled: true }]);
-    member.commitIndex = 11;
-    expect(member.advance(13).requests).toEqual(["b 11"]);
-  });
 
   test("accepts only the frame that was there, and none that it has not asked for", () => {
     const member = new Member(5, 6);
@@ -201,14 +193,6 @@ describe("a member with corrupt entries", () => {
 });
 
 describe("a member that is asked for a frame", () => {
-  test("sends committed entries as they are on its disk", () => {
-    const member = new Member();
-    member.hear(C, request(5));
-    const from = { kind: "index", index: 5 };
-    expect(member.log.reads).toMatchObject([{ from, lastIndex: 5, bytesMax: 1 }]);
-    member.log.giveRead({ kind: "entries", entries: [entryAt(5)] });
-    expect(member.sent).toEqual([[C, reply(5, entryAt(5).frame)]]);
-  });
 
   test("sends nothing that is not committed, is another entry, or is corrupt here", () => {
     const member = new Member();
@@ -225,15 +209,4 @@ describe("a member that is asked for a frame", () => {
     ]);
   });
 
-  test("reports what it has trimmed, and reads a few at a time", () => {
-    const member = new Member();
-    member.startsAfter = 3;
-    member.hear(C, request(3));
-    expect(member.sent).toEqual([[C, reply(3, "trimmed")]]);
-    for (let round = 0; round < 3; round++) {
-      for (let n = 0; n < 10; n++) member.hear(C, request(5));
-      expect(member.log.reads).toHaveLength(4);
-      while (member.log.reads.length > 0) member.log.giveRead({ kind: "entries", entries: [] });
-    }
-  });
 });

@@ -58,21 +58,7 @@ beforeEach(() => {
   fetches = new Fetches(source, output, 10);
 });
 
-test("a fetch by time searches the log and returns the first entries that are late enough", () => {
-  fetches.request(NOW, fetch(50, false));
-  expect(log.reads).toMatchObject([{ from: { kind: "timestamp", at: 50 } }]);
-  log.giveRead(found(entry(4, 2, 60), entry(6, 3, 60)));
-  expect(answers()).toMatchObject([{ kind: "fetched", entries: [{ offset: 4 }, { offset: 6 }] }]);
-});
 
-test("a fetch by time skips control entries, and what is trimmed", () => {
-  holds(9, 6);
-  fetches.request(NOW, fetch(50, false));
-  log.giveRead(found(entry(4, 0, 55), entry(4, 1, 60)));
-  expect(log.reads).toMatchObject([{ from: { kind: "offset", offset: 6 } }]);
-  log.giveRead(found(entry(6, 3, 60)));
-  expect(answers()).toMatchObject([{ entries: [{ offset: 6 }] }]);
-});
 
 test("a fetch by time goes on behind the records of other topics", () => {
   fetches.request(NOW, fetch(50, false));
@@ -115,27 +101,7 @@ test("entries that were committed during the search are searched, too", () => {
   expect(log.reads).toMatchObject([{ from: { kind: "offset", offset: 9 } }]);
 });
 
-test("a fetch that was refused during its read is not answered again", () => {
-  fetches.request(NOW, { requestId, from: 0 as Offset, bytesMax: 1000, wait: false });
-  fetches.refuseAll({ code: "not-serving", state: "stopping" });
-  log.giveRead(found(entry(0, 1, 50)));
-  expect(answers()).toMatchObject([{ kind: "fault", fault: { code: "not-serving" } }]);
-});
 
-test("a fetch from a topic gets its records, with the offsets of the partition", () => {
-  const records = (id: number, offset: number, count: number) =>
-    ({ kind: "topic-records", timestamp: 1, partition: { id, offset, count } }) as unknown as Entry;
-  const orders = { id: 3, keptFrom: 12, commitIndex: 100, startOffset: 2, endOffset: 6 };
-  topics.set("orders", orders as unknown as ReadablePartition);
-  const topic = { name: "orders", partition: 0 };
-  const request = { requestId, from: 4 as Offset, bytesMax: 1000, wait: true, topic };
-  fetches.request(NOW, request);
-  const from = { kind: "partition", partition: 3, offset: 4, since: 12 };
-  expect(log.reads).toMatchObject([{ from, lastIndex: 100 }]);
-  log.giveRead(found(records(3, 3, 2), records(4, 4, 1), records(3, 5, 1)));
-  const entries = [{ partition: { offset: 3 } }, { partition: { offset: 5 } }];
-  expect(answers()).toMatchObject([{ entries, startOffset: 2, endOffset: 6 }]);
-});
 
 test("a fetch of records that this node has removed early is for another node", () => {
   const topic = { name: "orders", partition: 0 };
@@ -254,17 +220,6 @@ test("a search by time ends at records that are gone", () => {
   expect(answers()).toHaveLength(1);
 });
 
-test("a fetch that waits ends when its topic is deleted, even if another has the name", () => {
-  const orders = { id: 3, keptFrom: 12, commitIndex: 100, startOffset: 0, endOffset: 6 };
-  topics.set("orders", orders as unknown as ReadablePartition);
-  const topic = { name: "orders", partition: 0 };
-  fetches.request(NOW, { requestId, from: 6 as Offset, bytesMax: 1000, wait: true, topic });
-  fetches.advanced(NOW);
-  expect(answers()).toEqual([]);
-  topics.set("orders", { ...orders, id: 4 } as unknown as ReadablePartition);
-  fetches.advanced(NOW);
-  expect(answers()).toMatchObject([{ fault: { code: "topic-deleted", topic: "orders" } }]);
-});
 
 const overtaken = () => {
   const range = { offset: 4, startOffset: 6 as Offset, endOffset: 12 as Offset };

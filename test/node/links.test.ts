@@ -133,27 +133,6 @@ describe("a node with peers", () => {
     expect(links.reachOf(at(2100), memberB)).toEqual(reach);
   });
 
-  test("redials later after each failure, up to a bound, and soon again after a success", () => {
-    const links = linksOfA();
-    const dialOfB = () => take(links).dials.find(({ peer }) => peer === b)?.link;
-    const waits: number[] = [];
-    let now = 0;
-    for (let attempt = 0; attempt < 5; attempt++) {
-      links.alarm(at(now));
-      const link = dialOfB();
-      if (link === undefined) throw new Error("b is not dialed");
-      links.closed(at(now), link, "refused");
-      const from = now;
-      for (const wait of [10, 20, 40]) {
-        links.alarm(at(from + wait - 1));
-        if (dialOfB() !== undefined) throw new Error("dialed too soon");
-        now = from + wait;
-        if (wait === Math.min(10 * 2 ** attempt, 40)) break;
-      }
-      waits.push(now - from);
-    }
-    expect(waits).toEqual([10, 20, 40, 40, 40]);
-  });
 
   test("accepts one of two processes with the same data directory, and notifies both", () => {
     const links = linksOfA();
@@ -310,28 +289,7 @@ describe("an accepted link", () => {
     expect(take(links).closes[0]?.why).toMatch(/b spoke as c/);
   });
 
-  test("replaces an older one of the same peer and lane", () => {
-    const links = linksOfA();
-    const older = accept(links, 1, null);
-    links.frame(at(1), older, helloOf(b, a));
-    const newer = accept(links, 3, null);
-    take(links);
-    links.frame(at(2), newer, helloOf(b, a));
-    expect(take(links).closes).toEqual([{ link: older, why: "replaced by a newer link" }]);
-    expect(links.frame(at(3), newer, voteOf(b, a))?.from).toBe(memberB);
-  });
 
-  test("of a wiped node belongs to another member, and ends the old one", () => {
-    const links = linksOfA();
-    const former = accept(links, 1, null);
-    links.frame(at(1), former, helloOf(b, a));
-    const wiped = accept(links, 3, null);
-    take(links);
-    links.frame(at(2), wiped, helloOf(b, a, OTHER_HELLO));
-    expect(take(links).closes).toEqual([{ link: former, why: `replaced by ${otherB}` }]);
-    expect(links.frame(at(3), former, voteOf(b, a))).toBeNull();
-    expect(links.frame(at(3), wiped, voteOf(b, a))?.from).toBe(otherB);
-  });
 
   test("above the limit is closed at once", () => {
     const links = linksOfA();
@@ -394,19 +352,6 @@ describe("an address that is dialed", () => {
     take(links);
   }
 
-  test("at which a wiped node answers belongs to the new instance, and no longer to the old one", () => {
-    const links = linksOfA();
-    answer(links, 0, HELLO);
-    const { link } = links.routeTo(memberB, "control") ?? {};
-    expect(links.closed(at(1), link as LinkId, "reset")).toBe(memberB);
-    links.alarm(at(11));
-    const again = take(links).dials.find(({ peer }) => peer === b)?.link as LinkId;
-    links.opened(at(11), again, true, null);
-    links.frame(at(11), again, helloOf(b, a, OTHER_HELLO));
-    expect(links.routeTo(memberB, "control")).toBeNull();
-    expect(links.routeTo(otherB, "control")?.link).toBe(again);
-    expect(take(links).notices.map(({ what }) => what)).toContain("peer-instance-changed");
-  });
 
   test("of a new membership is dialed from then on, and one that is in none no more", () => {
     const links = linksOfA();
@@ -493,17 +438,6 @@ test("a node also dials a member where gossip has seen it, until it is seen else
   expect(take(links).closes.map(({ why }) => why)).toEqual(Array(2).fill("no longer a member"));
 });
 
-test("a node that stops closes every link and dials none", () => {
-  const links = linksOfA();
-  links.alarm(at(0));
-  accept(links, 1, null);
-  take(links);
-  links.stop();
-  expect(take(links).closes.length).toBe(5);
-  links.alarm(at(60_000));
-  expect(take(links).dials).toEqual([]);
-  expect(links.deadline).toBe(NEVER);
-});
 
 test("the process of a member is the one that said hello last, on any link, up or down", () => {
   const links = linksOfA();

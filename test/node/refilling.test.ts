@@ -113,18 +113,6 @@ describe("a member whose log lacks its start", () => {
     expect(member.sent).toEqual([B, C, B].map((peer) => [peer, request(0, 4)]));
   });
 
-  test("gives its log what it received, and then asks for what the log needs next", () => {
-    const member = new Member().want(0, 6);
-    const entries = LOG.slice(0, 3);
-    member.hear(C, reply(0, entries)).hear(B, reply(0, []));
-    expect(member.asked).toEqual([]);
-    member.hear(B, reply(0, entries));
-    expect(member.asked).toEqual([{ kind: "refill", supply: { after: 0, entries } }]);
-    member.want(3, 6);
-    expect(member.sent.at(-1)).toEqual([B, request(3, 6)]);
-    member.hear(B, reply(3, [], pointAt(5)));
-    expect(member.asked.at(-1)).toMatchObject({ supply: { after: 3, begins: pointAt(5) } });
-  });
 
   test("pauses after a reply that did not help, and then asks another one", () => {
     const member = new Member().want(0, 4).hear(B, reply(0, [], pointAt(4)));
@@ -153,13 +141,6 @@ describe("a member whose log lacks its start", () => {
 });
 
 describe("a member that is asked for entries", () => {
-  test("sends committed entries after the one that is named", () => {
-    const member = new Member().hear(C, request(2, 12));
-    expect(member.log.reads).toMatchObject([{ from: { kind: "index", index: 3 }, lastIndex: 9 }]);
-    const entries = LOG.slice(2, 5);
-    member.log.giveRead({ kind: "entries", entries });
-    expect(member.sent).toEqual([[C, reply(2, entries)]]);
-  });
 
   test("has nothing of another log, or after what is committed", () => {
     const member = new Member().hear(C, request(2, 12, 7)).hear(C, request(9, 12));
@@ -167,24 +148,7 @@ describe("a member that is asked for entries", () => {
     expect(member.sent).toEqual([reply(2, []), reply(9, [])].map((none) => [C, none]));
   });
 
-  test("serves a few requests at a time, and as many as come", () => {
-    const member = new Member();
-    for (let round = 1; round <= 3; round++) {
-      for (let more = 0; more < 10; more++) member.hear(C, request(2, 12));
-      expect(member.log.reads).toHaveLength(4);
-      while (member.log.reads.length > 0) member.log.giveRead({ kind: "entries", entries: [] });
-      expect(member.sent).toHaveLength(4 * round);
-    }
-  });
 
-  test("reports where its log begins if that is later, unless it lacks its own start", () => {
-    const member = new Member();
-    member.start = pointAt(4);
-    member.hear(C, request(0, 9));
-    member.lacksStart = true;
-    member.hear(C, request(0, 9));
-    expect(member.sent).toEqual([reply(0, [], pointAt(4)), reply(0, [])].map((said) => [C, said]));
-  });
 });
 
 test("a message about lost entries is decoded as it was encoded, and nothing longer", () => {

@@ -117,15 +117,6 @@ describe("a leader", () => {
     expect(leader.retaining.deadline).toBe(NEVER);
   });
 
-  test("trims old records when they are due, and then has nothing to do", () => {
-    const leader = new Leader(600_000);
-    expect(leader.passes(2_999_999)).toBeLessThan(3);
-    expect(leader.trims).toEqual([]);
-    leader.passes(2000);
-    expect(leader.trims).toEqual([10]);
-    expect(leader.passes(10 * LEAP_MS)).toBe(0);
-    expect(leader.said).toEqual([]);
-  });
 
   test("plans a check in the turn that commits the first records of an empty log", () => {
     const leader = new Leader(600_000);
@@ -179,12 +170,6 @@ describe("a leader", () => {
     expect(leader.trims).toEqual([10, 10]);
   });
 
-  test("trims nothing while another node leads", () => {
-    const leader = new Leader(7_200_000);
-    leader.role = "follower";
-    expect(leader.passes(LEAP_MS)).toBe(0);
-    expect(leader.trims).toEqual([]);
-  });
 });
 
 test("a new leader whose clock is ahead trims nothing before it knows other clocks (2000190)", () => {

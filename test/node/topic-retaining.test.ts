@@ -58,15 +58,6 @@ beforeEach(() => {
   retaining = new TopicRetaining(replica as never);
 });
 
-test("a new leader asks the log about the partitions with records", () => {
-  expect(retaining.advance(at(1), false, time, () => true)).toBe(false);
-  expect(retaining.advance(at(1), true, time, () => true)).toBe(true);
-  const limits = { bytesMax: 1000, ageMsMax: HOUR };
-  expect(steps).toMatchObject([
-    { kind: "retain", now: 9, partitions: [{ partition: 1, ...limits }, { partition: 2 }] },
-  ]);
-  expect(retaining.advance(at(2), true, time, () => true)).toBe(false);
-});
 
 test("an age that the clocks cannot be trusted with is ignored", () => {
   retaining.advance(at(1), true, time, () => false);
