@@ -3,6 +3,7 @@
 import path from "node:path";
 import { defineConfig, type Plugin } from "vitest/config";
 
+import { cases } from "./test/effort.ts";
 import { summary } from "./test/summary.ts";
 
 const root = import.meta.dirname;
@@ -44,7 +45,8 @@ function suite(name: string, include: string[], exclude: string[] = []) {
       server: { deps: { external: [/\/dist\//] } },
       // Simulated runs take a tenth less with these.
       execArgv: ["--max-semi-space-size=64", "--always-sparkplug"],
-      testTimeout: 120_000,
+      setupFiles: "test/effort.ts",
+      testTimeout: cases(120_000),
       hookTimeout: 120_000,
     },
   };

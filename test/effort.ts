@@ -1,5 +1,7 @@
-// How much chance a test tries: `npm test` a little of it each time, `CAIRN_EFFORT=10` ten times as
-// much. `npm run test:deep` does so.
+// The number of random cases that tests try. `CAIRN_EFFORT=10` multiplies it by ten, as
+// `npm run test:deep` does.
+
+import fc from "fast-check";
 
 const effort = Number(process.env["CAIRN_EFFORT"] ?? 1);
 
@@ -7,6 +9,9 @@ const effort = Number(process.env["CAIRN_EFFORT"] ?? 1);
 export function cases(count: number): number {
   return Math.ceil(count * effort);
 }
+
+// For properties that name no count. vitest.config.ts loads this file before each test file.
+fc.configureGlobal({ numRuns: cases(100) });
 
 /** The first `count` of these cases, or all with more effort. */
 export function someOf<Case>(all: readonly Case[], count: number): readonly Case[] {

@@ -86,9 +86,7 @@ describe("a keyring with a file", () => {
     keyring.install(second);
     keyring.install(second);
     expect(keyring.list()).toEqual([first, second]);
-    expect(() => keyring.remove(first)).toThrow(
-      "this is the primary key: make another key the primary one first",
-    );
+    expect(() => keyring.remove(first)).toThrow("primary");
     keyring.use(second);
     const fresh = keyring.seal(Uint8Array.of(8), NOTHING);
     expect(new GossipKeyring([second]).open(fresh, NOTHING)).toEqual(Uint8Array.of(8));
@@ -110,7 +108,7 @@ describe("a keyring with a file", () => {
   test.each([
     ["of another form", "{}", "expected a JSON list of keys"],
     ["that is not JSON", "keys", "expected a JSON list"],
-    ["without a key", "[]", "a keyring needs at least one key"],
+    ["without a key", "[]", "one key"],
     ["with a key of another length", '["AAAA"]', "a key is 16, 24 or 32 bytes in base64"],
     ["with what is not base64", '["golden-key-16byt!"]', "a key is 16, 24 or 32 bytes in base64"],
   ])("%s is refused", (_, text, why) => {
@@ -122,6 +120,6 @@ describe("a keyring with a file", () => {
     const keyring = new GossipKeyring([first]);
     for (let count = 1; count < 32; count++) keyring.install(generateGossipKey());
     expect(() => keyring.install(generateGossipKey())).toThrow(KeyringError);
-    expect(() => keyring.use(second)).toThrow("no such key is installed: install it first");
+    expect(() => keyring.use(second)).toThrow("install");
   });
 });

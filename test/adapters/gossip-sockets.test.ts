@@ -11,6 +11,7 @@ import { EMPTY_BYTES, freeze } from "../../src/base/bytes.ts";
 import type { StreamId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import type { GossipInbox } from "../../src/ports/gossip.ts";
+import { naming } from "../naming.ts";
 import { nextRound, until } from "./peer-end.ts";
 
 const LOOPBACK = parseIp("127.0.0.1") ?? EMPTY_BYTES;
@@ -148,7 +149,7 @@ describe("gossip sockets", () => {
       sockets.write(4 as StreamId, chunk);
       await nextRound();
     }
-    expect(ear.events.at(-1)).toBe("closed 4 too many bytes wait to be sent");
+    expect(ear.events.at(-1)).toEqual(naming("closed 4", "bytes"));
     deaf.destroy();
   });
 });

@@ -6,6 +6,7 @@ import { describe, expect, test } from "vitest";
 import { LinkDecoder } from "../../src/adapters/peers/link-decoder.ts";
 import { concat, equalBytes, type FrozenBytes } from "../../src/base/bytes.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { cases } from "../effort.ts";
 
 function streamOf(frames: readonly Uint8Array[]): Uint8Array {
   return concat(
@@ -61,7 +62,7 @@ describe("the link decoder", () => {
         expectEqual(received, sent);
         for (const frame of received) expect(pinnedBy(frame)).toBeLessThanOrEqual(2 * frame.length);
       }),
-      { numRuns: 200 },
+      { numRuns: cases(200) },
     );
   });
 

@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import { frameAll } from "../../src/adapters/grpc/framed-messages.ts";
 import { MessageDecoder } from "../../src/adapters/grpc/message-decoder.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { cases } from "../effort.ts";
 
 const prng = new Prng("message decoder");
 
@@ -32,7 +33,7 @@ test("messages are the same however the stream is cut, and whenever they are rea
       expect(received).toEqual(sent);
       expect(decoder.bytes).toBe(0);
     }),
-    { numRuns: 500 },
+    { numRuns: cases(500) },
   );
 });
 

@@ -10,6 +10,7 @@ import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { OpId, Position } from "../../src/base/ids.ts";
 import type { Disk } from "../../src/ports/disk.ts";
+import { cases } from "../effort.ts";
 
 type WithoutId<T> = T extends unknown ? Omit<T, "opId"> : never;
 type Order = WithoutId<DiskOperation>;
@@ -90,7 +91,7 @@ describe("an overlay of a directory", () => {
       await real.close();
       expect(contentOf(under)).toEqual(contentOf(directoryWith(UNDER)));
     });
-    await fc.assert(property, { seed: 1, numRuns: 150 });
+    await fc.assert(property, { seed: 1, numRuns: cases(150) });
   }, 30_000);
 
   test("maps memory that is in the file once it is flushed", async () => {

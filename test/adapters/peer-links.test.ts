@@ -14,6 +14,7 @@ import {
 import type { LinkId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { Ear } from "../contract/network.contract.ts";
+import { naming } from "../naming.ts";
 import { memberSubject, TestAuthority } from "./certificates.ts";
 import { listenAsPeer, nextRound, type PeerEnd, until } from "./peer-end.ts";
 
@@ -284,7 +285,7 @@ describe("a peer link", () => {
     dialer.end.network.dial(LINK, dialer.end.name, `127.0.0.1:${port}`, "bulk");
     await until(() => dialer.ear.closed.length === 1);
     expect(dialer.ear.opened).toHaveLength(1);
-    expect(dialer.ear.closed[0]?.why).toMatch(/nothing received from the peer for \d+ ms/);
+    expect(dialer.ear.closed[0]?.why).toMatch(/received.* \d+ ms/);
     deaf.close();
   });
 
@@ -331,7 +332,7 @@ describe("a peer link", () => {
       dialer.end.network.dial((2 * at) as LinkId, dialer.end.name, address, "control");
       expect(dialer.ear.closed).toHaveLength(at);
       await until(() => dialer.ear.closed.length === at + 1);
-      expect(dialer.ear.closed[at]?.why).toBe(`${address} is not an address: expected host:port`);
+      expect(dialer.ear.closed[at]?.why).toEqual(naming(address, "host:port"));
     }
   });
 

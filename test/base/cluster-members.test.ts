@@ -18,6 +18,7 @@ import {
 import { controlDraft, decodeControl } from "../../src/base/control.ts";
 import { FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
 import type { LogIndex, MemberId, NodeId, Offset, WallMs } from "../../src/base/ids.ts";
+import { naming } from "../naming.ts";
 
 const FOUNDING = {
   id: "f".repeat(32),
@@ -100,8 +101,8 @@ describe("a membership", () => {
 
   test("is invalid if a voter is owed a vote", () => {
     const member: Member = { id: "a" as MemberId, address: "", isOwedVote: true };
-    expect(brokenMembership({ ...NO_MEMBERS, voters: [member.id], members: [member] })).toBe(
-      "a member that is owed a vote is not a learner",
+    expect(brokenMembership({ ...NO_MEMBERS, voters: [member.id], members: [member] })).toEqual(
+      naming("owed", "learner"),
     );
     expect(membershipOf([member]).members).toEqual([{ id: "a", address: "" }]);
     expect(membershipOf([], [member]).members).toEqual([member]);

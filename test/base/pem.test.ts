@@ -33,15 +33,13 @@ describe("a PEM text", () => {
 
   test("names the line of an unfinished part", () => {
     const cut = `${ONE}-----BEGIN CERTIFICATE-----\n${LINE}\n`;
-    const message = "the CERTIFICATE on line 6 has no end: is the file complete?";
+    const message = /CERTIFICATE.*line 6/;
     expect(() => partsOfPem(cut)).toThrow(message);
     expect(() => partsOfPem(cut + ONE)).toThrow(message);
   });
 
   test("names what it has instead of a certificate", () => {
-    expect(() => certificatePem(part("PKCS7"))).toThrow(
-      "not a PEM certificate, but a file with: PKCS7",
-    );
+    expect(() => certificatePem(part("PKCS7"))).toThrow("PKCS7");
     expect(() => certificatePem("")).toThrow("not a PEM certificate");
   });
 

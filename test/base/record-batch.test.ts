@@ -9,6 +9,7 @@ import { crc32c } from "../../src/base/crc32c.ts";
 import { FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
 import type { WallMs } from "../../src/base/ids.ts";
 import { decodeBatch, draftOf, encodeBatch } from "../../src/base/record-batch.ts";
+import { cases } from "../effort.ts";
 
 const header = fc.record({ name: fc.string({ unit: "binary" }), value: fc.uint8Array() });
 const newRecord = fc.record(
@@ -62,7 +63,7 @@ describe("a record batch", () => {
         );
         expect(message.records.map((row) => row.offsetDelta)).toEqual(records.map((_, at) => at));
       }),
-      { numRuns: 50 },
+      { numRuns: cases(50) },
     );
   });
 

@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { decodeUtf8, encodeUtf8, utf8Length } from "../../src/base/utf8.ts";
+import { cases } from "../effort.ts";
 
 test("any string is encoded as by TextEncoder, and decoded again", () => {
   fc.assert(
@@ -28,6 +29,6 @@ test("bytes are decoded exactly if TextDecoder decodes them", () => {
     fc.property(fc.uint8Array({ maxLength: 6 }), (bytes) => {
       expect(decodeUtf8(bytes)).toBe(decodeStrictly(bytes));
     }),
-    { numRuns: 3000 },
+    { numRuns: cases(3000) },
   );
 });

@@ -95,9 +95,7 @@ describe("an agent whose files change", () => {
     copyFileSync(certificateFiles(certs, "n2").cert, own.cert);
     copyFileSync(certificateFiles(certs, "n2").key, own.key);
     await until(() => saidOf("peer-certificates-not-reloaded").length === 1);
-    expect(saidOf("peer-certificates-not-reloaded")[0]?.facts["why"]).toContain(
-      "is not a certificate for the member n1",
-    );
+    expect(saidOf("peer-certificates-not-reloaded")[0]?.facts["why"]).toContain("member n1");
     await until(() => used.length === 1);
     expect(used[0]?.kind).toBe("server");
     writeFileSync(own.cert, cert);

@@ -24,6 +24,7 @@ import {
 } from "../../src/cli/certificate-authority.ts";
 import { runCertsCluster, runCertsNode } from "../../src/cli/certs.ts";
 import { CommandError } from "../../src/console/exit.ts";
+import { naming } from "../naming.ts";
 import { temporaryFolder } from "./temporary.ts";
 
 const EC = { name: "ECDSA", namedCurve: "P-256" } as const;
@@ -156,9 +157,7 @@ describe("a certificate", () => {
     const server = readTlsFiles({ ...files, ca }, nameOf);
     expect(await shakeHands(server, pems(home, "root-client"))).toBe("CN=root");
     expect(await shakeHands(pems(home, "n1"), server)).toMatch(/^server: /);
-    expect(() => checkPeerCertificate(server, { ...files, ca }, "n7")).toThrow(
-      "is not a certificate for the member n7",
-    );
+    expect(() => checkPeerCertificate(server, { ...files, ca }, "n7")).toThrow("member n7");
   });
 
   test("a peer's certificate is valid for its member and for no address", async () => {
@@ -205,9 +204,7 @@ describe("a certificate", () => {
       "010.0.0.1",
       "a b",
     ]) {
-      await expect(runCertsNode("n9", { ...flags, host: [host] })).rejects.toThrow(
-        `--host: expected a name or an IP address without a port, got "${host}"`,
-      );
+      await expect(runCertsNode("n9", { ...flags, host: [host] })).rejects.toThrow(`got "${host}"`);
     }
     await runCertsNode("n9", { ...flags, host: ["[::1], *.example.org", "n9"] });
     const { subjectAltName } = new X509Certificate(readFileSync(certificateFiles(home, "n9").cert));
@@ -236,13 +233,11 @@ describe("a certificate", () => {
     writeFileSync(file, `${readFileSync(ca)}${readFileSync(file)}`);
     expect((await openAuthority(both)).certificate.subject).toBe("CN=Old CA");
     writeFileSync(file, readFileSync(ca));
-    await expect(openAuthority(both)).rejects.toThrow(`ca-key.pem: does not belong to ${file}`);
+    await expect(openAuthority(both)).rejects.toThrow(/ca-key\.pem: .*ca\.pem/);
   });
 
   test("no existing file is replaced", async () => {
-    await expect(createAuthority(home, "x")).rejects.toThrow(
-      "a certificate authority exists already",
-    );
+    await expect(createAuthority(home, "x")).rejects.toThrow("exists");
     await expect(createClientCertificate(authority, home, "root")).rejects.toThrow(
       "exists already",
     );
@@ -307,13 +302,9 @@ describe("wrong files", () => {
     expect(reported({ ca: both })).toBe("accepted");
     writeFileSync(both, `${readFileSync(ca, "utf8")}${other.replace("MII", "???")}`);
     const second = readFileSync(ca, "utf8").split("\n").length;
-    expect(reported({ ca: both })).toBe(
-      `server-tls-ca-file: ${both}: the certificate on line ${second} is damaged: copy the file again`,
-    );
+    expect(reported({ ca: both })).toEqual(naming("server-tls-ca-file", both, `line ${second}`));
     const { cert } = certificateFiles(home, "root-client");
-    expect(reported({ ca: cert })).toBe(
-      `server-tls-ca-file: ${cert}: has no certificate of an authority`,
-    );
+    expect(reported({ ca: cert })).toEqual(naming("server-tls-ca-file", cert, "authority"));
   });
 
   /** A file whose text `change` makes from that of `source`. */
@@ -354,15 +345,11 @@ describe("wrong files", () => {
     expect(reported({ ca: binary })).toContain("saved.pem: is binary, not PEM: convert it with");
     expect(reported({ ca: saved(ca, () => "\n") })).toMatch(/saved\.pem: is empty$/);
     const cut = saved(ca, (text) => text + text.slice(0, 100));
-    expect(reported({ ca: cut })).toMatch(
-      /the CERTIFICATE on line \d+ has no end: is the file complete/,
-    );
+    expect(reported({ ca: cut })).toMatch(/CERTIFICATE.*line \d+/);
     expect(reported({ key: files.cert })).toContain(
       "not a PEM private key, but a file with: CERTIFICATE",
     );
-    expect(reported({ cert: files.key })).toContain(
-      "not a PEM certificate, but a file with: PRIVATE KEY",
-    );
+    expect(reported({ cert: files.key })).toContain("PRIVATE KEY");
   });
 
   test("a key with a passphrase is refused with the way to remove it", () => {
@@ -397,7 +384,7 @@ describe("wrong files", () => {
     const own = readTlsFiles(files, nameOf);
     expect(() => checkPeerCertificate(own, files, "n1")).not.toThrow();
     expect(() => checkPeerCertificate(own, files, "n2")).toThrow(
-      /^peer-tls-cert-file: .*n1\.pem: is not a certificate for the member n2: .* has .*DNS:n1/,
+      /^peer-tls-cert-file: .*n1\.pem: .* n2.*DNS:n1/,
     );
   });
 });

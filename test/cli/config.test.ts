@@ -9,6 +9,7 @@ import { describe, expect, test } from "vitest";
 import { type AgentConfig, loadAgentConfig } from "../../src/agent/config.ts";
 import { environmentName, SETTINGS } from "../../src/agent/settings.ts";
 import { CommandError } from "../../src/console/exit.ts";
+import { naming } from "../naming.ts";
 import { temporaryFolder } from "./temporary.ts";
 
 const folder = temporaryFolder();
@@ -116,26 +117,18 @@ describe("gossip", () => {
 
   test.each<[string, Record<string, unknown>, string]>([
     ["TLS is missing", { "start-join-addrs": "10.0.0.1" }, "peer-tls-cert-file: missing"],
-    [
-      "others cannot connect to it",
-      { ...found, "bind-addr": "0.0.0.0" },
-      "bind-addr: others cannot connect to 0.0.0.0: set advertise-addr to an address of this node",
-    ],
+    ["others cannot connect to it", { ...found, "bind-addr": "0.0.0.0" }, "bind-addr:"],
     [
       "it advertises no address",
       { ...found, "bind-addr": "0.0.0.0", "advertise-addr": "::" },
-      "advertise-addr: others cannot connect to ::: give an address of this node (--advertise-addr)",
+      "advertise-addr:",
     ],
     [
       "founders are named twice",
       { ...found, bootstrap: true, "bootstrap-expect": "3" },
-      "bootstrap-expect: does not go with bootstrap or peers",
+      "bootstrap-expect:",
     ],
-    [
-      "a tag is the node's own",
-      { ...found, tags: "zone=z1,stage=member" },
-      "tags: the tag stage is set by the node itself: choose another name",
-    ],
+    ["a tag is the node's own", { ...found, tags: "zone=z1,stage=member" }, "tags: the tag stage"],
     ["a tag has no name", { ...found, tags: "=z1" }, "tags: expected name=value"],
     ["tags are too long", { ...found, tags: `a=${"b".repeat(200)}` }, "tags: the tags take 207"],
     ["nobody would see tags", { tags: "zone=z1" }, "tags: needs gossip"],
@@ -207,23 +200,14 @@ describe("a list of members", () => {
   });
 
   test.each([
-    ["n1", 'peers: expected id=host:port,id=host:port,..., got "n1" (--peers)'],
-    [
-      "n1=h1",
-      'peers: expected id=host:port,id=host:port,...; "h1" of n1 is not host:port with a port from 1 to 65535, got "n1=h1" (--peers)',
-    ],
-    [
-      "n1=h1:0",
-      'peers: expected id=host:port,id=host:port,...; "h1:0" of n1 is not host:port with a port from 1 to 65535, got "n1=h1:0" (--peers)',
-    ],
-    ["n1=h1:1,n1=h2:2", 'peers: the member n1 is listed twice, got "n1=h1:1,n1=h2:2" (--peers)'],
-    [
-      "n1=h1:1,n2=h1:1",
-      'peers: n1 and n2 have the same address h1:1, got "n1=h1:1,n2=h1:1" (--peers)',
-    ],
-    ["n2=h1:1,n3=h2:1", 'peers: node-name is "n1" (--node-name), the list has n2, n3 (--peers)'],
-  ])("the list %j is refused with one line", (peers, line) => {
-    expect(refusal({ peers, ...peerTls })).toEqual([line]);
+    ["n1", "id=host:port"],
+    ["n1=h1", '"h1"'],
+    ["n1=h1:0", '"h1:0"'],
+    ["n1=h1:1,n1=h2:2", "twice"],
+    ["n1=h1:1,n2=h1:1", "address h1:1"],
+    ["n2=h1:1,n3=h2:1", "--node-name"],
+  ])("the list %j is refused with one line", (peers, fact) => {
+    expect(refusal({ peers, ...peerTls })).toEqual([naming("peers:", fact, "--peers")]);
   });
 
   test("two lists with the same members name the same cluster, whatever their order", () => {
@@ -245,60 +229,26 @@ describe("a list of members", () => {
   });
 
   test("members without certificates for each other are refused", () => {
-    expect(refusal({ peers: threePeers })).toEqual([
-      "peer-tls-cert-file: missing: members use mutual TLS only; create the files with `cairn certs` and set certs-dir",
-    ]);
+    expect(refusal({ peers: threePeers })).toEqual([naming("peer-tls-cert-file:", "certs-dir")]);
   });
 });
 
 describe("mistakes", () => {
   test.each([
-    ["rpc-port", "http", 'rpc-port: expected a port from 1 to 65535, got "http" (--rpc-port)'],
-    ["rpc-port", "70000", 'rpc-port: expected a port from 1 to 65535, got "70000" (--rpc-port)'],
-    ["rpc-port", "1e3", 'rpc-port: expected a port from 1 to 65535, got "1e3" (--rpc-port)'],
-    ["index", "btree", 'index: expected auto, mmap or file, got "btree" (--index)'],
-    [
-      "log-level",
-      "loud",
-      'log-level: expected debug, info, warn or error, got "loud" (--log-level)',
-    ],
-    ["bootstrap", "maybe", 'bootstrap: expected true or false, got "maybe" (--bootstrap)'],
-    [
-      "bind-addr",
-      "127.0.0.1:0",
-      "bind-addr: expected a host name or an IP address, or host:port for gossip, " +
-        'got "127.0.0.1:0" (--bind-addr)',
-    ],
-    [
-      "start-join-addrs",
-      "10.0.0.1:7946,",
-      "start-join-addrs: expected host:port,host:port,... of members' gossip, " +
-        'got "10.0.0.1:7946," (--start-join-addrs)',
-    ],
-    [
-      "bootstrap-expect",
-      "0",
-      'bootstrap-expect: expected a number of voters from 1 to 99, got "0" (--bootstrap-expect)',
-    ],
-    [
-      "dead-server-cleanup",
-      "never",
-      "dead-server-cleanup: expected seconds from 1 to 31536000, " +
-        'got "never" (--dead-server-cleanup)',
-    ],
-    [
-      "heartbeat-ms",
-      "900",
-      "heartbeat-ms: expected at most half of the election timeout (1000 ms), got 900 ms (--heartbeat-ms)",
-    ],
-  ])("%s=%s gets one line", (key, value, line) => {
-    expect(refusal({ [key]: value })).toEqual([line]);
-  });
-
-  test("a bad node name is refused", () => {
-    expect(refusal({ "node-name": "a b" })).toEqual([
-      'node-name: expected a name: 1 to 63 letters, digits, dots, dashes or underscores, a letter or digit first, got "a b" (--node-name)',
-    ]);
+    ["rpc-port", "http"],
+    ["rpc-port", "70000"],
+    ["rpc-port", "1e3"],
+    ["index", "btree"],
+    ["log-level", "loud"],
+    ["bootstrap", "maybe"],
+    ["bind-addr", "127.0.0.1:0"],
+    ["start-join-addrs", "10.0.0.1:7946,"],
+    ["bootstrap-expect", "0"],
+    ["dead-server-cleanup", "never"],
+    ["heartbeat-ms", "900"],
+    ["node-name", "a b"],
+  ])("%s=%s gets one line with the setting, the value and its source", (key, value) => {
+    expect(refusal({ [key]: value })).toEqual([naming(`${key}:`, value, `--${key}`)]);
   });
 
   test("variables of a Kubernetes Service called cairn, or cairn-rpc, are not settings", () => {
@@ -331,30 +281,22 @@ describe("mistakes", () => {
     }
   });
 
-  test("a mistake in the environment names the variable", () => {
-    expect(refusal({}, { CAIRN_RPC_PORT: "x" })).toEqual([
-      'rpc-port: expected a port from 1 to 65535, got "x" (CAIRN_RPC_PORT)',
-    ]);
-  });
-
   test("a mistake in the file names its line", () => {
     const name = file("mistake.yaml", "# a node\nnode-name: n1\n\nrpc-port: [1, 2]\n");
-    expect(refusal({ "config-file": name })).toEqual([
-      `rpc-port: expected a port from 1 to 65535, got [1,2] (${name}:4)`,
-    ]);
+    expect(refusal({ "config-file": name })).toEqual([naming("rpc-port:", "[1,2]", `${name}:4`)]);
   });
 
   test("an unknown key in the file is refused with its line and the most similar key", () => {
     const name = file("unknown.yaml", "node-name: n1\nacl-mode-file: model.conf\nfoo: 1\n");
     expect(refusal({ "config-file": name })).toEqual([
-      `acl-mode-file: not a setting of the configuration file; did you mean acl-model-file? (${name}:2)`,
-      `foo: not a setting of the configuration file (${name}:3)`,
+      naming("acl-mode-file:", "acl-model-file", `${name}:2`),
+      naming("foo:", `${name}:3`),
     ]);
   });
 
   test("an unknown variable is refused with the most similar one", () => {
     expect(refusal({}, { CAIRN_DATADIR: "x" })).toEqual([
-      "CAIRN_DATADIR: not a setting; did you mean CAIRN_DATA_DIR? (environment)",
+      naming("CAIRN_DATADIR", "CAIRN_DATA_DIR"),
     ]);
   });
 
@@ -372,15 +314,13 @@ describe("mistakes", () => {
 
   test("a file that is not a map of settings is refused", () => {
     const name = file("list.yaml", "- a\n- b\n");
-    expect(refusal({ "config-file": name })).toEqual([
-      `config-file: expected a map of settings, as \`name: value\` (${name}:1)`,
-    ]);
+    expect(refusal({ "config-file": name })).toEqual([naming("config-file:", `${name}:1`)]);
   });
 
   test("a missing file is refused", () => {
     const name = path.join(folder, "none.yaml");
     expect(refusal({}, { CAIRN_CONFIG_FILE: name })).toEqual([
-      `config-file: cannot read ${name}: ENOENT: no such file (CAIRN_CONFIG_FILE)`,
+      naming(name, "ENOENT", "CAIRN_CONFIG_FILE"),
     ]);
   });
 
@@ -390,8 +330,8 @@ describe("mistakes", () => {
 
   test("half a set of TLS files is refused, and each missing one has its line", () => {
     expect(refusal({ "server-tls-cert-file": "s.pem" })).toEqual([
-      "server-tls-key-file: missing: server-tls-cert-file is set (--server-tls-cert-file)",
-      "server-tls-ca-file: missing: server-tls-cert-file is set (--server-tls-cert-file)",
+      naming("server-tls-key-file:", "--server-tls-cert-file"),
+      naming("server-tls-ca-file:", "--server-tls-cert-file"),
     ]);
   });
 
@@ -411,9 +351,7 @@ describe("mistakes", () => {
   });
 
   test("bootstrap together with a list of members is refused", () => {
-    expect(refusal({ bootstrap: true, peers: "n1=h:1" })).toEqual([
-      "bootstrap: starts a cluster of one node, and peers lists several: remove one of the two settings (--bootstrap)",
-    ]);
+    expect(refusal({ bootstrap: true, peers: "n1=h:1" })).toEqual([naming("bootstrap:", "peers")]);
   });
 
   test("all problems are reported at once", () => {

@@ -19,6 +19,7 @@ import { checkLog } from "../../src/offline/log-check.ts";
 import { withLogFiles } from "../../src/offline/log-files.ts";
 import { OfflineLog, offlineOptions } from "../../src/offline/offline-log.ts";
 import { State } from "../../src/state/state.ts";
+import { naming } from "../naming.ts";
 import { temporaryFolder } from "./temporary.ts";
 
 const folder = temporaryFolder();
@@ -68,11 +69,11 @@ async function directoryOf(name: string): Promise<string> {
 
 test("verify reports them", async () => {
   const { findings } = await withLogFiles(await directoryOf("verified"), "verified", checkLog);
-  const what = expect.stringContaining("records of topics in entries from 3 on are missing");
+  const what = expect.stringContaining("entries from 3");
   expect(findings).toMatchObject([{ level: "damage", what }]);
 });
 
 test("recover says that their records are lost", async () => {
   const { mayBeLost } = await recover([await directoryOf("old")], { yes: true }, () => undefined);
-  expect(mayBeLost).toEqual(["records of topics in entries 3 to 20, in files that are missing"]);
+  expect(mayBeLost).toEqual([naming("entries 3 to 20")]);
 });

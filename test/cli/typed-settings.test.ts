@@ -9,6 +9,7 @@ import { type AgentConfig, loadAgentConfig } from "../../src/agent/config.ts";
 import { doubtOfPlace } from "../../src/agent/data-dir.ts";
 import { CommandError } from "../../src/console/exit.ts";
 import { encodeManifest, type Manifest } from "../../src/log/manifest.ts";
+import { naming } from "../naming.ts";
 import { temporaryFolder } from "./temporary.ts";
 
 const folder = temporaryFolder();
@@ -93,8 +94,8 @@ describe("a YAML file", () => {
   });
 
   test("names a tab as the cause", () => {
-    expect(refusal(() => read("node-name: n1\nlimits:\n\tcalls: 7\n"))).toBe(
-      `config-file: not YAML: the line is indented with a tab: use spaces (${yaml}:3)`,
+    expect(refusal(() => read("node-name: n1\nlimits:\n\tcalls: 7\n"))).toEqual(
+      naming("config-file:", "tab", `${yaml}:3`),
     );
   });
 
@@ -122,16 +123,16 @@ describe("an environment file", () => {
   });
 
   test.each([
-    ['"/var/lib/cairn"', "the quotes are part of the value: remove them"],
-    ["'/var/lib/cairn'", "the quotes are part of the value: remove them"],
-    ["/var/lib/cairn # the log", "the comment is part of the value: put it on a line of its own"],
-    ["$HOME/cairn", "$HOME is not replaced here: write the whole path"],
-    [`/data/\${NAME}/log`, `\${NAME} is not replaced here: write the whole path`],
-    ["~ann/cairn", "~ann is not replaced here: write the whole path"],
+    ['"/var/lib/cairn"', "quotes"],
+    ["'/var/lib/cairn'", "quotes"],
+    ["/var/lib/cairn # the log", "comment"],
+    ["$HOME/cairn", "$HOME"],
+    [`/data/\${NAME}/log`, `\${NAME}`],
+    ["~ann/cairn", "~ann"],
     ["/data\u200b/cairn", "has an invisible character (U+200B): remove it"],
   ])("cannot make the path %s", (value, why) => {
-    expect(refusal(() => inEnvironment({ CAIRN_DATA_DIR: value }))).toBe(
-      `data-dir: ${why}, got ${JSON.stringify(value)} (CAIRN_DATA_DIR)`,
+    expect(refusal(() => inEnvironment({ CAIRN_DATA_DIR: value }))).toEqual(
+      naming("data-dir:", why, "CAIRN_DATA_DIR"),
     );
   });
 
@@ -141,7 +142,7 @@ describe("an environment file", () => {
       expect(
         refusal(() => inEnvironment(variables)),
         name,
-      ).toContain("the quotes are part of");
+      ).toContain("quotes");
     }
   });
 });
@@ -168,7 +169,7 @@ describe("the data directory", () => {
     expect(placeOf()).toBe(path.join(data, "cairn"));
     writeFileSync(path.join(old, "manifest"), "");
     expect(placeOf()).toBe(old);
-    expect(doubtOfPlace(old)).toContain("move the directory to a lasting place");
+    expect(doubtOfPlace(old)).toContain("move");
     mkdirSync(path.join(data, "cairn"), { recursive: true });
     writeFileSync(path.join(data, "cairn", "manifest"), "");
     expect(placeOf()).toBe(path.join(data, "cairn"));

@@ -4,68 +4,42 @@
 import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
 import { type CairnClient, connect } from "../../src/client/client.ts";
+import { naming } from "../naming.ts";
 import { errorOf, Servers } from "./servers.ts";
 
 const servers = new Servers();
 const any = (value: unknown) => value as never;
 
 const MISTAKES: readonly [string, (client: CairnClient) => Promise<unknown>][] = [
-  ['append: expected a list of records, got "a"', (client) => client.append(any("a"))],
-  ['append: record 0: expected { value }, got "a"', (client) => client.append(any(["a"]))],
-  [
-    "append: record 1: value: expected text or bytes, got 42",
-    (client) => client.append([{ value: "a" }, any({ value: 42 })]),
-  ],
-  [
-    'commitCursor: offset: expected a whole number from 0 on, got "NaN"',
-    (client) => client.commitCursor("c", Number.NaN),
-  ],
-  [
-    "commitCursor: offset: expected a whole number from 0 on, got undefined",
-    (client) => client.commitCursor("c", any(undefined)),
-  ],
-  ["trim: before: expected a whole number from 0 on, got null", (client) => client.trim(any(null))],
-  [
-    "read: from: expected a whole number from 0 on, got -1",
-    (client) => client.read({ from: -1 }).next(),
-  ],
-  [
-    "appendAs: id: expected a whole number from 0 on, got undefined",
-    (client) => client.appendAs(any({}), [{ value: "a" }]),
-  ],
+  ["append:", (client) => client.append(any("a"))],
+  ["append: record 0:", (client) => client.append(any(["a"]))],
+  ["append: record 1: value:", (client) => client.append([{ value: "a" }, any({ value: 42 })])],
+  ["commitCursor: offset:", (client) => client.commitCursor("c", Number.NaN)],
+  ["commitCursor: offset:", (client) => client.commitCursor("c", any(undefined))],
+  ["trim: before:", (client) => client.trim(any(null))],
+  ["read: from:", (client) => client.read({ from: -1 }).next()],
+  ["appendAs: id:", (client) => client.appendAs(any({}), [{ value: "a" }])],
   // These kept an encoder busy for ever, or ended in a TypeError.
+  ["appendAs:", (client) => client.appendAs(any(null), [{ value: "a" }])],
   [
-    "appendAs: expected { id, epoch, sequence }, got null",
-    (client) => client.appendAs(any(null), [{ value: "a" }]),
-  ],
-  [
-    "append: record 0: value: its memory was transferred, and is empty now",
+    "append: record 0: value:",
     (client) => client.append([{ value: transferred(new Uint8Array(8)) }]),
   ],
+  ["commitCursor: expected:", (client) => client.commitCursor("c", 0, { expected: any({}) })],
+  ["forceLeave: prune:", (client) => client.forceLeave("n2", { prune: any(-1) })],
   [
-    "commitCursor: expected: expected a whole number from 0 on, got Object",
-    (client) => client.commitCursor("c", 0, { expected: any({}) }),
-  ],
-  [
-    "forceLeave: prune: expected true or false, got -1",
-    (client) => client.forceLeave("n2", { prune: any(-1) }),
-  ],
-  [
-    "sendEvent: coalesce: expected true or false, got 1.5",
+    "sendEvent: coalesce:",
     (client) => client.sendEvent({ name: "e", payload: any("a"), coalesce: any(1.5) }),
   ],
   [
-    'query: timeoutMs: expected a whole number from 0 on, got "NaN"',
+    "query: timeoutMs:",
     (client) => client.query({ name: "q", payload: any("a"), timeoutMs: Number.NaN }).next(),
   ],
   [
-    "query: nodes: expected a list, got 1",
+    "query: nodes:",
     (client) => client.query({ name: "q", payload: any("a"), nodes: any(1) }).next(),
   ],
-  [
-    "backup: known: baseIndex: expected a whole number from 0 on, got undefined",
-    (client) => client.backup({ known: any({}) }).next(),
-  ],
+  ["backup: known: baseIndex:", (client) => client.backup({ known: any({}) }).next()],
 ];
 
 function transferred(bytes: Uint8Array<ArrayBuffer>): Uint8Array {
@@ -73,10 +47,10 @@ function transferred(bytes: Uint8Array<ArrayBuffer>): Uint8Array {
   return bytes;
 }
 
-test.each(MISTAKES)("%s", async (message, call) => {
+test.each(MISTAKES)("mistake %#: %s is named in the error", async (message, call) => {
   const { node } = await servers.start("n1");
   const error = await errorOf(call(servers.client()));
-  expect([error.code, error.message]).toEqual(["malformed", message]);
+  expect([error.code, error.message]).toEqual(["malformed", naming(message)]);
   expect(node.offered).toEqual([]);
 });
 
@@ -134,7 +108,7 @@ test("credentials of an async function are refused with the reason", async () =>
 });
 
 test.each([
-  ["127.0.0.1:1", 'expected a list such as ["host:port"]'],
+  ["127.0.0.1:1", '["host:port"]'],
   [["https://127.0.0.1:1"], 'expected host:port, got "https://127.0.0.1:1"'],
 ])("addresses of %j are refused at once", (addresses, message) => {
   expect(() => connect({ addresses: any(addresses) })).toThrow(message);

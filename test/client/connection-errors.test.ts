@@ -9,22 +9,22 @@ const altnames =
   "Error [ERR_TLS_CERT_ALTNAME_INVALID]: Hostname/IP does not match certificate's altnames";
 
 test.each([
-  [last("Error: connect ECONNREFUSED 127.0.0.1:1"), "connection refused: is it running?"],
+  [last("Error: connect ECONNREFUSED 127.0.0.1:1"), /refused/],
   [
     last(`${altnames}: Host: localhost. is not in the cert's altnames: IP Address:127.0.0.1`),
-    "its certificate is not for localhost but for IP Address:127.0.0.1: use such an address",
+    /^its .*localhost.*127\.0\.0\.1/,
   ],
   [
     last(`${altnames}: IP: 10.0.0.2 is not in the cert's list: 127.0.0.1`),
-    "its certificate is not for 10.0.0.2 but for 127.0.0.1: use such an address",
+    /^its .*10\.0\.0\.2.*127\.0\.0\.1/,
   ],
   [
     last("Error: 80BC:error:0A00010B:SSL routines:ssl3_get_record:wrong version number:x.c:350:"),
-    "it does not speak gRPC over TLS there: is this its --rpc-port?",
+    /--rpc-port/,
   ],
-  [last("Error: certificate has expired"), "its certificate has expired: renew it there"],
+  [last("Error: certificate has expired"), /expired.*renew/],
   [last("connect EHOSTUNREACH\n 10.0.0.9"), "no connection: connect EHOSTUNREACH 10.0.0.9"],
   ["", "no connection"],
 ])("%s", (details, reason) => {
-  expect(reasonOf(details)).toBe(reason);
+  expect(reasonOf(details)).toMatch(reason);
 });

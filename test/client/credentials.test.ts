@@ -3,6 +3,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
 
 import { type CairnClient, type CredentialsSource, connect } from "../../src/client/client.ts";
+import { naming } from "../naming.ts";
 import { TestServer } from "../service/grpc-harness.ts";
 import { MemoryCluster } from "../service/memory-node.ts";
 import { until } from "../service/stock-client.ts";
@@ -101,10 +102,8 @@ test("a client without a connection gets an error that says why, and what to do"
   expect(await reason(server.address, old.root)).toBe("it answers");
   const both = /than ours: .* \(it is of (.+ \(key \w+\)), ours is (?!\1).+ \(key \w+\)\)$/;
   expect(await reason(server.address, next.root)).toMatch(both);
-  expect(await reason(server.address, { ...next.root, ca: old.root.ca })).toContain(
-    "is our certificate of its authority?",
-  );
-  expect(await reason(`127.0.0.2:${port}`, old.root)).toBe("connection refused: is it running?");
+  expect(await reason(server.address, { ...next.root, ca: old.root.ca })).toContain("authority");
+  expect(await reason(`127.0.0.2:${port}`, old.root)).toEqual(naming("refused"));
   expect(await reason(`nowhere.invalid:${port}`, old.root)).toBe("no such host");
 });
 

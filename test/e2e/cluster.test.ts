@@ -9,6 +9,7 @@ import { createAuthority, createClientCertificate } from "../../src/cli/certific
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { certificateFolder, LocalCluster } from "../../src/cli/dev/local-cluster.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
+import { naming } from "../naming.ts";
 import { cairn, mainFile, start, useFolder, useProgram } from "./program.ts";
 
 useProgram();
@@ -176,9 +177,7 @@ describe("a data directory", () => {
     const pid = cluster.pidOf("n1");
     const second = await cairn(["agent", ...flagsOf("n1", port), "--stop-timeout-ms", "100"]);
     expect(second.code).toBe(1);
-    expect(second.stderr).toMatch(
-      new RegExp(`^cairn: data-dir: data directory .*n1 is in use by the process with pid ${pid}`),
-    );
+    expect(second.stderr).toEqual(naming("data-dir:", "n1", `pid ${pid}`));
     expect(cluster.pidOf("n1")).toBe(pid);
     await withClient((client) => client.append([{ value: "still here" }]));
   });
@@ -190,15 +189,11 @@ describe("a data directory", () => {
     const other = clusterIdOf("name elsewhere");
     const foreign = await cairn(["agent", ...flagsOf("n3", port), "--cluster-id", "elsewhere"]);
     expect(foreign.code).toBe(1);
-    expect(foreign.stderr).toContain(
-      `node n3 of cluster ${own}, not to node n3 of cluster ${other}`,
-    );
+    expect(foreign.stderr).toEqual(naming("n3", own, "n3", other));
     const flags = [...flagsOf("n2", port), "--data-dir", path.join(folder, "n3")];
     const misplaced = await cairn(["agent", ...flags, "--cluster-id", own]);
     expect(misplaced.code).toBe(1);
-    expect(misplaced.stderr).toContain(
-      `node n3 of cluster ${own}, not to node n2 of cluster ${own}`,
-    );
+    expect(misplaced.stderr).toEqual(naming("n3", own, "n2", own));
     await cluster.start("n3");
   });
 
@@ -209,7 +204,7 @@ describe("a data directory", () => {
     flags.push("--election-timeout-ms", "100");
     const refused = await cairn(["agent", ...flags]);
     expect(refused.code).toBe(64);
-    expect(refused.stderr).toContain(`data-dir: ${empty} is empty, and no setting names a cluster`);
+    expect(refused.stderr).toContain(`data-dir: ${empty}`);
     const first = start(["agent", ...flags, "--bootstrap"], { env: { CAIRN_INDEX: "file" } });
     await first.says(/"index":"file"[^\n]*"msg":"serving"/);
     await first.says(/"msg":"no-transport-security"/);
@@ -247,17 +242,17 @@ describe("an agent", () => {
     const policy = await cairn(["agent", ...flags, "--acl-policy-file", "/nowhere/policy.csv"]);
     expect(policy).toMatchObject({
       code: 64,
-      stderr: "cairn: acl-policy-file: cannot read /nowhere/policy.csv: ENOENT: no such file\n",
+      stderr: naming("acl-policy-file", "/nowhere/policy.csv", "ENOENT"),
     });
     const noCertificate = await cairn(["agent", ...flags, "--certs-dir", "/nowhere"]);
     expect(noCertificate).toMatchObject({
       code: 64,
-      stderr: "cairn: server-tls-cert-file: cannot read /nowhere/n1.pem: ENOENT: no such file\n",
+      stderr: naming("server-tls-cert-file", "/nowhere/n1.pem", "ENOENT"),
     });
     const key = await cairn(["agent", ...flags], { env: { CAIRN_RPC_PORT: "x" } });
     expect(key).toMatchObject({
       code: 64,
-      stderr: 'cairn: rpc-port: expected a port from 1 to 65535, got "x" (CAIRN_RPC_PORT)\n',
+      stderr: naming("rpc-port", "CAIRN_RPC_PORT"),
     });
   });
 });

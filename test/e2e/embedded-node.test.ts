@@ -21,6 +21,7 @@ import {
   type FrozenBytes,
   type StateMachine,
 } from "../../src/embedded-node.ts";
+import { naming } from "../naming.ts";
 import { type Pems, TestCertificates } from "../service/test-certificates.ts";
 
 /** Remembers all texts. */
@@ -178,9 +179,7 @@ describe("a machine that fails", () => {
 
   test("stops its node, even if the process survives the exception", async () => {
     const said = await run(`{ apply() { throw new Error("cannot apply") } }`);
-    expect(said).toContain(
-      '"kind":"failed","why":"the state machine failed in apply: cannot apply"',
-    );
+    expect(said).toEqual(naming('"kind":"failed"', "cannot apply"));
     expect(said).toContain("uncaught: cannot apply");
     expect(said).toContain("linearizable: closed");
   });
@@ -206,6 +205,6 @@ describe("a machine that fails", () => {
   test("is refused if it lacks a method", async () => {
     const machine = { apply: () => undefined } as unknown as StateMachine;
     const made = createNode(optionsOf({ machine }));
-    await expect(made).rejects.toThrow("the state machine has no method snapshot");
+    await expect(made).rejects.toThrow(/method.*snapshot/);
   });
 });

@@ -121,3 +121,11 @@ export function cairn(args: readonly string[], options: RunOptions = {}): Promis
 export function shell(line: string, options: RunOptions = {}): Promise<Ended> {
   return new Running("sh", ["-c", line], options).ended;
 }
+
+/** The objects that a command has printed with --json, one on each line. */
+export function jsonLines(stdout: string) {
+  return stdout
+    .split("\n")
+    .filter((line) => line !== "")
+    .map((line) => JSON.parse(line));
+}

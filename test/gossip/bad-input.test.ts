@@ -11,6 +11,7 @@ import type { PacketMessage } from "../../src/gossip/messages.ts";
 import { AMPLIFICATION_MAX } from "../../src/gossip/reply-budget.ts";
 import { RELAYS_MAX } from "../../src/gossip/responder.ts";
 import { EARLY_INTENTS_MAX } from "../../src/gossip/serf-members.ts";
+import { cases } from "../effort.ts";
 import { addressOf, id, seconds } from "./fleet.ts";
 import {
   acquainted,
@@ -136,7 +137,7 @@ test("absurd messages and mutated packets never throw and never stop the timers"
       // A changed byte in a name is a new member, as long as there is room.
       expect(subject.gossip.status().members.length).toBeLessThanOrEqual(7);
     }),
-    { numRuns: 60 },
+    { numRuns: cases(60) },
   );
 });
 
@@ -220,7 +221,7 @@ test("streams with any bytes in any pieces never throw and are closed", () => {
       const isOurs = subject.output.dials.length;
       expect(subject.gossip.status().streams).toBeLessThanOrEqual(isOurs + 3);
     }),
-    { numRuns: 60 },
+    { numRuns: cases(60) },
   );
 });
 

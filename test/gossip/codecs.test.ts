@@ -22,6 +22,7 @@ import {
 } from "../../src/gossip/codec/stream-codec.ts";
 import { decodeTags, encodeTags } from "../../src/gossip/codec/tags.ts";
 import type { PacketMessage } from "../../src/gossip/messages.ts";
+import { cases } from "../effort.ts";
 import { frozenBytes, packetMessage, streamMessage, tags } from "./arbitraries.ts";
 import { decodeKeyRequest, decodeKeyResponse } from "./key-payloads.ts";
 import { bytesOf, vectors } from "./vectors.ts";
@@ -164,7 +165,7 @@ describe("compression", () => {
         const plain = lzwDecode(packed, 1000);
         if (typeof plain !== "string") expect(plain.length).toBeLessThanOrEqual(1000);
       }),
-      { numRuns: 500 },
+      { numRuns: cases(500) },
     );
   });
 
@@ -212,7 +213,7 @@ describe("a packet", () => {
         const { parts, drops } = readPacket(bytes);
         expect(parts.length + drops.length).toBeGreaterThan(0);
       }),
-      { numRuns: 2000 },
+      { numRuns: cases(2000) },
     );
   });
 
@@ -243,7 +244,7 @@ describe("a packet", () => {
         decodeKeyRequest(bytes);
         decodeKeyResponse(bytes);
       }),
-      { numRuns: 3000 },
+      { numRuns: cases(3000) },
     );
   });
 
@@ -390,7 +391,7 @@ describe("a stream", () => {
         }
         expect(last).toEqual({ kind: "message", message });
       }),
-      { numRuns: 200 },
+      { numRuns: cases(200) },
     );
   });
 

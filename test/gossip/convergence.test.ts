@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
 import { sealPacket } from "../../src/gossip/codec/packet-codec.ts";
 import type { PacketMessage, PushPull } from "../../src/gossip/messages.ts";
+import { cases } from "../effort.ts";
 import { addressOf } from "./fleet.ts";
 import {
   acquainted,
@@ -93,7 +94,7 @@ test("members that lost some rumors agree after a push/pull", () => {
       }
       expect(removed(other)).toEqual(removed(one));
     }),
-    { numRuns: 60 },
+    { numRuns: cases(60) },
   );
 });
 

@@ -10,6 +10,7 @@ import type { MemberState } from "../../src/gossip/messages.ts";
 import { LAN_PROFILE as LAN } from "../../src/gossip/profiles.ts";
 import type { GossipProfile } from "../../src/gossip/protocol.ts";
 import { someOf } from "../effort.ts";
+import { naming } from "../naming.ts";
 import { addressOf, Fleet, type FleetNode, id, seconds } from "./fleet.ts";
 
 /** A cluster whose members all know each other. */
@@ -327,7 +328,7 @@ test("a join reports which addresses it reached", () => {
     kind: "joined",
     reached: 1,
     failures: [
-      { address: node.options.address, why: "this is our own address" },
+      { address: node.options.address, why: naming("own address") },
       { address: removed.options.address, why: "connection refused" },
     ],
   });

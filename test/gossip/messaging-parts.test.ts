@@ -15,6 +15,7 @@ import {
 } from "../../src/gossip/messaging/recent.ts";
 import { COALESCED_MAX, Coalescing } from "../../src/gossip/messaging/user-events.ts";
 import { ANSWER_BYTES_PER_SECOND, AnswerAllowance } from "../../src/gossip/reply-budget.ts";
+import { cases } from "../effort.ts";
 import { id } from "./fleet.ts";
 import { time } from "./subject.ts";
 
@@ -68,7 +69,7 @@ describe("recent items", () => {
           expect(bytes).toBeLessThanOrEqual(RECENT_BYTES_MAX);
         }
       }),
-      { numRuns: 60 },
+      { numRuns: cases(60) },
     );
   });
 });

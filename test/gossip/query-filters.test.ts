@@ -3,12 +3,13 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EXPRESSION_COST_MAX, parseExpression } from "../../src/gossip/messaging/query-filters.ts";
+import { cases } from "../effort.ts";
 
 const isFound = (expression: string, text: string) =>
   parseExpression(expression)?.test(text) ?? null;
 
 describe("an expression", () => {
-  const cases: readonly (readonly [string, string, boolean])[] = [
+  const examples: readonly (readonly [string, string, boolean])[] = [
     ["", "", true],
     ["", "anything", true],
     ["w.*", "web", true],
@@ -61,7 +62,7 @@ describe("an expression", () => {
     ["^\\p{Greek}\\pL$", "αb", true],
     ["^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$", "01234567-89ab-cdef-0123-456789abcdef", true],
   ];
-  for (const [expression, text, wanted] of cases) {
+  for (const [expression, text, wanted] of examples) {
     test(`${JSON.stringify(expression)} is ${wanted ? "" : "not "}in ${JSON.stringify(text)}`, () => {
       expect(isFound(expression, text)).toBe(wanted);
     });
@@ -128,7 +129,7 @@ describe("an expression", () => {
       fc.property(expressions.all, text, (expression, drawn) => {
         expect(isFound(expression, drawn)).toBe(new RegExp(expression, "u").test(drawn));
       }),
-      { numRuns: 2000 },
+      { numRuns: cases(2000) },
     );
   });
 
@@ -141,7 +142,7 @@ describe("an expression", () => {
         expect([true, false, undefined]).toContain(parsed?.test("ab01-"));
         expect(parsed?.programSize() ?? 0).toBeLessThan(2 * EXPRESSION_COST_MAX);
       }),
-      { numRuns: 3000 },
+      { numRuns: cases(3000) },
     );
   });
 });

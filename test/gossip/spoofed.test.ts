@@ -12,6 +12,7 @@ import { StreamReader } from "../../src/gossip/codec/stream-codec.ts";
 import { Gossip } from "../../src/gossip/gossip.ts";
 import { type Incarnation, OUR_VERSIONS, type PacketMessage } from "../../src/gossip/messages.ts";
 import { LAN_PROFILE } from "../../src/gossip/profiles.ts";
+import { cases } from "../effort.ts";
 import { address, frozenBytes, packetMessage } from "./arbitraries.ts";
 import { bytesOf, vectors } from "./vectors.ts";
 
@@ -90,7 +91,7 @@ describe("a spoofed packet", () => {
         const bytes = sealPacket(drawn.map(encodeMessage), wrapped);
         expect(answeredBytes(makeMember(), from, bytes)).toBeLessThanOrEqual(3 * bytes.length);
       }),
-      { numRuns: 300 },
+      { numRuns: cases(300) },
     );
   });
 
@@ -122,7 +123,7 @@ describe("a spoofed packet", () => {
       fc.property(address, fc.oneof(frozenBytes(200), mutated), (from, bytes) => {
         expect(answeredBytes(gossip, from, bytes)).toBeLessThanOrEqual(3 * bytes.length);
       }),
-      { numRuns: 2000 },
+      { numRuns: cases(2000) },
     );
     expect(gossip.status().members.length).toBeLessThanOrEqual(100);
   });
@@ -173,7 +174,7 @@ describe("a stream from an unknown address", () => {
         if (reading.kind === "dropped") expect(closes).toEqual([streamId]);
         if (reading.kind !== "message") expect(gossip.status().members).toEqual(before);
       }),
-      { numRuns: 300 },
+      { numRuns: cases(300) },
     );
   });
 

@@ -106,7 +106,6 @@ function pair(leader = new Leader()): [Client, Client, Leader] {
   return [a, b, leader];
 }
 
-
 test("the generation without the last member is tried again if it could not be proposed", () => {
   const [a, b, leader] = pair();
   leader.isCommitting = false;
@@ -118,10 +117,6 @@ test("the generation without the last member is tried again if it could not be p
   expect(leader.table.inUse()).toEqual([]);
   expect(leader.groups.describe("g")).toBeNull();
 });
-
-
-
-
 
 describe("a repeated request", () => {
   test("to join gets the same generation again", () => {
@@ -224,10 +219,6 @@ describe("a static member", () => {
     expect(a.assigns).not.toContain(b.id);
   });
 });
-
-
-
-
 
 test("a group that is empty again is so in the log, and any kind of member can join", () => {
   const [a, b, leader] = pair();

@@ -78,7 +78,6 @@ function start(...names: string[]): [Leader, ...Client[]] {
 }
 
 describe("a partition", () => {
-
   test("stays if the member that waited for it has gone", () => {
     const [leader, a] = start("a") as [Leader, Client];
     const b = new Client(leader, "b").join();
@@ -125,13 +124,9 @@ describe("a partition", () => {
     leader.pass(100);
     expect([a.beat(), b.beat()]).toEqual(["3: 1 2 3", "3: 4 5 6"]);
   });
-
 });
 
 describe("a member", () => {
-
-
-
   test("that gives up one partition after the other has time for each", () => {
     const [leader, a] = start("a") as [Leader, Client];
     const b = new Client(leader, "b").join();
@@ -147,8 +142,6 @@ describe("a member", () => {
     beat(5);
     expect(a.beat([3])).toBe("2: 1 2");
   });
-
-
 
   test("that was removed and returned by a late message sees that it did", () => {
     const [leader, a, b] = start("a", "b") as [Leader, Client, Client];
@@ -233,9 +226,7 @@ describe("a member", () => {
   });
 });
 
-
 describe("after a change of leader", () => {
-
   test("members that have left get nothing, though they owned nothing", () => {
     const leader = new Leader();
     leader.topics["a"] = [1];
@@ -247,10 +238,7 @@ describe("after a change of leader", () => {
     leader.pass(100);
     expect([b.said, listed()]).toEqual(["left", ["a"]]);
   });
-
-
 });
-
 
 test("requests that no client should send are refused", () => {
   const leader = new Leader();

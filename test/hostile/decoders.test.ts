@@ -1,7 +1,6 @@
 // Every decoder that faces a network, fed with bytes that were valid once and were changed since:
-// none throws, whatever comes, and what one takes it takes within its bounds. For so many seconds
-// each as CAIRN_HOSTILE_SECONDS says (.ci/run: 4), with the seed CAIRN_HOSTILE_SEED. Messages of
-// protobuf share the time of the codecs that read them.
+// none throws, whatever comes, and what one takes it takes within its bounds. CAIRN_HOSTILE_SEED
+// picks other inputs.
 
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
@@ -27,11 +26,12 @@ import { encodeSnapshot } from "../../src/node/snapshot-wire.ts";
 import { decodeMessage, encodeHello } from "../../src/node/wire.ts";
 import { headCrc, RouteBytes } from "../../src/node/wire-head.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
+import { cases } from "../effort.ts";
 import { bytesOf, vectors } from "../gossip/vectors.ts";
 import { DECODERS, randomMessage } from "../proto/messages.ts";
 import { Mutator } from "./mutations.ts";
 
-const SECONDS = Number(process.env["CAIRN_HOSTILE_SECONDS"] ?? "0.1");
+const INPUTS = cases(5000);
 const SEED = process.env["CAIRN_HOSTILE_SEED"] ?? "hostile";
 const SAMPLES = 40;
 const BODY_BYTES_MAX = 1 << 20;
@@ -40,7 +40,7 @@ const BODY_BYTES_MAX = 1 << 20;
 const PROTOBUF_CODECS = 7;
 
 interface Target {
-  /** Of a decoder's time. */
+  /** Of a decoder's inputs. */
   readonly share?: number;
   readonly samples: readonly Uint8Array[];
   /** Throws only where it is wrong. */
@@ -215,9 +215,7 @@ describe("whatever is sent", () => {
       expect(samples.length).toBeGreaterThan(0);
       for (const sample of samples) read(Uint8Array.from(sample));
       const mutator = new Mutator(`${SEED}/${name}`, samples);
-      const until = performance.now() + SECONDS * share * 1000;
-      let tried = 0;
-      do {
+      for (let tried = 0; tried < INPUTS * share; tried++) {
         const bytes = mutator.next();
         const sent = Buffer.from(bytes).toString("hex");
         try {
@@ -225,10 +223,7 @@ describe("whatever is sent", () => {
         } catch (error) {
           throw new Error(`${name}: these bytes made it throw: ${sent}`, { cause: error });
         }
-        tried++;
-      } while (performance.now() < until);
-      expect(tried).toBeGreaterThan(0);
+      }
     },
-    60_000 + SECONDS * 2000,
   );
 });

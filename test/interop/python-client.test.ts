@@ -11,6 +11,7 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { LocalCluster } from "../../src/cli/dev/local-cluster.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
+import { naming } from "../naming.ts";
 import { readClientPems } from "./client-pems.ts";
 
 const repository = fileURLToPath(new URL("../../", import.meta.url));
@@ -101,7 +102,7 @@ describe.skipIf(isExcused)("a Python client", () => {
       ],
       gap: {
         code: "ABORTED",
-        message: "sequence 99 is beyond the producer's next one, 3",
+        message: naming("sequence 99", 3),
         hasReason: true,
       },
     });

@@ -76,7 +76,7 @@ describe.skipIf(isExcused)("with a key that all share", () => {
     timeout: 60_000,
   }, async () => {
     const { address } = agents[0] as SerfAgent;
-    await expect(open("plain", address, null)).rejects.toThrow("no member to join answered");
+    await expect(open("plain", address, null)).rejects.toThrow("join");
     const stranger = new GossipKeyring([generateGossipKey()]);
     await expect(open("stranger", address, stranger)).rejects.toThrow("no member to join");
     expect((await (agents[0] as SerfAgent).members()).map(({ name }) => name)).toHaveLength(3);

@@ -123,7 +123,7 @@ describe("opening", () => {
     for (const file of [storeFile, indexFile, sealFile]) image.delete(file(third));
     expect(reopened(image, SMALL).refused).toMatchObject({
       kind: "damaged",
-      damage: { what: expect.stringContaining(`the next segment begins at ${fourth}`) },
+      damage: { what: expect.stringContaining(`at ${fourth}`) },
     });
   });
 });

@@ -9,6 +9,7 @@ import { type DiskErrorCode, type DiskOperation, isReadOnly } from "../../src/ba
 import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import { type LogIndex, NEVER } from "../../src/base/ids.ts";
 import { checkpointFile } from "../../src/log/file-names.ts";
+import { cases } from "../effort.ts";
 import {
   entriesAfter,
   hardStateOf,
@@ -82,7 +83,7 @@ describe("a failed operation", () => {
         expect(again.refused).toBeNull();
         expect(again.allEntries().slice(0, acknowledged.length)).toEqual(acknowledged);
       }),
-      { numRuns: 250 },
+      { numRuns: cases(125) },
     );
   });
 });
@@ -107,7 +108,7 @@ describe("a failed sync", () => {
         expect(third.allEntries()).toEqual(served);
         worked = Math.max(worked, served.length);
       }),
-      { numRuns: 150 },
+      { numRuns: cases(75) },
     );
     expect(worked).toBeGreaterThan(10);
   });

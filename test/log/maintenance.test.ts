@@ -25,6 +25,7 @@ import {
 } from "../../src/log/file-names.ts";
 import { sealFrame } from "../../src/log/frame.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
+import { naming } from "../naming.ts";
 import {
   controlEntry,
   entriesAfter,
@@ -349,7 +350,7 @@ describe("the base", () => {
     const [base] = checkpointsOf(image);
     const again = reopened(spoiled(image, checkpointFile(base as LogIndex)), SMALL);
     expect(again.opened?.base.index).toBe(base);
-    const fault = { code: "damaged", what: "the base checkpoint cannot be read" };
+    const fault = { code: "damaged", what: naming("base checkpoint") };
     expect(again.readBase()).toMatchObject({ kind: "failed", fault });
     expect(again.readBase()).toMatchObject({ kind: "failed", fault });
   });
@@ -392,7 +393,7 @@ describe("the base", () => {
     const last = bytes.length - 1;
     bytes[last] = (bytes[last] as number) ^ 1;
     driver.disk.rot(image);
-    const fault = { code: "damaged", what: "the base checkpoint cannot be read" };
+    const fault = { code: "damaged", what: naming("base checkpoint") };
     expect(driver.readBase()).toMatchObject({ kind: "failed", fault });
   });
 

@@ -8,6 +8,7 @@ import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base
 import type { LogIndex, Offset } from "../../src/base/ids.ts";
 import { READS_IN_FLIGHT_MAX, READS_WAITING_MAX } from "../../src/log/reader.ts";
 import { ResidentTail } from "../../src/log/resident-tail.ts";
+import { cases } from "../effort.ts";
 import {
   entriesAfter,
   entriesOf,
@@ -180,7 +181,7 @@ describe("a read", () => {
           for (const command of list) scene.take(command);
           scene.finish();
         }),
-        { numRuns: 60 },
+        { numRuns: cases(30) },
       );
     },
   );

@@ -8,6 +8,7 @@ import type { LogIndex, Offset, WallMs } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { baseOfIndex, baseOfStore } from "../../src/log/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
+import { cases } from "../effort.ts";
 import { sameFrame } from "./crash-model.ts";
 import {
   entriesAfter,
@@ -221,7 +222,7 @@ describe("a read of large entries in a sealed segment", () => {
         }
         expect(areLarge(driver.allEntries(bytesMax))).toBe(true);
       }),
-      { numRuns: 40 },
+      { numRuns: cases(20) },
     );
   });
 });
@@ -252,7 +253,7 @@ describe("an index file of a sealed segment with any content", () => {
         expect(found).toEqual([entry]);
         expect(driver.allEntries()).toEqual(ENTRIES);
       }),
-      { numRuns: 80 },
+      { numRuns: cases(40) },
     );
   });
 

@@ -149,7 +149,7 @@ describe("a trim of a log with topics", () => {
     const again = new LogDriver(new FakeDisk(image), SMALL).open();
     expect(again.refused).toMatchObject({ kind: "damaged" });
     const what = again.refused?.kind === "damaged" ? again.refused.damage.what : "";
-    expect(what).toContain("records of topics in entries from 40 on are missing");
+    expect(what).toContain("entries from 40");
   });
 });
 

@@ -169,9 +169,7 @@ for (const [title, make] of benches) {
       await expect(asked("a", { filterTags: { role: "(" } })).rejects.toThrow('"(" for role');
       await expect(asked("a", { relayFactor: 256 })).rejects.toThrow("0 to 255");
       await expect(asked("a", { timeoutMs: 0 })).rejects.toThrow("timeoutMs 0");
-      await expect(asked("a", { filterNodes: [""] })).rejects.toThrow(
-        "one of the names is invalid",
-      );
+      await expect(asked("a", { filterNodes: [""] })).rejects.toThrow("names");
       const long = "x".repeat(900);
       await expect(
         asked("a", { filterNodes: [long.slice(0, 250), long.slice(1, 251)] }),

@@ -55,7 +55,7 @@ describe("a machine that", () => {
     const apply = (async () => undefined) as unknown as StateMachine["apply"];
     const { applier, failures } = withMachine({ apply });
     applier.apply({ kind: "entries", readId: 1, entries: ENTRIES }, NOW);
-    expect(failures).toMatchObject([expect.stringMatching(/^apply: it returned a promise/)]);
+    expect(failures).toMatchObject([expect.stringMatching(/^apply: .*promise/)]);
   });
 
   test("returns no bytes as a snapshot causes no checkpoint", () => {

@@ -6,14 +6,8 @@ import { freeze } from "../../src/base/bytes.ts";
 import { crc32c } from "../../src/base/crc32c.ts";
 import { type Entry, LOG_START, type LogPoint } from "../../src/base/entry.ts";
 import type { MemberId, Offset, RequestId, Term } from "../../src/base/ids.ts";
-import { after, type Instant, type LogIndex,   } from "../../src/base/ids.ts";
-import {
-  
-  BACKUP_TIME_MAX,
-  type BackupSource,
-  Backups,
-  
-} from "../../src/node/backups.ts";
+import { after, type Instant, type LogIndex } from "../../src/base/ids.ts";
+import { BACKUP_TIME_MAX, type BackupSource, Backups } from "../../src/node/backups.ts";
 import { OutputDraft } from "../../src/node/output.ts";
 import { entriesAfter } from "../log/driver.ts";
 import { Asked } from "./asked.ts";
@@ -101,7 +95,6 @@ test.each<[string, number, number | null]>([
   expect(answers()).toMatchObject([{ kind: "backup-begun" }]);
 });
 
-
 test.each([1, 2, 3, 5, 6])("a backup in parts of %i entries has all of them", (size) => {
   begun();
   answers();
@@ -131,9 +124,6 @@ test.each([1, 2, 3, 5, 6])("a backup in parts of %i entries has all of them", (s
   expect(indexes).toEqual([5, 6, 7, 8, 9, 10]);
 });
 
-
-
-
 test("a backup that is continued again and again ends after a day", () => {
   begun();
   const end = after(T0, BACKUP_TIME_MAX);
@@ -155,7 +145,6 @@ test.each(["the beginning", "the part asked for"])(
     expect(log.pins).toEqual([5, null]);
   },
 );
-
 
 test("a read error of the log ends it with the log's own message", () => {
   begun();

@@ -9,6 +9,7 @@ import {
 } from "../../src/base/cluster-members.ts";
 import type { NodeId, WallMs } from "../../src/base/ids.ts";
 import { type Change, planChange } from "../../src/node/change-plan.ts";
+import { naming } from "../naming.ts";
 
 const member = (name: string, instance = "1"): Member => {
   return { id: memberId(name as NodeId, instance.repeat(32)), address: `${name}:1` };
@@ -40,8 +41,6 @@ const proposal = (voters: Member[], learners: Member[]) => {
 describe("a member that is added", () => {
   const add = { kind: "add", name: name("d"), address: "d:1", asVoter: true } as const;
 
-
-
   test("is there already if it leads when the request is repeated", () => {
     const again = { ...add, name: name("a"), address: "a:1" };
     expect(plan(again, [a, b, c], [], [b, c])).toEqual({ kind: "done" });
@@ -50,7 +49,6 @@ describe("a member that is added", () => {
     expect(plan(replace, [a, b, c], [], [b, c])).toEqual({ kind: "done" });
   });
 
-
   test("is refused while its name is a member with another directory", () => {
     const other = { ...add, name: name("c"), address: "c:1" };
     expect(plan(other, [a, b, c], [], [wiped])).toMatchObject({ kind: "refused" });
@@ -58,7 +56,6 @@ describe("a member that is added", () => {
 });
 
 describe("a member that is named", () => {
-
   test("stays while most of the others do not answer", () => {
     const remove = { kind: "remove", name: name("b") } as const;
     const what = "without b there would be no majority while c does not answer";
@@ -78,7 +75,7 @@ describe("a member that is named", () => {
       { kind: "demote", name: name("a") },
       { kind: "set", voters: [], learners: [name("a")] },
     ];
-    const refusal = { kind: "refused", what: "the change would leave no voter" };
+    const refusal = { kind: "refused", what: naming("no voter") };
     for (const change of changes) {
       expect(plan(change, [a], [], [])).toEqual(refusal);
       expect(plan(change, [a], [b], [b])).toEqual(refusal);
@@ -107,7 +104,6 @@ describe("a replacement", () => {
     withAddress: "c:1",
   } as const;
 
-
   test("of a node that was wiped twice still gets the vote back later", () => {
     const again = member("c", "3");
     const next: Member = { ...again, isOwedVote: true };
@@ -124,8 +120,6 @@ describe("a replacement", () => {
     const change = { kind: "remove", name: name("b") } as const;
     expect(plan(change, [a, b], [pendingVote], [])).toEqual(proposal([a], [pendingVote]));
   });
-
-
 });
 
 describe("a set", () => {

@@ -134,8 +134,6 @@ class OnePartition {
   }
 }
 
-
-
 test("a node without a leader keeps deletions, because it may not know all members", () => {
   const one = new OnePartition().append([...UPDATES, "c"]);
   one.members = [N1];
@@ -163,8 +161,6 @@ test("a segment that could not be cleaned holds back the deletions on all member
   expect(one.compact(at(5), 0)).toBe("8,10,11");
   expect(one.compacting.progress).toEqual([[P1, 0]]);
 });
-
-
 
 test("a partition that cannot be read is reported, and compacted later", () => {
   const one = new OnePartition().append(UPDATES);

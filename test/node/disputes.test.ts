@@ -4,14 +4,7 @@
 import { beforeEach, expect, test } from "vitest";
 import { type Membership, membershipOf } from "../../src/base/cluster-members.ts";
 import type { SegmentDigest } from "../../src/base/entry.ts";
-import {
-  
-  type Instant,
-  type LogIndex,
-  type MemberId,
-  
-  NEVER,
-} from "../../src/base/ids.ts";
+import { type Instant, type LogIndex, type MemberId, NEVER } from "../../src/base/ids.ts";
 import { type DisputeSource, Disputes } from "../../src/node/disputes.ts";
 import { OutputDraft } from "../../src/node/output.ts";
 import { changeTo } from "../../src/raft/membership-change.ts";
@@ -65,7 +58,6 @@ test("a member with another digest asks all other voters, and reports it once", 
   expect(disputes.pending).toEqual(holding(1));
 });
 
-
 test("an outvoted member begins no more disputes, unless its log is replaced", () => {
   disputes.begin(T0, holding(1));
   for (const who of [b, c]) disputes.received(who, holding(2));
@@ -77,10 +69,6 @@ test("an outvoted member begins no more disputes, unless its log is replaced", (
   disputes.begin(T0, holding(1));
   expect(asked()).toEqual([b, c]);
 });
-
-
-
-
 
 test("during a membership change both halves have to agree", () => {
   const [from, to] = [of([a, b, c]), of([c, d, e])];
@@ -94,7 +82,6 @@ test("during a membership change both halves have to agree", () => {
   disputes.received(d, holding(2));
   expect(disputes.takeLost()).toEqual(holding(1));
 });
-
 
 test("a dispute that all voters have answered ends when its entries are trimmed", () => {
   committedMembership = of([a, b]);

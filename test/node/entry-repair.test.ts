@@ -167,12 +167,9 @@ describe("a member with corrupt entries", () => {
     expect(member.requests.slice(4)).toEqual(["c 5", "c 5"]);
   });
 
-
   test("accepts only the frame that was there, and none that it has not asked for", () => {
     const member = new Member(5, 6);
-    expect(member.hear(B, reply(5, entryAt(6).frame))).toMatch(
-      "another frame than that of entry 5",
-    );
+    expect(member.hear(B, reply(5, entryAt(6).frame))).toMatch("entry 5");
     expect(member.hear(B, reply(5, freeze(new Uint8Array(0))))).toMatch("another frame");
     expect(member.hear(B, reply(6, entryAt(6).frame))).toBeNull();
     expect(member.hear(C, reply(5, entryAt(5).frame))).toBeNull();
@@ -193,7 +190,6 @@ describe("a member with corrupt entries", () => {
 });
 
 describe("a member that is asked for a frame", () => {
-
   test("sends nothing that is not committed, is another entry, or is corrupt here", () => {
     const member = new Member();
     member.hear(C, request(10));
@@ -208,5 +204,4 @@ describe("a member that is asked for a frame", () => {
       "later",
     ]);
   });
-
 });

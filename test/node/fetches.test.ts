@@ -58,8 +58,6 @@ beforeEach(() => {
   fetches = new Fetches(source, output, 10);
 });
 
-
-
 test("a fetch by time goes on behind the records of other topics", () => {
   fetches.request(NOW, fetch(50, false));
   const other = { ...entry(5, 0, 45), partition: { id: 1, offset: 0, count: 2 } } as Entry;
@@ -100,8 +98,6 @@ test("entries that were committed during the search are searched, too", () => {
   log.giveRead(found());
   expect(log.reads).toMatchObject([{ from: { kind: "offset", offset: 9 } }]);
 });
-
-
 
 test("a fetch of records that this node has removed early is for another node", () => {
   const topic = { name: "orders", partition: 0 };
@@ -219,7 +215,6 @@ test("a search by time ends at records that are gone", () => {
   expect(log.reads).toHaveLength(0);
   expect(answers()).toHaveLength(1);
 });
-
 
 const overtaken = () => {
   const range = { offset: 4, startOffset: 6 as Offset, endOffset: 12 as Offset };

@@ -133,7 +133,6 @@ describe("a node with peers", () => {
     expect(links.reachOf(at(2100), memberB)).toEqual(reach);
   });
 
-
   test("accepts one of two processes with the same data directory, and notifies both", () => {
     const links = linksOfA();
     const notices: unknown[] = [];
@@ -289,8 +288,6 @@ describe("an accepted link", () => {
     expect(take(links).closes[0]?.why).toMatch(/b spoke as c/);
   });
 
-
-
   test("above the limit is closed at once", () => {
     const links = linksOfA();
     for (const link of [1, 3, 5, 7]) accept(links, link, null);
@@ -351,7 +348,6 @@ describe("an address that is dialed", () => {
     }
     take(links);
   }
-
 
   test("of a new membership is dialed from then on, and one that is in none no more", () => {
     const links = linksOfA();
@@ -437,7 +433,6 @@ test("a node also dials a member where gossip has seen it, until it is seen else
   links.setHints(at(2), []);
   expect(take(links).closes.map(({ why }) => why)).toEqual(Array(2).fill("no longer a member"));
 });
-
 
 test("the process of a member is the one that said hello last, on any link, up or down", () => {
   const links = linksOfA();

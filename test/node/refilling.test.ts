@@ -113,7 +113,6 @@ describe("a member whose log lacks its start", () => {
     expect(member.sent).toEqual([B, C, B].map((peer) => [peer, request(0, 4)]));
   });
 
-
   test("pauses after a reply that did not help, and then asks another one", () => {
     const member = new Member().want(0, 4).hear(B, reply(0, [], pointAt(4)));
     member.want(0, 4).advance(12);
@@ -141,14 +140,11 @@ describe("a member whose log lacks its start", () => {
 });
 
 describe("a member that is asked for entries", () => {
-
   test("has nothing of another log, or after what is committed", () => {
     const member = new Member().hear(C, request(2, 12, 7)).hear(C, request(9, 12));
     expect(member.log.reads).toEqual([]);
     expect(member.sent).toEqual([reply(2, []), reply(9, [])].map((none) => [C, none]));
   });
-
-
 });
 
 test("a message about lost entries is decoded as it was encoded, and nothing longer", () => {

@@ -117,7 +117,6 @@ describe("a leader", () => {
     expect(leader.retaining.deadline).toBe(NEVER);
   });
 
-
   test("plans a check in the turn that commits the first records of an empty log", () => {
     const leader = new Leader(600_000);
     leader.startOffset = leader.endOffset;
@@ -169,7 +168,6 @@ describe("a leader", () => {
     leader.passes(1);
     expect(leader.trims).toEqual([10, 10]);
   });
-
 });
 
 test("a new leader whose clock is ahead trims nothing before it knows other clocks (2000190)", () => {

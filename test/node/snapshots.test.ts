@@ -25,6 +25,7 @@ import { decodeMessage } from "../../src/node/wire.ts";
 import { RouteBytes } from "../../src/node/wire-head.ts";
 import type { RaftEvent } from "../../src/raft/protocol.ts";
 import { openedLog, reopened } from "../log/driver.ts";
+import { naming } from "../naming.ts";
 import { Asked } from "./asked.ts";
 
 const [A, B, C] = ["a", "b", "c"].map((id) => id as MemberId) as [MemberId, MemberId, MemberId];
@@ -171,8 +172,6 @@ const received = () => events.flatMap((event) => (event.kind === "snapshot-recei
 const isWhole = () => equalBytes(received()[0]?.snapshot.state ?? new Uint8Array(0), state);
 
 describe("a checkpoint", () => {
-
-
   test("is sent in smaller windows over a link that loses everything beyond three parts", () => {
     begin();
     let questions = 0;
@@ -188,14 +187,12 @@ describe("a checkpoint", () => {
     expect(questions).toBeLessThanOrEqual(3);
   });
 
-
   test("that is shorter than expected is given up", () => {
     begin();
     exchange();
     read({ kind: "part", position: 0, bytes: state.subarray(0, 10) as FrozenBytes });
     expect(events).toEqual([{ kind: "snapshot-ended", peer: B, ok: false }]);
   });
-
 
   test("that arrived corrupt is sent again, after the file was checked", () => {
     begin();
@@ -300,7 +297,6 @@ describe("a receiver", () => {
     expect(isWhole()).toBe(true);
   });
 
-
   test("confirms again to the next leader that it has all of it, and reads it back for that", () => {
     begin();
     goOn();
@@ -325,10 +321,7 @@ describe("a receiver", () => {
       hear(follower.snapshots.partReceived(now as Instant, from, offer, HERE));
     }
     turnOfFollower();
-    expect(follower.dropped).toEqual([
-      "a snapshot from another than this term's leader",
-      `a snapshot of ${(8 << 20) + 1} bytes, the largest kept here has ${8 << 20}`,
-    ]);
+    expect(follower.dropped).toEqual([naming("leader"), naming((8 << 20) + 1, 8 << 20)]);
     expect([follower.takeSent(), events, fileBytes()]).toEqual([[], [], null]);
   });
 

@@ -58,7 +58,6 @@ beforeEach(() => {
   retaining = new TopicRetaining(replica as never);
 });
 
-
 test("an age that the clocks cannot be trusted with is ignored", () => {
   retaining.advance(at(1), true, time, () => false);
   expect(steps).toMatchObject([{ partitions: [{ ageMsMax: null, bytesMax: 1000 }, {}] }]);

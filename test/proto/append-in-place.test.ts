@@ -11,6 +11,7 @@ import {
   encodeAppendRequest,
 } from "../../src/proto/cairn-append.ts";
 import { Malformed } from "../../src/proto/fields.ts";
+import { cases } from "../effort.ts";
 
 const PLAIN = {
   gzip: null,
@@ -92,7 +93,7 @@ test("usual records are rearranged, and give the same body", () => {
         expect(expectSameAsDecoded(requestOf(records), hasRoom)).toBe(true);
       },
     ),
-    { numRuns: 300 },
+    { numRuns: cases(300) },
   );
 });
 
@@ -111,7 +112,7 @@ test("a request with changed, added or missing bytes is read as by the other dec
         request.splice(at % request.length, removed, ...added);
       expectSameAsDecoded(Uint8Array.from(request), true);
     }),
-    { numRuns: 1000 },
+    { numRuns: cases(1000) },
   );
 });
 

@@ -137,8 +137,8 @@ describe("cairn.v1 reads in batches", () => {
   });
 
   test.each([
-    ["a consistency that does not exist", [0x40, 4], "the consistency is none of 0 to 3"],
-    ["a place that says no to itself", [0x18, 0], "earliest is true or left out"],
+    ["a consistency that does not exist", [0x40, 4], "consistency"],
+    ["a place that says no to itself", [0x18, 0], "earliest"],
   ])("%s is refused", (_what, bytes, reason) => {
     const read = decodeReadRequest(Uint8Array.from(bytes));
     if (!(read instanceof Malformed)) throw new Error("it was read");

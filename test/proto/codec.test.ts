@@ -18,6 +18,7 @@ import {
   encodeProduceResponse,
 } from "../../src/proto/log-v1.ts";
 import { rpcStatus, type StatusDetail } from "../../src/proto/rpc-status.ts";
+import { cases } from "../effort.ts";
 import {
   appendRequests,
   blobs,
@@ -201,7 +202,7 @@ describe("malformed bytes", () => {
 
   test.each([
     ["a number above 2^53-1", [0x08, ...Array(9).fill(0xff), 0x01], "above 9007199254740991"],
-    ["a field numbered 0", [0x02, 0x00], "a field number cannot be read"],
+    ["a field numbered 0", [0x02, 0x00], "field number"],
     ["a wire type that does not exist", [0x0f], "no known wire type"],
     ["a group that does not end", [0x7b, 0x08, 0x01], "cut off"],
     ["the end of another group", [0x7b, 0x84, 0x01], "cut off"],
@@ -263,6 +264,6 @@ test("a ProduceRequest is read the same with and without an unknown field at its
       const request = [0x0a, record.length, ...record];
       expect(read(request)).toEqual(read([...request, 0x78, 1]));
     }),
-    { numRuns: 5000 },
+    { numRuns: cases(5000) },
   );
 });

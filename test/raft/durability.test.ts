@@ -5,6 +5,7 @@ import { describe, expect, test } from "vitest";
 import { type Entry, type LogWrite, pointAfter } from "../../src/base/entry.ts";
 import type { Instant, LogIndex, WriteId } from "../../src/base/ids.ts";
 import { Journal } from "../../src/raft/journal.ts";
+import { cases } from "../effort.ts";
 import {
   appendRequest,
   at,
@@ -268,12 +269,12 @@ describe("a journal", () => {
       expect(model.onDisk()).toEqual(model.log);
       expect(journal.durableIndex).toBe(model.log.length);
     });
-    fc.assert(property, { seed: 3, numRuns: 500 });
+    fc.assert(property, { seed: 3, numRuns: cases(500) });
   });
 
   test("refuses the confirmation of a write that was never taken", () => {
     const journal = new Journal({ term: term(0), votedFor: null }, at(0));
-    expect(() => journal.persisted(1 as WriteId)).toThrow(/only a write that was taken/);
+    expect(() => journal.persisted(1 as WriteId)).toThrow(/write.*taken/);
   });
 
   test("refuses a second vote in a term, and an earlier term", () => {

@@ -5,6 +5,7 @@ import { Cluster } from "../../sim/solo/raft/cluster.ts";
 import { type Entry, pointAfter } from "../../src/base/entry.ts";
 import type { Instant, Micros } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { naming } from "../naming.ts";
 import {
   appendRequest,
   at,
@@ -61,7 +62,7 @@ describe("a read at a follower", () => {
     const stranger = { kind: "read-reply", term: term(1), readIndex: at(2) } as const;
     server.receive("d", { ...stranger, sequence: sequenceOf(server) });
     expect(server.reads).toEqual([]);
-    expect(server.status.lastDropped).toBe("the sender is not a member");
+    expect(server.status.lastDropped).toEqual(naming("not a member"));
   });
 
   test("shares its request with all other reads of the step, but not with one that was sent before", () => {

@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import { mayFollow } from "../../sim/solo/raft/oracle.ts";
 import { brokenMembership, isJoint, type Membership } from "../../src/base/cluster-members.ts";
 import { changeTo, leaveJoint } from "../../src/raft/membership-change.ts";
+import { cases } from "../effort.ts";
 import { memberOf, simple } from "./subject.ts";
 
 const NAMES = ["a", "b", "c", "d", "e", "f"];
@@ -42,7 +43,7 @@ describe("a change from any membership to any other", () => {
         before = step;
       }
     });
-    fc.assert(property, { seed: 11, numRuns: 2000 });
+    fc.assert(property, { seed: 11, numRuns: cases(2000) });
   });
 
   test("has the same result in one request as voter by voter", () => {
@@ -59,7 +60,7 @@ describe("a change from any membership to any other", () => {
       }
       expect(wayTo(step, to).at(-1)).toEqual(simple(to.voters, to.learners));
     });
-    fc.assert(property, { seed: 12, numRuns: 1000 });
+    fc.assert(property, { seed: 12, numRuns: cases(1000) });
   });
 
   test("never allows two majorities to decide independently", () => {
@@ -78,7 +79,7 @@ describe("a change from any membership to any other", () => {
         before = step;
       }
     });
-    fc.assert(property, { seed: 13, numRuns: 2000 });
+    fc.assert(property, { seed: 13, numRuns: cases(2000) });
   });
 });
 

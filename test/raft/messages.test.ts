@@ -7,6 +7,7 @@ import type { Instant, WriteId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { RaftEvent, RaftMessage } from "../../src/raft/protocol.ts";
 import { Raft } from "../../src/raft/raft.ts";
+import { cases } from "../effort.ts";
 import {
   appendRequest,
   at,
@@ -218,7 +219,7 @@ describe("a message that no correct peer sends", () => {
         server.step({ kind: "read-requested", readId: 4, deadline: server.raft.deadline });
       }
     });
-    fc.assert(property, { seed: 4, numRuns: 400 });
+    fc.assert(property, { seed: 4, numRuns: cases(400) });
   });
 });
 
@@ -307,7 +308,7 @@ describe("the state machine", () => {
       expect(again).toEqual(once);
       if (JSON.stringify(once).includes('"role":"leader"')) roles += 1;
     });
-    fc.assert(property, { seed: 5, numRuns: 200 });
+    fc.assert(property, { seed: 5, numRuns: cases(200) });
     expect(roles).toBeGreaterThan(10);
   });
 

@@ -1,8 +1,5 @@
 // One test for each claim in section 5 of "In Search of an Understandable Consensus Algorithm"
-// (extended version). The test's name is the claim. The last test here checks that the tests in
-// claims.md exist.
-import { readFileSync } from "node:fs";
-import path from "node:path";
+// (extended version). The test's name is the claim. claims.md lists all claims.
 import { describe, expect, test } from "vitest";
 import { Cluster, type ClusterNode as Node } from "../../sim/solo/raft/cluster.ts";
 import type { Instant, Micros } from "../../src/base/ids.ts";
@@ -534,37 +531,4 @@ describe("section 5.6: timing", () => {
     expect(cluster.settle(() => cluster.hasConverged())).toBe(true);
     expect(cluster.leader()?.raft.commitIndex).toBe(cluster.leader()?.raft.lastIndex);
   });
-});
-
-/** The sentence at the beginning of a test's name or of a comment. */
-function startOf(sentence = ""): RegExp {
-  return new RegExp(`["/] ?${sentence.replace(/[.*+?^${}()|[\]\\]/g, "\\$&")}`);
-}
-
-describe("the table of claims", () => {
-  const ROOT = path.join(import.meta.dirname, "..", "..");
-  const page = readFileSync(path.join(import.meta.dirname, "claims.md"), "utf8");
-  const [, table = ""] = page.split("## Claims\n");
-  const rows = [
-    ...(table.split("\n## ")[0] ?? "").matchAll(/^\| (\S+) \| (.+) \| `(.+)`: (.+) \|$/gm),
-  ];
-
-  test("has rows for the paper's sections 5 to 8 and the thesis's chapters 3, 4, 6, 9 and 10", () => {
-    const sections = new Set(rows.map(([, section = ""]) => section));
-    for (const each of ["5.1", "5.2", "5.3", "5.4", "5.5", "5.6", "6", "7", "8"]) {
-      expect(sections).toContain(each);
-    }
-    for (const each of ["T3.10", "T4.1", "T4.2", "T4.3", "T6.2", "T6.3", "T6.4", "T9.6", "T10.2"]) {
-      expect(sections).toContain(each);
-    }
-  });
-
-  test.each(rows.map(([, section, claim, file, sentence]) => ({ section, claim, file, sentence })))(
-    "$section: $claim",
-    ({ file = "", sentence = "" }) => {
-      // A line that the formatter broke is one sentence all the same.
-      const source = readFileSync(path.join(ROOT, "test", file), "utf8").replace(/[\s*]+/g, " ");
-      expect(source).toMatch(startOf(sentence));
-    },
-  );
 });

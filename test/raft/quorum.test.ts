@@ -9,6 +9,7 @@ import {
   majorityOf,
   reachedByQuorum,
 } from "../../src/raft/quorum.ts";
+import { cases } from "../effort.ts";
 
 /** The largest value that more than half of the voters have reached, by trying each. */
 function reachedByCounting(values: readonly number[]): number {
@@ -59,7 +60,7 @@ describe("a majority", () => {
       fc.property(fc.array(fc.nat(20), { maxLength: 11 }), (values) => {
         expect(reachedByMajority(values)).toBe(reachedByCounting(values));
       }),
-      { seed: 1, numRuns: 1000 },
+      { seed: 1, numRuns: cases(1000) },
     );
   });
 
@@ -100,7 +101,7 @@ describe("an election", () => {
         const expected = wins(granted) ? "won" : wins(best) ? "pending" : "lost";
         expect(electionOutcome(voters, granted, refused)).toBe(expected);
       }),
-      { seed: 2, numRuns: 1000 },
+      { seed: 2, numRuns: cases(1000) },
     );
   });
 });
@@ -138,7 +139,7 @@ describe("a joint quorum", () => {
         half.outgoing.length === 0 ? of(half.voters) : Math.min(of(half.voters), of(half.outgoing));
       expect(reachedByQuorum(half, (id) => values[Number(id)] ?? 0)).toBe(slow);
     });
-    fc.assert(property, { seed: 3, numRuns: 2000 });
+    fc.assert(property, { seed: 3, numRuns: cases(2000) });
   });
 
   // As in etcd's joint_vote.
@@ -172,6 +173,6 @@ describe("a joint quorum", () => {
       const slow = first === "won" && second === "won" ? "won" : both;
       expect(jointOutcome(half, answer)).toBe(half.outgoing.length === 0 ? first : slow);
     });
-    fc.assert(property, { seed: 4, numRuns: 3000 });
+    fc.assert(property, { seed: 4, numRuns: cases(3000) });
   });
 });

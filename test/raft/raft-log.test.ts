@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type Entry, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import { RaftLog, RECENT_ENTRIES_MAX } from "../../src/raft/raft-log.ts";
+import { cases } from "../effort.ts";
 import { at, entriesAfter, logOf, restoredOf, term } from "./subject.ts";
 
 const sizeOf = (entries: readonly Entry[]) =>
@@ -46,7 +47,7 @@ describe("the log", () => {
         checkEqual(tail, all, start, pick);
       }
     });
-    fc.assert(property, { seed: 6, numRuns: 50 });
+    fc.assert(property, { seed: 6, numRuns: cases(50) });
   });
 
   /** Entries up to `start` are trimmed. Only the end of the log after `start` is known. */

@@ -5,6 +5,7 @@ import { clockDraft, type Draft, type Entry, pointAfter } from "../../src/base/e
 import type { WallMs } from "../../src/base/ids.ts";
 import type { RaftMessage, Send } from "../../src/raft/protocol.ts";
 import { RECENT_ENTRIES_MAX } from "../../src/raft/raft-log.ts";
+import { naming } from "../naming.ts";
 import {
   appendRequest,
   at,
@@ -357,7 +358,7 @@ describe("a refusal of what was acknowledged", () => {
     const leader = acknowledged().elapse(ms(50)).refuse("b", 5, 2, 1);
     expect(leader.peer("b")).toMatchObject({ matchIndex: 0, nextIndex: 3, mode: "probe" });
     expect(leader.appends()).toMatchObject([{ to: "b", prevIndex: 2, lastIndex: 5 }]);
-    expect(leader.status.lastDropped).toBe("b has lost entries that it had acknowledged");
+    expect(leader.status.lastDropped).toEqual(naming("b ", "lost"));
     // Committed entries stay committed, but b does not count for new ones.
     expect(leader.status.commitIndex).toBe(5);
     leader.forget().propose(1).ack("b", 4);

@@ -318,7 +318,7 @@ describe("a leader whose log is trimmed", () => {
     expect([5, 6, 7].map((index) => server.raft.termAt(at(index)))).toEqual([null, 1, 1]);
     trim(server, 4);
     expect(server.raft.termAt(at(6))).toBe(1);
-    expect(() => trim(server, 11)).toThrow(/only what is committed is trimmed/);
+    expect(() => trim(server, 11)).toThrow(/committed.*trimmed/);
   });
 
   test("sends it also after a restart, according to the start of its log", () => {

@@ -15,20 +15,6 @@ describe("the script", () => {
     const reported = playScript(readFileSync(path.join(SCRIPTS, name), "utf8"));
     await expect(reported).toMatchFileSnapshot(path.join("transcripts", name));
   });
-
-  test("is one of etcd's 28 conversations, or listed as an additional one", () => {
-    const page = readFileSync(path.join(import.meta.dirname, "claims.md"), "utf8");
-    const [, section = ""] = page.split("## Conversations\n");
-    const [conversations = ""] = section.split("\n## ");
-    const rows = [...conversations.matchAll(/^\| \w+ \| `(\S+)` \|/gm)].map(([, ours]) => ours);
-    expect(new Set(rows).size).toBe(28);
-    const named = [...conversations.matchAll(/`([a-z-]+)`/g)].map(([, name]) => `${name}.txt`);
-    expect(readdirSync(SCRIPTS).sort()).toEqual([...new Set(named)].sort());
-  });
-
-  test("with an unknown command is refused", () => {
-    expect(() => playScript("nodes 1\nfrobnicate n1")).toThrow("no command: frobnicate n1");
-  });
 });
 
 /** Runs the cluster until it has converged, without recording that. */

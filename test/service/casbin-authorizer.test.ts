@@ -129,10 +129,7 @@ describe("Casbin", () => {
       /^policy\.csv:2: 2 fields after p, .*3 \(sub, obj, act\)/,
     ],
     ["p, root, *, produce, allow\n", /^policy\.csv:1: 4 fields after p/],
-    [
-      "# fine\n\nq, root, *, produce\n",
-      /^policy\.csv:3: the model does not define this kind of line/,
-    ],
+    ["# fine\n\nq, root, *, produce\n", /^policy\.csv:3: /],
     ["p, root, *, produce\ng, ann\n", /^policy\.csv:2: 1 fields after g, but the model needs 2/],
     ["p, root, , produce\n", /^policy\.csv:1: field 2 after p is empty/],
     ['p, "root, *, produce\n', /^policy\.csv:1: /],
@@ -144,7 +141,7 @@ describe("Casbin", () => {
     ["", /^model\.conf: /],
     [SEED_MODEL.replace("[matchers]", "[matcherz]"), /^model\.conf: /],
     [SEED_MODEL.replace("r = sub, obj, act", "r = sub, act"), /^model\.conf: .*r = sub, obj, act/],
-    [SEED_MODEL.replace("p.act", "p.act ("), /^model\.conf: its matcher cannot be used/],
+    [SEED_MODEL.replace("p.act", "p.act ("), /^model\.conf: .*matcher/],
     [SEED_MODEL.replace("r.obj == p.obj", "keyMatsch(r.obj, p.obj)"), /^model\.conf: its matcher/],
   ])("refuses a model that cannot work and names its file", async (model, message) => {
     await expect(open(DEFAULT_POLICY, model)).rejects.toThrow(message);

@@ -8,6 +8,7 @@ import type { Instant, RequestId, WallMs } from "../../src/base/ids.ts";
 import { AdminRequests } from "../../src/service/admin-requests.ts";
 import { Caller } from "../../src/service/caller.ts";
 import { LogService } from "../../src/service/log-service.ts";
+import { naming } from "../naming.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
 
@@ -70,11 +71,9 @@ test("an operator makes the asked member leave, and marks a failed one as left",
 
 test("a refused departure has a reason", async () => {
   const admin = operators();
-  expect(await admin.leave(root(), "n1")).toEqual(refused("this member does not gossip"));
+  expect(await admin.leave(root(), "n1")).toEqual(refused(naming("gossip")));
   const departed = withGossip(admin);
-  expect(await admin.leave(root(), "n2")).toEqual(
-    refused("this server is n1: send the request to n2"),
-  );
+  expect(await admin.leave(root(), "n2")).toEqual(refused(naming("n1", "n2")));
   const unknown = await admin.forceLeave(root(), "n3", false);
   expect(unknown).toEqual(refused("there is no member with this name"));
   const denied = await admin.leave(new Caller("nobody"), "n1");
@@ -84,7 +83,7 @@ test("a refused departure has a reason", async () => {
 
 test("an operator lists and changes the gossip keys, and a refusal has a reason", async () => {
   const admin = operators();
-  expect(await admin.keys(root(), "list", "")).toEqual(refused("this member does not gossip"));
+  expect(await admin.keys(root(), "list", "")).toEqual(refused(naming("gossip")));
   const asked = withGossip(admin);
   expect(await admin.keys(root(), "install", "k")).toEqual({ kind: "keys", keys: ["first", "k"] });
   const kept = refused("this is the primary key: make another key the primary one first");
@@ -96,14 +95,14 @@ test("an operator lists and changes the gossip keys, and a refusal has a reason"
 
 test("a client that may describe the cluster gets a round trip, or why it is unknown", async () => {
   const admin = operators();
-  const silent = refused("this member does not gossip");
+  const silent = refused(naming("gossip"));
   expect(await admin.roundTrip(root(), "", "n3")).toEqual(silent);
   withGossip(admin);
   const reported = { kind: "round-trip", from: "n1", to: "n3", micros: 500 };
   expect(await admin.roundTrip(root(), "", "n3")).toEqual(reported);
-  const why = "n1 does not know the coordinate of n2 yet: it pings one member a second";
+  const why = naming("coordinate", "n2");
   expect(await admin.roundTrip(root(), "n2", "n3")).toEqual(refused(why));
-  const stranger = refused("no member is named n9");
+  const stranger = refused(naming("n9"));
   expect(await admin.roundTrip(root(), "n3", "n9")).toEqual(stranger);
   const denied = await admin.roundTrip(new Caller("nobody"), "", "n3");
   expect(denied).toMatchObject({ fault: { code: "permission-denied" } });

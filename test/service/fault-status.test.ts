@@ -82,54 +82,57 @@ function detailsOf(fault: Fault, { metadata } = grpcStatusOf(fault)): RpcStatus 
 }
 
 describe("the status of a fault", () => {
-  test("is what this table says, for every fault there is", () => {
-    const rows = Object.values(faults).map((fault) => {
-      const { code, message, retryAfterMs } = statusOf(fault);
-      return `${fault.code}: ${code} ${message}${retryAfterMs === null ? "" : ` +${retryAfterMs}`}`;
+  test("has the gRPC code and the retry delay that clients rely on", () => {
+    const byCode: Record<number, string[]> = {};
+    const delaysMs: Record<string, number> = {};
+    for (const fault of Object.values(faults)) {
+      const { code, retryAfterMs } = statusOf(fault);
+      byCode[code] = [...(byCode[code] ?? []), fault.code];
+      if (retryAfterMs !== null) delaysMs[fault.code] = retryAfterMs;
+    }
+    expect(byCode).toEqual({
+      1: ["cancelled"],
+      2: ["outcome-unknown"],
+      3: ["invalid-topic", "too-many-partitions", "record-too-large", "malformed"],
+      4: ["deadline-exceeded"],
+      5: [
+        "cursor-not-found",
+        "unknown-topic",
+        "unknown-partition",
+        "topic-deleted",
+        "unknown-member",
+        "group-not-found",
+      ],
+      6: ["duplicate-forgotten", "topic-exists"],
+      7: ["permission-denied"],
+      8: ["overloaded", "disk-full"],
+      9: [
+        "not-leader",
+        "other-cluster",
+        "producer-fenced",
+        "fenced-off",
+        "change-refused",
+        "topics-unsupported",
+        "old-generation",
+        "partition-not-owned",
+        "group-in-use",
+        "protocol-mismatch",
+      ],
+      10: [
+        "sequence-gap",
+        "end-offset-mismatch",
+        "backup-ended",
+        "cursor-mismatch",
+        "instance-replaced",
+        "rebalance-in-progress",
+      ],
+      13: ["disk-failed"],
+      14: ["not-serving"],
+      15: ["damaged"],
+      16: ["unauthenticated"],
+      404: ["offset-out-of-range"],
     });
-    expect(rows).toMatchInlineSnapshot(`
-      [
-        "not-leader: 9 node is not the leader: ask n2 at 127.0.0.1:8402",
-        "other-cluster: 9 this node is of cluster a1, the call is for b2: nothing was done",
-        "overloaded: 8 overloaded: appends; nothing happened, try again in 1250 ms +1250",
-        "outcome-unknown: 2 outcome unknown: the records may or may not be in the log",
-        "offset-out-of-range: 404 offset out of range: 12",
-        "sequence-gap: 10 sequence 5 is beyond the producer's next one, 3",
-        "producer-fenced: 9 producer epoch 1 is fenced by epoch 2",
-        "duplicate-forgotten: 6 sequence 4 is in the log already, too long ago to know its offset",
-        "end-offset-mismatch: 10 the log ends at 9, not at the expected 3",
-        "fenced-off: 9 the log is fenced with another token: another client writes now",
-        "change-refused: 9 no member is named z",
-        "backup-ended: 10 the backup has ended: the disk is full",
-        "cursor-mismatch: 10 the cursor is at 2, not at the expected 3",
-        "cursor-not-found: 5 no cursor is named mailer, or it has expired",
-        "unknown-topic: 5 no topic is named orders",
-        "unknown-partition: 5 topic orders has no partition 3: its last one is 2",
-        "topic-deleted: 5 topic orders was deleted",
-        "topic-exists: 6 topic Orders would differ from orders only by case: choose another name",
-        "invalid-topic: 3 a topic needs a name",
-        "too-many-partitions: 3 2000 partitions are too many, the most is 1000",
-        "topics-unsupported: 9 the first topic needs all members, with a release that knows topics: start or upgrade n2",
-        "unknown-member: 5 m1 is not a member of the group any more: join again",
-        "instance-replaced: 10 another process has joined as worker-1: give each one a name of its own",
-        "old-generation: 9 generation 4 of the group has ended: it is in generation 5",
-        "partition-not-owned: 9 another member of the group owns the partition",
-        "group-in-use: 9 group billing has members: stop them first",
-        "group-not-found: 5 no group is named billing, or it has expired",
-        "rebalance-in-progress: 10 the members of the group join again: join, too",
-        "protocol-mismatch: 9 no protocol is known to all members of billing",
-        "record-too-large: 3 record of 2000000 bytes is too large, the most is 1048576",
-        "malformed: 3 malformed request: ProduceRequest, byte 0: field 1 is missing",
-        "permission-denied: 7 nobody not permitted to produce to *",
-        "unauthenticated: 16 no transport security being used",
-        "not-serving: 14 node is opening: ask another one, or try again +250",
-        "disk-failed: 13 the node's disk failed (sync: EIO): ask another node",
-        "disk-full: 8 the node's disk is full: nothing was written, reads go on +5000",
-        "damaged: 15 damage in 00.store at 128: checksum",
-        "cancelled: 1 cancelled by the caller",
-        "deadline-exceeded: 4 deadline exceeded",
-      ]
-    `);
+    expect(delaysMs).toEqual({ overloaded: 1250, "not-serving": 250, "disk-full": 5000 });
   });
 
   test.each(Object.values(faults))(

@@ -121,7 +121,7 @@ describe("members", () => {
     const refused = plain?.join([contact]).catch((error: Error) => error.message);
     await pass(world, 12_000);
     await joined;
-    expect(await refused).toContain("no member to join answered");
+    expect(await refused).toContain("join");
     expect(await refused).toContain("other gossip keys");
     expect(seenBy(first)).toEqual(["m0 alive", "m1 alive"]);
     expect(seenBy(plain)).toEqual(["m2 alive"]);

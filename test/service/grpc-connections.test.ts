@@ -6,6 +6,7 @@ import { connect as connectTls, type SecureContextOptions } from "node:tls";
 import { ChannelCredentials, Client, Metadata, type ServiceError } from "@grpc/grpc-js";
 import { describe, expect, test } from "vitest";
 import { TestAuthority } from "../adapters/certificates.ts";
+import { naming } from "../naming.ts";
 import { SecuredServers } from "./secured-servers.ts";
 import { CHANNEL_OPTIONS, failureOf, until } from "./stock-client.ts";
 import { TestCertificates } from "./test-certificates.ts";
@@ -109,10 +110,7 @@ describe("a connection", () => {
     const two = { cert: Buffer.from(cert), key: Buffer.from(key), ca: servers.rootPems.ca };
     const client = clientOf(server, two);
     const error = await failureOf(client.call(produce, { record: { value: "" } }));
-    expect([error.code, error.details]).toEqual([
-      16,
-      "the certificate names no subject: it needs one common name, or one URI as its only name",
-    ]);
+    expect([error.code, error.details]).toEqual([16, naming("subject")]);
   });
 
   test("uses new certificates, and an open one continues", async () => {

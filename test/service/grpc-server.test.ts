@@ -8,6 +8,7 @@ import type { Fault } from "../../src/base/faults.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { Malformed } from "../../src/proto/fields.ts";
 import { rpcStatus } from "../../src/proto/rpc-status.ts";
+import { naming } from "../naming.ts";
 import type { TestServer } from "./grpc-harness.ts";
 import { SecuredServers } from "./secured-servers.ts";
 import { base64, type Fields, failureOf, failureOfStream, until } from "./stock-client.ts";
@@ -109,7 +110,7 @@ describe("the book's client as root", () => {
     const follower = clientOf(await startServer({}, "n2"));
     const error = await failureOf(follower.call(produce, { record: { value: "" } }));
     expect(error.code).toBe(9);
-    expect(error.details).toBe(`node is not the leader: ask n1 at ${leader.address}`);
+    expect(error.details).toEqual(naming("n1", leader.address));
     expect(error.metadata.get("cairn-leader")).toEqual([leader.address]);
   });
 
@@ -204,10 +205,7 @@ describe("the book's client as root", () => {
   test("gets INVALID_ARGUMENT with the place of the first bad byte", async () => {
     const client = clientOf(await startServer());
     const error = await failureOf(client.raw(produce, Buffer.from([0x0a, 0x05, 0x0a])));
-    expect([error.code, error.details]).toEqual([
-      3,
-      "malformed request: ProduceRequest field 1, byte 2: the field is longer than the message",
-    ]);
+    expect([error.code, error.details]).toEqual([3, naming("ProduceRequest field 1", "byte 2")]);
     const empty = await failureOf(client.raw(produce, Buffer.alloc(0)));
     expect(empty.details).toContain("field 1, the record, is missing");
   });
@@ -291,7 +289,7 @@ describe("a message", () => {
     const above = { record: { value: Buffer.alloc(1024 * 1024 + 1).toString("base64") } };
     const error = await failureOf(client.call(produce, above));
     expect(error.code).toBe(3);
-    expect(error.details).toBe("record of 1048577 bytes is too large, the most is 1048576");
+    expect(error.details).toEqual(naming(1048577, 1048576));
     expect(await client.call(produce, atLimit)).toEqual({ offset: 0 });
   });
 });
@@ -505,9 +503,6 @@ describe("the leader", () => {
     servers.cluster.leader = null;
     expect(await leaders()).toEqual([false, false]);
     const error = await failureOf(client.call(produce, { record: { value: "" } }));
-    expect([error.code, error.details]).toEqual([
-      14,
-      "node is not the leader: no leader is known, try again",
-    ]);
+    expect([error.code, error.details]).toEqual([14, naming("no leader")]);
   });
 });

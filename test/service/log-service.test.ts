@@ -14,6 +14,7 @@ import { Caller } from "../../src/service/caller.ts";
 import { LogService, type LogServiceOptions } from "../../src/service/log-service.ts";
 import { ProduceStream } from "../../src/service/produce-stream.ts";
 import type { ConsumedRecord } from "../../src/service/records.ts";
+import { naming } from "../naming.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
 
@@ -165,11 +166,11 @@ describe("root", () => {
   });
 
   test.each<[string, AppendRequest, Fault]>([
-    ["an empty batch", batch([]), { code: "malformed", what: "records: at least one is needed" }],
+    ["an empty batch", batch([]), { code: "malformed", what: naming("records:") }],
     [
       "a sequence without a producer",
       batch(["a"], { sequence: 1 }),
-      { code: "malformed", what: "epoch and sequence need a producer_id" },
+      { code: "malformed", what: naming("producer_id") },
     ],
     [
       "a producer above 48 bits",
@@ -203,7 +204,7 @@ describe("root", () => {
     [
       "a batch above the limit",
       batch(Array(5).fill("x".repeat(1_000_000))),
-      { code: "malformed", what: "a batch of 5000000 bytes is too large, the most is 4194304" },
+      { code: "malformed", what: naming(5000000, 4194304) },
     ],
   ])("is refused %s before the node is asked", async (_what, request, fault) => {
     expect(faultOf(await desk.service.append(root(), request))).toEqual(fault);

@@ -5,6 +5,7 @@ import { describe, expect, test } from "vitest";
 import type { Control, EntryHead } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
 import { State } from "../../src/state/state.ts";
+import { cases } from "../effort.ts";
 
 const ANYWHERE = { expectedEndOffset: null };
 
@@ -218,6 +219,6 @@ test("a checkpoint restores cursors and fence as they were committed", () => {
         expect(State.restore(10, whole.committed, bytes.subarray(0, at) as never)).toBeNull();
       }
     }),
-    { numRuns: 60 },
+    { numRuns: cases(60) },
   );
 });

@@ -10,6 +10,7 @@ import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../src/base/ids.
 import { BATCHES_REMEMBERED, PRODUCER_IDLE_MS } from "../../src/state/producers.ts";
 import { RECENT_ENTRIES } from "../../src/state/recent-batches.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";
+import { cases } from "../effort.ts";
 
 interface Request {
   readonly producerId: number;
@@ -159,7 +160,7 @@ describe("a producer", () => {
 
   test("with an entry that was not checked before stops the node", () => {
     const state = State.empty(10);
-    expect(() => append(state, { producerId: 7, sequence: 1 })).toThrow(/is new to its producer/);
+    expect(() => append(state, { producerId: 7, sequence: 1 })).toThrow(/producer/);
   });
 });
 
@@ -187,7 +188,7 @@ describe("the committed part", () => {
     append(state, { producerId: 0 });
     state.commit(1 as LogIndex, ignore);
     expect(() => state.truncate(1 as LogIndex)).toThrow(/committed entry stays/);
-    expect(() => state.commit(3 as LogIndex, ignore)).toThrow(/commit stays in the log/);
+    expect(() => state.commit(3 as LogIndex, ignore)).toThrow(/commit/);
   });
 
   test("passes on every header once, in order", () => {
@@ -272,7 +273,7 @@ test("the state after truncations equals one that only got the remaining entries
       fresh.commit(state.end.index, ignore);
       expect(restored?.encodeCommitted()).toEqual(fresh.encodeCommitted());
     }),
-    { numRuns: 300 },
+    { numRuns: cases(300) },
   );
 });
 

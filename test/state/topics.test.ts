@@ -10,6 +10,7 @@ import { TOPIC_SETTINGS, type TopicChange } from "../../src/base/topics.ts";
 import { keptFromIn } from "../../src/state/checkpoint.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";
 import { NOTHING_KEPT } from "../../src/state/topic.ts";
+import { cases } from "../effort.ts";
 
 const ANYWHERE = { expectedEndOffset: null };
 const ignore = () => undefined;
@@ -268,7 +269,7 @@ test("a client that knows a topic's id reaches the topic until it is deleted, an
         }
       }
     }),
-    { numRuns: 100 },
+    { numRuns: cases(100) },
   );
 });
 
@@ -297,7 +298,7 @@ describe("a checkpoint", () => {
         const needed = restored?.topics.keptFrom ?? null;
         expect(keptFromIn(bytes)).toBe(needed === null ? null : Math.min(needed, middle + 1));
       }),
-      { numRuns: 200 },
+      { numRuns: cases(200) },
     );
   });
 

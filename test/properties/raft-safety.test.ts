@@ -21,7 +21,6 @@ function playMany(setting: Setting, seed: number, runs: number): Seen {
   });
   fc.assert(property, { seed, numRuns, endOnFailure: true });
   const seen = addUp(all);
-  if (process.env["SHOW"]) console.log(JSON.stringify({ ...setting, ...seen }));
   // A run without events would prove nothing.
   expect(seen.committed).toBeGreaterThan(numRuns);
   expect(seen.crashes).toBeGreaterThan(numRuns / 2);
