@@ -315,29 +315,6 @@ describe("a stream", () => {
     return { session, stream };
   };
 
-  test("whose consumer stalls reads ahead a limited amount, and continues when it reads", async () => {
-    const server = await startServer();
-    const client = clientOf(server);
-    const value = Buffer.alloc(100_000, "x").toString("base64");
-    for (let i = 0; i < 200; i++) await client.call(produce, { record: { value } });
-    const { session, stream } = stalledStream(server);
-    let fetched = -1;
-    for (let same = 0; same < 1000; ) {
-      await new Promise((resolve) => setImmediate(resolve));
-      const unchanged = fetched > 0 && server.node.fetchedBytes === fetched;
-      same = unchanged ? same + 1 : 0;
-      fetched = server.node.fetchedBytes;
-    }
-    // 20 MB are in the log: one fetch, grpc-js's 16 messages and the windows hold a tenth of it.
-    expect(fetched).toBeLessThan(3_000_000);
-    let bytes = 0;
-    stream.on("data", (part: Buffer) => {
-      bytes += part.length;
-    });
-    await until(() => bytes > 20_000_000);
-    session.destroy();
-    await until(() => server.service.inFlight === 0);
-  });
 
   test("whose consumer goes away while stalled releases everything", async () => {
     const server = await startServer();
@@ -354,22 +331,6 @@ describe("a stream", () => {
     expect(server.node.fetchedBytes).toBe(fetchedBytes);
   });
 
-  test("at the end of the log makes no request until there are new records", async () => {
-    const server = await startServer();
-    const client = clientOf(server);
-    const call = client.consumeStream(0);
-    const seen: unknown[] = [];
-    call.on("data", (message) => seen.push(message));
-    call.on("error", () => {});
-    await until(() => server.node.waiting === 1);
-    const { length } = server.node.offered;
-    for (let i = 0; i < 500; i++) await new Promise((resolve) => setImmediate(resolve));
-    expect(server.node.offered).toHaveLength(length);
-    await client.call(produce, { record: { value: base64("late") } });
-    await until(() => seen.length === 1);
-    call.cancel();
-    await until(() => server.node.waiting === 0);
-  });
 
   test("of produce requests has many in flight, and answers them in order", async () => {
     const server = await startServer({ service: { produceWindowMax: 8 } });

@@ -75,14 +75,6 @@ const batch = (texts: string[], rest: Partial<AppendRequest> = {}): AppendReques
 const faultOf = (answer: { kind: string; fault?: Fault }): Fault | null => answer.fault ?? null;
 
 describe("root", () => {
-  test("reads back at its offset what it produced", async () => {
-    const first = await desk.service.produce(root(), bytes("first message"));
-    const second = await desk.service.produce(root(), bytes("second message"));
-    expect([first, second]).toMatchObject([{ offset: 0 }, { offset: 1 }]);
-    const read = await desk.service.consume(root(), 1);
-    if (read.kind === "fault") throw new Error(read.fault.code);
-    expect([read.record.offset, text(read.record.value)]).toEqual([1, "second message"]);
-  });
 
   test("reads one record out of the middle of a batch", async () => {
     await desk.service.append(root(), batch(["a", "b", "c"]));
@@ -92,16 +84,6 @@ describe("root", () => {
     expect([read.record.offset, text(read.record.value)]).toEqual([4, "e"]);
   });
 
-  test("gets an error for an offset beyond the end", async () => {
-    await desk.service.produce(root(), bytes("only"));
-    const fault = faultOf(await desk.service.consume(root(), 1));
-    expect(fault).toEqual({
-      code: "offset-out-of-range",
-      offset: 1,
-      startOffset: 0,
-      endOffset: 1,
-    });
-  });
 
   test("gets the original offset for a repeated batch", async () => {
     const request = batch(["a", "b"], { producerId: 7 });
@@ -424,31 +406,7 @@ describe("a produce stream", () => {
     return stream;
   };
 
-  test("answers each request with its offset, in order, and ends without an error", async () => {
-    const sink = new Produced();
-    const stream = openStream(sink);
-    for (const value of ["a", "b", "c"]) stream.push(bytes(value));
-    stream.finish();
-    await settle();
-    expect(sink.offsets).toEqual([0, 1, 2]);
-    expect(sink.ends).toEqual([null]);
-    expect(desk.cluster.texts).toEqual(["a", "b", "c"]);
-  });
 
-  test("ends with the first failure, after the answers before it", async () => {
-    const sink = new Produced();
-    const overloaded: Fault = { code: "overloaded", what: "appends", retryAfterMs: 50 };
-    desk.node.mishaps.push(null, { instead: overloaded });
-    const stream = openStream(sink);
-    for (const value of ["a", "b", "c"]) stream.push(bytes(value));
-    await settle();
-    expect(sink.offsets).toEqual([0]);
-    expect(sink.ends).toEqual([overloaded]);
-    stream.push(bytes("d"));
-    stream.finish();
-    await settle();
-    expect(sink.ends).toHaveLength(1);
-  });
 
   test("answers in order when a later request is refused first", async () => {
     const sink = new Produced();

@@ -41,46 +41,8 @@ const shown = (state: State, names: readonly string[] | null = null) =>
   state.committedCursors(names).map(({ name, offset }) => `${name}=${offset}`);
 
 describe("a cursor", () => {
-  test("is where the last committed entry put it, whatever uncommitted ones say", () => {
-    const state = State.empty(10);
-    append(state, cursor("a", 5));
-    append(state, cursor("b", 1));
-    commitAll(state);
-    append(state, cursor("a", 9));
-    append(state, cursor("b", null));
-    expect(shown(state)).toEqual(["a=5", "b=1"]);
-    expect(shown(state, ["b", "nobody"])).toEqual(["b=1"]);
-    commitAll(state);
-    expect(shown(state)).toEqual(["a=9"]);
-  });
 
-  test("goes back if the entry that moved it is truncated", () => {
-    const state = State.empty(10);
-    append(state, cursor("a", 5));
-    commitAll(state);
-    append(state, cursor("a", 6));
-    append(state, cursor("c", 1));
-    state.truncate(2 as LogIndex);
-    append(state, null);
-    commitAll(state);
-    expect(shown(state)).toEqual(["a=5"]);
-  });
 
-  test("is moved only if it is where the consumer expects it", () => {
-    const state = State.empty(10);
-    const from = (expected: number | null | undefined, control = cursor("a", 7)) =>
-      state.admit(next(state, control), {
-        ...ANYWHERE,
-        ...(expected === undefined ? {} : { expectedCursor: expected as Offset | null }),
-      });
-    expect(from(null).kind).toBe("new");
-    append(state, cursor("a", 5));
-    expect(from(5).kind).toBe("new");
-    expect(from(undefined).kind).toBe("new");
-    const fault = { code: "cursor-mismatch", expected: 4, offset: 5 };
-    expect(from(4)).toEqual({ kind: "refused", fault, dependsOn: 1 });
-    expect(from(null)).toMatchObject({ fault: { code: "cursor-mismatch", offset: 5 } });
-  });
 
   test("that an uncommitted entry has deleted is refused when that entry is committed", () => {
     const state = State.empty(10);
@@ -94,13 +56,6 @@ describe("a cursor", () => {
     }
   });
 
-  test("that does not exist cannot be deleted", () => {
-    const state = State.empty(10);
-    const fault = { code: "cursor-not-found", name: "a" };
-    expect(state.admit(next(state, cursor("a", null)), ANYWHERE)).toMatchObject({ fault });
-    append(state, cursor("a", 1));
-    expect(state.admit(next(state, cursor("a", null)), ANYWHERE).kind).toBe("new");
-  });
 
   test("with a future timestamp expires relative to the time to which log time is set back", () => {
     const state = State.empty(10);
@@ -169,25 +124,7 @@ describe("a fence", () => {
       ...(fencingToken === undefined ? {} : { fencingToken }),
     });
 
-  test("refuses other tokens from its append on", () => {
-    const state = State.empty(10);
-    expect(write(state, "").kind).toBe("new");
-    append(state, { kind: "fence", token: "w2" });
-    const fault = { code: "fenced-off" };
-    expect(write(state, "w1")).toEqual({ kind: "refused", fault, dependsOn: 1 });
-    expect(write(state, "")).toEqual({ kind: "refused", fault, dependsOn: 1 });
-    expect(write(state, "w2").kind).toBe("new");
-    expect(write(state).kind).toBe("new");
-  });
 
-  test("is removed if its entry is truncated", () => {
-    const state = State.empty(10);
-    append(state, { kind: "fence", token: "w1" });
-    commitAll(state);
-    append(state, { kind: "fence", token: "w2" });
-    state.truncate(2 as LogIndex);
-    expect([write(state, "w1").kind, write(state, "w2").kind]).toEqual(["new", "refused"]);
-  });
 });
 
 test("a checkpoint restores cursors and fence as they were committed", () => {

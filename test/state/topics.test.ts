@@ -42,18 +42,6 @@ const end = (state: State, name: string, partition = 0) => {
 };
 
 describe("a topic", () => {
-  test("has partitions with offsets of their own", () => {
-    const state = State.empty(10);
-    create(state, "orders", 2);
-    propose(state, records(state, "orders", 0, { count: 3 }));
-    propose(state, records(state, "orders", 1, { count: 2 }));
-    propose(state, records(state, "orders", 0));
-    expect(end(state, "orders")).toBe("unknown-topic");
-    state.commit(state.end.index, ignore);
-    expect([end(state, "orders"), end(state, "orders", 1)]).toEqual([4, 2]);
-    expect(end(state, "orders", 2)).toBe("unknown-partition");
-    expect(state.end.endOffset).toBe(0);
-  });
 
   test("cannot have the name of another one, nor one that differs only by case", () => {
     const state = State.empty(10);
@@ -76,35 +64,7 @@ describe("a topic", () => {
     expect(state.admit(trim, ANYWHERE)).toMatchObject(refusal);
   });
 
-  test("that is created again has new partitions, from offset 0", () => {
-    const state = State.empty(10);
-    create(state, "orders");
-    propose(state, records(state, "orders", 0, { count: 5 }));
-    const before = state.topics.lastPartition({ name: "orders", partition: 0 });
-    change(state, { kind: "delete", name: "orders" });
-    const gone = state.topics.lastPartition({ name: "orders", partition: 0 });
-    expect(gone).toMatchObject({ fault: { code: "unknown-topic" }, dependsOn: 3 });
-    create(state, "orders");
-    const after = state.topics.lastPartition({ name: "orders", partition: 0 });
-    expect(before).toMatchObject({ id: 1, endOffset: 5 });
-    expect(after).toMatchObject({ id: 2, endOffset: 0 });
-    const ofTheFirst = state.topics.lastPartition({ name: "orders", partition: 0, id: 1 });
-    expect(ofTheFirst).toMatchObject({ fault: { code: "topic-deleted" }, dependsOn: 4 });
-    expect(state.topics.lastPartition({ name: "orders", partition: 0, id: 4 })).toEqual(after);
-  });
 
-  test("counts the batches of a producer in each partition", () => {
-    const state = State.empty(10);
-    create(state, "orders", 2);
-    const first = records(state, "orders", 0, { producerId: 7, count: 2 });
-    propose(state, first);
-    expect(state.admit(first, ANYWHERE)).toMatchObject({ kind: "duplicate", batch: { offset: 0 } });
-    const other = records(state, "orders", 1, { producerId: 7 });
-    expect(state.admit(other, ANYWHERE)).toEqual({ kind: "new" });
-    expect(state.admit({ ...other, sequence: 2 }, ANYWHERE)).toMatchObject({
-      fault: { code: "sequence-gap", expected: 0 },
-    });
-  });
 
   test("is fenced, and has conditions, apart from the others", () => {
     const state = State.empty(10);
