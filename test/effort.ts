@@ -10,8 +10,9 @@ export function cases(count: number): number {
   return Math.ceil(count * effort);
 }
 
-// For properties that name no count. vitest.config.ts loads this file before each test file.
-fc.configureGlobal({ numRuns: cases(100) });
+// The defaults of properties; vitest.config.ts loads this file before each test file. The seed is
+// fixed, so that a commit always passes or always fails. With more effort each run tries new cases.
+fc.configureGlobal({ numRuns: cases(100), ...(effort > 1 ? {} : { seed: 1 }) });
 
 /** The first `count` of these cases, or all with more effort. */
 export function someOf<Case>(all: readonly Case[], count: number): readonly Case[] {

@@ -130,7 +130,16 @@ describe("a stock client of a cairn: target", () => {
   test("sends other calls to any server", async () => {
     await startServers("n1", "n2", "n3");
     const client = clientOf(server("n1").address);
-    for (let at = 0; at < 3; at++) await call(client, "/log.v1.Log/GetServers", Buffer.alloc(0));
+    const peers = new Set<string>();
+    while (peers.size < servers.length) {
+      await new Promise((resolve, reject) => {
+        const path = "/log.v1.Log/GetServers";
+        const sent = client.makeUnaryRequest(path, asIs, asIs, Buffer.alloc(0), (error) =>
+          error === null ? resolve(peers.add(sent.getPeer())) : reject(error),
+        );
+      });
+    }
+    expect(peers).toEqual(new Set(servers.map(({ address }) => address)));
   });
 
   test("follows a new leader after one refusal", async () => {

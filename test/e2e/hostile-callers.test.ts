@@ -13,6 +13,7 @@ import { certificateFiles, clientBase } from "../../src/agent/certificate-files.
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { Channel, type ClientCredentials } from "../../src/client/channel.ts";
 import { encodeProduceRequest } from "../../src/proto/log-v1.ts";
+import { until } from "../until.ts";
 import { END_HEADERS, END_STREAM, frame, headerBlock, PREFACE, refused } from "./http2-frames.ts";
 import { cairn, type Running, start, useFolder, useProgram } from "./program.ts";
 
@@ -130,11 +131,6 @@ function append(channel: Channel): Promise<number> {
   return channel.call("/log.v1.Log/Produce", request, decodeProduceResponse, 30_000);
 }
 
-/** Polls; the test's own time is the deadline. */
-async function until(isSo: () => Promise<boolean>): Promise<void> {
-  while (!(await isSo())) await new Promise((resolve) => setTimeout(resolve, 20));
-}
-
 async function metricOf(name: string): Promise<number> {
   const response = await fetch(`http://127.0.0.1:${metricsPort}/metrics`);
   const text = await response.text();
@@ -142,7 +138,7 @@ async function metricOf(name: string): Promise<number> {
 }
 
 /** Until the node has let go of all connections but those of the caller who means well. */
-function allGone(): Promise<void> {
+function allGone(): Promise<boolean> {
   for (const socket of sockets) socket.destroy();
   return until(async () => (await metricOf("cairn_client_connections")) <= 2);
 }

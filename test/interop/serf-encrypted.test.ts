@@ -9,20 +9,13 @@ import {
   generateGossipKey,
   type Membership,
 } from "../../src/membership.ts";
+import { until } from "../until.ts";
 import { findSerf, SerfAgent } from "./serf-agent.ts";
 
 const serf = findSerf();
 const problem = "problem" in serf ? serf.problem : null;
 const isExcused = problem !== null && process.env["CAIRN_REQUIRE_ALL"] !== "1";
 if (isExcused) process.stderr.write(`serf-encrypted.test.ts is not run: ${problem}\n`);
-
-async function until(isSo: () => Promise<boolean> | boolean, withinMs: number): Promise<void> {
-  const began = performance.now();
-  while (!(await isSo())) {
-    if (performance.now() - began > withinMs) throw new Error(`not so within ${withinMs} ms`);
-    await new Promise((resolve) => setTimeout(resolve, 100));
-  }
-}
 
 describe.skipIf(isExcused)("with a key that all share", () => {
   const agents: SerfAgent[] = [];

@@ -4,20 +4,13 @@
 import { afterEach, describe, expect, test } from "vitest";
 
 import { createMembership, type Membership, type Notice } from "../../src/membership.ts";
+import { until } from "../until.ts";
 import { findSerf, SerfAgent } from "./serf-agent.ts";
 
 const serf = findSerf();
 const problem = "problem" in serf ? serf.problem : null;
 const isExcused = problem !== null && process.env["CAIRN_REQUIRE_ALL"] !== "1";
 if (isExcused) process.stderr.write(`serf-names.test.ts is not run: ${problem}\n`);
-
-async function until(isSo: () => Promise<boolean> | boolean, withinMs: number): Promise<void> {
-  const giveUpAt = performance.now() + withinMs;
-  while (!(await isSo())) {
-    if (performance.now() > giveUpAt) throw new Error(`not so within ${withinMs} ms`);
-    await new Promise((resolve) => setTimeout(resolve, 100));
-  }
-}
 
 describe.skipIf(isExcused)("a name that two bear, among stock Serf agents", () => {
   const agents: SerfAgent[] = [];

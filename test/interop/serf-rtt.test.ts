@@ -4,25 +4,13 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { createMembership, type Membership } from "../../src/membership.ts";
+import { until } from "../until.ts";
 import { findSerf, SerfAgent } from "./serf-agent.ts";
 
 const serf = findSerf();
 const problem = "problem" in serf ? serf.problem : null;
 const isExcused = problem !== null && process.env["CAIRN_REQUIRE_ALL"] !== "1";
 if (isExcused) process.stderr.write(`serf-rtt.test.ts is not run: ${problem}\n`);
-
-const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
-
-/** What `isSo` gives once it gives something. */
-async function until<T>(isSo: () => Promise<T | null> | T | null, withinMs: number): Promise<T> {
-  const giveUpAt = performance.now() + withinMs;
-  for (;;) {
-    const found = await isSo();
-    if (found !== null) return found;
-    if (performance.now() > giveUpAt) throw new Error(`not so within ${withinMs} ms`);
-    await sleep(100);
-  }
-}
 
 describe.skipIf(isExcused)("coordinates of members among stock Serf agents", () => {
   const agents: SerfAgent[] = [];

@@ -18,6 +18,7 @@ import { suspicionTimeoutMax, suspicionTimeoutMin } from "../../src/gossip/formu
 import { type Incarnation, type NodeRecord, OUR_VERSIONS } from "../../src/gossip/messages.ts";
 import { LAN_PROFILE } from "../../src/gossip/profiles.ts";
 import { createMembership, type Membership, type QueryOptions } from "../../src/membership.ts";
+import { until } from "../until.ts";
 import { findSerf, SerfAgent } from "./serf-agent.ts";
 
 const serf = findSerf();
@@ -28,15 +29,6 @@ if (isExcused) process.stderr.write(`serf.test.ts is not run: ${problem}\n`);
 const membershipFile = fileURLToPath(new URL("../../dist/src/membership.js", import.meta.url));
 const textOf = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
-
-async function until(isSo: () => Promise<boolean> | boolean, withinMs: number): Promise<number> {
-  const began = performance.now();
-  while (!(await isSo())) {
-    if (performance.now() - began > withinMs) throw new Error(`not so within ${withinMs} ms`);
-    await sleep(100);
-  }
-  return performance.now() - began;
-}
 
 /** A member of ours in a process of its own, of what was built. */
 function spawnMember(nodeName: string, contact: string): ChildProcess {

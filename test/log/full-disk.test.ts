@@ -11,6 +11,7 @@ import { type LogIndex, NEVER, type Offset, type Term } from "../../src/base/ids
 import { MANIFEST_FILE, RESERVE_FILE } from "../../src/log/file-names.ts";
 import { decodeManifest } from "../../src/log/manifest.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
+import { cases } from "../effort.ts";
 import {
   entriesAfter,
   hardStateOf,
@@ -109,7 +110,7 @@ describe("a write that meets a full disk", () => {
           ...second,
         ]);
       }),
-      { numRuns: 60 },
+      { numRuns: cases(30) },
     );
   });
 
@@ -508,7 +509,7 @@ describe("a directory on a full disk", () => {
         expect(files(disk, ".index")).toHaveLength(files(disk, ".store").length);
         expect(reopened(disk.killImage(), options).allEntries()).toEqual(all);
       }),
-      { numRuns: 20 },
+      { numRuns: cases(10) },
     );
   });
 

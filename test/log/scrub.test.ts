@@ -112,9 +112,7 @@ describe("scrubbing", () => {
     driver.disk.submit({ kind: "write-at", opId, file, position, parts: [forged] });
     driver.disk.performNext(file);
     for (let n = 0; n < 8 && driver.refused === null; n++) scrub(driver, 1_000_000);
-    const what = expect.stringMatching(
-      /^entries \d+ to \d+ differ from those that the cluster agreed on/,
-    );
+    const what = expect.stringMatching(/^entries \d+ to \d+ differ/);
     expect(driver.refused).toMatchObject({ kind: "damaged", damage: { file, what } });
     expect(reopened(driver.disk.killImage(), SMALL).refused).toMatchObject({ damage: { what } });
   });

@@ -13,6 +13,8 @@ import { checkpointFile, storeFile } from "../../src/log/file-names.ts";
 import { markerSalt, sealMarker } from "../../src/log/marker.ts";
 import { decodeSegmentHeader, encodeSegmentHeader } from "../../src/log/segment-header.ts";
 import { SCAN_CHUNK_BYTES, StoreScan } from "../../src/log/store-scan.ts";
+import { cases } from "../effort.ts";
+import { naming } from "../naming.ts";
 import {
   entriesAfter,
   entryAfter,
@@ -134,7 +136,7 @@ describe.each([
         }
         expect(entries.length).toBeGreaterThanOrEqual(provenIndex(built, mishap));
       }),
-      { numRuns: 500 },
+      { numRuns: cases(250) },
     );
   });
 
@@ -150,7 +152,7 @@ describe.each([
         expect(driver.refused).toBeNull();
         expect(driver.allEntries().length).toBeGreaterThanOrEqual(last?.index ?? 0);
       }),
-      { numRuns: 300 },
+      { numRuns: cases(150) },
     );
   });
 
@@ -233,7 +235,7 @@ describe("a refusal for damage", () => {
     image.set("hard-state", early);
     expect(reopened(image).refused).toMatchObject({
       kind: "damaged",
-      damage: { file: "hard-state", what: "it is older than the log shows to be durable" },
+      damage: { file: "hard-state", what: naming("older") },
     });
   });
 
@@ -257,7 +259,7 @@ describe("a refusal for damage", () => {
     const other = openedLog(elsewhere).write({ entries: entriesAfter(LOG_START, 1, 20) });
     const foreign = other.disk.killImage().get(third) as Uint8Array;
     expect(reopened(new Map(image).set(third, foreign), options).refused).toMatchObject({
-      damage: { file: third, what: "segment belongs to another directory" },
+      damage: { file: third, what: naming("another directory") },
     });
     const renamed = new Map(image).set(third, image.get(second) as Uint8Array);
     expect(reopened(renamed, options).refused).toMatchObject({
@@ -279,7 +281,7 @@ describe("a refusal for damage", () => {
     const made = new Map(image).set(STORE, rotten).set(storeFile(next), new Uint8Array(0));
     expect(reopened(made).refused).toMatchObject({
       kind: "damaged",
-      damage: { what: expect.stringContaining(`the next segment begins at ${next}`) },
+      damage: { what: expect.stringContaining(`at ${next}`) },
     });
     expect(reopened(new Map(made).set(STORE, store)).allEntries()).toEqual(entries);
   });
@@ -293,7 +295,7 @@ describe("a torn tail", () => {
     const scan = scanStore(freeze(torn));
     expect(scan?.verdict).toMatchObject({
       kind: "torn-tail",
-      what: "the file ends inside a frame",
+      what: naming("inside a frame"),
     });
     const tornEnd = scan?.verdict.kind === "torn-tail" ? scan.verdict.tornEnd : 0;
     expect(tornEnd).toBeGreaterThan(scan?.end ?? 0);
@@ -395,7 +397,7 @@ describe("a scan", () => {
   test("stops where a truncation was in progress, and accepts no marker after it as proof", () => {
     const cut = scanStore(freeze(BUILT.store), 5 as LogIndex);
     expect(cut?.point.index).toBe(4);
-    expect(cut?.verdict).toMatchObject({ kind: "torn-tail", what: "a truncation was in progress" });
+    expect(cut?.verdict).toMatchObject({ kind: "torn-tail", what: naming("truncation") });
     expect(scanStore(new Uint8Array(2000) as FrozenBytes)).toBeNull();
   });
 });

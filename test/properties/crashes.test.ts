@@ -3,8 +3,7 @@
 
 import fc from "fast-check";
 import { describe } from "vitest";
-import { checkProperty } from "./check-property.ts";
-import { beginsAtMs, type MishapDraft, place, planWith } from "./plan-property.ts";
+import { beginsAtMs, checkProperty, type MishapDraft, place, planWith } from "./plan-property.ts";
 
 function crash(nodes: number): fc.Arbitrary<MishapDraft> {
   const node = fc.oneof(place(nodes), fc.constant("leader" as const));

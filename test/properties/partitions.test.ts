@@ -4,8 +4,7 @@
 import fc from "fast-check";
 import { describe } from "vitest";
 import type { Target } from "../../sim/plan/plan.ts";
-import { checkProperty } from "./check-property.ts";
-import { beginsAtMs, type MishapDraft, planWith, side } from "./plan-property.ts";
+import { beginsAtMs, checkProperty, type MishapDraft, planWith, side } from "./plan-property.ts";
 
 function cut(nodes: number): fc.Arbitrary<MishapDraft> {
   const span = { atMs: beginsAtMs, forMs: fc.integer({ min: 50, max: 1500 }) };

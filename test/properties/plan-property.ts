@@ -5,12 +5,13 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import fc from "fast-check";
+import { expect, test } from "vitest";
 import { encodePlan, type Plan, type PlanDraft, planOf } from "../../sim/plan/plan.ts";
-import type { RunReport } from "../../sim/run.ts";
+import { runPlan } from "../../sim/run.ts";
+import { cases } from "../effort.ts";
 
 export type OperationDraft = PlanDraft["operations"][number];
 export type MishapDraft = PlanDraft["mishaps"][number];
-export type RunPlan = (plan: Plan) => RunReport;
 
 /** Mishaps begin while work goes on, and end with the healing at the latest. */
 const HEAL_AT_MS = 4000;
@@ -80,46 +81,23 @@ function operation(nodes: number): fc.Arbitrary<OperationDraft> {
   );
 }
 
-/** What came of a property. */
-export type PropertyOutcome =
-  | { readonly kind: "held"; readonly runs: number; readonly vacuous: number }
-  | {
-      readonly kind: "broken";
-      readonly plan: Plan;
-      readonly report: RunReport;
-      /** Where the shrunk plan was saved. */
-      readonly file: string;
-      readonly shrinks: number;
-      /** All that a reader needs, the replay line included. */
-      readonly message: string;
-    };
-
-/** Runs `runs` plans; the first that does not pass is shrunk and saved in `folder`. */
-export function tryPlans(
-  name: string,
-  plans: fc.Arbitrary<Plan>,
-  runPlan: RunPlan,
-  { runs, folder }: { readonly runs: number; readonly folder: string },
-): PropertyOutcome {
-  let vacuous = 0;
-  const property = fc.property(plans, (plan) => {
-    const { verdict } = runPlan(plan);
-    if (verdict === "unknown") vacuous++;
-    return verdict === "pass" || verdict === "unknown";
+/** Tests that drawn plans pass. The first one that fails is shrunk and saved. */
+export function checkProperty(name: string, plans: fc.Arbitrary<Plan>): void {
+  test("no record is lost, repeated or reordered, and no request is stuck", () => {
+    let unknown = 0;
+    const property = fc.property(plans, (plan) => {
+      const { verdict } = runPlan(plan);
+      if (verdict === "unknown") unknown++;
+      return verdict === "pass" || verdict === "unknown";
+    });
+    const { counterexample, seed, numRuns } = fc.check(property, { numRuns: cases(30) });
+    if (counterexample !== null) {
+      const file = path.join(".cairn", "counterexamples", `${name}-${seed}.json`);
+      mkdirSync(path.dirname(file), { recursive: true });
+      writeFileSync(file, encodePlan(counterexample[0]));
+      expect.fail(`a plan fails: npm run sim -- --plan ${file}`);
+    }
+    // A few plans may be too small to show anything.
+    expect(unknown).toBeLessThan(numRuns / 2);
   });
-  const details = fc.check(property, { numRuns: runs });
-  const plan = details.counterexample?.[0];
-  if (!details.failed || plan === undefined)
-    return { kind: "held", runs: details.numRuns, vacuous };
-  const report = runPlan(plan);
-  const file = path.join(folder, `${name}-${details.seed}.json`);
-  mkdirSync(folder, { recursive: true });
-  const why = [report.violation?.property ?? report.verdict, ...(report.violation?.facts ?? [])];
-  writeFileSync(file, encodePlan({ ...plan, why }));
-  const message = [
-    `${name}: ${why.join("\n  ")}`,
-    `the smallest plan that shows it, after ${details.numShrinks} steps, is ${file}`,
-    `replay: npm run sim -- --plan ${file}`,
-  ].join("\n");
-  return { kind: "broken", plan, report, file, shrinks: details.numShrinks, message };
 }

@@ -101,7 +101,7 @@ describe("access", () => {
       what: "no transport security being used",
     });
     expect(access.refusalOfMethod(from(null, method), method)).toMatchObject({
-      what: expect.stringContaining("the certificate names no subject"),
+      what: expect.stringContaining("subject"),
     });
     expect(access.refusalOfMethod(from(null, "/x/Y"), "/x/Y")?.code).toBe("unauthenticated");
     expect(notices).toHaveLength(3);

@@ -6,7 +6,7 @@ import { request as httpsRequest } from "node:https";
 import { connect as connectTcp } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { ChannelCredentials, Client } from "@grpc/grpc-js";
-import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 
 import { DEFAULT_MODEL, openCasbinAuthorizer } from "../../src/adapters/casbin-authorizer.ts";
 import { PEER_BYTE, PeerLinks } from "../../src/adapters/peers/peer-links.ts";
@@ -210,7 +210,6 @@ beforeEach(async () => {
     query: () => Promise.resolve(new RunningQuery()),
     watch: () => messaging.watch(),
   });
-  await callGrpc("writer", "/log.v1.Log/Produce", node.address);
   links = new PeerLinks({
     certificates: server,
     frameBytesMax: 1000,
@@ -227,6 +226,7 @@ beforeEach(async () => {
     telemetry,
   });
   port = await mux.listen();
+  await callGrpc(clientOf("writer"), "/log.v1.Log/Produce");
   rest = new RestServer(node.service, {
     host: "127.0.0.1",
     port: 0,
@@ -257,17 +257,19 @@ function bytesOf(path: string, fields: object): Buffer {
   return Buffer.from(request.encode(request.fromObject(fields)).finish());
 }
 
+function clientOf(visitor: Visitor): Client {
+  const pems = certificates.get(visitor);
+  const credentials = ChannelCredentials.createSsl(pems?.ca ?? server.ca, pems?.key, pems?.cert);
+  const client = new Client(`127.0.0.1:${port}`, credentials, CHANNEL_OPTIONS);
+  onTestFinished(() => client.close());
+  return client;
+}
+
 /**
  * On the wire a unary call and a stream of one request are the same, so one call serves for all:
  * the first answer, or the status.
  */
-async function callGrpc(visitor: Visitor, path: string, address: string): Promise<Outcome> {
-  const pems = certificates.get(visitor) ?? null;
-  const credentials =
-    pems === null
-      ? ChannelCredentials.createSsl(server.ca)
-      : ChannelCredentials.createSsl(pems.ca, pems.key, pems.cert);
-  const client = new Client(address, credentials, CHANNEL_OPTIONS);
+async function callGrpc(client: Client, path: string): Promise<Outcome> {
   const asIs = (bytes: Buffer) => bytes;
   const fields = METHODS[path]?.[0] ?? {};
   const call = client.makeBidiStreamRequest<Buffer, Buffer>(path, asIs, asIs);
@@ -278,13 +280,12 @@ async function callGrpc(visitor: Visitor, path: string, address: string): Promis
       // A cursor or topic that is not there was looked for.
       else if (code === 5) resolve("served");
       else if (code === 14) resolve("no connection");
-      else reject(new Error(`${path} as ${visitor}: ${code} ${details}`));
+      else reject(new Error(`${path}: ${code} ${details}`));
     });
     call.write(bytesOf(path, fields));
     call.end();
   });
   call.cancel();
-  client.close();
   return outcome;
 }
 
@@ -348,8 +349,9 @@ describe("the table", () => {
 describe.each(VISITORS)("a visitor with %s", (visitor) => {
   test("is what the gRPC methods do", async () => {
     const outcomes: Record<string, Outcome> = {};
+    const client = clientOf(visitor);
     for (const path of node.grpc.methods) {
-      outcomes[path] = await callGrpc(visitor, path, `127.0.0.1:${port}`);
+      outcomes[path] = await callGrpc(client, path);
     }
     const expected = Object.entries(METHODS).map(([path, [, row]]) => [path, row[visitor]]);
     expect(outcomes).toEqual(Object.fromEntries(expected));
@@ -376,20 +378,13 @@ describe.each(VISITORS)("a visitor with %s", (visitor) => {
 
 describe("a method that does not exist", () => {
   test("is UNIMPLEMENTED for clients with a certificate, and not in the table", async () => {
-    await expect(callGrpc("writer", "/log.v1.Log/Produce", node.address)).resolves.toBe("served");
-    const { ca, key, cert } = certificates.get("writer") as Pems;
-    const client = new Client(
-      node.address,
-      ChannelCredentials.createSsl(ca, key, cert),
-      CHANNEL_OPTIONS,
-    );
+    const client = clientOf("writer");
     const asIs = (bytes: Buffer) => bytes;
     const code = await new Promise((resolve) => {
       client.makeUnaryRequest("/cairn.v1.Admin/Nope", asIs, asIs, Buffer.alloc(0), (error) =>
         resolve(error?.code),
       );
     });
-    client.close();
     expect(code).toBe(12);
   });
 });

@@ -315,7 +315,6 @@ describe("a stream", () => {
     return { session, stream };
   };
 
-
   test("whose consumer goes away while stalled releases everything", async () => {
     const server = await startServer();
     const client = clientOf(server);
@@ -330,7 +329,6 @@ describe("a stream", () => {
     expect(server.service.inFlight).toBe(0);
     expect(server.node.fetchedBytes).toBe(fetchedBytes);
   });
-
 
   test("of produce requests has many in flight, and answers them in order", async () => {
     const server = await startServer({ service: { produceWindowMax: 8 } });

@@ -75,7 +75,6 @@ const batch = (texts: string[], rest: Partial<AppendRequest> = {}): AppendReques
 const faultOf = (answer: { kind: string; fault?: Fault }): Fault | null => answer.fault ?? null;
 
 describe("root", () => {
-
   test("reads one record out of the middle of a batch", async () => {
     await desk.service.append(root(), batch(["a", "b", "c"]));
     await desk.service.append(root(), batch(["d", "e"]));
@@ -83,7 +82,6 @@ describe("root", () => {
     if (read.kind === "fault") throw new Error(read.fault.code);
     expect([read.record.offset, text(read.record.value)]).toEqual([4, "e"]);
   });
-
 
   test("gets the original offset for a repeated batch", async () => {
     const request = batch(["a", "b"], { producerId: 7 });
@@ -405,8 +403,6 @@ describe("a produce stream", () => {
     if (!(stream instanceof ProduceStream)) throw new Error(stream.code);
     return stream;
   };
-
-
 
   test("answers in order when a later request is refused first", async () => {
     const sink = new Produced();

@@ -41,9 +41,6 @@ const shown = (state: State, names: readonly string[] | null = null) =>
   state.committedCursors(names).map(({ name, offset }) => `${name}=${offset}`);
 
 describe("a cursor", () => {
-
-
-
   test("that an uncommitted entry has deleted is refused when that entry is committed", () => {
     const state = State.empty(10);
     append(state, cursor("a", 5));
@@ -55,7 +52,6 @@ describe("a cursor", () => {
       expect(verdict).toMatchObject({ kind: "refused", dependsOn: 2 });
     }
   });
-
 
   test("with a future timestamp expires relative to the time to which log time is set back", () => {
     const state = State.empty(10);
@@ -115,16 +111,6 @@ describe("a cursor", () => {
     state.truncate(2 as LogIndex);
     expect(shown(state)).toEqual(["a=1"]);
   });
-});
-
-describe("a fence", () => {
-  const write = (state: State, fencingToken?: string) =>
-    state.admit(next(state, null), {
-      ...ANYWHERE,
-      ...(fencingToken === undefined ? {} : { fencingToken }),
-    });
-
-
 });
 
 test("a checkpoint restores cursors and fence as they were committed", () => {

@@ -36,13 +36,7 @@ function records(state: State, name: string, partition: number, more: Partial<Dr
   return { ...plain, kind: "topic-records", count: 0, partition: span, ...rest };
 }
 
-const end = (state: State, name: string, partition = 0) => {
-  const found = state.topics.committedPartition({ name, partition });
-  return "fault" in found ? found.fault.code : found.endOffset;
-};
-
 describe("a topic", () => {
-
   test("cannot have the name of another one, nor one that differs only by case", () => {
     const state = State.empty(10);
     create(state, "orders");
@@ -63,8 +57,6 @@ describe("a topic", () => {
     const refusal = { fault: { code: "offset-out-of-range", endOffset: 0 }, dependsOn: 1 };
     expect(state.admit(trim, ANYWHERE)).toMatchObject(refusal);
   });
-
-
 
   test("is fenced, and has conditions, apart from the others", () => {
     const state = State.empty(10);

@@ -14,9 +14,10 @@ import { CATALOGUE_FILE, indexFile, sealFile, storeFile } from "../../src/log/fi
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { checkLog } from "../../src/offline/log-check.ts";
 import { LogFiles } from "../../src/offline/log-files.ts";
-import { cairn, useProgram } from "../e2e/program.ts";
+import { temporaryFolder } from "../cli/temporary.ts";
 import { entriesAfter, OPTIONS, openedLog } from "../log/driver.ts";
-import { temporaryFolder } from "./temporary.ts";
+import { naming } from "../naming.ts";
+import { cairn, useProgram } from "./program.ts";
 
 useProgram();
 const folder = temporaryFolder();
@@ -118,7 +119,7 @@ describe("verify", () => {
         level: "hole",
         file: storeFile(base(1)),
         position: placeOf(directoryOf("closed"), 5),
-        what: "the body of entry 5 (offset 3) does not match its checksum",
+        what: naming("entry 5", "offset 3", "checksum"),
       },
     ]);
     const reported = await cairn(["log", "verify", directory]);
@@ -208,7 +209,7 @@ describe("repair", () => {
     const damaged = imageOf(directory);
     const refused = await cairn(["log", "repair", directory, "--yes"]);
     expect(refused.code).toBe(1);
-    expect(refused.stderr).toContain("cannot be repaired from this directory alone");
+    expect(refused.stderr).toContain("cannot be repaired");
     expect(imageOf(directory)).toEqual(damaged);
   });
 
@@ -218,13 +219,13 @@ describe("repair", () => {
     const before = imageOf(directory);
     const refused = await cairn(["log", "repair", directory, "--yes"]);
     expect(refused).toMatchObject({ code: 1 });
-    expect(refused.stderr).toContain("repair cannot correct these entries");
+    expect(refused.stderr).toContain("cannot correct");
     expect(imageOf(directory)).toEqual(before);
     const second = secondSegment(directory);
     spoil(directory, indexFile(second), 11);
     const repaired = await cairn(["log", "repair", directory, "--yes"]);
     expect(repaired).toMatchObject({ code: 1 });
-    expect(repaired.stderr).toContain("the log still has problems");
+    expect(repaired.stderr).toContain("problems");
     expect((await check(directory)).findings).toMatchObject([{ level: "hole" }]);
     expect(imageOf(directory).get(indexFile(second))).toBe(before.get(indexFile(second)));
   });

@@ -9,8 +9,8 @@ import { createAuthority, createClientCertificate } from "../../src/cli/certific
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { certificateFolder, LocalCluster } from "../../src/cli/dev/local-cluster.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
+import { cairn, mainFile, start, useFolder, useProgram } from "../e2e/program.ts";
 import { naming } from "../naming.ts";
-import { cairn, mainFile, start, useFolder, useProgram } from "./program.ts";
 
 useProgram();
 const folder = useFolder();
