@@ -287,7 +287,7 @@ export const SETTINGS: ReadonlyMap<string, Setting> = new Map([
   setting("rest-addr", "HOST:PORT", "serve REST here [off]", plainAddress),
   setting("loghouse", "BOOL", "answer as Loghouse's clients expect", onOff, false),
   setting("metrics-addr", "HOST:PORT", "serve metrics and probes here [off]", plainAddress),
-  setting("limits", "LIST", "connections=100,... (docs/settings.md)", limits),
+  setting("limits", "LIST", "connections=100,... (docs/reference.md)", limits),
   choice("index", "KIND", ["auto", "mmap", "file"], "auto"),
   setting("direct-writes", "BOOL", "make small disk writes synchronously", onOff, true),
   setting("warm-up", "BOOL", "has no effect; accepted for old settings", onOff, false),

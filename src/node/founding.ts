@@ -38,7 +38,7 @@ import type { Replica } from "./replica.ts";
 const CLAIM_TIME: Micros = millis(15_000);
 
 /**
- * After this time without being admitted to a cluster, an empty node reports why it founds none.
+ * After this time without being admitted to a cluster, an empty node reports why it waits.
  */
 const ADMISSION_TIME: Micros = millis(10_000);
 
@@ -262,7 +262,7 @@ export class Founders {
     this.#output.notice("info", "not-founding", {
       by: name,
       cluster,
-      why: "a cluster lists this node: it joins that one and founds none",
+      why: "a cluster lists this node: it joins that one instead of bootstrapping",
     });
   }
 

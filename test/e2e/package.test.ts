@@ -6,6 +6,7 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   renameSync,
   rmSync,
@@ -73,8 +74,14 @@ async function run(name: string, source: string): Promise<string> {
 
 describe("the packed package", () => {
   test("has the pages that its messages name, and the page of the simulator", () => {
-    expect(existsSync(join(packed, "docs", "backups.md"))).toBe(true);
+    const pages = readdirSync(join(root, "docs")).filter((name) => name.endsWith(".md"));
+    expect(readdirSync(join(packed, "docs"))).toEqual(expect.arrayContaining(pages));
     expect(existsSync(join(packed, "dist", "sim", "page", "page.html"))).toBe(true);
+  });
+
+  test("has no source maps, because it has no sources", () => {
+    const files = readdirSync(packed, { recursive: true, encoding: "utf8" });
+    expect(files.filter((name) => name.endsWith(".map"))).toEqual([]);
   });
 
   test.each(doors)("exports %s to import, to require, and to the type checker", async (door) => {
