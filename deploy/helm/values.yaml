@@ -55,6 +55,8 @@ backups:
   # A Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. Not needed if
   # accountAnnotations give the pods a role.
   credentialsSecret: ""
+  # Agents use a changed Secret without a restart. Turn it off for an image without s3-credentials-dir.
+  reloadCredentials: true
   # A Secret whose entry `keys` encrypts the backups. Keep a copy elsewhere.
   keySecret: ""
 

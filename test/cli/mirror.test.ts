@@ -387,3 +387,15 @@ test.each([
   const message = expect.stringContaining(flag);
   await expect(runMirror(flags)).rejects.toMatchObject({ exitCode: 64, message });
 });
+
+test("offsets that compaction has emptied do not shift the position", async () => {
+  await source.client.createTopic("prices", { settings: { cleanup: "compact" } });
+  for (const key of "abbc") await put("prices", key);
+  const read = source.cluster.read.bind(source.cluster);
+  source.cluster.read = (from, _bytesMax, id) => read(from === 1 ? 2 : from, 1, id);
+  await runTopics("prices");
+  await source.client.configureTopic("prices", { settings: { cleanup: "delete" } });
+  await put("prices", "d");
+  await runTopics("prices");
+  expect(await keysOf(target, "prices")).toBe("abcd");
+});

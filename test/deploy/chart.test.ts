@@ -1,24 +1,33 @@
 // The Helm chart without a cluster: what its values make, and which values it refuses.
 
+import { X509Certificate } from "node:crypto";
+import { cpSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
 import { parseAllDocuments } from "yaml";
 
 import { loadAgentConfig } from "../../src/agent/config.ts";
-import { template } from "./cluster-api.ts";
-import { deployFolder, fetchTool, run } from "./tools.ts";
+import { useFolder } from "../e2e/program.ts";
+import { deployFolder, fetchTool, helmVersions, run } from "./tools.ts";
 
-const programs = fetchTool("conda");
 const chart = path.join(deployFolder, "helm");
+const promtool = fetchTool("path", "prometheus", "promtool");
+const cwd = useFolder();
 
-function objectsOf(...values: string[]): { kind: string; data?: Record<string, string> }[] {
-  const documents = parseAllDocuments(template(programs ?? "", chart, values));
-  return documents.map((document) => document.toJS()).filter((object) => object !== null);
-}
+describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
+  const helm = (...words: string[]) => run(program, words, { cwd, env: { HOME: cwd } });
 
-describe.skipIf(programs === null)("the chart", () => {
+  function objectsOf(...values: string[]) {
+    const text = helm("template", "cairn", chart, ...values.map((each) => `--set-json=${each}`));
+    return parseAllDocuments(text).flatMap((document) => document.toJS() ?? []);
+  }
+
+  const objectOf = (kind: string, ...values: string[]) => {
+    return objectsOf(...values).find((object) => object.kind === kind);
+  };
+
   test("passes helm lint", () => {
-    const linted = run(path.join(programs ?? "", "helm"), ["lint", "--strict", chart]);
+    const linted = helm("lint", "--strict", chart);
     expect(linted).toContain("0 chart(s) failed");
   });
 
@@ -48,6 +57,7 @@ describe.skipIf(programs === null)("the chart", () => {
       "backup-to": "s3://backups/orders",
       "backup-every": "24h",
       "backup-keep": "30d",
+      "s3-credentials-dir": "/s3-credentials",
       "backup-key-file": "/backup-key/keys",
     });
     const pods = JSON.stringify(objects.find(({ kind }) => kind === "StatefulSet"));
@@ -66,7 +76,63 @@ describe.skipIf(programs === null)("the chart", () => {
     expect(kinds('certificates={"source":"secret","secretName":"x"}')).not.toContain("Secret");
   });
 
+  test("makes a certificate for IP addresses", () => {
+    const objects = objectsOf('certificates.hosts=["192.0.2.7","2001:db8::1","a.example"]');
+    const { data } = objects.find(({ metadata }) => metadata.name === "cairn-certificate");
+    const certificate = new X509Certificate(Buffer.from(data["tls.crt"], "base64"));
+    for (const ip of ["192.0.2.7", "2001:db8::1"]) expect(certificate.checkIP(ip)).toBe(ip);
+    expect(certificate.checkHost("a.example")).toBe("a.example");
+  });
+
+  test("adds a policy to root's rights, and restarts no pod for a new rule", () => {
+    const [one, other] = ['policy="p, a, *, consume"', 'policy="p, b, *, consume"'];
+    expect(objectOf("ConfigMap", one).data["policy.csv"]).toMatch(/root, \*, admin\np, a,/);
+    expect(objectOf("StatefulSet", one)).toEqual(objectOf("StatefulSet", other));
+  });
+
+  test("is a dependency with a condition", () => {
+    cpSync(chart, path.join(cwd, "shop/charts/cairn"), { recursive: true });
+    const dependencies = [{ name: "cairn", version: "*", condition: "cairn.enabled" }];
+    const parent = { apiVersion: "v2", name: "shop", version: "1.0.0", dependencies };
+    writeFileSync(path.join(cwd, "shop/Chart.yaml"), JSON.stringify(parent));
+    expect(helm("template", "a", "./shop", "--set=cairn.enabled=true")).toContain("StatefulSet");
+    expect(helm("template", "a", "./shop", "--set=cairn.enabled=false").trim()).toBe("");
+  });
+
+  test.skipIf(promtool === null)("alerts for its own pods that have never started", () => {
+    const values = 'monitoring={"podMonitor":true,"alerts":true}';
+    const rule_files = ["a", "b", "c"].map((name) => {
+      const { spec } = objectOf("PrometheusRule", values, `fullnameOverride="${name}"`);
+      writeFileSync(path.join(cwd, `${name}.json`), JSON.stringify(spec));
+      return `${name}.json`;
+    });
+    // Of three pods each, a has all, b two, and c none.
+    const input_series = [..."aaabb"].flatMap((name, pod) => {
+      const metrics = { up: 1, cairn_node_knows_leader: 1, cairn_members: name === "a" ? 3 : 2 };
+      return Object.entries(metrics).map(([metric, value]) => ({
+        series: `${metric}{job="cairn", cairn_cluster="default/${name}", instance="${pod}"}`,
+        values: `${value}x20`,
+      }));
+    });
+    const firing = {
+      expr: 'count by (alertname, cairn_cluster) (ALERTS{alertstate="firing"})',
+      eval_time: "15m",
+      exp_samples: [
+        { labels: '{alertname="CairnNodeMissing", cairn_cluster="default/b"}', value: 1 },
+        { labels: '{alertname="CairnNoLeader", cairn_cluster="default/c"}', value: 1 },
+      ],
+    };
+    const tests = [{ interval: "1m", input_series, promql_expr_test: [firing] }];
+    writeFileSync(path.join(cwd, "cases.json"), JSON.stringify({ rule_files, tests }));
+    expect(run(promtool ?? "", ["test", "rules", "cases.json"], { cwd })).toContain("SUCCESS");
+  });
+
+  test.each(["2031-orders", "orders.eu", "x".repeat(41)])("refuses the release %s", (name) => {
+    expect(() => helm("template", name, chart)).toThrow("fullnameOverride");
+  });
+
   test.each([
+    ["a restore into several pods", 'restore.from="s3://a/b"', "replicas=1"],
     ["an unknown value", "replica=5", "replica"],
     ["no replicas", "replicas=0", "minimum"],
     ["more pods than the certificate has", "replicas=10", "raise certificates.podsMax"],

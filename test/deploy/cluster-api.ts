@@ -1,12 +1,7 @@
 // Kubernetes' API server with etcd on a machine of its own. No kubelet and no controller runs, so
 // the tests do what those would do.
 
-import { mkdirSync } from "node:fs";
-import path from "node:path";
-
-import { cleanEnvironment } from "../e2e/program.ts";
 import type { Machine } from "./machines.ts";
-import { run } from "./tools.ts";
 
 export const API_ADDRESS = "10.0.0.100";
 const TOKEN = "admin-of-the-tests";
@@ -68,13 +63,4 @@ END`);
   get authority(): string {
     return this.#machine.run(`cat ${FOLDER}/apiserver.crt`);
   }
-}
-
-/** `helm template` without a cluster. */
-export function template(programs: string, chart: string, values: readonly string[]): string {
-  const home = path.join(process.env["TMPDIR"] ?? "/tmp", "cairn-helm");
-  mkdirSync(home, { recursive: true });
-  const env = { ...cleanEnvironment(), HELM_CACHE_HOME: home, HELM_CONFIG_HOME: home };
-  const set = values.flatMap((value) => ["--set-json", value]);
-  return run(path.join(programs, "helm"), ["template", "cairn", chart, ...set], { env });
 }

@@ -26,7 +26,7 @@ describe.skipIf(programs === null || !hasMachines)("a cluster on Kubernetes", ()
   beforeAll(async () => {
     api = new ClusterApi(await network.add("api", API_ADDRESS), programs ?? "");
     await api.open();
-    api.run(`${install} --set replicas=1`, repository);
+    api.run(`${install} --set replicas=1,gossip.encrypt=false`, repository);
     pods = new StatefulSetPods(api, network, "cairn");
   }, 120_000);
 
@@ -83,7 +83,8 @@ describe.skipIf(programs === null || !hasMachines)("a cluster on Kubernetes", ()
     expect(pod.exec(command ?? "")).toMatch(/cairn-0 [\s\S]*cairn-1 [\s\S]*cairn-2 /);
   });
 
-  test("hands over leadership during an update, and waits for each pod", async () => {
+  test("hands over leadership during an update that encrypts gossip", async () => {
+    api.run("helm upgrade cairn deploy/helm --set replicas=3 --force-conflicts", repository);
     const outputs: string[] = [];
     for (const ordinal of [2, 1, 0]) {
       const { agent } = pods.get(ordinal);
@@ -93,6 +94,8 @@ describe.skipIf(programs === null || !hasMachines)("a cluster on Kubernetes", ()
     }
     expect(outputs.join("")).toContain('"msg":"handed-over"');
     expect(outputs.join("")).not.toContain('"msg":"scaled-down"');
+    const keyring = Buffer.from(api.get("secret", "cairn-gossip").data.keyring, "base64");
+    expect(pods.get(0).exec("cairn keys list")).toContain(JSON.parse(`${keyring}`)[0]);
     use(pods.get(0), pods.get(1), pods.get(2));
   });
 
@@ -142,4 +145,26 @@ describe.skipIf(programs === null || !hasMachines)("a cluster on Kubernetes", ()
     api.run(`${install} --set certificates.podsMax=12`, repository);
     expect(authority()).toBe(before);
   });
+
+  test("is restored from a backup after all volumes were lost", async () => {
+    const all = [0, 1, 2].map((ordinal) => pods.get(ordinal));
+    pods.get(0).exec("cairn backup --to /backup");
+    await Promise.all(all.map((pod) => pod.stop("SIGKILL")));
+    for (const { machine } of all) machine.run("rm -r /data/cairn");
+    api.run("helm uninstall cairn; echo '{}' > /root/values.yaml");
+    const [restore = "", grow = ""] = lines
+      .filter((line) => line.includes("values.yaml"))
+      .map((line) => line.replace("values.yaml", "/root/$&").replace(/s3:\S+/, "/backup"));
+    api.run(restore, repository);
+    // The second start must not restore again.
+    for (const _ of [1, 2]) {
+      await (await pods.start(0)).untilReady();
+      use(pods.get(0));
+      await pods.get(0).stop();
+    }
+    api.run(grow, repository);
+    await Promise.all([0, 1, 2].map((ordinal) => pods.start(ordinal)));
+    await untilVoters(pods.get(0), 3);
+    use(...all);
+  }, 240_000);
 });

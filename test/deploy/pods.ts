@@ -80,7 +80,8 @@ export class StatefulSetPods {
     }
     const { spec } = this.#api.get("statefulset", this.#set).spec.template;
     this.#mount(pod, spec);
-    pod.agent = pod.machine.start(this.#commandOf(pod, spec));
+    for (const init of spec.initContainers ?? []) pod.machine.run(this.#commandOf(pod, init));
+    pod.agent = pod.machine.start(this.#commandOf(pod, spec.containers[0]));
     this.publish();
     await pod.agent.says(/"msg":"listening"/);
     return pod;
@@ -119,31 +120,29 @@ export class StatefulSetPods {
     }
   }
 
-  #commandOf({ name }: Pod, spec: PodSpec): string {
-    const [container] = spec.containers;
+  #commandOf({ name }: Pod, container: Container): string {
     const env = new Map([
       ["CAIRN_DATA_DIR", "/data/cairn"],
       ["KUBERNETES_SERVICE_HOST", API_ADDRESS],
       ["KUBERNETES_SERVICE_PORT", "6443"],
     ]);
-    for (const { name: variable, value = name } of container.env) {
-      const known = (_: string, other: string) => env.get(other) ?? "";
-      env.set(variable, value.replace(/\$\((\w+)\)/g, known));
-    }
+    const expand = (text: string) => text.replace(/\$\((\w+)\)/g, (_, key) => env.get(key) ?? "");
+    for (const { name: variable, value = name } of container.env) env.set(variable, expand(value));
     const words = [...env].map(([variable, value]) => `${variable}=${value}`);
-    return ["env", ...words, "cairn", ...container.args].join(" ");
+    return ["env", ...words, "cairn", ...container.args.map(expand)].join(" ");
   }
+}
+
+interface Container {
+  readonly args: readonly string[];
+  readonly env: readonly { readonly name: string; readonly value?: string }[];
+  readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[];
 }
 
 interface PodSpec {
   readonly serviceAccountName: string;
-  readonly containers: readonly [
-    {
-      readonly args: readonly string[];
-      readonly env: readonly { readonly name: string; readonly value?: string }[];
-      readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[];
-    },
-  ];
+  readonly initContainers?: readonly Container[];
+  readonly containers: readonly [Container];
   readonly volumes: readonly {
     readonly name: string;
     readonly configMap?: { readonly name: string };

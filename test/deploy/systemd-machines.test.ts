@@ -24,8 +24,8 @@ describe.skipIf(!hasMachines)("three machines", () => {
   });
 
   test("serve after the steps of the page", async () => {
-    const [certificates = "", install = "", enable = "", use = ""] =
-      blocksOf("Machines with systemd");
+    const [certificates = ""] = blocksOf("Three machines");
+    const [install = "", enable = "", use = ""] = blocksOf("Machines with systemd");
     const admin = await network.add("admin", "10.0.0.9");
     admin.run(certificates);
     for (const machine of machines) {

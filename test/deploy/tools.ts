@@ -48,3 +48,19 @@ export interface RunOptions {
   readonly input?: string;
   readonly env?: NodeJS.ProcessEnv;
 }
+
+/** The programs of Helm 3 and 4 that are at hand, by version. */
+export function helmVersions(): [version: number, program: string][] {
+  return [3, 4].flatMap((version) => {
+    const program = fetchTool("apart", `kubernetes-helm=${version}`, "helm");
+    return program === null ? [] : [[version, program]];
+  });
+}
+
+/** Unpacks the chart of the last release into `folder`. Null in a clone without history. */
+export function releasedChart(folder: string): string | null {
+  const packed = spawnSync("git", ["archive", "e11d9379", "deploy/helm"], { cwd: repository });
+  if (packed.status !== 0) return null;
+  spawnSync("tar", ["-x", "-C", folder], { input: packed.stdout });
+  return path.join(folder, "deploy/helm");
+}

@@ -1,24 +1,15 @@
-// docs/recipe-three-machines.md, run as written, but with loopback addresses.
+// The three machines of docs/deploy.md, run as written, but with loopback addresses.
 
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
 
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
-import { mainFile, Running, repository, shell, useFolder, useProgram } from "./program.ts";
+import { blocksOf } from "../deploy/page.ts";
+import { mainFile, Running, shell, useFolder, useProgram } from "./program.ts";
 
 useProgram();
 const folder = useFolder();
-
-/** The lines of a page's shell blocks that run the installed program. */
-function commandsOf(page: string): string[] {
-  const text = readFileSync(path.join(repository, page), "utf8");
-  const blocks = [...text.matchAll(/```sh\n([\s\S]*?)```/g)].map((match) => match[1] ?? "");
-  return blocks
-    .join("")
-    .split("\n")
-    .filter((line) => line.startsWith("npx cairnlog "));
-}
 
 test("the recipe for three machines works as written", async () => {
   const text = "one\n\nthree, without a newline";
@@ -29,14 +20,14 @@ test("the recipe for three machines works as written", async () => {
       .replaceAll("10.0.0.", "127.0.0.")
       .replaceAll(":8400", `:${port}`)
       // Without a shell in between, signals reach the agent.
-      .replace(/^npx cairnlog (agent )?/, (_all, agent = "") => {
+      .replace(/^cairn (agent )?/, (_all, agent = "") => {
         return `${agent === "" ? "" : "exec "}${process.execPath} ${mainFile} ${agent}`;
       })
       .replace("--count N", "--count 3");
-  const lines = commandsOf("docs/recipe-three-machines.md");
-  const isAgent = (line: string) => line.startsWith("npx cairnlog agent ");
+  const lines = blocksOf("Three machines").join("").trim().split("\n");
+  const isAgent = (line: string) => line.startsWith("cairn agent ");
   expect(lines.filter(isAgent)).toHaveLength(3);
-  const certificates = lines.filter((line) => line.startsWith("npx cairnlog certs "));
+  const certificates = lines.filter((line) => line.startsWith("cairn certs "));
   for (const line of certificates) {
     expect(await shell(local(line), { cwd: folder }), line).toMatchObject({ code: 0 });
   }
@@ -45,7 +36,7 @@ test("the recipe for three machines works as written", async () => {
   });
   await Promise.all(agents.map((agent) => agent.says(/"msg":"serving"/)));
   const rest = lines.filter((line) => !isAgent(line) && !certificates.includes(line));
-  expect(rest.map((line) => line.split(" ")[2])).toEqual(["members", "produce", "consume"]);
+  expect(rest.map((line) => line.split(" ")[1])).toEqual(["members", "produce", "consume"]);
   for (const line of rest) {
     const { code, stdout, stderr } = await shell(local(line), { cwd: folder });
     expect(code, `${line}: ${stderr}`).toBe(0);

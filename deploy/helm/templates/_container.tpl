@@ -39,6 +39,9 @@ volumeMounts:
   - { name: settings, mountPath: /etc/cairn, readOnly: true }
   - { name: certificate, mountPath: /certs, readOnly: true }
   - { name: root-client, mountPath: /root-client, readOnly: true }
+  {{- if .Values.backups.credentialsSecret }}
+  - { name: s3-credentials, mountPath: /s3-credentials, readOnly: true }
+  {{- end }}
   {{- if .Values.backups.keySecret }}
   - { name: backup-key, mountPath: /backup-key, readOnly: true }
   {{- end }}

@@ -21,6 +21,9 @@
 {{- if and $restore.until (not $restore.from) }}
 {{- fail "restore.until: needs restore.from" }}
 {{- end }}
+{{- if and $restore.from (eq (trimSuffix "/" ($restore.from | default "")) (trimSuffix "/" .Values.backups.to)) }}
+{{- fail "backups.to: a restored cluster is a new one, and needs another path than restore.from" }}
+{{- end }}
 {{- $gossip := .Values.gossip | default dict }}
 {{- if and $gossip.keySecret (not (include "cairn.gossipSecret" .)) }}
 {{- fail "gossip.keySecret: has no effect with gossip.encrypt=false or the setting gossip-keyring-file" }}

@@ -17,6 +17,7 @@
 {{- range $setting, $value := dict "backup-every" .every "backup-keep" .keep }}
 {{- if $value }}{{ $_ := set $settings $setting $value }}{{ end }}
 {{- end }}
+{{- if and .credentialsSecret .reloadCredentials }}{{ $_ := set $settings "s3-credentials-dir" "/s3-credentials" }}{{ end }}
 {{- if .keySecret }}{{ $_ := set $settings "backup-key-file" "/backup-key/keys" }}{{ end }}
 {{- end }}
 {{- end }}

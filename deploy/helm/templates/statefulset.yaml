@@ -67,6 +67,30 @@ spec:
           labelSelector:
             matchLabels:
               {{- include "cairn.selector" . | nindent 14 }}
+      {{- if (.Values.restore).from }}
+      initContainers:
+        - name: restore
+          {{- include "cairn.container" . | nindent 10 }}
+          args:
+            - restore
+            - {{ .Values.restore.from | quote }}
+            - /data/cairn
+            - --if-empty
+            - --if-node={{ include "cairn.name" . }}-0
+            - --node-name=$(CAIRN_NODE_NAME)
+            - --address=$(CAIRN_ADVERTISE_ADDR):8400
+            {{- with .Values.restore.until }}
+            - {{ printf "--until=%s" . | quote }}
+            {{- end }}
+            {{- if hasPrefix "s3://" .Values.restore.from }}
+            {{- if .Values.backups.keySecret }}
+            - --key-file=/backup-key/keys
+            {{- end }}
+            {{- with get .Values.settings "s3-endpoint" }}
+            - {{ printf "--s3-endpoint=%s" . | quote }}
+            {{- end }}
+            {{- end }}
+      {{- end }}
       containers:
         - name: cairn
           {{- include "cairn.container" . | nindent 10 }}
@@ -99,6 +123,10 @@ spec:
           secret: { secretName: {{ include "cairn.certificate" . | quote }}, defaultMode: 0440 }
         - name: root-client
           secret: { secretName: {{ include "cairn.name" . }}-client-root, defaultMode: 0440, optional: true }
+        {{- with .Values.backups.credentialsSecret }}
+        - name: s3-credentials
+          secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
+        {{- end }}
         {{- with .Values.backups.keySecret }}
         - name: backup-key
           secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
