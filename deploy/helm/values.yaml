@@ -14,7 +14,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# Settings of docs/settings.md, such as `retention-bytes: 100000000000`.
+# Settings of docs/reference.md, such as `retention-bytes: 100000000000`.
 settings: {}
 
 # Lines of the access policy. The client `root` may always do everything.

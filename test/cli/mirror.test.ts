@@ -56,6 +56,7 @@ function start(options: Partial<MirrorOptions>, clusters = { source, target }, t
     {
       ...{ topics: ["default"], name: null, begin: null, follow: false, skipGaps: false },
       pollMs: 50,
+      silenceMs: 60_000,
       signal: stop.signal,
       advanced: (step) => steps.push(step),
       notice: ({ topic, code }) => notices.push(`${topic} ${code}`),
@@ -291,6 +292,13 @@ test.each(["source", "target"] as const)("the mirror waits for the %s", async (n
   node.hasRoom = true;
   await put("orders", "b");
   await arrives("orders", "ab");
+});
+
+test("a silent cluster is reported while the client would still retry", async () => {
+  const { steps, notices } = start({ follow: true, silenceMs: 500 }, { source, target }, 3_600_000);
+  await eventually(() => expect(steps).not.toEqual([]));
+  source.server.node.hasRoom = false;
+  await eventually(() => expect(notices).toContain("null deadline-exceeded"));
 });
 
 test("the reverse direction is refused until the old topic is deleted", async () => {

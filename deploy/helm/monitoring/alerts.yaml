@@ -81,7 +81,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} refuses calls because it has too many"
-          what_to_do: "Batch appends, spread reads over the followers, or raise the limits (docs/settings.md)."
+          what_to_do: "Batch appends, spread reads over the followers, or raise the limits (docs/reference.md)."
       - alert: CairnDenied
         expr: increase(cairn_notices_total{job="cairn", what="denied"}[5m]) > 10
         labels: { severity: warning }

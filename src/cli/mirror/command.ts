@@ -24,6 +24,7 @@ export interface MirrorFlags {
 }
 
 const POLL_MS = 5_000;
+const SILENCE_MS = 15_000;
 
 export async function runMirror(flags: MirrorFlags): Promise<void> {
   const { name = null, follow = false, skipGaps = false } = flags;
@@ -39,6 +40,7 @@ export async function runMirror(flags: MirrorFlags): Promise<void> {
   const mirror = new Mirror((side) => connectTo(clusters[side]), {
     ...given,
     pollMs: POLL_MS,
+    silenceMs: SILENCE_MS,
     signal: interrupted.signal,
     notice: ({ topic, message }) => {
       printNote(`${topic === null ? "all topics" : `topic ${topic}`}: ${message}`);

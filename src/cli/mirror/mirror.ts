@@ -176,10 +176,11 @@ export class Mirror {
   }
 
   async #list(side: Side): Promise<ReadonlyMap<string, TopicDescription>> {
-    const { topics } = this.#options;
-    const all = topics.every((name) => name === DEFAULT_TOPIC)
-      ? [await side.topic(DEFAULT_TOPIC)].filter((topic) => topic !== null)
-      : await side.call((client) => client.listTopics());
+    const { topics, silenceMs } = this.#options;
+    const all = await side.callWithin(silenceMs, async (client) => {
+      if (topics.some((name) => name !== DEFAULT_TOPIC)) return client.listTopics();
+      return [await side.topic(DEFAULT_TOPIC)].filter((topic) => topic !== null);
+    });
     const wanted = all.filter(({ name }) => topics.some((given) => matches(name, given)));
     return new Map(wanted.map((topic) => [topic.name, topic]));
   }

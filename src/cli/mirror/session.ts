@@ -34,6 +34,8 @@ export interface MirrorOptions {
   readonly skipGaps: boolean;
   /** With `follow`, how often to compare the topics of both sides. */
   readonly pollMs: number;
+  /** A cluster that does not answer a poll for this long counts as down. */
+  readonly silenceMs: number;
   readonly signal: AbortSignal;
   readonly advanced: (step: Mirrored) => void;
   readonly notice: (notice: MirrorNotice) => void;

@@ -65,6 +65,16 @@ export class Side {
     }
   }
 
+  /** The client's own timeout pauses while the process is busy, as with many streams that retry. */
+  callWithin<Result>(ms: number, work: (client: CairnClient) => Promise<Result>): Promise<Result> {
+    let timer: NodeJS.Timeout;
+    const late = new Promise<never>((_, reject) => {
+      timer = setTimeout(reject, ms, new CairnError("deadline-exceeded", `no answer in ${ms} ms`));
+    });
+    const answer = this.call((client) => Promise.race([work(client), late]));
+    return answer.finally(() => clearTimeout(timer));
+  }
+
   /** Null if there is no such topic. Clusters from before topics describe the default one, too. */
   topic(name: string): Promise<TopicDescription | null> {
     return this.call(async (client) => {
