@@ -55,7 +55,8 @@ backups:
   # A Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. Not needed if
   # accountAnnotations give the pods a role.
   credentialsSecret: ""
-  # Agents use a changed Secret without a restart. Turn it off for an image without s3-credentials-dir.
+  # Agents use a changed Secret without a restart. Turn it off if the Secret has no keys, or the
+  # image lacks the setting s3-credentials-dir.
   reloadCredentials: true
   # A Secret whose entry `keys` encrypts the backups. Keep a copy elsewhere.
   keySecret: ""
@@ -66,6 +67,8 @@ restore:
   from: ""
   # Only records up to this time, such as 2026-01-31T12:00:00Z.
   until: ""
+  # Restore even if the backups lack some records of that time.
+  allowMissing: false
 
 # As in a pod's spec, for example for NODE_EXTRA_CA_CERTS and its file.
 extraEnv: []

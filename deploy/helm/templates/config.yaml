@@ -17,7 +17,13 @@
 {{- range $setting, $value := dict "backup-every" .every "backup-keep" .keep }}
 {{- if $value }}{{ $_ := set $settings $setting $value }}{{ end }}
 {{- end }}
-{{- if and .credentialsSecret .reloadCredentials }}{{ $_ := set $settings "s3-credentials-dir" "/s3-credentials" }}{{ end }}
+{{- if and .credentialsSecret .reloadCredentials }}
+{{- /* Beside a role, the Secret may have only the region. */}}
+{{- $secret := lookup "v1" "Secret" $.Release.Namespace .credentialsSecret }}
+{{- if or (not $secret) (dig "data" "AWS_ACCESS_KEY_ID" "" $secret) }}
+{{- $_ := set $settings "s3-credentials-dir" "/s3-credentials" }}
+{{- end }}
+{{- end }}
 {{- if .keySecret }}{{ $_ := set $settings "backup-key-file" "/backup-key/keys" }}{{ end }}
 {{- end }}
 {{- end }}
