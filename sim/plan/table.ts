@@ -5,7 +5,7 @@
 import { PROFILES, type Profile } from "./profiles.ts";
 
 // biome-ignore format: a table
-const WEIGHTS = {
+export const WEIGHTS = {
   // Setups (rows/setups.ts)
   //                            quick swarm calm disks network unbounded discovery operator long
   "five-nodes":                 [   12,   20,  33,   33,     33,       33,       33,      33,  33],

@@ -1,14 +1,12 @@
-// Runs some parts of a node alone, with drawn inputs, after the cluster of a plan has passed. Such
-// a run has no network, and only the log has a disk, so a step is short and a week can pass in one.
-// It reaches limits and coincidences that a cluster would need hours for, and knows all times
-// exactly.
+// The fuzzers: each runs one component alone with drawn inputs, after the cluster of a plan has
+// passed. There is no network and only the log has a disk, so a step is short and a week can pass
+// in one. They reach limits and coincidences that a cluster would need hours for.
 
 import { Prng } from "../../src/base/prng.ts";
 import type { Finding } from "../checks/violation.ts";
 import type { Observer, Stage } from "../observe/observer.ts";
 import { type FuzzerName, fuzzersOf } from "../plan/plan.ts";
 import { GroupsRun } from "./groups/groups-run.ts";
-import { LeaderRun } from "./leader/leader-run.ts";
 import { LogRun } from "./log/log-run.ts";
 import { ApplierRun } from "./node/applier-run.ts";
 import { BackupsRun } from "./node/backups-run.ts";
@@ -23,6 +21,7 @@ import { RepairsRun } from "./node/repairs-run.ts";
 import { RetentionRun } from "./node/retention-run.ts";
 import { SnapshotsRun } from "./node/snapshots-run.ts";
 import { ConsensusRun } from "./raft/consensus-run.ts";
+import { LeaderRun } from "./raft/lone/leader-run.ts";
 import { StateRun } from "./state/state-run.ts";
 
 /** Its methods throw if the part breaks a promise. */

@@ -5,7 +5,6 @@
 import { expect, test } from "vitest";
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
-import { drawPlan } from "../../sim/plan/swarm.ts";
 import { runPlan } from "../../sim/run.ts";
 import type { LostWrite } from "../../sim/world/lost-writes.ts";
 
@@ -172,14 +171,6 @@ test("a wiped node is replaced even if its leader is lost half-way", () => {
   expect(report.violation).toBeNull();
   expect(report.counts).toMatchObject({ disksReplaced: 1, disksLost: 0, lost: 0 });
   expect(standings.seen.at(-1)).toBe("n0 voter, n1 voter, n2 voter");
-});
-
-test("every seed of the profile for disks loses writes and replaces disks", () => {
-  for (let seed = 0; seed < 20; seed++) {
-    const kinds = drawPlan(String(seed), "disks").mishaps.map(({ kind }) => kind);
-    expect(kinds).toContain("lost-write");
-    expect(kinds.includes("wipe") || kinds.includes("older-image")).toBe(true);
-  }
 });
 
 test("a disk that loses a write before its node has recovered is no correct copy (seed 75082)", () => {

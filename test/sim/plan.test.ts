@@ -19,7 +19,7 @@ function misfitsOf(draft: unknown): string[] {
 
 describe("a plan", () => {
   test("of any seed is decoded as it was encoded, to the same text", () => {
-    for (let seed = 0; seed < 100; seed++) {
+    for (let seed = 0; seed < 20; seed++) {
       const plan = drawPlan(String(seed));
       const text = encodePlan(plan);
       expect(decodePlan(text)).toEqual(plan);

@@ -136,7 +136,7 @@ export const SETUPS = {
       driftPpm: within(s.pick(50, 20_000, 100_000)),
     });
     // Too little for a node to doubt its clock.
-    if (s.oneIn(3)) s.strike(0, ...stepClocks([s.node()], 7_200_000));
+    if (s.allows("random faults") && s.oneIn(3)) s.strike(0, ...stepClocks([s.node()], 7_200_000));
   },
   /** Nodes crash while they create their directories or write their first entries. */
   "crash-in-first-start"(s) {

@@ -3,7 +3,7 @@
 
 import type { Prng } from "../../../src/base/prng.ts";
 import type { RaftOptions } from "../../../src/raft/protocol.ts";
-import { LoneFollower } from "./lone-follower.ts";
+import { LoneFollower } from "./lone/lone-follower.ts";
 import { play, type Setting } from "./plans.ts";
 import { ms } from "./samples.ts";
 import { WatchedRaft } from "./watched-raft.ts";

@@ -111,7 +111,7 @@ function readInTurns(cluster: Cluster, node: ClusterNode, turns: number): void {
 }
 
 /** No new fault begins for some turns. */
-function stayCalm(cluster: Cluster, turns: number): void {
+export function stayCalm(cluster: Cluster, turns: number): void {
   for (let left = turns; left > 0; left--) {
     for (const node of cluster.nodes) {
       cluster.take(node);

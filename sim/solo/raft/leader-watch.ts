@@ -15,7 +15,7 @@ import type {
   Send,
 } from "../../../src/raft/protocol.ts";
 import type { Raft } from "../../../src/raft/raft.ts";
-import type { Demand } from "./message-oracle.ts";
+import { demand } from "../expectations.ts";
 import { isQuorum } from "./oracle.ts";
 
 type AppendReply = Extract<RaftMessage, { kind: "append-reply" }>;
@@ -49,7 +49,6 @@ const NEW_LINK = {
 export class LeaderWatch {
   readonly #raft: Raft;
   readonly #options: RaftOptions;
-  readonly #demand: Demand;
   /** The bytes of each entry's frame, by index. */
   readonly #sizes: number[] = [];
   readonly #links = new Map<MemberId, Link>();
@@ -60,10 +59,9 @@ export class LeaderWatch {
   #round = 0;
   #transferSince = 0;
 
-  constructor(raft: Raft, options: RaftOptions, { tail }: RaftRestored, demand: Demand) {
+  constructor(raft: Raft, options: RaftOptions, { tail }: RaftRestored) {
     this.#raft = raft;
     this.#options = options;
-    this.#demand = demand;
     for (const { index, bodyLength } of tail) this.#sizes[index] = FRAME_HEADER_BYTES + bodyLength;
   }
 
@@ -86,7 +84,7 @@ export class LeaderWatch {
       const since = now - this.#options.electionTimeoutMax;
       const isHeard = (id: MemberId): boolean =>
         id === after.self || (this.#links.get(id)?.heardAt ?? now) > since;
-      this.#demand(isQuorum(after.membership, isHeard), "a leader needs replies of a majority");
+      demand(isQuorum(after.membership, isHeard), "a leader needs replies of a majority");
     }
     // The end of a transfer may also append a membership.
     const isAccepted = before.transferTo === null && after.lastIndex > before.lastIndex;
@@ -97,7 +95,7 @@ export class LeaderWatch {
     if (after.commitIndex > before.commitIndex) {
       const isHeld = this.#isHeld({ ...after, membership: before.membership }, after.commitIndex);
       const isChanged = after.lastIndex > before.lastIndex;
-      this.#demand(isHeld || isChanged, "a commit counts only servers with complete logs");
+      demand(isHeld || isChanged, "a commit counts only servers with complete logs");
     }
   }
 
@@ -107,7 +105,7 @@ export class LeaderWatch {
     if (this.#raft.role !== "leader") return;
     const status = this.#raft.status();
     for (const index of this.#appended.values()) {
-      this.#demand(index > status.commitIndex, "a proposal is answered when it is committed");
+      demand(index > status.commitIndex, "a proposal is answered when it is committed");
     }
     const [sends, round] = [output?.sends ?? [], this.#round];
     for (const send of sends) this.#sent(now, send, status);
@@ -117,7 +115,7 @@ export class LeaderWatch {
     const hasRoom = (id: MemberId): boolean =>
       !(id === status.self ? this.#isFull : peerOf(status, id)?.isFull);
     const isQuorumFull = !isQuorum(status.membership, hasRoom);
-    this.#demand(this.#raft.isQuorumFull === isQuorumFull, "a leader knows if a majority has room");
+    demand(this.#raft.isQuorumFull === isQuorumFull, "a leader knows if a majority has room");
   }
 
   #followPeers(now: Instant, status: RaftStatus): void {
@@ -137,7 +135,7 @@ export class LeaderWatch {
     const fits = waiting === 0 || waiting + draft.bytes.length <= this.#options.uncommittedBytesMax;
     const isAppended = after.lastIndex > before.lastIndex;
     const isRight = isAppended === (fits && before.transferTo === null);
-    this.#demand(isRight, "a leader accepts a proposal unless it is overloaded or hands over");
+    demand(isRight, "a leader accepts a proposal unless it is overloaded or hands over");
     if (!isAppended) return;
     this.#sizes[after.lastIndex] = draft.bytes.length;
     this.#appended.set(proposalId, after.lastIndex);
@@ -158,24 +156,24 @@ export class LeaderWatch {
     const { conflict, matchIndex, waitingIndex = 0 } = reply;
     if (!this.#checkLoss(link, reply, was, peer)) return;
     link.hasReplied ||= reply.round > 0;
-    if (link.loss === 0) this.#demand(peer.matchIndex >= was.matchIndex, "a reply revokes nothing");
+    if (link.loss === 0) demand(peer.matchIndex >= was.matchIndex, "a reply revokes nothing");
     const isProgress = peer.matchIndex > was.matchIndex || (was.isMending && !peer.isMending);
     const isOwn = this.#raft.termAt(peer.matchIndex) === after.term;
     if (isProgress && isOwn && after.lastIndex === before.lastIndex) {
       const isLate = peer.matchIndex > after.commitIndex && this.#isHeld(after, peer.matchIndex);
-      this.#demand(!isLate, "a leader commits what a majority has");
+      demand(!isLate, "a leader commits what a majority has");
     }
     if (conflict !== null) return;
     link.mayBeUnread = reply.isUnread === true;
     const kept = peer.isMending ? Math.min(was.matchIndex, peer.matchIndex) : was.matchIndex;
     const isCounted = peer.matchIndex === Math.max(kept, matchIndex);
-    this.#demand(isCounted, "a leader counts what is acknowledged");
-    this.#demand(peer.isFull === "waitingIndex" in reply, "a leader knows which disks are full");
+    demand(isCounted, "a leader counts what is acknowledged");
+    demand(peer.isFull === "waitingIndex" in reply, "a leader knows which disks are full");
     if (peer.mode === "replicate" && waitingIndex >= peer.nextIndex - 1) {
-      this.#demand(peer.inFlight === 0, "entries that wait for room have arrived");
+      demand(peer.inFlight === 0, "entries that wait for room have arrived");
     }
     if (was.mode === "snapshot" && peer.matchIndex < link.snapshotAt) {
-      this.#demand(peer.mode === "snapshot", "a leader waits for its snapshot");
+      demand(peer.mode === "snapshot", "a leader waits for its snapshot");
     }
   }
 
@@ -185,16 +183,16 @@ export class LeaderWatch {
     const isEarlier = loss < link.loss || (loss === link.loss && !was.isMending);
     if (loss === 0 ? link.loss > 0 && round <= link.lossRound : isEarlier) {
       const isSame = peer.matchIndex === was.matchIndex && peer.isMending === was.isMending;
-      this.#demand(isSame, "a reply from before a loss or a recovery changes nothing");
+      demand(isSame, "a reply from before a loss or a recovery changes nothing");
       return false;
     }
-    this.#demand(peer.isMending === loss > 0, "a leader knows which peers recover");
+    demand(peer.isMending === loss > 0, "a leader knows which peers recover");
     if (loss <= link.loss) return true;
     link.loss = loss;
     link.lossRound = this.#round;
-    this.#demand(peer.matchIndex <= matchIndex, "a leader forgets what a peer has lost");
+    demand(peer.matchIndex <= matchIndex, "a leader forgets what a peer has lost");
     const isAsked = peer.nextIndex <= this.#raft.lastIndex || peer.mode !== "probe";
-    this.#demand(isAsked, "a leader asks where the log of such a peer ends");
+    demand(isAsked, "a leader asks where the log of such a peer ends");
     return true;
   }
 
@@ -208,27 +206,27 @@ export class LeaderWatch {
       if (!before.membership.learners.includes(id)) continue;
       const isNear = this.#bytesBetween(peer.matchIndex, before.commitIndex) <= appendBytesMax;
       const isHeard = now < link.heardAt + electionTimeoutMin;
-      this.#demand(isNear && isHeard && !peer.isMending, "a new voter has caught up");
+      demand(isNear && isHeard && !peer.isMending, "a new voter has caught up");
     }
-    this.#demand(doubtful * 2 < voters.length, "most new voters have complete logs");
+    demand(doubtful * 2 < voters.length, "most new voters have complete logs");
   }
 
   #checkTransfer(now: Instant, event: RaftEvent, before: RaftStatus, after: RaftStatus): void {
     const { transferTo, self } = after;
     const isSame = transferTo === before.transferTo;
-    this.#demand(transferTo !== self, "a transfer to the leader itself is complete");
-    this.#demand(isSame || event.kind !== "proposed", "a proposal does not end a transfer");
+    demand(transferTo !== self, "a transfer to the leader itself is complete");
+    demand(isSame || event.kind !== "proposed", "a proposal does not end a transfer");
     if (!isSame) this.#transferSince = now;
     if (before.transferTo !== null) return;
     if (event.kind === "transfer-requested" && transferTo !== null) {
       const heardAt = this.#links.get(transferTo)?.heardAt ?? now;
       const isHeard = now < heardAt + this.#options.electionTimeoutMin;
-      this.#demand(isHeard, "a transfer goes to a voter that answers");
+      demand(isHeard, "a transfer goes to a voter that answers");
     }
     const isUnfit =
       (event.kind === "disk-hung" && event.isHung) || (event.kind === "log-holed" && event.isHoled);
     if (isUnfit && this.#hasSuccessor(after)) {
-      this.#demand(transferTo !== null, "a leader that is not fit hands over");
+      demand(transferTo !== null, "a leader that is not fit hands over");
     }
   }
 
@@ -241,7 +239,7 @@ export class LeaderWatch {
     if (age * 2 < electionTimeoutMax || age >= electionTimeoutMax) return;
     const isTold = sends.some((send) => "message" in send && send.message.kind === "timeout-now");
     const isReady = peerOf(status, transferTo)?.matchIndex === lastIndex;
-    this.#demand(isTold || !isReady, "a successor with the whole log gets timeout-now");
+    demand(isTold || !isReady, "a successor with the whole log gets timeout-now");
   }
 
   #sent(now: Instant, send: Send, status: RaftStatus): void {
@@ -257,16 +255,16 @@ export class LeaderWatch {
       const { appendBytesMax, appendsInFlightMax, bytesInFlightMax } = this.#options;
       const bytes = this.#bytesBetween(send.prevIndex, send.lastIndex);
       const isSmall = bytes <= appendBytesMax || send.lastIndex === send.prevIndex + 1;
-      this.#demand(isSmall, "an append keeps its limit of bytes");
+      demand(isSmall, "an append keeps its limit of bytes");
       const hadRoom =
         peer.bytesInFlight - bytes < (bytesInFlightMax ?? appendsInFlightMax * appendBytesMax);
       const isLast = send.lastIndex === peer.nextIndex - 1;
-      this.#demand(hadRoom || !isLast, "the bytes in flight keep their limit");
+      demand(hadRoom || !isLast, "the bytes in flight keep their limit");
     } else if (send.message.kind === "append-request") {
       const { round, mend } = send.message;
       this.#round = Math.max(this.#round, round);
       const isSafe = mend === undefined || this.#isHeld(status, mend.index);
-      this.#demand(isSafe, "a recovery ends only when a majority has its target");
+      demand(isSafe, "a recovery ends only when a majority has its target");
       link.sentAt = now;
       // A heartbeat refers to the empty log if the peer's last entry is trimmed.
       const matched = send.message.prevIndex || (peerOf(status, send.to)?.matchIndex ?? 0);
@@ -278,12 +276,12 @@ export class LeaderWatch {
     const { appendsInFlightMax, heartbeatInterval, commitNoticeDelay = 0 } = this.#options;
     const { deadline } = this.#raft;
     const { sentAt, sentCommit, mayBeUnread } = this.#links.get(peer.peer) as Link;
-    this.#demand(peer.inFlight <= appendsInFlightMax, "the appends in flight keep their limit");
+    demand(peer.inFlight <= appendsInFlightMax, "the appends in flight keep their limit");
     const isIdle = peer.inFlight === 0 && !peer.isFull;
-    this.#demand(!isIdle || peer.nextIndex > lastIndex, "an idle peer is sent what it lacks");
-    this.#demand(deadline <= sentAt + heartbeatInterval, "the deadline covers each heartbeat");
+    demand(!isIdle || peer.nextIndex > lastIndex, "an idle peer is sent what it lacks");
+    demand(deadline <= sentAt + heartbeatInterval, "the deadline covers each heartbeat");
     if (mayBeUnread || Math.min(peer.matchIndex, commitIndex) <= sentCommit) return;
-    this.#demand(deadline <= now + commitNoticeDelay, "a peer with readers learns of commits");
+    demand(deadline <= now + commitNoticeDelay, "a peer with readers learns of commits");
   }
 
   #isHeld(status: RaftStatus, index: number): boolean {

@@ -10,20 +10,18 @@ import type {
   RaftStatus,
 } from "../../../src/raft/protocol.ts";
 import type { Raft } from "../../../src/raft/raft.ts";
-import type { Demand } from "./message-oracle.ts";
+import { demand } from "../expectations.ts";
 
 export class LogWatch {
   readonly #raft: Raft;
-  readonly #demand: Demand;
   /** The terms of the tail and of all entries that were written since, by index. */
   readonly #terms: Term[] = [];
   readonly #loss: number | undefined;
   /** Up to here the log is known to equal that of the leader of the current term. */
   #verified = 0;
 
-  constructor(raft: Raft, { base, tail, hardState }: RaftRestored, demand: Demand) {
+  constructor(raft: Raft, { base, tail, hardState }: RaftRestored) {
     this.#raft = raft;
-    this.#demand = demand;
     this.#loss = hardState.loss;
     for (const { index, term } of [base, ...tail]) this.#terms[index] = term;
   }
@@ -35,7 +33,7 @@ export class LogWatch {
       const { index, term } = event.base;
       const isOvertaken = event.kind === "trimmed" && raft.startIndex > index;
       const isStart = raft.startIndex === index && raft.termAt(index) === term;
-      this.#demand(isStart || isOvertaken, "the log starts where the host says");
+      demand(isStart || isOvertaken, "the log starts where the host says");
     } else if (event.kind === "snapshot-received" && event.term === raft.term) {
       this.#verified = Math.max(this.#verified, event.snapshot.at.index, before.commitIndex);
     }
@@ -47,25 +45,25 @@ export class LogWatch {
       index <= raft.startIndex || raft.termAt(index) === term;
     if (has(prevIndex, prevTerm)) {
       const hasAll = entries.every(({ index, term }) => has(index, term));
-      this.#demand(hasAll, "a follower takes the entries that fit to its log");
+      demand(hasAll, "a follower takes the entries that fit to its log");
       this.#verified = Math.max(this.#verified, prevIndex + entries.length);
     }
     if (!before.isMending || raft.isMending) return;
     const held = Math.min(this.#verified, raft.status().durableIndex);
     const isRecovered = mend !== undefined && mend.loss === this.#loss && mend.index <= held;
-    this.#demand(isRecovered, "a recovery ends once the entries of its target are durable");
+    demand(isRecovered, "a recovery ends once the entries of its target are durable");
   }
 
   afterOutput(output: RaftOutput | null): void {
     const { lastIndex, lastTerm, term } = this.#raft.status();
     if (output?.write) this.#written(output.write);
     const isSame = lastIndex === this.#terms.length - 1 && lastTerm === this.#terms.at(-1);
-    this.#demand(isSame, "the log ends where its writes end");
+    demand(isSame, "the log ends where its writes end");
     for (const send of output?.sends ?? []) {
       if (send.kind !== "message" || send.message.kind !== "append-reply") continue;
       const { matchIndex, waitingIndex = 0 } = send.message;
       const isVerified = Math.max(matchIndex, waitingIndex) <= this.#verified;
-      if (send.message.term === term) this.#demand(isVerified, "only verified entries count");
+      if (send.message.term === term) demand(isVerified, "only verified entries count");
     }
   }
 
@@ -77,12 +75,12 @@ export class LogWatch {
     }
     if (truncateFrom !== null) {
       const isInside = truncateFrom > (install?.at.index ?? 0) && truncateFrom <= terms.length;
-      this.#demand(isInside, "a truncation begins in the log");
+      demand(isInside, "a truncation begins in the log");
       terms.length = truncateFrom;
     }
     for (const { index, term } of entries) {
       const isNext = index === terms.length && this.#raft.termAt(index) === term;
-      this.#demand(isNext, "a write has the next entries of the log");
+      demand(isNext, "a write has the next entries of the log");
       terms.push(term);
     }
   }

@@ -8,7 +8,7 @@ import type { RaftEvent, RaftMessage } from "../../../src/raft/protocol.ts";
 import type { Raft } from "../../../src/raft/raft.ts";
 import { isQuorum } from "./oracle.ts";
 
-export type Demand = (holds: boolean, what: string) => void;
+type Demand = (holds: boolean, what: string) => void;
 
 export class MessageOracle {
   readonly #demand: Demand;

@@ -8,9 +8,8 @@ import type { MemberId, Term } from "../../../src/base/ids.ts";
 import { describeMessage } from "../../../src/raft/describe.ts";
 import type { RaftMessage, TransferVerdict } from "../../../src/raft/protocol.ts";
 import type { Raft } from "../../../src/raft/raft.ts";
+import { BrokenPromise } from "../expectations.ts";
 import type { HostLog } from "./host-log.ts";
-
-export class SafetyViolation extends Error {}
 
 /** What the checks use of a node. */
 export interface CheckedNode {
@@ -59,7 +58,7 @@ export class Oracle {
   }
 
   demand(holds: boolean, what: string): void {
-    if (!holds) throw new SafetyViolation(`${what}\n${this.#describe()}`);
+    if (!holds) throw new BrokenPromise(`${what}\n${this.#describe()}`);
   }
 
   refused(proposalId: number): void {
@@ -151,7 +150,7 @@ export class Oracle {
     const before = this.committed.length;
     for (let index = before + 1; index <= raft.commitIndex; index++) {
       const entry = cached.entryAt(index);
-      if (entry === undefined) throw new SafetyViolation(`${name} has no entry ${index}`);
+      if (entry === undefined) throw new BrokenPromise(`${name} has no entry ${index}`);
       this.committed.push(entry);
       this.#committedIn.push(term);
     }

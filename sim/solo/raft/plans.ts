@@ -9,7 +9,7 @@ import type { RaftOptions } from "../../../src/raft/protocol.ts";
 import { Raft } from "../../../src/raft/raft.ts";
 import { badMessage } from "./bad-messages.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";
-import { endHostTroubles, hostMove } from "./host-moves.ts";
+import { endHostTroubles, hostMove, stayCalm } from "./host-moves.ts";
 import { isQuorum } from "./oracle.ts";
 import { memberOf } from "./samples.ts";
 
@@ -121,11 +121,7 @@ function fillDisks(cluster: Cluster): void {
   for (const node of nodes) cluster.fill(node, true);
   const leader = cluster.leader();
   if (leader !== null) cluster.propose(leader);
-  for (let turn = 0; turn < 200; turn++) {
-    for (const node of nodes) cluster.take(node);
-    if (cluster.mail.length > 0) cluster.deliverAll();
-    else cluster.passTime(cluster.nextInTime());
-  }
+  stayCalm(cluster, 200);
   const what = "it does not settle while disks are full";
   if (cluster.leader() === null) throw new Error(`${what}:\n${cluster.describe()}`);
   for (const node of nodes) cluster.fill(node, false);

@@ -4,12 +4,11 @@
 import type { MemberId } from "../../../src/base/ids.ts";
 import type { RaftEvent, RaftOutput, RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Raft } from "../../../src/raft/raft.ts";
-import type { Demand } from "./message-oracle.ts";
+import { demand } from "../expectations.ts";
 import { isQuorum } from "./oracle.ts";
 
 export class ReadWatch {
   readonly #raft: Raft;
-  readonly #demand: Demand;
   /** The reads are numbered in the order of their arrival. */
   readonly #numbers = new Map<number, number>();
   /** How many reads had arrived when each round of this term, or each request, was first sent. */
@@ -19,9 +18,8 @@ export class ReadWatch {
   readonly #byPeer = new Map<MemberId, number>();
   #byLeader = 0;
 
-  constructor(raft: Raft, demand: Demand) {
+  constructor(raft: Raft) {
     this.#raft = raft;
-    this.#demand = demand;
   }
 
   afterStep(event: RaftEvent, before: RaftStatus): void {
@@ -57,7 +55,7 @@ export class ReadWatch {
         id === self || (this.#byPeer.get(id) ?? 0) >= number;
       const isConfirmed =
         role === "leader" ? isQuorum(membership, hasConfirmed) : this.#byLeader >= number;
-      this.#demand(isConfirmed, "a read is confirmed by messages that were sent after it arrived");
+      demand(isConfirmed, "a read is confirmed by messages that were sent after it arrived");
     }
   }
 

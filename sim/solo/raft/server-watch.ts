@@ -11,12 +11,11 @@ import type {
   RaftStatus,
 } from "../../../src/raft/protocol.ts";
 import type { Raft } from "../../../src/raft/raft.ts";
-import type { Demand } from "./message-oracle.ts";
+import { demand } from "../expectations.ts";
 
 export class ServerWatch {
   readonly #raft: Raft;
   readonly #options: RaftOptions;
-  readonly #demand: Demand;
   #isHung = false;
   #isHoled = false;
   #isFull = false;
@@ -36,25 +35,24 @@ export class ServerWatch {
   readonly #reads = new Map<number, number>();
   readonly #transfers = new Map<number, number>();
 
-  constructor(raft: Raft, options: RaftOptions, demand: Demand) {
+  constructor(raft: Raft, options: RaftOptions) {
     this.#raft = raft;
     this.#options = options;
-    this.#demand = demand;
   }
 
   afterStep(now: Instant, event: RaftEvent, before: RaftStatus): void {
     const after = this.#raft.status();
     this.#note(now, event);
     const isStuck = this.#isStuck(now);
-    this.#demand(this.#raft.isDiskStuck === isStuck, "a disk counts as hung if it is");
-    this.#demand(after.isHoled === this.#isHoled, "the status reports corrupt entries");
+    demand(this.#raft.isDiskStuck === isStuck, "a disk counts as hung if it is");
+    demand(after.isHoled === this.#isHoled, "the status reports corrupt entries");
     const isStanding = after.role === "candidate" || after.role === "pre-candidate";
-    if (isStanding) this.#demand(!this.#isHoled, "a candidate has no corrupt entries");
+    if (isStanding) demand(!this.#isHoled, "a candidate has no corrupt entries");
     if (isStanding && before.role === "follower") {
-      this.#demand(!isStuck, "a server whose disk hangs does not stand");
+      demand(!isStuck, "a server whose disk hangs does not stand");
       const hasWaited =
         this.#votedAt === null || now >= this.#votedAt + this.#options.electionTimeoutMin;
-      this.#demand(hasWaited, "a server that has voted waits a whole timeout");
+      demand(hasWaited, "a server that has voted waits a whole timeout");
     }
     if (after.leader !== null) this.#votedAt = null;
     if (event.kind === "received" && after.dropped === before.dropped) {
@@ -73,20 +71,20 @@ export class ServerWatch {
   afterOutput(now: Instant, output: RaftOutput | null): void {
     const { role, deadline, term } = this.#raft;
     if (output !== null) this.#noteOutput(now, output);
-    if (role !== "leader") this.#demand(this.#proposals.size === 0, "only a leader owes verdicts");
+    if (role !== "leader") demand(this.#proposals.size === 0, "only a leader owes verdicts");
     for (const due of this.#reads.values()) {
-      this.#demand(deadline <= due, "the deadline covers each read");
-      this.#demand(due !== NEVER || role === "leader", "only a leader keeps a read without one");
+      demand(deadline <= due, "the deadline covers each read");
+      demand(due !== NEVER || role === "leader", "only a leader keeps a read without one");
     }
     for (const due of this.#transfers.values()) {
-      this.#demand(deadline <= due, "the deadline covers a transfer");
+      demand(deadline <= due, "the deadline covers a transfer");
     }
     if (this.#writes.length === 0) {
-      this.#demand(this.#owesReplyIn !== term, "a follower answers its leader at once");
+      demand(this.#owesReplyIn !== term, "a follower answers its leader at once");
     }
     if (this.#contactAt !== null) {
       const latest = this.#contactAt + this.#options.electionTimeoutMax;
-      this.#demand(deadline <= latest, "a follower notices that its leader is silent");
+      demand(deadline <= latest, "a follower notices that its leader is silent");
     }
   }
 
@@ -122,9 +120,9 @@ export class ServerWatch {
       // Refusals report neither.
       if (isUnread === undefined) continue;
       this.#saidUnread = isUnread;
-      this.#demand(isUnread === this.#raft.isUnread, "an acknowledgement reports readers");
+      demand(isUnread === this.#raft.isUnread, "an acknowledgement reports readers");
       const isReported = waitingIndex !== undefined;
-      this.#demand(isReported === this.#isFull, "an acknowledgement reports a full disk");
+      demand(isReported === this.#isFull, "an acknowledgement reports a full disk");
     }
   }
 
@@ -142,9 +140,9 @@ export class ServerWatch {
 
   #timePassed(now: Instant, { leader }: RaftStatus): void {
     if (this.#contactAt === null) return;
-    if (this.#hearsLeader(now)) this.#demand(leader !== null, "a follower keeps a live leader");
+    if (this.#hearsLeader(now)) demand(leader !== null, "a follower keeps a live leader");
     if (now < this.#contactAt + this.#options.electionTimeoutMax) return;
-    this.#demand(leader === null, "a follower forgets a silent leader");
+    demand(leader === null, "a follower forgets a silent leader");
   }
 
   #received(now: Instant, message: RaftMessage, before: RaftStatus, after: RaftStatus): void {
@@ -154,12 +152,12 @@ export class ServerWatch {
       // A server that may not stand gives a stale candidate one more timeout (follower.ts).
       const mayStand = after.isVoter && !after.isHoled && !after.isMending;
       if (!mayStand && (!isLed || message.transfer)) this.#contactAt = null;
-      if (message.preVote) this.#demand(isSame, "a pre-vote changes nothing");
-      else if (isLed && !message.transfer) this.#demand(isSame, "a live leader is not deposed");
+      if (message.preVote) demand(isSame, "a pre-vote changes nothing");
+      else if (isLed && !message.transfer) demand(isSame, "a live leader is not deposed");
       if (isSame || after.votedFor === null) return;
       this.#votedAt = now;
       const lead = message.lastTerm - before.lastTerm || message.lastIndex - before.lastIndex;
-      this.#demand(lead >= 0, "a vote goes to a log that is not behind");
+      demand(lead >= 0, "a vote goes to a log that is not behind");
     } else if (message.kind === "append-request" && message.term === after.term) {
       this.#contactAt = now;
       const { prevIndex, prevTerm, entries, commitIndex } = message;
@@ -168,9 +166,9 @@ export class ServerWatch {
       const matches = here === null ? prevIndex <= before.commitIndex : here === prevTerm;
       const allowed = matches ? Math.min(commitIndex, prevIndex + entries.length) : 0;
       const isRight = after.commitIndex === Math.max(before.commitIndex, allowed);
-      this.#demand(isRight, "a follower commits what the leader has committed and verified");
+      demand(isRight, "a follower commits what the leader has committed and verified");
       const isKept = after.lastIndex === before.lastIndex && after.lastTerm === before.lastTerm;
-      if (isKept) this.#demand(after.durableIndex === before.durableIndex, "known entries stay");
+      if (isKept) demand(after.durableIndex === before.durableIndex, "known entries stay");
     }
   }
 }

@@ -9,11 +9,10 @@ import type {
   RaftRestored,
 } from "../../../src/raft/protocol.ts";
 import { Raft } from "../../../src/raft/raft.ts";
+import { BrokenPromise, demand } from "../expectations.ts";
 import { describeEvent, describeStatus } from "./describe.ts";
 import { LeaderWatch } from "./leader-watch.ts";
 import { LogWatch } from "./log-watch.ts";
-import type { Demand } from "./message-oracle.ts";
-import { SafetyViolation } from "./oracle.ts";
 import { ReadWatch } from "./read-watch.ts";
 import { ServerWatch } from "./server-watch.ts";
 
@@ -29,24 +28,36 @@ export class WatchedRaft extends Raft {
   #now: Instant;
   #hasStepped = false;
   #busyTurns = 0;
-  readonly #demand: Demand;
 
   constructor(options: RaftOptions, restored: RaftRestored, now: Instant) {
     super(options, restored, now);
     this.#now = now;
-    const demand = (holds: boolean, what: string): void => {
-      if (holds) return;
-      const event = this.#event === null ? "its start" : describeEvent(this.#event);
-      throw new SafetyViolation(`${what}\nafter ${event}\n${describeStatus(this.status())}`);
-    };
-    this.#demand = demand;
-    this.#server = new ServerWatch(this, options, demand);
-    this.#leader = new LeaderWatch(this, options, restored, demand);
-    this.#log = new LogWatch(this, restored, demand);
-    this.#reads = new ReadWatch(this, demand);
+    this.#server = new ServerWatch(this, options);
+    this.#leader = new LeaderWatch(this, options, restored);
+    this.#log = new LogWatch(this, restored);
+    this.#reads = new ReadWatch(this);
   }
 
   override step(now: Instant, event: RaftEvent): void {
+    this.#explained(() => this.#step(now, event));
+  }
+
+  override takeOutput(): RaftOutput | null {
+    return this.#explained(() => this.#takeOutput());
+  }
+
+  /** Adds the last event and the status to a failed check. */
+  #explained<Result>(work: () => Result): Result {
+    try {
+      return work();
+    } catch (error) {
+      if (error instanceof BrokenPromise && this.#event !== null)
+        error.message += `\nafter ${describeEvent(this.#event)}\n${describeStatus(this.status())}`;
+      throw error;
+    }
+  }
+
+  #step(now: Instant, event: RaftEvent): void {
     const before = this.status();
     const at = event.kind === "snapshot-received" ? event.snapshot.at : null;
     const agreesFrom = at !== null && this.termAt(at.index) === at.term ? this.startIndex : null;
@@ -54,7 +65,7 @@ export class WatchedRaft extends Raft {
     this.#event = event;
     if (agreesFrom !== null) {
       const isKept = this.startIndex === agreesFrom && this.lastIndex === before.lastIndex;
-      this.#demand(isKept, "a snapshot never replaces a log that agrees with it");
+      demand(isKept, "a snapshot never replaces a log that agrees with it");
     }
     this.#now = now;
     this.#hasStepped = true;
@@ -64,14 +75,14 @@ export class WatchedRaft extends Raft {
     this.#reads.afterStep(event, before);
   }
 
-  override takeOutput(): RaftOutput | null {
+  #takeOutput(): RaftOutput | null {
     const output = super.takeOutput();
     if (output === null && !this.#hasStepped) return null;
     this.#hasStepped = false;
     this.check();
     const isBusy = this.#event?.kind === "deadline" && this.deadline <= this.#now;
     this.#busyTurns = isBusy ? this.#busyTurns + 1 : 0;
-    this.#demand(this.#busyTurns <= BUSY_TURNS_MAX, "a deadline event moves the deadline");
+    demand(this.#busyTurns <= BUSY_TURNS_MAX, "a deadline event moves the deadline");
     this.#server.afterOutput(this.#now, output);
     this.#leader.afterOutput(this.#now, output);
     this.#log.afterOutput(output);

@@ -1,10 +1,10 @@
 // Checks each step of a leader that runs alone against what it knows: it does each duty in time
 // and no sooner, refuses a request exactly if there is a reason, and chooses the best successor.
 
-import { isJoint } from "../../../src/base/cluster-members.ts";
-import { makesRoom } from "../../../src/base/control.ts";
-import type { Draft } from "../../../src/base/entry.ts";
-import { type MemberId, NEVER } from "../../../src/base/ids.ts";
+import { isJoint } from "../../../../src/base/cluster-members.ts";
+import { makesRoom } from "../../../../src/base/control.ts";
+import type { Draft } from "../../../../src/base/entry.ts";
+import { type MemberId, NEVER } from "../../../../src/base/ids.ts";
 import type {
   MembershipTarget,
   RaftEvent,
@@ -12,8 +12,8 @@ import type {
   RaftOutput,
   RaftStatus,
   Send,
-} from "../../../src/raft/protocol.ts";
-import { demand, demandSame } from "../expectations.ts";
+} from "../../../../src/raft/protocol.ts";
+import { demand, demandSame } from "../../expectations.ts";
 import type { KnownPeer, LeaderKnowledge } from "./leader-knowledge.ts";
 
 type Heartbeat = Extract<RaftMessage, { kind: "append-request" }>;
@@ -23,7 +23,7 @@ const UNREAD_PATIENCE = 25;
 /** A trim may exceed the limit of uncommitted bytes by this factor. */
 const TRIM_EXCESS = 1.125;
 
-export class LeaderWatch {
+export class LeaderTiming {
   readonly #known: LeaderKnowledge;
   #round = 0;
   /** The successor that was asked to stand for election. */

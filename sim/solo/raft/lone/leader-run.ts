@@ -1,12 +1,12 @@
 // Runs a leader of Raft alone. Its followers and its own disk are well, silent, full or hung, in
 // any combination and for any time, while proposals, changes of members, transfers and reads
 // arrive. In a cluster, healing hides a leader that is late or gives up too soon. Here all times
-// are exact (leader-watch.ts). A new leader begins when the last one has stepped down.
+// are exact (leader-timing.ts). A new leader begins when the last one has stepped down.
 
-import { freeze } from "../../../src/base/bytes.ts";
-import { type Member, memberId, membershipOf } from "../../../src/base/cluster-members.ts";
-import { controlDraft } from "../../../src/base/control.ts";
-import { type Draft, FRAME_HEADER_BYTES, LOG_START } from "../../../src/base/entry.ts";
+import { freeze } from "../../../../src/base/bytes.ts";
+import { memberId, membershipOf } from "../../../../src/base/cluster-members.ts";
+import { controlDraft } from "../../../../src/base/control.ts";
+import { type Draft, FRAME_HEADER_BYTES, LOG_START } from "../../../../src/base/entry.ts";
 import {
   type Instant,
   type MemberId,
@@ -19,14 +19,20 @@ import {
   type Term,
   type WallMs,
   type WriteId,
-} from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import type { MembershipTarget, RaftEvent, RaftMessage, Send } from "../../../src/raft/protocol.ts";
-import { Raft } from "../../../src/raft/raft.ts";
-import { demand } from "../expectations.ts";
-import { recordsDraft } from "../state/state-proposals.ts";
+} from "../../../../src/base/ids.ts";
+import type { Prng } from "../../../../src/base/prng.ts";
+import type {
+  MembershipTarget,
+  RaftEvent,
+  RaftMessage,
+  Send,
+} from "../../../../src/raft/protocol.ts";
+import { Raft } from "../../../../src/raft/raft.ts";
+import { demand } from "../../expectations.ts";
+import { recordsDraft } from "../../state/state-proposals.ts";
+import { memberOf } from "../samples.ts";
 import { LeaderKnowledge } from "./leader-knowledge.ts";
-import { LeaderWatch } from "./leader-watch.ts";
+import { LeaderTiming } from "./leader-timing.ts";
 import { SoloFollower } from "./solo-followers.ts";
 
 const IDS = ["a", "b", "c", "d", "e"].map((name) => memberId(name as NodeId, "1"));
@@ -61,7 +67,7 @@ export class LeaderRun {
 class LedTerm {
   readonly #prng: Prng;
   readonly #known: LeaderKnowledge;
-  readonly #watch: LeaderWatch;
+  readonly #watch: LeaderTiming;
   readonly #raft: Raft;
   readonly #followers = IDS.slice(1).map((id) => new SoloFollower(id));
   readonly #events: RaftEvent[] = [];
@@ -91,7 +97,7 @@ class LedTerm {
       seal: (_, bytes) => freeze(bytes),
     };
     this.#known = new LeaderKnowledge(options);
-    this.#watch = new LeaderWatch(this.#known);
+    this.#watch = new LeaderTiming(this.#known);
     const members = IDS.slice(0, prng.between(3, 5)).map(memberOf);
     const voters = members.splice(0, prng.pick([2, 3, 3, 3, 4, 5]));
     const hardState = { term: NO_TERM, votedFor: null };
@@ -232,10 +238,6 @@ class LedTerm {
       message: { kind: "append-request", term, round: 1, ...empty },
     };
   }
-}
-
-function memberOf(id: MemberId): Member {
-  return { id, address: "" };
 }
 
 function drawDraft(prng: Prng): Draft {

@@ -1,11 +1,16 @@
 // What a leader that runs alone can know from its events and its own output: when each peer last
 // answered and what it said, how long its disk has taken, and since when entries have waited.
 
-import type { Membership } from "../../../src/base/cluster-members.ts";
-import { FRAME_HEADER_BYTES } from "../../../src/base/entry.ts";
-import { type MemberId, NEVER } from "../../../src/base/ids.ts";
-import type { RaftEvent, RaftOptions, RaftOutput, RaftStatus } from "../../../src/raft/protocol.ts";
-import { demand } from "../expectations.ts";
+import type { Membership } from "../../../../src/base/cluster-members.ts";
+import { FRAME_HEADER_BYTES } from "../../../../src/base/entry.ts";
+import { type MemberId, NEVER } from "../../../../src/base/ids.ts";
+import type {
+  RaftEvent,
+  RaftOptions,
+  RaftOutput,
+  RaftStatus,
+} from "../../../../src/raft/protocol.ts";
+import { demand } from "../../expectations.ts";
 
 /** A voter that has declined leadership is avoided for so many election timeouts. */
 const DECLINED_TIMEOUTS = 16;

@@ -1,0 +1,71 @@
+// What the table of weights draws, and that the plan files of the last release still run.
+
+import { readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { describePlan } from "../../sim/observe/report.ts";
+import { decodePlan, FUZZER_NAMES, fuzzersOf, type Plan } from "../../sim/plan/plan.ts";
+import { PROFILES, type Profile } from "../../sim/plan/profiles.ts";
+import { drawPlan, drawUnmixedPlan } from "../../sim/plan/swarm.ts";
+import { WEIGHTS } from "../../sim/plan/table.ts";
+import { runPlan } from "../../sim/run.ts";
+import { shrink } from "../../sim/shrink/shrink.ts";
+
+function plansOf(profile: Profile, count: number, draw = drawPlan): Plan[] {
+  return Array.from({ length: count }, (_, seed) => draw(`${seed}`, profile));
+}
+
+function rowsOf(plan: Plan): string[] {
+  return [
+    ...Object.values(plan.rows ?? {}).flat(),
+    ...fuzzersOf(plan).map((name) => `fuzz-${name}`),
+  ];
+}
+
+function released(name: string): Plan {
+  return decodePlan(readFileSync(new URL(`plans/released/${name}.json`, import.meta.url), "utf8"));
+}
+
+test("every row fits into some plan", () => {
+  const plans = PROFILES.flatMap((profile) => plansOf(profile, profile === "swarm" ? 400 : 5));
+  const drawn = new Set(plans.flatMap(rowsOf));
+  expect(Object.keys(WEIGHTS).filter((name) => !drawn.has(name))).toEqual([]);
+});
+
+test("most default seeds have topics", () => {
+  const plans = plansOf("quick", 200);
+  const withTopics = plans.filter((plan) =>
+    plan.operations.some(({ kind }) => kind === "create-topic"),
+  );
+  expect(withTopics.length).toBeGreaterThan(100);
+});
+
+test("calm plans have no faults", () => {
+  const faults = plansOf("calm", 20).flatMap(({ mishaps }) => mishaps);
+  expect(faults).toEqual([]);
+});
+
+test.each(["quick", "swarm"] as const)("exported %s plans have one log", (profile) => {
+  for (const plan of plansOf(profile, 100, drawUnmixedPlan)) {
+    expect(plan).toMatchObject({ second: null, discovery: null, bounded: true });
+    expect(plan.founders).not.toBe(1);
+    expect(plan.mishaps.map(({ kind }) => kind)).not.toContain("restore");
+  }
+});
+
+test("the report of a seed names its rows", () => {
+  const plan = drawPlan("1");
+  expect(plan.rows?.workloads).toContain("appends");
+  for (const name of rowsOf(plan))
+    expect(describePlan(plan).join()).toContain(name.replace("fuzz-", ""));
+});
+
+test.each(["quick", "two-clusters", "fuzzers"])("the released plan %s passes", (name) => {
+  expect(runPlan(released(name))).toMatchObject({ verdict: "pass", violation: null });
+});
+
+test("soloSteps alone runs all fuzzers, and shrinking keeps the one that fails", () => {
+  const plan = released("fuzzers");
+  expect(fuzzersOf(plan)).toEqual(FUZZER_NAMES);
+  const small = shrink(plan, (tried) => (fuzzersOf(tried).includes("links") ? 0 : null));
+  expect(small.plan.fuzzers).toEqual(["links"]);
+});
