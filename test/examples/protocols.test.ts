@@ -20,14 +20,14 @@ const folder = mkdtempSync(path.join(tmpdir(), "cairn-protocols-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 const PROTOCOLS = [
-  { name: "lease", make: lease, from: 150, what: /wrote after the holder of lease/ },
+  { name: "lease", make: lease, from: 64, what: /wrote after the holder of lease/ },
   {
     name: "two-phase commit",
     make: twoPhaseCommit,
-    from: 17,
+    from: 35,
     what: /has decided to .*, and n2 to/,
   },
-  { name: "gossip counter", make: gossipCounter, from: 2, what: /increments were confirmed/ },
+  { name: "gossip counter", make: gossipCounter, from: 3, what: /increments were confirmed/ },
 ];
 
 async function run(protocol: ReturnType<typeof lease>, ...args: string[]) {

@@ -66,6 +66,9 @@ test.each(["quick", "two-clusters", "fuzzers"])("the released plan %s passes", (
 test("soloSteps alone runs all fuzzers, and shrinking keeps the one that fails", () => {
   const plan = released("fuzzers");
   expect(fuzzersOf(plan)).toEqual(FUZZER_NAMES);
-  const small = shrink(plan, (tried) => (fuzzersOf(tried).includes("links") ? 0 : null));
+  const small = shrink(plan, (tried) => (fuzzersOf(tried).includes("links") ? 0 : null), {
+    runsMax: 10_000,
+    isOver: () => false,
+  });
   expect(small.plan.fuzzers).toEqual(["links"]);
 });
