@@ -242,11 +242,11 @@ export class SimCluster {
     const left = this.#ours.filter(({ isLost, isOutside }) => !isLost && !isOutside);
     // While all nodes are there, a trim must free any number of full disks.
     const spareBytes = left.length === this.#ours.length ? Infinity : reserveBytesOf(options);
-    const disks = left.flatMap(({ disk }): LeftDisk[] => {
+    const disks = left.flatMap(({ disk, isRolledBack }): LeftDisk[] => {
       const log = logIn(disk.writtenImage(), options.producersMax);
       const hasRoomFor = (bytes: number) => bytes <= spareBytes || disk.hasRoomFor(bytes);
       const isDamaged = disk.isDamaged || disk.hasWrongNames;
-      return log === null ? [] : [{ ...log, isDamaged, hasRoomFor }];
+      return log === null ? [] : [{ ...log, isDamaged, isRolledBack, hasRoomFor }];
     });
     // A node that has not even made its directory is stuck, and empty founders have to bootstrap.
     const canBootstrap = this.#founders.every((each) => left.includes(each));

@@ -9,6 +9,8 @@ import type { DiskLog } from "./node-files.ts";
 export interface LeftDisk extends DiskLog {
   /** Injected damage is still on it, so its node may vote but need not lead. */
   readonly isDamaged: boolean;
+  /** The plan has replaced it by an older copy. Without a leader it waits for all other voters. */
+  readonly isRolledBack: boolean;
   /** Whether it can take so many more bytes, if need be with its reserve. */
   hasRoomFor(bytes: number): boolean;
 }
@@ -27,11 +29,20 @@ export function proveNoQuorum(disks: readonly LeftDisk[]): string | null {
 function canLead(candidate: LeftDisk, disks: readonly LeftDisk[]): boolean {
   // A removed node still stands for election if another node takes it for a voter.
   const isVoter = disks.some(({ membership }) => isVoterIn(membership, candidate.self));
-  if (!isVoter || candidate.isDamaged || candidate.hasLostEnd) return false;
-  const counted = disks.filter(({ hasLostEnd }) => !hasLostEnd);
+  const counted = disks.filter((disk) => mayVote(disk, disks));
+  if (!isVoter || candidate.isDamaged || !counted.includes(candidate)) return false;
   const voting = counted.filter((voter) => !isAhead(voter, candidate));
   const following = counted.filter((voter) => canCatchUp(voter, candidate));
   return isQuorum(voting, candidate.membership) && isQuorum(following, candidate.membership);
+}
+
+function mayVote(
+  { hasLostEnd, isRolledBack, membership }: LeftDisk,
+  disks: readonly DiskLog[],
+): boolean {
+  const isLeft = (id: MemberId) => disks.some(({ self }) => self === id);
+  const areAllLeft = [...membership.voters, ...membership.outgoing].every(isLeft);
+  return !hasLostEnd && (!isRolledBack || areAllLeft);
 }
 
 /** The election restriction, section 5.4.1 of the Raft paper. */

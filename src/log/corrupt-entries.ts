@@ -67,13 +67,39 @@ export class CorruptEntries {
   *search(segment: Segment, segments: Segments, identity: Identity): Flow<boolean> {
     this.#searched.add(segment);
     try {
-      const found = yield* findCorrupt(segment, identity);
+      const found = yield* findCorrupt(segment, segment.lastIndex, identity);
       if (!segments.has(segment)) return true;
       for (const entry of found ?? []) if (this.at(entry.head.index) === null) this.add(entry);
       return found !== null && this.#list.length <= CORRUPT_ENTRIES_MAX;
     } catch (thrown) {
       if (thrown instanceof DiskError && !segments.has(segment)) return true;
       throw thrown;
+    } finally {
+      this.#searched.delete(segment);
+    }
+  }
+
+  /**
+   * Like `search`, for the entries up to `lastIndex` of a segment that may still be written or
+   * truncated. What it finds counts only if a second scan agrees and the log has not changed.
+   */
+  *searchRecent(
+    segment: Segment,
+    lastIndex: LogIndex,
+    identity: Identity,
+    isUnchanged: () => boolean,
+  ): Flow<boolean> {
+    this.#searched.add(segment);
+    try {
+      const first = yield* findCorrupt(segment, lastIndex, identity);
+      if (first?.length === 0 || !isUnchanged()) return true;
+      const second = yield* findCorrupt(segment, lastIndex, identity);
+      if (!isUnchanged()) return true;
+      for (const entry of second ?? []) {
+        const isConfirmed = first?.some(({ position }) => position === entry.position);
+        if (isConfirmed && this.at(entry.head.index) === null) this.add(entry);
+      }
+      return (first ?? second) !== null && this.#list.length <= CORRUPT_ENTRIES_MAX;
     } finally {
       this.#searched.delete(segment);
     }
@@ -92,11 +118,13 @@ export class CorruptEntries {
   }
 }
 
-/**
- * The corrupt entries of a sealed segment, read completely; null if anything but bodies is damaged.
- */
-function* findCorrupt(segment: Segment, identity: Identity): Flow<readonly CorruptEntry[] | null> {
-  const { store, lastIndex } = segment;
+/** The corrupt entries up to `lastIndex`; null if anything but bodies is damaged. */
+function* findCorrupt(
+  segment: Segment,
+  lastIndex: LogIndex,
+  identity: Identity,
+): Flow<readonly CorruptEntry[] | null> {
+  const { store } = segment;
   const header = yield* readSealedHeader(segment, identity);
   if (typeof header === "string") return null;
   const found: CorruptEntry[] = [];

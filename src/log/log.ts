@@ -512,7 +512,8 @@ export class Log implements Machine<LogEvent, LogOutput> {
       topicsRebuilt: () => maintenance.cachesChanged(),
     };
     const damaged = (segment: Segment, fault: Fault) => this.#foundDamage(segment, fault);
-    const reader: Reader = new Reader({ ...shared, resident, damaged, ...ends });
+    const recentDamaged = this.#foundRecentDamage.bind(this);
+    const reader: Reader = new Reader({ ...shared, resident, damaged, recentDamaged, ...ends });
     const differs = ({ baseIndex, lastIndex }: Segment) =>
       this.#markDifference({ first: baseIndex, last: lastIndex });
     const scanning = { identity, chunkBytes: options.sizes?.scanChunkBytes };
@@ -586,6 +587,21 @@ export class Log implements Machine<LogEvent, LogOutput> {
       hasSearched();
       const isHere = yield* maintenance.invalidateSeal(segment);
       return isFilledLater || !isHere;
+    });
+  }
+
+  /**
+   * Reports damage that only an opening can repair. Before, the hard state records how far the log
+   * is durable, or that opening could take the damage for a torn write.
+   */
+  #foundRecentDamage(segment: Segment, found: Omit<Damage, "index">): void {
+    if (this.#state !== "open" || this.#opened === null) return;
+    const { hardState, maintenance } = this.#opened;
+    const recording = hardState.put((current) => ({ ...current, durableIndex: this.durableIndex }));
+    const damage = { ...found, index: segment.baseIndex };
+    this.#reportDamage({ kind: "damaged", damage }, function* () {
+      yield* recording;
+      if (segment.isSealed) yield* maintenance.invalidateSeal(segment);
     });
   }
 

@@ -358,7 +358,7 @@ export interface LogOutput {
   readonly opened: LogOpened | null;
   /**
    * Why the directory cannot be used; the machine does nothing more. If the log was open, a read or
-   * a scrub has found that acknowledged entries of a sealed segment are damaged, and peers cannot
+   * a scrub has found that acknowledged entries are damaged, and peers cannot
    * restore them. The next opening is refused, too: a node must not continue as if it had these
    * entries.
    */

@@ -5,7 +5,7 @@
 
 import { viewOf } from "../base/bytes.ts";
 import { brokenLink, type Entry, type LogPoint, pointAfter } from "../base/entry.ts";
-import type { Fault } from "../base/faults.ts";
+import type { Damage, Fault } from "../base/faults.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
 import type { CorruptEntries } from "./corrupt-entries.ts";
 import { DiskError, type Flow, type FlowRunner, readAt } from "./flow.ts";
@@ -47,6 +47,8 @@ export interface ReaderParts {
   readonly failed: (error: DiskError) => void;
   /** Called if the store of a sealed segment is damaged. */
   readonly damaged: (segment: Segment, fault: Fault) => void;
+  /** Called if a segment that no checkpoint covers has more damage than corrupt bodies. */
+  readonly recentDamaged: (segment: Segment, damage: Omit<Damage, "index">) => void;
   /** The log position before the first entry, now. */
   readonly start: () => LogPoint;
   /** Whether files before it are lost, and peers are refilling the log. */
@@ -229,7 +231,9 @@ export class Reader {
           if (thrown instanceof DiskError) return { kind: "failed", fault: thrown.fault };
           if (!(thrown instanceof IndexMismatch)) throw thrown;
           const { segment } = thrown;
-          const fault = yield* this.#resolve(thrown, rebuilt.has(segment), generation);
+          const fault = segment.isReleased
+            ? yield* this.#resolve(thrown, rebuilt.has(segment), generation)
+            : yield* this.#searchRecent(thrown, watch);
           if (watch.changedFrom !== UNCHANGED || !this.#parts.segments.has(segment)) continue;
           if (fault !== null) return { kind: "failed", fault };
           rebuilt.add(segment);
@@ -240,12 +244,33 @@ export class Reader {
     }
   }
 
+  /**
+   * The index of a recent segment is in memory, so its store is wrong or was misread. The repair
+   * cannot wait until the segment ends: a follower may need the entry from this leader.
+   */
+  *#searchRecent({ segment, position, what }: IndexMismatch, watch: Watch): Flow<Fault> {
+    const { options, corruptEntries, segments, reports } = this.#parts;
+    const damage = { file: segment.store, position, what };
+    const fault: Fault = { code: "damaged", ...damage };
+    const last = Math.min(segment.lastIndex, this.#parts.durable()) as LogIndex;
+    if (options.mayRepairOnline?.() !== true || last < segment.baseIndex) return fault;
+    if (corruptEntries.isBeingSearched(segment)) return BEING_RESTORED;
+    const isUnchanged = () => watch.changedFrom === UNCHANGED && segments.has(segment);
+    try {
+      if (!(yield* corruptEntries.searchRecent(segment, last, options.identity, isUnchanged)))
+        this.#parts.recentDamaged(segment, damage);
+    } catch (thrown) {
+      if (!(thrown instanceof DiskError)) throw thrown;
+    }
+    if (segment.corruptCount === 0) return fault;
+    reports.next.hasFoundCorrupt = true;
+    return BEING_RESTORED;
+  }
+
   /** Null if the index was rebuilt from the store; otherwise what is wrong with the store. */
   *#resolve(mismatch: IndexMismatch, hasRebuilt: boolean, generation: number): Flow<Fault | null> {
     const { segment, position, what } = mismatch;
-    if (!segment.isReleased || hasRebuilt) {
-      return { code: "damaged", file: segment.store, position, what };
-    }
+    if (hasRebuilt) return { code: "damaged", file: segment.store, position, what };
     try {
       yield* this.#indexes.rebuild(segment, generation, () => this.#parts.segments.has(segment));
       this.#topics.forget();

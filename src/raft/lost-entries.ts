@@ -55,6 +55,8 @@ export class LossTracker {
   #reportedInRound = 0;
   /** The leader's last index at that time. */
   #index: LogIndex = NO_INDEX;
+  /** The leader's round when it last heard of a loss or a recovery. */
+  #changedInRound = 0;
 
   get isRecovering(): boolean {
     return this.#loss !== 0;
@@ -69,20 +71,24 @@ export class LossTracker {
    * The leader is in `round`, and its log ends at `lastIndex`.
    */
   replied(loss: number, repliedRound: number, round: number, lastIndex: LogIndex): LossState {
-    if (loss === 0) return this.#repliedWithoutLoss(repliedRound);
-    if (loss < this.#loss || loss <= this.#recoveredLoss) return "outdated";
+    if (loss === 0) return this.#repliedWithoutLoss(repliedRound, round);
     if (loss === this.#loss) return "recovering";
+    // An earlier number in answer to a later round is no late reply: the disk was rolled back.
+    const isEarlier = loss < this.#loss || loss <= this.#recoveredLoss;
+    if (isEarlier && repliedRound <= this.#changedInRound) return "outdated";
+    this.#changedInRound = round;
     this.#loss = loss;
     this.#reportedInRound = round;
     this.#index = lastIndex;
     return "lost";
   }
 
-  #repliedWithoutLoss(repliedRound: number): LossState {
+  #repliedWithoutLoss(repliedRound: number, round: number): LossState {
     if (this.#reportedInRound > 0 && repliedRound <= this.#reportedInRound) return "outdated";
     if (this.#loss === 0) return "none";
     this.#recoveredLoss = this.#loss;
     this.#loss = 0;
+    this.#changedInRound = round;
     return "recovered";
   }
 }

@@ -1,6 +1,7 @@
 // A server whose log lost durable entries, and its leader (src/raft/lost-entries.ts).
 import { expect, it, describe as suite, test } from "vitest";
-import type { MemberId } from "../../src/base/ids.ts";
+import type { LogIndex, MemberId } from "../../src/base/ids.ts";
+import { LossTracker } from "../../src/raft/lost-entries.ts";
 import { Raft } from "../../src/raft/raft.ts";
 import { five } from "./roles.ts";
 import {
@@ -281,4 +282,13 @@ test("a cluster of two with a recovering server commits nothing, because its cop
   const leader = leaderOf(["b"]).propose(1);
   recovering(leader, "b" as MemberId, 2);
   expect(leader.raft.commitIndex).toBe(1);
+});
+
+test("a follower that is rolled back to the middle of its recovery recovers again", () => {
+  const tracker = new LossTracker();
+  expect(tracker.replied(7, 1, 1, 10 as LogIndex)).toBe("lost");
+  expect(tracker.replied(0, 3, 4, 10 as LogIndex)).toBe("recovered");
+  expect(tracker.replied(7, 4, 6, 12 as LogIndex)).toBe("outdated");
+  expect(tracker.replied(7, 5, 6, 12 as LogIndex)).toBe("lost");
+  expect(tracker.target).toEqual({ loss: 7, index: 12 });
 });
