@@ -58,8 +58,9 @@ import {
 import { Trace } from "./observe/trace.ts";
 import type { Plan } from "./plan/plan.ts";
 import { DEFAULT_PROFILE, PROFILE_NOTES, PROFILES, type Profile } from "./plan/profiles.ts";
-import { drawPlan } from "./plan/swarm.ts";
-import { EXIT_CODES, EXIT_USAGE, runPlan } from "./run.ts";
+import { drawSeed } from "./programs/draw.ts";
+import { EXIT_CODES, EXIT_USAGE } from "./run.ts";
+import { runPlanAsync } from "./run-async.ts";
 import type { RunPlan } from "./shrink/shrink-failure.ts";
 
 interface Options {
@@ -180,15 +181,15 @@ async function run(options: Options, print: Print): Promise<number> {
     if (options.page !== undefined) await writePage(options.page, { plan });
     return runOne(plan, `plan ${options.plan}`, `--plan ${options.plan}`, options, print);
   }
-  const seed = options.seed ?? drawSeed();
+  const seed = options.seed ?? randomSeed();
   const { page, profile } = options;
   if (page !== undefined) await writePage(page, { seed, profile });
   const again = `--seed ${seed}${profileOf(options)}`;
-  return runOne(drawPlan(seed, options.profile), `seed ${seed}`, again, options, print);
+  return runOne(drawSeed(seed, options.profile), `seed ${seed}`, again, options, print);
 }
 
 /** Checks that one seed or plan is deterministic. */
-function check(options: Options, modes: readonly string[], print: Print): number {
+async function check(options: Options, modes: readonly string[], print: Print): Promise<number> {
   const { seed, plan, until, trace, draw, without, json } = options;
   const isOne = modes.length === 1 && (seed !== undefined || plan !== undefined);
   if (!isOne || [until, trace, draw, without, json].some((look) => look !== undefined))
@@ -198,7 +199,7 @@ function check(options: Options, modes: readonly string[], print: Print): number
   const checked =
     plan === undefined ? { seed: seed ?? "", profile: options.profile } : { file: plan };
   const name = plan === undefined ? `seed ${seed}` : `plan ${plan}`;
-  return checkPlan(name, checked, ENVIRONMENTS, print) ? 0 : EXIT_DIFFERENT;
+  return (await checkPlan(name, checked, ENVIRONMENTS, print)) ? 0 : EXIT_DIFFERENT;
 }
 
 /** Options that show a single run need exactly one seed or plan. */
@@ -223,7 +224,7 @@ function checkSingleRunOptions(options: Options, modes: readonly string[]): void
 function planToDiff({ plan, diff, profile }: Options): Plan {
   if (plan !== undefined) return readPlan(plan);
   if (diff === undefined) throw new UsageError("--without works only with --diff or --plan");
-  return drawPlan(diff, profile);
+  return drawSeed(diff, profile);
 }
 
 /** The flag that repeats the profile of this command. */
@@ -244,20 +245,20 @@ async function runBrokenPlan(
   const broken = await loadBroken(mutant);
   try {
     const again = `--plan ${file} --mutant ${wanted}`;
-    return runOne(plan, `plan ${file}`, again, options, print, broken.runPlan);
+    return await runOne(plan, `plan ${file}`, again, options, print, broken.runPlanAsync);
   } finally {
     broken.remove();
   }
 }
 
-function runOne(
+async function runOne(
   plan: Plan,
   name: string,
   again: string,
   options: Options,
   print: Print,
-  run: RunPlan = runPlan,
-): number {
+  run: RunPlan = runPlanAsync,
+): Promise<number> {
   const { trace: file, until } = options;
   const look = (observers: readonly Observer[]) =>
     until === undefined
@@ -266,7 +267,7 @@ function runOne(
   return file === undefined ? look([]) : withTraceFile(file, (observer) => look([observer]));
 }
 
-function runAndPrint(
+async function runAndPrint(
   plan: Plan,
   name: string,
   again: string,
@@ -274,12 +275,12 @@ function runAndPrint(
   print: Print,
   run: RunPlan,
   observers: readonly Observer[],
-): number {
+): Promise<number> {
   if (options.json !== true) for (const line of describePlan(plan)) print(line);
   const trace = new Trace();
   const sketch = options.draw === undefined ? null : new DrawingRecorder();
   const began = performance.now();
-  const report = run(plan, [trace, ...(sketch?.observers ?? []), ...observers]);
+  const report = await run(plan, [trace, ...(sketch?.observers ?? []), ...observers]);
   const wallMs = performance.now() - began;
   if (options.draw !== undefined && sketch !== null)
     writeDrawing(options.draw, drawingOf(sketch, report, name));
@@ -316,7 +317,8 @@ async function runSeeds(count: number, options: Options, print: Print): Promise<
   const failed = firstFailure(timed);
   if (failed !== undefined) return EXIT_CODES[failed.report.verdict];
   if (timed.length < count) return EXIT_INTERRUPTED;
-  if (options.check === true && !checkSample(seeds, options.profile, print)) return EXIT_DIFFERENT;
+  if (options.check === true && !(await checkSample(seeds, options.profile, print)))
+    return EXIT_DIFFERENT;
   return whyTooWeak(timed, options) === null ? 0 : EXIT_CODES.unknown;
 }
 
@@ -355,7 +357,7 @@ function describeBatch(timed: readonly TimedReport[], wallMs: number, options: O
   const lines = [
     `${plural(timed.length, "seed")} in ${seconds.toFixed(1)} s, ${plural(options.jobs, "job")}: ${pace.join(", ")}`,
   ];
-  lines.push(describeExcuses(timed));
+  lines.push(describeWorkloads(timed), describeExcuses(timed));
   lines.push(
     "runs that reached:",
     ...describeMarkTable(runsByMark(timed.map(({ report }) => report.marks))),
@@ -403,6 +405,12 @@ function countExcused(timed: readonly TimedReport[]): number {
   return timed.filter(({ report }) => report.isExcused).length;
 }
 
+function describeWorkloads(timed: readonly TimedReport[]): string {
+  const share = (key: "hasLibrary" | "hasTopics") =>
+    Math.round((100 * timed.filter((run) => run[key]).length) / Math.max(1, timed.length));
+  return `workloads: the client library in ${share("hasLibrary")} % of the runs, topics in ${share("hasTopics")} %`;
+}
+
 function firstFailure(timed: readonly TimedReport[]): TimedReport | undefined {
   return timed.find(isFailure);
 }
@@ -426,7 +434,7 @@ function makeProgress(count: number): (done: number) => void {
   };
 }
 
-function drawSeed(): string {
+function randomSeed(): string {
   return String(crypto.getRandomValues(new Uint32Array(1))[0]);
 }
 

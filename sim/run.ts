@@ -28,9 +28,10 @@ import type { DigestTape } from "./observe/digest-tape.ts";
 import { type Counts, EventCounter } from "./observe/event-counter.ts";
 import { MachineWatch, type OwnMachine } from "./observe/machine-watch.ts";
 import type { Observer, Violation } from "./observe/observer.ts";
-import type { Plan } from "./plan/plan.ts";
+import { BadPlan, type Plan } from "./plan/plan.ts";
+import { hasPrograms } from "./plan/programs.ts";
 import { SoloRuns } from "./solo/solo-runs.ts";
-import { World } from "./world.ts";
+import { type Verdict, World } from "./world.ts";
 
 /** The result of a run in one word; docs/simulation.md explains each. */
 export type VerdictName = "pass" | "safety" | "liveness" | "crash" | "unknown";
@@ -74,7 +75,8 @@ export interface RunReport {
 /**
  * Runs a plan with all checkers. Add `observers` to watch the run yourself, and `own` to run a
  * state machine of yours on every node. `tape` records the digests, to compare two runs. The
- * function has no side effects, and equal plans give equal reports.
+ * function has no side effects, and equal plans give equal reports. A plan with programs needs
+ * `runPlanAsync`.
  */
 export function runPlan<M extends StateMachine>(
   plan: Plan,
@@ -82,7 +84,20 @@ export function runPlan<M extends StateMachine>(
   own: OwnMachine<M> | null = null,
   tape: DigestTape | null = null,
 ): RunReport {
+  if (hasPrograms(plan)) throw new BadPlan("programs: run this plan with runPlanAsync");
   return withDeterminismGuard(() => {
+    const { world, reportOf } = prepareRun(plan, observers, own, tape);
+    return reportOf(world.run());
+  });
+}
+
+/** The world of a plan with all checkers. It has not begun. */
+export function prepareRun<M extends StateMachine>(
+  plan: Plan,
+  observers: readonly Observer[],
+  own: OwnMachine<M> | null,
+  tape: DigestTape | null,
+): { readonly world: World; readonly reportOf: (verdict: Verdict) => RunReport } {
     const tally = new EventCounter();
     const marks = new CoverageMarks();
     let excuse: string | null = null;
@@ -125,7 +140,7 @@ export function runPlan<M extends StateMachine>(
       values,
       tape,
     );
-    const verdict = world.run();
+    const reportOf = (verdict: Verdict): RunReport => {
     const { counts } = tally;
     const isVacuous = verdict.kind === "pass" && whyEmpty(counts) !== null;
     return {
@@ -141,8 +156,9 @@ export function runPlan<M extends StateMachine>(
       simulatedMs: Math.round(world.now / 1000),
       counts,
       marks: marks.counts,
-    };
-  });
+};
+};
+return { world, reportOf };
 }
 
 /** Whether each member has the name of its computer. */

@@ -30,7 +30,9 @@ export {
 } from "./plan/plan.ts";
 export { type ArbitraryParts, plans } from "./plan/plan-arbitrary.ts";
 export { PROFILE_NOTES, type Profile } from "./plan/profiles.ts";
+export type { PlannedProgram } from "./plan/programs.ts";
 export { drawUnmixedPlan as drawPlan } from "./plan/swarm.ts";
+export { drawSeed } from "./programs/draw.ts";
 export type {
   Process,
   ProcessEvent,
@@ -47,4 +49,5 @@ export {
   runProtocol,
 } from "./protocol/protocol-run.ts";
 export { type RunReport, runPlan, type VerdictName } from "./run.ts";
+export { runPlanAsync } from "./run-async.ts";
 export type { CrashKind, CrashLoss, DiskView } from "./world/disk-view.ts";

@@ -18,6 +18,7 @@ import { FoundingTracker } from "./checks/clusters/foundings.ts";
 import { ClientPath } from "./clients/client-path.ts";
 import { History } from "./clients/history.ts";
 import { PLAIN_VALUES, type RecordValues } from "./clients/sim-record.ts";
+import type { Workload } from "./clients/workload.ts";
 import { SimCluster } from "./cluster/cluster.ts";
 import { type ComputerParts, type MachineOf, membersOf, SimComputer } from "./cluster/computer.ts";
 import { Interruptions } from "./cluster/interruptions.ts";
@@ -143,6 +144,11 @@ export class World implements Stage {
 
   get now(): Instant {
     return this.#timeline.now;
+  }
+
+  /** The clients of the first cluster. */
+  get workload(): Workload {
+    return (this.#clusters[0] as SimCluster).workload;
   }
 
   /** Number of events so far. */

@@ -91,6 +91,8 @@ export const PROPERTIES = {
   "group-shares": "Members get even shares of their topics, and lose only what they give up.",
   "group-moves-on":
     "A leader removes silent members of a group, and gives each partition an owner.",
+  "group-repeats": "Work that a consumer has finished is not repeated after a clean handover.",
+  "call-ends": "A call of the client library ends by its deadline.",
   "group-skips": "A consumer group processes all records of a partition, in their order.",
   "compaction-keeps":
     "Compaction removes only records that a later one with the same key replaces.",

@@ -85,7 +85,7 @@ export class ClientPath {
   ): RequestId {
     const requestId = this.#nextRequest++ as RequestId;
     const asked = { requestId, make, first, reply };
-    const delay = this.#drawDelay();
+    const delay = this.drawDelay();
     if (delay !== null) this.#timeline.after(delay, () => this.#arrive(computer, asked));
     return requestId;
   }
@@ -101,7 +101,7 @@ export class ClientPath {
     const asked = requests.map(({ make, reply }) => {
       return { requestId: this.#nextRequest++ as RequestId, make, first: null, reply };
     });
-    const delay = this.#drawDelay();
+    const delay = this.drawDelay();
     if (delay === null) return;
     this.#timeline.after(delay, () => {
       for (const one of asked) this.#arrive(computer, one);
@@ -161,7 +161,7 @@ export class ClientPath {
   }
 
   #breakOff({ reply }: Asked): void {
-    const delay = this.#drawDelay();
+    const delay = this.drawDelay();
     if (delay !== null) this.#timeline.after(delay, () => reply(null));
   }
 
@@ -193,14 +193,14 @@ export class ClientPath {
   }
 
   #carryBack(computer: SimComputer, answer: Answer, reply: (reply: Reply) => void): void {
-    const delay = this.#drawDelay();
+    const delay = this.drawDelay();
     const { life, host } = computer;
     const cluster = this.#hasOthers ? (host?.status().founding?.id ?? null) : null;
     if (delay !== null) this.#timeline.after(delay, () => reply({ answer, life, cluster }));
   }
 
   /** Microseconds for one way; null if the message is lost. */
-  #drawDelay(): number | null {
+  drawDelay(): number | null {
     const { delayMinMicros, delayMeanMicros, clientDropPerMille, clientLatePerMille } =
       this.#profile;
     const usual = delayMinMicros + drawExponential(this.#prng, delayMeanMicros);

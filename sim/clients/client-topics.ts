@@ -366,7 +366,7 @@ export function nameOf(topic: number): string {
   return topic % 2 === 0 ? `topic-${topic}` : `compacted-${topic}`;
 }
 
-function isCompacted(name: string): boolean {
+export function isCompacted(name: string): boolean {
   return name.startsWith("compacted");
 }
 

@@ -1,30 +1,42 @@
-// Compression in a run. Nodes never look into a compressed body themselves, so any reversible code
-// will do. Real gzip would differ between versions of zlib, and the page has none.
+// Compression in a run: gzip streams of stored blocks (RFC 1951 and 1952), which the client library
+// can read. Real compression would differ between versions of zlib, and the page has none.
 
 import { crc32c } from "../../src/base/crc32c.ts";
 import { type Draft, FRAME_HEADER_BYTES, GZIP_CODEC } from "../../src/base/entry.ts";
 import { decodeBatch, type RecordView } from "../../src/base/record-batch.ts";
+import { concatInSlab } from "../../src/base/slab.ts";
+import { crc32 } from "../../src/gossip/codec/packet-codec.ts";
 import type { Packing } from "../../src/ports/packing.ts";
 
-/** The first bytes of a gzip stream. No plain batch of a run begins with them. */
-const MAGIC = [0x1f, 0x8b] as const;
+const HEADER = Uint8Array.of(0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff);
+const BLOCK_HEADER_BYTES = 5;
+const BLOCK_BYTES = 0xffff;
+const TRAILER_BYTES = 8;
 
 export const SIM_PACKING: Packing = {
   pack(plain) {
-    const packed = new Uint8Array(MAGIC.length + plain.length);
-    packed.set(MAGIC);
-    packed.set(plain.map(inverted), MAGIC.length);
-    return packed;
+    const parts: Uint8Array[] = [HEADER];
+    for (let at = 0; at <= plain.length; at += BLOCK_BYTES) {
+      const block = plain.subarray(at, at + BLOCK_BYTES);
+      const isLast = block.length < BLOCK_BYTES;
+      parts.push(Uint8Array.of(Number(isLast)), u32(block.length | (~block.length << 16)), block);
+    }
+    return concatInSlab([...parts, u32(crc32(plain)), u32(plain.length)]);
   },
   unpack(packed, bytesMax) {
-    const isValid = packed[0] === MAGIC[0] && packed[1] === MAGIC[1];
-    if (!isValid || packed.length - MAGIC.length > bytesMax) return null;
-    return packed.subarray(MAGIC.length).map(inverted);
+    if (HEADER.some((byte, at) => packed[at] !== byte)) return null;
+    const body = packed.subarray(HEADER.length, -TRAILER_BYTES);
+    const blocks: Uint8Array[] = [];
+    for (let at = BLOCK_HEADER_BYTES; at < body.length; at += BLOCK_BYTES + BLOCK_HEADER_BYTES)
+      blocks.push(body.subarray(at, at + BLOCK_BYTES));
+    const plain = concatInSlab(blocks);
+    return plain.length > bytesMax ? null : plain;
   },
 };
 
-function inverted(byte: number): number {
-  return ~byte;
+/** Little-endian. */
+function u32(value: number): Uint8Array {
+  return Uint8Array.of(value, value >> 8, value >> 16, value >> 24);
 }
 
 /** The same records, compressed. */

@@ -39,6 +39,8 @@ const LEAP = 1024;
 type PlannedStream = Extract<PlannedOperation, { kind: "stream" }>;
 
 export class Workload {
+  /** The names of the programs that have not ended (sim/programs). */
+  readonly programs = new Set<string>();
   readonly #context: ClientContext;
   readonly #prng: Prng;
   readonly #clients: SimClient[] = [];
@@ -80,6 +82,10 @@ export class Workload {
       if (calls.length > 0) this.#clients.push(this.#client(id, calls));
       for (const planned of ordered) if (planned.kind === "stream") this.#follow(planned);
     }
+  }
+
+  get context(): ClientContext {
+    return this.#context;
   }
 
   begin(): void {
@@ -131,6 +137,7 @@ export class Workload {
   /** Why clients are not done yet, in a sentence; null if they are. */
   get whyBusy(): string | null {
     if (!this.#areCallsAnswered) return "clients still wait for answers";
+    if (this.programs.size > 0) return `programs still run: ${[...this.programs].join(", ")}`;
     return this.#finishers.find(({ why }) => why !== null)?.why ?? null;
   }
 

@@ -32,7 +32,7 @@ export async function runBatch(
     () => planned[next++] ?? null,
     (outcome) => {
       if (outcome.kind === "report") {
-        reports.set(outcome.seed, { report: outcome.report, wallMs: outcome.wallMs });
+        reports.set(outcome.seed, outcome);
         progress(++done);
         return;
       }
@@ -59,7 +59,7 @@ async function runHere(
 ): Promise<TimedReport[]> {
   const reports: TimedReport[] = [];
   for (const seed of seeds) {
-    reports.push(runSeed(seed));
+    reports.push(await runSeed(seed));
     progress(reports.length);
     // Only between two seeds can the process notice Ctrl-C.
     await setImmediate();

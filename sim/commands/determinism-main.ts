@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import type { Taped } from "../observe/digest-tape.ts";
 import type { Plan } from "../plan/plan.ts";
 import type { Profile } from "../plan/profiles.ts";
-import { drawPlan } from "../plan/swarm.ts";
+import { drawSeed } from "../programs/draw.ts";
 import { type Print, readPlan } from "./command-line.ts";
 import { compareRuns, describeCompared, type TapedRun, tapedHere } from "./determinism.ts";
 
@@ -73,14 +73,14 @@ export function tapedElsewhere(checked: Checked, { flags, variables }: Environme
  * Runs it twice here and once in each environment. Prints a line for each, and returns whether all
  * agree.
  */
-export function checkPlan(
+export async function checkPlan(
   name: string,
   checked: Checked,
   environments: readonly Environment[],
   print: Print,
-): boolean {
+): Promise<boolean> {
   const again = tapedHere(planOf(checked));
-  const first = again(null);
+  const first = await again(null);
   const here: TapedRun = (window) => (window === null ? first : again(window));
   const others = [
     { name: "again", run: again },
@@ -89,7 +89,7 @@ export function checkPlan(
     }),
   ];
   for (const other of others) {
-    const compared = compareRuns(here, other.run);
+    const compared = await compareRuns(here, other.run);
     const [line, ...rest] = describeCompared(compared, ["here", other.name]);
     const isSame = compared.kind === "same";
     print(`${isSame ? "SAME" : "DIFFERENT"} ${name}, here and ${other.name}: ${line}`);
@@ -105,20 +105,25 @@ export function sampleOf(seeds: readonly string[]): string[] {
 }
 
 /** Checks a sample of a batch, each seed in one other process. Returns whether all agree. */
-export function checkSample(seeds: readonly string[], profile: Profile, print: Print): boolean {
-  return sampleOf(seeds).every((seed, at) => {
+export async function checkSample(
+  seeds: readonly string[],
+  profile: Profile,
+  print: Print,
+): Promise<boolean> {
+  for (const [at, seed] of sampleOf(seeds).entries()) {
     const elsewhere = ENVIRONMENTS[at % ENVIRONMENTS.length] as Environment;
-    return checkPlan(`seed ${seed}`, { seed, profile }, [elsewhere], print);
-  });
+    if (!(await checkPlan(`seed ${seed}`, { seed, profile }, [elsewhere], print))) return false;
+  }
+  return true;
 }
 
 function planOf(checked: Checked): Plan {
-  return "file" in checked ? readPlan(checked.file) : drawPlan(checked.seed, checked.profile);
+  return "file" in checked ? readPlan(checked.file) : drawSeed(checked.seed, checked.profile);
 }
 
-function main(text: string): void {
+async function main(text: string): Promise<void> {
   const { checked, window } = JSON.parse(text) as Task;
-  process.stdout.write(JSON.stringify(tapedHere(planOf(checked))(window)));
+  process.stdout.write(JSON.stringify(await tapedHere(planOf(checked))(window)));
 }
 
-if (process.argv[1] === PROGRAM) main(process.argv[2] ?? "");
+if (process.argv[1] === PROGRAM) await main(process.argv[2] ?? "");

@@ -13,10 +13,10 @@ import {
 } from "../observe/digest-tape.ts";
 import type { OwnMachine } from "../observe/machine-watch.ts";
 import type { Plan } from "../plan/plan.ts";
-import { runPlan } from "../run.ts";
+import { runPlanAsync } from "../run-async.ts";
 
 /** Runs the plan again. `window` is the checkpoint after which all events are recorded. */
-export type TapedRun = (window: number | null) => Taped;
+export type TapedRun = (window: number | null) => Taped | Promise<Taped>;
 
 /** How often two runs are repeated if they differ at another place each time. */
 const LOOKS_MAX = 4;
@@ -42,20 +42,20 @@ export function tapedHere<M extends StateMachine>(
   plan: Plan,
   own: OwnMachine<M> | null = null,
 ): TapedRun {
-  return (window) => {
+  return async (window) => {
     const tape = new DigestTape(window);
     const observers = window === null ? [] : [tape.formatter];
-    return tape.taped(runPlan(plan, observers, own, tape).digest);
+    return tape.taped((await runPlanAsync(plan, observers, own, tape)).digest);
   };
 }
 
 /** Runs both, and up to four times more if they differ. */
-export function compareRuns(one: TapedRun, other: TapedRun): Compared {
-  let [a, b] = [one(null), other(null)];
+export async function compareRuns(one: TapedRun, other: TapedRun): Promise<Compared> {
+  let [a, b] = [await one(null), await other(null)];
   for (let looks = 0; looks < LOOKS_MAX; looks++) {
     if (isSame(a, b)) return looks === 0 ? { kind: "same", run: a } : unsteady(a, b);
     const window = lastCommonCheckpoint(a.checkpoints, b.checkpoints);
-    [a, b] = [one(window), other(window)];
+    [a, b] = [await one(window), await other(window)];
     const first = firstDifference(a.window, b.window);
     if (first !== null) return { kind: "different", first, runs: [a, b] };
   }

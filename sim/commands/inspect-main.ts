@@ -15,13 +15,13 @@ import { type Print, UsageError } from "./command-line.ts";
 const PIECE_CHARS = 65_536;
 
 /** Stops the run at this time and prints it. Returns the exit code. */
-export function runInspection(
+export async function runInspection(
   plan: Plan,
   untilMs: number,
   observers: readonly Observer[],
   print: Print,
-): number {
-  const picture = inspectRun(plan, untilMs, observers);
+): Promise<number> {
+  const picture = await inspectRun(plan, untilMs, observers);
   for (const line of describeInspection(picture)) print(line);
   const { verdict } = picture;
   if (verdict === null || verdict.kind === "pass") return 0;
@@ -33,7 +33,7 @@ export function runInspection(
 }
 
 /** Prints where the run differs from itself without the mishap. Returns the exit code. */
-export function diffWithout(plan: Plan, which: string, print: Print): number {
+export async function diffWithout(plan: Plan, which: string, print: Print): Promise<number> {
   let without: ReturnType<typeof withoutMishap>;
   try {
     without = withoutMishap(plan, which);
@@ -42,12 +42,15 @@ export function diffWithout(plan: Plan, which: string, print: Print): number {
     throw error;
   }
   print(`without  ${JSON.stringify(without.left)}`);
-  for (const line of describeDivergence(diffRuns(plan, without.plan))) print(line);
+  for (const line of describeDivergence(await diffRuns(plan, without.plan))) print(line);
   return 0;
 }
 
 /** Passes an observer to `run` that writes the trace. The file is complete when this returns. */
-export function withTraceFile<T>(file: string, run: (observer: Observer) => T): T {
+export async function withTraceFile<T>(
+  file: string,
+  run: (observer: Observer) => Promise<T>,
+): Promise<T> {
   mkdirSync(path.dirname(path.resolve(file)), { recursive: true });
   const descriptor = openSync(file, "w");
   let piece = "";
@@ -60,7 +63,7 @@ export function withTraceFile<T>(file: string, run: (observer: Observer) => T): 
       piece += text;
       if (piece.length >= PIECE_CHARS) flush();
     });
-    return run(observer);
+    return await run(observer);
   } finally {
     flush();
     closeSync(descriptor);

@@ -1,11 +1,17 @@
-// Writes the simulator's page (sim/page) to a file, set to one run. The page runs it again itself.
+// Writes the simulator's page (sim/page) to a file, set to one run. The page runs it again itself,
+// unless it has programs: a browser cannot run these, so it gets a recording.
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { endingOf } from "../page/engine.ts";
 import type { Timeline } from "../page/timeline.ts";
+import { TimelineRecorder } from "../page/timeline-recorder.ts";
 import { encodePlan, type Plan } from "../plan/plan.ts";
 import type { Profile } from "../plan/profiles.ts";
+import { hasPrograms } from "../plan/programs.ts";
+import { drawSeed } from "../programs/draw.ts";
+import { runPlanAsync } from "../run-async.ts";
 import { UsageError } from "./command-line.ts";
 
 const PAGE = fileURLToPath(new URL("../page/page.html", import.meta.url));
@@ -16,6 +22,12 @@ const BUILDER = new URL("../../../scripts/page.mjs", import.meta.url);
 export type Shown = { readonly seed: string; readonly profile: Profile } | { readonly plan: Plan };
 
 export async function writePage(file: string, shown: Shown): Promise<void> {
+  const plan = "plan" in shown ? shown.plan : drawSeed(shown.seed, shown.profile);
+  if (hasPrograms(plan)) {
+    const recorder = new TimelineRecorder();
+    const report = await runPlanAsync(plan, [recorder]);
+    return writeTimeline(file, recorder.timeline(endingOf(report, "recorded in Node.js")));
+  }
   const address = new URLSearchParams(
     "plan" in shown ? { plan: JSON.stringify(JSON.parse(encodePlan(shown.plan))) } : shown,
   );

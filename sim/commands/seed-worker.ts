@@ -2,18 +2,21 @@
 // its parent sends, and returns the reports.
 
 import { fileURLToPath } from "node:url";
-
 import type { Profile } from "../plan/profiles.ts";
-import { drawPlan } from "../plan/swarm.ts";
-import { type RunReport, runPlan } from "../run.ts";
+import { hasPrograms } from "../plan/programs.ts";
+import { drawSeed } from "../programs/draw.ts";
+import type { RunReport } from "../run.ts";
+import { runPlanAsync } from "../run-async.ts";
 
 /** The path of this file in its compiled form. */
 export const SEED_WORKER = fileURLToPath(import.meta.url);
 
-/** A report, and how long the run took. */
+/** A report, how long the run took, and what its plan had. */
 export interface TimedReport {
   readonly report: RunReport;
   readonly wallMs: number;
+  readonly hasLibrary: boolean;
+  readonly hasTopics: boolean;
 }
 
 /** A seed to run. */
@@ -22,15 +25,17 @@ export interface SeedOfProfile {
   readonly profile: Profile;
 }
 
-export function runSeed({ seed, profile }: SeedOfProfile): TimedReport {
+export async function runSeed({ seed, profile }: SeedOfProfile): Promise<TimedReport> {
   const began = performance.now();
-  const report = runPlan(drawPlan(seed, profile));
-  return { report, wallMs: performance.now() - began };
+  const plan = drawSeed(seed, profile);
+  const report = await runPlanAsync(plan);
+  const hasTopics = plan.operations.some(({ kind }) => kind === "create-topic");
+  return { report, wallMs: performance.now() - began, hasLibrary: hasPrograms(plan), hasTopics };
 }
 
 function serve(): void {
-  process.on("message", (planned: SeedOfProfile) => {
-    process.send?.(runSeed(planned));
+  process.on("message", async (planned: SeedOfProfile) => {
+    process.send?.(await runSeed(planned));
   });
   process.on("disconnect", () => process.exit());
   // Ctrl-C reaches all processes of the group. The parent ends its workers.

@@ -8,8 +8,9 @@ import { describeViolation } from "../observe/report.ts";
 import type { Plan } from "../plan/plan.ts";
 import { encodeBriefly } from "../plan/plan-draft.ts";
 import { DEFAULT_PROFILE, type Profile } from "../plan/profiles.ts";
-import { drawPlan } from "../plan/swarm.ts";
-import { EXIT_CODES, EXIT_USAGE, runPlan } from "../run.ts";
+import { drawSeed } from "../programs/draw.ts";
+import { EXIT_CODES, EXIT_USAGE } from "../run.ts";
+import { runPlanAsync } from "../run-async.ts";
 import { type RunPlan, sizeOf } from "../shrink/shrink-failure.ts";
 import { type Shrinking, shrinkInTime } from "../shrink/shrink-time.ts";
 import {
@@ -47,7 +48,7 @@ export async function shrinkMain(args: readonly string[], print: Print): Promise
     const plan = originalOf(options);
     if (plan === null)
       throw new UsageError("choose what to shrink with --seed, --plan or --mutant");
-    return shrinkOne(plan, nameOf(options), runPlan, options, print);
+    return shrinkOne(plan, nameOf(options), runPlanAsync, options, print);
   });
 }
 
@@ -71,7 +72,7 @@ function originalOf({ seed, profile, plan, mutant }: Options): Plan | null {
   if (plan !== undefined) return readPlan(plan);
   // `npm run sim -- --mutant` names seeds of the profile "swarm".
   const usual = mutant === undefined ? DEFAULT_PROFILE : "swarm";
-  return seed === undefined ? null : drawPlan(seed, profile ?? usual);
+  return seed === undefined ? null : drawSeed(seed, profile ?? usual);
 }
 
 function nameOf({ seed, plan }: Options): string {
@@ -88,10 +89,10 @@ async function shrinkMutant(wanted: string, options: Options, print: Print): Pro
   const original = originalOf(options);
   const broken = await loadBroken(mutant);
   try {
-    const plan = original ?? huntPlan(seedsFor(mutant), broken.runPlan);
+    const plan = original ?? (await huntPlan(seedsFor(mutant), broken.runPlanAsync));
     if (plan !== null) {
       const name = original === null ? `seed ${plan.seed}` : nameOf(options);
-      return shrinkOne(plan, name, broken.runPlan, options, print);
+      return await shrinkOne(plan, name, broken.runPlanAsync, options, print);
     }
     print(`SURVIVED ${mutant.name}: no seed fails, so there is nothing to shrink`);
     return EXIT_CODES.unknown;
@@ -101,16 +102,22 @@ async function shrinkMutant(wanted: string, options: Options, print: Print): Pro
 }
 
 /** The plan of the first seed that fails. */
-function huntPlan(seeds: readonly string[], run: RunPlan): Plan | null {
+async function huntPlan(seeds: readonly string[], run: RunPlan): Promise<Plan | null> {
   for (const seed of seeds) {
-    const plan = drawPlan(seed);
-    if (run(plan).violation !== null) return plan;
+    const plan = drawSeed(seed);
+    if ((await run(plan)).violation !== null) return plan;
   }
   return null;
 }
 
-function shrinkOne(plan: Plan, name: string, run: RunPlan, options: Options, print: Print): number {
-  const shrinking = shrinkInTime(plan, run, options, makeProgress(name));
+async function shrinkOne(
+  plan: Plan,
+  name: string,
+  run: RunPlan,
+  options: Options,
+  print: Print,
+): Promise<number> {
+  const shrinking = await shrinkInTime(plan, run, options, makeProgress(name));
   clearProgress();
   if (shrinking === null) {
     print(`PASS ${name}: it does not fail, so there is nothing to shrink`);
@@ -122,7 +129,9 @@ function shrinkOne(plan: Plan, name: string, run: RunPlan, options: Options, pri
   writeFileSync(file, encodeBriefly(shrunk.plan));
   for (const line of describeSizes(shrinking)) print(line);
   if (options.mutant !== undefined)
-    print(`unbroken ${runPlan(shrunk.plan).verdict}: the same plan without the mutant`);
+    print(
+      `unbroken ${(await runPlanAsync(shrunk.plan)).verdict}: the same plan without the mutant`,
+    );
   print("");
   for (const line of describeViolation(shrunk.report)) print(line);
   const mutant = options.mutant === undefined ? "" : ` --mutant ${options.mutant}`;
@@ -136,6 +145,9 @@ function describeSizes({ original, shrunk }: Shrinking): string[] {
   const end = isMinimal ? "nothing more can be removed" : "the time was over";
   return [
     `plan     ${original.operations.length} -> ${plural(plan.operations.length, "operation")}, ` +
+      (original.programs === undefined
+        ? ""
+        : `${original.programs.length} -> ${plural(plan.programs?.length ?? 0, "program")}, `) +
       `${original.mishaps.length} -> ${plural(plan.mishaps.length, "mishap")}, ` +
       `${original.nodes} -> ${plural(plan.nodes, "node")}, ` +
       `healed at ${original.healAtMs} -> ${plan.healAtMs} ms`,

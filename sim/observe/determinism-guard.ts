@@ -12,24 +12,39 @@ const POISONED: readonly (readonly [object | undefined, readonly string[]])[] = 
 
 /** Runs `body` while these sources throw, and restores them afterwards. */
 export function withDeterminismGuard<T>(body: () => T): T {
-  const restores = POISONED.flatMap(([owner, names]) =>
-    owner === undefined
-      ? []
-      : names.filter((name) => name in owner).map((name) => poison(owner, name)),
-  );
+  const restore = poisonGlobals();
   try {
     return body();
   } finally {
-    for (const restore of restores) restore();
+    restore();
   }
 }
 
+/** Makes these sources throw until the returned function is called. */
+export function poisonGlobals(): () => void {
+  const restores = POISONED.flatMap(([owner = {}, names]) =>
+    names.filter((name) => name in owner).map((name) => poison(owner, name)),
+  );
+  return () => {
+    for (const restore of restores) restore();
+  };
+}
+
+export function outOfReach(name: string): never {
+  throw new Error(`${name} is out of reach inside a simulation: it would differ from run to run`);
+}
+
 function poison(owner: object, name: string): () => void {
-  const own = Object.getOwnPropertyDescriptor(owner, name);
   const value = function poisoned(): never {
-    throw new Error(`${name} is out of reach inside a simulation: it would differ from run to run`);
+    outOfReach(name);
   };
   if (name === "Date") Object.assign(value, { now: value, parse: value, UTC: value });
+  return replaceGlobal(owner, name, value);
+}
+
+/** The returned function restores it. */
+export function replaceGlobal(owner: object, name: string, value: unknown): () => void {
+  const own = Object.getOwnPropertyDescriptor(owner, name);
   Object.defineProperty(owner, name, { value, configurable: true, writable: true });
   return () => {
     if (own === undefined) Reflect.deleteProperty(owner, name);

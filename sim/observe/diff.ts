@@ -2,7 +2,8 @@
 // twice: first only the hashes of events are kept, then the texts around the difference.
 
 import type { Plan, PlannedMishap } from "../plan/plan.ts";
-import { type RunReport, runPlan } from "../run.ts";
+import type { RunReport } from "../run.ts";
+import { runPlanAsync } from "../run-async.ts";
 import { describeFormatted, EventFormatter, type FormattedEvent } from "./event-formatter.ts";
 
 /** Events that are shown before and after it. */
@@ -33,24 +34,26 @@ export interface Divergence {
  * Runs both plans and finds the first event of a node that differs. Events of the network, such as
  * a cut path, belong to the mishap itself and do not count.
  */
-export function diffRuns(one: Plan, other: Plan): Divergence {
-  const [a, b] = [numbersOf(one), numbersOf(other)];
+export async function diffRuns(one: Plan, other: Plan): Promise<Divergence> {
+  const [a, b] = [await numbersOf(one), await numbersOf(other)];
   const at = firstDifference(a.numbers, b.numbers);
   const from = Math.max(0, (at ?? a.numbers.length) - CONTEXT);
   const to = from + 2 * CONTEXT + 1;
   const sides = [
-    { report: a.report, count: a.numbers.length, lines: linesOf(one, from, to) },
-    { report: b.report, count: b.numbers.length, lines: linesOf(other, from, to) },
+    { report: a.report, count: a.numbers.length, lines: await linesOf(one, from, to) },
+    { report: b.report, count: b.numbers.length, lines: await linesOf(other, from, to) },
   ] as const;
   return { at, sides };
 }
 
-function numbersOf(plan: Plan): { readonly report: RunReport; readonly numbers: number[] } {
+async function numbersOf(
+  plan: Plan,
+): Promise<{ readonly report: RunReport; readonly numbers: number[] }> {
   const numbers: number[] = [];
   const formatter = new EventFormatter((formatted) => {
     if (formatted.node !== null) numbers.push(numberOf(formatted));
   });
-  return { report: runPlan(plan, [formatter]), numbers };
+  return { report: await runPlanAsync(plan, [formatter]), numbers };
 }
 
 /** FNV-1a over the text of an event. */
@@ -68,7 +71,7 @@ function firstDifference(a: readonly number[], b: readonly number[]): number | n
   return a.length === b.length ? null : shorter;
 }
 
-function linesOf(plan: Plan, from: number, to: number): DiffLine[] {
+async function linesOf(plan: Plan, from: number, to: number): Promise<DiffLine[]> {
   const lines: DiffLine[] = [];
   let count = 0;
   const formatter = new EventFormatter((formatted) => {
@@ -76,7 +79,7 @@ function linesOf(plan: Plan, from: number, to: number): DiffLine[] {
     if (count >= from && count < to) lines.push({ number, text: describeFormatted(formatted) });
     if (number !== null) count++;
   });
-  runPlan(plan, [formatter]);
+  await runPlanAsync(plan, [formatter]);
   return lines;
 }
 

@@ -7,8 +7,8 @@ import { MAIL_CLASSES } from "../../src/node/mailbox.ts";
 import { checkersFor } from "../checks/clusters/founding-checkers.ts";
 import { CountingMachines } from "../checks/state/counting-machine.ts";
 import type { Plan } from "../plan/plan.ts";
+import { preparePrograms } from "../run-async.ts";
 import { type Verdict, World } from "../world.ts";
-import { withDeterminismGuard } from "./determinism-guard.ts";
 import type { Computer, Observer } from "./observer.ts";
 
 export interface Inspection {
@@ -48,37 +48,36 @@ interface FilesPicture {
 }
 
 /** Runs the plan with all checkers up to `atMs`. */
-export function inspectRun(
+export async function inspectRun(
   plan: Plan,
   atMs: number,
   observers: readonly Observer[] = [],
-): Inspection {
-  return withDeterminismGuard(() => {
-    const watch = checkersFor(plan);
-    const disks = new DisksBusy();
-    const machines = plan.hasMachine === true ? [new CountingMachines()] : [];
-    const all = [...observers, disks, ...machines, watch];
-    const world = new World(plan, all, (name) => machines[0]?.make(name) ?? null);
-    const verdict = world.runUntil(millis(atMs) as number as Instant);
-    const at = verdict === null ? (millis(atMs) as number as Instant) : world.now;
-    const nodes = world.nodes.map((node): NodePicture => {
-      const { host, raft, name, life } = node;
-      return {
-        name,
-        life,
-        state: stateOf(node),
-        raft,
-        log: host?.log() ?? null,
-        startOffset: host?.status().startOffset ?? null,
-        mail: host?.mail() ?? null,
-        diskOperations: disks.busy(node),
-        frames: world.framesOf(name),
-        certainIndex: watch.certainIndexOf(name),
-        files: filesOf(node),
-      };
-    });
-    return { plan, at, events: world.events, verdict, nodes };
+): Promise<Inspection> {
+  const programs = preparePrograms(plan);
+  const watch = checkersFor(plan);
+  const disks = new DisksBusy();
+  const machines = plan.hasMachine === true ? [new CountingMachines()] : [];
+  const all = [...programs.observers, ...observers, disks, ...machines, watch];
+  const world = new World(plan, all, (name) => machines[0]?.make(name) ?? null);
+  const verdict = await programs.run(world, millis(atMs) as number as Instant);
+  const at = verdict === null ? (millis(atMs) as number as Instant) : world.now;
+  const nodes = world.nodes.map((node): NodePicture => {
+    const { host, raft, name, life } = node;
+    return {
+      name,
+      life,
+      state: stateOf(node),
+      raft,
+      log: host?.log() ?? null,
+      startOffset: host?.status().startOffset ?? null,
+      mail: host?.mail() ?? null,
+      diskOperations: disks.busy(node),
+      frames: world.framesOf(name),
+      certainIndex: watch.certainIndexOf(name),
+      files: filesOf(node),
+    };
   });
+  return { plan, at, events: world.events, verdict, nodes };
 }
 
 function stateOf({ host, isLost, isOutside, isPaused }: Computer): string {

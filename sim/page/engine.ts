@@ -4,12 +4,16 @@
 import { PROPERTIES } from "../checks/violation.ts";
 import { decodePlan, type Plan } from "../plan/plan.ts";
 import type { Profile } from "../plan/profiles.ts";
-import { drawPlan } from "../plan/swarm.ts";
+import { drawSeed } from "../programs/draw.ts";
 import { type RunReport, runPlan } from "../run.ts";
 import { type RecordingFile, timelineOfRecordings } from "./recorded-run.ts";
 import type { Ending, Timeline } from "./timeline.ts";
 import { TimelineRecorder } from "./timeline-recorder.ts";
 import { playground, type UserAction, withActions } from "./user-actions.ts";
+
+const WITHOUT_PROGRAMS =
+  "a browser cannot run the client library, so the programs of this plan were left out. " +
+  "`npm run sim -- --page` records the whole run";
 
 /** Which cluster to run. */
 export type RunSource =
@@ -38,14 +42,17 @@ export function makeTimeline({ id, source, actions, openUntilMs }: RunRequest): 
   try {
     if (source.kind === "recordings") return { id, timeline: timelineOfRecordings(source.files) };
     const recorder = new TimelineRecorder();
-    const report = runPlan(planFor(source, actions, openUntilMs), [recorder]);
-    return { id, timeline: recorder.timeline(endingOf(report)) };
+    // The client library needs Node.js.
+    const { programs = [], ...plan } = planFor(source, actions, openUntilMs);
+    const report = runPlan(plan, [recorder]);
+    const note = programs.length > 0 ? WITHOUT_PROGRAMS : "the same in Node.js";
+    return { id, timeline: recorder.timeline(endingOf(report, note)) };
   } catch (error) {
     return { id, error: (error as Error).message };
   }
 }
 
-function endingOf({ violation, counts, events, digest }: RunReport): Ending {
+export function endingOf({ violation, counts, events, digest }: RunReport, note: string): Ending {
   const { acked, lost } = counts;
   return {
     isGood: violation === null,
@@ -54,7 +61,7 @@ function endingOf({ violation, counts, events, digest }: RunReport): Ending {
         ? `All promises were kept: ${acked} appends were acknowledged, and ${lost} lost.`
         : `A promise is broken: ${promiseOf(violation.property)}`,
     facts: violation?.facts ?? [],
-    note: `${events} events, digest ${digest}: the same in Node.js`,
+    note: `${events} events, digest ${digest}: ${note}`,
   };
 }
 
@@ -70,7 +77,7 @@ function planFor(
   if (source.kind === "playground")
     return withActions(playground(source.seed, source.nodes), actions, openUntilMs);
   const plan =
-    source.kind === "plan" ? decodePlan(source.text) : drawPlan(source.seed, source.profile);
+    source.kind === "plan" ? decodePlan(source.text) : drawSeed(source.seed, source.profile);
   return withActions(plan, actions);
 }
 

@@ -6,6 +6,7 @@
 import { z } from "zod";
 import { LOG_SIZE_NAMES } from "../../src/base/log-sizes.ts";
 import { count, operation, perMille, target, targets } from "./plan-operations.ts";
+import { program } from "./programs.ts";
 
 const options = z
   .strictObject({
@@ -630,6 +631,8 @@ const planForm = z
     /** How much too fast each node's monotonic clock runs, by place, in parts per million. */
     driftPpm: z.array(z.int().min(-100_000).max(100_000)).default([]),
     operations: z.array(operation),
+    /** They use the client library, with the first cluster. */
+    programs: z.array(program).max(15).optional(),
     second: second.nullable().default(null),
     mishaps: z.array(mishap),
     /**
@@ -697,6 +700,9 @@ const planForm = z
     for (const [at, planned] of plan.operations.entries())
       if (!placesOf(planned).every(isNode))
         misfit(["operations", at], `there are ${plan.nodes} nodes, the first is 0`);
+    for (const [at, { topic }] of (plan.programs ?? []).entries())
+      if (plan.operations.some((row) => row.kind === "delete-topic" && row.topic === topic))
+        misfit(["programs", at, "topic"], "the plan deletes this topic");
     const streaming = plan.operations.filter(({ kind }) => kind === "stream");
     for (const stream of streaming)
       if (plan.operations.filter(({ client }) => client === stream.client).length > 1)
@@ -871,7 +877,7 @@ export function encodeDraft(draft: PlanDraft): string {
       ? "[]"
       : `[\n${list.map((row) => `    ${JSON.stringify(row)}`).join(",\n")}\n  ]`;
   const parts = Object.entries(draft).map(([key, value]) => {
-    const text = ["operations", "mishaps", "outside", "why"].includes(key)
+    const text = ["operations", "programs", "mishaps", "outside", "why"].includes(key)
       ? rows(value as unknown[])
       : JSON.stringify(value);
     return `  ${JSON.stringify(key)}: ${text}`;

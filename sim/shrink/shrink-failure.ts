@@ -4,10 +4,13 @@
 import type { Observer, Stage } from "../observe/observer.ts";
 import type { Plan } from "../plan/plan.ts";
 import type { RunReport } from "../run.ts";
-import { type ShrinkBudget, type Shrunk, shrink } from "./shrink.ts";
+import { type ShrinkBudget, type Shrunk, searchWithin } from "./shrink.ts";
 
 /** Runs a plan, with this build or a broken one. */
-export type RunPlan = (plan: Plan, observers?: readonly Observer[]) => RunReport;
+export type RunPlan = (
+  plan: Plan,
+  observers?: readonly Observer[],
+) => RunReport | Promise<RunReport>;
 
 export interface ShrunkFailure extends Shrunk {
   /** The smallest plan, with a note on why it is kept. */
@@ -30,23 +33,23 @@ const OUT_OF_TURNS = "out-of-turns";
  * `plan` does not fail. Asks `budget` before each run, and passes the best result to `progress`
  * after each.
  */
-export function shrinkFailure(
+export async function shrinkFailure(
   plan: Plan,
   runPlan: RunPlan,
   budget: ShrinkBudget,
   progress: (best: Plan, runs: number) => void = () => undefined,
-): ShrunkFailure | null {
+): Promise<ShrunkFailure | null> {
   const bound = new TurnBound();
-  const before = runPlan(plan, [bound]);
+  const before = await runPlan(plan, [bound]);
   const wanted = fingerprintOf(before);
   if (wanted === null) return null;
   let best = { plan, report: before, turns: bound.turns };
   let cutOff = 0;
   let runs = 0;
-  const stillFails = (smaller: Plan): number | null => {
+  const stillFails = async (smaller: Plan): Promise<number | null> => {
     if (!isWorthRunning(smaller)) return null;
     const watch = new TurnBound(best.turns * TURNS_TIMES_MAX + TURNS_SPARE);
-    const report = runPlan(smaller, [watch]);
+    const report = await runPlan(smaller, [watch]);
     const failedAt = report.violation?.at ?? 0;
     if (report.violation?.property === OUT_OF_TURNS) cutOff++;
     const isSame = fingerprintOf(report) === wanted;
@@ -54,14 +57,22 @@ export function shrinkFailure(
     progress(best.plan, ++runs);
     return isSame ? failedAt / 1000 : null;
   };
-  const shrunk = shrink(plan, stillFails, budget);
+  const search = searchWithin(plan, budget);
+  let step = search.next();
+  while (step.done !== true) step = search.next(await stillFails(step.value));
+  const shrunk = step.value;
   const why = whyKept(plan, best.report);
   return { ...shrunk, plan: { ...shrunk.plan, why }, before, report: best.report, cutOff };
 }
 
-/** The number of operations and mishaps. */
+/** The number of operations, programs and mishaps. */
 export function sizeOf(plan: Plan): number {
-  return plan.operations.length + plan.mishaps.length + plan.outside.length;
+  return (
+    plan.operations.length +
+    (plan.programs?.length ?? 0) +
+    plan.mishaps.length +
+    plan.outside.length
+  );
 }
 
 /**
@@ -76,6 +87,7 @@ export function fingerprintOf({ verdict, violation }: RunReport): string | null 
 
 /** Without a successful append even a correct build proves nothing. */
 function isWorthRunning(plan: Plan): boolean {
+  if (plan.programs?.some(({ kind }) => kind === "producer") === true) return true;
   return plan.operations.some((planned) => {
     if (planned.kind !== "append" || planned.atMs >= plan.healAtMs) return false;
     return !planned.gap || planned.times > 1;

@@ -12,17 +12,17 @@ export interface Shrinking {
 }
 
 /** Null if the plan does not fail. */
-export function shrinkInTime(
+export async function shrinkInTime(
   plan: Plan,
   run: RunPlan,
   limits: { readonly seconds: number; readonly runs: number },
   progress: (best: Plan, runs: number) => void = () => undefined,
-): Shrinking | null {
+): Promise<Shrinking | null> {
   const began = performance.now();
   const cpuBegan = process.cpuUsage();
   const spentMs = () => performance.now() - began;
   const isOver = makeDeadline(limits.seconds * 1000, spentMs);
-  const shrunk = shrinkFailure(plan, run, { runsMax: limits.runs, isOver }, progress);
+  const shrunk = await shrinkFailure(plan, run, { runsMax: limits.runs, isOver }, progress);
   if (shrunk === null) return null;
   const { user, system } = process.cpuUsage(cpuBegan);
   return { original: plan, shrunk, wallMs: spentMs(), cpuMs: (user + system) / 1000 };

@@ -45,24 +45,32 @@ const REROLLS = 4;
 /** Smaller plans are simple enough. */
 const SMALL_EVENTS = 4;
 
-type RowList = "operations" | "mishaps" | "outside";
+type RowList = "operations" | "programs" | "mishaps" | "outside";
 
 /** Shrinks a plan. It must fail, or nothing is changed. */
 export function shrink(plan: Plan, stillFails: StillFails, budget: ShrinkBudget): Shrunk {
+  const search = searchWithin(plan, budget);
+  let step = search.next();
+  while (step.done !== true) step = search.next(stillFails(step.value));
+  return step.value;
+}
+
+/** The steps of `shrink`, for a caller that runs the plans itself. */
+export function* searchWithin(
+  plan: Plan,
+  budget: ShrinkBudget,
+): Generator<Plan, Shrunk, number | null> {
   let runs = 0;
-  const ask = (smaller: Plan): number | null | "over" => {
-    if (runs >= budget.runsMax || budget.isOver()) return "over";
-    runs++;
-    return stillFails(smaller);
-  };
-  const failedAtMs = ask(plan);
-  if (failedAtMs === null || failedAtMs === "over") return { plan, runs, isMinimal: false };
+  const isOver = () => runs >= budget.runsMax || budget.isOver();
+  if (isOver()) return { plan, runs, isMinimal: false };
+  runs++;
+  const failedAtMs = yield plan;
+  if (failedAtMs === null) return { plan, runs, isMinimal: false };
   const shrinking = new Shrinking(plan, failedAtMs);
   const steps = shrinking.steps();
-  for (let step = steps.next(); step.done !== true; ) {
-    const answer = ask(step.value);
-    if (answer === "over") return { plan: shrinking.best, runs, isMinimal: false };
-    step = steps.next(answer);
+  for (let step = steps.next(); step.done !== true; runs++) {
+    if (isOver()) return { plan: shrinking.best, runs, isMinimal: false };
+    step = steps.next(yield step.value);
   }
   return { plan: shrinking.best, runs, isMinimal: true };
 }
@@ -105,6 +113,7 @@ class Shrinking {
       const before = this.#best;
       this.#rerolls = true;
       yield* this.#dropRows("mishaps");
+      yield* this.#dropRows("programs");
       yield* this.#dropRows("operations");
       yield* this.#tryFirst(withFewerNodes(this.#best));
       yield* this.#repeatLess();
@@ -123,6 +132,7 @@ class Shrinking {
         inner = this.#best;
         yield* this.#drop();
       }
+      yield* this.#climbDown("programs");
       yield* this.#climbDown("operations");
       yield* this.#climbDown("mishaps");
       yield* this.#weaken("network");
@@ -136,6 +146,7 @@ class Shrinking {
     yield* this.#cut();
     yield* this.#healSooner();
     yield* this.#repeatLess();
+    yield* this.#dropRows("programs");
     yield* this.#dropRows("operations");
     yield* this.#dropRows("mishaps");
     yield* this.#dropRows("outside");
@@ -213,10 +224,10 @@ class Shrinking {
   }
 
   *#dropRows(list: RowList): ShrinkSteps {
-    const drops = dropsOf(this.#best[list].length);
+    const drops = dropsOf((this.#best[list] ?? []).length);
     for (let drop = drops.next(); drop.done !== true; ) {
       const [start, end] = drop.value;
-      const rows = this.#best[list];
+      const rows = this.#best[list] ?? [];
       const left = [...rows.slice(0, start), ...rows.slice(end)];
       drop = drops.next(yield* this.#maybeKeep({ ...this.#best, [list]: left }));
     }
@@ -237,10 +248,10 @@ class Shrinking {
   // ---- weaker ----
 
   *#climbDown(list: RowList): ShrinkSteps {
-    for (const [at, row] of this.#best[list].entries())
+    for (const [at, row] of (this.#best[list] ?? []).entries())
       for (const rung of rungsOf(row))
         yield* this.#climb(rung, (change) => {
-          const rows: readonly Candidate[] = this.#best[list];
+          const rows: readonly Candidate[] = this.#best[list] ?? [];
           const changed = rows.map((old, place) => (place === at ? change(old) : old));
           return this.#maybeKeep({ ...this.#best, [list]: changed });
         });
@@ -303,6 +314,7 @@ class Shrinking {
       ...best,
       operations: best.operations.map(shifted),
       mishaps: best.mishaps.map(shifted),
+      ...(best.programs && { programs: best.programs.map(shifted) }),
       healAtMs: sooner(best.healAtMs),
     });
   }

@@ -2,7 +2,6 @@
 // batch after the other. The offsets of a batch are committed once the program asks for the next
 // one, and a partition is given up only after that.
 
-import { randomUUID } from "node:crypto";
 import { GroupShare } from "../base/group-share.ts";
 import { aborted, isAborted, onAbort, within } from "./abort-signals.ts";
 import type { ClientTime } from "./client-time.ts";
@@ -213,7 +212,7 @@ class GroupMember<Item extends ReadRecord> {
       batchRecordsMax: Math.max(1, given.batchRecordsMax ?? DEFAULTS.batchRecordsMax),
     };
     this.#signal = signal;
-    this.#id = { group, member: randomUUID(), instance: instance ?? null };
+    this.#id = { group, member: crypto.randomUUID(), instance: instance ?? null };
     if (signal !== undefined) this.#settled = onAbort(signal, () => this.#wake());
     this.#isEnded = this.#takePart();
   }
@@ -272,7 +271,7 @@ class GroupMember<Item extends ReadRecord> {
   #startAnew(): void {
     for (const id of [...this.#work.keys()]) this.#drop(id);
     this.#share = new GroupShare();
-    this.#id = { ...this.#id, member: randomUUID() };
+    this.#id = { ...this.#id, member: crypto.randomUUID() };
   }
 
   #drop(id: number): void {

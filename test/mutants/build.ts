@@ -20,7 +20,7 @@ export interface Build {
   readonly remove: () => void;
 }
 
-export type BrokenSimulator = typeof import("../../sim/run.ts") & Build;
+export type BrokenSimulator = typeof import("../../sim/sim.ts") & Build;
 
 /** A build with this bug. */
 export function buildBroken(edit: Edit): Promise<Build> {
@@ -35,7 +35,7 @@ export function buildSwitched(edits: readonly Edit[]): Promise<Build> {
 /** Loads the simulator with this bug into the current process. */
 export async function loadBroken(edit: Edit): Promise<BrokenSimulator> {
   const broken = await buildBroken(edit);
-  const simulator = await import(pathToFileURL(path.join(broken.dist, "sim", "run.js")).href);
+  const simulator = await import(pathToFileURL(path.join(broken.dist, "sim", "sim.js")).href);
   return { ...simulator, ...broken };
 }
 

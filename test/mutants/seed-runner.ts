@@ -30,12 +30,12 @@ function switchOn(names: readonly string[]): void {
 
 // Modules call edited functions while they load, so the switches must exist first.
 switchOn([]);
-const { runPlan } = await import("../../sim/run.ts");
-const { drawPlan } = await import("../../sim/plan/swarm.ts");
+const { runPlanAsync } = await import("../../sim/run-async.ts");
+const { drawSeed } = await import("../../sim/programs/draw.ts");
 
 process.on("message", async ({ seed, profile, on }: Request) => {
   switchOn(on);
-  const { verdict, violation } = await runPlan(drawPlan(seed, profile));
+  const { verdict, violation } = await runPlanAsync(drawSeed(seed, profile));
   process.send?.({ kill: violation && { ...violation, seed, verdict } } satisfies Reply);
 });
 process.on("disconnect", () => process.exit());

@@ -37,8 +37,8 @@ async function run(...flags: readonly string[]) {
 }
 
 describe("a run that is stopped", () => {
-  test("shows nodes, logs, queues, mail and disks", () => {
-    const picture = inspectRun(PLAN, 2450);
+  test("shows nodes, logs, queues, mail and disks", async () => {
+    const picture = await inspectRun(PLAN, 2450);
     const text = describeInspection(picture);
     expect(text[0]).toMatch(/^at 2\.450000 s of seed look, after \d+ events$/);
     const heads = text.filter((line) => /^[a-z]+ {2}/.test(line) && !/^n\d/.test(line));
@@ -55,47 +55,47 @@ describe("a run that is stopped", () => {
     expect(leader?.certainIndex).toBe(leader?.log?.durableIndex);
   });
 
-  test("shows which bytes a power loss would take, and which nodes are down", () => {
-    const down = inspectRun(PLAN, 3200);
+  test("shows which bytes a power loss would take, and which nodes are down", async () => {
+    const down = await inspectRun(PLAN, 3200);
     expect(down.nodes.map(({ state }) => state)).toEqual(["down", "serving", "serving"]);
     expect(down.nodes[0]?.log).toBeNull();
     const stores = down.nodes.map(({ files }) => files.find(({ kind }) => kind === "store"));
     for (const store of stores) expect(store?.unsafeBytes).toBe(0);
-    const atOnce = inspectRun(PLAN, 1);
+    const atOnce = await inspectRun(PLAN, 1);
     expect(atOnce.nodes.some(({ files }) => files.some((file) => file.unsafeBytes > 0))).toBe(true);
   });
 
-  test("shows the disk of each node when two clusters use the same names", () => {
+  test("shows the disk of each node when two clusters use the same names", async () => {
     const operations = [{ kind: "append", client: 2, atMs: 1000, times: 9, everyMs: 10 }] as const;
     const second = { nodes: 3, sameNames: true, operations: [...operations] };
-    const { nodes } = inspectRun(planOf({ ...PLAN, nodes: 6, second }), 1450);
+    const { nodes } = await inspectRun(planOf({ ...PLAN, nodes: 6, second }), 1450);
     const certain = nodes.map(({ certainIndex }) => certainIndex);
     expect(certain).toEqual(nodes.map(({ log }) => log?.durableIndex));
     expect(certain[3]).toBeGreaterThan(certain[0] ?? 0);
   });
 
-  test("shows the end if it ended before", () => {
-    const text = describeInspection(inspectRun(PLAN, 3_600_000));
+  test("shows the end if it ended before", async () => {
+    const text = describeInspection(await inspectRun(PLAN, 3_600_000));
     expect(text[1]).toBe("the run had ended before: pass");
   });
 
-  test("is the same run as without an observer", () => {
-    expect(inspectRun(PLAN, 3_600_000).events).toBe(runPlan(PLAN).events);
+  test("is the same run as without an observer", async () => {
+    expect((await inspectRun(PLAN, 3_600_000)).events).toBe(runPlan(PLAN).events);
   });
 
-  test.each(["3", "42", "96"])("fits 80 columns, whatever has happened (seed %s)", (seed) => {
+  test.each(["3", "42", "96"])("fits 80 columns, whatever has happened (seed %s)", async (seed) => {
     const plan = drawPlan(seed);
     for (const atMs of [0, 300, 9000, 21_000])
-      for (const line of describeInspection(inspectRun(plan, atMs)))
+      for (const line of describeInspection(await inspectRun(plan, atMs)))
         expect(line.length, line).toBeLessThanOrEqual(80);
   });
 });
 
 describe("two runs", () => {
-  test("differ from the first event that one of them does not have", () => {
+  test("differ from the first event that one of them does not have", async () => {
     const { plan, left } = withoutMishap(PLAN, "crash");
     expect(left).toMatchObject({ kind: "crash" });
-    const texts = describeDivergence(diffRuns(PLAN, plan));
+    const texts = describeDivergence(await diffRuns(PLAN, plan));
     expect(texts[0]).toMatch(/^the first \d+ events are the same, then they part$/);
     const parted = texts.filter((line) => line.startsWith("> "));
     expect(parted[0]).toMatch(/3\.000000 {2}n0 {2}crash +loses its power/);
@@ -104,13 +104,13 @@ describe("two runs", () => {
     expect(texts[one - 1]).toBe(texts[other - 1]);
   });
 
-  test("are the same if what is left out has no effect", () => {
+  test("are the same if what is left out has no effect", async () => {
     const idle = planOf({
       ...PLAN,
       mishaps: [{ kind: "wall-step", node: 0, atMs: 3999, byMs: 0 }],
     });
     const { plan } = withoutMishap(idle, "1");
-    expect(describeDivergence(diffRuns(idle, plan))[0]).toMatch(
+    expect(describeDivergence(await diffRuns(idle, plan))[0]).toMatch(
       /^both runs did the same, \d+ events/,
     );
   });
@@ -205,7 +205,7 @@ describe("the command line", () => {
   });
 });
 
-test("a run with state machines is the same run when it is inspected", () => {
+test("a run with state machines is the same run when it is inspected", async () => {
   const plan = { ...PLAN, hasMachine: true, options: { ...PLAN.options, cacheBytesMax: 0 } };
-  expect(inspectRun(plan, 1_000_000).events).toBe(runPlan(plan).events);
+  expect((await inspectRun(plan, 1_000_000)).events).toBe(runPlan(plan).events);
 });

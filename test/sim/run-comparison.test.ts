@@ -12,7 +12,7 @@ import { ENVIRONMENTS, sampleOf, tapedElsewhere } from "../../sim/commands/deter
 import { main } from "../../sim/main.ts";
 import { CHECKPOINT_EVENTS, DigestTape, type Taped } from "../../sim/observe/digest-tape.ts";
 import { describeFormatted, EventFormatter } from "../../sim/observe/event-formatter.ts";
-import { drawPlan } from "../../sim/plan/swarm.ts";
+import { drawSeed } from "../../sim/programs/draw.ts";
 import { planOf, runPlan, type StateMachine } from "../../sim/sim.ts";
 
 /** Enough appends for segments to roll, so that machines are asked for their snapshots. */
@@ -62,16 +62,16 @@ function wordsOf(own: typeof forgetful): string[] {
 }
 
 describe("the gate", () => {
-  test("finds two runs of one plan the same, and says by how many events", () => {
-    const compared = compareRuns(tapedHere(plan), tapedHere(plan));
+  test("finds two runs of one plan the same, and says by how many events", async () => {
+    const compared = (await compareRuns(tapedHere(plan), tapedHere(plan)));
     expect(compared.kind).toBe("same");
     expect(describeCompared(compared, ["one", "other"])[0]).toMatch(
       /^[1-9]\d{3,} events, [1-9]\d+ checkpoints, digest [0-9a-f]{16}$/,
     );
   });
 
-  test("names the first event of a machine that is not deterministic", () => {
-    const compared = compareRuns(tapedHere(plan, forgetful), tapedHere(plan, forgetful));
+  test("names the first event of a machine that is not deterministic", async () => {
+    const compared = (await compareRuns(tapedHere(plan, forgetful), tapedHere(plan, forgetful)));
     if (compared.kind !== "different") throw new Error(`the gate says ${compared.kind}`);
     const { first, runs } = compared;
     const [one, other] = runs.map(({ window }) =>
@@ -95,18 +95,18 @@ describe("the gate", () => {
     );
   });
 
-  test("says that runs part at another place each time, when they do", () => {
+  test("says that runs part at another place each time, when they do", async () => {
     let runs = 0;
     const unsteady = (): Taped => {
       const digest = String(++runs);
       return { events: 600, digest, checkpoints: ["a", digest], window: [] };
     };
-    const compared = compareRuns(unsteady, unsteady);
+    const compared = (await compareRuns(unsteady, unsteady));
     expect(compared).toMatchObject({ kind: "unsteady", after: CHECKPOINT_EVENTS });
     expect(describeCompared(compared, ["one", "other"])[0]).toContain("equal up to event 256");
   });
 
-  test("tells a run that ends early from one that goes on", () => {
+  test("tells a run that ends early from one that goes on", async () => {
     const event = (number: number) => {
       return { event: number, at: 5 as never, digest: `d${number}`, words: [] };
     };
@@ -114,7 +114,7 @@ describe("the gate", () => {
       const window = Array.from({ length: count }, (_, at) => event(at + 1));
       return { events: count, digest: `d${count}`, checkpoints: [], window };
     };
-    const compared = compareRuns(run(2), run(3));
+    const compared = (await compareRuns(run(2), run(3)));
     expect(compared).toMatchObject({
       kind: "different",
       first: {
@@ -136,7 +136,7 @@ describe("the gate", () => {
   });
 
   test("changes nothing by looking: a taped run has the digest of one that is not", () => {
-    const drawn = drawPlan("3");
+    const drawn = drawSeed("3");
     const tape = new DigestTape(3);
     const taped = tape.taped(runPlan(drawn, [tape.formatter], null, tape).digest);
     expect(taped.digest).toBe(runPlan(drawn).digest);
@@ -149,19 +149,19 @@ describe("the gate", () => {
 });
 
 describe("elsewhere", () => {
-  test("each surrounding gives the same tape, window and all", { timeout: 60_000 }, () => {
-    const here = tapedHere(drawPlan("11"))(10);
+  test("each surrounding gives the same tape, window and all", { timeout: 60_000 }, async () => {
+    const here = await tapedHere(drawSeed("11"))(10);
     for (const environments of ENVIRONMENTS) {
       const there = tapedElsewhere({ seed: "11", profile: "swarm" }, environments)(10);
       expect(there).toEqual(here);
     }
   });
 
-  test("a run that is another one there is parted from the one here", { timeout: 60_000 }, () => {
+  test("a run that is another one there is parted from the one here", { timeout: 60_000 }, async () => {
     const [elsewhere] = ENVIRONMENTS;
     if (elsewhere === undefined) throw new Error("there is nowhere else");
     const other = tapedElsewhere({ seed: "12", profile: "quick" }, elsewhere);
-    const compared = compareRuns(tapedHere(drawPlan("13", "quick")), other);
+    const compared = (await compareRuns(tapedHere(drawSeed("13", "quick")), other));
     expect(compared).toMatchObject({ kind: "different", first: { event: expect.any(Number) } });
   });
 });

@@ -1,0 +1,59 @@
+// Programs that use the client library, as rows of a plan. sim/programs runs them.
+
+import { z } from "zod";
+import { count, perMille } from "./plan-operations.ts";
+import { topic } from "./topic-operations.ts";
+
+const common = {
+  atMs: count,
+  /** Null: the default topic. Any other is created by an operation of the plan. */
+  topic: topic.nullable().default(null),
+  times: z.int().min(1).default(1),
+  /** The mean pause between two times. */
+  everyMs: count.default(0),
+};
+
+export const program = z.discriminatedUnion("kind", [
+  /** Makes up to `count` appends at once, and does not wait for them before the next time. */
+  z.strictObject({
+    kind: z.literal("producer"),
+    ...common,
+    count: z.int().min(1).max(100).default(1),
+    records: z.int().min(1).max(100).default(1),
+    bytes: count.max(65_536).default(16),
+    timeoutMs: z.int().min(1).default(5000),
+    attemptTimeoutMs: z.int().min(1).default(1000),
+    lingerMs: count.default(0),
+    /** The share of appends that the program aborts. */
+    abortPerMille: perMille.default(0),
+  }),
+  /** Reads all partitions for `forMs`, or to their end. The next time it continues there. */
+  z.strictObject({
+    kind: z.literal("reader"),
+    ...common,
+    forMs: count,
+    follows: z.boolean().default(true),
+  }),
+  /** Each time is a new process, which is a member of the topic's consumer group for `forMs`. */
+  z.strictObject({
+    kind: z.literal("consumer"),
+    ...common,
+    forMs: count,
+    /** "abort": it finishes its batch. "break": it does not. "kill": it sends nothing more. */
+    ends: z.enum(["abort", "break", "kill"]).default("abort"),
+    isStatic: z.boolean().default(false),
+    sessionMs: z.int().min(1000).default(5000),
+    /** The longest work on a batch. */
+    workMs: count.default(0),
+    /** During one batch it is cut off from all servers for this long. */
+    cutMs: count.default(0),
+  }),
+]);
+
+/** A program that uses the client library. */
+export type PlannedProgram = Readonly<z.infer<typeof program>>;
+export type ProgramOf<Kind> = Extract<PlannedProgram, { kind: Kind }>;
+
+export function hasPrograms(plan: { readonly programs?: readonly unknown[] | undefined }): boolean {
+  return (plan.programs?.length ?? 0) > 0;
+}

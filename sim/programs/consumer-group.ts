@@ -1,0 +1,151 @@
+// Programs that share a topic as a consumer group, with the client library. Whatever breaks:
+//
+// - no record is skipped, and no offset is committed before its work is finished;
+// - finished work is not repeated after a clean handover;
+// - once the faults are over, all records are processed and all finished work is committed.
+
+import { type CairnClient, CairnError, type GroupBatch } from "../../src/client/client.ts";
+import { type ProgramOf, program } from "../plan/programs.ts";
+import { type Environment, outcomeOf, sleep } from "./program-host.ts";
+import { maybeReport, repeat, report } from "./schedule.ts";
+import type { ServedRecords } from "./served-records.ts";
+
+type Planned = ProgramOf<"consumer">;
+
+/** Joins after healing, because all others may have ended. */
+const LAST = program.parse({ kind: "consumer", atMs: 0, forMs: 0, sessionMs: 2000 }) as Planned;
+/** The clocks of a plan run at most a tenth too fast. */
+const CLOCK_RATE_MAX = 1.1;
+const POLL_MS = 150;
+const CLIENT = { attemptTimeoutMs: 500 };
+
+interface Member {
+  readonly name: string;
+  /**
+   * No server can have expelled it before this instant, a session timeout after its start. So until
+   * then every handover of its partitions is clean.
+   */
+  readonly safeUntil: number;
+}
+
+export class ConsumerGroup {
+  readonly #topic: string;
+  readonly #name: string;
+  readonly #served: ServedRecords;
+  /** By partition: who has last finished each offset, and the end of the finished work. */
+  readonly #finishers: Map<number, Member>[] = [];
+  readonly #ends: number[] = [];
+  /** Ends the loops of the members. */
+  readonly #loops = new Set<AbortController>();
+  #isDone = false;
+
+  constructor(topic: string, served: ServedRecords) {
+    this.#topic = topic;
+    this.#name = `workers-${topic}`;
+    this.#served = served;
+  }
+
+  /** Runs the processes of one row of the plan. */
+  consume(environment: Environment, planned: Planned, name: string): Promise<void> {
+    return repeat(environment, planned, () => this.#runProcess(environment, planned, name));
+  }
+
+  /** After healing, ends the members once the group has committed the whole topic. */
+  async supervise(environment: Environment): Promise<void> {
+    await environment.healed;
+    const client = environment.connect(CLIENT);
+    const watch = async () => {
+      while (!this.#isDone) {
+        await sleep(POLL_MS);
+        const outcome = await outcomeOf(this.#isCommitted(environment, client));
+        this.#isDone = outcome instanceof CairnError ? outcome.code === "unknown-topic" : outcome;
+      }
+      for (const loop of this.#loops) loop.abort(null);
+    };
+    await Promise.all([watch(), this.#runProcess(environment, LAST, "the last consumer")]);
+    client.close();
+  }
+
+  async #isCommitted(environment: Environment, client: CairnClient): Promise<boolean> {
+    const { partitions } = await client.describeTopic(this.#topic);
+    const offsets = await client.group(this.#name).committed(this.#topic);
+    return partitions.every(({ startOffset, endOffset }, partition) => {
+      const [committed, finished] = [offsets[partition] ?? 0, this.#ends[partition] ?? 0];
+      if (committed > finished) {
+        const first = `${this.#name} has committed offset ${committed} of partition ${partition}`;
+        report(environment, "group-skips", first, `its finished work ends at ${finished}`);
+      }
+      const from = Math.max(committed, startOffset);
+      return this.#served.findSkipped(this.#topic, partition, from, endOffset) === null;
+    });
+  }
+
+  async #runProcess(environment: Environment, planned: Planned, name: string): Promise<void> {
+    const { context, prng, stage } = environment;
+    const { ends, isStatic, sessionMs, workMs } = planned;
+    const line = { cutUntil: 0 };
+    const client = environment.connect(CLIENT, line);
+    const loop = new AbortController();
+    // The successor of a static member takes over at once, also if the last commit has failed.
+    const member = {
+      name,
+      safeUntil: isStatic ? 0 : stage.now + (sessionMs * 1000) / CLOCK_RATE_MAX,
+    };
+    this.#loops.add(loop);
+    setTimeout(() => {
+      // Members stay after healing, so that one which has stopped committing is noticed.
+      if (context.isClosing) return;
+      if (ends === "kill") client.close();
+      loop.abort(null);
+    }, planned.forMs);
+    const batches = client.group(this.#name).consume([this.#topic], {
+      instance: isStatic ? name.replaceAll(" ", "-") : undefined,
+      sessionTimeoutMs: sessionMs,
+      batchRecordsMax: prng.pick([3, 20, 500]),
+      signal: loop.signal,
+    });
+    try {
+      for await (const batch of batches) {
+        this.#checkBatch(environment, member, batch);
+        if (!context.isClosing && planned.cutMs > 0 && line.cutUntil === 0) {
+          line.cutUntil = stage.now + planned.cutMs * 1000;
+          // The work ends before or after the member learns what it has missed.
+          await sleep(prng.below(2) * planned.cutMs);
+        }
+        if (!context.isClosing && workMs > 0) await sleep(prng.between(0, workMs));
+        if (loop.signal.aborted && ends !== "abort") break;
+        this.#finish(member, batch);
+      }
+    } catch (error) {
+      // No fault may end the loop, only the program itself.
+      if (!(error instanceof CairnError && loop.signal.aborted)) throw error;
+    }
+    client.close();
+  }
+
+  #checkBatch(environment: Environment, member: Member, { partition, records }: GroupBatch): void {
+    let next = Math.min(this.#ends[partition] ?? 0, records[0]?.offset ?? 0);
+    for (const record of records) {
+      maybeReport(environment, this.#served.findMisread(this.#topic, partition, next, record));
+      next = record.offset + 1;
+      const other = this.#finishers[partition]?.get(record.offset);
+      // A member that was expelled may still get records, until it learns of that.
+      if (
+        other === undefined ||
+        environment.stage.now >= Math.min(other.safeUntil, member.safeUntil)
+      )
+        continue;
+      const first = `${other.name} has finished offset ${record.offset} of ${this.#topic}/${partition}`;
+      const second = `${member.name} gets it again, although no session has timed out`;
+      report(environment, "group-repeats", first, second);
+    }
+  }
+
+  #finish(member: Member, { partition, records }: GroupBatch): void {
+    this.#finishers[partition] ??= new Map();
+    for (const { offset } of records) {
+      this.#finishers[partition].set(offset, member);
+      this.#ends[partition] = Math.max(this.#ends[partition] ?? 0, offset + 1);
+    }
+  }
+}

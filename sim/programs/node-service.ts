@@ -1,0 +1,195 @@
+// The service of one life of a simulated node, with its gRPC methods. Both are those of production.
+
+import { EventEmitter } from "node:events";
+import { Metadata, status as Status, type StatusObject } from "@grpc/grpc-js";
+import { FramedMessages } from "../../src/adapters/grpc/framed-messages.ts";
+import {
+  type ServedMethods,
+  serveDuplex,
+  UnaryRequest,
+} from "../../src/adapters/grpc/grpc-gate.ts";
+import {
+  cairnV1Methods,
+  logV1Methods,
+  UnreadAnswers,
+} from "../../src/adapters/grpc/grpc-methods.ts";
+import { grpcStatusOf } from "../../src/adapters/grpc/grpc-status.ts";
+import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
+import { millis, type RequestId } from "../../src/base/ids.ts";
+import { CLUSTER_METADATA } from "../../src/base/rpc-messages.ts";
+import type { NodeHost } from "../../src/node/ports.ts";
+import { Caller } from "../../src/service/caller.ts";
+import { LogService } from "../../src/service/log-service.ts";
+import { SIM_PACKING } from "../clients/sim-packing.ts";
+import type { SimComputer } from "../cluster/computer.ts";
+import type { Stage } from "../observe/observer.ts";
+import type { EventLoop } from "./event-loop.ts";
+
+/** Each service has this many request ids. The first such range is that of the raw clients. */
+export const REQUEST_IDS = 2 ** 22;
+const EXPIRE_MICROS = 250_000;
+const MIB = 1024 * 1024;
+/** A stream with more responses on their way has to wait. */
+const UNSENT_MAX = 4;
+
+const OPTIONS = {
+  requestsMax: 1024,
+  appendBytesMax: 64 * MIB,
+  proposedBytesMax: 64 * MIB,
+  requestTimeout: millis(3000),
+  // Small, so that a reader that is behind needs several fetches.
+  fetchBytesMax: 16_384,
+  readBytesMax: MIB,
+  maxWaitMsMax: 60_000,
+  produceWindowMax: 16,
+  anonymousSubject: "root",
+  indexKind: "",
+};
+
+/** The way back to the client of one call. */
+export interface Responses {
+  write(bytes: Buffer, headers: Metadata, arrived: () => void): void;
+  /** Null is the status OK. */
+  end(status: StatusObject | null): void;
+}
+
+export class NodeService {
+  readonly computer: SimComputer;
+  /** Called when the process ends. */
+  readonly whenEnded = new Set<() => void>();
+  readonly #host: NodeHost;
+  readonly #service: LogService;
+  readonly #methods: ServedMethods;
+  readonly #loop: EventLoop;
+  #isExpiring = false;
+
+  /** `nth` counts the services of a run, from 1. */
+  constructor(computer: SimComputer, host: NodeHost, nth: number, stage: Stage, loop: EventLoop) {
+    const { recordBytesMax, batchBytesMax } = stage.plan.options;
+    this.computer = computer;
+    this.#host = host;
+    this.#loop = loop;
+    const service = new LogService(
+      { ...OPTIONS, recordBytesMax, batchBytesMax },
+      {
+        authorizer: { allows: () => true },
+        clock: { now: () => stage.now, wall: () => computer.wall },
+        packing: SIM_PACKING,
+        telemetry: { notice: () => undefined },
+      },
+    );
+    const offer = (request: ClientRequest) => {
+      const requestId = (request.requestId + nth * REQUEST_IDS) as RequestId;
+      this.#expireLater();
+      return this.isUp && computer.offer({ ...request, requestId });
+    };
+    service.attach({ offer, status: () => host.status() } as NodeHost);
+    const unread = new UnreadAnswers(64 * MIB);
+    this.#methods = { ...logV1Methods(service, unread, false), ...cairnV1Methods(service, unread) };
+    this.#service = service;
+  }
+
+  get isUp(): boolean {
+    return this.computer.host === this.#host;
+  }
+
+  /** Runs `task` in the process: later if it is paused, and never if it has ended. */
+  run(task: () => void): void {
+    if (!this.isUp) return;
+    if (!this.computer.isPaused) task();
+    else this.computer.whenAwake(() => this.#loop.soon(() => this.run(task)));
+  }
+
+  answered(answer: Answer): void {
+    const requestId = (answer.requestId % REQUEST_IDS) as RequestId;
+    this.#loop.soon(() => this.run(() => this.#service.answer({ ...answer, requestId })));
+  }
+
+  #expireLater(): void {
+    if (this.#isExpiring) return;
+    this.#isExpiring = true;
+    const expire = () => {
+      this.#isExpiring = false;
+      this.#service.expire();
+      if (this.#service.inFlight > 0) this.#expireLater();
+    };
+    this.#loop.after(EXPIRE_MICROS, () => this.run(expire));
+  }
+
+  /** Begins a call. The result takes the events "data", "end" and "cancelled". */
+  serve(path: string, request: Buffer, metadata: Metadata, responses: Responses): EventEmitter {
+    const call = new ServedCall(request, responses, this.#service);
+    const [expected] = metadata.get(CLUSTER_METADATA);
+    const refusal = expected === undefined ? null : this.#service.refusalOfCluster(`${expected}`);
+    const [limit] = metadata.get("grpc-timeout");
+    const timeout = limit === undefined ? null : millis(Number.parseInt(`${limit}`, 10));
+    const caller = new Caller("root", undefined, timeout);
+    call.on("cancelled", () => caller.leave());
+    const method = this.#methods[path];
+    if (refusal !== null) call.end(grpcStatusOf(refusal));
+    else if (method === undefined)
+      call.end({ code: Status.UNIMPLEMENTED, details: path, metadata: new Metadata() });
+    else if (method.kind === "duplex") serveDuplex(method, caller, call as never);
+    else if (method.kind === "server-stream") method.serve(caller, call as never);
+    else {
+      method.serve(caller, new UnaryRequest(request), (status, answer = Buffer.alloc(0)) => {
+        if (status === null) call.write(answer);
+        call.end(status);
+      });
+    }
+    return call;
+  }
+}
+
+/** The server's side of a call, as far as the methods use that of grpc-js. */
+class ServedCall extends EventEmitter {
+  readonly request: Buffer;
+  cancelled = false;
+  readonly #responses: Responses;
+  readonly #service: LogService;
+  #unsent = 0;
+
+  constructor(request: Buffer, responses: Responses, service: LogService) {
+    super();
+    this.request = request;
+    this.#responses = responses;
+    this.#service = service;
+    this.on("error", (status) => this.end(status));
+    this.on("cancelled", () => {
+      this.cancelled = true;
+    });
+  }
+
+  get writableNeedDrain(): boolean {
+    return this.#unsent > UNSENT_MAX;
+  }
+
+  write(written: Buffer | FramedMessages, sent?: () => void): boolean {
+    const messages = written instanceof FramedMessages ? written.apart() : [written];
+    for (const message of messages) {
+      this.#unsent++;
+      this.#responses.write(message, this.#withCluster(new Metadata()), () => {
+        if (message === messages.at(-1)) sent?.();
+        if (--this.#unsent === 0) this.emit("drain");
+      });
+    }
+    return !this.writableNeedDrain;
+  }
+
+  end(status: StatusObject | null = null): void {
+    this.#responses.end(status && { ...status, metadata: this.#withCluster(status.metadata) });
+  }
+
+  #withCluster(metadata: Metadata): Metadata {
+    const { cluster } = this.#service;
+    if (cluster !== null) metadata.set(CLUSTER_METADATA, cluster);
+    return metadata;
+  }
+
+  /** No stream is ever paused: the library has one append in flight on each. */
+  resume(): void {}
+
+  getPeer(): string {
+    return "client";
+  }
+}

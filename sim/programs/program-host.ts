@@ -1,0 +1,136 @@
+// Runs asynchronous programs in a simulated world. They use the client library of production, which
+// talks to the services of production:
+//
+//   program -> CairnClient -> SimChannel ~~~> NodeService -> node
+//
+// A cluster has recovered only when all its programs have ended. One that throws fails the run.
+
+import { setImmediate } from "node:timers/promises";
+import type { Client } from "@grpc/grpc-js";
+import type { Answer } from "../../src/base/client-requests.ts";
+import { type Instant, NEVER } from "../../src/base/ids.ts";
+import { Prng } from "../../src/base/prng.ts";
+import {
+  type CairnClient,
+  CairnError,
+  type ConnectOptions,
+  connect,
+} from "../../src/client/client.ts";
+import { ProgramTime } from "../../src/client/client-time.ts";
+import type { ClientContext } from "../clients/sim-caller.ts";
+import type { Computer, Observer, Stage } from "../observe/observer.ts";
+import { addressOf } from "../world/server.ts";
+import type { Verdict, World } from "../world.ts";
+import { EventLoop } from "./event-loop.ts";
+import { NodeService, REQUEST_IDS } from "./node-service.ts";
+import { type Line, SimChannel } from "./sim-channel.ts";
+
+/** What a program has besides the global timers and clocks. */
+export interface Environment {
+  readonly stage: Stage;
+  readonly context: ClientContext;
+  readonly prng: Prng;
+  /** Resolves when the faults are over. */
+  readonly healed: Promise<void>;
+  connect(options?: Partial<ConnectOptions>, line?: Line): CairnClient;
+}
+
+export type Program = (environment: Environment) => Promise<void>;
+
+/** Give it to a world as an observer, and then call `run` with that world. */
+export class ProgramHost implements Observer {
+  readonly #programs: ReadonlyMap<string, Program>;
+  /** Each is made when the first client connects to a life of a node. */
+  readonly #services = new Map<Computer, NodeService>();
+  #serviceCount = 0;
+  #heal: () => void = () => undefined;
+
+  /** Violations refer to programs by their keys. */
+  constructor(programs: ReadonlyMap<string, Program>) {
+    this.#programs = programs;
+  }
+
+  /** As `World.runUntil`, but only once. */
+  async run(world: World, until: Instant = NEVER): Promise<Verdict | null> {
+    // Other promises of this process settle first.
+    await setImmediate();
+    const prng = new Prng(world.plan.seed).fork("sim.programs");
+    const loop = new EventLoop(world.workload.context.timeline, prng.fork("globals"));
+    loop.soon(() => this.#start(world, loop, prng));
+    const restore = loop.install();
+    try {
+      while (world.next <= until) {
+        const verdict = world.step();
+        if (verdict !== null) return verdict;
+        while (loop.hasTasks) await loop.drain();
+      }
+      return null;
+    } finally {
+      restore();
+    }
+  }
+
+  #start(world: World, loop: EventLoop, prng: Prng): void {
+    const { context, programs: running } = world.workload;
+    const healed = new Promise<void>((resolve) => {
+      this.#heal = () => loop.soon(resolve);
+    });
+    const makeClient: Environment["connect"] = (options = {}, line = { cutUntil: 0 }) => {
+      const dial = (address: string) => {
+        const findService = () => this.#serviceAt(address, world, loop);
+        return new SimChannel({ context, loop, prng, line, findService }) as unknown as Client;
+      };
+      const addresses = context.computers.map(({ address }) => address);
+      return connect({ addresses, ...options }, Object.assign(new ProgramTime(), { dial }));
+    };
+    for (const [name, program] of this.#programs) {
+      running.add(name);
+      program({ stage: world, context, prng: prng.fork(name), healed, connect: makeClient }).then(
+        () => running.delete(name),
+        (error) => loop.fail(error),
+      );
+    }
+  }
+
+  /** A node also keeps its first address for clients, like a name in DNS. */
+  #serviceAt(address: string, world: World, loop: EventLoop): NodeService | null {
+    const computer = world.workload.context.everyone.find((each) => {
+      return each.address === address || addressOf(each.name) === address;
+    });
+    if (computer === undefined || computer.host === null) return null;
+    const service =
+      this.#services.get(computer) ??
+      new NodeService(computer, computer.host, ++this.#serviceCount, world, loop);
+    this.#services.set(computer, service);
+    return service;
+  }
+
+  answered(node: Computer, answer: Answer): void {
+    if (answer.requestId >= REQUEST_IDS) this.#services.get(node)?.answered(answer);
+  }
+
+  nodeCrashed(node: Computer): void {
+    for (const ended of this.#services.get(node)?.whenEnded ?? []) ended();
+    this.#services.delete(node);
+  }
+
+  nodeStopped(node: Computer): void {
+    this.nodeCrashed(node);
+  }
+
+  healed(): void {
+    this.#heal();
+  }
+}
+
+export function sleep(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
+/** The result of a call of the library, or its error. Any other error is a bug, and is thrown. */
+export function outcomeOf<Result>(call: Promise<Result>): Promise<Result | CairnError> {
+  return call.catch((error) => {
+    if (error instanceof CairnError) return error;
+    throw error;
+  });
+}

@@ -1,0 +1,34 @@
+// What the programs of a plan have in common: their topic, their times, and how they report.
+
+import { DEFAULT_TOPIC } from "../../src/base/topics.ts";
+import type { Finding, Property } from "../checks/violation.ts";
+import { nameOf } from "../clients/client-topics.ts";
+import type { PlannedProgram } from "../plan/programs.ts";
+import { type Environment, sleep } from "./program-host.ts";
+
+export function topicOf({ topic }: PlannedProgram): string {
+  return topic === null ? DEFAULT_TOPIC : nameOf(topic);
+}
+
+/** Calls `step` as often as the plan says, but not after healing. */
+export async function repeat(
+  { context, prng, healed }: Environment,
+  { atMs, times, everyMs }: PlannedProgram,
+  step: () => void | Promise<void>,
+): Promise<void> {
+  for (let time = 0; time < times; time++) {
+    // Many short pauses and a few long ones; the mean of the square is a third.
+    const pauseMs = time === 0 ? atMs : 3 * everyMs * (prng.below(1000) / 1000) ** 2;
+    await Promise.race([sleep(pauseMs), healed]);
+    if (context.isClosing) return;
+    await step();
+  }
+}
+
+export function maybeReport({ stage }: Environment, finding: Finding | null): void {
+  if (finding !== null) stage.report({ ...finding, at: stage.now });
+}
+
+export function report({ stage }: Environment, property: Property, ...facts: string[]): void {
+  stage.report({ property, facts, at: stage.now, node: null });
+}

@@ -1,0 +1,65 @@
+// Runs any plan, also one with programs. Unlike sim/run.ts it needs Node.js, as the client library
+// does.
+
+import { assert } from "../src/base/assert.ts";
+import { type Instant, NEVER } from "../src/base/ids.ts";
+import type { StateMachine } from "../src/state/state-machine.ts";
+import { PLAIN_VALUES } from "./clients/sim-record.ts";
+import type { DigestTape } from "./observe/digest-tape.ts";
+import type { OwnMachine } from "./observe/machine-watch.ts";
+import type { Observer } from "./observe/observer.ts";
+import type { Plan } from "./plan/plan.ts";
+import { ConsumerGroup } from "./programs/consumer-group.ts";
+import { Producer } from "./programs/producer.ts";
+import { type Program, ProgramHost } from "./programs/program-host.ts";
+import { read } from "./programs/reader.ts";
+import { topicOf } from "./programs/schedule.ts";
+import { ServedRecords } from "./programs/served-records.ts";
+import { prepareRun, type RunReport } from "./run.ts";
+import type { Verdict, World } from "./world.ts";
+
+/** In the history, programs count down from the last client number of a plan. */
+const LAST_CLIENT = 255;
+
+/** As `runPlan`, for plans with or without programs. No other code runs in the meantime. */
+export async function runPlanAsync<M extends StateMachine>(
+  plan: Plan,
+  observers: readonly Observer[] = [],
+  own: OwnMachine<M> | null = null,
+  tape: DigestTape | null = null,
+): Promise<RunReport> {
+  const programs = preparePrograms(plan, own?.values);
+  const { world, reportOf } = prepareRun(plan, [...programs.observers, ...observers], own, tape);
+  const verdict = await programs.run(world, NEVER);
+  assert(verdict !== null, "a run ends with a verdict");
+  return reportOf(verdict);
+}
+
+export interface PreparedPrograms {
+  /** The world needs these. */
+  readonly observers: readonly Observer[];
+  run(world: World, until: Instant): Promise<Verdict | null>;
+}
+
+export function preparePrograms(plan: Plan, values = PLAIN_VALUES): PreparedPrograms {
+  const served = new ServedRecords(values);
+  const programs = new Map<string, Program>();
+  const groups = new Map<string, ConsumerGroup>();
+  for (const [nth, planned] of (plan.programs ?? []).entries()) {
+    const name = `${planned.kind} ${nth}`;
+    const topic = topicOf(planned);
+    if (planned.kind === "producer")
+      programs.set(name, (env) => new Producer(env, planned, LAST_CLIENT - nth, served).run());
+    else if (planned.kind === "reader") programs.set(name, (env) => read(env, planned, served));
+    else {
+      const group = groups.get(topic) ?? new ConsumerGroup(topic, served);
+      groups.set(topic, group);
+      programs.set(`waiting for the group to commit all of ${topic}`, (env) =>
+        group.supervise(env),
+      );
+      programs.set(name, (env) => group.consume(env, planned, name));
+    }
+  }
+  const host = new ProgramHost(programs);
+  return { observers: [served, host], run: (world, until) => host.run(world, until) };
+}
