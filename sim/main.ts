@@ -4,7 +4,7 @@
 import { pathToFileURL } from "node:url";
 import { Command, Option } from "commander";
 
-import { addHelpAll } from "../src/cli/help.ts";
+import { addHelpAll } from "../src/console/help.ts";
 import {
   describeEmptyRuns,
   describeExcusedRuns,

@@ -40,7 +40,15 @@ function reported(seed: string, property: string | null): SeedOutcome {
     counts: new EventCounter().counts,
     marks: { ...new CoverageMarks().counts, blackout: 1 },
   };
-  return { kind: "report", seed, profile: "swarm", report, hasLibrary: true, hasTopics: true, wallMs: 20 };
+  return {
+    kind: "report",
+    seed,
+    profile: "swarm",
+    report,
+    hasLibrary: true,
+    hasTopics: true,
+    wallMs: 20,
+  };
 }
 
 function tallyOf(...outcomes: readonly SeedOutcome[]): FuzzResults {

@@ -63,7 +63,7 @@ function wordsOf(own: typeof forgetful): string[] {
 
 describe("the gate", () => {
   test("finds two runs of one plan the same, and says by how many events", async () => {
-    const compared = (await compareRuns(tapedHere(plan), tapedHere(plan)));
+    const compared = await compareRuns(tapedHere(plan), tapedHere(plan));
     expect(compared.kind).toBe("same");
     expect(describeCompared(compared, ["one", "other"])[0]).toMatch(
       /^[1-9]\d{3,} events, [1-9]\d+ checkpoints, digest [0-9a-f]{16}$/,
@@ -71,7 +71,7 @@ describe("the gate", () => {
   });
 
   test("names the first event of a machine that is not deterministic", async () => {
-    const compared = (await compareRuns(tapedHere(plan, forgetful), tapedHere(plan, forgetful)));
+    const compared = await compareRuns(tapedHere(plan, forgetful), tapedHere(plan, forgetful));
     if (compared.kind !== "different") throw new Error(`the gate says ${compared.kind}`);
     const { first, runs } = compared;
     const [one, other] = runs.map(({ window }) =>
@@ -101,7 +101,7 @@ describe("the gate", () => {
       const digest = String(++runs);
       return { events: 600, digest, checkpoints: ["a", digest], window: [] };
     };
-    const compared = (await compareRuns(unsteady, unsteady));
+    const compared = await compareRuns(unsteady, unsteady);
     expect(compared).toMatchObject({ kind: "unsteady", after: CHECKPOINT_EVENTS });
     expect(describeCompared(compared, ["one", "other"])[0]).toContain("equal up to event 256");
   });
@@ -114,7 +114,7 @@ describe("the gate", () => {
       const window = Array.from({ length: count }, (_, at) => event(at + 1));
       return { events: count, digest: `d${count}`, checkpoints: [], window };
     };
-    const compared = (await compareRuns(run(2), run(3)));
+    const compared = await compareRuns(run(2), run(3));
     expect(compared).toMatchObject({
       kind: "different",
       first: {
@@ -157,11 +157,13 @@ describe("elsewhere", () => {
     }
   });
 
-  test("a run that is another one there is parted from the one here", { timeout: 60_000 }, async () => {
+  test("a run that is another one there is parted from the one here", {
+    timeout: 60_000,
+  }, async () => {
     const [elsewhere] = ENVIRONMENTS;
     if (elsewhere === undefined) throw new Error("there is nowhere else");
     const other = tapedElsewhere({ seed: "12", profile: "quick" }, elsewhere);
-    const compared = (await compareRuns(tapedHere(drawSeed("13", "quick")), other));
+    const compared = await compareRuns(tapedHere(drawSeed("13", "quick")), other);
     expect(compared).toMatchObject({ kind: "different", first: { event: expect.any(Number) } });
   });
 });
