@@ -395,6 +395,8 @@ class GroupMember<Item extends ReadRecord> {
 
   /** One commit at a time, each with everything that was finished meanwhile. */
   async #commit(): Promise<void> {
+    // The caller must store this promise before the last line clears it, also if nothing is open.
+    await Promise.resolve();
     const { signal } = this.#commitsOver;
     for (;;) {
       const open = [...this.#work].filter(([, { done, committed }]) => done !== committed);
