@@ -87,7 +87,28 @@ interface Options {
 export async function main(args: readonly string[], print: Print): Promise<number> {
   if (args[0] === "shrink") return shrinkMain(args.slice(1), print);
   const command = makeCommand();
-  return runCommand(command, args, print, () => run(command.opts<Options>(), print));
+  return runCommand(command, args, print, () => {
+    refuseIgnoredFlags(command);
+    return run(command.opts<Options>(), print);
+  });
+}
+
+function refuseIgnoredFlags(command: Command): void {
+  const has = (flag: string) => command.getOptionValueSource(flag) === "cli";
+  for (const flag of ["from", "jobs"])
+    if (has(flag) && !has("seeds")) throw new UsageError(`--${flag} works only with --seeds`);
+  const ownOutput = ["replay", "without", ...(has("plan") ? [] : ["mutant"])];
+  const ignoredWith = {
+    json: ownOutput,
+    verbose: [...ownOutput, "seeds", "until", "check", "json"],
+    page: ["check"],
+    profile: ["plan", "replay"],
+  };
+  for (const [flag, others] of Object.entries(ignoredWith)) {
+    const other = others.find(has);
+    if (has(flag) && other !== undefined)
+      throw new UsageError(`--${flag} does not work with --${other}`);
+  }
 }
 
 function makeCommand(): Command {
@@ -161,7 +182,7 @@ async function run(options: Options, print: Print): Promise<number> {
   if (modes.length > 1 && !isMutantWithRun)
     throw new UsageError(`choose one of --${modes.join(" and --")}`);
   const isDrawn = modes.every((mode) => mode.startsWith("seed") || mode === "diff");
-  // Every mode accepts "swarm", because mutants run with that profile.
+  // Mutants run with the profile "swarm".
   if (options.profile !== DEFAULT_PROFILE && options.profile !== "swarm" && !isDrawn)
     throw new UsageError("--profile works only with --seed, --seeds and --diff");
   checkSingleRunOptions(options, modes);

@@ -98,49 +98,49 @@ export function prepareRun<M extends StateMachine>(
   own: OwnMachine<M> | null,
   tape: DigestTape | null,
 ): { readonly world: World; readonly reportOf: (verdict: Verdict) => RunReport } {
-    const tally = new EventCounter();
-    const marks = new CoverageMarks();
-    let excuse: string | null = null;
-    const excused = (proof: string) => {
-      excuse = proof;
-    };
-    const values = own?.values ?? PLAIN_VALUES;
-    const machines = own === null ? machinesOf(plan) : new MachineWatch(own);
-    const discovery = plan.discovery === null ? [] : [new DiscoveryWatch()];
-    const limitMs = leastRetentionMs(plan);
-    const losesFiles = plan.mishaps.some(({ kind }) => kind === "lose-file");
-    const all = [
-      ...discovery,
-      ...(losesFiles && plan.bounded ? [new LostFiles()] : []),
-      ...(mayLoseMajority(plan) ? [new LostMajority()] : []),
-      ...(limitMs === null ? [] : [new RetentionWatch(limitMs - clockErrorMs(plan))]),
-      new OpenRequests(),
-      new CompletedChanges(),
-      new WireCopies(),
-      ...(hasOwnNames(plan) ? [new ConfirmedReads()] : []),
-      new RefusalReasons(),
-      new LoneClocks(),
-      new RecordTimes(),
-      ...(plan.bounded ? [new LogComparisons()] : []),
-      ...(plan.bounded ? [new LeftoverFiles(), new ReportedDamage(), new ReportedProgress()] : []),
-      ...(plan.hasTrials === true ? [new TrialStarts()] : []),
-      tally,
-      marks,
-      { excused },
-      ...observers,
-      ...(machines === null ? [] : [machines]),
-    ];
-    const machineOf = (name: NodeId, life: number) => machines?.make(name, life) ?? null;
-    // Last, so that a violation in the cluster is the one that is reported.
-    const solo = [new SoloRuns()];
-    const world = new World(
-      plan,
-      [...all, checkersFor(plan, values), ...solo],
-      machineOf,
-      values,
-      tape,
-    );
-    const reportOf = (verdict: Verdict): RunReport => {
+  const tally = new EventCounter();
+  const marks = new CoverageMarks();
+  let excuse: string | null = null;
+  const excused = (proof: string) => {
+    excuse = proof;
+  };
+  const values = own?.values ?? PLAIN_VALUES;
+  const machines = own === null ? machinesOf(plan) : new MachineWatch(own);
+  const discovery = plan.discovery === null ? [] : [new DiscoveryWatch()];
+  const limitMs = leastRetentionMs(plan);
+  const losesFiles = plan.mishaps.some(({ kind }) => kind === "lose-file");
+  const all = [
+    ...discovery,
+    ...(losesFiles && plan.bounded ? [new LostFiles()] : []),
+    ...(mayLoseMajority(plan) ? [new LostMajority()] : []),
+    ...(limitMs === null ? [] : [new RetentionWatch(limitMs - clockErrorMs(plan))]),
+    new OpenRequests(),
+    new CompletedChanges(),
+    new WireCopies(),
+    ...(hasOwnNames(plan) ? [new ConfirmedReads()] : []),
+    new RefusalReasons(),
+    new LoneClocks(),
+    new RecordTimes(),
+    ...(plan.bounded ? [new LogComparisons()] : []),
+    ...(plan.bounded ? [new LeftoverFiles(), new ReportedDamage(), new ReportedProgress()] : []),
+    ...(plan.hasTrials === true ? [new TrialStarts()] : []),
+    tally,
+    marks,
+    { excused },
+    ...observers,
+    ...(machines === null ? [] : [machines]),
+  ];
+  const machineOf = (name: NodeId, life: number) => machines?.make(name, life) ?? null;
+  // Last, so that a violation in the cluster is the one that is reported.
+  const solo = [new SoloRuns()];
+  const world = new World(
+    plan,
+    [...all, checkersFor(plan, values), ...solo],
+    machineOf,
+    values,
+    tape,
+  );
+  const reportOf = (verdict: Verdict): RunReport => {
     const { counts } = tally;
     const isVacuous = verdict.kind === "pass" && whyEmpty(counts) !== null;
     return {
@@ -156,9 +156,9 @@ export function prepareRun<M extends StateMachine>(
       simulatedMs: Math.round(world.now / 1000),
       counts,
       marks: marks.counts,
-};
-};
-return { world, reportOf };
+    };
+  };
+  return { world, reportOf };
 }
 
 /** Whether each member has the name of its computer. */

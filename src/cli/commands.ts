@@ -3,8 +3,8 @@
 
 import { Option, type Command as PlainCommand } from "commander";
 import type * as Settings from "../agent/settings.ts";
-import { refuseIgnoredFlags } from "./flag-rules.ts";
 import { addHelpAll, addHelpAllCommands, Command } from "../console/help.ts";
+import { refuseIgnoredFlags } from "./flag-rules.ts";
 import { withProgramName } from "./hints.ts";
 
 /** The running program, for commands that start further processes of it. */
