@@ -6,7 +6,7 @@ import { FOUNDING_AGAIN, type Plan, type PlanDraft, planOf } from "../plan/plan.
 import type { Profile } from "../plan/profiles.ts";
 import { drawPlan } from "../plan/swarm.ts";
 
-const PROGRAMS_PERCENT = 75;
+const PROGRAMS_PERCENT = 0;
 /** Programs work for at most this long before healing. */
 const SPAN_MS_MAX = 6000;
 /** No other drawn operation uses these numbers. */

@@ -117,7 +117,7 @@ function addAgent(root: Command, program: Program): void {
     .command("agent")
     .summary("run one node")
     .description("Run one node. Flag > environment (CAIRN_DATA_DIR) > --config-file > default.")
-    .notes(`Example, one of three machines (in full: docs/recipe-three-machines.md):
+    .notes(`Example, one of three machines (in full: docs/deploy.md):
   cairn agent --node-name n1 --data-dir /var/lib/cairn --certs-dir certs \\
     --peers n1=10.0.0.1:8400,n2=10.0.0.2:8400,n3=10.0.0.3:8400`);
   for (const { name, argument, help } of program.settings?.SETTINGS.values() ?? []) {
@@ -309,7 +309,7 @@ function addMirror(root: Command): void {
     .option("--skip-gaps", "continue after records that the source has trimmed")
     .option("--follow", "wait for new records until Ctrl-C")
     .option("--json", "print one JSON object at the end")
-    .notes(`Offsets and times are the target's own (docs/operations.md).
+    .notes(`Offsets and times are the target's own (docs/operate.md#mirror).
 
 Example:
   cairn mirror --from 10.0.0.1:8400 --from-certs-dir certs \\
