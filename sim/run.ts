@@ -2,24 +2,8 @@
 
 import type { NodeId } from "../src/base/ids.ts";
 import type { StateMachine } from "../src/state/state-machine.ts";
-import { CompletedChanges } from "./checks/answers/completed-changes.ts";
-import { OpenRequests } from "./checks/answers/open-requests.ts";
-import { RefusalReasons } from "./checks/answers/refusal-reasons.ts";
-import { DiscoveryWatch } from "./checks/clusters/discovery-watch.ts";
-import { checkersFor } from "./checks/clusters/founding-checkers.ts";
-import { LostMajority, mayLoseMajority } from "./checks/clusters/lost-majority.ts";
-import { LogComparisons } from "./checks/disk/log-comparisons.ts";
-import { LostFiles } from "./checks/disk/lost-files.ts";
-import { ReportedDamage } from "./checks/disk/reported-damage.ts";
-import { ReportedProgress } from "./checks/disk/reported-progress.ts";
-import { TrialStarts } from "./checks/disk/trial-starts.ts";
+import { checkersFor } from "./checks/checkers.ts";
 import { whyEmpty } from "./checks/non-vacuity.ts";
-import { LeftoverFiles } from "./checks/outcomes/leftover-files.ts";
-import { ConfirmedReads } from "./checks/raft/confirmed-reads.ts";
-import { WireCopies } from "./checks/raft/wire-copies.ts";
-import { LoneClocks } from "./checks/retention/lone-clocks.ts";
-import { RecordTimes } from "./checks/retention/record-times.ts";
-import { clockErrorMs, leastRetentionMs, RetentionWatch } from "./checks/retention/retention.ts";
 import { CountingMachines } from "./checks/state/counting-machine.ts";
 import { PLAIN_VALUES } from "./clients/sim-record.ts";
 import { CoverageMarks, type MarkCounts } from "./observe/coverage-marks.ts";
@@ -106,40 +90,11 @@ export function prepareRun<M extends StateMachine>(
   };
   const values = own?.values ?? PLAIN_VALUES;
   const machines = own === null ? machinesOf(plan) : new MachineWatch(own);
-  const discovery = plan.discovery === null ? [] : [new DiscoveryWatch()];
-  const limitMs = leastRetentionMs(plan);
-  const losesFiles = plan.mishaps.some(({ kind }) => kind === "lose-file");
-  const all = [
-    ...discovery,
-    ...(losesFiles && plan.bounded ? [new LostFiles()] : []),
-    ...(mayLoseMajority(plan) ? [new LostMajority()] : []),
-    ...(limitMs === null ? [] : [new RetentionWatch(limitMs - clockErrorMs(plan))]),
-    new OpenRequests(),
-    new CompletedChanges(),
-    new WireCopies(),
-    ...(hasOwnNames(plan) ? [new ConfirmedReads()] : []),
-    new RefusalReasons(),
-    new LoneClocks(),
-    new RecordTimes(),
-    ...(plan.bounded ? [new LogComparisons()] : []),
-    ...(plan.bounded ? [new LeftoverFiles(), new ReportedDamage(), new ReportedProgress()] : []),
-    ...(plan.hasTrials === true ? [new TrialStarts()] : []),
-    tally,
-    marks,
-    { excused },
-    ...observers,
-    ...(machines === null ? [] : [machines]),
-  ];
   const machineOf = (name: NodeId, life: number) => machines?.make(name, life) ?? null;
-  // Last, so that a violation in the cluster is the one that is reported.
-  const solo = [new SoloRuns()];
-  const world = new World(
-    plan,
-    [...all, checkersFor(plan, values), ...solo],
-    machineOf,
-    values,
-    tape,
-  );
+  const watchers = [tally, marks, { excused }, ...observers, ...(machines === null ? [] : [machines])];
+  // The fuzzers come last, so that a violation in the cluster is the one that is reported.
+  const all = [...watchers, ...checkersFor(plan, values), new SoloRuns()];
+  const world = new World(plan, all, machineOf, values, tape);
   const reportOf = (verdict: Verdict): RunReport => {
     const { counts } = tally;
     const isVacuous = verdict.kind === "pass" && whyEmpty(counts) !== null;
@@ -159,11 +114,6 @@ export function prepareRun<M extends StateMachine>(
     };
   };
   return { world, reportOf };
-}
-
-/** Whether each member has the name of its computer. */
-function hasOwnNames({ second, mishaps }: Plan): boolean {
-  return second?.sameNames !== true && mishaps.every(({ kind }) => kind !== "copied-disk");
 }
 
 function machinesOf({ hasMachine }: Plan): CountingMachines | null {

@@ -287,8 +287,7 @@ export class World implements Stage {
     yield this.#tailsRead();
     this.#observers.notify("recovered");
     yield { idleMicros: this.#idleMicros };
-    // Retention may have trimmed the log in the meantime: all members have to commit that, too.
-    yield recovered;
+    yield this.#outcomesReached(recovered);
   }
 
   /** Runs the remaining steps, each when the one before is done. */
@@ -387,6 +386,18 @@ export class World implements Stage {
       return name === null ? null : `${name} has not answered a linearizable read`;
     };
     return this.#goal("latest-after-healing", missing, boundMs);
+  }
+
+  /** Retention may still trim the log, and all members have to commit that, too. */
+  #outcomesReached(recovered: Goal): Goal {
+    const missing = (): string | null => {
+      const unrecovered = recovered.missing();
+      const outstanding = unrecovered === null ? this.#observers.outstanding() : null;
+      goal.property = (outstanding ?? recovered).property;
+      return outstanding?.facts.join(", but ") ?? unrecovered;
+    };
+    const goal = { ...recovered, missing };
+    return goal;
   }
 
   get #idleMicros(): number {

@@ -205,3 +205,24 @@ export function describeFinding(finding: Finding): string {
   const [first, second] = finding.facts;
   return `${finding.property}: ${PROPERTIES[finding.property]}\n  1. ${first}\n  2. ${second}`;
 }
+
+export function violated(
+  property: Property,
+  first: string,
+  second: string,
+  node: NodeId | null = null,
+): Finding {
+  return { property, facts: [first, second], node };
+}
+
+/** The first result that is not null. */
+export function firstOf<Item, Found>(
+  items: Iterable<Item>,
+  find: (item: Item) => Found | null,
+): Found | null {
+  for (const item of items) {
+    const found = find(item);
+    if (found !== null) return found;
+  }
+  return null;
+}

@@ -2,9 +2,10 @@
 // columns.
 
 import { nameOf } from "../../src/base/cluster-members.ts";
-import { type Instant, type MemberId, millis } from "../../src/base/ids.ts";
+import { type Instant, type LogIndex, type MemberId, millis } from "../../src/base/ids.ts";
 import { MAIL_CLASSES } from "../../src/node/mailbox.ts";
-import { checkersFor } from "../checks/clusters/founding-checkers.ts";
+import { checkersFor } from "../checks/checkers.ts";
+import { DiskWatch } from "../checks/disk/disk-watch.ts";
 import { CountingMachines } from "../checks/state/counting-machine.ts";
 import type { Plan } from "../plan/plan.ts";
 import { preparePrograms } from "../run-async.ts";
@@ -54,10 +55,9 @@ export async function inspectRun(
   observers: readonly Observer[] = [],
 ): Promise<Inspection> {
   const programs = preparePrograms(plan);
-  const watch = checkersFor(plan);
   const disks = new DisksBusy();
   const machines = plan.hasMachine === true ? [new CountingMachines()] : [];
-  const all = [...programs.observers, ...observers, disks, ...machines, watch];
+  const all = [...programs.observers, ...observers, disks, ...machines, ...checkersFor(plan)];
   const world = new World(plan, all, (name) => machines[0]?.make(name) ?? null);
   const verdict = await programs.run(world, millis(atMs) as number as Instant);
   const at = verdict === null ? (millis(atMs) as number as Instant) : world.now;
@@ -73,11 +73,17 @@ export async function inspectRun(
       mail: host?.mail() ?? null,
       diskOperations: disks.busy(node),
       frames: world.framesOf(name),
-      certainIndex: watch.certainIndexOf(name),
+      certainIndex: certainIndexOf(node),
       files: filesOf(node),
     };
   });
   return { plan, at, events: world.events, verdict, nodes };
+}
+
+function certainIndexOf({ disk }: Computer): LogIndex {
+  const watch = new DiskWatch(disk);
+  watch.reload();
+  return watch.certainIndex;
 }
 
 function stateOf({ host, isLost, isOutside, isPaused }: Computer): string {

@@ -62,7 +62,7 @@ export interface Founding {
   readonly madeOf: { readonly founding: Founding; readonly lastIndex: LogIndex } | null;
 }
 
-/** Tells which log each node has (sim/checks/foundings.ts). */
+/** Tells which log each node has (sim/checks/clusters/foundings.ts). */
 export interface FoundingLookup {
   /** The founding of the node's log; null if it has no log. */
   of(computer: Computer): Founding | null;
@@ -209,6 +209,11 @@ export interface Observer {
   answered?(node: Computer, answer: Answer): void;
   /** A client's call has its outcome. */
   returned?(call: Call): void;
+  /**
+   * What the recovered cluster has not reached yet; null if nothing is missing. This is the one hook
+   * that changes a run: it goes on for up to `settleMs`, and then fails with this violation.
+   */
+  outstanding?(): Omit<Violation, "at"> | null;
   /** The run is over. This is the last chance to report a violation. */
   atEnd?(): void;
 }

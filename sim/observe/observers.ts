@@ -9,7 +9,7 @@ import { decodeMessage } from "../../src/node/wire.ts";
 import { RouteBytes } from "../../src/node/wire-head.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
-import type { Computer, Observer } from "./observer.ts";
+import type { Computer, Observer, Violation } from "./observer.ts";
 
 type Hook = keyof Observer;
 type Bound<H extends Hook> = NonNullable<Observer[H]>;
@@ -53,6 +53,15 @@ export class Observers {
       this.#others.set(hook, methods);
     }
     for (const method of methods) method(...facts);
+  }
+
+  /** The first thing that an observer still waits for; null if there is none. */
+  outstanding(): Omit<Violation, "at"> | null {
+    for (const observer of this.#observers) {
+      const missing = observer.outstanding?.() ?? null;
+      if (missing !== null) return missing;
+    }
+    return null;
   }
 
   // PERF: frequent events have methods of their own, so that no array of arguments is allocated.

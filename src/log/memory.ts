@@ -1,5 +1,4 @@
-// What an open log keeps in memory about its files. The simulator compares it with the disk: a
-// wrong value here does harm only in rare situations, and is gone after the next start.
+// What an open log keeps in memory about its files. Assertions and the fuzzer of the log read it.
 
 import type { HardState, LogPoint, TermRun } from "../base/entry.ts";
 import type { LogIndex } from "../base/ids.ts";

@@ -2,6 +2,7 @@
 // of its original, and a refusal for the commit of the entry that is its reason. Each request is
 // answered exactly once.
 
+import { assert } from "../base/assert.ts";
 import type { Answer, ClientRequest } from "../base/client-requests.ts";
 import { controlDraft, isClientControl, makesRoom } from "../base/control.ts";
 import { type Draft, FRAME_HEADER_BYTES } from "../base/entry.ts";
@@ -68,6 +69,18 @@ export class Appends {
 
   get size(): number {
     return this.#searching.size + this.#proposed.size + this.#waiters.size;
+  }
+
+  /** Between two turns, appends wait only at a leader, and only for uncommitted entries. */
+  check(): void {
+    const { raft, state } = this.#replica;
+    assert(this.size === 0 || raft?.role === "leader", "appends wait only at a leader");
+    for (const { index } of this.#waiters.values())
+      assert(
+        index > state.committed.index && index <= state.end.index,
+        "an append waits for an uncommitted entry",
+        index,
+      );
   }
 
   /**

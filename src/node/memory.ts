@@ -1,5 +1,4 @@
-// What the parts of a serving node keep in memory about one log. The simulator compares the parts
-// with each other and with the disk (sim/checks/node-memory.ts).
+// What the parts of a serving node keep in memory about one log. invariants.ts compares them.
 
 import type { LogPoint } from "../base/entry.ts";
 import type { LogIndex } from "../base/ids.ts";

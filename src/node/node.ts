@@ -49,6 +49,7 @@ import { CopiedLog } from "./copied-log.ts";
 import { CrashPointWatch } from "./crash-point-watch.ts";
 import { Fetches } from "./fetches.ts";
 import { Founders } from "./founding.ts";
+import { assertNothingWaits, assertPartsAgree } from "./invariants.ts";
 import { Links } from "./links.ts";
 import { LogClock } from "./log-clock.ts";
 import { LogProtection } from "./log-protection.ts";
@@ -284,7 +285,12 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
    * concerned it (background.ts), or keeps an outdated value.
    */
   checkTurn(): void {
-    if (this.#phase === "serving") {
+    const memory = this.memory();
+    if (memory !== null) {
+      assertPartsAgree(memory);
+      if (this.#replica.log.waitingSince === NEVER)
+        assertNothingWaits(memory, this.#replica.room === "full");
+      this.#appends.check();
       this.#replica.raft?.check();
       this.#links?.check(this.#now);
     }

@@ -67,7 +67,7 @@ export interface NodeHost {
   committedState(): EncodedState | null;
   /** The state after all entries, including uncommitted ones. */
   latestState(): EncodedState | null;
-  /** For the simulator; null unless the node serves. */
+  /** @deprecated Private state, for observers written against earlier releases. */
   memory(): NodeMemory | null;
   /** For the simulator: see Node.checkTurn. */
   checkTurn(): void;

@@ -150,7 +150,7 @@ export class Replica {
   readonly #options: NodeOptions;
   readonly #prng: Prng;
   /** The same as `#log`, for the node, which performs the log's output. */
-  readonly log: Pick<Log, "isAwaited" | "takeOutput">;
+  readonly log: Pick<Log, "isAwaited" | "takeOutput" | "waitingSince">;
   readonly #log: Log;
   readonly #listener: RaftListener;
   #state: State;
@@ -624,12 +624,18 @@ export class Replica {
     if (this.#state.end.timestamp !== timestamp) this.#logTimeSince = now;
   }
 
-  /** Performs Raft's output; false when there was none. */
+  /** Performs Raft's output; false when there was nothing to do. */
   performRaft(): boolean {
     const raft = this.#raft;
     this.#pendingKind = "nothing";
     const output = raft?.takeOutput() ?? null;
-    if (raft === null || output === null) return false;
+    if (raft === null) return false;
+    if (output === null) {
+      // Raft has no output when a leader's own fsync ends after the commit, or for an idle single
+      // node. A regular checkpoint still waits for entries in flight, to cover its whole segment.
+      const isIdle = this.#checkpointableIndex === this.#state.end.index;
+      return (isIdle || this.#log.awaitsCheckpoint) && this.#maybeCheckpoint();
+    }
     this.#listener.beforeOutput(raft, output);
     const { index } = this.#state.committed;
     this.#performWrite(output);
@@ -795,17 +801,19 @@ export class Replica {
     return Math.min(this.#state.committed.index, this.#log.durableIndex) as LogIndex;
   }
 
-  #maybeCheckpoint(): void {
+  /** True if a checkpoint was begun. */
+  #maybeCheckpoint(): boolean {
     const isDue = this.#checkpointDue || this.#log.awaitsCheckpoint;
-    if (!isDue || this.#awaited !== null || this.#held !== null) return;
+    if (!isDue || this.#awaited !== null || this.#held !== null) return false;
     // The user's state machine may already have applied entries that are not durable here. A disk
     // that is always behind would never get a checkpoint if this waited for it.
     const index = Math.max(this.#checkpointableIndex, this.#applicableIndex) as LogIndex;
-    if (index <= this.#checkpointIndex) return;
+    if (index <= this.#checkpointIndex) return false;
     this.#checkpointDue = false;
     this.#checkpointIndex = index;
     this.#awaited = this.#state.stateAt(index);
     if (!this.hasMachine) this.finishCheckpoint(EMPTY_BYTES);
+    return true;
   }
 
   /** The last entry of the newest checkpoint, which may not be durable yet. */
@@ -818,7 +826,7 @@ export class Replica {
     this.#checkpointDue = true;
   }
 
-  /** Takes a checkpoint without waiting for output of Raft, which an idle single node lacks. */
+  /** Takes a checkpoint at once, even if entries are in flight. */
   takeCheckpoint(): void {
     this.requestCheckpoint();
     this.#maybeCheckpoint();

@@ -13,8 +13,8 @@ import type { Generation } from "../../../src/base/groups.ts";
 import type { Instant } from "../../../src/base/ids.ts";
 import { assignmentOf } from "../../clients/classic-member.ts";
 import type { Computer } from "../../observe/observer.ts";
+import { Checker } from "../checker.ts";
 import type { GroupModel } from "../state/group-model.ts";
-import type { Report } from "../violation.ts";
 
 /** A timeout may pass sooner by this factor, because the clock of a node may be fast. */
 const FAST_CLOCK = 0.85;
@@ -28,9 +28,8 @@ interface Open {
   readonly commitIndex: number;
 }
 
-export class ClassicGroups {
+export class ClassicGroups extends Checker {
   readonly #model: Pick<GroupModel, "at">;
-  readonly #report: Report;
   readonly #open = new Map<string, Open>();
   /** By the id of a member. A process always joins with the same terms. */
   readonly #joins = new Map<string, ClassicJoinRequest>();
@@ -38,12 +37,12 @@ export class ClassicGroups {
   readonly #stable = new Map<string, Open>();
   readonly #left = new Set<string>();
 
-  constructor(model: Pick<GroupModel, "at">, report: Report) {
+  constructor(model: Pick<GroupModel, "at">) {
+    super();
     this.#model = model;
-    this.#report = report;
   }
 
-  offered(node: Computer, message: ClientRequest, at: Instant): void {
+  offered(node: Computer, message: ClientRequest): void {
     if (message.kind !== "group-member") return;
     const { request, requestId } = message;
     if (request.kind === "leave") this.#left.add(request.member);
@@ -51,10 +50,10 @@ export class ClassicGroups {
     if (request.kind === "classic-join")
       this.#joins.set(request.member || request.newMember, request);
     const known = { leadership: leadershipOf(node), commitIndex: node.raft?.commitIndex ?? 0 };
-    this.#open.set(`${node.name} ${requestId}`, { request, at, ...known });
+    this.#open.set(`${node.name} ${requestId}`, { request, at: this.stage.now, ...known });
   }
 
-  answered(node: Computer, answer: Answer, now: Instant): void {
+  answered(node: Computer, answer: Answer): void {
     if (this.#open.size === 0) return;
     const key = `${node.name} ${answer.requestId}`;
     const open = this.#open.get(key);
@@ -64,16 +63,16 @@ export class ClassicGroups {
     const asked = `${node.name} answers "${request.kind}" of ${request.member || "a new member"}`;
     if (answer.kind === "fault") {
       const { code } = answer.fault;
-      const why = this.#whyStays(code, open, now);
+      const why = this.#whyStays(code, open, this.stage.now);
       if (why === null) return;
       const facts = [`${asked} with ${code}`, why] as const;
-      this.#report({ property: "group-member-stays", facts, node: node.name });
+      this.report({ property: "group-member-stays", facts, node: node.name });
     } else if (answer.kind === "group-member" && answer.answer.kind !== "id-required") {
       const why = this.#whyWrong(open, answer.answer, node.raft.commitIndex);
       if (answer.answer.kind === "alive") this.#stable.set(request.member, open);
       if (why === null) return;
       const facts = [`${asked} with "${answer.answer.kind}"`, why] as const;
-      this.#report({ property: "group-told", facts, node: node.name });
+      this.report({ property: "group-told", facts, node: node.name });
     }
   }
 

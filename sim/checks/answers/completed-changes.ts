@@ -5,7 +5,8 @@ import type { Answer, ClientRequest, MembershipChange } from "../../../src/base/
 import { isJoint, type Membership, nameOf } from "../../../src/base/cluster-members.ts";
 import type { MemberId, NodeId, RequestId } from "../../../src/base/ids.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
-import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { Checker } from "../checker.ts";
 import { describeMembership } from "../raft/memberships.ts";
 
 interface Asked {
@@ -20,13 +21,8 @@ interface Asked {
   } | null;
 }
 
-export class CompletedChanges implements Observer {
-  #stage: Stage | null = null;
+export class CompletedChanges extends Checker {
   readonly #asked = new Map<RequestId, Asked>();
-
-  attach(stage: Stage): void {
-    this.#stage = stage;
-  }
 
   offered(node: Computer, request: ClientRequest): void {
     if (request.kind !== "change-membership") return;
@@ -36,7 +32,7 @@ export class CompletedChanges implements Observer {
       (each) => each.node === node && each.life === life,
     );
     // Discovery asks for changes that are not seen here.
-    const isAlone = !isBehind && this.#stage?.plan.discovery === null;
+    const isAlone = !isBehind && this.stage.plan.discovery === null;
     this.#asked.set(requestId, {
       change,
       node,
@@ -50,7 +46,7 @@ export class CompletedChanges implements Observer {
     if (asked === undefined) return;
     this.#asked.delete(answer.requestId);
     const { raft, name } = node;
-    if (raft === null || this.#stage === null) return;
+    if (raft === null) return;
     const { change, named } = asked;
     const second = findMistake(answer, change, raft, named?.raft.term === raft.term ? named : null);
     if (second === null) return;
@@ -58,7 +54,7 @@ export class CompletedChanges implements Observer {
       `${name} has committed the membership ${describeMembership(raft.committedMembership)}`,
       `${second}: ${JSON.stringify(change)}`,
     ];
-    this.#stage.report({ property: "change-true", facts, at: this.#stage.now, node: name });
+    this.stage.report({ property: "change-true", facts, at: this.stage.now, node: name });
   }
 }
 

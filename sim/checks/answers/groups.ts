@@ -15,7 +15,7 @@ import type { Call, Question } from "../../clients/history.ts";
 import { describeCall } from "../history/client-log.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import type { GroupModel } from "../state/group-model.ts";
-import type { Finding, Report } from "../violation.ts";
+import { type Finding, type Report, violated } from "../violation.ts";
 import type { TopicAsked } from "./topic-answers.ts";
 
 type WorkCall = Call & { readonly question: Extract<Question, { kind: "group-work" }> };
@@ -176,19 +176,15 @@ export function checkGroupWork(
     const owner = owners.get(`${place} ${generation}`) ?? call;
     owners.set(`${place} ${generation}`, owner);
     if (owner.question.member !== member && !renumbered.has(group)) {
-      return found("group-owners", describeCall(owner), describeCall(call));
+      return violated("group-owners", describeCall(owner), describeCall(call));
     }
     const last = furthest.get(place);
     const processed = last?.question.end ?? 0;
     if (from > Math.max(processed, startOffset)) {
       const first = `${group} has processed the records of the partition up to offset ${processed}`;
-      return found("group-skips", first, describeCall(call));
+      return violated("group-skips", first, describeCall(call));
     }
     if (end > processed) furthest.set(place, call);
   }
   return null;
-}
-
-function found(property: Finding["property"], first: string, second: string): Finding {
-  return { property, facts: [first, second], node: null };
 }

@@ -5,7 +5,8 @@ import type { Answer, ClientRequest } from "../../../src/base/client-requests.ts
 import type { Instant, RequestId } from "../../../src/base/ids.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
-import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { Checker } from "../checker.ts";
 
 type Request = Exclude<ClientRequest, { kind: "cancel" }>;
 
@@ -49,15 +50,10 @@ const IDLE_MICROS_MAX = 2_000_000;
 /** A longer time between two turns of a leader is a pause of its process. */
 const TURN_GAP_MICROS_MAX = 100_000;
 
-export class OpenRequests implements Observer {
-  #stage: Stage | null = null;
+export class OpenRequests extends Checker {
   /** By place. */
   readonly #lives: Life[] = [];
   #recoveredAt: Instant | null = null;
-
-  attach(stage: Stage): void {
-    this.#stage = stage;
-  }
 
   offered(node: Computer, request: ClientRequest): void {
     if (request.kind === "cancel") return;
@@ -73,7 +69,7 @@ export class OpenRequests implements Observer {
     if (request !== undefined && (kind === "fault" || kind === ANSWER_KINDS[request.kind])) return;
     const asked = request === undefined ? "has its answer already" : `is ${describe(request)}`;
     const facts = [`request ${requestId} ${asked}`, `${node.name} answers it with "${kind}"`];
-    this.#stage?.report({ property: "answered-once", facts, at: this.#now, node: node.name });
+    this.stage.report({ property: "answered-once", facts, at: this.#now, node: node.name });
   }
 
   afterTurn(node: Computer): void {
@@ -105,7 +101,7 @@ export class OpenRequests implements Observer {
 
   /** Finds requests on nodes that take no more turns, and reads of the disk that never end. */
   atEnd(): void {
-    const { nodes = [] } = this.#stage ?? {};
+    const { nodes } = this.stage;
     const led = nodes.flatMap(({ raft, isOutside }) =>
       raft?.role === "leader" && !isOutside ? raft.membership.members : [],
     );
@@ -128,7 +124,7 @@ export class OpenRequests implements Observer {
     if (raft.role !== "leader" && needsLeader(request)) return `is ${raft.role}`;
     if (idleMicros > IDLE_MICROS_MAX && needsOnlyCommit(request))
       return `leads, and has had nothing to wait for during ${Math.round(idleMicros / 1000)} ms`;
-    const limit = timeLimitOf(request, this.#stage?.plan.options.electionTimeoutMaxMs ?? 0);
+    const limit = timeLimitOf(request, this.stage.plan.options.electionTimeoutMaxMs);
     if (limit === null || waited <= limit * DRIFT_FACTOR + LATENESS_MICROS) return null;
     return `had ${Math.round(limit / 1000)} ms for an answer`;
   }
@@ -136,11 +132,11 @@ export class OpenRequests implements Observer {
   #report({ name }: Computer, why: string, { request, offeredAt }: Open): void {
     const since = `${(offeredAt / 1_000_000).toFixed(6)} s`;
     const facts = [`${name} ${why}`, `${describe(request)} has waited there since ${since}`];
-    this.#stage?.report({ property: "request-answered", facts, at: this.#now, node: name });
+    this.stage.report({ property: "request-answered", facts, at: this.#now, node: name });
   }
 
   get #now(): Instant {
-    return this.#stage?.now ?? (0 as Instant);
+    return this.stage.now;
   }
 
   /** A node that has crashed does not answer its earlier requests. */

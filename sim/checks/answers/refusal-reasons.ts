@@ -9,19 +9,14 @@ import type { Fault } from "../../../src/base/faults.ts";
 import type { NodeId, RequestId } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
 import { indexOfIncoming } from "../../../src/log/file-names.ts";
-import {
-  BACKUP_PATIENCE,
-  DISK_FULL,
-  ENTRY_REPAIRED,
-  LOG_REPLACED,
-} from "../../../src/node/backups.ts";
+import { DISK_FULL, ENTRY_REPAIRED, LOG_REPLACED } from "../../../src/node/backups.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
-import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { Checker } from "../checker.ts";
+import { BACKUP_PATIENCE_MS } from "../outcomes/bounded-disk.ts";
 
 /** A time limit may pass sooner by this factor, because the clock of a node may be fast. */
 const FAST_CLOCK = 0.85;
-/** The longest time of an operation on a disk without faults. */
-const SLOW_DISK_MS = 1000;
 
 interface Open {
   readonly request: ClientRequest;
@@ -54,18 +49,11 @@ interface Life {
   backupAnsweredAt: number | null;
 }
 
-export class RefusalReasons implements Observer {
-  #stage: Stage | null = null;
+export class RefusalReasons extends Checker {
   /** By place. */
   readonly #lives: Life[] = [];
-  /** A disk had no room, or a node lost entries: a leader does not count the room of that one. */
-  #mayLackRoom = false;
-  /** Nodes that have reported an incomplete log, or whose disks were damaged or failed. */
+  /** Nodes whose disks were damaged or failed. */
   readonly #incomplete = new Set<Computer>();
-
-  attach(stage: Stage): void {
-    this.#stage = stage;
-  }
 
   nodeStarted({ place }: Computer): void {
     const facts = {
@@ -82,7 +70,6 @@ export class RefusalReasons implements Observer {
 
   raftChanged({ place }: Computer, raft: RaftStatus): void {
     const life = this.#lives[place];
-    this.#mayLackRoom ||= raft.isMending;
     if (life === undefined) return;
     if (!isSettled(raft) || raft.term !== life.term) life.unsettled++;
     life.term = raft.term;
@@ -113,7 +100,6 @@ export class RefusalReasons implements Observer {
       life.failures++;
       if (result.code !== "ENOENT") this.#incomplete.add(node);
       life.hasFailedRead ||= operation.kind !== "write-at" && operation.kind !== "sync";
-      this.#mayLackRoom ||= result.code === "ENOSPC";
     } else if (operation.kind === "sync" && !life.hasSnapshot)
       life.hasSnapshot = indexOfIncoming(operation.file) !== null;
   }
@@ -127,7 +113,7 @@ export class RefusalReasons implements Observer {
     }
     life.open.set(request.requestId, {
       request,
-      offeredAt: this.#stage?.now ?? 0,
+      offeredAt: this.stage.now,
       unsettled: isSettled(raft) ? life.unsettled : -1,
       wasOpening: raft === null,
       failures: life.failures,
@@ -141,7 +127,7 @@ export class RefusalReasons implements Observer {
     const open = life?.open.get(answer.requestId);
     if (life === undefined || open === undefined) return;
     life.open.delete(answer.requestId);
-    if (answer.kind.startsWith("backup-")) life.backupAnsweredAt = this.#stage?.now ?? 0;
+    if (answer.kind.startsWith("backup-")) life.backupAnsweredAt = this.stage.now;
     if (answer.kind !== "fault") return;
     const second = this.#contradict(answer.fault, open, life, node);
     if (second === null) return;
@@ -151,10 +137,9 @@ export class RefusalReasons implements Observer {
 
   /** A backup mostly ends between two requests, and its client learns no reason. */
   noticed(node: Computer, { what, facts }: Notice): void {
-    if (what === "log-lacks-start" || what === "log-has-holes") this.#incomplete.add(node);
     const life = this.#lives[node.place];
     if (life === undefined) return;
-    if (what === "backup-began") life.backupAnsweredAt ??= this.#stage?.now ?? 0;
+    if (what === "backup-began") life.backupAnsweredAt ??= this.stage.now;
     if (what !== "backup-ended") return;
     const first = `${node.name} ends a backup: ${facts["why"]}`;
     const silentMs = this.#silentMs(life);
@@ -170,25 +155,13 @@ export class RefusalReasons implements Observer {
       this.#report(node, first, "its disk has refused nothing");
   }
 
-  /** The backup of a client that has gone would keep files, and refuse other backups. */
-  recovered(): void {
-    for (const node of this.#stage?.nodes ?? []) {
-      const life = this.#lives[node.place];
-      if (life === undefined || node.raft === null || node.isOutside || node.disk.isBusy) continue;
-      const silentMs = this.#silentMs(life);
-      if (silentMs * FAST_CLOCK < this.#backupPatienceMs + SLOW_DISK_MS) continue;
-      const facts = [`${node.name} makes a backup`, `nothing was asked of it for ${silentMs} ms`];
-      this.#stage?.report({ property: "work-ends", facts, at: this.#stage.now, node: node.name });
-    }
-  }
-
   #silentMs({ backupAnsweredAt }: Life): number {
-    const now = this.#stage?.now ?? 0;
+    const now = this.stage.now;
     return Math.round((now - (backupAnsweredAt ?? now)) / 1000);
   }
 
   get #backupPatienceMs(): number {
-    return this.#stage?.plan.options.backupPatienceMs ?? BACKUP_PATIENCE / 1000;
+    return this.stage.plan.options.backupPatienceMs ?? BACKUP_PATIENCE_MS;
   }
 
   #mayBeIncomplete(node: Computer): boolean {
@@ -205,7 +178,7 @@ export class RefusalReasons implements Observer {
   }
 
   #contradictLoad(what: string, { waiting, wasBackingUp }: Open, life: Life): string | null {
-    const { requestsWaitingMax = 0 } = this.#stage?.plan.options ?? {};
+    const { requestsWaitingMax } = this.stage.plan.options;
     if (what === "fetches" && waiting < requestsWaitingMax) return `${waiting} requests wait there`;
     if (what !== "one backup at a time" || wasBackingUp || isBackingUp(life)) return null;
     return "it makes no other backup";
@@ -228,7 +201,7 @@ export class RefusalReasons implements Observer {
         if (fault.state === "mending") return this.#contradictMending(open, life, node);
         return !open.wasOpening && host?.status().state === "serving" ? "it serves" : null;
       case "deadline-exceeded": {
-        const waited = (this.#stage?.now ?? 0) - open.offeredAt;
+        const waited = this.stage.now - open.offeredAt;
         const limit = "within" in request ? request.within : undefined;
         const isDue = limit !== undefined && waited >= limit * FAST_CLOCK;
         return isDue ? null : `the request has waited ${waited} of ${limit} microseconds`;
@@ -250,14 +223,17 @@ export class RefusalReasons implements Observer {
         return request.kind === "fetch" && request.wait && isToCome ? "it is to wait" : null;
       }
       case "disk-full":
-        return this.#mayLackRoom ? null : "every disk has had room";
+        // A leader does not count the room of a member that has lost entries.
+        return this.stage.nodes.some((each) => this.#mayBeIncomplete(each))
+          ? null
+          : "every disk has had room";
       default:
         return null;
     }
   }
 
   #report({ name }: Computer, ...facts: [string, string]): void {
-    this.#stage?.report({ property: "refusal-true", facts, at: this.#stage.now, node: name });
+    this.stage.report({ property: "refusal-true", facts, at: this.stage.now, node: name });
   }
 }
 

@@ -239,12 +239,7 @@ export class TopicAnswers {
       if (found !== null) this.#found(found.property, node, ...found.facts);
       return;
     }
-    this.#checkBatches(node, says, partition, entries);
-    if (notBefore === undefined) {
-      if (began <= from && began + (first?.count ?? 0) > from) return;
-      this.#found("poll-skip", node, says, `the first records begin at offset ${began}`);
-      return;
-    }
+    if (notBefore === undefined) return;
     const start = Math.max(startOffset ?? 0, this.#trimmedBefore(partition));
     const missed = partition.batches.find(({ timestamp, end, index }) => {
       return timestamp >= notBefore && end <= began && end > start && index <= last;
@@ -261,25 +256,6 @@ export class TopicAnswers {
    */
   #trimmedBefore(partition: PartitionModel): Offset {
     return boundsAt(partition, this.#committed.lastIndex).startOffset;
-  }
-
-  /** All entries are committed ones of the partition, without a gap. */
-  #checkBatches(
-    node: NodeId,
-    says: string,
-    partition: PartitionModel,
-    entries: readonly Entry[],
-  ): void {
-    let next = entries[0]?.partition?.offset;
-    for (const entry of entries) {
-      const { id, offset, count } = entry.partition ?? {};
-      if (id !== partition.id || offset !== next) {
-        const second = `after offset ${next} of ${describePartition(partition)}: ${printOf(entry)}`;
-        this.#found(id === partition.id ? "poll-skip" : "partition-read", node, says, second);
-        return;
-      }
-      next = ((offset as number) + (count as number)) as typeof next;
-    }
   }
 
   #checkTail(

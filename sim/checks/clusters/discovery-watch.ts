@@ -4,53 +4,30 @@
 
 import type { Answer, ClientRequest, MembershipChange } from "../../../src/base/client-requests.ts";
 import { nameOf } from "../../../src/base/cluster-members.ts";
-import type { NodeId, RequestId } from "../../../src/base/ids.ts";
+import type { Instant, NodeId, RequestId } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
-import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+import type { DiscoveryView } from "../../../src/node/discovery.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { Checker } from "../checker.ts";
 
 /** Twice the usual number: one probe and one reply per second, whatever the size of the cluster. */
 const PACKETS_A_SECOND = 4;
 /** The number of rumors that may still spread when the cluster has recovered. */
 const LAST_FINDINGS = 40;
-/** Founders that know each other dial again, and say hello. A single one waits for claims. */
-const FOUNDING_MICROS = 3_000_000;
 
-export class DiscoveryWatch implements Observer {
-  #stage: Stage | null = null;
+export class DiscoveryWatch extends Checker {
   #founder: NodeId | null = null;
-  /** When each founder learned who the others are. Null once that proves nothing any more. */
-  #foundersKnownAt: number[] | null = [];
   /** The highest incarnation that each member has used for itself. */
   readonly #used = new Map<NodeId, number>();
   /** Datagrams per node since the cluster recovered; null before. */
   #sent: Map<NodeId, number> | null = null;
   #since = 0;
+  /** When a node last saw a member as not failed, by its own clock. */
+  readonly #seenAt = new Map<string, Instant>();
   /** Changes that operators requested and that have no answer yet. */
   readonly #asked = new Map<RequestId, MembershipChange>();
   /** Members that an operator removed, and how often their nodes had been started by then. */
   readonly #removed = new Map<NodeId, number>();
-
-  attach(stage: Stage): void {
-    this.#stage = stage;
-  }
-
-  /** A crash or a lost link would end a deadlock of the founders, and hide it. */
-  mishapBegan(): void {
-    this.#foundersKnownAt = null;
-  }
-
-  #checkFounding(node: NodeId): void {
-    const known = this.#foundersKnownAt;
-    if (this.#stage === null || known === null) return;
-    const { now, plan } = this.#stage;
-    if (known.length !== plan.discovery?.expect || now - Math.max(...known) < FOUNDING_MICROS)
-      return;
-    const { dropPerMille, duplicatePerMille, reorderPerMille, transitFramesMax } = plan.network;
-    const faults = dropPerMille + duplicatePerMille + reorderPerMille + transitFramesMax;
-    if (faults > 0 || plan.second !== null) return;
-    const first = "all founders have known each other for seconds, and nothing has failed";
-    this.#report("founded-once", node, first, "none has bootstrapped the cluster");
-  }
 
   /**
    * A founder that lost its first entry in a crash may bootstrap again: no other node had the
@@ -60,12 +37,10 @@ export class DiscoveryWatch implements Observer {
     if (what === "discovery-change" && facts["kind"] === "add") {
       this.#checkRemoved(name, facts["member"] as NodeId);
     }
-    if (what === "founders-known") this.#foundersKnownAt?.push(this.#stage?.now ?? 0);
-    else if (what === "cluster-founded") this.#foundersKnownAt = null;
     // If there may be several clusters, foundings.ts checks this.
-    if (what !== "cluster-founded" || this.#stage?.foundings != null) return;
+    if (what !== "cluster-founded" || this.stage.foundings != null) return;
     this.#founder ??= name;
-    const expect = this.#stage?.plan.discovery?.expect ?? 0;
+    const expect = this.stage.plan.discovery?.expect ?? 0;
     const voters = String(facts["voters"]).split(", ").length;
     if (this.#founder !== name) {
       const first = `${this.#founder} bootstrapped a cluster`;
@@ -94,7 +69,7 @@ export class DiscoveryWatch implements Observer {
     this.#asked.delete(requestId);
     if (kind !== "done" || change?.kind !== "remove") return;
     const { name } = change;
-    const node = this.#stage?.nodes.find(({ member }) => member === name);
+    const node = this.stage.nodes.find(({ member }) => member === name);
     // The leader may not know the process yet, if it was restarted and has not said hello since.
     const start = node?.host?.status().start;
     const isKnown = raft?.membership.leftToOperator?.some((left) => {
@@ -105,15 +80,32 @@ export class DiscoveryWatch implements Observer {
 
   #checkRemoved(leader: NodeId, member: NodeId): void {
     const life = this.#removed.get(member);
-    const node = this.#stage?.nodes.find((each) => each.member === member);
+    const node = this.stage.nodes.find((each) => each.member === member);
     if (life === undefined || node?.life !== life) return;
     const first = `an operator removed ${member}, which has not been restarted since`;
     this.#report("removal-holds", leader, first, `discovery on ${leader} added it again`);
   }
 
+  /** Discovery removes only a member that has no link, and has failed for as long as the plan says. */
+  discoveryLooked(
+    node: Computer,
+    now: Instant,
+    { status, gossip }: DiscoveryView,
+    change: MembershipChange | null,
+  ): void {
+    const keyOf = (member: string): string => `${node.name} ${node.life} ${member}`;
+    for (const { name, status: seen } of gossip)
+      if (seen !== "failed") this.#seenAt.set(keyOf(name), now);
+    if (change?.kind !== "remove") return;
+    const failedMs = (now - (this.#seenAt.get(keyOf(change.name)) ?? -Infinity)) / 1000;
+    const isUp = status.members.some((each) => each.id === change.name && each.isUp);
+    if (!isUp && failedMs >= (this.stage.plan.discovery?.cleanupMs ?? Infinity)) return;
+    const second = isUp ? "it has a link" : `it was alive ${failedMs} ms ago`;
+    this.fail("cleanup-due", node, `discovery on ${node.name} removes ${change.name}`, second);
+  }
+
   gossiped({ name, member, gossip }: Computer): void {
     if (gossip === null) return;
-    this.#checkFounding(name);
     this.#used.set(member, Math.max(this.#used.get(member) ?? 0, gossip.incarnation));
     for (const { node, incarnation } of gossip.members) {
       const used = this.#used.get(node) ?? 0;
@@ -130,7 +122,7 @@ export class DiscoveryWatch implements Observer {
 
   recovered(): void {
     this.#sent = new Map();
-    this.#since = this.#stage?.now ?? 0;
+    this.#since = this.stage.now;
   }
 
   gossipSent({ name }: Computer): void {
@@ -139,7 +131,7 @@ export class DiscoveryWatch implements Observer {
 
   /** An idle member sends the same number of datagrams in a cluster of any size. */
   atEnd(): void {
-    const { nodes = [], now = 0 } = this.#stage ?? {};
+    const { nodes, now } = this.stage;
     const seconds = (now - this.#since) / 1_000_000;
     const most = LAST_FINDINGS + PACKETS_A_SECOND * seconds;
     for (const { name, isLost, isOutside } of nodes) {
@@ -151,7 +143,7 @@ export class DiscoveryWatch implements Observer {
   }
 
   #report(property: string, node: NodeId, ...facts: string[]): void {
-    this.#stage?.report({ property, facts, at: this.#stage.now, node });
+    this.stage.report({ property, facts, at: this.stage.now, node });
   }
 }
 

@@ -2,7 +2,7 @@
 // the first, or run two side by side; nothing may pass from one to the other.
 // A founding is the start of a log. A new entry belongs to the founding of the node that writes it
 // first, and a node without a log joins the founding whose entries it accepts.
-// sim/checks/founding-checkers.ts checks each log by itself.
+// each-log.ts checks each log by itself.
 
 import type { FrozenBytes } from "../../../src/base/bytes.ts";
 import type { Answer } from "../../../src/base/client-requests.ts";
@@ -14,13 +14,8 @@ import type { Stopped } from "../../../src/node/protocol.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import type { Call } from "../../clients/history.ts";
-import type {
-  Computer,
-  Founding,
-  FoundingLookup,
-  Observer,
-  Stage,
-} from "../../observe/observer.ts";
+import type { Computer, Founding, FoundingLookup, Stage } from "../../observe/observer.ts";
+import { Checker } from "../checker.ts";
 import { DiskWatch } from "../disk/disk-watch.ts";
 import { ackedOffset, describeCall } from "../history/client-log.ts";
 import { printOf } from "../raft/lineage.ts";
@@ -42,7 +37,7 @@ interface NodeState {
 /** The longest time from the discovery of an empty node to the entry that adds it. */
 const ADMISSION_MICROS = 1_000_000;
 
-export class FoundingTracker implements Observer, FoundingLookup {
+export class FoundingTracker extends Checker implements FoundingLookup {
   readonly #states = new Map<Computer, NodeState>();
   readonly #all: Founding[] = [];
   /** By the content of an entry that is unique. */
@@ -60,7 +55,6 @@ export class FoundingTracker implements Observer, FoundingLookup {
   readonly #answered = new Map<RequestId, Founding>();
   /** The founding that served each client first. */
   readonly #sessions = new Map<string, { readonly founding: Founding; readonly call: Call }>();
-  #stage: Stage | null = null;
 
   /**
    * The first founding by one of these computers whose log is still on a disk; null if there is
@@ -83,8 +77,8 @@ export class FoundingTracker implements Observer, FoundingLookup {
     return answeredAs === null ? null : (this.#answered.get(answeredAs) ?? null);
   }
 
-  attach(stage: Stage): void {
-    this.#stage = stage;
+  override attach(stage: Stage): void {
+    super.attach(stage);
     for (const node of stage.nodes) {
       const disk = new DiskWatch(node.disk, {
         wrote: (head) => this.wrote(node, head),
@@ -124,7 +118,7 @@ export class FoundingTracker implements Observer, FoundingLookup {
   /** Only an operator may give up a log that contains a client's record. */
   #checkGivenUp({ name }: Computer, founding: Founding): void {
     const isIn = (call: Call) => ackedOffset(call) !== null && this.servedBy(call) === founding;
-    const call = this.#stage?.history.calls.find(isIn);
+    const call = this.stage.history.calls.find(isIn);
     if (call === undefined) return;
     const first = `${describeFounding(founding)} has served ${describeCall(call)}`;
     this.#report(
@@ -155,7 +149,7 @@ export class FoundingTracker implements Observer, FoundingLookup {
   frameTaken(node: Computer, from: NodeId, message: RaftMessage | null): void {
     const state = this.#state(node);
     if (state.founding !== null || message?.kind !== "append-request") return;
-    const nodes = this.#stage?.nodes ?? [];
+    const nodes = this.stage.nodes;
     const other = nodes.find(({ name }) => name === from);
     // A node that follows a leader ignores other foundings.
     const leader = node.raft?.leader ?? null;
@@ -226,7 +220,7 @@ export class FoundingTracker implements Observer, FoundingLookup {
   }
 
   #begin({ name: founder }: Computer, madeOf: Founding["madeOf"]): Founding {
-    const at = (this.#stage?.now ?? 0) as Instant;
+    const at = this.stage.now as Instant;
     const founding = { number: this.#all.length + 1, founder, at, madeOf };
     this.#all.push(founding);
     return founding;
@@ -249,7 +243,7 @@ export class FoundingTracker implements Observer, FoundingLookup {
     const before = this.#members.get(founding) ?? [];
     const now = members.map(({ id }) => id);
     this.#members.set(founding, now);
-    const at = this.#stage?.now ?? 0;
+    const at = this.stage.now;
     for (const [other, { founding: own, since }] of this.#states) {
       const id = other.raft?.self;
       if (own === null || own === founding || id === undefined) continue;
@@ -272,7 +266,7 @@ export class FoundingTracker implements Observer, FoundingLookup {
     message: RaftMessage | null,
   ): void {
     if (message === null || !isPromise(message) || this.#copies.has(from)) return;
-    const other = this.#stage?.nodes.find(({ name }) => name === to);
+    const other = this.stage.nodes.find(({ name }) => name === to);
     const theirs = other === undefined ? null : this.of(other);
     if (theirs === null) return;
     const state = this.#state(from);
@@ -314,7 +308,7 @@ export class FoundingTracker implements Observer, FoundingLookup {
     if (state.founding !== null) return state.founding;
     const founding = found();
     state.founding = founding;
-    state.since = this.#stage?.now ?? 0;
+    state.since = this.stage.now;
     for (const request of state.early.splice(0)) this.#answered.set(request, founding);
     return founding;
   }
@@ -325,7 +319,7 @@ export class FoundingTracker implements Observer, FoundingLookup {
   }
 
   #report(property: Property, node: NodeId | null, ...facts: [string, string]): void {
-    this.#stage?.report({ property, facts, at: this.#stage.now, node });
+    this.stage.report({ property, facts, at: this.stage.now, node });
   }
 
   #state(node: Computer): NodeState {

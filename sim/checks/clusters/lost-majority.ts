@@ -7,8 +7,9 @@ import type { Notice } from "../../../src/base/notice.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
 import type { RecordId } from "../../clients/history.ts";
 import { AUDITOR_BASE } from "../../clients/workload.ts";
-import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+import type { Computer } from "../../observe/observer.ts";
 import type { Plan, PlannedMishap } from "../../plan/plan.ts";
+import { Checker } from "../checker.ts";
 import { ackedOffset, appendsOf, describeCall } from "../history/client-log.ts";
 import type { Property } from "../violation.ts";
 
@@ -30,8 +31,7 @@ export function mayLoseMajority({ bounded, founders, nodes, mishaps }: Plan): bo
   return mishaps.every(({ kind }) => !OTHER_LOSSES.has(kind));
 }
 
-export class LostMajority implements Observer {
-  #stage: Stage | null = null;
+export class LostMajority extends Checker {
   /** The last state of Raft on each node. */
   readonly #known = new Map<Computer, RaftStatus>();
   /** Instances whose disks were emptied. */
@@ -39,10 +39,6 @@ export class LostMajority implements Observer {
   /** Nodes that have reported the loss since they started. */
   readonly #reported = new Set<Computer>();
   #isMajorityGone = false;
-
-  attach(stage: Stage): void {
-    this.#stage = stage;
-  }
 
   raftChanged(node: Computer, raft: RaftStatus): void {
     this.#known.set(node, raft);
@@ -80,7 +76,7 @@ export class LostMajority implements Observer {
   }
 
   #checkReported(): void {
-    for (const node of this.#stage?.nodes ?? []) {
+    for (const node of this.stage.nodes) {
       const { name, host, raft, isOutside } = node;
       if (host === null || raft === null || isOutside || this.#reported.has(node)) continue;
       const lost = this.#lostOf(raft.membership);
@@ -92,7 +88,7 @@ export class LostMajority implements Observer {
   }
 
   #checkRecords(): void {
-    const { history, nodes = [] } = this.#stage ?? {};
+    const { history, nodes } = this.stage;
     const calls = history?.calls ?? [];
     const read = new Set<RecordId>();
     for (const { client, facts } of calls)
@@ -115,7 +111,7 @@ export class LostMajority implements Observer {
   }
 
   #found(property: Property, node: Computer | null, first: string, second: string): void {
-    const stage = this.#stage;
-    stage?.report({ property, facts: [first, second], node: node?.name ?? null, at: stage.now });
+    const stage = this.stage;
+    stage.report({ property, facts: [first, second], node: node?.name ?? null, at: stage.now });
   }
 }

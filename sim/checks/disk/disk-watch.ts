@@ -12,7 +12,7 @@ import {
   type LogPoint,
   pointAfter,
 } from "../../../src/base/entry.ts";
-import { type LogIndex, NO_INDEX, NO_TERM, type Offset, type Term } from "../../../src/base/ids.ts";
+import { type LogIndex, NO_INDEX, NO_TERM, type Term } from "../../../src/base/ids.ts";
 import type { Checkpoint } from "../../../src/log/checkpoint.ts";
 import {
   baseOfIndex,
@@ -32,7 +32,7 @@ import { type Framed, WatchedFile } from "./watched-file.ts";
 /** Is notified of changes to the entries of a disk. */
 export interface DiskListener {
   /** An entry was written. */
-  wrote(head: EntryHead): void;
+  wrote?(head: EntryHead): void;
   /**
    * A checkpoint has its final name. An installed one replaces the whole log once the name is
    * durable.
@@ -42,7 +42,7 @@ export interface DiskListener {
   leaves?(head: EntryHead, frame: Uint8Array): void;
   /** An entry is gone after a crash or a fault of the disk. */
   destroyed?(head: EntryHead, frame: Uint8Array): void;
-  /** A file was removed whose entries all lie before `base`, where the log can begin. */
+  /** The entries up to `base` are replaced by a checkpoint or by a snapshot. */
   trimmed?(base: LogPoint): void;
   /** A file was removed with a durable entry, and no checkpoint replaces it. */
   vanished?(file: string, last: EntryHead): void;
@@ -72,7 +72,7 @@ interface Cut {
   readonly to: number;
 }
 
-interface StoreWatch {
+export interface StoreWatch {
   readonly file: string;
   readonly base: LogIndex;
   readonly watch: WatchedFile;
@@ -80,7 +80,7 @@ interface StoreWatch {
 
 export class DiskWatch {
   readonly #view: DiskView;
-  readonly #listener: DiskListener;
+  readonly #listeners: readonly DiskListener[];
   #files = new Map<string, WatchedFile>();
   /** Store files by ascending base index. */
   #stores: StoreWatch[] = [];
@@ -103,9 +103,9 @@ export class DiskWatch {
   /** All entries up to here would survive a power loss. */
   #certainIndex = NO_INDEX;
 
-  constructor(view: DiskView, listener: DiskListener) {
+  constructor(view: DiskView, ...listeners: DiskListener[]) {
     this.#view = view;
-    this.#listener = listener;
+    this.#listeners = listeners;
   }
 
   /** Where the log certainly begins. Of earlier entries only the checkpoint is left. */
@@ -113,29 +113,14 @@ export class DiskWatch {
     return this.#base?.at ?? null;
   }
 
-  /**
-   * The first store, if the log could begin at a checkpoint after it while all records before
-   * `startOffset` are trimmed; null if it is needed.
-   */
-  needlessStore(startOffset: Offset): string | null {
-    const [first, second] = this.#stores;
-    // Control entries before the first record stay as long as that record.
-    if (first === undefined || second === undefined || startOffset === 0) return null;
-    for (const { index, watch } of this.#checkpoints.values()) {
-      const { endOffset = Number.POSITIVE_INFINITY } = watch.checkpoint?.at ?? {};
-      if (index >= second.base - 1 && endOffset <= startOffset) return first.file;
-    }
-    return null;
+  /** Ascending. */
+  get stores(): readonly StoreWatch[] {
+    return this.#stores;
   }
 
-  /** The size of all segments with records from `startOffset` on. */
-  entryBytesFrom(startOffset: Offset): number {
-    let bytes = 0;
-    for (const { watch } of this.#stores) {
-      const last = watch.frames.at(-1);
-      if (last !== undefined && pointAfter(last.head).endOffset > startOffset) bytes += last.end;
-    }
-    return bytes;
+  /** The places of the checkpoints that were written whole. */
+  get checkpoints(): LogPoint[] {
+    return [...this.#checkpoints.values()].flatMap(({ watch }) => watch.checkpoint?.at ?? []);
   }
 
   /** Whether the disk has any entry, or a checkpoint. */
@@ -246,7 +231,8 @@ export class DiskWatch {
       if (this.#files.get(file) === watch) continue;
       for (const { head, position, end } of watch.frames) {
         if (this.find(head.index)?.head.term === head.term) continue;
-        this.#listener.destroyed?.(head, watch.bytes.subarray(position, end));
+        for (const each of this.#listeners)
+          each.destroyed?.(head, watch.bytes.subarray(position, end));
       }
     }
   }
@@ -435,11 +421,6 @@ export class DiskWatch {
     return `a power loss now could bring back bytes ${from} to ${to} of ${file}`;
   }
 
-  /** Null if there is no such file. */
-  file(name: string): WatchedFile | null {
-    return this.#files.get(name) ?? null;
-  }
-
   /** The entry at `index`, durable or not. */
   find(index: LogIndex): Framed | null {
     for (let at = this.#stores.length - 1; at >= 0; at--) {
@@ -511,14 +492,17 @@ export class DiskWatch {
     const isInstall = indexOfInstall(file) !== null;
     if (!isInstall && indexOfCheckpoint(file) === null) return;
     const checkpoint = this.#files.get(file)?.checkpoint ?? null;
-    if (checkpoint !== null) this.#listener.checkpointed?.(checkpoint, isInstall);
+    if (checkpoint === null) return;
+    for (const each of this.#listeners) each.checkpointed?.(checkpoint, isInstall);
+    if (isInstall) for (const each of this.#listeners) each.trimmed?.(checkpoint.at);
   }
 
   /** Reports the entries that are removed with a store, and whether they may be. */
   #tellReplaced(file: string): void {
     const watch = baseOfStore(file) === null ? undefined : this.#files.get(file);
     for (const { head, position, end } of watch?.frames ?? [])
-      this.#listener.leaves?.(head, watch?.bytes.subarray(position, end) ?? new Uint8Array(0));
+      for (const each of this.#listeners)
+        each.leaves?.(head, watch?.bytes.subarray(position, end) ?? new Uint8Array(0));
   }
 
   #tellLeaving(file: string): void {
@@ -527,7 +511,7 @@ export class DiskWatch {
     if (watch === undefined || baseOfStore(file) === null) return;
     if (first === undefined || last === undefined) return;
     for (const { head, position, end } of watch.frames)
-      this.#listener.leaves?.(head, watch.bytes.subarray(position, end));
+      for (const each of this.#listeners) each.leaves?.(head, watch.bytes.subarray(position, end));
     // The entries are replaced by an installed snapshot, or a truncation is removing them.
     if (this.#base?.isInstall === true || this.#cutFrom() <= first.index) return;
     // After a loss of files the next store may begin after a gap or contain some of these entries.
@@ -538,8 +522,11 @@ export class DiskWatch {
     // The log may begin with the next store, which begins before that checkpoint. Then only the
     // entries before that store are gone.
     const kept = watch.frames[gone - first.index];
-    if (base !== null) this.#listener.trimmed?.(kept === undefined ? base : pointAfter(kept.head));
-    else if (first.index <= this.#certainIndex) this.#listener.vanished?.(file, last);
+    if (base !== null)
+      for (const each of this.#listeners)
+        each.trimmed?.(kept === undefined ? base : pointAfter(kept.head));
+    else if (first.index <= this.#certainIndex)
+      for (const each of this.#listeners) each.vanished?.(file, last);
   }
 
   #tellOutlived(file: string): void {
@@ -551,7 +538,7 @@ export class DiskWatch {
     for (const [other, { index, watch }] of this.#checkpoints)
       if (other !== file && watch.checkpoint !== null) newest = Math.max(newest, index);
     if (newest < 0 || newest >= removed.index) return;
-    this.#listener.outlived?.(removed.index, newest as LogIndex);
+    for (const each of this.#listeners) each.outlived?.(removed.index, newest as LogIndex);
   }
 
   /** Finds where the log begins now that names have changed or become durable. */
@@ -642,7 +629,7 @@ export class DiskWatch {
         const head = headOf(found.entry);
         if (brokenLink(before, head) !== null) return;
         watch.frames.push({ head, position: at, end });
-        this.#listener.wrote(head);
+        for (const each of this.#listeners) each.wrote?.(head);
         before = pointAfter(head);
       }
       at += paddedLength(found.length);

@@ -1,6 +1,5 @@
 // Checks the work that finds damage which no client has met. Leaders write digests. A node with a
-// forged entry stops for good once it is outvoted, and no other node does. Scrubbing goes on, and
-// rests between its passes.
+// forged entry stops for good once it is outvoted, and no other node does.
 
 import type { FrozenBytes } from "../../../src/base/bytes.ts";
 import type { DiskOperation } from "../../../src/base/disk.ts";
@@ -8,21 +7,17 @@ import type { SegmentDigest } from "../../../src/base/entry.ts";
 import type { LogIndex, NodeId } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
 import { baseOfStore } from "../../../src/log/file-names.ts";
-import type { LogStatus } from "../../../src/log/protocol.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
-import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { Checker } from "../checker.ts";
 import type { Property } from "../violation.ts";
 
-/** A node asks again after a second, and a disk may be slow. */
-const DISPUTE_MS = 1800;
+/** The time for a vote on a digest, in election timeouts. */
+const DISPUTE_TIMEOUTS = 6;
 /** The digest of a segment may be refused, or its leader may be deposed first. */
 const UNDIGESTED_MAX = 8;
-/** Two slices of scrubbing (src/node/scrubbing.ts), and a read. */
-const SLICES_MS = 600;
-/** Clocks of nodes may be faster or slower by this factor. */
-const DRIFT_FACTOR = 1.15;
 
 interface Forged {
   readonly node: Computer;
@@ -34,26 +29,10 @@ interface Forged {
   hasStopped: boolean;
 }
 
-export class LogComparisons implements Observer {
-  #stage: Stage | null = null;
+export class LogComparisons extends Checker {
   #forged: Forged | null = null;
-  /** By place: the stores that a leader has begun since its last digest; when the node started. */
+  /** By place: the stores that a leader has begun since its last digest. */
   readonly #undigested: number[] = [];
-  readonly #startedAtMs: number[] = [];
-  /** How far each node with sealed segments had scrubbed when the cluster had recovered. */
-  readonly #scrubbed = new Map<Computer, LogStatus["scrub"]>();
-  #recoveredAtMs = 0;
-
-  attach(stage: Stage): void {
-    this.#stage = stage;
-  }
-
-  nodeStarted(node: Computer): void {
-    this.#startedAtMs[node.place] = this.#nowMs;
-    this.#scrubbed.delete(node);
-  }
-
-  // ---- digests ----
 
   entryForged(node: Computer, index: LogIndex): void {
     const knownAtMs = Number.POSITIVE_INFINITY;
@@ -104,7 +83,7 @@ export class LogComparisons implements Observer {
   noticed(node: Computer, { what }: Notice): void {
     const forged = this.#forged;
     // Both sides report a difference. Only the wrong one may stop (sim/cluster/supervisor.ts).
-    if (what === "log-differs" && !this.#stage?.nodes.some(({ disk }) => disk.hasForeignBytes))
+    if (what === "log-differs" && !this.stage.nodes.some(({ disk }) => disk.hasForeignBytes))
       this.#report("damage-real", node, "reports a difference", "no disk has foreign entries");
     if (what === "log-opened" && forged?.node === node && forged.hasStopped)
       this.#report("logs-compared", node, "was outvoted, and has stopped", "it starts again");
@@ -122,49 +101,24 @@ export class LogComparisons implements Observer {
     const waitedMs = Math.round(this.#nowMs - forged.knownAtMs);
     const { firstIndex } = forged.claim;
     // Trimmed entries are not compared.
-    const isKept = this.#stage?.nodes.every(({ host }) => {
-      return (host?.memory()?.log.start.index ?? firstIndex) < firstIndex;
+    const isKept = this.stage.nodes.every(({ host }) => {
+      return (host?.log().startIndex ?? Infinity) <= firstIndex;
     });
-    if (waitedMs < DISPUTE_MS || isKept !== true) return;
+    if (
+      waitedMs < DISPUTE_TIMEOUTS * this.stage.plan.options.electionTimeoutMaxMs ||
+      isKept !== true
+    )
+      return;
     const first = `has a forged entry ${forged.index}`;
     this.#report("logs-compared", node, first, `it runs ${waitedMs} ms after the leader's digest`);
   }
 
-  // ---- scrubbing ----
-
-  recovered(): void {
-    this.#recoveredAtMs = this.#nowMs;
-    for (const node of this.#stage?.nodes ?? [])
-      if (node.host !== null && canScrub(node)) this.#scrubbed.set(node, node.host.log().scrub);
-  }
-
-  atEnd(): void {
-    const { scrubBytesPerSecond = 0, scrubEveryMs = 0 } = this.#stage?.plan.options ?? {};
-    const idleMs = Math.round(this.#nowMs - this.#recoveredAtMs);
-    const isDue = scrubBytesPerSecond > 0 && idleMs > (scrubEveryMs + SLICES_MS) * DRIFT_FACTOR;
-    for (const [node, before] of this.#scrubbed) {
-      if (node.host === null || node.disk.isBusy || !canScrub(node)) continue;
-      const { passes, bytes } = node.host.log().scrub;
-      const upMs = this.#nowMs - (this.#startedAtMs[node.place] ?? 0);
-      const passesMax = scrubBytesPerSecond === 0 ? 0 : 1 + (upMs * DRIFT_FACTOR) / scrubEveryMs;
-      const pace = `is to scrub ${scrubBytesPerSecond} bytes a second, every ${scrubEveryMs} ms`;
-      if (passes > passesMax)
-        this.#report("scrub-goes-on", node, pace, `it made ${passes} passes in ${upMs} ms`);
-      else if (isDue && passes === before.passes && bytes === before.bytes)
-        this.#report("scrub-goes-on", node, pace, `it has read nothing for ${idleMs} ms`);
-    }
-  }
-
   get #nowMs(): number {
-    return Math.floor((this.#stage?.now ?? 0) / 1000);
+    return Math.floor(this.stage.now / 1000);
   }
 
   #report(property: Property, { name }: Computer, first: string, second: string): void {
     const facts = [`${name} ${first}`, second];
-    this.#stage?.report({ property, facts, at: this.#stage.now, node: name });
+    this.stage.report({ property, facts, at: this.stage.now, node: name });
   }
-}
-
-function canScrub({ host, disk, isOutside }: Computer): boolean {
-  return !isOutside && !disk.isDamaged && host?.memory()?.log.segments[0]?.isReleased === true;
 }

@@ -1,13 +1,15 @@
 // Checks that a node whose disk refused a change reports it soon, and from the next turn on sends
 // nothing to its peers. It may still serve reads.
 
+import type { FrozenBytes } from "../../../src/base/bytes.ts";
 import type { Answer } from "../../../src/base/client-requests.ts";
 import { type DiskOperation, type DiskResult, isReadOnly } from "../../../src/base/disk.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import { RESERVE_FILE, TEMPORARY_SUFFIX } from "../../../src/log/file-names.ts";
+import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
-import type { Report } from "../violation.ts";
+import { Checker } from "../checker.ts";
 
 /** Turns in which the node may not know yet. Results of the disk come before all messages. */
 const TURNS_MAX = 64;
@@ -29,16 +31,11 @@ interface Failing {
   isPoisoned: boolean;
 }
 
-export class PoisonedNodes {
-  readonly #report: Report;
+export class PoisonedNodes extends Checker {
   readonly #failing = new Map<NodeId, Failing>();
   readonly #uncreated = new Map<NodeId, UncreatedFiles>();
 
-  constructor(report: Report) {
-    this.#report = report;
-  }
-
-  completed(node: Computer, operation: DiskOperation, result: DiskResult): void {
+  operationCompleted(node: Computer, operation: DiskOperation, result: DiskResult): void {
     if (result.kind !== "failed") {
       if (operation.kind === "create") this.#uncreatedOf(node)?.files.delete(operation.file);
       return;
@@ -61,8 +58,14 @@ export class PoisonedNodes {
     this.#found(node, `its disk refused the operation ${failing.operation}`, says);
   }
 
-  sent(node: Computer, to: NodeId, message: RaftMessage): void {
-    if (this.#mustBeSilent(node))
+  frameSent(
+    node: Computer,
+    to: NodeId,
+    _lane: Lane,
+    _frame: FrozenBytes,
+    message: RaftMessage | null,
+  ): void {
+    if (message !== null && this.#mustBeSilent(node))
       this.#speaks(node, `it sends ${to} an ${message.kind} of term ${message.term}`);
   }
 
@@ -115,7 +118,7 @@ export class PoisonedNodes {
   }
 
   #found(node: Computer, first: string, second: string): void {
-    this.#report({ property: "poison-silent", facts: [first, second], node: node.name });
+    this.report({ property: "poison-silent", facts: [first, second], node: node.name });
   }
 
   #of(node: Computer): Failing | null {

@@ -13,7 +13,8 @@ import { isFrameType } from "../../../src/node/frame-wire.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";
 import { decodeMessage } from "../../../src/node/wire.ts";
 import type { Lane } from "../../../src/ports/network.ts";
-import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+import type { Computer, Stage } from "../../observe/observer.ts";
+import { Checker } from "../checker.ts";
 
 /** Events that only a damaged disk explains. */
 const COMPLAINTS: ReadonlySet<string> = new Set(["log-has-holes", "snapshot-broken"]);
@@ -36,16 +37,15 @@ interface Life {
   readonly fetches: Set<number>;
 }
 
-export class ReportedDamage implements Observer {
-  #stage: Stage | null = null;
+export class ReportedDamage extends Checker {
   readonly #lives = new Map<Computer, Life>();
   /** Nodes whose disks may hold other bytes than were written. */
   readonly #damaged = new Set<Computer>();
   /** Whether some disk of the plan returns wrong bytes now and then. */
   #mayMisread = false;
 
-  attach(stage: Stage): void {
-    this.#stage = stage;
+  override attach(stage: Stage): void {
+    super.attach(stage);
     this.#mayMisread = stage.plan.mishaps.some((mishap) => {
       return mishap.kind === "disk-error" && mishap.error === "misread";
     });
@@ -185,6 +185,6 @@ export class ReportedDamage implements Observer {
 
   #report({ name }: Computer, what: string, why: string): void {
     const facts = [`${name} ${what}`, why];
-    this.#stage?.report({ property: "damage-real", facts, node: name, at: this.#stage.now });
+    this.stage.report({ property: "damage-real", facts, node: name, at: this.stage.now });
   }
 }

@@ -8,15 +8,14 @@ import { type Entry, isEmptied } from "../../../src/base/entry.ts";
 import type { LogIndex, NodeId, PartitionId } from "../../../src/base/ids.ts";
 import { CHECKPOINT_HEADER_BYTES } from "../../../src/log/checkpoint.ts";
 import { baseOfStore, incomingFile, indexOfIncoming } from "../../../src/log/file-names.ts";
-import type { CompactionMessage } from "../../../src/node/compaction-wire.ts";
-import { COMPACTED } from "../../../src/node/compaction-wire.ts";
-import type { SnapshotMessage } from "../../../src/node/snapshot-wire.ts";
-import { isSnapshotType } from "../../../src/node/snapshot-wire.ts";
+import { COMPACTED, type CompactionMessage } from "../../../src/node/compaction-wire.ts";
+import { isSnapshotType, type SnapshotMessage } from "../../../src/node/snapshot-wire.ts";
 import { decodeMessage } from "../../../src/node/wire.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
-import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { Checker } from "../checker.ts";
 import type { Property } from "../violation.ts";
 import { scanStore } from "./scanned-store.ts";
 
@@ -42,8 +41,7 @@ export interface Start {
 
 const UNTRIMMED: Start = { offset: 0, index: 0 };
 
-export class ReportedProgress implements Observer {
-  #stage: Stage | null = null;
+export class ReportedProgress extends Checker {
   readonly #lives = new Map<Computer, Life>();
   /** The lengths of snapshots, by checksum. */
   readonly #lengths = new Map<number, number>();
@@ -51,10 +49,6 @@ export class ReportedProgress implements Observer {
 
   /** Where a partition begins at the latest, by the trims that leaders have sent. */
   readonly #starts = new Map<PartitionId, Start>();
-
-  attach(stage: Stage): void {
-    this.#stage = stage;
-  }
 
   nodeStarted(node: Computer): void {
     this.#lives.set(node, { incoming: new Map(), compacted: new Map(), hasGivenUp: false });
@@ -89,9 +83,9 @@ export class ReportedProgress implements Observer {
       return;
     }
     const life = this.#lives.get(from);
-    if (life === undefined || this.#stage === null) return;
+    if (life === undefined) return;
     if (!isSnapshotType(frame[1] ?? 0) && frame[1] !== COMPACTED) return;
-    const decoded = decodeMessage(frame, this.#stage.plan.options.batchBytesMax);
+    const decoded = decodeMessage(frame, this.stage.plan.options.batchBytesMax);
     if (decoded.kind === "snapshot") this.#snapshotSent(from, life, decoded.message);
     else if (decoded.kind === "compacted") this.#compactionSent(from, life, decoded.message);
   }
@@ -143,7 +137,7 @@ export class ReportedProgress implements Observer {
   }
 
   #report(property: Property, { name }: Computer, first: string, second: string): void {
-    this.#stage?.report({ property, facts: [first, second], node: name, at: this.#stage.now });
+    this.stage.report({ property, facts: [first, second], node: name, at: this.stage.now });
   }
 }
 

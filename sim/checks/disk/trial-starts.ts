@@ -10,8 +10,9 @@ import { decodeSlot } from "../../../src/log/hard-state.ts";
 import type { LogOpened, LogOptions } from "../../../src/log/protocol.ts";
 import { reserveBytesOf } from "../../../src/node/reserve.ts";
 import { keptFromIn, startOffsetIn } from "../../../src/state/checkpoint.ts";
-import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
+import { Checker } from "../checker.ts";
 import type { Property } from "../violation.ts";
 import { Contradiction, TrialLog } from "./trial-log.ts";
 import { tryRepair } from "./trial-repairs.ts";
@@ -21,8 +22,7 @@ const RARITY = 4;
 const REPAIRS_AT_END = 6;
 const NO_ID = "0".repeat(32);
 
-export class TrialStarts implements Observer {
-  #stage: Stage | null = null;
+export class TrialStarts extends Checker {
   #prng = new Prng("");
   readonly #counts = new Map<string, number>();
   /** Nodes whose disks may hold other bytes than were written. */
@@ -32,8 +32,8 @@ export class TrialStarts implements Observer {
   /** Nodes whose hard state records a truncation. */
   readonly #truncating = new Set<Computer>();
 
-  attach(stage: Stage): void {
-    this.#stage = stage;
+  override attach(stage: Stage): void {
+    super.attach(stage);
     this.#prng = new Prng(stage.plan.seed).fork("trials");
   }
 
@@ -84,7 +84,7 @@ export class TrialStarts implements Observer {
   }
 
   #tryRepairs(after: string): void {
-    const sound = this.#stage?.nodes.filter((node) => node.raft && this.#isSound(node)) ?? [];
+    const sound = this.stage.nodes.filter((node) => node.raft && this.#isSound(node)) ?? [];
     if (sound.length > 0) this.#try(this.#prng.pick(sound), after, REPAIRS_AT_END);
   }
 
@@ -95,8 +95,7 @@ export class TrialStarts implements Observer {
   }
 
   #try(node: Computer, after: string, repairs: number): void {
-    const stage = this.#stage;
-    if (stage === null) return;
+    const stage = this.stage;
     const { name, disk, host } = node;
     const isPower = this.#prng.chance(1, 2);
     const options = optionsOf(stage.plan, node, this.#prng);

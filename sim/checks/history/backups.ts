@@ -28,7 +28,7 @@ export interface BackupContext {
   /** All committed entries, in order. */
   readonly committed: readonly EntryHead[];
   readonly producersMax: number;
-  /** Compares a state at `index` with the committed log (sim/checks/replicated-state.ts). */
+  /** Compares a state at `index` with the committed log (replicated-state.ts). */
   applied(node: NodeId, index: LogIndex, state: ReturnType<State["encodeCommitted"]>): void;
 }
 

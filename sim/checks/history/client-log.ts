@@ -1,5 +1,4 @@
-// The committed log as clients see it: records by offset, and the ends of batches. Also formats
-// calls and records for violations.
+// Selects the calls of clients, and formats them for violations.
 
 import type { ReadFrom } from "../../../src/base/rpc-messages.ts";
 import type { Call, RecordId } from "../../clients/history.ts";
@@ -8,28 +7,11 @@ import { describeRecord } from "../../clients/sim-record.ts";
 /** The id of a committed record that no disk has any more. */
 export const MISSING: RecordId = -2;
 
-/** The committed log at the end of a run. */
-export interface ClientLog {
-  /** By offset. */
-  readonly records: readonly RecordId[];
-  /** The offset after each batch, ascending. The last one is the end of the log. */
-  readonly batchEnds: readonly number[];
-}
-
 export type AppendCall = Call & { readonly question: { readonly kind: "append" } };
 
 /** The appends of a history, in the order in which they began. */
 export function appendsOf(calls: readonly Call[]): AppendCall[] {
   return calls.filter((call): call is AppendCall => call.question.kind === "append");
-}
-
-/** The first offset of each record. */
-export function offsetsByRecord(log: ClientLog): Map<RecordId, number> {
-  const offsets = new Map<RecordId, number>();
-  log.records.forEach((record, offset) => {
-    if (!offsets.has(record)) offsets.set(record, offset);
-  });
-  return offsets;
 }
 
 /** The offset that an append was acknowledged with; null for all other calls. */

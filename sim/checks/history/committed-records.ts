@@ -1,7 +1,7 @@
-// Collects the committed records of a run for sim/checks/history.ts, including those that were
+// Collects the committed records of a run for history.ts, including those that were
 // trimmed: they are remembered before their file is removed, or when a fault destroys it.
 
-import { type EntryHead, recordCount } from "../../../src/base/entry.ts";
+import { type EntryHead, type LogPoint, recordCount } from "../../../src/base/entry.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import type { RecordId } from "../../clients/history.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
@@ -9,7 +9,7 @@ import { type RecordValues, recordIdOf } from "../../clients/sim-record.ts";
 import type { DiskWatch } from "../disk/disk-watch.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import { isSameHead } from "../raft/lineage.ts";
-import { type ClientLog, MISSING } from "./client-log.ts";
+import { MISSING } from "./client-log.ts";
 
 /** What is read from a disk at the end. */
 export type KeptLog = Pick<DiskWatch, "entries">;
@@ -53,7 +53,7 @@ export class CommittedRecords {
   }
 
   /** A disk replaces the entries up to `index` by a checkpoint. */
-  trimmed(index: LogIndex): void {
+  trimmed({ index }: Pick<LogPoint, "index">): void {
     this.#trimmedIndex = Math.max(this.#trimmedIndex, index);
   }
 
@@ -92,18 +92,6 @@ export class CommittedRecords {
     return batches;
   }
 
-  /** The committed log of the default topic. */
-  clientLog(batches: CommittedBatches): ClientLog {
-    const records: RecordId[] = [];
-    const batchEnds: number[] = [];
-    for (const [index, own] of batches) {
-      if (this.#committed.at(index)?.partition !== undefined) continue;
-      records.push(...own);
-      batchEnds.push(records.length);
-    }
-    return { records, batchEnds };
-  }
-
   #remembered(index: LogIndex): readonly RecordId[] | undefined {
     const isTrimmed = index <= this.#trimmedIndex;
     return this.#records.get(index) ?? (isTrimmed ? this.#destroyed.get(index) : undefined);
@@ -133,4 +121,4 @@ function longest(disks: readonly KeptLog[]): KeptLog | null {
 }
 
 /** The id of a record whose bytes no client wrote. */
-const UNREADABLE: RecordId = -1;
+export const UNREADABLE: RecordId = -1;

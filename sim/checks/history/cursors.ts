@@ -6,7 +6,7 @@ import type { CursorInfo } from "../../../src/base/client-requests.ts";
 import type { EntryHead } from "../../../src/base/entry.ts";
 import type { Call, Facts, Question } from "../../clients/history.ts";
 import { printOf } from "../raft/lineage.ts";
-import type { Finding, Property } from "../violation.ts";
+import { type Finding, violated } from "../violation.ts";
 import { describeCall, placeOf } from "./client-log.ts";
 
 type CommitCall = Call & { readonly question: Extract<Question, { kind: "commit-cursor" }> };
@@ -84,7 +84,7 @@ function checkAcknowledged(calls: readonly Call[], log: readonly EntryHead[]): F
       control.ttlMs === call.question.ttlMs;
     if (isThere) continue;
     const has = head === undefined ? `nothing: it has ${log.length} entries` : printOf(head);
-    return found("cursor-lost", describeCall(call), `at this place the log has ${has}`);
+    return violated("cursor-lost", describeCall(call), `at this place the log has ${has}`);
   }
   return null;
 }
@@ -100,16 +100,16 @@ function checkMoves(
     if (control?.kind !== "cursor") continue;
     const call = asked.get(control.ttlMs);
     const moved = `${control.name} moved ${placeOf(control.offset)} by ${printOf(head)}`;
-    if (call === undefined) return found("cursor-moved", moved, "no client asked for it");
-    if (call.outcome === "fail") return found("cursor-moved", describeCall(call), moved);
+    if (call === undefined) return violated("cursor-moved", moved, "no client asked for it");
+    if (call.outcome === "fail") return violated("cursor-moved", describeCall(call), moved);
     const { expected, name, offset } = call.question;
     if (name !== control.name || offset !== control.offset)
-      return found("cursor-moved", describeCall(call), moved);
+      return violated("cursor-moved", describeCall(call), moved);
     const before = model.at(name, head.index - 1, head.timestamp)?.offset ?? null;
     const isExpected = expected === undefined ? offset !== null || before !== null : null;
     if (isExpected ?? before === expected) continue;
     const was = `${moved}, and was ${placeOf(before)} just before`;
-    return found("cursor-moved", describeCall(call), was);
+    return violated("cursor-moved", describeCall(call), was);
   }
   return null;
 }
@@ -132,7 +132,7 @@ function checkReads(
       return `${name} ${placeOf(model.at(name, first)?.offset ?? null)}`;
     });
     const since = `the log never says this from entry ${first} on, where it has ${says.join(", ")}`;
-    return found("cursor-read", describeCall(call), since);
+    return violated("cursor-read", describeCall(call), since);
   }
   return null;
 }
@@ -166,8 +166,4 @@ function isSame(returned: CursorInfo | undefined, move: Move | null): boolean {
   if (returned === undefined || move === null) return returned === undefined && move === null;
   const { offset, ttlMs, timestamp } = returned;
   return offset === move.offset && ttlMs === move.ttlMs && timestamp === move.timestamp;
-}
-
-function found(property: Property, first: string, second: string): Finding {
-  return { property, facts: [first, second], node: null };
 }

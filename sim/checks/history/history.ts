@@ -1,236 +1,281 @@
-// Checks the history of the clients against the committed log: acknowledged appends are in it once,
-// refused ones never, unknown ones at most once; reads return only committed records, without gaps.
-// sim/checks/linearizability.ts checks the order in real time.
+// Checks the history of the clients by partition, as Jepsen's Kafka workload does. The default
+// topic is partition 0. Every record of a run is unique, so the committed log shows where each
+// append took effect: acknowledged ones exactly once, refused ones never, the others at most once.
+// Reads return the records of their partition in order, and everything agrees with real time.
 
 import type { NodeId } from "../../../src/base/ids.ts";
-import type { Call, Facts, Question, RecordId } from "../../clients/history.ts";
-import type { Finding, Property } from "../violation.ts";
+import type { Call, Facts, Question, RecordId, SeenRecord } from "../../clients/history.ts";
 import {
-  type AppendCall,
-  ackedOffset,
-  appendsOf,
-  type ClientLog,
-  describeCall,
-  MISSING,
-  offsetsByRecord,
-} from "./client-log.ts";
-import { checkLinearizable } from "./linearizability.ts";
+  describePartition,
+  type PartitionModel,
+  type TopicBatch,
+  valueAt,
+} from "../state/topic-model.ts";
+import { type Finding, firstOf, type Property, violated } from "../violation.ts";
+import { describeCall, MISSING } from "./client-log.ts";
+import { checkRealTime, type Placed } from "./linearizability.ts";
 
-/** The first violation in a finished run, or null. */
-export function checkHistory(calls: readonly Call[], log: ClientLog): Finding | null {
-  return (
-    checkOnce(calls, log) ??
-    checkAppends(calls, log) ??
-    checkProducers(calls, log) ??
-    checkReads(calls, log) ??
-    checkStreams(calls) ??
-    checkNodes(calls) ??
-    checkLinearizable(calls, log)
+/** The committed records of one partition at the end of a run. */
+export interface PartitionLog extends Pick<PartitionModel, "id" | "topic" | "ordinal" | "fences"> {
+  readonly batches: readonly Pick<TopicBatch, "index" | "offset" | "end">[];
+  /** By offset, including trimmed ones. */
+  readonly records: readonly RecordId[];
+  readonly startOffset: number;
+  /** Reads may have gaps. answers/compacted-topics.ts checks which ones. */
+  readonly isCompacted: boolean;
+}
+
+/** The records that one read returned. */
+export interface Poll {
+  readonly partition: number;
+  readonly node: NodeId;
+  /** Null if the node had to find the first offset. */
+  readonly from: number | null;
+  readonly records: readonly SeenRecord[];
+  readonly at: number;
+}
+
+type Send = Call & { readonly question: Extract<Question, { kind: "append" | "topic-append" }> };
+type Read = Call & { readonly facts: Extract<Facts, { kind: "read" }> };
+
+/** Where the first record of an append is. Several appends may share an entry. */
+interface Write {
+  readonly call: Send;
+  readonly log: PartitionLog;
+  readonly offset: number;
+  readonly index: number;
+}
+
+/** All violations in a finished run. `polls` are reads that are not among the calls. */
+export function checkHistory(
+  calls: readonly Call[],
+  logs: readonly PartitionLog[],
+  polls: readonly Poll[] = [],
+): Finding[] {
+  const sends = calls.filter((call): call is Send => "records" in call.question);
+  const reads = calls
+    .filter((call): call is Read => call.outcome === "ok" && call.facts?.kind === "read")
+    .sort((a, b) => a.end - b.end);
+  const senders = new Map(
+    sends.flatMap((call) => call.question.records.map((id) => [id, call] as const)),
   );
+  const allPolls = [...reads.map(pollOf), ...polls];
+  const writes = logs.flatMap((log) => writesIn(log, senders));
+  const byCall = new Map<Call, Write[]>(sends.map((call) => [call, []]));
+  for (const write of writes) byCall.get(write.call)?.push(write);
+
+  const checkPartition = (log: PartitionLog): (Finding | null)[] => {
+    const own = writes.filter((write) => write.log === log);
+    return [
+      ...own.map(checkWrite),
+      checkSequences(own),
+      firstOf(allPolls, (poll) => (poll.partition === log.id ? checkPoll(poll, log) : null)),
+      checkOffsetOrder(log, own, log.id === 0 ? calls : []),
+    ];
+  };
+  return [
+    ...logs.map((log) => checkRecords(log, senders)),
+    ...sends.map((call) => checkOutcome(call, byCall.get(call) ?? [], logs)),
+    ...logs.flatMap(checkPartition),
+    checkStreams(reads),
+    checkEnds(reads),
+    checkEntryOrder(calls, byCall),
+  ].filter((found) => found !== null);
 }
 
-/** Every record in the log was appended by a client, and is there only once. */
-function checkOnce(calls: readonly Call[], log: ClientLog): Finding | null {
-  const owners = new Map<RecordId, Call>();
-  for (const call of appendsOf(calls)) {
-    for (const record of call.question.records) owners.set(record, call);
+// ---- appends ----
+
+function writesIn(log: PartitionLog, senders: ReadonlyMap<RecordId, Send>): Write[] {
+  const writes = new Map<Send, Write>();
+  for (const { index, offset: first, end } of log.batches) {
+    for (let offset = first; offset < end; offset++) {
+      const call = senders.get(log.records[offset] ?? MISSING);
+      if (call !== undefined && !writes.has(call)) writes.set(call, { call, log, offset, index });
+    }
   }
-  const first = new Map<RecordId, number>();
+  return [...writes.values()];
+}
+
+/** Every record was appended by a client, and is in its partition only once. */
+function checkRecords(log: PartitionLog, senders: ReadonlyMap<RecordId, Send>): Finding | null {
+  const offsets = new Map<RecordId, number>();
   for (const [offset, record] of log.records.entries()) {
-    if (record === MISSING) continue;
-    const owner = owners.get(record);
-    if (owner === undefined) {
-      return found(
-        "phantom",
-        `the log has record ${record} at offset ${offset}`,
-        "no client appended it",
-      );
-    }
-    const before = first.get(record);
-    if (before !== undefined) {
-      const twice = `the log has record ${record} at offset ${before} and again at ${offset}`;
-      return found("duplicate", twice, describeCall(owner));
-    }
-    first.set(record, offset);
+    const before = offsets.get(record);
+    offsets.set(record, offset);
+    if (record === MISSING || (senders.has(record) && before === undefined)) continue;
+    const has = `record ${record} is at ${describePlace({ log, offset })}`;
+    if (before === undefined) return violated("phantom", has, "no client appended it");
+    return violated("duplicate", has, `it is also at offset ${before}`);
   }
   return null;
 }
 
-/**
- * Acknowledged appends are in the log, refused ones are not, unknown ones are there completely or
- * not at all.
- */
-function checkAppends(calls: readonly Call[], log: ClientLog): Finding | null {
-  const offsets = offsetsByRecord(log);
-  for (const call of appendsOf(calls)) {
-    const { records } = call.question;
-    const at = records.map((record) => offsets.get(record));
-    const offset = at[0];
-    const present = at.filter((place) => place !== undefined).length;
-    const acked = ackedOffset(call);
-    if (acked !== null && offset !== acked) return lostWrite(call, acked, offset, log);
-    if (call.outcome === "fail" && present > 0) {
-      const there = `the log has ${present} of its ${records.length} records, one at offset ${at.find((place) => place !== undefined)}`;
-      return found("aborted-append", describeCall(call), there);
-    }
-    const isWhole = offset !== undefined && at.every((place, nth) => place === offset + nth);
-    if (present > 0 && !isWhole) {
-      const places = at.map((place) => place ?? "nowhere").join(", ");
-      return found("torn-batch", describeCall(call), `its records are at offsets ${places}`);
-    }
+/** What the client was told agrees with where its records are. */
+function checkOutcome(
+  call: Send,
+  writes: readonly Write[],
+  logs: readonly PartitionLog[],
+): Finding | null {
+  const { outcome, facts, question } = call;
+  const found = (property: Property): Finding =>
+    violated(
+      property,
+      describeCall(call),
+      `it is at ${writes.map(describePlace).join(" and ") || "no offset"}`,
+    );
+  if (outcome === "fail" && writes.length > 0) return found("aborted-append");
+  // A topic that is created again does not know its producers, so a retry may be in both.
+  if (writes.length > 1 && question.producerId === 0) return found("duplicate");
+  if (outcome !== "ok" || facts?.kind !== "appended") return null;
+  const { offset, index } = facts;
+  if (writes.some((write) => write.offset === offset && write.index === index)) return null;
+  const log = logs.find(({ batches }) => batches.some((batch) => batch.index === index));
+  return log !== undefined && isRemoved(log, offset) ? null : found("lost-write");
+}
+
+/** A record that was rightly removed from all disks cannot be compared. */
+function isRemoved({ records, startOffset, isCompacted }: PartitionLog, offset: number): boolean {
+  return records[offset] === MISSING && (isCompacted || offset < startOffset);
+}
+
+/** The records are together in the partition that they were for, and their conditions held. */
+function checkWrite(write: Write): Finding | null {
+  const { call, log, offset, index } = write;
+  const { question } = call;
+  const found = (property: Property, but: string): Finding =>
+    violated(property, describeCall(call), `it is at ${describePlace(write)}, but ${but}`);
+  if (question.records.some((record, nth) => log.records[offset + nth] !== record))
+    return found("torn-batch", "not whole");
+  const { topic, partition } = "topic" in question ? question : { topic: "default", partition: 0 };
+  if (topic !== log.topic || (partition ?? log.ordinal) !== log.ordinal)
+    return found("partition-owned", "it was for another partition");
+  if ((question.expectedEndOffset ?? offset) !== offset)
+    return found("linearizability", `it expected offset ${question.expectedEndOffset}`);
+  const token = valueAt(log.fences, index) ?? "";
+  return (question.fencingToken ?? token) === token
+    ? null
+    : found("fence-holds", `the token was "${token}"`);
+}
+
+/** Within one epoch of a producer, sequences rise with the offsets, and none is left out. */
+function checkSequences(writes: readonly Write[]): Finding | null {
+  const producerOf = ({ call: { question } }: Write): string =>
+    `${question.producerId}/${question.epoch}`;
+  const next = new Map<string, number>();
+  for (const write of writes) {
+    const { producerId, sequence, records } = write.call.question;
+    const producer = producerOf(write);
+    const expected = next.get(producer) ?? 0;
+    next.set(producer, sequence + records.length);
+    if (producerId === 0 || sequence === expected) continue;
+    const comesLater = writes.some(
+      (each) => producerOf(each) === producer && each.call.question.sequence === expected,
+    );
+    const second = `it has sequence ${sequence} instead of ${expected} at ${describePlace(write)}`;
+    return violated(
+      comesLater ? "nonmonotonic-send" : "sequence-gap",
+      describeCall(write.call),
+      second,
+    );
   }
   return null;
 }
 
-function lostWrite(call: Call, acked: number, offset: number | undefined, log: ClientLog): Finding {
-  const other = log.records[acked];
-  const instead =
-    other === MISSING
-      ? `no disk has the record that was committed at offset ${acked}`
-      : other === undefined
-        ? `the log ends at offset ${log.records.length}`
-        : `the log has record ${other} at offset ${acked}`;
-  const where = offset === undefined ? "" : `, and this append at offset ${offset}`;
-  return found("lost-write", describeCall(call), instead + where);
+// ---- reads ----
+
+function pollOf({ question, facts: { node, records }, end: at }: Read): Poll {
+  return { partition: 0, node, from: question.kind === "read" ? question.from : null, records, at };
 }
 
-/** Within one epoch of a producer, sequences and offsets rise together. */
-function checkProducers(calls: readonly Call[], log: ClientLog): Finding | null {
-  const offsets = offsetsByRecord(log);
-  const byProducer = new Map<string, { sequence: number; offset: number; call: AppendCall }[]>();
-  for (const call of appendsOf(calls)) {
-    const { producerId, epoch, sequence, records } = call.question;
-    const offset = offsets.get(records[0] as RecordId);
-    if (producerId === 0 || offset === undefined) continue;
-    const key = `${producerId}/${epoch}`;
-    const sent = byProducer.get(key) ?? [];
-    sent.push({ sequence, offset, call });
-    byProducer.set(key, sent);
-  }
-  for (const [key, sent] of byProducer) {
-    sent.sort((a, b) => a.sequence - b.sequence);
-    for (const [at, later] of sent.entries()) {
-      const earlier = sent[at - 1];
-      const expected =
-        earlier === undefined ? 0 : earlier.sequence + earlier.call.question.records.length;
-      if (later.sequence > expected) {
-        const missing = `no entry of the log has sequence ${expected} of producer ${key}`;
-        return found("sequence-gap", describeCall(later.call), missing);
-      }
-      if (earlier !== undefined && earlier.offset > later.offset) {
-        return found(
-          "nonmonotonic-send",
-          `sequence ${earlier.sequence} is at offset ${earlier.offset}: ${describeCall(earlier.call)}`,
-          `sequence ${later.sequence} is at offset ${later.offset}: ${describeCall(later.call)}`,
-        );
-      }
-    }
-  }
-  return null;
-}
-
-type ReadCall = Call & {
-  readonly question: Extract<Question, { kind: "read" | "seek" }>;
-  readonly facts: Extract<Facts, { kind: "read" }>;
-};
-
-/** Reads that returned records, in the order in which they ended. */
-function readsOf(calls: readonly Call[]): ReadCall[] {
-  const isRead = (call: Call): call is ReadCall =>
-    (call.question.kind === "read" || call.question.kind === "seek") &&
-    call.facts?.kind === "read" &&
-    call.outcome === "ok";
-  return calls.filter(isRead).sort((a, b) => a.end - b.end);
-}
-
-/** A read returns the records of the log from the requested offset on, without a gap. */
-function checkReads(calls: readonly Call[], log: ClientLog): Finding | null {
-  const offsets = offsetsByRecord(log);
-  for (const call of readsOf(calls)) {
-    // Batches are returned whole, so the first record may lie before the requested one.
-    const first = call.facts.records[0];
-    const from = call.question.kind === "read" ? call.question.from : null;
-    if (first !== undefined && from !== null && first.offset > from) {
-      const began = `the first record that it returned is at offset ${first.offset}`;
-      return found("poll-skip", describeCall(call), began, call.facts.node);
-    }
-    for (const [nth, seen] of call.facts.records.entries()) {
-      const expected = (first?.offset ?? 0) + nth;
-      if (seen.offset !== expected) {
-        const property = seen.offset > expected ? "poll-skip" : "nonmonotonic-poll";
-        const step = `after offset ${expected - 1} it returned offset ${seen.offset}`;
-        return found(property, describeCall(call), step, call.facts.node);
-      }
-      const recorded = log.records[seen.offset];
-      if (recorded === seen.record) continue;
-      const read = `it returned record ${seen.record} at offset ${seen.offset}, in ${describeCall(call)}`;
-      if (!offsets.has(seen.record)) {
-        return found(
-          "aborted-read",
-          read,
-          "the final log does not have that record",
-          call.facts.node,
-        );
-      }
-      const has = `the final log has record ${recorded ?? "none"} there`;
-      return found("inconsistent-offsets", read, has, call.facts.node);
-    }
+/** A read returns the records of the partition from the requested offset on, without a gap. */
+function checkPoll({ node, from, records, at }: Poll, log: PartitionLog): Finding | null {
+  // Batches are returned whole, so the first record may lie before the requested one.
+  let next = Math.min(from ?? Infinity, records[0]?.offset ?? 0);
+  for (const { offset, record } of records) {
+    const found = (property: Property, second: string): Finding => {
+      const first = `at ${at} us ${node} returned record ${record} at ${describePlace({ log, offset })}`;
+      return violated(property, first, second, node);
+    };
+    if (offset < next) return found("nonmonotonic-poll", `offset ${next} was next`);
+    if (offset > next && !log.isCompacted) return found("poll-skip", `offset ${next} was next`);
+    next = offset + 1;
+    if (log.records[offset] === record || isRemoved(log, offset)) continue;
+    if (!log.records.includes(record))
+      return found("aborted-read", "the partition does not have that record");
+    return found("inconsistent-offsets", `the partition has record ${log.records[offset]} there`);
   }
   return null;
 }
 
 /** Each read of a stream continues where the one before ended. */
-function checkStreams(calls: readonly Call[]): Finding | null {
-  const streams = new Map<number, { call: ReadCall; next: number }>();
-  for (const call of readsOf(calls)) {
-    if (call.question.kind !== "read") continue;
-    const { stream, from } = call.question;
-    const last = call.facts.records.at(-1);
-    if (stream === null || last === undefined) continue;
-    const before = streams.get(stream);
-    if (before !== undefined && from !== before.next) {
-      const property = from > before.next ? "poll-skip" : "nonmonotonic-poll";
-      return found(
-        property,
-        `a stream read up to ${before.next - 1}: ${describeCall(before.call)}`,
-        `it continued with ${describeCall(call)}`,
-      );
-    }
-    streams.set(stream, { call, next: last.offset + 1 });
+function checkStreams(reads: readonly Read[]): Finding | null {
+  const ends = new Map<number, number>();
+  for (const call of reads) {
+    const [{ question }, last] = [call, call.facts.records.at(-1)];
+    if (question.kind !== "read" || question.stream === null || last === undefined) continue;
+    const next = ends.get(question.stream) ?? question.from;
+    ends.set(question.stream, last.offset + 1);
+    if (question.from === next) continue;
+    const property = question.from > next ? "poll-skip" : "nonmonotonic-poll";
+    return violated(
+      property,
+      `a stream read up to offset ${next - 1}`,
+      `it continued with ${describeCall(call)}`,
+    );
   }
   return null;
 }
 
-/** The end of the log that a node reports never goes back during one life. */
-function checkNodes(calls: readonly Call[]): Finding | null {
-  const highest = new Map<string, ReadCall>();
-  const reads = readsOf(calls);
-  const ended = new Map<string, number>();
-  for (const call of reads.slice().sort((a, b) => a.start - b.start)) {
-    const { node, life, endOffset } = call.facts;
-    const key = `${node}/${life}`;
-    // All calls of this life that ended before this one began.
-    for (let at = ended.get(key) ?? 0; at < reads.length; at++) {
-      const over = reads[at] as ReadCall;
-      if (over.end >= call.start) break;
-      ended.set(key, at + 1);
-      if (over.facts.node !== node || over.facts.life !== life) continue;
-      const best = highest.get(key);
-      if (best === undefined || over.facts.endOffset > best.facts.endOffset) highest.set(key, over);
-    }
-    const best = highest.get(key);
-    if (best !== undefined && best.facts.endOffset > endOffset) {
-      return found("nonmonotonic-poll", describeCall(best), `and then ${describeCall(call)}`, node);
-    }
+// ---- real time ----
+
+/** The end that a node reports never goes back while it runs. */
+function checkEnds(reads: readonly Read[]): Finding | null {
+  const lives = new Map<string, Placed[]>();
+  for (const call of reads) {
+    const { node, life, endOffset: key } = call.facts;
+    const placed = lives.get(`${node} ${life}`) ?? [];
+    lives.set(`${node} ${life}`, placed);
+    placed.push({ call, key });
   }
-  return null;
+  return firstOf(lives.values(), (placed) => checkRealTime(placed, "nonmonotonic-poll"));
 }
 
-function found(
-  property: Property,
-  first: string,
-  second: string,
-  node: NodeId | null = null,
-): Finding {
-  return { property, facts: [first, second], node };
+/** An append takes effect at its offset, and a linearizable read just before the end that it saw. */
+function checkOffsetOrder(
+  log: PartitionLog,
+  writes: readonly Write[],
+  calls: readonly Call[],
+): Finding | null {
+  const placed = writes.map(({ call, offset }): Placed => ({ call, key: offset }));
+  const ends = new Set([0, ...log.batches.map(({ end }) => end)]);
+  for (const call of calls) {
+    const end = confirmedEndOf(call);
+    if (end === null) continue;
+    if (!ends.has(end))
+      return violated("linearizability", describeCall(call), "no batch ends there");
+    placed.push({ call, key: end - 0.5 });
+  }
+  return checkRealTime(placed);
+}
+
+function confirmedEndOf({ question, outcome, facts }: Call): number | null {
+  if (outcome !== "ok" || facts === null || !("endOffset" in facts)) return null;
+  const isLinearizable = question.kind === "seek" && question.consistency === "linearizable";
+  return facts.kind !== "read" || isLinearizable ? facts.endOffset : null;
+}
+
+/** All partitions, cursors and fences share one log, so they have one order. */
+function checkEntryOrder(
+  calls: readonly Call[],
+  writes: ReadonlyMap<Call, Write[]>,
+): Finding | null {
+  const placed = calls.flatMap((call) => {
+    const key = call.facts?.kind === "appended" ? call.facts.index : writes.get(call)?.[0]?.index;
+    return key === undefined ? [] : { call, key };
+  });
+  return checkRealTime(placed);
+}
+
+function describePlace({ log, offset }: Pick<Write, "log" | "offset">): string {
+  return `offset ${offset} of ${describePartition(log)}`;
 }

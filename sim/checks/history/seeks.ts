@@ -1,6 +1,5 @@
 // Checks reads whose start the node determines: by time, at the first batch with that time or
-// later; for the last n records, where n are left; and linearizable ones, with everything that was
-// acknowledged before.
+// later; for the last n records, where n are left.
 
 import type { EntryHead } from "../../../src/base/entry.ts";
 import type { Call, Facts, Question } from "../../clients/history.ts";
@@ -33,7 +32,7 @@ export function checkSeeks(
         : null) ?? (from.kind === "last" ? checkLast(call, from.count, startOffset) : null);
     if (found !== null) return found;
   }
-  return checkFresh(seeks, calls);
+  return null;
 }
 
 function endOf({ offset, count }: EntryHead): number {
@@ -78,30 +77,6 @@ function checkLast(call: SeekCall, count: number, startOffset: number): Finding 
   const bound = Math.max(startOffset, endOffset - count);
   if (first <= bound || (records.length === 0 && endOffset === 0)) return null;
   return found("read-last", call, `it began at offset ${first}, and had to begin by ${bound}`);
-}
-
-/**
- * Every append that was acknowledged before a linearizable read began lies before the end that it
- * saw.
- */
-function checkFresh(seeks: readonly SeekCall[], calls: readonly Call[]): Finding | null {
-  const acked = calls
-    .flatMap((call) => {
-      const { question, outcome, facts, end } = call;
-      const isAcked = question.kind === "append" && outcome === "ok" && facts?.kind === "appended";
-      return isAcked ? [{ call, end, upTo: facts.offset + question.records.length }] : [];
-    })
-    .sort((a, b) => a.end - b.end);
-  const fresh = seeks.filter(({ question }) => question.consistency === "linearizable");
-  let highest = acked[0];
-  let at = 0;
-  for (const call of fresh.sort((a, b) => a.start - b.start)) {
-    for (let next = acked[at]; next !== undefined && next.end < call.start; next = acked[++at])
-      if (highest === undefined || next.upTo > highest.upTo || at === 0) highest = next;
-    if (at === 0 || highest === undefined || highest.upTo <= call.facts.endOffset) continue;
-    return found("stale-read", call, `before it began: ${describeCall(highest.call)}`);
-  }
-  return null;
 }
 
 function found(property: Property, call: SeekCall, second: string): Finding {

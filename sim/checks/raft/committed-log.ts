@@ -1,6 +1,6 @@
 // The committed entries of a run. A node that advances its commit index must have the same entries,
 // or be the leader that commits new ones (state machine safety [5.4.3]). Also checks offsets and
-// the sequences of producers. sim/checks/safety.ts checks whether a commit was allowed.
+// the sequences of producers. safety.ts checks whether a commit was allowed.
 
 import {
   brokenLink,

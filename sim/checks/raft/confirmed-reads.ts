@@ -8,7 +8,8 @@ import type { Answer, ClientRequest } from "../../../src/base/client-requests.ts
 import type { Membership } from "../../../src/base/cluster-members.ts";
 import { type LogIndex, NO_INDEX, type NodeId, type RequestId } from "../../../src/base/ids.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
-import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { Checker } from "../checker.ts";
 import { isQuorumOf } from "./majorities.ts";
 
 /** The last term that a node has led. */
@@ -45,14 +46,9 @@ interface Life {
   readonly asked: Map<number, number>;
 }
 
-export class ConfirmedReads implements Observer {
-  #stage: Stage | null = null;
+export class ConfirmedReads extends Checker {
   /** By place. */
   readonly #lives: Life[] = [];
-
-  attach(stage: Stage): void {
-    this.#stage = stage;
-  }
 
   nodeStarted({ place }: Computer): void {
     this.#lives[place] = { led: null, own: new Map(), forwarded: new Map(), asked: new Map() };
@@ -123,7 +119,7 @@ export class ConfirmedReads implements Observer {
   }
 
   #report({ name }: Computer, ...facts: [string, string]): void {
-    this.#stage?.report({ property: "read-confirmed", facts, at: this.#stage.now, node: name });
+    this.stage.report({ property: "read-confirmed", facts, at: this.stage.now, node: name });
   }
 }
 

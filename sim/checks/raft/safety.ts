@@ -67,17 +67,12 @@ export class Safety {
   /** Elections in which the leader's log is not known yet, with what it must contain. */
   readonly #elections = new Map<Term, { readonly node: NodeId; readonly index: LogIndex }>();
 
-  constructor(nodes: readonly NodeId[], durability: Durability, report: Report) {
+  constructor(durability: Durability, report: Report) {
     this.#durability = durability;
     this.#report = report;
     this.lineage = new Lineage(report);
     this.committed = new CommittedLog(report);
     this.memberships = new Memberships(this.lineage, this.committed, report);
-    for (const node of nodes) {
-      const floor = { term: 0 as Term, votedFor: null };
-      const fresh = { last: null, lastFloor: null, floorWhy: "began", mustHave: null };
-      this.#watched.set(node, { ...fresh, floor });
-    }
   }
 
   /** The last state of the node's Raft in this life; null before the first. */
@@ -166,23 +161,6 @@ export class Safety {
     this.#found("truncation-final", node, first, leftover);
   }
 
-  /** A file with entries before `base` was removed, and the disk still has a checkpoint there. */
-  trimmed(node: NodeId, base: LogPoint, startOffset: Offset): void {
-    if (base.endOffset <= startOffset) return;
-    const first = `the committed entries trim the records before offset ${startOffset}`;
-    const second = `${node} removes records up to offset ${base.endOffset}`;
-    this.#found("trim-agreed", node, first, second);
-  }
-
-  /**
-   * A leader says that records before `startOffset` are trimmed, but no operator asked for that.
-   */
-  trimAnnounced(from: NodeId, to: NodeId, startOffset: Offset, asked: Offset): void {
-    const first = `no operator asked for a trim beyond offset ${asked}`;
-    const second = `${from} tells ${to} to remove the records before ${startOffset}`;
-    this.#found("trim-agreed", from, first, second);
-  }
-
   /** A file with durable entries was removed, and no checkpoint replaces them. */
   vanished(node: NodeId, file: string, last: EntryHead): void {
     const first = `${file} was on the disk of ${node}, with the entries up to ${printOf(last)}`;
@@ -238,26 +216,6 @@ export class Safety {
     const first = `all committed records end at offset ${endOffset}`;
     const second = `the leader of term ${head.term} trims all before ${startOffset}`;
     this.#found("trim-agreed", leader, first, second);
-  }
-
-  /**
-   * The entries after the commit index of this node, if all are known; null if the node has
-   * truncated nothing since `before` and did not start since then.
-   */
-  tailAfterCut(before: RaftStatus | null, now: RaftStatus): readonly EntryHead[] | null {
-    const hasCut =
-      before === null ||
-      now.lastIndex < before.lastIndex ||
-      (now.lastTerm !== before.lastTerm &&
-        this.lineage.termAt(before.lastIndex, now.lastTerm) !== before.lastTerm);
-    if (!hasCut) return null;
-    const tail: EntryHead[] = [];
-    for (let index = now.commitIndex + 1; index <= now.lastIndex; index++) {
-      const head = this.#entryOf(index as LogIndex, now.lastTerm);
-      if (head === null) return null;
-      tail.push(head);
-    }
-    return tail;
   }
 
   // ---- what a node's Raft says after a turn ----
@@ -538,8 +496,12 @@ export class Safety {
   }
 
   #of(node: NodeId): Watched {
-    const watched = this.#watched.get(node);
-    if (watched === undefined) throw new Error(`${node} is not one of the voters`);
+    let watched = this.#watched.get(node);
+    if (watched === undefined) {
+      const floor = { term: 0 as Term, votedFor: null };
+      watched = { last: null, lastFloor: null, floor, floorWhy: "began", mustHave: null };
+      this.#watched.set(node, watched);
+    }
     return watched;
   }
 

@@ -13,20 +13,16 @@ import { decodeMessage, encodeHello, type PeerMessage } from "../../../src/node/
 import { RouteBytes } from "../../../src/node/wire-head.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
-import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { Checker } from "../checker.ts";
 
 /** PERF: the first frames of each shape are checked, and then one in so many. */
 const FIRST_FRAMES = 6;
 const FRAMES_A_CHECK = 61;
 
-export class WireCopies implements Observer {
-  #stage: Stage | null = null;
+export class WireCopies extends Checker {
   /** By shape. */
   readonly #counts = new Map<number, number>();
-
-  attach(stage: Stage): void {
-    this.#stage = stage;
-  }
 
   frameSent(
     { name }: Computer,
@@ -38,12 +34,12 @@ export class WireCopies implements Observer {
     const shape = shapeOf(frame, message);
     const count = this.#counts.get(shape) ?? 0;
     this.#counts.set(shape, count + 1);
-    if (this.#stage === null || (count >= FIRST_FRAMES && count % FRAMES_A_CHECK !== 0)) return;
-    const decoded = decodeMessage(frame, frame.length + this.#stage.plan.options.batchBytesMax);
+    if (count >= FIRST_FRAMES && count % FRAMES_A_CHECK !== 0) return;
+    const decoded = decodeMessage(frame, frame.length + this.stage.plan.options.batchBytesMax);
     const wrong = decoded.kind === "malformed" ? decoded.what : findDifference(frame, decoded);
     if (wrong === null) return;
     const facts = [`${name} sends ${to} a frame of type ${frame[1]}`, `it is misread: ${wrong}`];
-    this.#stage.report({ property: "wire-faithful", facts, at: this.#stage.now, node: name });
+    this.stage.report({ property: "wire-faithful", facts, at: this.stage.now, node: name });
   }
 }
 

@@ -7,8 +7,9 @@ import { nameOf } from "../../../src/base/cluster-members.ts";
 import type { Offset, Term } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
-import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
+import { Checker } from "../checker.ts";
 
 /** Nodes treat smaller differences between clocks as equal (src/node/clocks.ts). */
 const TOLERANCE_MS = 60_000;
@@ -100,9 +101,8 @@ export function clockErrorMs(plan: Plan): number {
   return 2 * [drifted, ...wallAheadMs, ...steps].reduce((sum, error) => sum + Math.abs(error), 0);
 }
 
-export class RetentionWatch implements Observer {
+export class RetentionWatch extends Checker {
   readonly #limitMs: number;
-  #stage: Stage | null = null;
   #startOffset = 0;
   /** An operator trims from here on. */
   #isOver = false;
@@ -127,16 +127,17 @@ export class RetentionWatch implements Observer {
   #hasSteps = false;
 
   constructor(limitMs: number) {
+    super();
     this.#limitMs = limitMs;
   }
 
-  attach(stage: Stage): void {
-    this.#stage = stage;
+  override attach(stage: Stage): void {
+    super.attach(stage);
     this.#hasSteps = stage.plan.mishaps.some(({ kind }) => kind === "wall-step");
   }
 
   healed(): void {
-    const { mishaps = [] } = this.#stage?.plan ?? {};
+    const { mishaps } = this.stage.plan;
     this.#isOver ||= mishaps.some(({ kind }) => kind === "disk-filled");
   }
 
@@ -145,9 +146,9 @@ export class RetentionWatch implements Observer {
    * limit. Without records it cannot know of the leap at all.
    */
   noticed(_node: Computer, { what, facts }: Notice): void {
-    if (what !== "log-opened" || this.#stage === null) return;
-    const leapAtMs = commonLeapAtMs(this.#stage.plan);
-    if (leapAtMs === null || this.#stage.now / 1000 < leapAtMs) return;
+    if (what !== "log-opened") return;
+    const leapAtMs = commonLeapAtMs(this.stage.plan);
+    if (leapAtMs === null || this.stage.now / 1000 < leapAtMs) return;
     this.#checkedBeforeMs = leapAtMs;
     this.#isOver ||= facts["endOffset"] === 0;
   }
@@ -165,16 +166,16 @@ export class RetentionWatch implements Observer {
     const before = node.host?.status().startOffset ?? (0 as Offset);
     if (before <= this.#startOffset) return;
     this.#startOffset = before;
-    this.#trims.push({ before, atMs: (this.#stage?.now ?? 0) / 1000, node });
+    this.#trims.push({ before, atMs: this.stage.now / 1000, node });
   }
 
   /** Only the clocks of voters count, and a change of members may leave mostly wrong ones. */
   #watchVoters(node: Computer): void {
     const { raft, host } = node;
-    if (raft === null || host === null || this.#stage === null) return;
+    if (raft === null || host === null) return;
     const after = this.#lastIndexes.get(node) ?? raft.lastIndex;
     this.#lastIndexes.set(node, raft.lastIndex);
-    const { plan, nodes } = this.#stage;
+    const { plan, nodes } = this.stage;
     // Nodes have to notice a leap of all clocks, whichever of them are voters.
     if (raft.role !== "leader" || !areMostClocksRight(plan)) return;
     const names = raft.membership.voters.map(nameOf);
@@ -186,8 +187,8 @@ export class RetentionWatch implements Observer {
   }
 
   atEnd(): void {
-    const stage = this.#stage;
-    for (const { question, outcome, facts, start } of stage?.history.calls ?? []) {
+    const stage = this.stage;
+    for (const { question, outcome, facts, start } of stage.history.calls) {
       if (question.kind !== "append" || outcome !== "ok" || facts?.kind !== "appended") continue;
       if (start / 1000 >= this.#checkedBeforeMs || facts.offset < this.#judgedAheadBefore) continue;
       const isBehind = this.#stampedBehind.some(({ term, after, last }) => {
@@ -199,7 +200,7 @@ export class RetentionWatch implements Observer {
       const age = Math.round(trim.atMs - start / 1000);
       const first = `the record at offset ${facts.offset} was ${age} ms old at most`;
       const second = `${trim.node.name} removes the records before ${trim.before}, with a limit of ${this.#limitMs} ms`;
-      stage?.report({
+      stage.report({
         property: "retention-in-time",
         facts: [first, second],
         node: trim.node.name,

@@ -1,26 +1,16 @@
 // Checks the trims that leaders propose because of a topic's limits. A trim removes only records
-// that exceed the limits. Old limits no longer count once a client knows that they were changed. At
-// the end of a run no partition exceeds its limits by much. sim/checks/retention.ts does it for the
-// default topic.
+// that exceed the limits. Old limits no longer count once a client knows that they were changed.
+// retention.ts does it for the default topic.
 
 import type { ClientRequest } from "../../../src/base/client-requests.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../../../src/base/entry.ts";
-import {
-  earlier,
-  type Instant,
-  type LogIndex,
-  NEVER,
-  NO_INDEX,
-  type Term,
-} from "../../../src/base/ids.ts";
+import { earlier, type Instant, type LogIndex, NEVER, NO_INDEX } from "../../../src/base/ids.ts";
 import type { TopicSettings } from "../../../src/base/topics.ts";
-import type { RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import type { CompactedTopics } from "../answers/compacted-topics.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import {
-  boundsAt,
   describePartition,
   type PartitionModel,
   type TopicBatch,
@@ -30,13 +20,6 @@ import type { Finding } from "../violation.ts";
 import { areMostClocksRight, clockErrorMs, commonLeapAtMs, mayTimeBeBehind } from "./retention.ts";
 
 type Limits = Pick<TopicSettings, "retentionBytes" | "retentionMs">;
-
-/** A leader looks at ages every second, or eight times within the limit if that is longer. */
-const CHECKS_IN_AGE = 8;
-/** How long a leader may take to apply the limits. */
-const PATIENCE_MS = 3000;
-/** Whole segments are removed, and the last one stays. Nodes may begin them at other entries. */
-const SEGMENTS_MAX = 3;
 
 /** When a trim was first written or sent. */
 interface Proposed {
@@ -51,7 +34,6 @@ export class TopicRetention {
   readonly #model: TopicModel;
   readonly #committed: CommittedLog;
   readonly #plan: Plan;
-  readonly #segmentBytesMax: number;
   /** Null: the clocks may be too wrong for any statement about ages. */
   readonly #clockErrorMs: number | null;
   readonly #hasSteps: boolean;
@@ -68,13 +50,11 @@ export class TopicRetention {
   /** The highest of them for each place. */
   readonly #furthest = new Map<string, number>();
   readonly #proposed = new Map<string, Proposed>();
-  #leading: { readonly term: Term; readonly since: Instant } | null = null;
 
   constructor(model: TopicModel, committed: CommittedLog, plan: Plan) {
     this.#model = model;
     this.#committed = committed;
     this.#plan = plan;
-    this.#segmentBytesMax = plan.options.segmentBytesMax;
     this.#clockErrorMs = areMostClocksRight(plan) ? clockErrorMs(plan) : null;
     this.#leapAtMs = commonLeapAtMs(plan);
     this.#hasSteps = plan.mishaps.some(({ kind }) => kind === "wall-step");
@@ -108,13 +88,6 @@ export class TopicRetention {
     const key = `${index}@${term}`;
     if (this.#proposed.has(key)) return;
     this.#proposed.set(key, { at: now, committed: this.#committed.lastIndex, announced });
-  }
-
-  /** The Raft state of a node has changed. */
-  changed({ role, term }: RaftStatus, now: Instant): void {
-    if (role === "leader" && term > (this.#leading?.term ?? 0)) {
-      this.#leading = { term, since: now };
-    }
   }
 
   /** Finds a trim that has removed too much. */
@@ -214,63 +187,6 @@ export class TopicRetention {
     if (batch === undefined || !this.#stampedBehind.has(batch.bodyCrc)) return ageMs;
     // Log time then went on from the newest record, and missed the time until the leader's start.
     return Math.max(ageMs, Math.ceil(WALL_AT_START_MS + now / 1000 - batch.timestamp) + errorMs);
-  }
-
-  /** How long the last leader has led. */
-  leadingMs(now: Instant): number {
-    return (now - (this.#leading?.since ?? now)) / 1000;
-  }
-
-  /**
-   * Finds a partition that still has records which its limits remove. `voters` are the places of
-   * the voters that run.
-   */
-  findExcess(now: Instant, voters: readonly number[]): Finding | null {
-    const leadingMs = this.leadingMs(now);
-    if (leadingMs < PATIENCE_MS) return null;
-    const isTimeBehind = mayTimeBeBehind(this.#plan, voters);
-    const last = this.#committed.lastIndex;
-    for (const { partitions, settings } of this.#model.topicsAt(last)) {
-      if (settings.cleanup !== "delete") continue;
-      for (const partition of partitions) {
-        const { startOffset } = boundsAt(partition, last);
-        const kept = partition.batches.filter(({ end }) => end > startOffset);
-        const bytes = this.#bytesOf(kept);
-        const oldMs = isTimeBehind ? null : this.#oldest(kept, now, settings, leadingMs);
-        const { retentionBytes } = settings;
-        const bytesMax = SEGMENTS_MAX * this.#segmentBytesMax + (retentionBytes ?? 0);
-        if (oldMs === null && (retentionBytes === null || bytes <= bytesMax)) continue;
-        const first = `${describePartition(partition)} may keep ${describeLimits(settings)}`;
-        const age = oldMs === null ? "" : `, the first of them ${Math.round(oldMs)} ms old`;
-        const second = `it still has ${bytes} bytes of records${age}`;
-        return { property: "topic-retention-applied", facts: [first, second], node: null };
-      }
-    }
-    return null;
-  }
-
-  /** The age of the first record, if it must be gone because of that; else null. */
-  #oldest(
-    [first]: readonly TopicBatch[],
-    now: Instant,
-    { retentionMs }: Limits,
-    leadingMs: number,
-  ): number | null {
-    const offeredAt = this.#offeredAt.get(first?.bodyCrc ?? 0);
-    if (first === undefined || offeredAt === undefined) return null;
-    if (this.#clockErrorMs === null || retentionMs === null) return null;
-    const slackMs = PATIENCE_MS + retentionMs / CHECKS_IN_AGE + this.#clockErrorMs;
-    const ageMs = (now - offeredAt) / 1000;
-    const isOld = (at: number) => now / 1000 - at > retentionMs + slackMs;
-    if (leadingMs < slackMs || !isOld(offeredAt / 1000)) return null;
-    // A segment stays until its last record is old enough.
-    let bytes = 0;
-    for (let index = first.index as number; bytes <= 2 * this.#segmentBytesMax; index++) {
-      const head = this.#committed.at(index as LogIndex);
-      if (head === null || !isOld(head.timestamp - WALL_AT_START_MS)) return null;
-      bytes += FRAME_HEADER_BYTES + head.bodyLength;
-    }
-    return ageMs;
   }
 }
 

@@ -3,10 +3,9 @@
 // end, must have the same state at its index, whether it got there by entries or by a snapshot.
 
 import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/bytes.ts";
-import type { EntryHead, LogPoint } from "../../../src/base/entry.ts";
+import type { LogPoint } from "../../../src/base/entry.ts";
 import type { LogIndex, NodeId, Offset } from "../../../src/base/ids.ts";
 import type { Checkpoint } from "../../../src/log/checkpoint.ts";
-import type { EncodedState } from "../../../src/node/replica.ts";
 import { decodeCheckpoint, encodeCheckpoint } from "../../../src/state/checkpoint.ts";
 import { encodeStateAt, State } from "../../../src/state/state.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
@@ -20,7 +19,6 @@ interface Start {
 
 export class ReplicatedState {
   readonly #committed: CommittedLog;
-  readonly #producersMax: number;
   readonly #report: Report;
   /** Keeps its whole history, because it is asked for any index. */
   readonly #state: State;
@@ -30,7 +28,6 @@ export class ReplicatedState {
   constructor(committed: CommittedLog, producersMax: number, report: Report) {
     this.#committed = committed;
     this.#report = report;
-    this.#producersMax = producersMax;
     this.#state = State.empty(producersMax);
   }
 
@@ -62,6 +59,12 @@ export class ReplicatedState {
     if (startOffset > this.#announcedStart) this.#announcedStart = startOffset;
   }
 
+  /** The first entry that topics need after all committed ones; null if there never was a topic. */
+  get keptFrom(): LogIndex | null {
+    this.#follow();
+    return this.#state.topics.keptFrom;
+  }
+
   /** A checkpoint was written. */
   checkpointed(node: NodeId, { at, state }: Checkpoint): void {
     this.#follow();
@@ -86,21 +89,6 @@ export class ReplicatedState {
     if (index > this.#committed.lastIndex) return;
     const expected = encodeStateAt(this.#state.stateAt(index), EMPTY_BYTES);
     this.#compare(expected, node, state, `${node} has applied the log up to index ${index}`);
-  }
-
-  /**
-   * The state of a node after all entries of its log. `tail` are those that it does not know to be
-   * committed.
-   */
-  latest(node: NodeId, tail: readonly EntryHead[], { index, bytes }: EncodedState): void {
-    this.#follow();
-    // A commit that the model lacks was reported when it happened.
-    if (index - tail.length > this.#committed.lastIndex) return;
-    const from = this.#state.stateAt((index - tail.length) as LogIndex);
-    const state = State.restore(this.#producersMax, from.at, encodeStateAt(from, EMPTY_BYTES));
-    for (const head of tail) state?.append(head);
-    const expected = state?.encodeLatest() ?? EMPTY_BYTES;
-    this.#compare(expected, node, bytes, `the log of ${node} ends at index ${index}`);
   }
 
   #compare(expected: FrozenBytes, node: NodeId, bytes: FrozenBytes, says: string): void {

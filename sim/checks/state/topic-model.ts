@@ -53,6 +53,7 @@ export class TopicModel {
   /** The versions of each topic by name in small letters; null: it was deleted. */
   readonly #topics = new Map<string, Since<TopicVersion | null>[]>();
   readonly #partitions = new Map<PartitionId, PartitionModel>();
+  readonly #default = newPartition(0 as PartitionId, "default", 0);
   #index = 0;
   #nextId = 1;
 
@@ -61,10 +62,17 @@ export class TopicModel {
     this.#report = report;
   }
 
-  /** Whether any topic was ever created. */
-  get isUsed(): boolean {
+  /** The one partition of the default topic. It is not among `partitions`. */
+  get default(): PartitionModel {
     this.#follow();
-    return this.#nextId > 1;
+    return this.#default;
+  }
+
+  /** Where a partition begins after all committed entries; Infinity if its topic is deleted. */
+  startOf(id: PartitionId): number {
+    this.#follow();
+    const partition = this.#living(id);
+    return partition === null ? Infinity : (partition.starts.at(-1)?.value ?? 0);
   }
 
   /** The topic after entry `index`; null if there is none with this name. */
@@ -147,8 +155,8 @@ export class TopicModel {
       const head = this.#committed.at((this.#index + 1) as LogIndex);
       if (head === null) return;
       this.#index++;
-      // PERF: most entries are not about topics.
       if (head.partition !== undefined) this.#append(head, head.partition);
+      else if (head.count > 0) this.#append(head, { ...head, id: this.#default.id });
       else if (head.control !== undefined) this.#control(head);
     }
   }
@@ -181,7 +189,8 @@ export class TopicModel {
   }
 
   /** The partition, if its topic exists now. */
-  #living(id: PartitionId): PartitionModel | null {
+  #living(id = this.#default.id): PartitionModel | null {
+    if (id === 0) return this.#default;
     const partition = this.#partitions.get(id) ?? null;
     if (partition === null) return null;
     const topic = this.#topics.get(partition.topic.toLowerCase())?.at(-1)?.value;
@@ -190,14 +199,14 @@ export class TopicModel {
 
   #control({ control, index, timestamp }: EntryHead): void {
     if (control?.kind === "topic") this.#change(control.change, index, timestamp);
-    else if (control?.kind === "trim" && control.partition !== undefined) {
-      const partition = this.#living(control.partition.id);
+    else if (control?.kind === "trim") {
+      const partition = this.#living(control.partition?.id);
       const before = partition?.starts.at(-1)?.value ?? 0;
       const value = Math.max(before, control.startOffset);
       partition?.starts.push({ index, value });
       if (partition !== null)
-        partition.keptFrom = Math.max(partition.keptFrom, control.partition.keptFrom);
-    } else if (control?.kind === "fence" && control.partition !== undefined) {
+        partition.keptFrom = Math.max(partition.keptFrom, control.partition?.keptFrom ?? 0);
+    } else if (control?.kind === "fence") {
       this.#living(control.partition)?.fences.push({ index, value: control.token });
     }
   }
@@ -218,11 +227,7 @@ export class TopicModel {
     const partitions = [...(before?.partitions ?? [])];
     while (partitions.length < (change.partitions ?? 0)) {
       const id = this.#nextId++ as PartitionId;
-      const ordinal = partitions.length;
-      const partition = {
-        ...{ id, topic: name, ordinal, keptFrom: 0 },
-        ...{ batches: [], starts: [], fences: [], epochs: new Map<number, number>() },
-      };
+      const partition = newPartition(id, name, partitions.length);
       partitions.push(partition);
       this.#partitions.set(id, partition);
     }
@@ -232,13 +237,17 @@ export class TopicModel {
   }
 }
 
-/** The same entries without producers and fences of other topics, for checkers of one log. */
-export function ofDefaultTopic(heads: readonly EntryHead[]): readonly EntryHead[] {
-  return heads.map((head) => {
-    const { control, ...rest } = head;
-    if (head.partition !== undefined) return { ...rest, producerId: 0 };
-    return control?.kind === "fence" && control.partition !== undefined ? rest : head;
-  });
+function newPartition(id: PartitionId, topic: string, ordinal: number): PartitionModel {
+  return {
+    id,
+    topic,
+    ordinal,
+    keptFrom: 0,
+    batches: [],
+    starts: [],
+    fences: [],
+    epochs: new Map(),
+  };
 }
 
 /** Where the records of a partition begin and end after entry `index`. */
@@ -258,6 +267,10 @@ export function valueAt<Value>(values: readonly Since<Value>[], index: number): 
   return values[at]?.value;
 }
 
-export function describePartition({ topic, ordinal, id }: PartitionModel): string {
+export function describePartition({
+  topic,
+  ordinal,
+  id,
+}: Pick<PartitionModel, "topic" | "ordinal" | "id">): string {
   return `${topic}/${ordinal} (number ${id})`;
 }

@@ -1,0 +1,95 @@
+// Collects the records that were committed and read during a run. At its end, compares the calls
+// of all clients with them.
+
+import type { Answer, ClientRequest } from "../../../src/base/client-requests.ts";
+import type { Entry } from "../../../src/base/entry.ts";
+import type { Offset, RequestId } from "../../../src/base/ids.ts";
+import type { SeenRecord } from "../../clients/history.ts";
+import { recordsIn } from "../../clients/sim-packing.ts";
+import { type RecordValues, recordIdOf } from "../../clients/sim-record.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { checkGroupWork } from "../answers/groups.ts";
+import { Checker } from "../checker.ts";
+import type { GroundTruth } from "../ground-truth.ts";
+import { checkBackups } from "./backups.ts";
+import { CommittedRecords, UNREADABLE } from "./committed-records.ts";
+import { checkCursors } from "./cursors.ts";
+import { checkFences } from "./fences.ts";
+import { checkHistory, type PartitionLog, type Poll } from "./history.ts";
+import { checkSeeks } from "./seeks.ts";
+
+export class ClientHistory extends Checker {
+  readonly #truth: GroundTruth;
+  readonly #values: RecordValues;
+  readonly #records: CommittedRecords;
+  /** Reads of topics are taken from the answers of nodes, because only those name the partition. */
+  readonly #polls: Poll[] = [];
+  readonly #askedFrom = new Map<RequestId, number>();
+  /** PERF: an entry is read many times. By its index, checksum and length. */
+  readonly #decoded = new Map<string, SeenRecord[]>();
+
+  constructor(truth: GroundTruth, values: RecordValues) {
+    super();
+    this.#truth = truth;
+    this.#values = values;
+    this.#records = new CommittedRecords(truth.committed, values);
+    truth.listen(() => this.#records);
+  }
+
+  offered(_node: Computer, request: ClientRequest): void {
+    if (request.kind === "fetch" && request.topic !== undefined && request.notBefore === undefined)
+      this.#askedFrom.set(request.requestId, request.from);
+  }
+
+  answered({ name: node }: Computer, answer: Answer): void {
+    if (answer.kind !== "fetched" || answer.startOffset === undefined) return;
+    const partition = answer.entries[0]?.partition?.id;
+    if (partition === undefined) return;
+    const from = this.#askedFrom.get(answer.requestId) ?? null;
+    const records = answer.entries.flatMap((entry) => this.#recordsOf(entry));
+    this.#polls.push({ partition, node, from, records, at: this.stage.now });
+  }
+
+  #recordsOf({ index, bodyCrc, frame, codec, partition }: Entry): SeenRecord[] {
+    const key = `${index} ${bodyCrc} ${frame.length}`;
+    const records =
+      this.#decoded.get(key) ??
+      recordsIn(frame, codec).map((view) => ({
+        offset: ((partition?.offset ?? 0) + view.offsetDelta) as Offset,
+        record: recordIdOf(this.#values, view) ?? UNREADABLE,
+      }));
+    this.#decoded.set(key, records);
+    return records;
+  }
+
+  atEnd(): void {
+    const { committed, state, groups, topicAnswers } = this.#truth;
+    const [{ heads }, { calls }] = [committed, this.stage.history];
+    const { producersMax } = this.stage.plan.options;
+    // All are reported, because lost data may explain one and not the next.
+    [
+      ...checkHistory(calls, this.#partitions(), this.#polls),
+      checkSeeks(calls, heads, state.furthestStart),
+      checkBackups(calls, { committed: heads, producersMax, applied: state.applied.bind(state) }),
+      topicAnswers.findWrongBackup(calls),
+      checkCursors(calls, heads),
+      checkFences(calls, this.#truth.topics.default.fences),
+      checkGroupWork(calls, groups.renumbered),
+    ].forEach(this.report);
+  }
+
+  #partitions(): PartitionLog[] {
+    const { committed, topics, disks } = this.#truth;
+    const { lastIndex } = committed;
+    const whole = disks.filter(
+      (disk) => disk.certainTermAt(lastIndex) === committed.at(lastIndex)?.term,
+    );
+    const byIndex = this.#records.byIndex(whole, disks);
+    return [topics.default, ...topics.partitions].map((partition) => ({
+      ...partition,
+      records: partition.batches.flatMap(({ index }) => byIndex.get(index) ?? []),
+      isCompacted: topics.compactionOf(partition, lastIndex) !== null,
+      startOffset: topics.startOf(partition.id),
+    }));
+  }
+}

@@ -1,0 +1,180 @@
+// Bounded disk: partitions keep to their limits, and every member frees the space of records that
+// nobody can read. This compares the files with the committed log, so it does not matter when a
+// record was trimmed, or how often the node has restarted since.
+
+import type { Answer, ClientRequest } from "../../../src/base/client-requests.ts";
+import { type EntryHead, FRAME_HEADER_BYTES, isEmptied } from "../../../src/base/entry.ts";
+import type { PartitionId, RequestId } from "../../../src/base/ids.ts";
+import type { TopicSettings } from "../../../src/base/topics.ts";
+import {
+  baseOfIndex,
+  baseOfSeal,
+  baseOfTopics,
+  indexOfIncoming,
+  storeFile,
+  TEMPORARY_SUFFIX,
+} from "../../../src/log/file-names.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
+import { clockErrorMs } from "../retention/retention.ts";
+import { describePartition, type PartitionModel } from "../state/topic-model.ts";
+import { type Finding, firstOf, violated } from "../violation.ts";
+import { Outcome } from "./outcome.ts";
+
+/** Space is freed in whole segments, and members may begin them at different entries. */
+const SEGMENTS_OF_SLACK = 3;
+/** The most that removed records may take of a sealed segment. */
+const DEAD_SHARE_MAX = 1 / 4;
+/** The manual promises that a backup ends if its client reads nothing for a minute. */
+export const BACKUP_PATIENCE_MS = 60_000;
+/** The manual allows a leader to suspend retention by age after a larger step of a clock. */
+const CLOCK_STEP_MS_MAX = 60_000;
+
+type RetentionLimits = Pick<TopicSettings, "retentionBytes" | "retentionMs">;
+
+export class BoundedDisk extends Outcome {
+  /** When each node last answered a client that has not finished its backup. It keeps its files. */
+  readonly #backups = new Map<Computer, { readonly id: RequestId; atMs: number }>();
+  /** A node's checkpoints up to this index were on its disk when a fault damaged it. */
+  readonly #damagedUpTo = new Map<Computer, number>();
+  /** Records have to go if they had expired at this time: that of the first look. */
+  #wallMs: number | null = null;
+
+  bitsRotted(node: Computer): void {
+    this.#damagedUpTo.set(node, this.truth.committed.lastIndex);
+  }
+
+  writeLost(node: Computer): void {
+    this.bitsRotted(node);
+  }
+
+  nodeStarted(node: Computer): void {
+    this.#backups.delete(node);
+  }
+
+  offered(node: Computer, { kind, requestId }: ClientRequest): void {
+    if (kind === "cancel" && this.#backups.get(node)?.id === requestId) this.#backups.delete(node);
+  }
+
+  answered(node: Computer, answer: Answer): void {
+    const atMs = this.stage.now / 1000;
+    if (answer.kind === "backup-begun") this.#backups.set(node, { id: answer.requestId, atMs });
+    if (answer.kind !== "backup-part") return;
+    const backup = this.#backups.get(node);
+    if (answer.part.kind === "end") this.#backups.delete(node);
+    else if (backup !== undefined) backup.atMs = atMs;
+  }
+
+  outstanding(): Finding | null {
+    const { topics, members } = this.truth;
+    const { options } = this.stage.plan;
+    const silentSinceMs = this.stage.now / 1000 - (options.backupPatienceMs ?? BACKUP_PATIENCE_MS);
+    const free = members.filter(
+      (node) => (this.#backups.get(node)?.atMs ?? -Infinity) < silentSinceMs,
+    );
+    const limited = topics
+      .topicsAt(Infinity)
+      .filter(({ settings }) => settings.cleanup === "delete");
+    return (
+      this.#findExcess(topics.default, options) ??
+      firstOf(limited, ({ partitions, settings }) =>
+        firstOf(partitions, (each) => this.#findExcess(each, settings)),
+      ) ??
+      firstOf(free, (node) => this.#findTrimmedStore(node) ?? this.#findDeadRecords(node)) ??
+      firstOf(members, (node) => this.#findLeftover(node))
+    );
+  }
+
+  // ---- the leader trims ----
+
+  #findExcess(
+    partition: PartitionModel,
+    { retentionBytes, retentionMs }: RetentionLimits,
+  ): Finding | null {
+    const { committed, topics } = this.truth;
+    const property = partition.id === 0 ? "retention-applied" : "topic-retention-applied";
+    const found = (limit: string, has: string): Finding =>
+      violated(
+        property,
+        `${describePartition(partition)} may keep ${limit}`,
+        `it still has ${has}`,
+      );
+    const slackBytes = SEGMENTS_OF_SLACK * this.stage.plan.options.segmentBytesMax;
+    const startOffset = topics.startOf(partition.id);
+    const kept = partition.batches.flatMap(
+      ({ index, end }) => (end > startOffset && committed.at(index)) || [],
+    );
+    if (retentionBytes !== null && bytesOf(kept) > retentionBytes + slackBytes)
+      return found(`${retentionBytes} bytes`, `${bytesOf(kept)} bytes`);
+    if (retentionMs === null || kept[0] === undefined || !this.#knowsAges) return null;
+    this.#wallMs ??= WALL_AT_START_MS + this.stage.now / 1000 - clockErrorMs(this.stage.plan);
+    // The manual allows an eighth more. A segment stays until its last entry is old enough.
+    const oldBefore = this.#wallMs - (retentionMs * 9) / 8;
+    const later = committed.heads.slice(kept[0].index - 1);
+    const old = later.filter(({ timestamp }) => timestamp < oldBefore);
+    if (old.length < later.length && bytesOf(old) <= slackBytes) return null;
+    return found(`records for ${retentionMs} ms`, `the expired ones of entry ${kept[0].index}`);
+  }
+
+  /** Whether every leader has the true time, and the age limit of the plan. */
+  get #knowsAges(): boolean {
+    return this.stage.plan.mishaps.every((each) =>
+      each.kind === "wall-step"
+        ? Math.abs(each.byMs) <= CLOCK_STEP_MS_MAX
+        : each.kind !== "shorten-retention",
+    );
+  }
+
+  // ---- every member frees the space ----
+
+  /** The first store has to go if the log can begin at a checkpoint behind it. */
+  #findTrimmedStore(node: Computer): Finding | null {
+    const { name, disk } = node;
+    const { startOffset, keptFrom } = this.truth.state;
+    const { stores, checkpoints } = this.truth.diskOf(name);
+    const [first, second] = stores;
+    // A node does without a checkpoint that it has misread, until it starts again.
+    if (first === undefined || second === undefined || disk.hasMisread) return null;
+    if (startOffset === 0 && keptFrom === null) return null;
+    const least = Math.max(second.base - 1, (this.#damagedUpTo.get(node) ?? 0) + 1);
+    const base = checkpoints.find(
+      ({ index, endOffset }) =>
+        index >= least && index < (keptFrom ?? Infinity) && endOffset <= startOffset,
+    );
+    if (base === undefined) return null;
+    const trimmed = `all records up to the checkpoint at entry ${base.index} are trimmed`;
+    return violated("trim-applied", trimmed, `${name} keeps ${first.file}`, name);
+  }
+
+  /** A sealed store has to shrink if partitions that take much of it keep none of those records. */
+  #findDeadRecords({ name }: Computer): Finding | null {
+    return firstOf(this.truth.diskOf(name).stores.slice(0, -1), ({ file, watch }) => {
+      const byPartition = new Map<PartitionId, number>();
+      for (const { head } of watch.frames) {
+        if (head.partition === undefined || isEmptied(head)) continue;
+        const { id, offset, count } = head.partition;
+        const isDead = offset + count <= this.truth.topics.startOf(id);
+        byPartition.set(id, isDead ? (byPartition.get(id) ?? 0) + head.bodyLength : 0);
+      }
+      const dead = [...byPartition.values()].reduce((sum, bytes) => sum + bytes, 0);
+      if (dead <= DEAD_SHARE_MAX * watch.length) return null;
+      const first = `${dead} of the ${watch.length} bytes of ${file} are trimmed or deleted records`;
+      return violated("space-freed", first, `${name} keeps them`, name);
+    });
+  }
+
+  /** Finds an unfinished file, an outdated snapshot, or a cache of a store that is gone. */
+  #findLeftover({ name, disk }: Computer): Finding | null {
+    return firstOf(disk.files, (file) => {
+      const base = baseOfIndex(file) ?? baseOfSeal(file) ?? baseOfTopics(file);
+      const isOrphan = base !== null && !disk.has(storeFile(base));
+      const isOutdated = (indexOfIncoming(file) ?? Infinity) < this.truth.committed.lastIndex;
+      if (!isOrphan && !isOutdated && !file.endsWith(TEMPORARY_SUFFIX)) return null;
+      return violated("no-leftovers", `${name} does not need ${file}`, "it keeps the file", name);
+    });
+  }
+}
+
+function bytesOf(heads: readonly EntryHead[]): number {
+  return heads.reduce((sum, { bodyLength }) => sum + FRAME_HEADER_BYTES + bodyLength, 0);
+}

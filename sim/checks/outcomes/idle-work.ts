@@ -1,0 +1,110 @@
+// Bounded idle work: without clients the disks come to rest, and members send a few frames for each
+// heartbeat of the plan. And no node ever spins, which would take a whole processor.
+
+import { type DiskOperation, isReadOnly } from "../../../src/base/disk.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { type Finding, firstOf, violated } from "../violation.ts";
+import { Outcome } from "./outcome.ts";
+
+/** For each peer. One is needed; the others are for trims, repairs and links. */
+const FRAMES_A_HEARTBEAT = 6;
+/** A node spins if it takes this many turns without any input, in less than half a millisecond each. */
+const SPIN_TURNS = 100;
+const SPIN_MICROS = SPIN_TURNS * 500;
+
+interface Work {
+  /** Inputs that may still wait for a turn of their own. */
+  inputs: number;
+  /** Turns in a row without one, and when they began. */
+  emptyTurns: number;
+  emptySince: number;
+  /** Since the cluster recovered. */
+  frames: number;
+  lastOperation: DiskOperation | null;
+  lastOperationAt: number;
+}
+
+export class IdleWork extends Outcome {
+  /** By place. */
+  readonly #work: Work[] = [];
+  #idleSince = 0;
+
+  recovered(): void {
+    this.#idleSince = this.stage.now;
+    for (const node of this.stage.nodes) this.#of(node).frames = 0;
+  }
+
+  frameSent(node: Computer): void {
+    this.#of(node).frames++;
+  }
+
+  frameTaken(node: Computer): void {
+    this.#gotInput(node);
+  }
+
+  offered(node: Computer): void {
+    this.#gotInput(node);
+  }
+
+  operationCompleted(node: Computer, operation: DiskOperation): void {
+    const work = this.#gotInput(node);
+    const { plan, now } = this.stage;
+    // The plan asks for scrubbing.
+    if (plan.options.scrubEveryMs < now / 1000 && isReadOnly(operation)) return;
+    work.lastOperation = operation;
+    work.lastOperationAt = now;
+  }
+
+  afterTurn(node: Computer): void {
+    const work = this.#of(node);
+    if (work.inputs > 0) work.inputs--;
+    else if (work.emptyTurns++ === 0) work.emptySince = this.stage.now;
+    if (work.emptyTurns < SPIN_TURNS) return;
+    work.emptyTurns = 0;
+    const micros = this.stage.now - work.emptySince;
+    if (micros > SPIN_MICROS) return;
+    const first = `${node.name} got no message, request or disk result for ${micros} us`;
+    this.fail("sleeps-when-idle", node, first, `it took ${SPIN_TURNS} turns`);
+  }
+
+  outstanding(): Finding | null {
+    const { plan, now } = this.stage;
+    const { heartbeatIntervalMs, electionTimeoutMaxMs } = plan.options;
+    const idleMs = Math.round((now - this.#idleSince) / 1000);
+    const framesMax = (FRAMES_A_HEARTBEAT * plan.nodes * idleMs) / heartbeatIntervalMs;
+    return firstOf(this.truth.members, (node) => {
+      const { frames, lastOperation: last, lastOperationAt } = this.#of(node);
+      const found = (second: string): Finding =>
+        violated(
+          "quiet-when-idle",
+          `no client has used ${node.name} for ${idleMs} ms`,
+          second,
+          node.name,
+        );
+      if (frames > framesMax) return found(`it has sent ${frames} frames`);
+      if (last === null || now - lastOperationAt >= electionTimeoutMaxMs * 1000) return null;
+      return found(
+        `its disk still works: ${last.kind} ${"file" in last ? last.file : "in the directory"}`,
+      );
+    });
+  }
+
+  #gotInput(node: Computer): Work {
+    const work = this.#of(node);
+    work.inputs = Math.min(work.inputs + 1, 10 * SPIN_TURNS);
+    work.emptyTurns = 0;
+    return work;
+  }
+
+  #of({ place }: Computer): Work {
+    this.#work[place] ??= {
+      inputs: 0,
+      emptyTurns: 0,
+      emptySince: 0,
+      frames: 0,
+      lastOperation: null,
+      lastOperationAt: 0,
+    };
+    return this.#work[place];
+  }
+}

@@ -1,0 +1,103 @@
+// Progress: every member ends up with the whole log, and nothing stays unfinished. sim/world.ts
+// checks before this that clients can append, read, and change the members.
+
+import type { DiskOperation } from "../../../src/base/disk.ts";
+import type { LogIndex, Offset } from "../../../src/base/ids.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
+import type { TopicAnswers } from "../answers/topic-answers.ts";
+import { type Finding, firstOf, violated } from "../violation.ts";
+import { Outcome } from "./outcome.ts";
+
+const HOUR_MS = 3_600_000;
+/** The manual promises that log time is set back if it is more than a day ahead. */
+const AHEAD_MS_MAX = 25 * HOUR_MS;
+
+export class Progress extends Outcome {
+  /** Members that have not read a store since the cluster recovered. */
+  #unscrubbed = new Set<Computer>();
+
+  recovered(): void {
+    const { scrubBytesPerSecond, scrubEveryMs } = this.stage.plan.options;
+    if (scrubBytesPerSecond > 0 && this.#fitsIntoRun(scrubEveryMs))
+      this.#unscrubbed = new Set(this.truth.members);
+  }
+
+  operationCompleted(node: Computer, operation: DiskOperation): void {
+    if (operation.kind === "read-at" && operation.file.endsWith(".store"))
+      this.#unscrubbed.delete(node);
+  }
+
+  outstanding(): Finding | null {
+    const ofMember = (node: Computer): Finding | null =>
+      this.#findMissingEntry(node) ?? this.#findMissingRecords(node) ?? this.#findUnfinished(node);
+    return firstOf(this.truth.members, ofMember) ?? this.#findWrongTime();
+  }
+
+  #findMissingEntry({ name }: Computer): Finding | null {
+    const { committed } = this.truth;
+    for (let index = committed.lastIndex; index > 0; index--)
+      if (this.truth.gaplessTermAt(name, index) !== committed.at(index)?.term)
+        return violated(
+          "divergence",
+          committed.describe(index),
+          `the disk of ${name} lacks it`,
+          name,
+        );
+    return null;
+  }
+
+  /** A full member may remove records for a trim that is lost afterwards. */
+  #findMissingRecords({ name, host }: Computer): Finding | null {
+    const { topics, topicAnswers, committed, state } = this.truth;
+    const { startIndex = 1, startOffset = 0 } = host?.log() ?? {};
+    // A trim names the first entry to keep, and passes records that the leader has compacted.
+    const isGone: TopicAnswers["isReplaced"] = (partition, batch) =>
+      batch.index < partition.keptFrom && topicAnswers.isReplaced(partition, batch);
+    const kept = topics.findKept(
+      (startIndex - 1) as LogIndex,
+      committed.lastIndex,
+      () => 0 as Offset,
+      isGone,
+    );
+    if (kept === null && startOffset <= state.startOffset) return null;
+    const what = kept === null ? `offset ${state.startOffset}` : `entry ${kept.batch.index}`;
+    const begins = `the log of ${name} begins at entry ${startIndex}, offset ${startOffset}`;
+    return violated("records-held", `the cluster keeps ${what}`, begins, name);
+  }
+
+  #findUnfinished(node: Computer): Finding | null {
+    const { name, host, disk } = node;
+    if (disk.isDamaged) return null;
+    const trouble = host?.status().disk.damage ?? null;
+    if (trouble !== null)
+      return violated("work-ends", `${name} has recovered`, `it reports: ${trouble}`, name);
+    const { stores, checkpoints } = this.truth.diskOf(name);
+    const hasSealed = checkpoints.some(({ index }) => index >= (stores[1]?.base ?? Infinity));
+    if (!hasSealed || !this.#unscrubbed.has(node)) return null;
+    return violated("scrub-goes-on", `${name} has sealed segments to scrub`, "it reads none", name);
+  }
+
+  /** Log time is right again if most voters have the right time. */
+  #findWrongTime(): Finding | null {
+    const { committed, members, voterPlaces, safety } = this.truth;
+    const { timestamp = 0 } = committed.at(committed.lastIndex) ?? {};
+    const aheadMs = Math.round(timestamp - WALL_AT_START_MS - this.stage.now / 1000);
+    if (aheadMs <= AHEAD_MS_MAX || !this.#fitsIntoRun(this.stage.plan.options.clockPatienceMs))
+      return null;
+    const right = members.filter(
+      ({ place, wallAheadMs }) => voterPlaces.includes(place) && Math.abs(wallAheadMs) < HOUR_MS,
+    );
+    if (2 * right.length <= (safety.memberships.committed?.voters.length ?? 0)) return null;
+    return violated(
+      "log-time-right",
+      "most clocks are right",
+      `the last entry is ${aheadMs} ms ahead`,
+    );
+  }
+
+  /** Whether it is cheap to wait for something that an option delays by this time. */
+  #fitsIntoRun(delayMs: number): boolean {
+    return 20 * delayMs <= this.stage.plan.settleMs;
+  }
+}

@@ -1,0 +1,119 @@
+// Checks that records are removed only for a reason: a disk drops only what a trim covers, and a
+// trim was requested by a client or follows from a limit. A leader may announce a trim to members
+// with full disks before it is committed, and other members may get their logs from those.
+
+import type { FrozenBytes } from "../../../src/base/bytes.ts";
+import type { ClientRequest } from "../../../src/base/client-requests.ts";
+import type { EntryHead, LogPoint } from "../../../src/base/entry.ts";
+import { NO_INDEX, type NodeId, type Offset, type PartitionId } from "../../../src/base/ids.ts";
+import type { Lane } from "../../../src/ports/network.ts";
+import type { RaftMessage } from "../../../src/raft/protocol.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { mayFoundAgain, type Plan } from "../../plan/plan.ts";
+import { Checker } from "../checker.ts";
+import type { GroundTruth } from "../ground-truth.ts";
+import { describePartition, type PartitionModel } from "../state/topic-model.ts";
+import { TopicRetention } from "./topic-retention.ts";
+
+export class Trims extends Checker {
+  readonly #truth: GroundTruth;
+  readonly #retention: TopicRetention;
+  /** Whether a leader may trim the default topic by itself. */
+  readonly #hasLimits: boolean;
+  /** The furthest trim of each partition that was requested or proposed, committed or not. */
+  readonly #requested = new Map<number, number>();
+  /** The highest index that a leader has announced as the first entry that topics need. */
+  #announced = NO_INDEX;
+
+  constructor(truth: GroundTruth, plan: Plan) {
+    super();
+    const { retentionBytes, retentionMs } = plan.options;
+    const isShortened = plan.mishaps.some(({ kind }) => kind === "shorten-retention");
+    this.#hasLimits = isShortened || retentionBytes !== null || retentionMs !== null;
+    this.#truth = truth;
+    this.#retention = new TopicRetention(truth.topics, truth.committed, plan);
+    truth.listen((node) => ({
+      wrote: (head) => this.#proposed(node, head),
+      trimmed: (base) => this.#checkDropped(node, base),
+    }));
+  }
+
+  nodeStarted(): void {
+    this.#retention.nodeStarted(this.stage.now);
+  }
+
+  offered(_node: Computer, request: ClientRequest): void {
+    if (request.kind !== "append") return;
+    this.#retention.offered(request, this.stage.now, () => this.#truth.voterPlaces);
+    const [{ topic }, { control }] = [request, request.draft];
+    const partitionsOf = (name: string): readonly PartitionModel[] =>
+      this.#truth.topics.topicAt(name, Infinity)?.partitions ?? [];
+    if (control?.kind === "topic" && control.change.kind === "delete")
+      for (const { id } of partitionsOf(control.change.name)) this.#request(id, Infinity);
+    if (control?.kind !== "trim") return;
+    const id = topic === undefined ? 0 : partitionsOf(topic.name)[topic.partition ?? 0]?.id;
+    if (id !== undefined) this.#request(id, control.startOffset);
+  }
+
+  frameSent(
+    from: Computer,
+    _to: NodeId,
+    _lane: Lane,
+    _frame: FrozenBytes,
+    message: RaftMessage | null,
+  ): void {
+    if (message?.kind !== "append-request") return;
+    const { startOffset, keptFrom = NO_INDEX, entries } = message;
+    if (keptFrom > this.#announced) this.#announced = keptFrom;
+    for (const { control } of entries)
+      if (control?.kind === "trim" && control.partition !== undefined)
+        this.#request(control.partition.id, control.startOffset);
+    if (startOffset === undefined) return;
+    this.#checkRequested(from, startOffset);
+    this.#truth.state.reported(startOffset);
+  }
+
+  atEnd(): void {
+    this.report(this.#retention.findEarlyTrim());
+    this.report(this.#retention.findLostKey(this.#truth.topicAnswers));
+  }
+
+  #request(partition: number, startOffset: number): void {
+    this.#requested.set(partition, Math.max(startOffset, this.#requested.get(partition) ?? 0));
+  }
+
+  #proposed(node: Computer, head: EntryHead): void {
+    if (head.control?.kind !== "trim") return;
+    const { partition, startOffset } = head.control;
+    this.#retention.seen(head, this.stage.now, this.#announced);
+    if (partition !== undefined) this.#request(partition.id, startOffset);
+    // A restored log has the trims of an earlier cluster.
+    else if (!mayFoundAgain(this.stage.plan)) this.#checkRequested(node, startOffset);
+  }
+
+  #checkRequested(node: Computer, startOffset: Offset): void {
+    const requested = Math.max(this.#requested.get(0) ?? 0, this.#truth.state.startOffset);
+    if (this.#hasLimits || startOffset <= requested) return;
+    const first = `the log has no limits, and no client asked for a trim beyond offset ${requested}`;
+    this.fail("trim-agreed", node, first, `${node.name} trims the records before ${startOffset}`);
+  }
+
+  /** A disk drops the entries up to this point. No reader may need any of them. */
+  #checkDropped(node: Computer, { index, endOffset }: LogPoint): void {
+    const { state, topics, topicAnswers, committed } = this.#truth;
+    const drops = `${node.name} removes the entries up to ${index}, which end at offset ${endOffset}`;
+    if (endOffset > state.furthestStart)
+      this.fail("trim-agreed", node, `the log begins at offset ${state.furthestStart}`, drops);
+    const startOf = (id: PartitionId): Offset =>
+      (index < this.#announced ? (this.#requested.get(id) ?? 0) : 0) as Offset;
+    const kept = topics.findKept(
+      index,
+      committed.lastIndex,
+      startOf,
+      topicAnswers.isReplaced.bind(topicAnswers),
+    );
+    if (kept === null) return;
+    const first = `entry ${kept.batch.index} has records that ${describePartition(kept.in)} keeps`;
+    this.fail("trim-agreed", node, first, drops);
+  }
+}
