@@ -91,7 +91,13 @@ export function prepareRun<M extends StateMachine>(
   const values = own?.values ?? PLAIN_VALUES;
   const machines = own === null ? machinesOf(plan) : new MachineWatch(own);
   const machineOf = (name: NodeId, life: number) => machines?.make(name, life) ?? null;
-  const watchers = [tally, marks, { excused }, ...observers, ...(machines === null ? [] : [machines])];
+  const watchers = [
+    tally,
+    marks,
+    { excused },
+    ...observers,
+    ...(machines === null ? [] : [machines]),
+  ];
   // The fuzzers come last, so that a violation in the cluster is the one that is reported.
   const all = [...watchers, ...checkersFor(plan, values), new SoloRuns()];
   const world = new World(plan, all, machineOf, values, tape);

@@ -289,6 +289,7 @@ export class GroundTruth extends Checker implements Durability {
         if (term !== null) this.committed.compare(index, term, name);
       }
     }
-    this.report(checkReplay(this.committed.heads, this.stage.plan.options.producersMax));
+    if (this.state.isDefined)
+      this.report(checkReplay(this.committed.heads, this.stage.plan.options.producersMax));
   }
 }

@@ -1,30 +1,20 @@
 // A cluster without running nodes, for the tests of the safety checkers: statuses, entries and
 // disks in a few words. The disks have exactly what a test puts on them.
 
-import { GroupAnswers } from "../../sim/checks/answers/groups.ts";
-import { TopicAnswers } from "../../sim/checks/answers/topic-answers.ts";
 import { Promises } from "../../sim/checks/raft/promises.ts";
 import { type Durability, Safety } from "../../sim/checks/raft/safety.ts";
 import { voteOf } from "../../sim/checks/raft/vote.ts";
-import { GroupModel } from "../../sim/checks/state/group-model.ts";
-import { ReplicatedState } from "../../sim/checks/state/replicated-state.ts";
-import { TopicModel } from "../../sim/checks/state/topic-model.ts";
 import type { Finding } from "../../sim/checks/violation.ts";
 import { freeze } from "../../src/base/bytes.ts";
 import { membershipOf } from "../../src/base/cluster-members.ts";
 import type { Entry, HardState } from "../../src/base/entry.ts";
-import type {
-  Instant,
-  LogIndex,
-  MemberId,
-  NodeId,
-  Offset,
-  Term,
-  WallMs,
-} from "../../src/base/ids.ts";
+import type { LogIndex, MemberId, NodeId, Offset, Term, WallMs } from "../../src/base/ids.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 
-export const [N1, N2, N3] = ["n1", "n2", "n3"] as [NodeId, NodeId, NodeId];
+export const N1 = "n1" as NodeId;
+export const N2 = "n2" as NodeId;
+export const N3 = "n3" as NodeId;
+
 const MEMBERSHIP = membershipOf([N1, N2, N3].map((name) => ({ id: memberOf(name), address: "" })));
 
 /** The member that goes by this name; on paper nobody has a directory, so it has no instance. */
@@ -113,20 +103,8 @@ export class PaperCluster {
       hardState: (node) => voteOf(this.#hardStates.get(node) ?? NO_VOTE),
     };
     const report = (finding: Finding) => void this.findings.push(finding);
-    const voters = [N1, N2, N3];
-    this.safety = new Safety(voters, durability, report);
-    const { safety } = this;
-    const meaning = new ReplicatedState(safety.committed, 16, report);
-    const model = new TopicModel(safety.committed, report);
-    const topics = new TopicAnswers(safety.committed, model, report, () => 0 as Instant);
-    const groupModel = new GroupModel(safety.committed, model, report);
-    const groups = new GroupAnswers(safety.committed, groupModel, report);
-    this.promises = new Promises({ safety, meaning, topics, groups }, durability, report);
-  }
-
-  /** The first finding, in three lines; "" without any. */
-  get found(): Finding | null {
-    return this.findings[0] ?? null;
+    this.safety = new Safety(durability, report);
+    this.promises = new Promises(this.safety, durability, report);
   }
 
   /** Puts entries on disks for certain. */
@@ -139,10 +117,6 @@ export class PaperCluster {
         this.safety.wrote(node, stored);
       }
     }
-  }
-
-  lose(node: NodeId, index: number): void {
-    this.#logs.get(node)?.delete(index);
   }
 
   storeVote(node: NodeId, term: number, votedFor: NodeId | null): void {

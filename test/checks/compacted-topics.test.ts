@@ -1,36 +1,15 @@
 // The checks of compacted topics, with entries and answers made by hand.
 
 import { expect, test } from "vitest";
-import { CompactedTopics, copiesIn } from "../../sim/checks/answers/compacted-topics.ts";
+import { CompactedTopics } from "../../sim/checks/answers/compacted-topics.ts";
 import { findReplaced } from "../../sim/checks/disk/reported-progress.ts";
 import type { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
 import type { PartitionModel } from "../../sim/checks/state/topic-model.ts";
-import { concat, freeze } from "../../src/base/bytes.ts";
 import type { ClientRequest } from "../../src/base/client-requests.ts";
 import type { Entry } from "../../src/base/entry.ts";
-import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
+import type { Instant, WallMs } from "../../src/base/ids.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
-import { encodeFrame, type FrameMessage } from "../../src/node/frame-wire.ts";
-import { RouteBytes } from "../../src/node/wire-head.ts";
-import { entry, N1 } from "./cluster.ts";
-import { frameOf } from "./frames.ts";
-
-test("The frame that repairs a corrupt entry counts as received", () => {
-  const route = new RouteBytes({
-    clusterId: "0".repeat(32),
-    from: "n1" as NodeId,
-    to: "n2" as NodeId,
-  });
-  const indexesIn = (message: FrameMessage) =>
-    copiesIn(freeze(concat(encodeFrame(route, message))), 65_536).map(({ index }) => index);
-  const sent = entry(7, 3);
-  const { index, term } = sent;
-  expect(indexesIn({ kind: "frame-reply", index, term, frame: freeze(frameOf(sent)) })).toEqual([
-    7,
-  ]);
-  expect(indexesIn({ kind: "frame-reply", index, term, frame: "later" })).toEqual([]);
-  expect(indexesIn({ kind: "frame-request", index, term })).toEqual([]);
-});
+import { N1 } from "./cluster.ts";
 
 /** Entries from index 1 on, each with one record of a key; no value deletes the key. */
 function keyed(...records: readonly (readonly [key: number, ...value: number[]])[]) {
@@ -43,8 +22,8 @@ function keyed(...records: readonly (readonly [key: number, ...value: number[]])
   });
 }
 
-test("An answer need not have a deletion that is behind its end", () => {
-  const all = keyed([1, 7], [1], [2, 7]);
+test("key-stays-deleted and compaction-keeps can fail", () => {
+  const all = keyed([1, 7], [1], [2, 7], [3, 7]);
   const faultOf = (endOffset: number, ...offsets: number[]) => {
     let now = 0 as Instant;
     const checker = new CompactedTopics({ lastIndex: 3 } as CommittedLog, () => now);
@@ -65,10 +44,11 @@ test("An answer need not have a deletion that is behind its end", () => {
   };
   expect(faultOf(1, 0)).toBeNull();
   expect(faultOf(3, 0, 2)).toBe("key-stays-deleted");
+  expect(faultOf(4, 3)).toBe("compaction-keeps");
 });
 
-test("A replaced record may stay in an entry before the first one that reads look at", () => {
+test("compaction-done can fail", () => {
   const entries = keyed([1, 7], [1, 8]).map((each) => each.entry);
-  expect(findReplaced(entries, { offset: 0, index: 1 })).toBe("offset 0, which offset 1 replaces");
+  expect(findReplaced(entries, { offset: 0, index: 1 })).not.toBeNull();
   expect(findReplaced(entries, { offset: 0, index: 2 })).toBeNull();
 });

@@ -54,10 +54,6 @@ export function cursorAt(offset: number | null, ttlMs: number, name = "a"): Cont
   return { kind: "cursor", name, offset: offset as Offset | null, ttlMs };
 }
 
-export function fencedWith(token: string): Control {
-  return { kind: "fence", token };
-}
-
 interface Asked {
   readonly question: Question;
   readonly span: readonly [number, number];

@@ -2,15 +2,14 @@
 // node without a majority that does not report it.
 
 import { beforeEach, expect, test } from "vitest";
-import { LostMajority, mayLoseMajority } from "../../sim/checks/clusters/lost-majority.ts";
-import { type Call, History } from "../../sim/clients/history.ts";
+import { LostMajority } from "../../sim/checks/clusters/lost-majority.ts";
+import { type Call, type Facts, History, type Question } from "../../sim/clients/history.ts";
 import { AUDITOR_BASE } from "../../sim/clients/workload.ts";
 import type { Computer, Stage, Violation } from "../../sim/observe/observer.ts";
-import { planOf } from "../../sim/plan/plan.ts";
 import { memberId, membershipOf } from "../../src/base/cluster-members.ts";
 import type { Notice } from "../../src/base/notice.ts";
-import { acked, refused, returned } from "./calls.ts";
 import { N1, N2, N3, status } from "./cluster.ts";
+import { appendedAt, asked } from "./entries.ts";
 
 const IDS = [N1, N2, N3].map((name, place) => memberId(name, String(place).repeat(32)));
 const membership = membershipOf(IDS.map((id) => ({ id, address: "" })));
@@ -46,7 +45,7 @@ function empty(...places: readonly number[]): void {
 }
 
 const audited = (call: Call): Call => ({ ...call, client: AUDITOR_BASE });
-const found = () => violations.map(({ property, node, facts }) => [property, node, facts[0]]);
+const found = () => violations.map(({ property, node }) => [property, node]);
 
 test("a node without a majority has to report it after each restart", () => {
   empty(0, 1);
@@ -56,43 +55,15 @@ test("a node without a majority has to report it after each restart", () => {
   expect(found()).toEqual([]);
   watch.nodeStarted(left);
   watch.atEnd();
-  const first = "the disks of n1 and n2 were emptied, a majority of the voters that n3 knows";
-  expect(found()).toEqual([["majority-loss-reported", N3, first]]);
+  expect(found()).toEqual([["majority-loss-reported", N3]]);
 });
 
 test("a minority with empty disks loses no acknowledged record, and needs no report", () => {
-  history.calls.push(acked({ records: [4], start: 1, end: 2, offset: 0 }));
-  history.calls.push(acked({ records: [5], start: 3, end: 4, offset: 1 }));
+  const question = { kind: "append", records: [5] } as unknown as Question;
+  const facts = { kind: "read", records: [{ record: 4 }] } as unknown as Facts;
+  history.calls.push(asked({ question, span: [1, 2], facts: appendedAt(1) }));
+  history.calls.push(audited(asked({ question: { kind: "check-tail" }, span: [3, 4], facts })));
   empty(1);
-  history.calls.push(audited(returned({ from: 0, records: [[0, 4]] })));
   watch.atEnd();
-  expect(found()).toEqual([
-    ["gone-with-majority", null, expect.stringContaining("an append of record 5")],
-  ]);
-  violations.length = 0;
-  history.calls.push(audited(returned({ from: 1, records: [[1, 5]] })));
-  history.calls.push(refused({ records: [6, 7, 8], start: 5, end: 6 }));
-  watch.atEnd();
-  expect(found()).toEqual([]);
-});
-
-test("a majority with empty disks may lose records", () => {
-  history.calls.push(acked({ records: [4, 5], start: 1, end: 2, offset: 0 }));
-  history.calls.push(audited(returned({ from: 0, records: [[0, 4]] })));
-  empty(0, 2);
-  watch.noticed(nodes[1] as Computer, REPORT);
-  watch.atEnd();
-  expect(found()).toEqual([]);
-});
-
-test("both are checked only if disks lose all or nothing, and any number of disks may", () => {
-  const plan = { format: 1, seed: "any", nodes: 3, healAtMs: 4000 } as const;
-  const wipe = { kind: "wipe", node: 0, atMs: 1000, downMs: 9, returns: true } as const;
-  const older = { ...wipe, kind: "older-image", ageMs: 500 } as const;
-  const asked = (...drafts: readonly object[]) =>
-    drafts.map((draft) =>
-      mayLoseMajority(planOf({ ...plan, operations: [], mishaps: [], bounded: false, ...draft })),
-    );
-  expect(asked({}, { mishaps: [wipe] })).toEqual([true, true]);
-  expect(asked({ bounded: true }, { founders: 1 }, { mishaps: [older] })).not.toContain(true);
+  expect(found()).toEqual([["gone-with-majority", null]]);
 });

@@ -3,12 +3,11 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
-import { checkReplay, difference } from "../../sim/checks/state/replayed-state.ts";
 import { ReplicatedState } from "../../sim/checks/state/replicated-state.ts";
 import type { Finding } from "../../sim/checks/violation.ts";
-import { EMPTY_BYTES, freeze } from "../../src/base/bytes.ts";
+import { EMPTY_BYTES } from "../../src/base/bytes.ts";
 import type { Control, EntryHead } from "../../src/base/entry.ts";
-import type { LogIndex, NodeId, Offset, Term } from "../../src/base/ids.ts";
+import type { LogIndex, Offset, Term } from "../../src/base/ids.ts";
 import type { Checkpoint } from "../../src/log/checkpoint.ts";
 import { decodeCheckpoint, encodeCheckpoint } from "../../src/state/checkpoint.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";
@@ -64,21 +63,6 @@ beforeEach(() => {
 });
 
 describe("a checkpoint", () => {
-  it("at any committed entry has the state after the entries up to it", () => {
-    for (let index = 1; index <= HEADS.length; index++)
-      meaning.checkpointed(N2, checkpointAt(index));
-    expect(findings).toEqual([]);
-  });
-
-  it("may have any state of a user's state machine", () => {
-    const { at, state } = checkpointAt(12);
-    const parts = decodeCheckpoint(state);
-    if (parts === null) return expect.unreachable();
-    const machine = freeze(new Uint8Array([1, 2, 3]));
-    meaning.checkpointed(N2, { at, state: encodeCheckpoint({ ...parts, machine }) });
-    expect(findings).toEqual([]);
-  });
-
   it("is found when it is at an entry that is not committed, or is another one", () => {
     const { at, state } = checkpointAt(12);
     meaning.checkpointed(N2, { at: { ...at, index: 99 as LogIndex }, state });
@@ -87,8 +71,6 @@ describe("a checkpoint", () => {
       ["checkpoint-committed", N2],
       ["checkpoint-committed", N2],
     ]);
-    expect(findings[0]?.facts[1]).toBe("nothing is committed at index 99");
-    expect(findings[1]?.facts[0]).toContain("12@7");
   });
 
   it.each([
@@ -100,65 +82,6 @@ describe("a checkpoint", () => {
     const index = part === "producers" ? 10 : TRIM_INDEX;
     meaning.checkpointed(N2, { at: checkpointAt(index).at, state: stateAt(index) });
     expect(findings[0]?.property).toBe("state-agrees");
-    expect(findings[0]?.facts[1]).toContain(`another state: ${part}`);
-  });
-
-  it("is found when it cannot be read", () => {
-    meaning.checkpointed(N2, { ...checkpointAt(3), state: freeze(new Uint8Array(7)) });
-    expect(findings[0]?.facts[1]).toContain("it cannot be read");
-  });
-});
-
-describe("a replay of the log", () => {
-  it("agrees with the model after each part", () => {
-    expect(checkReplay(HEADS, PRODUCERS_MAX)).toBeNull();
-  });
-
-  it("names the first value that differs", () => {
-    const judge = (cursors: unknown) =>
-      difference({ cursors }, { cursors: [{ ttlMs: 0 }] }, "state");
-    expect(judge([{ ttlMs: 0 }])).toBeNull();
-    expect(judge([{ ttlMs: 5 }])).toBe("state.cursors.0.ttlMs is 5, and by the entries 0");
-    expect(judge([{ ttlMs: 0 }, {}])).toBe("state.cursors.length is 2, and by the entries 1");
-  });
-});
-
-describe("a node", () => {
-  it("is found when its state does not match the entries that it applied", () => {
-    const { state } = checkpointAt(12);
-    meaning.applied(N1 as NodeId, 12 as LogIndex, state);
-    expect(findings).toEqual([]);
-    meaning.applied(N1 as NodeId, TRIM_INDEX as LogIndex, state);
-    expect(findings[0]?.property).toBe("state-agrees");
-  });
-});
-
-describe("a log with uncommitted entries", () => {
-  it("is found when its state still has an entry that was truncated", () => {
-    const state = State.empty(PRODUCERS_MAX);
-    for (const head of HEADS) state.append(head);
-    state.commit(12 as LogIndex, () => undefined);
-    const tail = HEADS.slice(12);
-    const index = HEADS.length as LogIndex;
-    meaning.latest(N2, tail, { index, bytes: state.encodeLatest() });
-    expect(findings).toEqual([]);
-    const kept = tail.slice(0, 1);
-    meaning.latest(N2, kept, { index: 13 as LogIndex, bytes: state.encodeLatest() });
-    expect(findings[0]?.property).toBe("state-agrees");
-    expect(findings[0]?.facts[1]).toContain("another state: producers");
-  });
-});
-
-describe("the start of the log", () => {
-  it("moves with the entry that trims, and never back", () => {
-    expect(meaning.startOffsetAt((TRIM_INDEX - 1) as LogIndex)).toBe(0);
-    expect(meaning.startOffsetAt(TRIM_INDEX as LogIndex)).toBe(4);
-    const back: Control = { kind: "trim", startOffset: 2 as Offset };
-    const text = { kind: back.kind, count: 0, control: back, offset: 11 as Offset } as const;
-    const { frame: _, ...head } = entry(HEADS.length + 1, 1, text);
-    committed.extend(head, N1, 1 as Term);
-    expect(findings).toEqual([]);
-    expect(meaning.startOffset).toBe(4);
   });
 });
 

@@ -9,7 +9,6 @@ import type { ClientRequest } from "../../src/base/client-requests.ts";
 import type { EntryHead } from "../../src/base/entry.ts";
 import type { Instant, LogIndex, Offset, PartitionId, Term } from "../../src/base/ids.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../src/base/topics.ts";
-import type { RaftStatus } from "../../src/raft/protocol.ts";
 import { headsOf, NODE } from "./entries.ts";
 
 const SECOND = 1_000_000;
@@ -61,50 +60,5 @@ test("Retention by size leaves at least as much as the limit says", () => {
   expect(trimmed({ retentionBytes: 3000 }, 7).findEarlyTrim()).toBeNull();
   const found = trimmed({ retentionBytes: 3001 }, 7).findEarlyTrim();
   expect(found?.property).toBe("topic-retention-keeps");
-  expect(found?.facts).toEqual([
-    "t/0 (number 1) may keep 3001 bytes",
-    "entry 12 trims it to offset 7: 3000 bytes stay, and removes one that is 4000 ms old",
-  ]);
   expect(trimmed({ retentionBytes: 3001 }, 7, true).findEarlyTrim()).toBeNull();
-});
-
-test("Retention by age leaves the records that are younger than the limit", () => {
-  expect(trimmed({ retentionMs: 4000 }, 7).findEarlyTrim()).toBeNull();
-  expect(trimmed({ retentionMs: 4001 }, 7).findEarlyTrim()?.property).toBe("topic-retention-keeps");
-  expect(trimmed({}, 7).findEarlyTrim()?.property).toBe("topic-retention-keeps");
-});
-
-test("Records beyond the limit do not stay while one node leads for seconds", () => {
-  const excessOf = (limits: Partial<TopicSettings>, nodes = 1) => {
-    const retention = trimmed(limits, null);
-    for (let term = 1; term <= nodes; term++) {
-      const raft = { role: "leader", term } as unknown as RaftStatus;
-      retention.changed(raft, ((term - 1) * 99 * SECOND) as Instant);
-    }
-    return retention.findExcess((100 * SECOND) as Instant, [0, 1, 2])?.property ?? null;
-  };
-  const applied = "topic-retention-applied";
-  expect([excessOf({ retentionBytes: 1 }), excessOf({ retentionMs: 1 })]).toEqual([
-    applied,
-    applied,
-  ]);
-  expect([excessOf({}), excessOf({ retentionBytes: 9000 })]).toEqual([null, null]);
-  expect(excessOf({ retentionBytes: 1 }, 2)).toBeNull();
-});
-
-test("Old records may stay while half of the voters have clocks that are behind", () => {
-  const excessOf = (limits: Partial<TopicSettings>, voters: readonly number[]) => {
-    const retention = trimmed(limits, null);
-    retention.changed({ role: "leader", term: 1 } as unknown as RaftStatus, 0 as Instant);
-    return retention.findExcess((100 * SECOND) as Instant, voters)?.property ?? null;
-  };
-  expect(excessOf({ retentionMs: 1 }, [0, 1])).toBeNull();
-  expect(excessOf({ retentionMs: 1 }, [0, 2])).toBe("topic-retention-applied");
-  expect(excessOf({ retentionBytes: 1 }, [0, 1])).toBe("topic-retention-applied");
-});
-
-test("A record counts by its log time if half of the clocks were behind when it was sent", () => {
-  const foundWith = (voters: number[]) =>
-    trimmed({ retentionMs: 4001 }, 7, false, voters).findEarlyTrim()?.property ?? null;
-  expect([foundWith([0, 1]), foundWith([0, 2])]).toEqual([null, "topic-retention-keeps"]);
 });

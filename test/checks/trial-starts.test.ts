@@ -1,16 +1,28 @@
 // The checker that opens copies of disks. Each case runs a calm plan, and shows it a changed disk.
 
 import { expect, test } from "vitest";
-import { TrialStarts } from "../../sim/checks/disk/trial-starts.ts";
+import { Contradiction, TrialLog } from "../../sim/checks/disk/trial-log.ts";
+import { optionsOf, TrialStarts } from "../../sim/checks/disk/trial-starts.ts";
 import type { Computer, Stage } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
+import { Prng } from "../../src/base/prng.ts";
 import { HARD_STATE_FILE } from "../../src/log/file-names.ts";
+import { entry } from "./cluster.ts";
+import { FinishedRun } from "./finished-run.ts";
 
 const PLAN = planOf({
   ...{ format: 1, seed: "1", nodes: 3, hasTrials: true, healAtMs: 2000, mishaps: [] },
   options: { segmentBytesMax: 3072 },
   operations: [{ kind: "append", client: 0, atMs: 500, times: 9, everyMs: 50, bytes: 1000 }],
+});
+
+test("copy-recovers can fail: a log that returns other entries than were written is found", () => {
+  const { disk, member } = new FinishedRun().leader;
+  const copy = new TrialLog(optionsOf(PLAN, member, new Prng("1")), disk.writtenImage());
+  copy.open();
+  const other = entry(3, 2);
+  expect(() => copy.checkRead([other], other, new Prng("1"), false)).toThrow(Contradiction);
 });
 
 test.each([

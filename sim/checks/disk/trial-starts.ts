@@ -4,6 +4,7 @@
 
 import { InvariantViolation } from "../../../src/base/assert.ts";
 import { type DiskOperation, type DiskResult, isReadOnly } from "../../../src/base/disk.ts";
+import type { NodeId } from "../../../src/base/ids.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { baseOfStore, HARD_STATE_FILE, TEMPORARY_SUFFIX } from "../../../src/log/file-names.ts";
 import { decodeSlot } from "../../../src/log/hard-state.ts";
@@ -98,7 +99,7 @@ export class TrialStarts extends Checker {
     const stage = this.stage;
     const { name, disk, host } = node;
     const isPower = this.#prng.chance(1, 2);
-    const options = optionsOf(stage.plan, node, this.#prng);
+    const options = optionsOf(stage.plan, node.member, this.#prng);
     let property: Property = "copy-starts";
     try {
       const copy = new TrialLog(options, isPower ? disk.durableImage() : disk.writtenImage());
@@ -125,7 +126,7 @@ function checkStart(copy: TrialLog, opened: LogOpened, durableIndex: number): vo
   if (leftover !== undefined) throw new Contradiction(`it keeps ${leftover}`);
 }
 
-function optionsOf({ options }: Plan, { member }: Computer, prng: Prng): LogOptions {
+export function optionsOf({ options }: Plan, member: NodeId, prng: Prng): LogOptions {
   const { segmentBytesMax, indexEntriesMax, preallocateBytes, logSizes } = options;
   // Shorter than many entries.
   const chunks = prng.chance(1, 8) ? { scanChunkBytes: 1024 } : {};

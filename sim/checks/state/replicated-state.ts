@@ -2,14 +2,15 @@
 // cursors, the fence, the members and the start of the log. Every checkpoint, and every node at the
 // end, must have the same state at its index, whether it got there by entries or by a snapshot.
 
+import { InvariantViolation } from "../../../src/base/assert.ts";
 import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/bytes.ts";
-import type { LogPoint } from "../../../src/base/entry.ts";
+import type { EntryHead, LogPoint } from "../../../src/base/entry.ts";
 import type { LogIndex, NodeId, Offset } from "../../../src/base/ids.ts";
 import type { Checkpoint } from "../../../src/log/checkpoint.ts";
 import { decodeCheckpoint, encodeCheckpoint } from "../../../src/state/checkpoint.ts";
 import { encodeStateAt, State } from "../../../src/state/state.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
-import type { Report } from "../violation.ts";
+import { type Report, violated } from "../violation.ts";
 
 /** A start of the log, and the entry that sets it. */
 interface Start {
@@ -24,6 +25,7 @@ export class ReplicatedState {
   readonly #state: State;
   readonly #starts: Start[] = [];
   #announcedStart = 0 as Offset;
+  #isDefined = true;
 
   constructor(committed: CommittedLog, producersMax: number, report: Report) {
     this.#committed = committed;
@@ -67,7 +69,7 @@ export class ReplicatedState {
 
   /** A checkpoint was written. */
   checkpointed(node: NodeId, { at, state }: Checkpoint): void {
-    this.#follow();
+    if (!this.isDefined) return;
     const says = `${node} has a checkpoint of the log up to ${describe(at)}`;
     if (at.index > this.#committed.lastIndex) {
       const facts = [says, this.#committed.describe(at.index)] as const;
@@ -85,8 +87,7 @@ export class ReplicatedState {
 
   /** The state of a node after entry `index`. */
   applied(node: NodeId, index: LogIndex, state: FrozenBytes): void {
-    this.#follow();
-    if (index > this.#committed.lastIndex) return;
+    if (!this.isDefined || index > this.#committed.lastIndex) return;
     const expected = encodeStateAt(this.#state.stateAt(index), EMPTY_BYTES);
     this.#compare(expected, node, state, `${node} has applied the log up to index ${index}`);
   }
@@ -102,13 +103,30 @@ export class ReplicatedState {
     this.#report({ property: "state-agrees", facts, node });
   }
 
+  /** False if the entries contradict each other, as they do if lost data has forked the log. */
+  get isDefined(): boolean {
+    this.#follow();
+    return this.#isDefined;
+  }
+
+  #apply(head: EntryHead): void {
+    try {
+      this.#state.append(head);
+      this.#state.commit(head.index, () => undefined);
+    } catch (thrown) {
+      if (!(thrown instanceof InvariantViolation)) throw thrown;
+      this.#isDefined = false;
+      const second = `it does not fit the entries before it: ${thrown.message}`;
+      this.#report(violated("state-agrees", this.#committed.describe(head.index), second));
+    }
+  }
+
   #follow(): void {
-    while (this.#state.committed.index < this.#committed.lastIndex) {
+    while (this.#isDefined && this.#state.committed.index < this.#committed.lastIndex) {
       const index = (this.#state.committed.index + 1) as LogIndex;
       const head = this.#committed.at(index);
       if (head === null) return;
-      this.#state.append(head);
-      this.#state.commit(index, () => undefined);
+      this.#apply(head);
       const { startOffset } = this.#state;
       const before = this.#starts.at(-1)?.startOffset ?? 0;
       if (startOffset > before) this.#starts.push({ index, startOffset });

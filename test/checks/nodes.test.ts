@@ -1,0 +1,215 @@
+// One case that must fail for each property of what a node answers, sends and does to its disk.
+
+import { Answers } from "../../sim/checks/answers/answers.ts";
+import { ClassicGroups } from "../../sim/checks/answers/classic-groups.ts";
+import { CompletedChanges } from "../../sim/checks/answers/completed-changes.ts";
+import { OpenRequests } from "../../sim/checks/answers/open-requests.ts";
+import { RefusalReasons } from "../../sim/checks/answers/refusal-reasons.ts";
+import { RetriedAppends } from "../../sim/checks/answers/retried-appends.ts";
+import { DiscoveryWatch } from "../../sim/checks/clusters/discovery-watch.ts";
+import { DamagedStarts } from "../../sim/checks/disk/damaged-starts.ts";
+import { LogComparisons } from "../../sim/checks/disk/log-comparisons.ts";
+import { PoisonedNodes } from "../../sim/checks/disk/poisoned-nodes.ts";
+import { ReportedDamage } from "../../sim/checks/disk/reported-damage.ts";
+import { ReportedProgress } from "../../sim/checks/disk/reported-progress.ts";
+import { ClientHistory } from "../../sim/checks/history/client-history.ts";
+import { ConfirmedReads } from "../../sim/checks/raft/confirmed-reads.ts";
+import { LedTerms } from "../../sim/checks/raft/led-terms.ts";
+import { Limits } from "../../sim/checks/raft/limits.ts";
+import { WireCopies } from "../../sim/checks/raft/wire-copies.ts";
+import { RecordTimes } from "../../sim/checks/retention/record-times.ts";
+import { RetentionWatch } from "../../sim/checks/retention/retention.ts";
+import { Trims } from "../../sim/checks/retention/trims.ts";
+import { CountingMachines } from "../../sim/checks/state/counting-machine.ts";
+import type { Question } from "../../sim/clients/history.ts";
+import { PLAIN_VALUES } from "../../sim/clients/sim-record.ts";
+import type { Computer } from "../../sim/observe/observer.ts";
+import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
+import { type LogIndex, NO_INDEX, type WallMs } from "../../src/base/ids.ts";
+import { HARD_STATE_FILE, incomingFile } from "../../src/log/file-names.ts";
+import { encodeSlot, type HardStateSlot } from "../../src/log/hard-state.ts";
+import { appendRequest, entry } from "./cluster.ts";
+import { asked } from "./entries.ts";
+import { type FinishedRun, mustFail, PLAN } from "./finished-run.ts";
+
+const TAIL = { kind: "check-tail" };
+const DONE = { kind: "done" };
+const REMOVAL = { kind: "change-membership", change: { kind: "remove", name: "n1" } };
+const refusal = (code: string) => ({ kind: "fault", fault: { code } });
+const records = (offset: number, epoch = 0) => ({
+  partition: { id: 1, offset, count: 1 },
+  producerId: 9,
+  epoch,
+});
+const owner = (id: string) => ({ id, partitions: [1] });
+const aheadBy = (ms: number) =>
+  appendRequest(2, [0, 0], [entry(1, 2, { timestamp: (WALL_AT_START_MS + ms) as WallMs })]);
+const completes = (r: FinishedRun, operation: object) =>
+  r.event("operationCompleted", operation, DONE);
+const lastFile = (r: FinishedRun, ending: string) =>
+  r.leader.disk.files
+    .filter((file) => file.endsWith(ending))
+    .sort()
+    .at(-1);
+
+mustFail((truth) => truth, {
+  "partition-offsets": (r) => r.commit(records(999)),
+  "epoch-monotonic": (r) => r.commit(records(14, 1)).commit(records(15)),
+  "group-owners": (r) => {
+    const generation = { number: 1, protocol: null, members: [owner("a"), owner("b")] };
+    r.control("group", { change: { kind: "generation", group: "g", generation } });
+  },
+  "group-fenced": (r) =>
+    r.control("group", {
+      change: { kind: "commit", group: "g", by: { generation: 7 }, offsets: [] },
+    }),
+  "trim-covered": (r) => completes(r, { kind: "unlink", file: lastFile(r, ".store") }),
+  "checkpoint-newest": (r) => completes(r, { kind: "unlink", file: lastFile(r, ".checkpoint") }),
+  "truncation-final": (r) => {
+    const slot = r.truth.diskOf(r.leader.name).noted as HardStateSlot;
+    for (const truncateFrom of [3 as LogIndex, null]) {
+      const parts = [encodeSlot({ ...slot, durableIndex: NO_INDEX, sequence: 100, truncateFrom })];
+      completes(r, { kind: "write-at", file: HARD_STATE_FILE, position: 0, parts });
+    }
+  },
+});
+
+mustFail((truth) => new Answers(truth), {
+  "promise-answer": (r) => r.answers({ kind: "appended", index: 999 }),
+  "stale-read": (r) => r.asks(TAIL).answers({ kind: "tail", endOffset: 1 }),
+  "precommitted-read": (r) => r.asks(TAIL).answers({ kind: "tail", endOffset: 999 }),
+  "trimmed-read": (r) => r.asks({ kind: "fetch", from: 0 }).answers(refusal("offset-out-of-range")),
+  "reader-hears": (r) =>
+    r.asks({ kind: "fetch", from: 0, wait: true }).event("recovered").event("atEnd"),
+  "transfer-true": (r) =>
+    r.asks({ kind: "transfer-leadership", to: r.follower.name }).answers(DONE),
+  "partition-read": (r) =>
+    r.asks({ kind: "fetch", topic: { name: "none" } }).answers({
+      kind: "fetched",
+      entries: r.truth.committed.heads.filter(({ partition }) => partition),
+    }),
+  "group-told": (r) =>
+    r.asks({ kind: "read-groups", names: null }).answers({ kind: "groups", groups: [{}] }),
+});
+
+mustFail((truth) => new RetriedAppends(truth), {
+  "refusal-final": (r) => {
+    const draft = r.truth.committed.heads.find(
+      ({ producerId, count }) => producerId > 0 && count > 0,
+    );
+    r.asks({ kind: "append", draft })
+      .turn({ commitIndex: 0 })
+      .answers(refusal("not-leader"))
+      .event("atEnd");
+  },
+});
+
+mustFail(({ groups }) => new ClassicGroups(groups), {
+  "group-member-stays": (r) =>
+    r
+      .asks({ kind: "group-member", request: { kind: "classic-sync", instance: null } })
+      .answers(refusal("instance-replaced")),
+});
+
+mustFail((truth) => new ClientHistory(truth, PLAIN_VALUES), {
+  "group-skips": (r) => {
+    const question = { kind: "group-work", partition: { id: 1 }, from: 5, end: 6, startOffset: 0 };
+    r.stage.history.calls.push(asked({ question: question as Question, span: [0, 1] }));
+    r.event("atEnd");
+  },
+});
+
+mustFail(() => new OpenRequests(), {
+  "answered-once": (r) => r.asks(REMOVAL).answers(DONE).answers(DONE),
+  "request-answered": (r) => r.asks({ kind: "append", draft: {} }).turn({ role: "follower" }),
+});
+
+mustFail((truth) => new Limits(truth), {
+  bounded: (r) => r.repeat(20, () => r.turn({ peers: [{ inFlight: 1e6 }] })),
+  "full-refuses": (r) =>
+    r
+      .turn({ peers: r.leader.raft?.peers.map((peer) => ({ ...peer, isFull: true })) })
+      .turn({ endOffset: 999 }),
+});
+
+mustFail(() => new RecordTimes(), {
+  "clock-outvoted": (r) => r.set(r.follower, { wallAheadMs: 1e9 }).sends(aheadBy(1e9)),
+  "log-time-true": (r) => r.sends(aheadBy(-1e9)),
+});
+
+mustFail(() => new DamagedStarts(), {
+  "loss-reported": (r) => r.event("storeLost", { startOffset: 0, endOffset: 2 }).event("atEnd"),
+  "repair-when-safe": (r) =>
+    r.set(r.leader, { raft: null }).event("nodeStopped", { kind: "failed", reason: "log-damaged" }),
+});
+
+mustFail(() => new DiscoveryWatch(), {
+  "founded-once": (r) => r.event("noticed", { what: "cluster-founded", facts: { voters: "n0" } }),
+  "incarnation-owned": (r) =>
+    r.set(r.leader, { gossip: { members: [{ node: "n9", incarnation: 2 }] } }).event("gossiped"),
+  "gossip-quiet-when-idle": (r) =>
+    r
+      .event("recovered")
+      .repeat(99, () => r.event("gossipSent"))
+      .event("atEnd"),
+  "cleanup-due": (r) =>
+    r.event("discoveryLooked", 0, { status: r.leader.host?.status(), gossip: [] }, REMOVAL.change),
+  "removal-holds": (r) => {
+    const { raft, host } = r.stage.nodes[1] as Computer;
+    r.turn({ membership: { leftToOperator: [{ id: raft?.self, start: host?.status().start }] } });
+    r.asks(REMOVAL)
+      .answers(DONE)
+      .event("noticed", { what: "discovery-change", facts: { kind: "add", member: "n1" } });
+  },
+});
+
+mustFail((truth) => new Trims(truth, PLAN), {
+  "trim-agreed": (r) => r.sends({ ...aheadBy(0), startOffset: 1 }),
+});
+
+mustFail(() => new RetentionWatch(60_000), {
+  "retention-in-time": (r) =>
+    r
+      .set(r.leader.host, { status: () => ({ startOffset: 1 }) })
+      .event("raftChanged", r.leader.raft)
+      .event("atEnd"),
+});
+
+mustFail(() => new PoisonedNodes(), {
+  "poison-silent": (r) =>
+    r
+      .event("operationCompleted", { kind: "sync" }, { kind: "failed", code: "EIO" })
+      .repeat(99, () => r.turn()),
+});
+
+mustFail(() => new ReportedProgress(), {
+  "snapshot-written": (r) =>
+    completes(r, { kind: "write-at", file: incomingFile(9 as LogIndex), position: 99, parts: [] }),
+});
+
+mustFail(() => new LogComparisons(), {
+  "logs-compared": (r) =>
+    r
+      .event("entryForged", 3)
+      .event("nodeStopped", { kind: "failed", reason: "log-differs" })
+      .event("noticed", { what: "log-opened" }),
+});
+
+mustFail(() => ({}), {
+  "machine-fed": (r) => {
+    const machines = new CountingMachines();
+    for (const { name } of r.stage.nodes) machines.make(name);
+    r.watch(machines);
+  },
+});
+
+mustFail(() => new RefusalReasons(), {
+  "refusal-true": (r) => r.asks(TAIL).answers(refusal("disk-full")),
+});
+mustFail(() => new ReportedDamage(), { "damage-real": (r) => r.answers(refusal("damaged")) });
+mustFail(() => new CompletedChanges(), { "change-true": (r) => r.asks(REMOVAL).answers(DONE) });
+mustFail(() => new ConfirmedReads(), {
+  "read-confirmed": (r) => r.asks(TAIL).answers({ kind: "tail" }),
+});
+mustFail(() => new LedTerms(), { "leader-sends": (r) => r.sends(appendRequest(99, [0, 0], [])) });
+mustFail(() => new WireCopies(), { "wire-faithful": (r) => r.sends(null, new Uint8Array(40)) });

@@ -1,0 +1,44 @@
+// Cases that must fail for the four outcomes.
+
+import { BoundedDisk } from "../../sim/checks/outcomes/bounded-disk.ts";
+import { IdleWork } from "../../sim/checks/outcomes/idle-work.ts";
+import { Progress } from "../../sim/checks/outcomes/progress.ts";
+import { StableTerm } from "../../sim/checks/outcomes/stable-term.ts";
+import { mustFail } from "./finished-run.ts";
+
+mustFail((truth) => new Progress(truth), {
+  divergence: (r) => r.commit({}),
+  "records-held": (r) => r.set(r.leader.host, { log: () => ({ startOffset: 1 }) }),
+  "work-ends": (r) => r.set(r.leader.host, { status: () => ({ disk: { damage: "recovering" } }) }),
+  "scrub-goes-on": (r) => r.event("recovered"),
+  "log-time-right": (r) => r.set(r.stage, { now: -1e12 }),
+});
+
+mustFail((truth) => new BoundedDisk(truth), {
+  // Neither topics nor damage on another node excuse these two.
+  "retention-applied": (r) =>
+    r.set(r.stage.plan.options, { retentionBytes: 1, segmentBytesMax: 1000 }),
+  "trim-applied": (r) =>
+    r.event("bitsRotted").control("trim", { startOffset: r.truth.committed.endOffset }),
+  "topic-retention-applied": (r) =>
+    r.control("topic", {
+      change: { kind: "configure", name: r.topic, settings: { retentionBytes: 1 } },
+    }),
+  // A restart does not excuse this one.
+  "space-freed": (r) =>
+    r
+      .set(r.stage, { nodes: [r.leader] })
+      .control("topic", { change: { kind: "delete", name: r.topic } })
+      .event("nodeStarted"),
+  "no-leftovers": (r) => r.set(r.leader.disk, { files: ["catalogue.tmp"] }),
+});
+
+mustFail((truth) => new IdleWork(truth), {
+  "quiet-when-idle": (r) => r.event("recovered").repeat(100, () => r.sends(null)),
+  "sleeps-when-idle": (r) => r.repeat(100, () => r.turn()),
+});
+
+mustFail((truth) => new StableTerm(truth), {
+  "stable-when-healed": (r) => r.event("recovered").turn({ term: 99 }),
+  "led-when-healed": (r) => r.repeat(20, (term) => r.turn({ term })).event("recovered"),
+});
