@@ -92,6 +92,8 @@ const READ_PATH = "/cairn.v1.Log/ReadStream";
 /** How far to read ahead of the iteration; above either limit the stream is paused. */
 const AHEAD_RECORDS_MAX = 4096;
 const AHEAD_BYTES_MAX = 1024 * 1024;
+/** An idle reader asks for the end of the log at least once in this many times `stallMs`. */
+const IDLE_STALLS_MAX = 16;
 
 /** The server has sent everything up to the end that the request named. */
 const STREAM_OVER = new CairnError("cancelled", "the stream reached its end");
@@ -166,16 +168,47 @@ function between(
 }
 
 /**
- * Checks whether a reader that waits for new records is beyond the end, which servers do not
- * report.
+ * Compares a reader that waits for new records with the end of the log. Servers report neither that
+ * the reader is beyond it, nor that they are cut off from their cluster and get no new records.
  */
 class EndCheck {
   readonly #options: ReaderOptions;
   #hasReported = false;
+  /** Records of a topic before this offset may be missing because they were compacted. */
+  #retriedUpTo = 0;
   hasRead = false;
 
   constructor(options: ReaderOptions) {
     this.#options = options;
+  }
+
+  /**
+   * Calls `stalled` if the log has had records from `next` on for `stallMs`, unless the returned
+   * function is called before. It asks less and less often while there are none.
+   */
+  watch(next: number, signal: AbortSignal, stalled: () => void): () => void {
+    const { time, stallMs, bounds, topic } = this.#options;
+    let isOver = false;
+    let waitMs = stallMs;
+    const ask = async () => {
+      const { endOffset } = await bounds(signal).catch(() => ({ endOffset: 0 }));
+      if (isOver) return;
+      if (endOffset <= Math.max(next, this.#retriedUpTo)) {
+        waitMs = Math.min(2 * waitMs, IDLE_STALLS_MAX * stallMs);
+        stop = time.alarm?.(waitMs, ask);
+        return;
+      }
+      stop = time.alarm?.(stallMs, () => {
+        // A stream of a topic begins only on a server that has caught up.
+        if (topic !== undefined) this.#retriedUpTo = endOffset;
+        stalled();
+      });
+    };
+    let stop = time.alarm?.(waitMs, ask);
+    return () => {
+      isOver = true;
+      stop?.();
+    };
   }
 
   /** The error if the log was shorter than what was read from it; null also if that is unknown. */
@@ -231,13 +264,14 @@ async function* streamFrom(
     ...(topic === undefined ? {} : { topic }),
   });
   const call = await channel.stream(READ_PATH, request, stallMs, signal ?? undefined);
+  const left = new AbortController();
+  let next = from;
   const arrivals = new Arrivals(call, channel, {
-    alarm: (stalled) => (end === null ? undefined : time.alarm?.(stallMs, stalled)),
+    alarm: (stalled) => endCheck?.watch(next, left.signal, stalled) ?? time.alarm?.(stallMs, stalled),
     aheadBytes,
     partition: topic?.partition ?? null,
     hasEnd: topic !== undefined && end !== null,
   });
-  const left = new AbortController();
   void endCheck?.run(from, left.signal).then((error) => {
     if (error !== null) arrivals.fail(error);
   });
@@ -246,7 +280,9 @@ async function* streamFrom(
   if (isAborted(signal)) call.cancel();
   try {
     for (;;) {
-      yield await arrivals.take();
+      const records = await arrivals.take();
+      next = (records.at(-1)?.offset ?? 0) + 1;
+      yield records;
       progress.at = time.now();
     }
   } finally {
