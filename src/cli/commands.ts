@@ -306,7 +306,7 @@ function addMirror(root: Command): void {
     .option("--topics <LIST>", "topics to copy, such as orders,team-* [default]")
     .option("--name <NAME>", "name of this mirror [the source's cluster id]")
     .addOption(rare("--begin <OFFSET>", "first offset of a new mirror [the source's first]"))
-    .option("--skip-gaps", "continue after records that the source has trimmed")
+    .addOption(rare("--skip-gaps", "continue after records that the source has trimmed"))
     .option("--follow", "wait for new records until Ctrl-C")
     .option("--json", "print one JSON object at the end")
     .notes(`Offsets and times are the target's own (docs/operate.md#mirror).
