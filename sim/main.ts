@@ -58,7 +58,7 @@ import {
 import { Trace } from "./observe/trace.ts";
 import type { Plan } from "./plan/plan.ts";
 import { DEFAULT_PROFILE, PROFILE_NOTES, PROFILES, type Profile } from "./plan/profiles.ts";
-import { drawSeed } from "./programs/draw.ts";
+import { drawSeed } from "./plan/swarm.ts";
 import { EXIT_CODES, EXIT_USAGE } from "./run.ts";
 import { runPlanAsync } from "./run-async.ts";
 import type { RunPlan } from "./shrink/shrink-failure.ts";

@@ -31,8 +31,7 @@ export {
 export { type ArbitraryParts, plans } from "./plan/plan-arbitrary.ts";
 export { PROFILE_NOTES, type Profile } from "./plan/profiles.ts";
 export type { PlannedProgram } from "./plan/programs.ts";
-export { drawUnmixedPlan as drawPlan } from "./plan/swarm.ts";
-export { drawSeed } from "./programs/draw.ts";
+export { drawSeed, drawUnmixedPlan as drawPlan } from "./plan/swarm.ts";
 export type {
   Process,
   ProcessEvent,

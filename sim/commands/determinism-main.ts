@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import type { Taped } from "../observe/digest-tape.ts";
 import type { Plan } from "../plan/plan.ts";
 import type { Profile } from "../plan/profiles.ts";
-import { drawSeed } from "../programs/draw.ts";
+import { drawSeed } from "../plan/swarm.ts";
 import { type Print, readPlan } from "./command-line.ts";
 import { compareRuns, describeCompared, type TapedRun, tapedHere } from "./determinism.ts";
 

@@ -10,7 +10,7 @@ import { TimelineRecorder } from "../page/timeline-recorder.ts";
 import { encodePlan, type Plan } from "../plan/plan.ts";
 import type { Profile } from "../plan/profiles.ts";
 import { hasPrograms } from "../plan/programs.ts";
-import { drawSeed } from "../programs/draw.ts";
+import { drawSeed } from "../plan/swarm.ts";
 import { runPlanAsync } from "../run-async.ts";
 import { UsageError } from "./command-line.ts";
 

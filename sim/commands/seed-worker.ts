@@ -4,7 +4,7 @@
 import { fileURLToPath } from "node:url";
 import type { Profile } from "../plan/profiles.ts";
 import { hasPrograms } from "../plan/programs.ts";
-import { drawSeed } from "../programs/draw.ts";
+import { drawSeed } from "../plan/swarm.ts";
 import type { RunReport } from "../run.ts";
 import { runPlanAsync } from "../run-async.ts";
 

@@ -8,7 +8,7 @@ import { describeViolation } from "../observe/report.ts";
 import type { Plan } from "../plan/plan.ts";
 import { encodeBriefly } from "../plan/plan-draft.ts";
 import { DEFAULT_PROFILE, type Profile } from "../plan/profiles.ts";
-import { drawSeed } from "../programs/draw.ts";
+import { drawSeed } from "../plan/swarm.ts";
 import { EXIT_CODES, EXIT_USAGE } from "../run.ts";
 import { runPlanAsync } from "../run-async.ts";
 import { type RunPlan, sizeOf } from "../shrink/shrink-failure.ts";

@@ -4,7 +4,7 @@
 import { PROPERTIES } from "../checks/violation.ts";
 import { decodePlan, type Plan } from "../plan/plan.ts";
 import type { Profile } from "../plan/profiles.ts";
-import { drawSeed } from "../programs/draw.ts";
+import { drawSeed } from "../plan/swarm.ts";
 import { type RunReport, runPlan } from "../run.ts";
 import { type RecordingFile, timelineOfRecordings } from "./recorded-run.ts";
 import type { Ending, Timeline } from "./timeline.ts";

@@ -16,8 +16,8 @@ export type Settings = Partial<Omit<PlanDraft, "operations" | "mishaps" | "optio
 export type Sender = (atMs: number, ...requests: Request[]) => void;
 export type Rows = Readonly<Record<string, (script: Script) => void>>;
 
-/** The numbers that rows may use. Programs of the client library have the higher ones. */
-const [CLIENTS, TOPICS, GROUPS] = [240, 30, 7];
+/** The numbers that rows may use. */
+const [CLIENTS, TOPICS, GROUPS] = [256, 32, 7];
 
 /** What the rows of a plan have decided so far. */
 export interface Decisions {
@@ -38,6 +38,7 @@ export function places(count: number): number[] {
 export class Script {
   readonly prng: Prng;
   readonly operations: Operation[] = [];
+  readonly programs: NonNullable<PlanDraft["programs"]> = [];
   readonly faults: TimedFault[] = [];
   /** How long the row lasts. Workloads and faults read it; the other rows set it. */
   forMs: number;

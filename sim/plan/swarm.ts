@@ -10,6 +10,7 @@ import { FUZZER_NAMES, type Plan, type PlanDraft, planOf } from "./plan.ts";
 import type { Profile } from "./profiles.ts";
 import { ENDINGS } from "./rows/endings.ts";
 import { FAULTS } from "./rows/faults.ts";
+import { LIBRARY } from "./rows/library.ts";
 import { SCENES } from "./rows/scenes.ts";
 import { AFTER_HEALING, SETUPS } from "./rows/setups.ts";
 import { WORKLOADS } from "./rows/workloads.ts";
@@ -22,10 +23,16 @@ const BOOTSTRAP_MS = 600;
 const CASTING_MS = 250;
 /** After the random faults, nodes start and elect a leader. */
 const RECOVERY_MS = 700;
+const LIBRARY_MS_MAX = 6000;
 
-/** The plan that the commands run for a seed. */
-export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
+/** The plan that the commands run for a seed. It may need `runPlanAsync`. */
+export function drawSeed(seed: string, profile: Profile = "swarm"): Plan {
   return new Planner(seed, profile, []).draw();
+}
+
+/** The same without the client library, for `runPlan`. */
+export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
+  return new Planner(seed, profile, ["client library"]).draw();
 }
 
 /**
@@ -34,7 +41,7 @@ export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
  */
 export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan {
   const mixed: Trait[] = profile === "quick" || profile === "swarm" ? ["several logs"] : [];
-  return new Planner(seed, profile, mixed).draw();
+  return new Planner(seed, profile, ["client library", ...mixed]).draw();
 }
 
 /** Only the random faults of the profile "swarm", many of them, for other programs than Cairn. */
@@ -48,6 +55,7 @@ class Planner {
   /** The same in all scenes, because a cluster of three can do without one disk only. */
   readonly #follower: number;
   readonly #operations: PlanDraft["operations"] = [];
+  readonly #programs: Script["programs"] = [];
   readonly #faults: PlanDraft["mishaps"] = [];
   readonly #names = { setup: new Set(), workloads: new Set(), faults: new Set() };
   #decisions: Decisions;
@@ -85,8 +93,9 @@ class Planner {
     const isStormy = ending === undefined && prng.chance(1, 3);
     const lengthMs = LENGTH_MS[this.#profile] * (isStormy ? 2 : 1);
     const calmAtMs = this.#decisions.settings.healAtMs || randomAtMs + lengthMs;
-    // Other clients often disturb a scene.
-    const workAtMs = prng.chance(1, 3) ? BOOTSTRAP_MS : randomAtMs;
+    // Other clients often disturb a scene. Their topics would keep the segments that it trims.
+    const earlyMs = this.#decisions.traits.has("trimmed topics") ? randomAtMs : BOOTSTRAP_MS;
+    const workAtMs = prng.chance(1, 3) ? earlyMs : randomAtMs;
     const work = this.#mix(WORKLOADS);
     for (const workload of this.#drawRows("workloads", WORKLOADS, work, [], calmAtMs - workAtMs))
       this.#place(workload, workAtMs, calmAtMs);
@@ -94,6 +103,15 @@ class Planner {
     const healAtMs =
       ending === undefined ? calmAtMs : this.#stage(ending, calmAtMs - 1, RECOVERY_MS + CASTING_MS);
     this.#drawRows("faults", AFTER_HEALING, this.#choose(AFTER_HEALING));
+    const libraryMs = Math.min(calmAtMs - earlyMs, LIBRARY_MS_MAX);
+    for (const library of this.#drawRows(
+      "workloads",
+      LIBRARY,
+      this.#choose(LIBRARY),
+      [],
+      libraryMs,
+    ))
+      this.#place(library, calmAtMs - libraryMs);
     return this.#finish({ healAtMs, ...(ending === undefined ? {} : { calmAtMs }) });
   }
 
@@ -152,10 +170,15 @@ class Planner {
     return atMs + waitMs + scene.forMs;
   }
 
-  #place({ operations, faults }: Script, atMs: number, endMs = Number.POSITIVE_INFINITY): void {
+  #place(
+    { operations, programs, faults }: Script,
+    atMs: number,
+    endMs = Number.POSITIVE_INFINITY,
+  ): void {
     const moved = <Timed extends { atMs: number }>(all: Timed[]): Timed[] =>
       all.map((each) => ({ ...each, atMs: atMs + each.atMs })).filter((each) => each.atMs < endMs);
     this.#operations.push(...moved(operations));
+    this.#programs.push(...moved(programs));
     this.#faults.push(...moved(faults));
   }
 
@@ -173,6 +196,7 @@ class Planner {
       rows: Object.fromEntries(named),
       options: { ...options, ...drawLogSizes(this.#prng.fork("log sizes"), options) },
       operations: this.#operations,
+      ...(this.#programs.length > 0 ? { programs: this.#programs } : {}),
       mishaps: this.#faults.toSorted((one, other) => one.atMs - other.atMs),
       ...(fuzzers.length > 0 ? { fuzzers } : {}),
       settleMs,

@@ -27,9 +27,9 @@ export const WEIGHTS = {
   "crash-in-first-start":       [   20,   30,   0,   30,      0,        0,       30,       0,   0],
   "crash-after-snapshot":       [   15,   25,   0,   25,      0,        0,        0,       0,  25],
 
-  // Workloads (rows/workloads.ts)
+  // Workloads (rows/workloads.ts, rows/library.ts)
   //                            quick swarm calm disks network unbounded discovery operator long
-  "appends":                    [  150,  200, 400,  400,    400,      400,      300,     300, 400],
+  "appends":                    [  125,  200, 400,  400,    400,      400,      300,     300, 400],
   "pipelined-appends":          [    8,   12,  12,   12,     12,       12,       12,      12,  12],
   "reads":                      [   70,  100, 200,  100,    100,      100,      100,     100, 200],
   "cursors":                    [   40,   70, 100,   70,     70,       70,       70,      70, 100],
@@ -39,13 +39,14 @@ export const WEIGHTS = {
   "backups":                    [   12,   30,  33,   33,     33,       33,        0,       0,  33],
   "transfers":                  [   20,   35,  33,   33,     33,       33,        0,       0,  33],
   "member-changes":             [   22,   35,  40,   40,     40,       40,        0,       0,  40],
-  "topic-traffic":              [   60,  130, 150,  100,    100,      100,      100,       0, 150],
+  "topic-traffic":              [   50,  130, 150,  100,    100,      100,      100,       0, 150],
   "topic-churn":                [   12,   30,  30,   30,     30,       30,       30,       0,  30],
   "topic-retention":            [   18,   40,  30,   30,     30,       30,       30,       0,  30],
   "late-compaction":            [   15,   40,  30,   30,     20,        0,        0,       0,  30],
   "cleaning":                   [   15,   40,   0,   50,      0,        0,        0,       0,   0],
-  "consumer-group":             [   20,   50,  50,   20,     30,        0,        0,       0,   0],
+  "consumer-group":             [   15,   50,  50,   20,     30,        0,        0,       0,   0],
   "classic-group":              [   12,   35,  30,   10,     20,        0,        0,       0,   0],
+  "client-library":             [   68,   75,  70,   50,     70,        0,        0,       0,  50],
 
   // Random faults (rows/faults.ts)
   //                            quick swarm calm disks network unbounded discovery operator long
@@ -134,24 +135,24 @@ export const WEIGHTS = {
 
   // Fuzzers of single components (sim/solo)
   //                            quick swarm calm disks network unbounded discovery operator long
-  "fuzz-state":                 [   16,   32,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-groups":                [   18,   36,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-state":                 [   22,   44,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-groups":                [   24,   48,   0,    0,      0,        0,        0,       0,   0],
   "fuzz-retention":             [   30,   60,   0,    0,      0,        0,        0,       0,   0],
   "fuzz-compaction":            [   25,   50,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-log":                   [   14,   28,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-log-faults":            [   16,   32,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-leader":                [   18,   36,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-changes":               [   20,   40,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-links":                 [   16,   32,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-fetches":               [   14,   28,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-snapshots":             [   18,   36,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-log":                   [   22,   44,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-log-faults":            [   24,   48,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-leader":                [   22,   44,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-changes":               [   24,   48,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-links":                 [   20,   40,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-fetches":               [   20,   40,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-snapshots":             [   22,   44,   0,    0,      0,        0,        0,       0,   0],
   "fuzz-backups":               [   25,   50,   0,    0,      0,        0,        0,       0,   0],
   "fuzz-repairs":               [   25,   50,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-change-plan":           [   20,   40,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-raft":                  [   14,   28,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-change-plan":           [   24,   48,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-raft":                  [   22,   44,   0,    0,      0,        0,        0,       0,   0],
   "fuzz-applier":               [   25,   50,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-clocks":                [   16,   32,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-digests":               [   18,   36,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-clocks":                [   22,   44,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-digests":               [   24,   48,   0,    0,      0,        0,        0,       0,   0],
 } as const satisfies Record<string, { readonly length: 9 }>;
 export type RowName = keyof typeof WEIGHTS;
 

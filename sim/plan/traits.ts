@@ -34,6 +34,7 @@ const KINDS = {
   "new address": ["new-address"],
   "second bootstrap": [...FOUNDING_AGAIN],
   "topic age limit": [],
+  "trimmed topics": [],
   "several logs": [],
   "client library": [],
   "permanent failure": [],

@@ -31,7 +31,7 @@ function switchOn(names: readonly string[]): void {
 // Modules call edited functions while they load, so the switches must exist first.
 switchOn([]);
 const { runPlanAsync } = await import("../../sim/run-async.ts");
-const { drawSeed } = await import("../../sim/programs/draw.ts");
+const { drawSeed } = await import("../../sim/plan/swarm.ts");
 
 process.on("message", async ({ seed, profile, on }: Request) => {
   switchOn(on);

@@ -12,7 +12,7 @@ import { ENVIRONMENTS, sampleOf, tapedElsewhere } from "../../sim/commands/deter
 import { main } from "../../sim/main.ts";
 import { CHECKPOINT_EVENTS, DigestTape, type Taped } from "../../sim/observe/digest-tape.ts";
 import { describeFormatted, EventFormatter } from "../../sim/observe/event-formatter.ts";
-import { drawSeed } from "../../sim/programs/draw.ts";
+import { drawSeed } from "../../sim/plan/swarm.ts";
 import { planOf, runPlan, type StateMachine } from "../../sim/sim.ts";
 
 /** Enough appends for segments to roll, so that machines are asked for their snapshots. */

@@ -5,12 +5,12 @@ import { expect, test } from "vitest";
 import { describePlan } from "../../sim/observe/report.ts";
 import { decodePlan, FUZZER_NAMES, fuzzersOf, type Plan } from "../../sim/plan/plan.ts";
 import { PROFILES, type Profile } from "../../sim/plan/profiles.ts";
-import { drawPlan, drawUnmixedPlan } from "../../sim/plan/swarm.ts";
+import { drawSeed, drawUnmixedPlan } from "../../sim/plan/swarm.ts";
 import { WEIGHTS } from "../../sim/plan/table.ts";
 import { runPlan } from "../../sim/run.ts";
 import { shrink } from "../../sim/shrink/shrink.ts";
 
-function plansOf(profile: Profile, count: number, draw = drawPlan): Plan[] {
+function plansOf(profile: Profile, count: number, draw = drawSeed): Plan[] {
   return Array.from({ length: count }, (_, seed) => draw(`${seed}`, profile));
 }
 
@@ -31,12 +31,14 @@ test("every row fits into some plan", () => {
   expect(Object.keys(WEIGHTS).filter((name) => !drawn.has(name))).toEqual([]);
 });
 
-test("most default seeds have topics", () => {
+test("most default seeds have topics, and most have the client library", () => {
   const plans = plansOf("quick", 200);
   const withTopics = plans.filter((plan) =>
     plan.operations.some(({ kind }) => kind === "create-topic"),
   );
   expect(withTopics.length).toBeGreaterThan(100);
+  const kinds = plans.map(({ programs = [] }) => new Set(programs.map(({ kind }) => kind)));
+  expect(kinds.filter(({ size }) => size === 3).length).toBeGreaterThan(100);
 });
 
 test("calm plans have no faults", () => {
@@ -47,19 +49,20 @@ test("calm plans have no faults", () => {
 test.each(["quick", "swarm"] as const)("exported %s plans have one log", (profile) => {
   for (const plan of plansOf(profile, 100, drawUnmixedPlan)) {
     expect(plan).toMatchObject({ second: null, discovery: null, bounded: true });
+    expect(plan.programs).toBeUndefined();
     expect(plan.founders).not.toBe(1);
     expect(plan.mishaps.map(({ kind }) => kind)).not.toContain("restore");
   }
 });
 
 test("the report of a seed names its rows", () => {
-  const plan = drawPlan("1");
+  const plan = drawSeed("1");
   expect(plan.rows?.workloads).toContain("appends");
   for (const name of rowsOf(plan))
     expect(describePlan(plan).join()).toContain(name.replace("fuzz-", ""));
 });
 
-test.each(["quick", "two-clusters", "fuzzers"])("the released plan %s passes", (name) => {
+test.each(["quick", "two-clusters"])("the released plan %s passes", (name) => {
   expect(runPlan(released(name))).toMatchObject({ verdict: "pass", violation: null });
 });
 

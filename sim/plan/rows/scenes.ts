@@ -387,6 +387,7 @@ function sharedLog(s: Script): SharedLog {
   const topics = s.has("topics") ? [s.topic()] : [];
   const share = (records: number): number => Math.ceil(records / (topics.length + 1));
   s.tune(SMALL_SEGMENTS);
+  if (topics.length > 0) s.claim("trimmed topics");
   for (const topic of topics) s.send(-200, { kind: "create-topic", topic });
   return {
     append(atMs, records) {

@@ -1,0 +1,65 @@
+// The workload of the real client library: two producers, a reader and a consumer group on one
+// topic, which may be compacted, limited by retention, trimmed or given more partitions.
+
+import type { Rows, Script } from "../script.ts";
+
+export const LIBRARY = {
+  "client-library"(s) {
+    // The library rightly refuses to continue with a cluster that has lost records.
+    s.require(s.settings.bounded !== false);
+    s.claim("client library");
+    const topic = s.has("topics") ? addTopic(s) : null;
+    addProducers(s, topic);
+    s.programs.push({ kind: "reader", topic, ...lives(s), follows: !s.oneIn(3) });
+    addConsumers(s, topic);
+  },
+} satisfies Rows;
+
+function addTopic(s: Script): number {
+  const [isCompacted, partitions, admin] = [s.oneIn(2), s.pick(1, 2, 3), s.client()];
+  const topic = s.topic(isCompacted);
+  const twice = { topic, times: 2, everyMs: s.forMs >> 2 };
+  const age = s.allows("topic age limit") ? { retentionMs: 1000 } : {};
+  const settings = isCompacted ? { compactAfterMs: 0 } : s.pick({}, { retentionBytes: 1000 }, age);
+  admin(0, { kind: "create-topic", ...twice, partitions, ...settings });
+  const trim = { kind: "topic-trim", ...twice, keep: s.prng.below(4) } as const;
+  const grow = { kind: "configure-topic", topic, partitions: partitions + 1 } as const;
+  if (!s.oneIn(3)) admin(s.forMs >> 1, s.pick(trim, grow));
+  return topic;
+}
+
+/** The second one gives up so early that it often does not know the outcome. */
+function addProducers(s: Script, topic: number | null): void {
+  for (const timeoutMs of [4000, s.prng.between(30, 400)])
+    s.programs.push({
+      kind: "producer",
+      topic,
+      atMs: 0,
+      ...s.spread(s.prng.between(6, 16)),
+      count: s.prng.between(1, 4),
+      records: s.prng.between(1, 3),
+      bytes: s.pick(16, 100),
+      timeoutMs,
+      attemptTimeoutMs: s.pick(20, 100, 500) + (timeoutMs >> 4),
+      lingerMs: s.pick(0, 0, 20),
+      abortPerMille: s.pick(0, 200),
+    });
+}
+
+/** Two consumers hand over cleanly, or one is cut off and the other one may be killed. */
+function addConsumers(s: Script, topic: number | null): void {
+  const clean = [0, 1].map(() => ({ sessionMs: 4000, ends: s.pick("abort", "break") }));
+  const rough = [
+    { sessionMs: 1000, forMs: s.forMs, cutMs: s.prng.between(500, 2000) },
+    { sessionMs: 1000, ends: s.pick("abort", "kill"), isStatic: s.oneIn(2) },
+  ];
+  for (const ways of s.pick(clean, rough))
+    s.programs.push({ kind: "consumer", topic, ...lives(s), workMs: s.pick(0, 30, 200), ...ways });
+}
+
+/** When a program begins, and how often and how long it runs. */
+function lives(s: Script): { atMs: number; times: number; forMs: number; everyMs: number } {
+  const times = s.prng.between(1, 3);
+  const forMs = Math.floor(s.forMs / (times + 1));
+  return { atMs: s.prng.below(forMs), times, forMs, everyMs: forMs >> 2 };
+}
