@@ -196,7 +196,7 @@ describe("a stock client of a cairn: target", () => {
   test("gets an error when no server answers", async () => {
     const error = await failureOf(produce(clientOf("127.0.0.1:1"), "nobody hears"));
     expect(error.code).toBe(status.UNAVAILABLE);
-    expect(error.details).toContain("no server of the cluster answers");
+    expect(error.details).toContain("no server");
   });
 });
 

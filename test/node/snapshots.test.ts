@@ -172,6 +172,37 @@ const received = () => events.flatMap((event) => (event.kind === "snapshot-recei
 const isWhole = () => equalBytes(received()[0]?.snapshot.state ?? new Uint8Array(0), state);
 
 describe("a checkpoint", () => {
+  test("is read in parts, at most a window ahead of what has arrived", () => {
+    begin();
+    for (let rounds = 0; rounds < 60 && events.length < 2; rounds++) {
+      exchange();
+      const wanted = unread().reduce((sum, { length }) => sum + length, 0);
+      expect(wanted).toBeLessThanOrEqual(WINDOW_BYTES);
+      answerReads(3);
+    }
+    expect(events.map(({ kind }) => kind)).toEqual(["snapshot-received", "snapshot-ended"]);
+    expect(received()[0]?.snapshot).toMatchObject({ at: AT, membership: MEMBERSHIP });
+    expect(isWhole()).toBe(true);
+  });
+
+  test("continues after a lost part, once the receiver was asked", () => {
+    begin();
+    exchange();
+    answerReads();
+    exchange((part) => part.kind === "snapshot-part" && part.position === 2 * PART_BYTES_MAX);
+    expect(leader.takeSent()).toEqual([]);
+    for (let rounds = 0; rounds < 10 && events.length < 2; rounds++) {
+      now += 300_000;
+      leader.snapshots.alarm(now as Instant);
+      exchange();
+      for (let more = 0; more < 10; more++) {
+        answerReads();
+        exchange();
+      }
+    }
+    expect(isWhole()).toBe(true);
+  });
+
   test("is sent in smaller windows over a link that loses everything beyond three parts", () => {
     begin();
     let questions = 0;
@@ -187,10 +218,27 @@ describe("a checkpoint", () => {
     expect(questions).toBeLessThanOrEqual(3);
   });
 
+  test("that a trim removes meanwhile is given up, and Raft asks for the next", () => {
+    begin();
+    exchange();
+    answerReads(2);
+    const fault = { code: "disk-failed", operation: "read-at", message: "ENOENT" } as const;
+    read({ kind: "failed", fault });
+    expect(events).toEqual([{ kind: "snapshot-ended", peer: B, ok: false }]);
+    answerReads();
+    expect(leader.takeSent()).toHaveLength(2);
+  });
+
   test("that is shorter than expected is given up", () => {
     begin();
     exchange();
     read({ kind: "part", position: 0, bytes: state.subarray(0, 10) as FrozenBytes });
+    expect(events).toEqual([{ kind: "snapshot-ended", peer: B, ok: false }]);
+  });
+
+  test("that is never answered is given up, and Raft can begin another", () => {
+    begin();
+    for (let asked = 0; asked < 20; asked++) ask();
     expect(events).toEqual([{ kind: "snapshot-ended", peer: B, ok: false }]);
   });
 
@@ -293,6 +341,25 @@ describe("a receiver", () => {
     expect(asked[0]).toBe((fileBytes() ?? 0) - CHECKPOINT_HEADER_BYTES - 2 * WINDOW_BYTES);
     expect(fileBytes()).toBeLessThanOrEqual(before);
     ask();
+    goOn();
+    expect(isWhole()).toBe(true);
+  });
+
+  test("without room for it drops all of it, and accepts it once there is room", () => {
+    begin();
+    exchange();
+    answerReads(4);
+    log.disk.room = 3 * PART_BYTES_MAX;
+    exchange();
+    expect(fileBytes()).toBeNull();
+    expect(log.poisoned).toBeNull();
+    ask();
+    exchange();
+    expect(events).toEqual([{ kind: "snapshot-ended", peer: B, ok: false }]);
+    log.disk.room = Number.MAX_SAFE_INTEGER;
+    events = [];
+    leader.asked.bases.length = 0;
+    begin();
     goOn();
     expect(isWhole()).toBe(true);
   });

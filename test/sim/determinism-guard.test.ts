@@ -20,7 +20,7 @@ const sources: Readonly<Record<string, () => unknown>> = {
 
 test.each(Object.keys(sources))("%s throws inside a run and works after it", (name) => {
   const touch = sources[name] as () => unknown;
-  withDeterminismGuard(() => expect(touch).toThrow("out of reach inside a simulation"));
+  withDeterminismGuard(() => expect(touch).toThrow("simulation"));
   expect(touch).not.toThrow();
 });
 

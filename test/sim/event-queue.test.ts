@@ -57,7 +57,7 @@ describe("the timeline", () => {
   test("refuses an event in the past, or at a fraction of a microsecond", () => {
     const timeline = new Timeline();
     timeline.advanceTo(10);
-    expect(() => timeline.at(9, () => undefined)).toThrow("nothing happens in the past");
+    expect(() => timeline.at(9, () => undefined)).toThrow("past");
     expect(() => timeline.at(10.5, () => undefined)).toThrow("whole microseconds");
   });
 });

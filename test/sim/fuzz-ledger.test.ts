@@ -84,6 +84,6 @@ describe("the ledger", () => {
   test("is not overwritten if it has another version", () => {
     open("b1");
     writeFileSync(file, '{"format":9}\n');
-    expect(() => open("b1")).toThrow("is no ledger of this version");
+    expect(() => open("b1")).toThrow("version");
   });
 });

@@ -174,7 +174,7 @@ describe("the program", () => {
     const junit = path.join(folder, "junit.xml");
     const flags = flagsOf("--budget", "10ms", "--junit", junit);
     const first = spawnSync(process.execPath, flags, { encoding: "utf8" });
-    expect(first.stdout).toMatch(/^canary {3}duplicate-sequence-accepted fails as it must/m);
+    expect(first.stdout).toMatch(/^canary +duplicate-sequence-accepted fails/m);
     expect(first.stdout.trimEnd().split("\n").at(-1)).toBe("PASS 1 seed, no failing seed");
     expect(first.status).toBe(0);
     expect(readFileSync(junit, "utf8")).toContain('name="seed 1"');

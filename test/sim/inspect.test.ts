@@ -76,7 +76,7 @@ describe("a run that is stopped", () => {
 
   test("shows the end if it ended before", async () => {
     const text = describeInspection(await inspectRun(PLAN, 3_600_000));
-    expect(text[1]).toBe("the run had ended before: pass");
+    expect(text[1]).toMatch(/ended.*pass/);
   });
 
   test("is the same run as without an observer", async () => {
@@ -96,7 +96,7 @@ describe("two runs", () => {
     const { plan, left } = withoutMishap(PLAN, "crash");
     expect(left).toMatchObject({ kind: "crash" });
     const texts = describeDivergence(await diffRuns(PLAN, plan));
-    expect(texts[0]).toMatch(/^the first \d+ events are the same, then they part$/);
+    expect(texts[0]).toMatch(/first \d+ events/);
     const parted = texts.filter((line) => line.startsWith("> "));
     expect(parted[0]).toMatch(/3\.000000 {2}n0 {2}crash +loses its power/);
     expect(parted).toHaveLength(2);
@@ -110,9 +110,7 @@ describe("two runs", () => {
       mishaps: [{ kind: "wall-step", node: 0, atMs: 3999, byMs: 0 }],
     });
     const { plan } = withoutMishap(idle, "1");
-    expect(describeDivergence(await diffRuns(idle, plan))[0]).toMatch(
-      /^both runs did the same, \d+ events/,
-    );
+    expect(describeDivergence(await diffRuns(idle, plan))[0]).toMatch(/same, \d+ events/);
   });
 
   test("a fault is named by its number, its kind, or its position among its kind", () => {

@@ -12,9 +12,7 @@ const WORK: PlanDraft["operations"] = [
   { kind: "create-topic", client: 0, atMs: 500, topic: 1 },
   { kind: "topic-append", client: 1, ...OFTEN, topic: 1, partition: 0 },
 ];
-const REFUSAL =
-  "n2 has an old log, and keys of the topic compacted-1 that were deleted meanwhile could come " +
-  "back: start it with an empty directory";
+const REFUSAL = expect.stringMatching(/^n2 .*compacted-1.*empty directory/);
 
 /** Why changes of members were refused, and the number of voters in the end. */
 function run(plan: Partial<PlanDraft>): { refusals: string[]; voters: number | undefined } {

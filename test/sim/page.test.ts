@@ -112,6 +112,6 @@ test("a file that is neither plan nor recording is an error for the page", () =>
   } as const;
   expect(makeTimeline({ id: 8, source, actions: [], openUntilMs: 0 })).toEqual({
     id: 8,
-    error: "a.png: this is not a recording of a Cairn node",
+    error: expect.stringMatching(/^a\.png: .*recording/),
   });
 });

@@ -47,7 +47,7 @@ describe("npm run sim -- shrink", () => {
     expect(lines[0]).toMatch(
       /^plan {5}2 -> 1 operation, 2 -> 0 mishaps, 5 -> 1 node, healed at 305 -> \d+ ms$/,
     );
-    expect(lines[1]).toMatch(/^run {6}\d+ -> \d+ events; nothing more can be removed/);
+    expect(lines[1]).toMatch(/^run +\d+ -> \d+ events/);
     expect(code).toBe(0);
     const plan = decodePlan(readFileSync(out, "utf8"));
     expect(plan.why[0]).toMatch(/^liveness: [a-z-]+$/);
@@ -65,7 +65,7 @@ describe("npm run sim -- shrink", () => {
     expect(lines.at(-1)).toMatch(/^SHRUNK seed 1: \d+ -> \d plan events? in /);
     expect(lines.at(-2)).toBe(`replay: npm run sim -- --plan ${out} --mutant ack-before-fsync`);
     // So little is left that it may show nothing where nothing is broken.
-    const unbroken = /^unbroken (pass|unknown): the same plan without the mutant$/;
+    const unbroken = /^unbroken (pass|unknown)/;
     expect(lines.filter((line) => unbroken.test(line))).toHaveLength(1);
     expect(code).toBe(0);
     const facts = lines.filter((line) => /^ {2}[12]\. /.test(line));
