@@ -1,10 +1,8 @@
 // Runs many seeds in worker processes, and returns their reports in the order of the seeds.
 
-import { setImmediate } from "node:timers/promises";
-
 import { DEFAULT_PROFILE, type Profile } from "../plan/profiles.ts";
 import { runSeeds } from "./seed-pool.ts";
-import { runSeed, SEED_WORKER, type SeedOfProfile, type TimedReport } from "./seed-worker.ts";
+import { SEED_WORKER, type TimedReport } from "./seed-worker.ts";
 
 /** Far more than a run needs. */
 const HEAP_MB_MAX = 4096;
@@ -22,7 +20,6 @@ export async function runBatch(
   signal: AbortSignal = new AbortController().signal,
 ): Promise<TimedReport[]> {
   const planned = seeds.map((seed) => ({ seed, profile }));
-  if (jobs === 1) return runHere(planned, progress, signal);
   const reports = new Map<string, TimedReport>();
   const failed = new AbortController();
   let next = 0;
@@ -50,20 +47,4 @@ export async function runBatch(
   );
   if (died !== null) throw new Error(died);
   return seeds.flatMap((seed) => reports.get(seed) ?? []);
-}
-
-async function runHere(
-  seeds: readonly SeedOfProfile[],
-  progress: (done: number) => void,
-  signal: AbortSignal,
-): Promise<TimedReport[]> {
-  const reports: TimedReport[] = [];
-  for (const seed of seeds) {
-    reports.push(await runSeed(seed));
-    progress(reports.length);
-    // Only between two seeds can the process notice Ctrl-C.
-    await setImmediate();
-    if (signal.aborted) break;
-  }
-  return reports;
 }

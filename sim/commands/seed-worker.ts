@@ -25,7 +25,7 @@ export interface SeedOfProfile {
   readonly profile: Profile;
 }
 
-export async function runSeed({ seed, profile }: SeedOfProfile): Promise<TimedReport> {
+async function runSeed({ seed, profile }: SeedOfProfile): Promise<TimedReport> {
   const began = performance.now();
   const plan = drawSeed(seed, profile);
   const report = await runPlanAsync(plan);

@@ -35,6 +35,7 @@ export function describePlan(plan: Plan): string[] {
       `${disk.operationMeanMicros} us, sync ${disk.syncMeanMicros} us, ${disk.slowPerMille} per mille slow`,
     ],
     ["clients", `${describeWork(plan)}; ${clients}`],
+    ["library", plan.programs?.map(({ kind }) => kind).join(", ") ?? ""],
     ["operator", plan.operations.filter(isOperatorTask).map(describeTask).join("; ")],
     [
       "mishaps",

@@ -106,7 +106,7 @@ export class ConsumerGroup {
     });
     try {
       for await (const batch of batches) {
-        this.#checkBatch(environment, member, batch);
+        this.#checkBatch(environment, batch);
         if (!context.isClosing && planned.cutMs > 0 && line.cutUntil === 0) {
           line.cutUntil = stage.now + planned.cutMs * 1000;
           // The work ends before or after the member learns what it has missed.
@@ -114,7 +114,7 @@ export class ConsumerGroup {
         }
         if (!context.isClosing && workMs > 0) await sleep(prng.between(0, workMs));
         if (loop.signal.aborted && ends !== "abort") break;
-        this.#finish(member, batch);
+        this.#finish(environment, member, batch);
       }
     } catch (error) {
       // No fault may end the loop, only the program itself.
@@ -123,29 +123,25 @@ export class ConsumerGroup {
     client.close();
   }
 
-  #checkBatch(environment: Environment, member: Member, { partition, records }: GroupBatch): void {
+  #checkBatch(environment: Environment, { partition, records }: GroupBatch): void {
     let next = Math.min(this.#ends[partition] ?? 0, records[0]?.offset ?? 0);
     for (const record of records) {
       maybeReport(environment, this.#served.findMisread(this.#topic, partition, next, record));
       next = record.offset + 1;
-      const other = this.#finishers[partition]?.get(record.offset);
-      // A member that was expelled may still get records, until it learns of that.
-      if (
-        other === undefined ||
-        environment.stage.now >= Math.min(other.safeUntil, member.safeUntil)
-      )
-        continue;
-      const first = `${other.name} has finished offset ${record.offset} of ${this.#topic}/${partition}`;
-      const second = `${member.name} gets it again, although no session has timed out`;
-      report(environment, "group-repeats", first, second);
     }
   }
 
-  #finish(member: Member, { partition, records }: GroupBatch): void {
+  #finish(environment: Environment, member: Member, { partition, records }: GroupBatch): void {
     this.#finishers[partition] ??= new Map();
     for (const { offset } of records) {
+      const other = this.#finishers[partition].get(offset);
       this.#finishers[partition].set(offset, member);
       this.#ends[partition] = Math.max(this.#ends[partition] ?? 0, offset + 1);
+      // Either of the two may be the one that was expelled.
+      if (environment.stage.now >= Math.min(other?.safeUntil ?? 0, member.safeUntil)) continue;
+      const first = `${other?.name} has finished offset ${offset} of ${this.#topic}/${partition}`;
+      const second = `${member.name} has processed it again, although no session has timed out`;
+      report(environment, "group-repeats", first, second);
     }
   }
 }

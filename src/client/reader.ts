@@ -267,7 +267,8 @@ async function* streamFrom(
   const left = new AbortController();
   let next = from;
   const arrivals = new Arrivals(call, channel, {
-    alarm: (stalled) => endCheck?.watch(next, left.signal, stalled) ?? time.alarm?.(stallMs, stalled),
+    alarm: (stalled) =>
+      endCheck?.watch(next, left.signal, stalled) ?? time.alarm?.(stallMs, stalled),
     aheadBytes,
     partition: topic?.partition ?? null,
     hasEnd: topic !== undefined && end !== null,

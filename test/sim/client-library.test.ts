@@ -1,11 +1,34 @@
-// The client library in simulated clusters: whatever breaks, its promises hold. An acknowledged
-// record is in the log once and where it was said to be, in the order of the calls; an error that
-// denies an append is true; every call ends; a reader gets each record once.
+// The client library in simulated clusters. The programs of plans append, read and consume; those
+// here use cursors, conditions and positions of their own.
 
-import { afterAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
+import { BadPlan, type PlanDraft, planOf } from "../../sim/plan/plan.ts";
+import { type Environment, ProgramHost, sleep } from "../../sim/programs/program-host.ts";
+import { drawSeed, runPlan, runPlanAsync } from "../../sim/sim.ts";
+import { World } from "../../sim/world.ts";
 import { type CairnClient, CairnError } from "../../src/client/client.ts";
 import { cases, someOf } from "../effort.ts";
-import { type Mishaps, type Programs, runPrograms } from "./library/library-run.ts";
+
+type Mishaps = PlanDraft["mishaps"];
+
+interface Programs {
+  readonly client: Environment["connect"];
+  readonly isRough: () => boolean;
+}
+
+const EMPTY = { format: 1, seed: "1", nodes: 3, operations: [], mishaps: [], healAtMs: 500 };
+const random = () => Math.random();
+
+/** The run ends with the program: auditors would not know its records. */
+async function runProgram(draft: Partial<PlanDraft>, work: (parts: Programs) => Promise<void>) {
+  const program = async ({ connect, context, stage }: Environment) => {
+    await work({ client: connect, isRough: () => !context.isClosing });
+    stage.report({ property: "done", facts: [], at: stage.now, node: null });
+  };
+  const host = new ProgramHost(new Map([["test", program]]));
+  const verdict = await host.run(new World(planOf({ ...EMPTY, ...draft }), [host]));
+  expect(verdict).toMatchObject({ violation: { property: "done", facts: [] } });
+}
 
 interface Outcome {
   readonly value: string;
@@ -47,42 +70,8 @@ function abortedAfter(ms: number): AbortSignal {
   return over.signal;
 }
 
-/** Appends bursts until the faults have ended. */
-async function produce({ client, random, pause, isRough }: Programs, name: string) {
-  // Some give up so early that they often do not know the outcome.
-  const timeoutMs = 200 + 4000 * random() ** 3;
-  const own = client({ timeoutMs });
-  const outcomes: Outcome[] = [];
-  let next = 0;
-  const append = async () => {
-    const count = 1 + Math.floor(3 * random() ** 2);
-    const values = Array.from({ length: count }, () => `${name} ${next++}`);
-    const signal = random() < 0.2 ? abortedAfter(200 * random() ** 2) : NEVER;
-    const records = values.map((value) => ({ value }));
-    const outcome = await outcomeOf(own.append(records, { signal }), timeoutMs, signal);
-    for (const [at, value] of values.entries()) {
-      if (!(outcome instanceof CairnError)) outcomes.push({ value, offset: outcome.offset + at });
-      else outcomes.push({ value, offset: outcome.isOutcomeUnknown ? undefined : null });
-    }
-  };
-  let open: Promise<void>[] = [];
-  while (isRough()) {
-    open.push(...Array.from({ length: 1 + Math.floor(random() * 5) }, append));
-    // Appends of several bursts may wait for the same batch, each with its own deadline.
-    if (random() < 0.8) {
-      await Promise.all(open);
-      open = [];
-    }
-    // Appends that follow each other quickly share a stream.
-    await pause(100 * random() ** 3);
-  }
-  await Promise.all(open);
-  own.close();
-  return outcomes;
-}
-
 /** Appends with a position of its own: what is in doubt is repeated, what is denied is not. */
-async function produceAlone({ client, random, pause, isRough }: Programs, name: string) {
+async function produceAlone({ client, isRough }: Programs, name: string) {
   const timeoutMs = 200 + 2000 * random();
   const own = client({ timeoutMs });
   const outcomes: Outcome[] = [];
@@ -100,7 +89,7 @@ async function produceAlone({ client, random, pause, isRough }: Programs, name: 
         isInDoubt ||= outcome.isOutcomeUnknown;
         offset = isInDoubt ? undefined : null;
       } else offset = outcome.offset;
-      await pause(60 * random());
+      await sleep(60 * random());
     } while (offset === undefined && isRough());
     if (typeof offset === "number") sequence++;
     outcomes.push({ value, offset });
@@ -109,26 +98,8 @@ async function produceAlone({ client, random, pause, isRough }: Programs, name: 
   return outcomes;
 }
 
-/**
- * Follows the log until it has read the record "end". Now and then it stops, perhaps within a
- * batch, and reads on from there.
- */
-async function follow({ client, random }: Programs): Promise<string[]> {
-  const own = client();
-  const values: string[] = [];
-  while (values.at(-1) !== "end") {
-    for await (const record of own.read({ from: values.length, follow: true })) {
-      expect(record.offset).toBe(values.length);
-      values.push(record.text());
-      if (values.at(-1) === "end" || random() < 0.02) break;
-    }
-  }
-  own.close();
-  return values;
-}
-
 /** Commits a cursor many times, often without waiting. It never goes back behind a known commit. */
-async function commit({ client, random, pause, isRough }: Programs): Promise<number> {
+async function commit({ client, isRough }: Programs): Promise<number> {
   const timeoutMs = 300 + 3000 * random();
   const own = client({ timeoutMs });
   let [last, known] = [0, 0];
@@ -149,7 +120,7 @@ async function commit({ client, random, pause, isRough }: Programs): Promise<num
         expect(offset).toBeLessThanOrEqual(last);
       }),
     );
-    await pause(random() * 200);
+    await sleep(random() * 200);
   }
   own.close();
   // With the usual time, everything succeeds once the faults are over.
@@ -174,7 +145,7 @@ type Move = (own: CairnClient, to: number, condition: Condition) => Promise<numb
  * Moves something from one place to the next, as its only user: the condition always holds, so it
  * must not be refused. After an unknown outcome it is moved without a condition.
  */
-async function advance({ client, random, pause, isRough }: Programs, move: Move): Promise<void> {
+async function advance({ client, isRough }: Programs, move: Move): Promise<void> {
   const timeoutMs = 300 + 3000 * random();
   const own = client({ timeoutMs });
   let at: number | null = null;
@@ -188,7 +159,7 @@ async function advance({ client, random, pause, isRough }: Programs, move: Move)
       expect(REFUSED).not.toContain(code);
       if (isOutcomeUnknown) at = null;
     } else at = outcome;
-    await pause(random() * 60);
+    await sleep(random() * 60);
   }
   own.close();
 }
@@ -225,14 +196,7 @@ async function succeeded(call: Promise<void>): Promise<boolean> {
   }
 }
 
-/** During the faults of all seeds. In a single one there may be no leader for most of the time. */
-let commits = 0;
-
-afterAll(() => {
-  expect(commits).toBeGreaterThan(10);
-});
-
-const SEEDS = Array.from({ length: cases(5) }, (_, at) => String(at + 1));
+const SEEDS = Array.from({ length: cases(2) }, (_, at) => String(at + 1));
 
 const LASTING = { atMs: 1500, forMs: 6000 };
 /** The leader fails, and the others can go on without it. */
@@ -246,55 +210,72 @@ const FAULTS: Mishaps = [
 ];
 
 test.each(someOf(FAULTS, 1))("no call fails while a majority works: %j", async (fault) => {
-  const work = async ({ client, pause }: Programs) => {
+  const work = async ({ client }: Programs) => {
     const own = client({ timeoutMs: 5000 });
     while (performance.now() < LASTING.atMs + LASTING.forMs - 1000) {
       await own.append([{ value: "a" }]);
       await own.commitCursor("a", 1);
       await own.checkTail();
-      await pause(100);
+      await sleep(100);
     }
     own.close();
   };
-  await runPrograms(fault.kind, work, [fault]);
+  await runProgram({ mishaps: [fault], healAtMs: 7500 }, work);
 });
 
-test.each(SEEDS)("seed %s", async (seed) => {
-  const { outcomes, log, followed } = await runPrograms(seed, async (programs) => {
-    const producing = async () => {
-      const outcomes = await Promise.all([
-        ...["a", "b", "c"].map((name) => produce(programs, name)),
-        produceAlone(programs, "d"),
-      ]);
-      const last = programs.client();
-      await last.append([{ value: "end" }]);
-      const log: string[] = [];
-      for await (const record of last.read({ from: 0 })) log.push(record.text());
-      last.close();
-      return { outcomes: outcomes.flat(), log };
-    };
-    const [produced, committed, followed] = await Promise.all([
-      producing(),
+test.each(SEEDS)("cursors, conditions and positions hold through faults, seed %s", async (seed) => {
+  const network = { clientDropPerMille: 20, clientLatePerMille: 10 };
+  const mishaps: Mishaps = [
+    { kind: "crash", node: "leader", how: "power", atMs: 1200, downMs: 500 },
+    { kind: "partition", side: ["leader"], atMs: 2600, forMs: 800 },
+  ];
+  await runProgram({ seed, network, mishaps, healAtMs: 5000 }, async (programs) => {
+    const [outcomes, committed] = await Promise.all([
+      produceAlone(programs, "a"),
       commit(programs),
-      Promise.all([follow(programs), follow(programs)]),
-      advance(programs, moveCursor),
-      advance(programs, moveFence),
-      advance(programs, moveEnd),
+      ...[moveCursor, moveFence, moveEnd].map((move) => advance(programs, move)),
     ]);
-    commits += committed;
-    return { ...produced, followed };
+    const log: string[] = [];
+    for await (const record of programs.client().read()) log.push(record.text());
+    expect(Math.min(committed, log.length)).toBeGreaterThan(0);
+    expect(new Set(log).size).toBe(log.length);
+    for (const { value, offset } of outcomes) {
+      if (offset === null) expect(log).not.toContain(value);
+      else if (offset !== undefined) expect(log[offset]).toBe(value);
+    }
   });
-  expect(new Set(log).size).toBe(log.length);
-  for (const { value, offset } of outcomes) {
-    if (offset === null) expect(log).not.toContain(value);
-    else if (offset !== undefined) expect(log[offset]).toBe(value);
-  }
-  for (const name of ["a", "b", "c", "d"]) {
-    const numbers = log
-      .filter((value) => value.startsWith(name))
-      .map((value) => Number(value.slice(2)));
-    expect(numbers).toEqual(numbers.toSorted((one, other) => one - other));
-  }
-  for (const values of followed) expect(values).toEqual(log);
-  expect(outcomes.filter(({ offset }) => typeof offset === "number").length).toBeGreaterThan(50);
+});
+
+test("at least half of the default seeds have a producer, a reader and a consumer", () => {
+  const plans = Array.from({ length: 200 }, (_, seed) => drawSeed(`${seed}`, "quick"));
+  const full = plans.filter(
+    ({ programs }) => new Set(programs?.map(({ kind }) => kind)).size === 3,
+  );
+  expect(full.length).toBeGreaterThanOrEqual(100);
+});
+
+const WITH_PROGRAMS = planOf({
+  ...EMPTY,
+  programs: [
+    { kind: "producer", atMs: 0, times: 9, everyMs: 50 },
+    { kind: "consumer", atMs: 0, forMs: 400 },
+  ],
+});
+
+test("runs with programs are equal, also if they are started together", async () => {
+  const [one, other] = await Promise.all([
+    runPlanAsync(WITH_PROGRAMS),
+    runPlanAsync(WITH_PROGRAMS),
+  ]);
+  expect(one.verdict).toBe("pass");
+  expect(other).toEqual(one);
+});
+
+test("only programs can use the clock", async () => {
+  const { verdict } = await runPlanAsync(WITH_PROGRAMS, [{ afterTurn: () => void Date.now() }]);
+  expect(verdict).toBe("crash");
+});
+
+test("runPlan refuses programs", () => {
+  expect(() => runPlan(WITH_PROGRAMS)).toThrow(BadPlan);
 });

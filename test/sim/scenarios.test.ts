@@ -7,8 +7,11 @@ import { describe, expect, test } from "vitest";
 import type { Call } from "../../sim/clients/history.ts";
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
 import { decodePlan, type Plan } from "../../sim/plan/plan.ts";
-import { type RunReport, runPlan } from "../../sim/run.ts";
+import { REQUEST_IDS } from "../../sim/programs/node-service.ts";
+import type { RunReport } from "../../sim/run.ts";
+import { runPlanAsync } from "../../sim/run-async.ts";
 import { concat } from "../../src/base/bytes.ts";
+import type { Answer } from "../../src/base/client-requests.ts";
 import type { DiskOperation } from "../../src/base/disk.ts";
 import type { EntryHead } from "../../src/base/entry.ts";
 import type { Notice } from "../../src/base/notice.ts";
@@ -18,8 +21,27 @@ import type { Stopped } from "../../src/node/protocol.ts";
 
 const DIRECTORY = new URL("../../scenarios/", import.meta.url);
 
+/** Counts what nodes answer to the client library. */
+class LibraryAnswers implements Observer {
+  handovers = 0;
+  expulsions = 0;
+  compactedReads = 0;
+  readonly readFrom: string[] = [];
+
+  answered({ name }: Computer, answer: Answer): void {
+    if (answer.requestId < REQUEST_IDS) return;
+    if (answer.kind === "fault" && answer.fault.code === "unknown-member") this.expulsions++;
+    if (answer.kind === "group-member" && answer.answer.kind === "assigned")
+      this.handovers += answer.answer.givesUp.length;
+    if (answer.kind !== "fetched") return;
+    this.readFrom.push(name);
+    if (answer.entries.some(({ isCompacted }) => isCompacted)) this.compactedReads++;
+  }
+}
+
 /** Counts the moments that the scenarios are about. */
 class Dangers implements Observer {
+  readonly library = new LibraryAnswers();
   /** Turns of a node that led while another led a later term, with a tail of its own. */
   staleTails = 0;
   /** Turns of a leader whose commit was ahead of its own disk. */
@@ -485,6 +507,19 @@ const OCCURRED: Readonly<
     expect(marks["crash-in-install"]).toBe(3);
     expect(dangers.trimsWhileInstalling).toBeGreaterThan(0);
   },
+  "group-hands-over-during-a-failover": ({ library }) => {
+    expect(library.handovers).toBeGreaterThan(2);
+  },
+  "consumer-finishes-a-lost-partition": ({ library }) => {
+    expect(library.expulsions).toBeGreaterThan(0);
+  },
+  "consumer-reads-from-a-removed-node": ({ library }) => {
+    expect(library.readFrom.some((name) => name !== "n0")).toBe(true);
+    expect(library.readFrom.at(-1)).toBe("n0");
+  },
+  "compaction-overtakes-readers": ({ library }) => {
+    expect(library.compactedReads).toBeGreaterThan(0);
+  },
 };
 
 const names = readdirSync(DIRECTORY).map((file) => file.replace(/\.json$/, ""));
@@ -495,12 +530,12 @@ describe("the scenarios", () => {
     expect(names.length).toBeGreaterThanOrEqual(6);
   });
 
-  test.each(names)("%s", (name) => {
+  test.each(names)("%s", async (name) => {
     const plan = decodePlan(readFileSync(new URL(`${name}.json`, DIRECTORY), "utf8"));
     expect(plan.why.length).toBeGreaterThan(0);
     const dangers = new Dangers();
     const serving = new Serving();
-    const report = runPlan(plan, [dangers, serving]);
+    const report = await runPlanAsync(plan, [dangers, serving, dangers.library]);
     expect(report.violation).toBeNull();
     expect(report.verdict).toBe("pass");
     expect(report.counts.lost).toBe(0);
