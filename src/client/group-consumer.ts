@@ -220,19 +220,23 @@ class GroupMember<Item extends ReadRecord> {
   // ---- membership ----
 
   async #takePart(): Promise<void> {
-    let hasJoined = false;
+    let last = null as OwnedPartitions | null;
     while (!this.#hasLeft) {
       this.#heartbeat = new AbortController();
       const { signal } = this.#heartbeat;
       try {
-        const answer = hasJoined ? await this.#beat(signal) : await this.#join(signal);
-        hasJoined = true;
-        this.#accept(answer);
+        last = last === null ? await this.#join(signal) : await this.#beat(signal);
+        this.#accept(last);
       } catch (error) {
         if (isAborted(signal)) continue;
-        if (error instanceof CairnError && error.code === "unknown-member") {
+        const code = error instanceof CairnError ? error.code : null;
+        // A new leader knows only committed joins, so the "other" process may be the one that this
+        // one has replaced. If it is a live one, its join is committed during the pause.
+        const mayBeForgotten = code === "instance-replaced" && last?.since === null;
+        if (mayBeForgotten) await this.#time.pause(PAUSE_MS);
+        if (mayBeForgotten || code === "unknown-member") {
           this.#startAnew();
-          hasJoined = false;
+          last = null;
         } else if (error instanceof CairnError && remedyOf(error) !== "give-up") {
           await this.#time.pause(PAUSE_MS);
         } else {

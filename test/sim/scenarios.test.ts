@@ -24,13 +24,13 @@ const DIRECTORY = new URL("../../scenarios/", import.meta.url);
 /** Counts what nodes answer to the client library. */
 class LibraryAnswers implements Observer {
   handovers = 0;
-  expulsions = 0;
+  readonly faults: string[] = [];
   compactedReads = 0;
   readonly readFrom: string[] = [];
 
   answered({ name }: Computer, answer: Answer): void {
     if (answer.requestId < REQUEST_IDS) return;
-    if (answer.kind === "fault" && answer.fault.code === "unknown-member") this.expulsions++;
+    if (answer.kind === "fault") this.faults.push(answer.fault.code);
     if (answer.kind === "group-member" && answer.answer.kind === "assigned")
       this.handovers += answer.answer.givesUp.length;
     if (answer.kind !== "fetched") return;
@@ -511,7 +511,10 @@ const OCCURRED: Readonly<
     expect(library.handovers).toBeGreaterThan(2);
   },
   "consumer-finishes-a-lost-partition": ({ library }) => {
-    expect(library.expulsions).toBeGreaterThan(0);
+    expect(library.faults).toContain("unknown-member");
+  },
+  "static-consumer-restarts-during-a-failover": ({ library }) => {
+    expect(library.faults).toContain("instance-replaced");
   },
   "consumer-reads-from-a-removed-node": ({ library }) => {
     expect(library.readFrom.some((name) => name !== "n0")).toBe(true);
