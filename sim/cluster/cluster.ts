@@ -1,5 +1,5 @@
 // One cluster of a run: its computers, its clients, and the question whether it has recovered. Most
-// plans have one cluster. sim/world.ts decides when the question is asked.
+// plans have one cluster. recovery.ts decides when the question is asked.
 
 import { isJoint, nameOf } from "../../src/base/cluster-members.ts";
 import type { Entry } from "../../src/base/entry.ts";
@@ -16,6 +16,7 @@ import type { ClientContext } from "../clients/sim-caller.ts";
 import type { RecordValues } from "../clients/sim-record.ts";
 import { Workload } from "../clients/workload.ts";
 import type { Founding, FoundingLookup } from "../observe/observer.ts";
+import type { Observers } from "../observe/observers.ts";
 import type { ClusterPlan, Plan, Target } from "../plan/plan.ts";
 import type { Timeline } from "../world/timeline.ts";
 import type { SimComputer } from "./computer.ts";
@@ -23,6 +24,7 @@ import { DiskDamage } from "./disk-damage.ts";
 import { type LeftDisk, proveNoQuorum } from "./excuse.ts";
 import { logIn } from "./node-files.ts";
 import { Quorums, takesPart } from "./quorums.ts";
+import { Replacements } from "./replacements.ts";
 
 /** The number of records that the clients of one cluster may write. */
 const RECORDS_MAX = 1_000_000_000;
@@ -31,6 +33,7 @@ export interface ClusterParts {
   readonly plan: Plan;
   readonly clusterPlan: ClusterPlan;
   readonly timeline: Timeline;
+  readonly observers: Observers;
   readonly path: ClientPath;
   /** The computers of all clusters, by place. */
   readonly computers: readonly SimComputer[];
@@ -49,6 +52,7 @@ export class SimCluster {
   readonly computers: readonly SimComputer[];
   readonly quorums: Quorums;
   readonly damage: DiskDamage;
+  readonly replacements: Replacements;
   readonly workload: Workload;
   readonly #parts: ClusterParts;
   readonly #context: ClientContext;
@@ -63,6 +67,14 @@ export class SimCluster {
     const founders = this.#founders.map(({ member }) => member);
     this.quorums = new Quorums(computers, founders, (computer) => this.#isOurs(computer));
     this.damage = new DiskDamage(clusterPlan.nodes, this.quorums, parts.plan.bounded);
+    this.replacements = new Replacements({
+      ...parts,
+      computers: this.computers,
+      damage: this.damage,
+      quorums: this.quorums,
+      isBounded: parts.plan.bounded,
+      canSpareDisks: (without) => this.canSpareDisks(without),
+    });
     this.#context = this.#makeContext();
     this.workload = new Workload(clusterPlan.operations, this.#context, prng);
   }

@@ -1,5 +1,5 @@
 // One computer of a simulated cluster, with the node that runs on it. createNode makes the node
-// anew at each start. sim/cluster/mishaps.ts decides when a node dies.
+// anew at each start. sim/cluster/faults.ts decides when a node dies.
 
 import { assert } from "../../src/base/assert.ts";
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
@@ -359,6 +359,23 @@ export class SimComputer extends SimServer implements Computer {
     if (this.#host !== null) this.#unplug(kind);
     const loss = this.disk.crash(kind);
     this.#parts.observers.notify("nodeCrashed", this, kind, loss);
+  }
+
+  /** A process that is down cannot crash, but a disk without a node can still lose its power. */
+  crashFor(kind: CrashKind, downMs: number): void {
+    if (this.#host === null && kind === "process") return;
+    this.crash(kind);
+    this.startAfter(downMs);
+  }
+
+  startAfter(downMs: number): void {
+    this.#parts.timeline.after(downMs * 1000, () => this.maybeStart());
+  }
+
+  /** An operator switches the computer off for good. */
+  takeAway(): void {
+    if (this.#host !== null) this.crash("power");
+    this.lose();
   }
 
   /** Takes down a node that has stopped by itself. */

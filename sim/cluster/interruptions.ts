@@ -1,5 +1,5 @@
 // Strikes a node while a request of a chosen kind waits there. Most requests wait for milliseconds,
-// so mishaps at fixed times hardly ever meet the rare kinds.
+// so faults at fixed times hardly ever meet the rare kinds.
 
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import type { RequestId } from "../../src/base/ids.ts";
@@ -12,18 +12,18 @@ export type PlannedInterruption = Extract<PlannedMishap, { kind: "interrupt" }>;
 export type Interrupted = PlannedInterruption["request"];
 
 export class Interruptions implements Observer {
-  readonly #begin: (mishap: PlannedMishap) => void;
+  readonly #begin: (fault: PlannedMishap) => void;
   #armed: PlannedInterruption[] = [];
   /** Requests of the awaited kinds without an answer. */
   readonly #offered = new Map<RequestId, { readonly node: Computer; readonly kind: Interrupted }>();
 
-  /** `begin` starts a mishap after the current event. */
-  constructor(begin: (mishap: PlannedMishap) => void) {
+  /** `begin` starts a fault after the current event. */
+  constructor(begin: (fault: PlannedMishap) => void) {
     this.#begin = begin;
   }
 
-  mishapBegan(mishap: PlannedMishap): void {
-    if (mishap.kind === "interrupt") this.#armed.push(mishap);
+  mishapBegan(fault: PlannedMishap): void {
+    if (fault.kind === "interrupt") this.#armed.push(fault);
   }
 
   healed(): void {
@@ -50,7 +50,7 @@ export class Interruptions implements Observer {
       const struck = this.#armed.find(({ request }) => request === kind);
       if (struck === undefined) continue;
       this.#armed = this.#armed.filter((armed) => armed !== struck);
-      for (const mishap of mishapsOf(struck, node.place)) this.#begin(mishap);
+      for (const fault of faultsOf(struck, node.place)) this.#begin(fault);
     }
   }
 }
@@ -82,7 +82,7 @@ function kindOf(request: ClientRequest): Interrupted | null {
   }
 }
 
-function mishapsOf({ how, atMs, forMs }: PlannedInterruption, node: number): PlannedMishap[] {
+function faultsOf({ how, atMs, forMs }: PlannedInterruption, node: number): PlannedMishap[] {
   if (how === "stop") return [{ kind: "stop", node, atMs, downMs: forMs }];
   if (how === "pause") return [{ kind: "pause", node, atMs, forMs }];
   // Otherwise the other nodes would complete the request first.

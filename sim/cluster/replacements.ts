@@ -1,4 +1,4 @@
-// Mishaps that replace a node's disk: by an empty one, by an older image of its own, or by a
+// Faults that replace a node's disk: by an empty one, by an older image of its own, or by a
 // restored backup. In a bounded plan they wait until a quorum of the other nodes holds every
 // committed entry.
 
@@ -23,7 +23,7 @@ export type PlannedReplacement = Extract<
 type PlannedRestore = Extract<PlannedMishap, { kind: "restore" }>;
 type PlannedOlderImage = Extract<PlannedMishap, { kind: "older-image" | "rollback" }>;
 
-/** How often a waiting mishap looks again. */
+/** How often a waiting fault looks again. */
 const LOOK_MICROS = 20_000;
 
 export interface ReplacementParts {
@@ -34,7 +34,7 @@ export interface ReplacementParts {
   readonly observers: Observers;
   /** Whether other clusters that these nodes have joined can do without their disks. */
   readonly canSpareDisks: (without: readonly SimComputer[]) => boolean;
-  /** If false, a mishap does not wait for the other nodes. */
+  /** If false, a fault does not wait for the other nodes. */
   readonly isBounded: boolean;
 }
 
@@ -57,7 +57,7 @@ export class Replacements {
     this.#parts = parts;
   }
 
-  /** Takes the image of the disk that the mishap will need later. */
+  /** Takes the image of the disk that the fault will need later. */
   prepare(planned: PlannedReplacement | PlannedRestore): void {
     const { timeline, computers } = this.#parts;
     const computer = computers.find(({ place }) => place === planned.node);
@@ -177,7 +177,7 @@ export class Replacements {
     });
   }
 
-  /** Drops the mishaps that still wait. */
+  /** Drops the faults that still wait. */
   end(): void {
     this.#isOver = true;
     for (const computer of this.#parts.computers) computer.isHeld = false;

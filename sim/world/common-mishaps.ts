@@ -1,5 +1,5 @@
-// Mishaps that can strike every program: of processes, clocks, links, and slow disks. Starts each,
-// and ends it after its time. sim/cluster/mishaps.ts adds those that need a node of Cairn.
+// Faults that can strike every program: of processes, clocks, links, and slow disks. Starts each,
+// and ends it after its time. sim/cluster/faults.ts adds those that need a node of Cairn.
 
 import type { NodeId } from "../../src/base/ids.ts";
 import type { PlannedMishap, Target } from "../plan/plan.ts";
@@ -35,8 +35,8 @@ type Lasting = PlannedMishap & { readonly forMs: number };
 /** How long a busy process runs between two pauses: a few turns, and some fast disk operations. */
 const RUNNING_MICROS = 500;
 
-export function isCommon(mishap: PlannedMishap): mishap is CommonMishap {
-  return isCommonKind(mishap.kind);
+export function isCommon(fault: PlannedMishap): fault is CommonMishap {
+  return isCommonKind(fault.kind);
 }
 
 export function isCommonKind(kind: PlannedMishap["kind"]): boolean {
@@ -56,7 +56,7 @@ export class CommonMishaps {
   /** The server that a plan means. */
   readonly #find: (target: Target) => SimServer;
   readonly #witness: PathWitness;
-  /** Ends each mishap that is in force. */
+  /** Ends each fault that is in force. */
   readonly #inForce = new Map<PlannedMishap, () => void>();
 
   constructor(
@@ -73,58 +73,58 @@ export class CommonMishaps {
     this.#witness = witness;
   }
 
-  begin(mishap: CommonMishap): void {
-    switch (mishap.kind) {
+  begin(fault: CommonMishap): void {
+    switch (fault.kind) {
       case "pause":
-        this.#pause(mishap);
+        this.#pause(fault);
         return;
       case "wall-step":
       case "frozen-wall":
-        this.#setWall(mishap);
+        this.#setWall(fault);
         return;
       case "slow-disk":
-        this.#slowDown(mishap);
+        this.#slowDown(fault);
         return;
       case "partition": {
-        const side = this.#namesOf(mishap.side);
+        const side = this.#namesOf(fault.side);
         const rest = this.#servers.map(({ name }) => name).filter((name) => !side.includes(name));
-        this.#cut(mishap, side, rest, true);
+        this.#cut(fault, side, rest, true);
         return;
       }
       case "one-way":
-        this.#cutOneWay(mishap);
+        this.#cutOneWay(fault);
         return;
       case "storm":
-        this.#network.setStorm(mishap.dropPerMille, mishap.delayTimes);
-        this.endLater(mishap, () => this.#network.setStorm(0, 1));
+        this.#network.setStorm(fault.dropPerMille, fault.delayTimes);
+        this.endLater(fault, () => this.#network.setStorm(0, 1));
         return;
       default:
-        this.#worsenNetwork(mishap);
+        this.#worsenNetwork(fault);
     }
   }
 
-  /** Calls `undo` after the time of the mishap, or when all mishaps end. */
-  endLater(mishap: Lasting, undo: () => void): void {
-    this.#inForce.set(mishap, undo);
-    this.#timeline.after(mishap.forMs * 1000, () => {
-      if (this.#inForce.delete(mishap)) undo();
+  /** Calls `undo` after the time of the fault, or when all faults end. */
+  endLater(fault: Lasting, undo: () => void): void {
+    this.#inForce.set(fault, undo);
+    this.#timeline.after(fault.forMs * 1000, () => {
+      if (this.#inForce.delete(fault)) undo();
     });
   }
 
-  /** Ends all mishaps that are in force. */
+  /** Ends all faults that are in force. */
   endAll(): void {
     for (const undo of this.#inForce.values()) undo();
     this.#inForce.clear();
   }
 
-  #pause(mishap: Extract<PlannedMishap, { kind: "pause" }>): void {
-    const server = this.#find(mishap.node);
-    const { runsEveryMs } = mishap;
+  #pause(fault: Extract<PlannedMishap, { kind: "pause" }>): void {
+    const server = this.#find(fault.node);
+    const { runsEveryMs } = fault;
     let resume: (() => void) | null = server.pause();
-    this.endLater(mishap, () => resume?.());
+    this.endLater(fault, () => resume?.());
     if (runsEveryMs === undefined) return;
     const toggle = () => {
-      if (!this.#inForce.has(mishap)) return;
+      if (!this.#inForce.has(fault)) return;
       const last = resume;
       resume = last === null ? server.pause() : null;
       last?.();
@@ -133,78 +133,78 @@ export class CommonMishaps {
     this.#timeline.after(runsEveryMs * 1000, toggle);
   }
 
-  #slowDown(mishap: Extract<PlannedMishap, { kind: "slow-disk" }>): void {
-    const { disk } = this.#find(mishap.node);
-    disk.slowdown = mishap.times;
-    disk.slowFiles = mishap.files;
-    this.endLater(mishap, () => {
+  #slowDown(fault: Extract<PlannedMishap, { kind: "slow-disk" }>): void {
+    const { disk } = this.#find(fault.node);
+    disk.slowdown = fault.times;
+    disk.slowFiles = fault.files;
+    this.endLater(fault, () => {
       disk.slowdown = 1;
     });
   }
 
-  #setWall(mishap: Extract<PlannedMishap, { kind: "wall-step" | "frozen-wall" }>): void {
-    const { wallClock } = this.#find(mishap.node);
-    if (mishap.kind === "wall-step") {
-      wallClock.step(mishap.byMs);
+  #setWall(fault: Extract<PlannedMishap, { kind: "wall-step" | "frozen-wall" }>): void {
+    const { wallClock } = this.#find(fault.node);
+    if (fault.kind === "wall-step") {
+      wallClock.step(fault.byMs);
       return;
     }
     wallClock.freeze();
-    this.endLater(mishap, () => wallClock.thaw());
+    this.endLater(fault, () => wallClock.thaw());
   }
 
-  #worsenNetwork(mishap: NetworkMishap): void {
+  #worsenNetwork(fault: NetworkMishap): void {
     const network = this.#network;
-    switch (mishap.kind) {
+    switch (fault.kind) {
       case "pairs-cut":
-        this.#cutPairs(mishap);
+        this.#cutPairs(fault);
         return;
       case "clog":
-        this.#clog(mishap);
+        this.#clog(fault);
         return;
       case "mute": {
-        const { name } = this.#find(mishap.node);
+        const { name } = this.#find(fault.node);
         network.mute(name, 1);
-        this.endLater(mishap, () => network.mute(name, -1));
+        this.endLater(fault, () => network.mute(name, -1));
         return;
       }
       case "unanswered": {
-        const { name } = this.#find(mishap.node);
+        const { name } = this.#find(fault.node);
         network.leaveUnanswered(name, 1);
-        this.endLater(mishap, () => network.leaveUnanswered(name, -1));
+        this.endLater(fault, () => network.leaveUnanswered(name, -1));
         return;
       }
       case "rule": {
-        const [from, to] = [mishap.from, mishap.to].map((of) => of && this.#namesOf(of));
+        const [from, to] = [fault.from, fault.to].map((of) => of && this.#namesOf(of));
         const { now } = this.#timeline;
-        this.endLater(mishap, network.rules.begin(mishap, from ?? null, to ?? null, now));
+        this.endLater(fault, network.rules.begin(fault, from ?? null, to ?? null, now));
         return;
       }
       case "half-close": {
-        const undo = network.at(this.#find(mishap.node).name)?.halfClose("reset by peer");
-        if (undo !== undefined) this.endLater(mishap, undo);
+        const undo = network.at(this.#find(fault.node).name)?.halfClose("reset by peer");
+        if (undo !== undefined) this.endLater(fault, undo);
         return;
       }
       case "corruption":
-        network.setCorruption(mishap.flipPerMille);
-        this.endLater(mishap, () => network.setCorruption(0));
+        network.setCorruption(fault.flipPerMille);
+        this.endLater(fault, () => network.setCorruption(0));
     }
   }
 
-  #clog(mishap: Extract<PlannedMishap, { kind: "clog" }>): void {
-    const { name } = this.#find(mishap.node);
+  #clog(fault: Extract<PlannedMishap, { kind: "clog" }>): void {
+    const { name } = this.#find(fault.node);
     const others = this.#servers.filter((server) => server.name !== name);
     const paths = others.flatMap((other) => [
       [name, other.name] as const,
       [other.name, name] as const,
     ]);
     for (const [from, to] of paths) this.#network.clog(from, to);
-    this.endLater(mishap, () => {
+    this.endLater(fault, () => {
       for (const [from, to] of paths) this.#network.unclog(from, to);
     });
   }
 
-  #cutPairs(mishap: Extract<PlannedMishap, { kind: "pairs-cut" }>): void {
-    const pairs = mishap.pairs.map(([one, other]) => {
+  #cutPairs(fault: Extract<PlannedMishap, { kind: "pairs-cut" }>): void {
+    const pairs = fault.pairs.map(([one, other]) => {
       return [this.#find(one).name, this.#find(other).name] as const;
     });
     const each = (act: (from: NodeId, to: NodeId) => void) => {
@@ -215,19 +215,19 @@ export class CommonMishaps {
     };
     each((from, to) => this.#network.cut(from, to));
     for (const [one, other] of pairs) this.#witness.pathsCut([one], [other], true);
-    this.endLater(mishap, () => {
+    this.endLater(fault, () => {
       each((from, to) => this.#network.uncut(from, to));
       for (const [one, other] of pairs) this.#witness.pathsMended([one], [other], true);
     });
   }
 
-  #cutOneWay(mishap: Extract<PlannedMishap, { kind: "one-way" }>): void {
-    const from = this.#namesOf(mishap.from);
-    const to = this.#namesOf(mishap.to).filter((there) => from.some((here) => here !== there));
-    this.#cut(mishap, from, to, false);
+  #cutOneWay(fault: Extract<PlannedMishap, { kind: "one-way" }>): void {
+    const from = this.#namesOf(fault.from);
+    const to = this.#namesOf(fault.to).filter((there) => from.some((here) => here !== there));
+    this.#cut(fault, from, to, false);
   }
 
-  #cut(mishap: Lasting, from: readonly NodeId[], to: readonly NodeId[], isBothWays: boolean): void {
+  #cut(fault: Lasting, from: readonly NodeId[], to: readonly NodeId[], isBothWays: boolean): void {
     const paths: [NodeId, NodeId][] = [];
     for (const here of from)
       for (const there of to) {
@@ -237,7 +237,7 @@ export class CommonMishaps {
       }
     for (const [here, there] of paths) this.#network.cut(here, there);
     this.#witness.pathsCut(from, to, isBothWays);
-    this.endLater(mishap, () => {
+    this.endLater(fault, () => {
       for (const [here, there] of paths) this.#network.uncut(here, there);
       this.#witness.pathsMended(from, to, isBothWays);
     });

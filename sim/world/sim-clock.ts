@@ -15,7 +15,7 @@ const LATENESS_MEAN_MICROS = 60;
 /** Messages that arrive during a turn are handled together in the next one. */
 const SOON_MEAN_MICROS = 15;
 
-/** The wall clock of a computer. It goes on while the node is down, and mishaps change it. */
+/** The wall clock of a computer. It goes on while the node is down, and faults change it. */
 export class SimWall {
   readonly #timeline: Timeline;
   #aheadMs: number;

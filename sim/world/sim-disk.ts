@@ -86,9 +86,9 @@ const ALL_NAMES = "*";
 const NOTHING_STUCK: ReadonlySet<string> = new Set();
 
 /**
- * The longest that an operation may take. A longer one is a hang, which is a mishap of its own. A
+ * The longest that an operation may take. A longer one is a hang, which is a fault of its own. A
  * leader gives up its leadership if its disk makes it wait for four election timeouts, at least 1.2
- * s; that must not happen once all mishaps are over.
+ * s; that must not happen once all faults are over.
  */
 const OPERATION_MICROS_MAX = 1_000_000;
 
@@ -212,7 +212,7 @@ export class SimDisk implements Disk, DiskView {
     });
   }
 
-  /** When it begins. Delays of reads do not add up, or they would last long after their mishap. */
+  /** When it begins. Delays of reads do not add up, or they would last long after their fault. */
   #delayed(operation: DiskOperation): number {
     const free = this.#freeAt(operation);
     const isDelayed = this.readDelayMicros > 0 && operation.kind === "read-at";
@@ -553,7 +553,7 @@ export class SimDisk implements Disk, DiskView {
     } else if (operation.kind === "sync-dir" && this.#names.unsynced(this.#names.changed) > 0) {
       if (this.losses.strikeNow("names")) this.#names.sync(this.#names.changed, this.#prng);
     }
-    return failed(code, `${operation.kind} refused by a mishap`);
+    return failed(code, `${operation.kind} refused by a fault`);
   }
 
   #create(file: string): DiskResult {

@@ -1,4 +1,4 @@
-// One direction between two nodes: its length, its random faults, and the mishaps that affect it
+// One direction between two nodes: its length, its random faults, and the faults that affect it
 // now.
 
 import type { Prng } from "../../src/base/prng.ts";
@@ -30,9 +30,9 @@ export class Path {
   readonly #length: number;
   /** The limit of frames in transit on one link; null: no limit. */
   readonly #roomMax: number | null;
-  /** Number of mishaps that cut the path now. */
+  /** Number of faults that cut the path now. */
   cuts = 0;
-  /** Number of mishaps that hold frames now, and the frames that they hold, oldest first. */
+  /** Number of faults that hold frames now, and the frames that they hold, oldest first. */
   clogs = 0;
   #held: (() => void)[] = [];
   /** Effects of a storm: more losses, and longer delays. */

@@ -1,0 +1,250 @@
+// Injects the faults of disks: errors, delays, lack of space, and damage to what they store.
+
+import { INDEX_SLOT_BYTES } from "../../src/log/index-file.ts";
+import { reserveBytesOf } from "../../src/node/reserve.ts";
+import type { Observers } from "../observe/observers.ts";
+import type { Plan, PlannedMishap } from "../plan/plan.ts";
+import type { CommonMishaps } from "../world/common-mishaps.ts";
+import type { PlaceOfRot } from "../world/sim-disk.ts";
+import type { SimNetwork } from "../world/sim-network.ts";
+import type { Timeline } from "../world/timeline.ts";
+import { isVitalFile } from "./bit-rot.ts";
+import type { SimCluster } from "./cluster.ts";
+import type { SimComputer } from "./computer.ts";
+import { forgeryFor } from "./forgery.ts";
+import type { Losses } from "./losses.ts";
+import { fileOf, lostStoreIn } from "./named-files.ts";
+import { describeSilentLoss, findSilentLoss, type SilentLoss } from "./silent-loss.ts";
+import type { Supervisor } from "./supervisor.ts";
+
+/** Many entries are committed, and half of the bytes of an entry are its header. */
+const PLACES_TRIED = 40;
+
+type Planned<Kind> = Extract<PlannedMishap, { kind: Kind }>;
+type DiskFault = Planned<
+  `disk-${string}` | "bit-rot" | "slow-reads" | "lost-write" | "lose-file" | "forge"
+>;
+
+/** The parts of a run that faults strike, or report to. */
+export interface FaultParts {
+  readonly plan: Plan;
+  readonly timeline: Timeline;
+  readonly network: SimNetwork;
+  readonly computers: readonly SimComputer[];
+  readonly clusters: readonly SimCluster[];
+  readonly first: SimCluster;
+  readonly observers: Observers;
+  readonly supervisor: Supervisor;
+  readonly losses: Losses;
+  clusterOf(computer: SimComputer): SimCluster;
+}
+
+export class DiskFaults {
+  readonly #parts: FaultParts;
+  readonly #observers: Observers;
+  readonly #common: CommonMishaps;
+  /** Nodes that are recovering lost entries. */
+  readonly #recovering = new Set<SimComputer>();
+
+  constructor(parts: FaultParts, common: CommonMishaps) {
+    this.#parts = parts;
+    this.#observers = parts.observers;
+    this.#common = common;
+    for (const computer of this.#parts.computers)
+      computer.disk.losses.mayLose = (how) => {
+        if (!this.#parts.clusterOf(computer).damage.maybeLose(computer.place)) return false;
+        this.#observers.notify("writeLost", computer, how);
+        return true;
+      };
+  }
+
+  begin(fault: DiskFault, computer: SimComputer): void {
+    if (fault.kind === "disk-error") this.#beginErrors(fault, computer);
+    else if (fault.kind === "disk-hang") this.#beginHang(fault, computer);
+    else if (fault.kind === "disk-stall") this.#common.endLater(fault, computer.disk.stall());
+    else if (fault.kind === "disk-filled") this.#fill(fault, computer);
+    else if (fault.kind === "slow-reads") this.#delayReads(fault, computer);
+    else if (fault.kind === "bit-rot") this.#rot(fault, computer);
+    else if (fault.kind === "forge") this.#forge(fault, computer);
+    else if (fault.kind === "lost-write") computer.disk.losses.arm(fault.how, fault.nth);
+    else if (!computer.isLost && !computer.isOutside) {
+      this.#loseFile(fault, computer);
+      computer.startAfter(fault.downMs);
+    }
+  }
+
+  /**
+   * Called before a node starts. Only now is it known whether damage has hit the disk's last writes.
+   * If the plan does not allow that loss, the damage is taken back. The node starts in any case.
+   */
+  beforeStart(computer: SimComputer): void {
+    const { disk } = computer;
+    const loss = silentLossOf(computer);
+    if (loss !== null && !this.#maybeLoseSilently(computer, loss)) disk.undoDamage(loss.positions);
+    if (disk.acceptNames()) this.#observers.notify("diskTampered", computer);
+  }
+
+  #maybeLoseSilently(computer: SimComputer, loss: SilentLoss): boolean {
+    const cluster = this.#parts.clusterOf(computer);
+    if (!cluster.damage.allows(computer, loss) || !cluster.canSpareDisks([computer])) return false;
+    this.#parts.losses.lostSilently(computer, loss);
+    this.#observers.notify("diskForgot", computer, describeSilentLoss(loss));
+    return true;
+  }
+
+  /**
+   * A node that has recovered its lost entries has an intact copy again, unless its disk has other
+   * damage.
+   */
+  tookTurn(computer: SimComputer): void {
+    const { raft } = computer;
+    if (raft?.isMending === true || raft?.isHoled === true) this.#recovering.add(computer);
+    else if (raft !== null && this.#recovering.delete(computer) && !computer.disk.isDamaged)
+      this.#parts.clusterOf(computer).damage.restored(computer.place);
+  }
+
+  #fill({ roomBytes, freedAfterMs }: Planned<"disk-filled">, computer: SimComputer): void {
+    const { disk } = computer;
+    disk.fill(roomBytes, leastDiskBytes(this.#parts.plan.options));
+    if (freedAfterMs === undefined) return;
+    this.#parts.timeline.after(freedAfterMs * 1000, () => disk.free());
+  }
+
+  #rot({ file, bits }: Planned<"bit-rot">, computer: SimComputer): void {
+    const { disk, place } = computer;
+    const { damage } = this.#parts.clusterOf(computer);
+    const mayDamage = () => damage.maybeLose(place);
+    const flipped =
+      file === "uncommitted" || file === "records" || file === "topic-records"
+        ? rotBodies(computer, file, bits, mayDamage)
+        : file === "last-header"
+          ? rotLastHeaders(computer, bits, mayDamage)
+          : disk.rot(file, bits, mayDamage);
+    if (flipped === 0) return;
+    this.#observers.notify("bitsRotted", computer, flipped);
+    // A node that is opening its log may not have read these bytes yet, so it would miss the damage
+    // like one that starts later. After a crash it is judged like that one. The log's state counts,
+    // because a node that is asked to stop still opens its log to the end.
+    const state = computer.host?.log().state;
+    const isOpening = state === "new" || state === "opening";
+    if (isOpening && silentLossOf(computer) !== null) computer.crashFor("process", 0);
+  }
+
+  #forge(fault: Planned<"forge">, computer: SimComputer): void {
+    const forgery = forgeryFor(computer, this.#parts.computers);
+    if (forgery === null || !this.#parts.clusterOf(computer).damage.maybeLose(computer.place))
+      return;
+    computer.crash("power");
+    computer.disk.forge(forgery.file, forgery.position, forgery.frame);
+    this.#observers.notify("entryForged", computer, forgery.index);
+    computer.maybeStart();
+    this.#common.endLater(fault, () => {
+      computer.lose();
+      computer.takeAway();
+    });
+  }
+
+  #loseFile({ file: which, how }: Planned<"lose-file">, computer: SimComputer): void {
+    if (computer.host !== null) computer.crash("process");
+    this.beforeStart(computer);
+    const image = computer.disk.writtenImage();
+    const file = fileOf(which, [...image.keys()].sort());
+    const bytes = file === null ? undefined : image.get(file);
+    if (file === null || bytes === undefined) return;
+    const isVital = isVitalFile(file, image.keys());
+    if (isVital && !this.#parts.clusterOf(computer).damage.maybeLose(computer.place)) return;
+    const kept = how === "delete" ? null : how === "empty" ? 0 : bytes.length >> 1;
+    const left = new Map(computer.disk.readImage());
+    if (kept === null) left.delete(file);
+    else left.set(file, left.get(file)?.subarray(0, kept) ?? bytes);
+    const loss = findSilentLoss(left, image);
+    if (loss !== null && !this.#maybeLoseSilently(computer, loss)) return;
+    computer.disk.tamper(file, kept, isVital);
+    const lost = lostStoreIn(file, image);
+    if (lost !== null) this.#observers.notify("storeLost", computer, lost);
+    this.#observers.notify("diskTampered", computer);
+  }
+
+  #beginErrors(fault: Planned<"disk-error">, computer: SimComputer): void {
+    const { errors } = computer.disk;
+    this.#parts.supervisor.setRestartWait(computer, fault.restartMs);
+    errors.begin(fault);
+    this.#common.endLater(fault, () => errors.end(fault));
+  }
+
+  /** If a disk does not answer, only killing its node helps. */
+  #beginHang(fault: Planned<"disk-hang">, computer: SimComputer): void {
+    const { life } = computer;
+    if (computer.host === null) return;
+    computer.disk.hang(fault.of);
+    this.#observers.notify("diskHung", computer);
+    this.#common.endLater(fault, () => {
+      if (computer.life === life) computer.crashFor("process", fault.downMs);
+    });
+  }
+
+  #delayReads(fault: Planned<"slow-reads">, computer: SimComputer): void {
+    const { disk } = computer;
+    disk.readDelayMicros = fault.byMs * 1000;
+    disk.delayedFiles = fault.files;
+    this.#common.endLater(fault, () => {
+      disk.readDelayMicros = 0;
+    });
+  }
+}
+
+function silentLossOf({ disk }: SimComputer): SilentLoss | null {
+  return disk.isDamaged ? findSilentLoss(disk.readImage(), disk.writtenImage()) : null;
+}
+
+/** Flips up to `bits` bits in bodies of entries of a kind, or not known to be committed. */
+function rotBodies(
+  { disk, raft }: SimComputer,
+  which: "uncommitted" | "records" | "topic-records",
+  bits: number,
+  mayDamage: (place: PlaceOfRot) => boolean,
+): number {
+  let left = bits;
+  return disk.rot("store", PLACES_TRIED, (place) => {
+    const isUncommitted = (place.index ?? 0) > (raft?.commitIndex ?? 0);
+    const isMeant =
+      place.isInBody === true && (which === "uncommitted" ? isUncommitted : place.kind === which);
+    if (left === 0 || !isMeant || !mayDamage(place)) return false;
+    left--;
+    return true;
+  });
+}
+
+/** Flips up to `bits` bits in headers of records in the last store, before the last commit. */
+function rotLastHeaders(
+  { disk, raft }: SimComputer,
+  bits: number,
+  mayDamage: (place: PlaceOfRot) => boolean,
+): number {
+  let left = bits;
+  const mayRot = (place: PlaceOfRot) => {
+    const isHeader = place.kind?.endsWith("records") === true && place.isInBody === false;
+    const isCommitted = (place.index ?? 0) < (raft?.commitIndex ?? 0);
+    if (left === 0 || !isHeader || !isCommitted || !mayDamage(place)) return false;
+    left--;
+    return true;
+  };
+  const last = fileOf("last-store", disk.files.toSorted()) ?? "";
+  // Headers are a small part of large entries.
+  for (let tries = 4 * PLACES_TRIED; tries > 0 && left > 0; tries--)
+    disk.rot("store", 1, mayRot, last);
+  return bits - left;
+}
+
+/** For checkpoints, the hard state, and a snapshot that is being received. */
+const SMALL_FILES_BYTES = 32 * 1024;
+
+/**
+ * The space that a node needs to trim its log: the current segment and the next, the reserve, and
+ * small files. On a smaller disk trimming could not help.
+ */
+function leastDiskBytes(options: Plan["options"]): number {
+  const { segmentBytesMax, indexEntriesMax } = options;
+  const segmentBytes = segmentBytesMax + indexEntriesMax * INDEX_SLOT_BYTES;
+  return 2 * segmentBytes + reserveBytesOf(options) + SMALL_FILES_BYTES;
+}
