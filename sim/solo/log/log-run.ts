@@ -375,6 +375,13 @@ export class LogRun {
 
   /** The last checkpoint is stored. No segment is left that it and the last trim let go. */
   #demandMaintained(): void {
+    const { log, disk } = this.#host;
+    for (const segment of this.#faults === null ? (log.memory()?.segments ?? []) : []) {
+      demand(disk.has(segment.store), "a segment has its store", segment.store);
+      demandSame("whether a segment has its seal", segment.isSealed, disk.has(segment.seal));
+      demandSame("whether it has its index", segment.hasIndexFile, disk.has(segment.indexName));
+      demand(!segment.hasTopicFile || disk.has(segment.topicName), "it has its topic file");
+    }
     const { checkpoint, trim } = this.#asked;
     if (checkpoint === null) return;
     const checkpoints = this.#host.log.memory()?.checkpoints ?? [];
