@@ -1,6 +1,6 @@
 // Creates, changes and uses topics as a simulated client. Clients share the topics of a run, so
 // they create, delete and trim what others write and read. Appends are in the history; all other
-// answers are checked when a node gives them (sim/checks/topic-answers.ts).
+// answers are checked when a node gives them (sim/checks/answers).
 
 import type { Answer, ClientRequest, TopicPlace } from "../../src/base/client-requests.ts";
 import { controlDraft } from "../../src/base/control.ts";

@@ -1,5 +1,5 @@
 // An operator of a consumer group. It reads the group from one node, and then sends one request,
-// whether the group has members or not. The answers are checked in sim/checks/groups.ts.
+// whether the group has members or not. The answers are checked in sim/checks/answers.
 
 import type { GroupInfo } from "../../src/base/client-requests.ts";
 import { controlDraft } from "../../src/base/control.ts";

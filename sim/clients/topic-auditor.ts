@@ -1,5 +1,5 @@
 // Reads every partition of every topic on one node after healing, from its start to its end. The
-// answers are checked in sim/checks/topic-answers.ts; this class makes sure that they come.
+// answers are checked in sim/checks/answers; this class makes sure that they come.
 
 import type { Answer, TopicInfo, TopicPlace } from "../../src/base/client-requests.ts";
 import type { Offset } from "../../src/base/ids.ts";

@@ -175,7 +175,7 @@ export class Workload {
 
   /**
    * Asks every running node where the log ends, and waits for as long as it takes. At the end of
-   * the run no such read may still wait (sim/checks/promises.ts).
+   * the run no such read may still wait (sim/checks/answers).
    */
   askTails(withinMs: number): void {
     const within = (withinMs * 1000) as Micros;

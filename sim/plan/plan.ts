@@ -657,7 +657,7 @@ const planForm = z
     soloSteps: z.int().min(1).optional(),
     /** After healing, the cluster has to recover before a new append can help it. */
     recoversIdle: z.boolean().optional(),
-    /** Logs are also opened on copies of the disks (sim/checks/trial-starts.ts). */
+    /** Logs are also opened on copies of the disks (sim/checks/disk/trial-starts.ts). */
     hasTrials: z.boolean().optional(),
     /** After healing, the last member of a group joins only when the dead ones were removed. */
     groupsEmptyFirst: z.boolean().optional(),

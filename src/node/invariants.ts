@@ -1,5 +1,5 @@
-// Assertions across the parts of a serving node, which hold between two turns. A stale value or a job
-// that never ends does harm only if a rare event follows, so the simulator checks them often
+// Assertions across the parts of a serving node, which hold between two turns. A stale value or a
+// job that never ends does harm only if a rare event follows, so the simulator checks them often
 // (Node.checkTurn). They compare memory with memory: no disk, peer or client can make one fail.
 
 import { assert } from "../base/assert.ts";

@@ -1,11 +1,10 @@
-// A process that was paused finds both an expired election timeout and the heartbeats that would have
-// prevented it. It has to handle the messages first.
+// A process that was paused finds both an expired election timeout and the heartbeats that would
+// have prevented it. It has to handle the messages first.
 
 import { expect, test } from "vitest";
-import { Observer } from "../../sim/observe/observer.ts";
+import type { Observer } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-
 
 test("A follower does not stand for election after a pause", () => {
   const plan = planOf({

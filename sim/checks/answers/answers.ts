@@ -1,5 +1,5 @@
-// Checks each answer to a client when it leaves the node: it rests on entries that a quorum of disks
-// has, and was true at some moment since the request.
+// Checks each answer to a client when it leaves the node: it rests on entries that a quorum of
+// disks has, and was true at some moment since the request.
 
 import type { Answer, ClientRequest, CursorInfo } from "../../../src/base/client-requests.ts";
 import { type Entry, recordCount } from "../../../src/base/entry.ts";

@@ -1,5 +1,6 @@
 // Checks a retried append that waits at a leader whose log has the first attempt. The leader may
-// answer that the outcome is unknown. It must not refuse it, because the entry may yet be committed.
+// answer that the outcome is unknown. It must not refuse it, because the entry may yet be
+// committed.
 
 import type { Answer, ClientRequest } from "../../../src/base/client-requests.ts";
 import type { Draft, EntryHead } from "../../../src/base/entry.ts";

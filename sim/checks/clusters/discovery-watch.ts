@@ -86,7 +86,9 @@ export class DiscoveryWatch extends Checker {
     this.#report("removal-holds", leader, first, `discovery on ${leader} added it again`);
   }
 
-  /** Discovery removes only a member that has no link, and has failed for as long as the plan says. */
+  /**
+   * Discovery removes only a member that has no link, and has failed for as long as the plan says.
+   */
   discoveryLooked(
     node: Computer,
     now: Instant,

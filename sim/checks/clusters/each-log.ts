@@ -131,7 +131,9 @@ export class EachLog extends Checker {
     return this.#left.filter(({ founding }) => planned.includes(founding));
   }
 
-  /** A node that changes its log has a new disk for both logs, and has just started in the second. */
+  /**
+   * A node that changes its log has a new disk for both logs, and has just started in the second.
+   */
   #logOf(node: Computer): CheckedLog | undefined {
     const founding = this.stage.foundings?.of(node) ?? undefined;
     const before = this.#joined.get(node);

@@ -172,7 +172,7 @@ export class ReportedDamage extends Checker {
    * name, or did not wait for room.
    */
   #checkFailed(node: Computer, why: string): void {
-    if (this.#lives.get(node)?.hasError !== false || why.includes("damaged")) return;
+    if (this.#lives.get(node)?.hasError !== false || this.#damaged.has(node)) return;
     if (node.disk.hasMisread || node.disk.hasLied) return;
     this.#report(node, `gives up its disk: ${why}`, "its disk has had no error");
   }

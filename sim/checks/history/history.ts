@@ -240,7 +240,9 @@ function checkEnds(reads: readonly Read[]): Finding | null {
   return firstOf(lives.values(), (placed) => checkRealTime(placed, "nonmonotonic-poll"));
 }
 
-/** An append takes effect at its offset, and a linearizable read just before the end that it saw. */
+/**
+ * An append takes effect at its offset, and a linearizable read just before the end that it saw.
+ */
 function checkOffsetOrder(
   log: PartitionLog,
   writes: readonly Write[],

@@ -27,7 +27,7 @@ const SEGMENTS_OF_SLACK = 3;
 const DEAD_SHARE_MAX = 1 / 4;
 /** The manual promises that a backup ends if its client reads nothing for a minute. */
 export const BACKUP_PATIENCE_MS = 60_000;
-/** The manual allows a leader to suspend retention by age after a larger step of a clock. */
+/** After a larger step of a clock, log time may stand still and retention by age may pause. */
 const CLOCK_STEP_MS_MAX = 60_000;
 
 type RetentionLimits = Pick<TopicSettings, "retentionBytes" | "retentionMs">;

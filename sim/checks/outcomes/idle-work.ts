@@ -8,7 +8,9 @@ import { Outcome } from "./outcome.ts";
 
 /** For each peer. One is needed; the others are for trims, repairs and links. */
 const FRAMES_A_HEARTBEAT = 6;
-/** A node spins if it takes this many turns without any input, in less than half a millisecond each. */
+/**
+ * A node spins if it takes this many turns without any input, in less than half a millisecond each.
+ */
 const SPIN_TURNS = 100;
 const SPIN_MICROS = SPIN_TURNS * 500;
 

@@ -11,7 +11,9 @@ import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 
 export class LedTerms extends Checker {
-  /** By place: the state after the last turn. A leader may send in the turn in which it steps down. */
+  /**
+   * By place: the state after the last turn. A leader may send in the turn in which it steps down.
+   */
   readonly #before: (RaftStatus | undefined)[] = [];
 
   raftChanged({ place }: Computer, raft: RaftStatus): void {
