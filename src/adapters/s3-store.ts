@@ -31,11 +31,10 @@ export interface S3Options {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Aborts requests. */
   readonly signal: AbortSignal;
-  /** A connection that is silent for this long is closed. */
-  readonly silentMs?: number;
 }
 
 const CONNECT_MS = 10_000;
+/** A connection that is silent for this long is closed. */
 const SILENT_MS = 30_000;
 /** Each byte that a request moves extends its time limit, as if it went at this speed. */
 const BYTES_A_MS_MIN = 4;
@@ -56,7 +55,6 @@ export class S3Store implements ObjectStore {
   readonly #sdk: Sdk;
   readonly #config: S3ClientConfig;
   #client: S3Client;
-  readonly #silentMs: number;
   readonly #bucket: string;
   readonly #prefix: string;
   readonly #signal: AbortSignal;
@@ -72,7 +70,6 @@ export class S3Store implements ObjectStore {
     this.#bucket = bucket;
     this.#prefix = path === "" ? "" : `${path}/`;
     this.#signal = options.signal;
-    this.#silentMs = options.silentMs ?? SILENT_MS;
     this.#config = configOf(endpoint, options);
     this.#client = new sdk.S3Client(this.#config);
   }
@@ -183,12 +180,12 @@ export class S3Store implements ObjectStore {
     this.#signal.throwIfAborted();
     const over = new AbortController();
     const abort = () => over.abort();
-    let deadlineMs = performance.now() + 2 * this.#silentMs;
+    let deadlineMs = performance.now() + 2 * SILENT_MS;
     const moved = (more: number) => {
       deadlineMs += more / BYTES_A_MS_MIN;
     };
     moved(bytes);
-    const timer = setInterval(() => performance.now() > deadlineMs && abort(), this.#silentMs);
+    const timer = setInterval(() => performance.now() > deadlineMs && abort(), SILENT_MS);
     this.#signal.addEventListener("abort", abort);
     try {
       return await attempt(over.signal, moved);
@@ -244,7 +241,7 @@ const RETRY_STRATEGY: NonNullable<S3ClientConfig["retryStrategy"]> = {
 
 function configOf(
   endpoint: string | null,
-  { environment, credentials: read, silentMs = SILENT_MS }: S3Options,
+  { environment, credentials: read }: S3Options,
 ): S3ClientConfig {
   const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = environment;
   const { AWS_SESSION_TOKEN: token, AWS_PROFILE: profile } = environment;
@@ -257,7 +254,7 @@ function configOf(
   };
   return {
     retryStrategy: RETRY_STRATEGY,
-    requestHandler: { connectionTimeout: CONNECT_MS, socketTimeout: silentMs },
+    requestHandler: { connectionTimeout: CONNECT_MS, socketTimeout: SILENT_MS },
     requestChecksumCalculation: "WHEN_REQUIRED",
     responseChecksumValidation: "WHEN_REQUIRED",
     // Otherwise the SDK looks for files and roles, as all programs with it do.

@@ -30,7 +30,8 @@ export async function withBucket<Result>(
   use: (bucket: BackupBucket, signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
   const interrupted = new AbortController();
-  process.once("SIGINT", () => interrupted.abort());
+  const interrupt = () => interrupted.abort();
+  process.once("SIGINT", interrupt);
   const { signal } = interrupted;
   let printedMs = Number.NEGATIVE_INFINITY;
   const failed = (error: StoreError) => {
@@ -51,6 +52,8 @@ export async function withBucket<Result>(
   } catch (error) {
     if (signal.aborted) throw new CommandError("interrupted", EXIT.interrupted);
     throw error instanceof StoreError ? new CommandError(error.message) : error;
+  } finally {
+    process.off("SIGINT", interrupt);
   }
 }
 

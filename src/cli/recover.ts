@@ -23,7 +23,13 @@ import type { Identity } from "../log/protocol.ts";
 import { describeOffsets } from "../offline/log-files.ts";
 import { makeCluster } from "../offline/new-cluster.ts";
 import { freeDirectory, isEmptyDirectory } from "../offline/new-directory.ts";
-import { type Filled, filledFrom, machineIn, PartCopy } from "../offline/recover-copy.ts";
+import {
+  type Filled,
+  filledFrom,
+  machineIn,
+  PartCopy,
+  withTopicRecords,
+} from "../offline/recover-copy.ts";
 import { largest, type Part, partsOf } from "../offline/recover-parts.ts";
 import {
   canElectLeader,
@@ -212,7 +218,11 @@ async function partFor(
   const lacking = chosen.corruptEntries.filter(({ index }) => !filled.has(index));
   const { opened, end, startOffset: trimmedTo, directory } = chosen;
   const start = chosen.begin?.at ?? opened.base;
-  const [first, ...others] = partsOf({ start, end, trimmedTo }, lacking);
+  const all = partsOf({ start, end, trimmedTo }, lacking);
+  if (lacking.length > 0 && chosen.topics.length > 0) {
+    for (const [at, each] of all.entries()) all[at] = await withTopicRecords(chosen, each);
+  }
+  const [first, ...others] = all;
   if (first === undefined) throw new CommandError(`${directory}: none of its entries can be read`);
   // The machine's state in the middle of the log is unknown, so it must apply all from the start.
   const hasMachine = opened.checkpoint !== null && machineIn(opened.checkpoint) > 0;
@@ -287,7 +297,10 @@ function describeHoles({ filled, lacking, parts, part, hasMachine }: Plan): stri
   if (lacking.length === 0) return taken;
   const rows = parts.map((each, at) => {
     const entries = `entries ${each.firstIndex} to ${each.lastIndex}`;
-    return `  ${at + 1}  ${entries}: ${describeRecords(each)}${each === part ? "  <-" : ""}`;
+    const { topicRecords } = each;
+    const topics =
+      topicRecords === undefined ? "" : ` in default, ${grouped(topicRecords)} in other topics`;
+    return `  ${at + 1}  ${entries}: ${describeRecords(each)}${topics}${each === part ? "  <-" : ""}`;
   });
   return [
     ...taken,

@@ -175,7 +175,7 @@ async function fill(
   });
   const { manifest, check } = whole;
   const { point } = cut ?? check;
-  const { missing = [], compacted = [], trims = [] } = cut?.end(check.state) ?? {};
+  const { missing = [], compacted = [], trims = check.trims } = cut?.end(check.state) ?? {};
   if (missing.length > 0 && flags.allowMissing !== true) {
     throw new CommandError([
       "--until: records of that time are missing; they were removed before the backup was taken:",

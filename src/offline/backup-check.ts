@@ -22,12 +22,14 @@ import {
   type BackupManifest,
   hexOfCrc,
 } from "./backup-manifest.ts";
+import { outstanding, type TopicTrim, trimsOfAll } from "./base-records.ts";
 
 export class BackupCheck {
   readonly #reader: BackupReader;
   readonly #files: BackedUpFile[] = [];
   #state = State.empty(PRODUCERS_MAX);
   #base: LogPoint = LOG_START;
+  #baseTrims: readonly TopicTrim[] = [];
   #entries = 0;
   #bytes = 0;
 
@@ -67,6 +69,7 @@ export class BackupCheck {
       if (restored === null) throw new CommandError(`${name}: its state cannot be read`);
       this.#state = restored;
       this.#base = at;
+      this.#baseTrims = trimsOfAll(restored);
     } else {
       for (const entry of content.entries) {
         this.#state.append(entry);
@@ -117,8 +120,18 @@ export class BackupCheck {
   get missing(): string | null {
     const { startOffset } = this.#state;
     const { endOffset } = this.#base;
-    if (endOffset <= startOffset) return null;
-    return `records at offsets ${startOffset} to ${endOffset - 1} are missing: the node had lost its oldest files`;
+    const lost = this.trims.map(({ partition, startOffset: end }) => {
+      const place = this.#state.topics.placeOf(partition.id);
+      return `before offset ${end} in partition ${place?.partition} of ${place?.topic}`;
+    });
+    if (startOffset < endOffset) lost.unshift(`at offsets ${startOffset} to ${endOffset - 1}`);
+    if (lost.length === 0) return null;
+    return `records ${lost.join(", ")} are missing: the node had lost its oldest files`;
+  }
+
+  /** They let the partitions of topics begin after their missing records. */
+  get trims(): readonly TopicTrim[] {
+    return outstanding(this.#baseTrims, this.#state);
   }
 
   #read(name: string, bytes: FrozenBytes): BackupContent {

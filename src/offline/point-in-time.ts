@@ -13,6 +13,7 @@ import type { Checkpoint } from "../log/checkpoint.ts";
 import type { BackupContent } from "../service/backup-files.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";
 import { State } from "../state/state.ts";
+import { trimsOfAll } from "./base-records.ts";
 
 /** The offsets from the first to the last record that a partition lacks. */
 export interface Gap {
@@ -89,11 +90,8 @@ export class PointInTime {
     // BackupCheck has read the same bytes.
     this.#state = State.restore(PRODUCERS_MAX, at, state) as State;
     this.#base = at;
-    const { topics } = this.#state;
-    for (const id of topics.all.flatMap(({ partitions }) => partitions)) {
-      const { startOffset, endOffset } = topics.committedRecords(id);
-      if (startOffset === endOffset) continue;
-      this.#removed.set(id, [{ startOffset, endOffset, index: at.index }]);
+    for (const { partition, startOffset: endOffset } of trimsOfAll(this.#state)) {
+      this.#removed.set(partition.id, [{ startOffset: 0, endOffset, index: at.index }]);
     }
   }
 

@@ -3,13 +3,15 @@
 // that covers everything before the part, from the entries themselves.
 
 import { EMPTY_BYTES } from "../base/bytes.ts";
-import type { Entry, EntryHead } from "../base/entry.ts";
+import { type Entry, type EntryHead, isEmptied } from "../base/entry.ts";
 import type { LogIndex, Offset } from "../base/ids.ts";
+import { CommandError } from "../console/exit.ts";
 import { grouped, Progress } from "../console/terminal.ts";
 import type { Checkpoint } from "../log/checkpoint.ts";
 import { isFrameOf, isVersionOf } from "../log/corrupt-entries.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";
 import { encodeStateAt, State } from "../state/state.ts";
+import { outstanding, trimsOfAll } from "./base-records.ts";
 import type { NewLog } from "./new-cluster.ts";
 import { OfflineLogError } from "./offline-log.ts";
 import type { Part } from "./recover-parts.ts";
@@ -53,6 +55,24 @@ async function entryIn(log: SurveyedLog["log"], index: LogIndex): Promise<Entry 
   }
 }
 
+/** Reads the part to count the records of topics, which its offsets do not show. */
+export async function withTopicRecords(
+  { log, corruptEntries }: SurveyedLog,
+  part: Part,
+): Promise<Part> {
+  let topicRecords = 0;
+  for (let next = part.firstIndex; next <= part.lastIndex; ) {
+    const corrupt = corruptEntries.find(({ index }) => index >= next);
+    const heads =
+      corrupt?.index === next
+        ? [corrupt]
+        : await log.entries(next, before(corrupt, part.lastIndex));
+    for (const head of heads) if (!isEmptied(head)) topicRecords += head.partition?.count ?? 0;
+    next = (next + heads.length) as LogIndex;
+  }
+  return { ...part, topicRecords };
+}
+
 export class PartCopy {
   readonly #source: SurveyedLog;
   readonly #filled: ReadonlyMap<LogIndex, Filled>;
@@ -87,13 +107,32 @@ export class PartCopy {
       await to.base(made);
       this.#state = stateOf(made);
     }
+    const trims = trimsOfAll(this.#state);
     await this.#walk(firstIndex, lastIndex, to);
     this.#progress.stop();
+    this.#checkTopics();
+    await to.appendControls(outstanding(trims, this.#state));
     const { checkpoint } = opened;
     if (checkpoint === null || machineIn(checkpoint) === 0) {
       return { at: this.#state.committed, state: this.#state.encodeCommitted() };
     }
     return checkpoint.at.index <= lastIndex ? checkpoint : null;
+  }
+
+  /** Partitions are numbered as they are created. After a lost creation, topics would be mixed up. */
+  #checkTopics(): void {
+    for (const { name, partitions, createdIndex, changedIndex } of this.#source.topics) {
+      if (createdIndex > this.#part.lastIndex) continue;
+      const copied = this.#state.topics.partitionsOf(name);
+      // Entries after the part may have added more.
+      const isChangedLater = changedIndex > this.#part.lastIndex && copied.length > 0;
+      const expected = isChangedLater ? partitions.slice(0, copied.length) : partitions;
+      if (copied.join() === expected.join()) continue;
+      throw new CommandError([
+        `a lost entry created partitions, so the records of the topic ${name} cannot be identified`,
+        "choose an earlier --part, restore a backup, or read them with `cairn log dump --values`",
+      ]);
+    }
   }
 
   /** Reads entry by entry; those that no directory has are passed by their headers. */

@@ -11,6 +11,8 @@ export interface Part {
   readonly startOffset: Offset;
   /** Exclusive. */
   readonly endOffset: Offset;
+  /** The records of other topics than the default one; absent if they were not counted. */
+  readonly topicRecords?: number;
 }
 
 /** The log from after `start` to `end`; records before `trimmedTo` are trimmed. */
@@ -40,7 +42,8 @@ export function partsOf({ start, end, trimmedTo }: Extent, lacking: readonly Ent
   return parts;
 }
 
-const recordsIn = ({ startOffset, endOffset }: Part): number => endOffset - startOffset;
+const recordsIn = ({ startOffset, endOffset, topicRecords = 0 }: Part): number =>
+  endOffset - startOffset + topicRecords;
 
 /** The part with the most records; of equal ones the last, with which consumers continue. */
 export function largest(parts: readonly [Part, ...Part[]]): Part {

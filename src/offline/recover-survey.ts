@@ -18,6 +18,7 @@ import type { Identity, IncompleteLog, LogOpened } from "../log/protocol.ts";
 import { jointOutcome } from "../raft/quorum.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";
 import { State } from "../state/state.ts";
+import type { Topic } from "../state/topic.ts";
 import { OfflineLog, OfflineLogError, offlineOptions } from "./offline-log.ts";
 
 /** A directory whose log can be opened. */
@@ -49,6 +50,8 @@ export interface SurveyedLog extends Survey {
   readonly begin: Checkpoint | null;
   /** The first entry that topics need; null if the log has never had a topic. */
   readonly keptFrom: LogIndex | null;
+  /** At the end of the log. */
+  readonly topics: readonly Topic[];
   readonly opened: LogOpened;
   readonly close: () => Promise<void>;
 }
@@ -109,6 +112,7 @@ async function surveyAs(
     return {
       ...found,
       startOffset,
+      topics: state.topics.all,
       keptFrom: state.topics.keptFrom,
       corruptEntries,
       missing,

@@ -269,6 +269,15 @@ test("a changed byte is found in every object, encrypted or not", async () => {
   }
 });
 
+test("nothing is written in clear while it is unknown whether the last backup is encrypted", async () => {
+  log.append(10);
+  const { key } = await take({}, {}, keysOf(1));
+  store.before = (_, wanted) => {
+    if (wanted === key) throw new Error("store down");
+  };
+  await expect(take()).rejects.toThrow("store down");
+});
+
 test("a time selects the first backup that has everything until then", async () => {
   const bucket = new BackupBucket(store, null);
   const begun = store.nowMs;

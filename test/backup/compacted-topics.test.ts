@@ -1,7 +1,7 @@
 // A backup has the keys that the node had at one moment, whatever the node removes from its log
 // before or meanwhile. The node is a real one on the simulator's clock and disk.
 
-import { mkdirSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
 import { messagesOf } from "../../src/agent/agent-backups.ts";
@@ -13,18 +13,25 @@ import { loadBackup } from "../../src/backup/load-backup.ts";
 import { controlDraft } from "../../src/base/control.ts";
 import { bodyOf, type Draft, type Entry, isEmptied } from "../../src/base/entry.ts";
 import type { Founding } from "../../src/base/founding.ts";
-import { millis, type NodeId, type RequestId, type WallMs } from "../../src/base/ids.ts";
+import {
+  millis,
+  type NodeId,
+  type Offset,
+  type RequestId,
+  type WallMs,
+} from "../../src/base/ids.ts";
 import { decodeBatch, draftOf } from "../../src/base/record-batch.ts";
 import { TOPIC_SETTINGS, type TopicChange } from "../../src/base/topics.ts";
 import { decodeUtf8, encodeUtf8 } from "../../src/base/utf8.ts";
+import { restore } from "../../src/cli/restore.ts";
 import { BackupCheck } from "../../src/offline/backup-check.ts";
 import { BACKUP_MANIFEST_FILE } from "../../src/offline/backup-manifest.ts";
 import { BackupRequests } from "../../src/service/backup-requests.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { runAlone } from "../node/lone-node.ts";
 import { MemoryStore } from "./memory-store.ts";
+import { BUCKET, serveS3 } from "./s3-server.ts";
 
-const NOW = 5 as WallMs;
 const SEGMENT_BYTES = 3000;
 /** So large that its segment has room for more entries without it. */
 const APPLE = "2".repeat(1200);
@@ -36,8 +43,11 @@ let bucket: BackupBucket;
 /** The last entry that the bucket had, for each stream that was opened. */
 let streams: number[];
 let serial = 0;
+/** The time that appends propose. */
+let now: WallMs;
 
 beforeEach(() => {
+  now = 5 as WallMs;
   const logSizes = { compactRecordsMin: 1, readBytesMax: 1024 };
   node = runAlone({ options: { segmentBytesMax: 4096, cleanAfter: millis(100), logSizes } });
   store = new MemoryStore();
@@ -56,7 +66,7 @@ function append(draft: Draft, place = {}): void {
   expect(answer.kind === "fault" ? answer.fault : null).toBeNull();
 }
 
-const change = (what: TopicChange) => append(controlDraft({ kind: "topic", change: what }, NOW));
+const change = (what: TopicChange) => append(controlDraft({ kind: "topic", change: what }, now));
 
 function create(cleanup: "compact" | "delete" = "compact"): void {
   const settings = { ...TOPIC_SETTINGS, cleanup, tombstoneMs: 100 };
@@ -65,13 +75,13 @@ function create(cleanup: "compact" | "delete" = "compact"): void {
 
 /** An empty value deletes the key. */
 function put(key: string, value: string): void {
-  const draft = draftOf([{ key: encodeUtf8(key), value: encodeUtf8(value) }], NOW);
+  const draft = draftOf([{ key: encodeUtf8(key), value: encodeUtf8(value) }], now);
   append(draft, { topic: { name: "prices", partition: 0 } });
 }
 
 /** Fills segments with records of the default topic. */
 function fill(count = 20): void {
-  for (let n = 0; n < count; n++) append(draftOf([{ value: new Uint8Array(400) }], NOW));
+  for (let n = 0; n < count; n++) append(draftOf([{ value: new Uint8Array(400) }], now));
 }
 
 /** The first key stays, so that the node cannot simply trim the partition. */
@@ -286,5 +296,95 @@ describe("an empty node", () => {
     expect(await load()).toBe(backup.end.index);
     await asOfEarlierRelease(key, backup);
     expect(await load()).toBe(await beforeTopics());
+  });
+});
+
+describe("a restore to a time", () => {
+  const PLUM = "p".repeat(1500);
+  const prices = { topic: "prices", partition: 0 };
+  const deleteTopic = () => change({ kind: "delete", name: "prices" });
+  const trim = (startOffset: number, place = {}) => {
+    append(controlDraft({ kind: "trim", startOffset: startOffset as Offset }, now), place);
+  };
+
+  /** By a backup to another bucket. */
+  async function logEnd() {
+    bucket = new BackupBucket(new MemoryStore(), null);
+    const { backup } = await take();
+    bucket = new BackupBucket(store, null);
+    return backup.end;
+  }
+
+  /** Backup, `before`, the time to restore, `after`, backup. */
+  async function history(before: () => void, after: () => void) {
+    await serveS3(store);
+    store.nowMs = (await logEnd()).timestamp;
+    const older = `${BUCKET}/${(await take()).key}`;
+    now = (store.nowMs + 1) as WallMs;
+    fill();
+    before();
+    const { timestamp, index: commitIndex } = await logEnd();
+    const until = new Date(timestamp).toISOString();
+    now = (timestamp + 1) as WallMs;
+    after();
+    fill();
+    node.wait(5000);
+    store.nowMs = now + 5000;
+    const newer = `${BUCKET}/${(await take()).key}`;
+    return { older, newer, until, commitIndex, into: path.join(folder, `r${++serial}`) };
+  }
+
+  const contains = (directory: string, text: string) =>
+    readdirSync(directory).some((name) => readFileSync(path.join(directory, name)).includes(text));
+
+  test("takes records that were trimmed later from the older backup", async () => {
+    begin("delete");
+    const { newer, until, into, commitIndex } = await history(fill, () => {
+      deleteTopic();
+      trim(55);
+    });
+    const whole = await restore(BUCKET, into, { until });
+    expect([whole.missing, whole.point.index, contains(into, APPLE)]).toEqual([
+      [],
+      commitIndex,
+      true,
+    ]);
+    const alone = await restore(newer, `${into}-alone`, { until, allowMissing: true });
+    expect(alone.missing).toMatchObject([
+      { topic: "default", startOffset: 0 },
+      { ...prices, startOffset: 0, endOffset: 2 },
+    ]);
+  });
+
+  test.each([
+    ["deleted", deleteTopic],
+    ["trimmed", () => trim(4, { topic: { name: "prices", partition: 0 } })],
+  ])("names records that were written and %s between two backups", async (_, remove) => {
+    begin("delete");
+    const { older, until, into } = await history(() => {
+      put("plum", PLUM);
+      put("plum", PLUM);
+    }, remove);
+    await expect(restore(BUCKET, into, { until })).rejects.toThrow(older);
+    expect(existsSync(into)).toBe(false);
+    const { missing } = await restore(BUCKET, into, { until, allowMissing: true });
+    expect(missing).toEqual([{ ...prices, startOffset: 2, endOffset: 4 }]);
+    await restore(older, `${into}-older`, {});
+    expect(contains(`${into}-older`, APPLE)).toBe(true);
+  });
+
+  test("misses nothing that was deleted before it", async () => {
+    begin("delete");
+    const { newer, until, into } = await history(deleteTopic, fill);
+    expect(await restore(newer, into, { until })).toMatchObject({ missing: [], compacted: [] });
+  });
+
+  test("has a value that was compacted later, or warns", async () => {
+    begin();
+    const { newer, until, into } = await history(fill, deleteApple);
+    const { compacted } = await restore(BUCKET, into, { until });
+    expect([compacted, contains(into, APPLE)]).toEqual([[], true]);
+    const alone = await restore(newer, `${into}-alone`, { until });
+    expect(alone.compacted).toEqual([{ ...prices, startOffset: 1, endOffset: 2 }]);
   });
 });

@@ -27,6 +27,7 @@ beforeEach(() => {
 
 interface Member {
   readonly notices: Notice[];
+  newestMs?: () => number | null;
   role: "leader" | "other" | null;
 }
 
@@ -64,6 +65,7 @@ function start(name: string, { clockMs = 0, keepMs = null as number | null } = {
       },
     },
   );
+  member.newestMs = () => schedule.newestMs;
   schedule.run().catch(() => undefined);
   return member;
 }
@@ -156,3 +158,20 @@ test("old backups are deleted after each new one; if that fails, the new one sti
   await pass(HOUR_MS);
   expect(said(member).slice(-2)).toEqual(["backup-stored", "backups-not-deleted"]);
 });
+
+test.each([true, false])(
+  "another cluster's backups do not count (cluster.json: %s)",
+  async (has) => {
+    const owner = start("n2");
+    await pass(MINUTE_MS);
+    owner.role = null;
+    if (!has) store.objects.delete("cluster.json");
+    log.founding = "e1".repeat(16);
+    const puts = store.puts.length;
+    const other = start("n3");
+    await pass(1);
+    expect([said(other), other.newestMs?.()]).toEqual([["backup-failed"], null]);
+    await pass(2 * HOUR_MS);
+    expect(store.puts).toHaveLength(puts);
+  },
+);

@@ -1,23 +1,26 @@
 // Commands that read the directory of a stopped node notice lost files that had only records of
 // topics. Offsets of the default topic do not show such a loss.
 
-import { mkdirSync, readdirSync, rmSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
 
 import { FileDisk } from "../../src/adapters/disk/file-disk.ts";
 import { chooseIndex } from "../../src/adapters/disk/index-maps.ts";
+import { freeze } from "../../src/base/bytes.ts";
 import { memberId, membershipOf } from "../../src/base/cluster-members.ts";
 import { controlDraft } from "../../src/base/control.ts";
 import { type Draft, headOf } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
 import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
 import { recover } from "../../src/cli/recover.ts";
-import { storeFile } from "../../src/log/file-names.ts";
+import { checkpointFile, storeFile } from "../../src/log/file-names.ts";
 import { sealFrame } from "../../src/log/frame.ts";
+import { BackupCheck } from "../../src/offline/backup-check.ts";
 import { checkLog } from "../../src/offline/log-check.ts";
 import { withLogFiles } from "../../src/offline/log-files.ts";
 import { OfflineLog, offlineOptions } from "../../src/offline/offline-log.ts";
+import { isUsable, survey } from "../../src/offline/recover-survey.ts";
 import { State } from "../../src/state/state.ts";
 import { naming } from "../naming.ts";
 import { temporaryFolder } from "./temporary.ts";
@@ -33,17 +36,22 @@ function* drafts(): Generator<Draft> {
   const now = 1 as WallMs;
   const self = { id: memberId(IDENTITY.nodeName, IDENTITY.instanceId), address: "" };
   yield controlDraft({ kind: "membership", membership: membershipOf([self]) }, now);
-  const change = { kind: "create", name: "t", partitions: 1, settings: TOPIC_SETTINGS } as const;
+  const change = {
+    kind: "create",
+    name: "orders",
+    partitions: 1,
+    settings: TOPIC_SETTINGS,
+  } as const;
   yield controlDraft({ kind: "topic", change }, now);
   for (let offset = 0; offset < 40; offset++) {
-    const { control: _, ...plain } = controlDraft({ kind: "fence", token: "a body" }, now);
+    const { control: _, ...plain } = controlDraft({ kind: "fence", token: `body ${offset}.` }, now);
     const partition = { id: 1 as PartitionId, offset: offset as Offset, count: 1 };
     yield { ...plain, kind: "topic-records", partition };
   }
 }
 
-/** A directory with records of one topic in several segments, of which the first is deleted. */
-async function directoryOf(name: string): Promise<string> {
+/** Records of one topic in several segments. The first is deleted, or has a corrupt text. */
+async function directoryOf(name: string, corrupt?: string): Promise<string> {
   const directory = path.join(folder, name);
   mkdirSync(directory);
   const disk = new FileDisk({ directory, index: chooseIndex("file").maps });
@@ -60,6 +68,13 @@ async function directoryOf(name: string): Promise<string> {
   log.checkpoint({ at: state.committed, state: state.encodeCommitted() });
   await log.close();
   await disk.close();
+  if (corrupt !== undefined) {
+    const file = path.join(directory, storeFile(1 as LogIndex));
+    const bytes = readFileSync(file);
+    bytes.write("?", bytes.indexOf(corrupt));
+    writeFileSync(file, bytes);
+    return directory;
+  }
   const first = path.parse(storeFile(1 as LogIndex)).name;
   for (const file of readdirSync(directory)) {
     if (file.startsWith(first)) rmSync(path.join(directory, file));
@@ -74,6 +89,38 @@ test("verify reports them", async () => {
 });
 
 test("recover says that their records are lost", async () => {
-  const { mayBeLost } = await recover([await directoryOf("old")], { yes: true }, () => undefined);
+  const { mayBeLost, into } = await recover(
+    [await directoryOf("old")],
+    { yes: true },
+    () => undefined,
+  );
   expect(mayBeLost).toEqual([naming("entries 3 to 20")]);
+  await expectWholeFrom(into, 21);
 });
+
+test("the check of a backup that begins behind them names the topic", async () => {
+  const name = checkpointFile(20 as LogIndex);
+  const check = new BackupCheck(IDENTITY);
+  check.file(name, freeze(readFileSync(path.join(await directoryOf("saved"), name))));
+  expect(check.missing).toContain("orders");
+  expect(check.trims).toMatchObject([{ startOffset: 18 }]);
+});
+
+test("recover counts the records of topics in each part, and trims those before it", async () => {
+  const directory = await directoryOf("parts", "body 5.");
+  const { parts, into } = await recover([directory], { yes: true }, () => undefined);
+  expect(parts.map(({ topicRecords }) => topicRecords)).toEqual([5, 34]);
+  await expectWholeFrom(into, 9);
+});
+
+test("recover refuses a part whose topic was created by a lost entry", async () => {
+  const directory = await directoryOf("nameless", "orders");
+  await expect(recover([directory], { yes: true }, () => undefined)).rejects.toThrow("orders");
+});
+
+async function expectWholeFrom(directory: string, keptFrom: number): Promise<void> {
+  const found = await survey(directory);
+  if (isUsable(found)) await found.close();
+  expect(found).toMatchObject({ missing: null, keptFrom });
+  expect((await withLogFiles(directory, "verified", checkLog)).findings).toEqual([]);
+}

@@ -1,10 +1,21 @@
 // `cairn restore` and `cairn backup verify`: a correct backup becomes a cluster of one with the
 // same entries. A backup with a wrong byte is refused with a reason, and nothing is created.
 
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import {
+  chownSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import path from "node:path";
 import tar from "tar-stream";
 import { beforeEach, describe, expect, test } from "vitest";
+import { lockDataDirectory } from "../../src/adapters/disk/data-lock.ts";
 import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
 import { concat, EMPTY_BYTES, freeze } from "../../src/base/bytes.ts";
 import { memberId, membershipOf } from "../../src/base/cluster-members.ts";
@@ -16,6 +27,7 @@ import { restore, runVerifyBackup, verifyBackup } from "../../src/cli/restore.ts
 import { sealFrame } from "../../src/log/frame.ts";
 import { BackupCheck } from "../../src/offline/backup-check.ts";
 import { type BackupManifest, encodeBackupManifest } from "../../src/offline/backup-manifest.ts";
+import { finishRestore } from "../../src/offline/new-directory.ts";
 import { OfflineLog, offlineOptions } from "../../src/offline/offline-log.ts";
 import { BackupWriter } from "../../src/service/backup-files.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";
@@ -193,6 +205,11 @@ describe("with a time limit", () => {
     expect(point).toEqual(pointAt(backup.entries, 25));
   });
 
+  test("a day that does not exist is refused", async () => {
+    const restored = restore(stand(backupOf(0)), into, { until: "2026-02-30T00:00:00Z" });
+    await expect(restored).rejects.toMatchObject({ exitCode: 64 });
+  });
+
   test("nothing is created for a time before the first record", async () => {
     const none = restore(stand(backupOf(0)), into, { until: timeOf(0) });
     await expect(none).rejects.toThrow("--until: the first record is of 1970-01-01T00:00:00.001Z");
@@ -296,4 +313,47 @@ describe("a backup is refused, and nothing is created,", () => {
       "the directory is not empty",
     );
   });
+});
+
+describe("a volume", () => {
+  const inside = (name: string) => path.join(into, name);
+  beforeEach(() => void mkdirSync(inside("lost+found"), { recursive: true }));
+
+  test("is filled in place through a link, with files of its owner", async () => {
+    if (process.getuid?.() === 0) chownSync(into, 10_001, 10_001);
+    const { ino, uid } = statSync(into);
+    symlinkSync(into, `${into}-link`);
+    await restore(stand(backupOf(0)), `${into}-link`, {});
+    expect([statSync(into).ino, statSync(inside("manifest")).uid]).toEqual([ino, uid]);
+    expect(readdirSync(into).filter((name) => /^\.|lost/.test(name))).toEqual(["lost+found"]);
+  });
+
+  test("stays as it was if the backup is corrupt, or an agent uses it", async () => {
+    await refusedWith(stand(backupOf(0, { lastIndex: 39 })), 1);
+    const lock = await lockDataDirectory(into);
+    await refusedWith(stand(backupOf(0)), 1);
+    await lock.release();
+    expect(readdirSync(into)).toEqual(["lost+found"]);
+  });
+
+  test("keeps a log that only begins with zeros", async () => {
+    writeFileSync(inside(`${"1".padStart(20, "0")}.store`), Buffer.alloc(200_000).fill(1, 199_999));
+    await refusedWith(stand(backupOf(0)), 64);
+  });
+
+  test("starts no node after a crash while writing, and is completed after one while moving", async () => {
+    mkdirSync(inside(".unfinished"));
+    writeFileSync(inside(".unfinished/manifest"), "half");
+    await expect(finishRestore(into)).rejects.toThrow(".unfinished");
+    await restore(stand(backupOf(0)), into, {});
+    const whole = readdirSync(into);
+    mkdirSync(inside(".finished"));
+    renameSync(inside("manifest"), inside(".finished/manifest"));
+    await finishRestore(into);
+    expect(readdirSync(into)).toEqual(whole);
+  });
+
+  async function refusedWith(backup: string, exitCode: number): Promise<void> {
+    await expect(restore(backup, into, {})).rejects.toMatchObject({ exitCode });
+  }
 });

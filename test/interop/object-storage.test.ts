@@ -2,11 +2,19 @@
 // loses answers. Without the server this fails under CAIRN_REQUIRE_ALL=1 and says so otherwise.
 
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import { connect, createServer as createTcp, type Socket } from "node:net";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import {
+  CreateBucketCommand,
+  DeleteObjectCommand,
+  HeadObjectCommand,
+  PutObjectLockConfigurationCommand,
+  S3Client,
+} from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { StoreError } from "../../src/adapters/object-store.ts";
 import { S3Store, s3PlaceOf } from "../../src/adapters/s3-store.ts";
@@ -32,6 +40,7 @@ const KEYS = { AWS_ACCESS_KEY_ID: "cairn", AWS_SECRET_ACCESS_KEY: "cairn-secret"
 const ENVIRONMENT = { ...KEYS, AWS_REGION: "us-east-1", AWS_EC2_METADATA_DISABLED: "true" };
 const stopped = new AbortController();
 let minio: ChildProcess;
+let admin: S3Client;
 let serverPort = 0;
 
 /** What the proxy does to the connection or request with this number. */
@@ -106,30 +115,29 @@ beforeAll(async () => {
   await new Promise<void>((resolve) => proxy.listen(0, "127.0.0.1", resolve));
   proxyPort = portOf(proxy);
   for (const [name, value] of Object.entries(ENVIRONMENT)) process.env[name] = value;
-  const { CreateBucketCommand, S3Client } = await import("@aws-sdk/client-s3");
   const endpoint = `http://127.0.0.1:${serverPort}`;
   const credentials = { accessKeyId: "cairn", secretAccessKey: "cairn-secret" };
-  const client = new S3Client({ endpoint, region: "us-east-1", forcePathStyle: true, credentials });
+  admin = new S3Client({ endpoint, region: "us-east-1", forcePathStyle: true, credentials });
   for (;;) {
-    const made = client.send(new CreateBucketCommand({ Bucket: "backups" }));
+    const made = admin.send(new CreateBucketCommand({ Bucket: "backups" }));
     if (await made.then(Boolean, () => false)) break;
     await sleep(100);
   }
 });
 
-afterAll(() => {
+afterAll(async () => {
   stopped.abort();
-  minio?.kill();
   proxy?.close();
+  if (minio?.kill("SIGKILL")) await once(minio, "exit");
 });
 
 async function open(
   where: string,
   failures: StoreError[] = [],
-  port = proxyPort,
+  bucket = "backups",
 ): Promise<BackupBucket> {
-  const endpoint = `http://127.0.0.1:${port}`;
-  const place = { address: `s3://backups/${where}`, named: "--to", endpoint, keyFile: null };
+  const endpoint = `http://127.0.0.1:${proxyPort}`;
+  const place = { address: `s3://${bucket}/${where}`, named: "--to", endpoint, keyFile: null };
   return openBucket(place, {
     signal: stopped.signal,
     failed: (error) => failures.push(error),
@@ -188,6 +196,41 @@ describe.skipIf(isExcused)("a server of object storage", () => {
     },
   );
 
+  test("lists more than a page, under a path with special characters", async () => {
+    faultOf = () => "none";
+    const bucket = await open("pages/a b+ü&=");
+    for (let n = 0; n < 1005; n++) await bucket.store.put(`files/${n}`, Buffer.from("x"));
+    expect((await bucket.store.list("files/", null)).next).not.toBeNull();
+    const files = await bucket.files();
+    expect([files.size, files.has("files/999")]).toEqual([1005, true]);
+  }, 300_000);
+
+  test("takes backups under Object Lock, and ignores delete markers", async () => {
+    faultOf = () => "none";
+    const locked = { Bucket: "locked" };
+    await admin.send(new CreateBucketCommand({ ...locked, ObjectLockEnabledForBucket: true }));
+    const rule = { DefaultRetention: { Mode: "COMPLIANCE", Days: 1 } } as const;
+    const lock = { ObjectLockEnabled: "Enabled", Rule: rule } as const;
+    await admin.send(
+      new PutObjectLockConfigurationCommand({ ...locked, ObjectLockConfiguration: lock }),
+    );
+    const bucket = await open("a", [], "locked");
+    const log = new BackedUpLog();
+    log.append(30);
+    const { key } = await take(bucket, log);
+    const object = { ...locked, Key: `a/${key}` };
+    const head = await admin.send(new HeadObjectCommand(object));
+    expect(head.ObjectLockMode).toBe("COMPLIANCE");
+    await expect(
+      admin.send(new DeleteObjectCommand({ ...object, VersionId: head.VersionId })),
+    ).rejects.toThrow("WORM");
+    log.append(30);
+    await take(bucket, log);
+    await bucket.store.remove(key);
+    expect(await bucket.backups()).toHaveLength(1);
+    await expectWhole(bucket, log);
+  });
+
   test("is described when it refuses for good", async () => {
     faultOf = () => "none";
     const endpoint = `http://127.0.0.1:${proxyPort}`;
@@ -218,7 +261,7 @@ test.skipIf(isExcused)("a new member loads the backup, and the leader sends the 
       env: ENVIRONMENT,
       ...(input === undefined ? {} : { input }),
     });
-    expect(ended).toMatchObject({ code: 0 });
+    expect(ended.code, ended.stderr).toBe(0);
     return ended.stdout;
   };
   await run(["certs", "init", "--dir", certs]);
@@ -239,6 +282,7 @@ test.skipIf(isExcused)("a new member loads the backup, and the leader sends the 
   await run(["backup", "--to", ...bucket, ...client]);
   await run(["produce", ...client], lines(500));
   const joining = agent("n2", `n1=${n1},n2=${n2}`, "--backup-to", ...bucket);
+  await joining.says(/"serving"/);
   await run(["admin", "add", "n2", `${n2}`, ...client]);
   await joining.says(/"endOffset":500,"msg":"backup-loaded"/);
   const read = [

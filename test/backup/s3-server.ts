@@ -1,0 +1,76 @@
+// A MemoryStore behind as much of S3's protocol as backups use, on loopback. It serves one bucket.
+
+import { once } from "node:events";
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
+import { onTestFinished, vi } from "vitest";
+import { MemoryStore } from "./memory-store.ts";
+
+export const BUCKET = "s3://vault";
+
+export interface S3Server {
+  readonly endpoint: string;
+  readonly store: MemoryStore;
+  /** The only access key that is accepted. */
+  accessKey: string;
+  /** Answers in place of the store. */
+  fault: ((response: ServerResponse) => void) | null;
+}
+
+export function refuse(response: ServerResponse, status: number, code: string): void {
+  response.writeHead(status).end(`<Error><Code>${code}</Code></Error>`);
+}
+
+/** Until the test ends, the environment leads the SDK to this server and nowhere else. */
+export async function serveS3(store = new MemoryStore()): Promise<S3Server> {
+  const server = createServer((request, response) => void answer(s3, request, response));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const s3: S3Server = { endpoint, store, accessKey: "first", fault: null };
+  for (const name of Object.keys(process.env)) {
+    if (name.startsWith("AWS_")) vi.stubEnv(name, undefined);
+  }
+  vi.stubEnv("AWS_ENDPOINT_URL", endpoint);
+  vi.stubEnv("AWS_ACCESS_KEY_ID", s3.accessKey);
+  vi.stubEnv("AWS_SECRET_ACCESS_KEY", "secret");
+  vi.stubEnv("AWS_EC2_METADATA_DISABLED", "true");
+  vi.stubEnv("AWS_CONFIG_FILE", "/dev/null");
+  vi.stubEnv("AWS_SHARED_CREDENTIALS_FILE", "/dev/null");
+  onTestFinished(() => {
+    vi.unstubAllEnvs();
+    server.close().closeAllConnections();
+  });
+  return s3;
+}
+
+async function answer(s3: S3Server, request: IncomingMessage, response: ServerResponse) {
+  const { store, fault, accessKey } = s3;
+  const { pathname, searchParams: query } = new URL(request.url ?? "", s3.endpoint);
+  const key = pathname.split("/").slice(2).join("/");
+  const body = await request.toArray().then(Buffer.concat, () => null);
+  if (body === null) return response.destroy();
+  if (fault !== null) return fault(response);
+  if (request.headers.authorization?.includes(`Credential=${accessKey}/`) !== true) {
+    return refuse(response, 403, "InvalidAccessKeyId");
+  }
+  if (query.has("list-type")) return response.end(await listing(store, query));
+  if (request.method === "PUT") {
+    // As a bucket with Object Lock does.
+    if (!("content-md5" in request.headers)) return refuse(response, 400, "InvalidRequest");
+    const isWritten = await store.put(key, body, "if-none-match" in request.headers);
+    return isWritten ? response.end() : refuse(response, 412, "PreconditionFailed");
+  }
+  const found = await store.get(key);
+  return found === null ? refuse(response, 404, "NoSuchKey") : response.end(found);
+}
+
+async function listing(store: MemoryStore, query: URLSearchParams): Promise<string> {
+  const tag = (name: string, text: unknown) => `<${name}>${text}</${name}>`;
+  const token = query.get("continuation-token")?.slice(1) ?? null;
+  const { objects, next } = await store.list(query.get("prefix") ?? "", token);
+  const rows = objects.map(({ key, bytes }) =>
+    tag("Contents", tag("Key", key) + tag("Size", bytes)),
+  );
+  if (next !== null) rows.push(tag("IsTruncated", true), tag("NextContinuationToken", `t${next}`));
+  return tag("ListBucketResult", rows.join(""));
+}
