@@ -58,7 +58,7 @@ export class ConsumerGroup {
       while (!this.#isDone) {
         await sleep(POLL_MS);
         const outcome = await outcomeOf(this.#isCommitted(environment, client));
-        this.#isDone = outcome instanceof CairnError ? outcome.code === "unknown-topic" : outcome;
+        this.#isDone ||= outcome instanceof CairnError ? outcome.code === "unknown-topic" : outcome;
       }
       for (const loop of this.#loops) loop.abort(null);
     };
@@ -104,6 +104,7 @@ export class ConsumerGroup {
       batchRecordsMax: prng.pick([3, 20, 500]),
       signal: loop.signal,
     });
+    let isRefused = false;
     try {
       for await (const batch of batches) {
         this.#checkBatch(environment, batch);
@@ -117,10 +118,16 @@ export class ConsumerGroup {
         this.#finish(environment, member, batch);
       }
     } catch (error) {
-      // No fault may end the loop, only the program itself.
-      if (!(error instanceof CairnError && loop.signal.aborted)) throw error;
+      if (!(error instanceof CairnError)) throw error;
+      // The first group or topic of a cluster needs all members. No other fault may end the loop.
+      isRefused = error.code === "topics-unsupported" && this.#ends.length === 0;
+      if (!isRefused && !loop.signal.aborted) throw error;
     }
     client.close();
+    if (!isRefused || planned !== LAST) return;
+    this.#isDone ||= context.computers.some(({ isLost, isOutside }) => isLost || isOutside);
+    await sleep(POLL_MS);
+    if (!this.#isDone) await this.#runProcess(environment, planned, name);
   }
 
   #checkBatch(environment: Environment, { partition, records }: GroupBatch): void {

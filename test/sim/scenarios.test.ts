@@ -520,6 +520,9 @@ const OCCURRED: Readonly<
     expect(library.readFrom.some((name) => name !== "n0")).toBe(true);
     expect(library.readFrom.at(-1)).toBe("n0");
   },
+  "append-expires-between-attempts": (_, { counts }) => {
+    expect(counts.unknown).toBeGreaterThan(5);
+  },
   "compaction-overtakes-readers": ({ library }) => {
     expect(library.compactedReads).toBeGreaterThan(0);
   },

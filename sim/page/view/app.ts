@@ -51,7 +51,7 @@ class App {
   begin(): void {
     if (this.#saved !== null) {
       this.#pageState = { ...this.#pageState, source: { kind: "recordings", files: [] } };
-      write(byId("about"), "A protocol that ran in Cairn's simulator.");
+      write(byId("about"), "A recording of a run in Cairn's simulator.");
       byId("messages").hidden = true;
     }
     fillSources(
