@@ -73,11 +73,13 @@ export class BatchReads {
     const { endOffset } = request;
     const bytesMax = this.#bytesMax(request);
     const { topic } = begun;
+    // A compacted partition would wait for its next record if all that are wanted were trimmed.
+    const wait = endOffset === null || begun.bounds.startOffset < endOffset;
     let from = begun.offset;
     let time = timeOf(request.from);
     while (!caller.isGone) {
       if (endOffset !== null && from >= endOffset) return null;
-      const what = { ...topic, ...time, from: from as Offset, bytesMax, wait: true };
+      const what = { ...topic, ...time, from: from as Offset, bytesMax, wait };
       const answer = await this.#node.fetch(caller, what);
       if (answer.kind !== "fetched") return faultOf(answer);
       time = {};

@@ -20,12 +20,15 @@ const executablePath =
 const isExcused = executablePath === "" && process.env["CAIRN_REQUIRE_ALL"] !== "1";
 if (isExcused) process.stderr.write("page.test.ts is not run: Chromium is not installed\n");
 
+/** It has no programs, so the browser runs it itself. */
+const PLAN = "scenarios/new-voter-outvotes-a-wrong-clock.json";
+
 let browser: Browser;
 const troubles: string[] = [];
 
 beforeAll(async () => {
   if (isExcused) return;
-  const text = sim("--seed", "17", "--page", file);
+  const text = sim("--plan", PLAN, "--page", file);
   expect(text).toContain("run.html");
   browser = await chromium.launch({ executablePath, args: ["--no-sandbox"] });
 });
@@ -67,7 +70,7 @@ describe.skipIf(isExcused)("the simulator's page", () => {
   test("has the same run as Node.js", async () => {
     const page = await open();
     await goToEnd(page);
-    const { digest } = JSON.parse(sim("--seed", "17", "--json"));
+    const { digest } = JSON.parse(sim("--plan", PLAN, "--json"));
     expect(await page.locator("#verdict").textContent()).toContain(`digest ${digest}`);
     await page.close();
   });

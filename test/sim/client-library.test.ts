@@ -246,6 +246,18 @@ test.each(SEEDS)("cursors, conditions and positions hold through faults, seed %s
   });
 });
 
+test("a read of a compacted topic ends if all its records were trimmed", async () => {
+  await runProgram({}, async ({ client }) => {
+    const own = client();
+    await sleep(1000);
+    await own.createTopic("keys", { settings: { cleanup: "compact" } });
+    const topic = own.topic("keys");
+    await topic.append([{ key: "a", value: "1" }]);
+    expect(await topic.trim(1)).toBe(1);
+    expect((await topic.read().next()).done).toBe(true);
+  });
+});
+
 test("at least half of the default seeds have a producer, a reader and a consumer", () => {
   const plans = Array.from({ length: 200 }, (_, seed) => drawSeed(`${seed}`, "quick"));
   const full = plans.filter(
