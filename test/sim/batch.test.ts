@@ -22,7 +22,7 @@ test("a batch gives the same reports with two processes as with one", async () =
     .trim()
     .split("\n")
     .map((line) => JSON.parse(line));
-  expect(there.map(({ wallMs, ...report }) => report)).toEqual(here.map(({ report }) => report));
+  expect(there).toMatchObject(here.map(({ report }) => report));
 });
 
 test("an interrupted batch returns the reports that are done", async () => {

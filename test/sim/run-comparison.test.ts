@@ -12,7 +12,7 @@ import { ENVIRONMENTS, sampleOf, tapedElsewhere } from "../../sim/commands/deter
 import { main } from "../../sim/main.ts";
 import { CHECKPOINT_EVENTS, DigestTape, type Taped } from "../../sim/observe/digest-tape.ts";
 import { describeFormatted, EventFormatter } from "../../sim/observe/event-formatter.ts";
-import { drawSeed } from "../../sim/plan/swarm.ts";
+import { drawPlan, drawSeed } from "../../sim/plan/swarm.ts";
 import { planOf, runPlan, type StateMachine } from "../../sim/sim.ts";
 
 /** Enough appends for segments to roll, so that machines are asked for their snapshots. */
@@ -136,7 +136,7 @@ describe("the gate", () => {
   });
 
   test("changes nothing by looking: a taped run has the digest of one that is not", () => {
-    const drawn = drawSeed("3");
+    const drawn = drawPlan("3", "quick");
     const tape = new DigestTape(3);
     const taped = tape.taped(runPlan(drawn, [tape.formatter], null, tape).digest);
     expect(taped.digest).toBe(runPlan(drawn).digest);
@@ -150,9 +150,9 @@ describe("the gate", () => {
 
 describe("elsewhere", () => {
   test("each surrounding gives the same tape, window and all", { timeout: 60_000 }, async () => {
-    const here = await tapedHere(drawSeed("11"))(10);
+    const here = await tapedHere(drawSeed("11", "quick"))(10);
     for (const environments of ENVIRONMENTS) {
-      const there = tapedElsewhere({ seed: "11", profile: "swarm" }, environments)(10);
+      const there = tapedElsewhere({ seed: "11", profile: "quick" }, environments)(10);
       expect(there).toEqual(here);
     }
   });
