@@ -25,6 +25,7 @@ export const FAULTS = {
     s.strike(0, cut(s.follower, 100), { ...loss, node: s.pick(s.other, "leader") });
     s.strike(100, { ...loss, node: s.follower });
     s.send(0, { kind: "append-stream", batches: 16 }, { kind: "append" });
+    s.send(0, { kind: "append", producer: false, repeated: true, times: 2 });
     s.send(100, { kind: "transfer" });
   },
   crash: (s) => s.strike(0, crashOrStop(s, s.target(), spanMs(s))),

@@ -51,7 +51,11 @@ export const SCENES = {
       "sync",
       "full",
     );
-    if (twist === "corrupt") s.strike(140, rot(leader, "uncommitted", 2));
+    if (twist === "corrupt") {
+      // Damage in the last write would only look like a torn one.
+      for (const atMs of [25, 50, 75]) s.send(atMs, { ...LARGE, bytes: atMs < 75 ? 1400 : 16 });
+      s.strike(140, rot(leader, "uncommitted", 2));
+    }
     if (twist === "corrupt" || twist === "restart") s.strike(150, crashOrStop(s, leader));
     if (twist === "crash") s.strike(20, crashAt(s, "truncation"));
     if (twist === "full") s.strike(33, failing(leader, "full", backMs + 200));
@@ -119,6 +123,7 @@ export const SCENES = {
     prepareCrowds(s);
     s.strike(0, s.pick(...impair(s, node, "slow", 100), delay("any", 25, 100, { to: [node] })));
     crowd(s, 10, node);
+    s.send(atMs - 10, { kind: "append", producer: false, repeated: true, times: 3 });
     const twist = s.pick("one", "all", "sync", "roll");
     if (twist === "sync") {
       s.strike(0, failing(node, "sync", 100));
@@ -280,8 +285,10 @@ export const SCENES = {
     // Producers and cursors make the snapshots long, and different in length.
     for (const _ of places(12)) s.send(0, { kind: "append", bytes: 16 });
     s.strike(0, { kind: "slow-disk", node, files: ".incoming", times: 250, forMs: 1500 });
-    if (s.oneIn(2)) s.strike(0, { ...failing(node, "full", 600), files: ".checkpoint.tmp" });
-    s.strike(s.pick(0, 200), drop("append-request", 500, { to: [node] }));
+    // The first snapshot may find a checkpoint that still waits for room.
+    const isFull = s.oneIn(2);
+    if (isFull) s.strike(0, { ...failing(node, "full", 1100), files: ".checkpoint.tmp" });
+    s.strike(isFull ? 400 : 0, drop("append-request", 500, { to: [node] }));
     for (const nth of places(6)) {
       s.send(250 * nth, { kind: "commit-cursor", cursor: nth, guarded: false });
       log.append(250 * nth, 3);
