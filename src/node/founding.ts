@@ -61,6 +61,8 @@ export function foundingMembership(
   if (founderOf(founders) !== nameOf(self)) return null;
   const voters: Member[] = [];
   for (const { id: name, address } of founders) {
+    // The list may have several addresses for one name.
+    if (voters.some(({ id }) => nameOf(id) === name)) continue;
     if (name === nameOf(self)) {
       voters.push({ id: self, address });
       continue;

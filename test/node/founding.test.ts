@@ -30,6 +30,11 @@ describe("the lowest of a list", () => {
     expect(membership?.members).toContainEqual({ id: b, address: "b:1" });
   });
 
+  test("counts a member once that is listed with two addresses", () => {
+    const twice = [...founders, { id: "b" as NodeId, address: "b:2" }];
+    expect(foundingMembership(a, twice, [greeting(c), greeting(b)])?.voters).toEqual([a, b, c]);
+  });
+
   const short: [string, Greeting[]][] = [
     ["nobody has greeted", []],
     ["one has not greeted", [greeting(b)]],
