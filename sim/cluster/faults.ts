@@ -98,6 +98,7 @@ export class Faults {
   /** A turn changed the state of Raft. A planned crash may have waited for that. */
   tookTurn(computer: SimComputer): void {
     this.disks.tookTurn(computer);
+    if (computer.raft === null) this.#parts.supervisor.watch(computer);
     this.#parts.clusterOf(computer).replacements.tookTurn(computer);
     this.#reach(computer, this.#moments?.afterTurn(computer), "outside");
   }

@@ -40,7 +40,7 @@ export class Supervisor {
   /** The wait before a restart, in microseconds. */
   readonly #waits = new Map<SimComputer, number>();
   readonly #downUntil = new Map<SimComputer, number>();
-  /** The life of each computer that an operator watches, because its disk has returned errors. */
+  /** The life of each computer that an operator watches, because its disk has faults. */
   readonly #watched = new Map<SimComputer, number>();
   readonly #lastFailures = new Map<SimComputer, { readonly at: Instant; readonly wait: number }>();
 
@@ -68,10 +68,11 @@ export class Supervisor {
     else this.#timeline.after(this.#waitAfter(computer, how), () => computer.maybeStart());
   }
 
-  /** Called after each disk operation. */
+  /** Called after each disk operation, and after each turn of a node without Raft. */
   watch(computer: SimComputer): void {
-    const { life, disk } = computer;
-    if (disk.errors.refused === 0 || this.#watched.get(computer) === life) return;
+    const { life, raft, disk } = computer;
+    if (this.#watched.get(computer) === life) return;
+    if (disk.errors.refused === 0 && (raft !== null || !mayBePoisoned(computer))) return;
     this.#watched.set(computer, life);
     const look = () => {
       if (computer.life !== life || computer.host === null) return;
@@ -81,10 +82,10 @@ export class Supervisor {
     this.#timeline.after(this.#waitOf(computer), look);
   }
 
-  /** After a disk error a node leaves the cluster and waits for a restart. That counts as down. */
+  /** A node that cannot write leaves the cluster and waits for a restart. That counts as down. */
   restartIfDown(computer: SimComputer): void {
-    const { host, disk } = computer;
-    if (disk.errors.refused > 0 && host?.status().state === "poisoned") computer.crash("process");
+    if (mayBePoisoned(computer) && computer.host?.status().state === "poisoned")
+      computer.crash("process");
     computer.maybeStart();
   }
 
@@ -103,6 +104,11 @@ export class Supervisor {
   #waitOf(computer: SimComputer): number {
     return this.#waits.get(computer) ?? RESTART_MICROS_MIN;
   }
+}
+
+/** An I/O error blocks writes, and so does a corrupt header at the place of a truncation. */
+function mayBePoisoned({ disk }: SimComputer): boolean {
+  return disk.errors.refused > 0 || disk.isDamaged || disk.hasMisread;
 }
 
 /** A start may repair what a running node has found, and errors and wrong reads pass. */

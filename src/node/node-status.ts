@@ -194,7 +194,8 @@ export const LACKS_START =
   "back, or use `cairn recover`";
 
 export function failedDisk(fault: Fault): Stopped {
-  return { kind: "failed", reason: "disk-failed", why: `the disk failed: ${messageOf(fault)}` };
+  const reason = fault.code === "damaged" ? "log-damaged" : "disk-failed";
+  return { kind: "failed", reason, why: `the disk failed: ${messageOf(fault)}` };
 }
 
 function describeIdentity(identity: Identity): string {
