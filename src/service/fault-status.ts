@@ -129,7 +129,7 @@ const table: Table = {
   "topics-unsupported": ({ nodes }) => ({
     code: GRPC.failedPrecondition,
     message:
-      `the first topic needs all members, with a release that knows topics: start or upgrade ` +
+      `the first topic or group needs all members, with a release that knows topics: start or upgrade ` +
       nodes,
   }),
   "unknown-member": ({ member }) => ({

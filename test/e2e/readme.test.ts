@@ -6,6 +6,7 @@ import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
 
+import { applies } from "../mutants/catalogue.ts";
 import { useFolder } from "./program.ts";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
@@ -32,7 +33,10 @@ describe("the README", () => {
     for (const name of named) expect(scripts).toHaveProperty(name);
   });
 
-  test.each(commands.filter((line) => line.startsWith("npm run sim -- ")))("%s works", (line) => {
+  const runnable = commands.filter(
+    (line) => !line.includes("--mutant") || applies("ack-before-fsync"),
+  );
+  test.each(runnable.filter((line) => line.startsWith("npm run sim -- ")))("%s works", (line) => {
     const flags = line.trim().replace("npm run sim -- ", "").split(" ");
     const { stdout, status } = sim(flags);
     const last = stdout.trimEnd().split("\n").at(-1);

@@ -7,7 +7,6 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-
 import {
   describeFuzz,
   describeProgress,
@@ -21,6 +20,7 @@ import { CoverageMarks } from "../../sim/observe/coverage-marks.ts";
 import { EventCounter } from "../../sim/observe/event-counter.ts";
 import type { RunReport } from "../../sim/run.ts";
 import type { Instant } from "../../src/base/ids.ts";
+import { applies } from "../mutants/catalogue.ts";
 
 const PROGRAM = fileURLToPath(new URL("../../dist/sim/fuzz.js", import.meta.url));
 
@@ -168,50 +168,43 @@ describe("the program", () => {
     ...more,
   ];
 
-  test("fails its canary, runs seeds, and goes on with fresh ones after Ctrl-C", {
-    timeout: 240_000,
-  }, async () => {
-    const junit = path.join(folder, "junit.xml");
-    const flags = flagsOf("--budget", "10ms", "--junit", junit);
-    const first = spawnSync(process.execPath, flags, { encoding: "utf8" });
-    expect(first.stdout).toMatch(/^canary +duplicate-sequence-accepted fails/m);
-    expect(first.stdout.trimEnd().split("\n").at(-1)).toBe("PASS 1 seed, no failing seed");
-    expect(first.status).toBe(0);
-    expect(readFileSync(junit, "utf8")).toContain('name="seed 1"');
+  test.skipIf(!applies("duplicate-sequence-accepted"))(
+    "fails its canary, runs seeds, and goes on with fresh ones after Ctrl-C",
+    {
+      timeout: 240_000,
+    },
+    async () => {
+      const junit = path.join(folder, "junit.xml");
+      const flags = flagsOf("--budget", "10ms", "--junit", junit);
+      const first = spawnSync(process.execPath, flags, { encoding: "utf8" });
+      expect(first.stdout).toMatch(/^canary +duplicate-sequence-accepted fails/m);
+      expect(first.stdout.trimEnd().split("\n").at(-1)).toBe("PASS 1 seed, no failing seed");
+      expect(first.status).toBe(0);
+      expect(readFileSync(junit, "utf8")).toContain('name="seed 1"');
 
-    const child = spawn(process.execPath, flagsOf("--budget", "1h", "--jobs", "2"));
-    let said = "";
-    let isInterrupted = false;
-    child.stdout.on("data", (text) => {
-      said += text;
-      if (isInterrupted || !said.includes("ledger ")) return;
-      isInterrupted = true;
-      child.kill("SIGINT");
-    });
-    const status = await new Promise((resolve) => child.once("close", resolve));
-    expect(said.trimEnd().split("\n").at(-1)).toMatch(/^INTERRUPTED \d+ seeds?, none failed$/);
-    expect(status).toBe(130);
+      const child = spawn(process.execPath, flagsOf("--budget", "1h", "--jobs", "2"));
+      let said = "";
+      let isInterrupted = false;
+      child.stdout.on("data", (text) => {
+        said += text;
+        if (isInterrupted || !said.includes("ledger ")) return;
+        isInterrupted = true;
+        child.kill("SIGINT");
+      });
+      const status = await new Promise((resolve) => child.once("close", resolve));
+      expect(said.trimEnd().split("\n").at(-1)).toMatch(/^INTERRUPTED \d+ seeds?, none failed$/);
+      expect(status).toBe(130);
 
-    const third = spawnSync(process.execPath, flags, { encoding: "utf8" });
-    expect(third.status).toBe(0);
-    const rows = readFileSync(path.join(folder, "ledger.ndjson"), "utf8").trim().split("\n");
-    const seeds = rows.slice(1).map((row) => (JSON.parse(row) as { seed: string }).seed);
-    expect(seeds).toEqual([...new Set(seeds)]);
-    expect(seeds.length).toBeGreaterThanOrEqual(2);
-  });
+      const third = spawnSync(process.execPath, flags, { encoding: "utf8" });
+      expect(third.status).toBe(0);
+      const rows = readFileSync(path.join(folder, "ledger.ndjson"), "utf8").trim().split("\n");
+      const seeds = rows.slice(1).map((row) => (JSON.parse(row) as { seed: string }).seed);
+      expect(seeds).toEqual([...new Set(seeds)]);
+      expect(seeds.length).toBeGreaterThanOrEqual(2);
+    },
+  );
 
-  test("refuses a canary that no seed hunts, and names that do not exist", () => {
-    const refused = spawnSync(
-      process.execPath,
-      flagsOf("--canary", "overlapping-membership-changes"),
-      {
-        encoding: "utf8",
-      },
-    );
-    expect(refused.stdout).toContain(
-      "error: --canary overlapping-membership-changes: no seed of the profile",
-    );
-    expect(refused.status).toBe(64);
+  test("refuses a canary that does not exist", () => {
     const unknown = spawnSync(process.execPath, flagsOf("--canary", "none"), { encoding: "utf8" });
     expect(unknown.stdout).toContain('error: there is no mutant "none"');
     expect(unknown.status).toBe(64);

@@ -97,6 +97,8 @@ class Dangers implements Observer {
   /** Calls that were refused since they were for another cluster. */
   misdirectedCalls = 0;
   #stage: Stage | null = null;
+  /** Segments that a restarted node has replaced with cleaned copies. */
+  cleanedAfterRestart = 0;
   #cuts = 0;
   readonly #unsyncedVotes = new Set<string>();
   /** Terms by node and index. */
@@ -140,6 +142,8 @@ class Dangers implements Observer {
       this.#installing.add(node.name);
     if (operation.kind === "rename" && operation.from.endsWith(".install"))
       this.#installing.delete(node.name);
+    if (node.life > 1 && operation.kind === "rename" && operation.from.endsWith(".store.tmp"))
+      this.cleanedAfterRestart++;
     const isOther = this.#installing.size > 0 && !this.#installing.has(node.name);
     if (isOther && operation.kind === "unlink" && operation.file.endsWith(".store"))
       this.trimsWhileInstalling++;
@@ -300,6 +304,9 @@ const OCCURRED: Readonly<
     expect(dangers.staleTails).toBeGreaterThan(0);
     expect(dangers.ackedWhileCut).toBeGreaterThan(10);
     expect(dangers.replacers.size).toBeGreaterThan(0);
+  },
+  "space-is-freed-after-a-restart": (dangers) => {
+    expect(dangers.cleanedAfterRestart).toBeGreaterThan(0);
   },
   "lost-hello-costs-a-heartbeat": (dangers) => {
     expect(dangers.outdatedHellos).toBeGreaterThan(0);

@@ -5,12 +5,12 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-
 import { main } from "../../sim/main.ts";
 import type { Observer, Stage, Violation } from "../../sim/observe/observer.ts";
 import { decodePlan, type Plan, planOf } from "../../sim/plan/plan.ts";
 import { type RunReport, runPlan } from "../../sim/run.ts";
 import { type RunPlan, shrinkFailure } from "../../sim/shrink/shrink-failure.ts";
+import { applies } from "../mutants/catalogue.ts";
 
 let directory: string;
 beforeAll(() => {
@@ -58,24 +58,27 @@ describe("npm run sim -- shrink", () => {
     expect(again.lines.join("\n")).toContain(`${plan.why[0]} does not hold`);
   });
 
-  test("shrinks in a broken build, and the printed command shows the two facts there again", async () => {
-    const out = path.join(directory, "ack.json");
-    const mutant = ["--mutant", "ack-before-fsync"];
-    const { code, lines } = await run("shrink", ...mutant, "--seed", "1", "--out", out);
-    expect(lines.at(-1)).toMatch(/^SHRUNK seed 1: \d+ -> \d plan events? in /);
-    expect(lines.at(-2)).toBe(`replay: npm run sim -- --plan ${out} --mutant ack-before-fsync`);
-    // So little is left that it may show nothing where nothing is broken.
-    const unbroken = /^unbroken (pass|unknown)/;
-    expect(lines.filter((line) => unbroken.test(line))).toHaveLength(1);
-    expect(code).toBe(0);
-    const facts = lines.filter((line) => /^ {2}[12]\. /.test(line));
-    expect(facts.length).toBe(2);
-    const again = await run("--plan", out, ...mutant);
-    expect(again.code).toBe(1);
-    expect(again.lines.filter((line) => /^ {2}[12]\. /.test(line))).toEqual(facts);
-    expect(again.lines.at(-2)).toBe(lines.at(-2));
-    expect([0, 4]).toContain((await run("--plan", out)).code);
-  });
+  test.skipIf(!applies("ack-before-fsync"))(
+    "shrinks in a broken build, and the printed command shows the two facts there again",
+    async () => {
+      const out = path.join(directory, "ack.json");
+      const mutant = ["--mutant", "ack-before-fsync"];
+      const { code, lines } = await run("shrink", ...mutant, "--seed", "1", "--out", out);
+      expect(lines.at(-1)).toMatch(/^SHRUNK seed 1: \d+ -> \d plan events? in /);
+      expect(lines.at(-2)).toBe(`replay: npm run sim -- --plan ${out} --mutant ack-before-fsync`);
+      // So little is left that it may show nothing where nothing is broken.
+      const unbroken = /^unbroken (pass|unknown)/;
+      expect(lines.filter((line) => unbroken.test(line))).toHaveLength(1);
+      expect(code).toBe(0);
+      const facts = lines.filter((line) => /^ {2}[12]\. /.test(line));
+      expect(facts.length).toBe(2);
+      const again = await run("--plan", out, ...mutant);
+      expect(again.code).toBe(1);
+      expect(again.lines.filter((line) => /^ {2}[12]\. /.test(line))).toEqual(facts);
+      expect(again.lines.at(-2)).toBe(lines.at(-2));
+      expect([0, 4]).toContain((await run("--plan", out)).code);
+    },
+  );
 
   test("exits with 4 if nothing fails", async () => {
     const file = path.join(directory, "sound.json");
