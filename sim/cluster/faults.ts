@@ -88,7 +88,7 @@ export class Faults {
    * A disk operation is about to take effect, or just did. A planned crash may have waited for it.
    */
   effect(computer: SimComputer, operation: DiskOperation, edge: "before" | "after"): void {
-    if (edge === "after") this.#parts.supervisor.watch(computer);
+    if (edge === "after") this.#parts.supervisor.watch(computer, operation.kind === "read-at");
     if (edge === "after")
       this.#reach(computer, this.#moments?.applied(computer, operation), "outside");
     const struck = this.#armed.due(computer, operation, edge);
@@ -98,7 +98,6 @@ export class Faults {
   /** A turn changed the state of Raft. A planned crash may have waited for that. */
   tookTurn(computer: SimComputer): void {
     this.disks.tookTurn(computer);
-    if (computer.raft === null) this.#parts.supervisor.watch(computer);
     this.#parts.clusterOf(computer).replacements.tookTurn(computer);
     this.#reach(computer, this.#moments?.afterTurn(computer), "outside");
   }

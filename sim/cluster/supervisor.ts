@@ -68,11 +68,11 @@ export class Supervisor {
     else this.#timeline.after(this.#waitAfter(computer, how), () => computer.maybeStart());
   }
 
-  /** Called after each disk operation, and after each turn of a node without Raft. */
-  watch(computer: SimComputer): void {
-    const { life, raft, disk } = computer;
+  /** Called after each disk operation. A node finds damage only by reading. */
+  watch(computer: SimComputer, isRead: boolean): void {
+    const { life, disk } = computer;
     if (this.#watched.get(computer) === life) return;
-    if (disk.errors.refused === 0 && (raft !== null || !mayBePoisoned(computer))) return;
+    if (disk.errors.refused === 0 && !(isRead && mayBePoisoned(computer))) return;
     this.#watched.set(computer, life);
     const look = () => {
       if (computer.life !== life || computer.host === null) return;
