@@ -6,8 +6,9 @@ import { tmpdir } from "node:os";
 import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
 import { Trace } from "../../sim/observe/trace.ts";
-import { drawPlan } from "../../sim/plan/swarm.ts";
+import { drawPlan, drawSeed } from "../../sim/plan/swarm.ts";
 import { runPlan } from "../../sim/run.ts";
+import { runPlanAsync } from "../../sim/run-async.ts";
 import { someOf } from "../effort.ts";
 
 /** Compiled by `npm test` before the tests run. */
@@ -55,8 +56,8 @@ describe("a seed", () => {
     expect(runPlan({ ...plan, mishaps: others }).digest).not.toBe(digest);
   });
 
-  test("gives the same digest in any process, time zone, locale, directory and hash seed", () => {
-    const here = runPlan(drawPlan("42", "quick")).digest;
+  test("gives the same digest in any process, time zone, locale, directory and hash seed", async () => {
+    const { digest: here } = await runPlanAsync(drawSeed("42", "quick"));
     const elsewhere: Surroundings[] = [
       {},
       {
