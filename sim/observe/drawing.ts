@@ -82,7 +82,7 @@ function mishapsOf({ mishaps }: DrawingRecorder, x: Scale): string {
       box(x(at) - 1, TOP - 20, 3, 9, fill(RED)),
     ),
   );
-  return [text(LEFT - 10, TOP - 11, "mishaps", END), ...marks].join("");
+  return [text(LEFT - 10, TOP - 11, "faults", END), ...marks].join("");
 }
 
 /** Marks of the time axis, at round values. */
@@ -225,7 +225,7 @@ function turningPointsOf(
 ): string[] {
   const { violation } = report;
   const points = [
-    { at: sketch.healedAt, words: "mishaps over", colour: INK },
+    { at: sketch.healedAt, words: "faults over", colour: INK },
     { at: sketch.recoveredAt, words: "all equal", colour: GREEN },
     { at: violation?.at ?? null, words: violation?.property ?? "", colour: RED },
   ];

@@ -43,7 +43,7 @@ test("a picture shows the roles of each node and its faults", () => {
   expect(reported).toContainEqual(expect.stringMatching(/^n2 is down, 2\.500 s to 3\.000 s$/));
   expect(reported).toContainEqual("n0 and n1 n2 are cut off from each other, 1.500 s to 1.800 s");
   expect(reported).toContainEqual(expect.stringMatching(/^\d+ acknowledged$/));
-  expect(reported).toContainEqual("4.000 s: mishaps over");
+  expect(reported).toContainEqual("4.000 s: faults over");
 });
 
 test("a picture is well-formed, and the same for the same plan", () => {
