@@ -32,7 +32,7 @@ export class ConsumerGroup {
   readonly #topic: string;
   readonly #name: string;
   readonly #served: ServedRecords;
-  /** By partition: who has last finished each offset, and the end of the finished work. */
+  /** By partition: the last consumer to finish each offset, and the end of finished work. */
   readonly #finishers: Map<number, Member>[] = [];
   readonly #ends: number[] = [];
   /** Ends the loops of the members. */

@@ -2,7 +2,7 @@
 // may be a mount point or a link, which a rename cannot replace. So the files are written inside it:
 //
 //   DIR/.unfinished/   while they are written; the next attempt deletes them
-//   DIR/.finished/     while they are moved up; whoever finds this folder completes the move
+//   DIR/.finished/     while they are moved up; the next run completes an interrupted move
 //
 // A directory that does not exist yet is filled as DIR.unfinished, and renamed at the end.
 
