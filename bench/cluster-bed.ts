@@ -48,7 +48,7 @@ export interface Bed {
   readonly etcd: EtcdCluster | { readonly kind: "none"; readonly why: string };
   readonly etcdVersion: string;
   /** The client library from the same build as the agents. */
-  readonly library: Pick<typeof import("../src/cairn.ts"), "connect">;
+  readonly library: Pick<typeof import("../src/exports/cairn.ts"), "connect">;
 }
 
 /**

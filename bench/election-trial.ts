@@ -23,7 +23,7 @@ import {
   type WallMs,
 } from "../src/base/ids.ts";
 import type { Prng } from "../src/base/prng.ts";
-import { sealFrame } from "../src/log/frame.ts";
+import { sealFrame } from "../src/log/format/frame.ts";
 import type { RaftMessage } from "../src/raft/protocol.ts";
 import { Raft } from "../src/raft/raft.ts";
 

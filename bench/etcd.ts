@@ -7,7 +7,7 @@ import path from "node:path";
 
 import type { Client } from "@grpc/grpc-js";
 
-import { certificateFiles } from "../src/agent/certificate-files.ts";
+import { certificateFiles } from "../src/agent/security/certificate-files.ts";
 import { findFreePorts } from "../src/cli/dev/free-ports.ts";
 import { LOCAL_HOST, LOCAL_MEMBERS } from "../src/cli/dev/local-cluster.ts";
 import { call, openChannel, type Pems } from "./load.ts";

@@ -3,7 +3,7 @@
 
 import { Timeline } from "../sim/world/timeline.ts";
 import { type Address, describeAddress } from "../src/base/address.ts";
-import { type FrozenBytes, freeze } from "../src/base/bytes.ts";
+import { type FrozenBytes, freeze } from "../src/base/encoding/bytes.ts";
 import type { Instant, Micros, NodeId, StreamId } from "../src/base/ids.ts";
 import type { Prng } from "../src/base/prng.ts";
 import { Gossip } from "../src/gossip/gossip.ts";

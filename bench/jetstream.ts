@@ -16,7 +16,7 @@ import {
   type TlsOptions,
 } from "nats";
 
-import { certificateFiles } from "../src/agent/certificate-files.ts";
+import { certificateFiles } from "../src/agent/security/certificate-files.ts";
 import { findFreePorts } from "../src/cli/dev/free-ports.ts";
 import { LOCAL_HOST, LOCAL_MEMBERS } from "../src/cli/dev/local-cluster.ts";
 import type { Pems } from "./load.ts";

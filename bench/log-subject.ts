@@ -6,8 +6,8 @@ import { constants } from "node:fs";
 import { open } from "node:fs/promises";
 import { FileDisk } from "../src/adapters/disk/file-disk.ts";
 import { chooseIndex } from "../src/adapters/disk/index-maps.ts";
-import { freeze } from "../src/base/bytes.ts";
-import { crc32c } from "../src/base/crc32c.ts";
+import { freeze } from "../src/base/encoding/bytes.ts";
+import { crc32c } from "../src/base/encoding/crc32c.ts";
 import {
   type Entry,
   type EntryHead,
@@ -17,7 +17,7 @@ import {
   pointAfter,
 } from "../src/base/entry.ts";
 import type { Instant, LogIndex, NodeId, Offset, Term, WallMs, WriteId } from "../src/base/ids.ts";
-import { sealFrame } from "../src/log/frame.ts";
+import { sealFrame } from "../src/log/format/frame.ts";
 import { Log } from "../src/log/log.ts";
 import type { LogEvent, LogOpened, LogOptions, LogRead } from "../src/log/protocol.ts";
 import type { Disk } from "../src/ports/disk.ts";

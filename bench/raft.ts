@@ -13,7 +13,7 @@ import {
   type WriteId,
 } from "../src/base/ids.ts";
 import { Prng } from "../src/base/prng.ts";
-import { sealFrame } from "../src/log/frame.ts";
+import { sealFrame } from "../src/log/format/frame.ts";
 import type { RaftEvent, RaftMessage, RaftOutput, Send } from "../src/raft/protocol.ts";
 import { Raft } from "../src/raft/raft.ts";
 import { type Row, row } from "./row.ts";

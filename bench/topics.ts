@@ -7,9 +7,8 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
 import type { Client } from "@grpc/grpc-js";
-
-import { EMPTY_BYTES } from "../src/base/bytes.ts";
 import { controlDraft } from "../src/base/control.ts";
+import { EMPTY_BYTES } from "../src/base/encoding/bytes.ts";
 import { headOf } from "../src/base/entry.ts";
 import type { LogIndex, Term, WallMs } from "../src/base/ids.ts";
 import { TOPIC_SETTINGS } from "../src/base/topics.ts";

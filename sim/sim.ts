@@ -1,7 +1,7 @@
 // The simulator as a library, `cairnlog/sim`: write or draw a plan, run it, and read the report.
 // Your own observers and state machines can take part in the run.
 
-export type { FrozenBytes } from "../src/base/bytes.ts";
+export type { FrozenBytes } from "../src/base/encoding/bytes.ts";
 export type { EntryHead } from "../src/base/entry.ts";
 export { decodeBatch } from "../src/base/record-batch.ts";
 export type { StateMachine } from "../src/state/state-machine.ts";

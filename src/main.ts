@@ -64,7 +64,7 @@ process.stderr.on("error", () => {
 });
 
 const isAboutAgent = process.argv.includes("agent");
-const settings = isAboutAgent ? await import("./agent/settings.ts") : null;
+const settings = isAboutAgent ? await import("./agent/config/settings.ts") : null;
 const program = createProgram({ version: packageVersion(), mainFile, settings });
 try {
   await program.parseAsync(process.argv);

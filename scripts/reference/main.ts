@@ -7,8 +7,8 @@ import type { Command } from "commander";
 
 import { Metrics } from "../../src/adapters/telemetry/metrics.ts";
 import { NodeMetrics } from "../../src/adapters/telemetry/node-metrics.ts";
-import { LIMITS } from "../../src/agent/limits.ts";
-import { SETTINGS } from "../../src/agent/settings.ts";
+import { LIMITS } from "../../src/agent/config/limits.ts";
+import { SETTINGS } from "../../src/agent/config/settings.ts";
 import { createProgram } from "../../src/cli/commands.ts";
 import { EXIT } from "../../src/console/exit.ts";
 import { ACCESS } from "../../src/service/access.ts";
@@ -41,7 +41,7 @@ function settings(): Row[] {
 
 /** The meaning of a limit is its doc comment. */
 function limits(): Row[] {
-  const source = readFileSync("src/agent/limits.ts", "utf8");
+  const source = readFileSync("src/agent/config/limits.ts", "utf8");
   return Object.entries(LIMITS).map(([name, { standard, low, high }]) => {
     const comment = new RegExp(`/\\*\\*((?:(?!\\*/)[^])*)\\*/\\s+"?${name}"?:`).exec(source)?.[1];
     if (comment === undefined) throw new Error(`the limit ${name} has no doc comment`);

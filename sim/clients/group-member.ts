@@ -1,5 +1,5 @@
 // A simulated member of a consumer group: joins, processes the records of its partitions, and
-// commits each batch after the work. It follows src/client/group-consumer.ts, which cannot run here
+// commits each batch after the work. It follows src/client/groups/group-consumer.ts, which cannot run here
 // because it waits with promises; what a member works on is decided by the same code.
 
 import type { Answer, ClientRequest, PartitionPlace } from "../../src/base/client-requests.ts";

@@ -14,7 +14,7 @@ import {
   type Term,
 } from "../../src/base/ids.ts";
 import type { ReadFrom, ReadRequest } from "../../src/base/rpc-messages.ts";
-import type { Checkpoint } from "../../src/log/checkpoint.ts";
+import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
 
 /** Identifies one record of the run. */
 export type RecordId = number;

@@ -1,10 +1,10 @@
 // Compression in a run: gzip streams of stored blocks (RFC 1951 and 1952), which the client library
 // can read. Real compression would differ between versions of zlib, and the page has none.
 
-import { crc32c } from "../../src/base/crc32c.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
+import { concatInSlab } from "../../src/base/encoding/slab.ts";
 import { type Draft, FRAME_HEADER_BYTES, GZIP_CODEC } from "../../src/base/entry.ts";
 import { decodeBatch, type RecordView } from "../../src/base/record-batch.ts";
-import { concatInSlab } from "../../src/base/slab.ts";
 import { crc32 } from "../../src/gossip/codec/packet-codec.ts";
 import type { Packing } from "../../src/ports/packing.ts";
 

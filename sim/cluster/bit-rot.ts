@@ -1,7 +1,7 @@
 // Chooses the bytes of a file in which bit rot is worth testing: in an entry, in what surrounds it
 // in a store, or in a sector of the hard state or the manifest.
 
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import { FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import {
@@ -10,10 +10,10 @@ import {
   HARD_STATE_FILE,
   indexOfCheckpoint,
   MANIFEST_FILE,
-} from "../../src/log/file-names.ts";
-import { SLOT_POSITIONS } from "../../src/log/hard-state.ts";
-import { SECTOR_BYTES } from "../../src/log/sector.ts";
-import { SEGMENT_HEADER_BYTES } from "../../src/log/segment-header.ts";
+} from "../../src/log/format/file-names.ts";
+import { SLOT_POSITIONS } from "../../src/log/format/hard-state.ts";
+import { SECTOR_BYTES } from "../../src/log/format/sector.ts";
+import { SEGMENT_HEADER_BYTES } from "../../src/log/format/segment-header.ts";
 import { type ScannedEntry, scanStore } from "../checks/disk/scanned-store.ts";
 import type { PlaceOfRot } from "../world/sim-disk.ts";
 

@@ -5,7 +5,7 @@ import { isJoint, nameOf } from "../../src/base/cluster-members.ts";
 import type { Entry } from "../../src/base/entry.ts";
 import type { Offset } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
-import { reserveBytesOf } from "../../src/node/reserve.ts";
+import { reserveBytesOf } from "../../src/node/replica/reserve.ts";
 import { findFalselyAlive, findFalselyDead } from "../checks/clusters/discovery-watch.ts";
 import type { FoundingTracker } from "../checks/clusters/foundings.ts";
 import type { ClientPath } from "../clients/client-path.ts";

@@ -12,7 +12,8 @@ import type { Notice } from "../../src/base/notice.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { GossipStatus } from "../../src/gossip/protocol.ts";
 import { createNode } from "../../src/node/create-node.ts";
-import { OLD_LOG_REMEDY } from "../../src/node/old-logs.ts";
+import { OLD_LOG_REMEDY } from "../../src/node/membership/old-logs.ts";
+import { foundingAfter } from "../../src/node/membership/restored-cluster.ts";
 import type { NodeHost, NodePorts, Recorder } from "../../src/node/ports.ts";
 import type {
   BackupFinding,
@@ -20,7 +21,6 @@ import type {
   NodeOptions,
   Stopped,
 } from "../../src/node/protocol.ts";
-import { foundingAfter } from "../../src/node/refounding.ts";
 import type { CrashPoint, CrashPoints } from "../../src/ports/crash-points.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import { SIM_PACKING } from "../clients/sim-packing.ts";

@@ -1,7 +1,7 @@
 // Injects the faults of disks: errors, delays, lack of space, and damage to what they store.
 
-import { INDEX_SLOT_BYTES } from "../../src/log/index-file.ts";
-import { reserveBytesOf } from "../../src/node/reserve.ts";
+import { INDEX_SLOT_BYTES } from "../../src/log/format/index-file.ts";
+import { reserveBytesOf } from "../../src/node/replica/reserve.ts";
 import type { Observers } from "../observe/observers.ts";
 import type { Plan, PlannedMishap } from "../plan/plan.ts";
 import type { CommonMishaps } from "../world/common-mishaps.ts";

@@ -1,7 +1,7 @@
 // Finds the file that an operator means, such as the oldest store or the newest checkpoint, and
 // what is lost with it.
 
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
 import {
   baseOfIndex,
@@ -10,7 +10,7 @@ import {
   CATALOGUE_FILE,
   HARD_STATE_FILE,
   indexOfCheckpoint,
-} from "../../src/log/file-names.ts";
+} from "../../src/log/format/file-names.ts";
 import { scanStore } from "../checks/disk/scanned-store.ts";
 import type { PlannedMishap } from "../plan/plan.ts";
 import type { DiskImage } from "../world/disk-view.ts";

@@ -1,18 +1,18 @@
 // What the simulator knows about the files of a node: which of them matter, and which log they hold.
 
-import { equalBytes, freeze } from "../../src/base/bytes.ts";
 import { type Membership, memberId, NO_MEMBERS } from "../../src/base/cluster-members.ts";
+import { equalBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import { type Entry, LOG_START } from "../../src/base/entry.ts";
 import type { MemberId } from "../../src/base/ids.ts";
-import { type Checkpoint, decodeCheckpoint } from "../../src/log/checkpoint.ts";
+import { type Checkpoint, decodeCheckpoint } from "../../src/log/format/checkpoint.ts";
 import {
   baseOfStore,
   HARD_STATE_FILE,
   indexOfCheckpoint,
   MANIFEST_FILE,
-} from "../../src/log/file-names.ts";
-import { decodeHardState, type HardStateSlot } from "../../src/log/hard-state.ts";
-import { decodeManifest } from "../../src/log/manifest.ts";
+} from "../../src/log/format/file-names.ts";
+import { decodeHardState, type HardStateSlot } from "../../src/log/format/hard-state.ts";
+import { decodeManifest } from "../../src/log/format/manifest.ts";
 import { State } from "../../src/state/state.ts";
 import { scanStore } from "../checks/disk/scanned-store.ts";
 import type { DiskImage } from "../world/disk-view.ts";

@@ -1,8 +1,8 @@
 // What the simulated network knows of the frames between nodes of Cairn.
 
-import type { FrozenBytes } from "../../src/base/bytes.ts";
 import { peerIdentity } from "../../src/base/cluster-members.ts";
-import { decodeMessage } from "../../src/node/wire.ts";
+import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
+import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
 import type { FrameForms } from "../world/sim-network.ts";
 
 /** The sender has already limited the body; rules only read the head. */

@@ -4,9 +4,9 @@
 import { type Entry, type HardState, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { Founding } from "../../src/base/founding.ts";
 import { type LogIndex, NO_TERM, type NodeId, type Term, type WallMs } from "../../src/base/ids.ts";
-import { hardStateUpTo } from "../../src/log/hard-state.ts";
+import { hardStateUpTo } from "../../src/log/format/hard-state.ts";
 import type { Identity } from "../../src/log/protocol.ts";
-import { foundingAfter, refoundingEntries } from "../../src/node/refounding.ts";
+import { foundingAfter, refoundingEntries } from "../../src/node/membership/restored-cluster.ts";
 import { hasTopicRecords, makesCompacted } from "../../src/service/backup-files.ts";
 import { QuickLog } from "../checks/disk/quick-log.ts";
 import type { DiskImage } from "../world/disk-view.ts";

@@ -1,9 +1,9 @@
 // Runs gossip and discovery for one life of a simulated node. It connects the same parts as
-// src/service/membership-api.ts and src/service/discovery-loop.ts, but without promises.
+// src/service/gossip/membership-api.ts and src/service/gossip/discovery-loop.ts, but without promises.
 
 import { type Address, describeAddress } from "../../src/base/address.ts";
-import { freeze } from "../../src/base/bytes.ts";
 import type { Answer, MembershipChange } from "../../src/base/client-requests.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import type { Instant, Micros, NodeId, RequestId } from "../../src/base/ids.ts";
 import { millis } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
@@ -14,12 +14,16 @@ import {
   type DiscoveryOptions,
   type DiscoveryView,
   ownTags,
-} from "../../src/node/discovery.ts";
+} from "../../src/node/membership/discovery.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import type { Telemetry } from "../../src/ports/telemetry.ts";
-import { GossipHost } from "../../src/service/gossip-host.ts";
-import { type Remembered, rememberedMembers, toRemember } from "../../src/service/gossip-memory.ts";
-import { profileOf } from "../../src/service/membership-api.ts";
+import { GossipHost } from "../../src/service/gossip/gossip-host.ts";
+import {
+  type Remembered,
+  rememberedMembers,
+  toRemember,
+} from "../../src/service/gossip/gossip-memory.ts";
+import { profileOf } from "../../src/service/gossip/membership-api.ts";
 import type { Digest } from "../observe/digest.ts";
 import type { ClusterPlan, Plan } from "../plan/plan.ts";
 import type { SimClock } from "../world/sim-clock.ts";

@@ -5,8 +5,8 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
-import { equalBytes } from "../../src/base/bytes.ts";
-import { crc32c } from "../../src/base/crc32c.ts";
+import { equalBytes } from "../../src/base/encoding/bytes.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { Node } from "../../src/node/node.ts";
 import {

@@ -2,10 +2,10 @@
 // there finds no bugs there. Each has a name, its coverage mark. sim/checks/non-vacuity.ts says how
 // many runs must reach each.
 
-import type { FrozenBytes } from "../../src/base/bytes.ts";
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import { isJoint, isVoterIn, type Membership, nameOf } from "../../src/base/cluster-members.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
+import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import type { EntryHead } from "../../src/base/entry.ts";
 import {
   type LogIndex,
@@ -16,7 +16,7 @@ import {
   type Term,
 } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
-import { decodeMessage } from "../../src/node/wire.ts";
+import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
 import type { Call, History, RecordId } from "../clients/history.ts";
@@ -106,7 +106,7 @@ const CONTROL_MARKS: ReadonlyMap<EntryHead["kind"], Mark> = new Map([
 /** A follower with so many entries to write has been away. */
 const CATCH_UP_ENTRIES = 8;
 
-/** The second byte of a receiver's answer (src/node/snapshot-wire.ts). */
+/** The second byte of a receiver's answer (src/node/peers/wire/snapshot-wire.ts). */
 const SNAPSHOT_REPLY = 10;
 
 const STORE_SUFFIX = ".store";

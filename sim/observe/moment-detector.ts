@@ -7,7 +7,7 @@ import type { LogIndex, Term } from "../../src/base/ids.ts";
 import type { Moment } from "../plan/plan.ts";
 import type { Computer } from "./observer.ts";
 
-/** Names of files that show what an operation is for (src/log/file-names.ts). */
+/** Names of files that show what an operation is for (src/log/format/file-names.ts). */
 const HARD_STATE_FILE = "hard-state";
 const STORE_SUFFIX = ".store";
 const TEMPORARY_SUFFIX = ".tmp";

@@ -2,7 +2,7 @@
 // decides. Without one the frame is subject to the random faults of its path
 // (sim/world/sim-path.ts).
 
-import type { FrozenBytes } from "../../src/base/bytes.ts";
+import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import type { Instant, NodeId } from "../../src/base/ids.ts";
 import type { PlannedMishap } from "../plan/plan.ts";
 

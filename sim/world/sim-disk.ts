@@ -4,7 +4,6 @@
 // Where the disk lied, it keeps both what can be read and what was written.
 
 import { assert } from "../../src/base/assert.ts";
-import { concat, freeze } from "../../src/base/bytes.ts";
 import {
   type DiskErrorCode,
   type DiskOperation,
@@ -12,6 +11,7 @@ import {
   rangesOf,
   readRanges,
 } from "../../src/base/disk.ts";
+import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { Disk, DiskInbox } from "../../src/ports/disk.ts";

@@ -2,9 +2,9 @@
 // durable, and the writes in between, of which a power loss may keep any part.
 
 import { assert } from "../../src/base/assert.ts";
-import { concat } from "../../src/base/bytes.ts";
+import { concat } from "../../src/base/encoding/bytes.ts";
+import { allocateInSlab, concatInSlab } from "../../src/base/encoding/slab.ts";
 import type { Prng } from "../../src/base/prng.ts";
-import { allocateInSlab, concatInSlab } from "../../src/base/slab.ts";
 
 /** A disk writes a sector completely or not at all. */
 export const SECTOR_BYTES = 512;

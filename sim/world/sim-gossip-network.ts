@@ -3,7 +3,7 @@
 
 import { type Address, describeAddress } from "../../src/base/address.ts";
 import { assert } from "../../src/base/assert.ts";
-import { type FrozenBytes, freeze } from "../../src/base/bytes.ts";
+import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import type { StreamId } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { GossipInbox, GossipNetwork } from "../../src/ports/gossip.ts";

@@ -4,10 +4,10 @@
 // and if the path is cut, the connection fails.
 
 import { assert } from "../../src/base/assert.ts";
-import { type FrozenBytes, freeze } from "../../src/base/bytes.ts";
+import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
+import { concatInSlab } from "../../src/base/encoding/slab.ts";
 import type { LinkId, NodeId } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
-import { concatInSlab } from "../../src/base/slab.ts";
 import type { Lane, Network, NetworkInbox } from "../../src/ports/network.ts";
 import type { NetworkProfile } from "../plan/plan.ts";
 import type { CrashKind } from "./disk-view.ts";

@@ -6,7 +6,7 @@
 
 import { createHash } from "node:crypto";
 import type { S3Client, S3ClientConfig } from "@aws-sdk/client-s3";
-import { concat } from "../base/bytes.ts";
+import { concat } from "../base/encoding/bytes.ts";
 import { type ObjectPage, type ObjectStore, StoreError } from "./object-store.ts";
 
 type Sdk = typeof import("@aws-sdk/client-s3");

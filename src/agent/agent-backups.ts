@@ -18,7 +18,7 @@ import type { Telemetry } from "../ports/telemetry.ts";
 import type { KnownBackup } from "../service/backup-files.ts";
 import type { BackupMessage, BackupRequests } from "../service/backup-requests.ts";
 import { Caller } from "../service/caller.ts";
-import type { AgentConfig, BackupConfig } from "./config.ts";
+import type { AgentConfig, BackupConfig } from "./config/config.ts";
 
 export interface ScheduleParts {
   readonly version: string;

@@ -1,5 +1,5 @@
 // An agent's gossip: a member on real sockets that reports to the node's discovery.
-// src/node/discovery.ts makes the decisions.
+// src/node/membership/discovery.ts makes the decisions.
 
 import path from "node:path";
 
@@ -9,15 +9,15 @@ import type { MembershipChange, NodeStatus } from "../base/client-requests.ts";
 import type { Fault } from "../base/faults.ts";
 import { millis } from "../base/ids.ts";
 import { CommandError, describeError, EXIT } from "../console/exit.ts";
-import type { DiscoveryOptions } from "../node/discovery.ts";
-import { tagsMismatch } from "../node/nomination.ts";
+import { tagsMismatch } from "../node/membership/candidates.ts";
+import type { DiscoveryOptions } from "../node/membership/discovery.ts";
 import type { NodeHost } from "../node/ports.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
-import { DiscoveryLoop, firstTags } from "../service/discovery-loop.ts";
-import { GossipFeed } from "../service/gossip-feed.ts";
-import type { Membership } from "../service/membership-api.ts";
-import type { AgentConfig, GossipConfig } from "./config.ts";
+import { DiscoveryLoop, firstTags } from "../service/gossip/discovery-loop.ts";
+import { GossipFeed } from "../service/gossip/gossip-feed.ts";
+import type { Membership } from "../service/gossip/membership-api.ts";
+import type { AgentConfig, GossipConfig } from "./config/config.ts";
 import { checkCanListen, createMembership } from "./gossip-member.ts";
 
 /** In the data directory. The log ignores names that begin with a dot. */

@@ -12,7 +12,7 @@ import { NodeMetrics, type NodeSources } from "../adapters/telemetry/node-metric
 import { CommandError, describeError } from "../console/exit.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
-import type { AgentConfig } from "./config.ts";
+import type { AgentConfig } from "./config/config.ts";
 
 export class AgentMetrics {
   /** The observers of client calls. */

@@ -24,11 +24,11 @@ import { AgentBackups } from "./agent-backups.ts";
 import { AgentDiscovery } from "./agent-discovery.ts";
 import { type AgentLog, LastTurns, openAgentLog, Recorders } from "./agent-log.ts";
 import { AgentMetrics } from "./agent-metrics.ts";
-import { AgentSecurity } from "./agent-security.ts";
-import { type AgentConfig, isUnspecified, loadAgentConfig } from "./config.ts";
-import { doubtOfPlace, missingFolders, removeEmpty } from "./data-dir.ts";
-import { splitAddress } from "./member-names.ts";
+import { type AgentConfig, isUnspecified, loadAgentConfig } from "./config/config.ts";
+import { doubtOfPlace, missingFolders, removeEmpty } from "./config/data-dir.ts";
+import { splitAddress } from "./config/member-names.ts";
 import { NodeAssembly } from "./node-assembly.ts";
+import { AgentSecurity } from "./security/agent-security.ts";
 import { type PodName, StatefulSet } from "./stateful-set.ts";
 import { finishSettingAside, setLogAside } from "./superseded-log.ts";
 

@@ -1,7 +1,7 @@
 // Wraps a user's state machine and counts the records that it has applied. The offset is part of
 // the snapshots.
 
-import { concat, type FrozenBytes, getU64, putU64, viewOf } from "../base/bytes.ts";
+import { concat, type FrozenBytes, getU64, putU64, viewOf } from "../base/encoding/bytes.ts";
 import type { EntryHead } from "../base/entry.ts";
 import {
   checkBytes,

@@ -8,10 +8,10 @@ import { RestServer } from "../adapters/rest/rest-server.ts";
 import { CommandError, describeError } from "../console/exit.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { LogService } from "../service/log-service.ts";
-import type { CertificateUser } from "./agent-security.ts";
-import type { AgentConfig } from "./config.ts";
-import { grpcBoundsOf, restBoundsOf } from "./node-options.ts";
-import type { TlsPems } from "./tls-files.ts";
+import type { AgentConfig } from "./config/config.ts";
+import { grpcBoundsOf, restBoundsOf } from "./config/node-options.ts";
+import type { CertificateUser } from "./security/agent-security.ts";
+import type { TlsPems } from "./security/tls-files.ts";
 
 export interface ClientServerParts {
   readonly tls: TlsPems | null;

@@ -3,7 +3,7 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import type { Telemetry } from "../ports/telemetry.ts";
-import type { LimitName, Limits } from "./limits.ts";
+import type { LimitName, Limits } from "./config/limits.ts";
 
 export interface DescriptorShare {
   /** The limits, with those of connections lowered if there are too few descriptors. */

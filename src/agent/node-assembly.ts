@@ -1,5 +1,5 @@
 // Builds a node from the ports in src/adapters, the node in src/node, the client service and one
-// shared TCP port, and stops them together. The agent and embedding programs (src/embedded-node.ts)
+// shared TCP port, and stops them together. The agent and embedding programs (src/exports/node.ts)
 // use it. It reads neither settings nor signals.
 
 import { randomBytes } from "node:crypto";
@@ -30,10 +30,10 @@ import type { BackupRequests } from "../service/backup-requests.ts";
 import { LogService } from "../service/log-service.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import { ClientServers } from "./client-servers.ts";
-import type { AgentConfig } from "./config.ts";
+import type { AgentConfig } from "./config/config.ts";
+import { nodeOptionsOf, peerFrameBytesMax, serviceBoundsOf } from "./config/node-options.ts";
 import { fitToDescriptors } from "./descriptor-share.ts";
-import { nodeOptionsOf, peerFrameBytesMax, serviceBoundsOf } from "./node-options.ts";
-import type { TlsPems } from "./tls-files.ts";
+import type { TlsPems } from "./security/tls-files.ts";
 
 const SEND_BYTES_MAX = 16 * 1024 * 1024;
 const OPENING_LOOK_MS = 10;

@@ -12,19 +12,19 @@
 
 import { createHash } from "node:crypto";
 import type { StoredObject } from "../adapters/object-store.ts";
-import { concat, freeze } from "../base/bytes.ts";
+import { concat, freeze } from "../base/encoding/bytes.ts";
 import { type Entry, LOG_START, type LogPoint, pointAfter } from "../base/entry.ts";
 import type { LogIndex } from "../base/ids.ts";
 import type { BackupHead } from "../base/rpc-messages.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
-import { decodeCheckpoint } from "../log/checkpoint.ts";
-import { storeFile } from "../log/file-names.ts";
-import { paddedLength } from "../log/frame.ts";
+import { decodeCheckpoint } from "../log/format/checkpoint.ts";
+import { storeFile } from "../log/format/file-names.ts";
+import { paddedLength } from "../log/format/frame.ts";
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
-} from "../log/segment-header.ts";
+} from "../log/format/segment-header.ts";
 import {
   BACKUP_STORE_BYTES,
   BackupDamage,

@@ -9,8 +9,8 @@
 
 import { z } from "zod";
 import type { StoredObject } from "../adapters/object-store.ts";
-import { crc32c } from "../base/crc32c.ts";
-import { encodeUtf8 } from "../base/utf8.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
+import { encodeUtf8 } from "../base/encoding/utf8.ts";
 import { CommandError } from "../console/exit.ts";
 import { hexOfCrc } from "../offline/backup-manifest.ts";
 import { type BackupKey, type BackupKeys, macOf } from "./backup-keys.ts";

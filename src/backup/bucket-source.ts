@@ -2,18 +2,18 @@
 // knows. Every object is checked against the manifest, decrypted, and checked again as a file.
 
 import { createHash } from "node:crypto";
-import { type FrozenBytes, freeze, viewOf } from "../base/bytes.ts";
-import { crc32c } from "../base/crc32c.ts";
+import { type FrozenBytes, freeze, viewOf } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import { type Entry, type LogPoint, pointAfter } from "../base/entry.ts";
 import type { WallMs } from "../base/ids.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
-import { storeFile } from "../log/file-names.ts";
-import { decodeFrame, FRAME_LIMITS, paddedLength } from "../log/frame.ts";
+import { storeFile } from "../log/format/file-names.ts";
+import { decodeFrame, FRAME_LIMITS, paddedLength } from "../log/format/frame.ts";
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
-} from "../log/segment-header.ts";
+} from "../log/format/segment-header.ts";
 import type { ArchivedFile, BackupSource } from "../offline/backup-archive.ts";
 import {
   BACKUP_MANIFEST_FILE,

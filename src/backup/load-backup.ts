@@ -11,14 +11,19 @@ import path from "node:path";
 import { FileDisk } from "../adapters/disk/file-disk.ts";
 import { readFully } from "../adapters/disk/file-transfer.ts";
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
+import { decodeUtf8 } from "../base/encoding/utf8.ts";
 import { FRAME_HEADER_BYTES, type LogPoint, pointAfter } from "../base/entry.ts";
 import type { Founding } from "../base/founding.ts";
 import type { LogIndex, NodeId, Term } from "../base/ids.ts";
-import { decodeUtf8 } from "../base/utf8.ts";
 import { CommandError } from "../console/exit.ts";
-import { baseOfStore, indexOfCheckpoint, MANIFEST_FILE, storeFile } from "../log/file-names.ts";
-import { hardStateUpTo } from "../log/hard-state.ts";
-import { SEGMENT_HEADER_BYTES } from "../log/segment-header.ts";
+import {
+  baseOfStore,
+  indexOfCheckpoint,
+  MANIFEST_FILE,
+  storeFile,
+} from "../log/format/file-names.ts";
+import { hardStateUpTo } from "../log/format/hard-state.ts";
+import { SEGMENT_HEADER_BYTES } from "../log/format/segment-header.ts";
 import { BackupCheck } from "../offline/backup-check.ts";
 import { BACKUP_MANIFEST_FILE, decodeBackupManifest } from "../offline/backup-manifest.ts";
 import { OfflineLog, offlineOptions } from "../offline/offline-log.ts";

@@ -1,7 +1,7 @@
 // IP addresses with ports, as bytes and as text. Each address has exactly one form, so that equal
 // addresses compare equal. Host names are resolved elsewhere.
 
-import { equalBytes, type FrozenBytes, freeze } from "./bytes.ts";
+import { equalBytes, type FrozenBytes, freeze } from "./encoding/bytes.ts";
 
 /** UDP packets and TCP connections use the same port. */
 export interface Address {

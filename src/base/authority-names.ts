@@ -4,7 +4,7 @@
 // of the key that signed it, and an authority's certificate the id of its own key (RFC 5280,
 // 4.2.1.1 and 4.2.1.2). Nothing is decided by these ids.
 
-import { hexOf } from "./bytes.ts";
+import { hexOf } from "./encoding/bytes.ts";
 
 /** A certificate of node:tls or node:crypto. */
 interface Certificate {

@@ -1,7 +1,7 @@
 // Requests of clients to a node and the answers, as plain data. The gRPC and REST servers translate
 // them from and to their protocols; simulated clients use them directly.
 
-import type { FrozenBytes } from "./bytes.ts";
+import type { FrozenBytes } from "./encoding/bytes.ts";
 import type { Draft, Entry, LogPoint } from "./entry.ts";
 import type { Fault } from "./faults.ts";
 import type { Founding } from "./founding.ts";
@@ -347,7 +347,7 @@ export interface MemberInfo {
   /** The number of entries that it lacks. Null if this node is not the leader. */
   readonly lag: number | null;
   /**
-   * How the leader sends to it (src/raft/progress.ts). Null for the leader, and if this node is not
+   * How the leader sends to it (src/raft/leader/progress.ts). Null for the leader, and if this node is not
    * the leader.
    */
   readonly replication: "probe" | "pipeline" | "snapshot" | null;

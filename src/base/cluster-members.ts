@@ -12,10 +12,10 @@
 //          u16 start             u16 length, id of the member
 
 import { assert } from "./assert.ts";
-import { type FrozenBytes, freeze, viewOf } from "./bytes.ts";
+import { type FrozenBytes, freeze, viewOf } from "./encoding/bytes.ts";
+import { decodeUtf8, encodeUtf8, utf8Length } from "./encoding/utf8.ts";
 import { FOUNDING_BYTES, type Founding, getFounding, putFounding } from "./founding.ts";
 import type { MemberId, NodeId } from "./ids.ts";
-import { decodeUtf8, encodeUtf8, utf8Length } from "./utf8.ts";
 
 export interface Member {
   readonly id: MemberId;

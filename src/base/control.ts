@@ -11,14 +11,14 @@
 //   digest:  u8 version = 1, u64 firstIndex, u64 lastIndex, u32 digest
 
 import { assert } from "./assert.ts";
-import { type FrozenBytes, freeze, getU64, putU64, viewOf } from "./bytes.ts";
 import { decodeMembership, encodeMembership } from "./cluster-members.ts";
-import { crc32c } from "./crc32c.ts";
+import { type FrozenBytes, freeze, getU64, putU64, viewOf } from "./encoding/bytes.ts";
+import { crc32c } from "./encoding/crc32c.ts";
+import { decodeUtf8, encodeUtf8 } from "./encoding/utf8.ts";
 import { type Control, type Draft, type EntryKind, FRAME_HEADER_BYTES } from "./entry.ts";
 import { decodeGroupChange, encodeGroupChange } from "./groups.ts";
 import { isCount, type LogIndex, type Offset, type PartitionId, type WallMs } from "./ids.ts";
 import { decodeTopicChange, encodeTopicChange } from "./topics.ts";
-import { decodeUtf8, encodeUtf8 } from "./utf8.ts";
 
 /** For the name of a cursor and for a fencing token. */
 export const CURSOR_NAME_BYTES_MAX = 255;

@@ -12,7 +12,7 @@
 //
 // A data directory has no subdirectories.
 
-import { concat, type FrozenBytes } from "./bytes.ts";
+import { concat, type FrozenBytes } from "./encoding/bytes.ts";
 import type { OpId, Position } from "./ids.ts";
 
 export interface FileRange {

@@ -1,8 +1,8 @@
 // The entries of the log as all layers see them: the fields of the frame header, the decoded body
-// of control entries, and the frame's bytes. src/log/frame.ts has the byte layout.
+// of control entries, and the frame's bytes. src/log/format/frame.ts has the byte layout.
 
-import type { FrozenBytes } from "./bytes.ts";
 import type { Membership } from "./cluster-members.ts";
+import type { FrozenBytes } from "./encoding/bytes.ts";
 import type { Founding } from "./founding.ts";
 import type { GroupChange } from "./groups.ts";
 import type { LogIndex, MemberId, Offset, PartitionId, Term, WallMs, WriteId } from "./ids.ts";
@@ -85,7 +85,7 @@ export interface PartitionSpan {
   readonly count: number;
 }
 
-/** A checksum of a range of entries, by which replicas compare their logs (src/log/digest.ts). */
+/** A checksum of a range of entries, by which replicas compare their logs (src/log/format/digest.ts). */
 export interface SegmentDigest {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
@@ -149,7 +149,7 @@ export function isEmptied({ isCompacted, remainsCrc }: EntryHead): boolean {
   return isCompacted === true && remainsCrc === undefined;
 }
 
-/** Every frame begins with a header of this length; src/log/frame.ts has its layout. */
+/** Every frame begins with a header of this length; src/log/format/frame.ts has its layout. */
 export const FRAME_HEADER_BYTES = 96;
 
 /** The body of an entry, as a view of its frame. */

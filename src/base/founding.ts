@@ -1,15 +1,15 @@
 // The identity of a cluster. It is created from random bytes when the cluster is founded, and never
 // changes. Names of nodes and settings may be equal in two clusters; their identities are not. So
-// nodes compare them before they exchange anything (src/node/cluster-info.ts). Every membership in
+// nodes compare them before they exchange anything (src/node/peers/cluster-info.ts). Every membership in
 // the log contains the identity, and every node stores it next to its term and vote
-// (src/log/hard-state.ts).
+// (src/log/format/hard-state.ts).
 //
 //   at  size  field
 //    0     1  1 if isNamedLater, else 0
 //    1    16  id                           25   16  clusterId
 //   17     8  at, in ms                    41   16  madeOf, or zeros
 
-import { getId, getU64, putHex, putU64, viewOf } from "./bytes.ts";
+import { getId, getU64, putHex, putU64, viewOf } from "./encoding/bytes.ts";
 import { isCount, type WallMs } from "./ids.ts";
 
 export interface Founding {

@@ -4,7 +4,7 @@
 // Kafka's classic protocol choose one member that assigns them, and the server passes on what that
 // member says. A group is of the kind of its first member, until it is empty.
 
-import type { FrozenBytes } from "./bytes.ts";
+import type { FrozenBytes } from "./encoding/bytes.ts";
 import type { Fault } from "./faults.ts";
 import type { MemberProtocol } from "./groups.ts";
 import type { PartitionId } from "./ids.ts";

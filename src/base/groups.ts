@@ -12,10 +12,10 @@
 //                hasTopicsOfTheOneBefore, [count, topics], count, { partition - the one before }
 
 import { assert } from "./assert.ts";
-import { type FrozenBytes, freeze } from "./bytes.ts";
+import { type FrozenBytes, freeze } from "./encoding/bytes.ts";
+import { decodeUtf8, encodeUtf8, utf8Length } from "./encoding/utf8.ts";
+import { FieldReader, FieldWriter } from "./encoding/varint.ts";
 import { isCount, type Offset, type PartitionId } from "./ids.ts";
-import { decodeUtf8, encodeUtf8, utf8Length } from "./utf8.ts";
-import { FieldReader, FieldWriter } from "./varint.ts";
 
 /** The longest name of a group, a member, an instance or a protocol. */
 export const GROUP_NAME_BYTES_MAX = 255;

@@ -30,10 +30,10 @@ export const LOG_SIZE_NAMES = [
   "slackMin",
   // catalogue.ts
   "surplusSealsMax",
-  // src/node/applier.ts and digests.ts
+  // src/node/replica/applier.ts and digests.ts
   "applyBytesMax",
   "digestReadBytes",
-  // src/node/compacting.ts and latest-records.ts
+  // src/node/duties/compaction.ts and latest-records.ts
   "compactReadBytes",
   "compactRecordsMin",
   "keysBytesMax",

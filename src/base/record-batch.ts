@@ -2,11 +2,11 @@
 // It has a table that describes the records, followed by one block with all values.
 
 import { assert } from "./assert.ts";
-import { crc32c } from "./crc32c.ts";
+import { crc32c } from "./encoding/crc32c.ts";
+import { decodeUtf8, encodeUtf8, utf8Length } from "./encoding/utf8.ts";
+import { FieldReader, putVarint, varintLength } from "./encoding/varint.ts";
 import { type Draft, FRAME_HEADER_BYTES } from "./entry.ts";
 import type { WallMs } from "./ids.ts";
-import { decodeUtf8, encodeUtf8, utf8Length } from "./utf8.ts";
-import { FieldReader, putVarint, varintLength } from "./varint.ts";
 
 export interface RecordHeader {
   readonly name: string;

@@ -1,8 +1,8 @@
 // Topics as all layers see them: rules for names, settings with their defaults, and the changes
 // that entries of the log make. src/state/topics.ts applies them.
 
+import { decodeUtf8, encodeUtf8 } from "./encoding/utf8.ts";
 import { isCount } from "./ids.ts";
-import { decodeUtf8, encodeUtf8 } from "./utf8.ts";
 
 /**
  * What happens to old records: removal by age and size, removal of older values of a key, or both.

@@ -1,6 +1,6 @@
 // `cairn admin`: changes the members, the leader and the start of the log.
 
-import { splitAddress } from "../agent/member-names.ts";
+import { splitAddress } from "../agent/config/member-names.ts";
 import type { CairnClient, MembershipChange } from "../client/client.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
 import { grouped, Progress, printResult, Rate } from "../console/terminal.ts";

@@ -2,7 +2,7 @@
 // loaded when it runs, so that `cairn --help` does not load gRPC.
 
 import { Option, type Command as PlainCommand } from "commander";
-import type * as Settings from "../agent/settings.ts";
+import type * as Settings from "../agent/config/settings.ts";
 import { addHelpAll, addHelpAllCommands, Command } from "../console/help.ts";
 import { refuseIgnoredFlags } from "./flag-rules.ts";
 import { withProgramName } from "./hints.ts";
@@ -476,7 +476,9 @@ function addRtt(root: Command): void {
       .option("--json", "print one JSON object"),
   )
     .notes("Example:\n  cairn rtt n1 n3")
-    .action(async (one, other, flags) => (await import("./rtt.ts")).runRtt(one, other, flags));
+    .action(async (one, other, flags) =>
+      (await import("./gossip/rtt.ts")).runRtt(one, other, flags),
+    );
 }
 
 function addEvent(root: Command): void {
@@ -494,7 +496,7 @@ function addEvent(root: Command): void {
   )
     .notes("Example:\n  cairn event deploy v1.2.3")
     .action(async (name, payload, flags) =>
-      (await import("./event.ts")).runEvent(name, payload, flags),
+      (await import("./gossip/event.ts")).runEvent(name, payload, flags),
     );
 }
 
@@ -521,7 +523,7 @@ function addQuery(root: Command): void {
   )
     .notes("Example:\n  cairn query cairn:version --tag stage=member")
     .action(async (name, payload, flags) =>
-      (await import("./query.ts")).runQuery(name, payload, flags),
+      (await import("./gossip/query.ts")).runQuery(name, payload, flags),
     );
 }
 
@@ -537,7 +539,7 @@ function addReachability(root: Command): void {
       .option("--json", "print one JSON object"),
   )
     .notes("Example:\n  cairn reachability")
-    .action(async (flags) => (await import("./reachability.ts")).runReachability(flags));
+    .action(async (flags) => (await import("./gossip/reachability.ts")).runReachability(flags));
 }
 
 const KEY_CHANGES = {
@@ -563,7 +565,7 @@ function addKeys(root: Command): void {
     .description("Print a new random key of 32 bytes.")
     .option("--json", "print one JSON object")
     .notes("Example:\n  cairn keys generate")
-    .action(async (flags) => (await import("./keys.ts")).runGenerate(flags));
+    .action(async (flags) => (await import("./gossip/keys.ts")).runGenerate(flags));
   withCluster(
     keys
       .command("list")
@@ -571,7 +573,7 @@ function addKeys(root: Command): void {
       .option("--json", "one JSON object per member"),
   )
     .notes("Example:\n  cairn keys list")
-    .action(async (flags) => (await import("./keys.ts")).runKeys("list", "", flags));
+    .action(async (flags) => (await import("./gossip/keys.ts")).runKeys("list", "", flags));
   for (const [change, description] of Object.entries(KEY_CHANGES)) {
     const named = change as keyof typeof KEY_CHANGES;
     withCluster(
@@ -581,7 +583,7 @@ function addKeys(root: Command): void {
         .option("--json", "one JSON object per member"),
     )
       .notes(ROTATION)
-      .action(async (key, flags) => (await import("./keys.ts")).runKeys(named, key, flags));
+      .action(async (key, flags) => (await import("./gossip/keys.ts")).runKeys(named, key, flags));
   }
 }
 
@@ -603,7 +605,7 @@ function addCerts(root: Command): void {
   )
     .option("--name <NAME>", "its common name", "Cairn CA")
     .notes("Example:\n  cairn certs init --dir certs")
-    .action(async (flags) => (await import("./certs.ts")).runCertsInit(flags));
+    .action(async (flags) => (await import("./security/certs.ts")).runCertsInit(flags));
   common(certs.command("cluster <NODES...>"), "one JSON object per certificate")
     .summary("create the certificates of a whole cluster")
     .description(
@@ -611,12 +613,16 @@ function addCerts(root: Command): void {
         "files stay. A node is NAME=HOST,..., with the names and addresses that others dial.",
     )
     .notes("Example:\n  cairn certs cluster n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3")
-    .action(async (nodes, flags) => (await import("./certs.ts")).runCertsCluster(nodes, flags));
+    .action(async (nodes, flags) =>
+      (await import("./security/certs.ts")).runCertsCluster(nodes, flags),
+    );
   addNodeCerts(certs, common);
   addIssued(common(certs.command("client <SUBJECT>")), {
     what: "Create SUBJECT-client.pem and its key, for a client.",
     example: "cairn certs client root",
-  }).action(async (subject, flags) => (await import("./certs.ts")).runCertsClient(subject, flags));
+  }).action(async (subject, flags) =>
+    (await import("./security/certs.ts")).runCertsClient(subject, flags),
+  );
   common(certs.command("show [FILES...]"), "one JSON object per certificate")
     .summary("list certificates and when they expire")
     .description(
@@ -625,7 +631,9 @@ function addCerts(root: Command): void {
     )
     .option("--within <DAYS>", "what soon means [30, at most a third of the lifetime]")
     .notes("Example:\n  cairn certs show --dir certs --within 14")
-    .action(async (files, flags) => (await import("./certs.ts")).runCertsShow(files, flags));
+    .action(async (files, flags) =>
+      (await import("./security/certs.ts")).runCertsShow(files, flags),
+    );
 }
 
 interface IssuedHelp {
@@ -650,17 +658,19 @@ function addNodeCerts(certs: Command, common: (command: Command) => Command): vo
     example: "cairn certs node n1 --host 10.0.0.1 --host n1.example.org",
   })
     .option(...hosts)
-    .action(async (name, flags) => (await import("./certs.ts")).runCertsNode(name, flags));
+    .action(async (name, flags) => (await import("./security/certs.ts")).runCertsNode(name, flags));
   addIssued(common(certs.command("server <NAME>")), {
     what: "Create NAME-server.pem and its key, for clients only.",
     example: "cairn certs server n1 --host 10.0.0.1",
   })
     .option(...hosts)
-    .action(async (name, flags) => (await import("./certs.ts")).runCertsServer(name, flags));
+    .action(async (name, flags) =>
+      (await import("./security/certs.ts")).runCertsServer(name, flags),
+    );
   addIssued(common(certs.command("peer <NAME>")), {
     what: "Create NAME-peer.pem and its key, for peers only.",
     example: "cairn certs peer n1",
-  }).action(async (name, flags) => (await import("./certs.ts")).runCertsPeer(name, flags));
+  }).action(async (name, flags) => (await import("./security/certs.ts")).runCertsPeer(name, flags));
 }
 
 function addAcl(root: Command): void {
@@ -676,7 +686,7 @@ function addAcl(root: Command): void {
     .option("--dir <DIR>", "the directory for them", ".")
     .option("--json", "print the file names as one JSON object")
     .notes("Example:\n  cairn acl init --dir /etc/cairn")
-    .action(async (flags) => (await import("./acl.ts")).runAclInit(flags));
+    .action(async (flags) => (await import("./security/acl.ts")).runAclInit(flags));
   acl
     .command("test <SUBJECT> <ACTION> [OBJECT]")
     .summary("test whether SUBJECT may do ACTION")
@@ -691,7 +701,7 @@ function addAcl(root: Command): void {
 Example:
   cairn acl test ann produce --acl-policy-file policy.csv`)
     .action(async (subject, action, object, flags) =>
-      (await import("./acl.ts")).runAclTest([subject, action, object], flags),
+      (await import("./security/acl.ts")).runAclTest([subject, action, object], flags),
     );
 }
 
@@ -711,7 +721,9 @@ function addLog(root: Command): void {
     .option("--values", "also print the records of each entry")
     .option("--json", "one JSON object per entry")
     .notes("Example:\n  cairn log dump /var/lib/cairn --from 1000 --count 5")
-    .action(async (directory, flags) => (await import("./log-dump.ts")).runDump(directory, flags));
+    .action(async (directory, flags) =>
+      (await import("./storage/log-dump.ts")).runDump(directory, flags),
+    );
   log
     .command("verify <DIR>")
     .description("Check every file and entry. Changes nothing.")
@@ -726,7 +738,7 @@ Exit codes: 0 intact, 1 not intact, 64 no data directory.
 Example:
   cairn log verify /var/lib/cairn`)
     .action(async (directory, flags) =>
-      (await import("./log-verify.ts")).runVerify(directory, flags),
+      (await import("./storage/log-verify.ts")).runVerify(directory, flags),
     );
   log
     .command("stats <DIR>")
@@ -734,7 +746,7 @@ Example:
     .option("--json", "print one JSON object")
     .notes("Example:\n  cairn log stats /var/lib/cairn")
     .action(async (directory, flags) =>
-      (await import("./log-stats.ts")).runStats(directory, flags),
+      (await import("./storage/log-stats.ts")).runStats(directory, flags),
     );
   log
     .command("repair <DIR>")
@@ -749,7 +761,7 @@ lose an entry, nothing is changed and the exit code is 1.
 Example:
   cairn log repair /var/lib/cairn --yes`)
     .action(async (directory, flags) =>
-      (await import("./log-verify.ts")).runRepair(directory, flags),
+      (await import("./storage/log-verify.ts")).runRepair(directory, flags),
     );
 }
 
@@ -770,7 +782,7 @@ function addBackup(root: Command, version: string): void {
     .notes(`Example:
   cairn backup --to - | ssh vault 'cat > monday.tar'
   cairn backup --to s3://backups/orders --key-file backup.key`)
-    .action(async (flags) => (await import("./backup.ts")).runBackup(flags, version));
+    .action(async (flags) => (await import("./storage/backup.ts")).runBackup(flags, version));
   const verify = backup
     .command("verify <PATH>")
     .summary("check every byte of a backup")
@@ -781,7 +793,7 @@ function addBackup(root: Command, version: string): void {
     .option("--json", "print one JSON object")
     .notes("Example:\n  cairn backup verify backup-monday")
     .action(async (from, _flags, command: Command) =>
-      (await import("./restore.ts")).runVerifyBackup(from, command.optsWithGlobals()),
+      (await import("./storage/restore.ts")).runVerifyBackup(from, command.optsWithGlobals()),
     );
   withBucket(verify);
   const list = backup
@@ -791,7 +803,7 @@ function addBackup(root: Command, version: string): void {
     .option("--json", "one JSON object per backup")
     .notes("Example:\n  cairn backup list s3://backups/orders")
     .action(async (from, _flags, command: Command) =>
-      (await import("./bucket.ts")).runListBackups(from, command.optsWithGlobals()),
+      (await import("./storage/bucket.ts")).runListBackups(from, command.optsWithGlobals()),
     );
   withBucket(list);
 }
@@ -825,7 +837,7 @@ function addRestore(root: Command): void {
   ssh vault 'cat monday.tar' | cairn restore - /var/lib/cairn --node-name n1
   cairn restore s3://backups/orders /var/lib/cairn --until 2026-01-31T12:00:00Z`)
     .action(async (from, directory, flags) =>
-      (await import("./restore.ts")).runRestore(from, directory, flags),
+      (await import("./storage/restore.ts")).runRestore(from, directory, flags),
     );
   withBucket(restore);
 }
@@ -850,7 +862,7 @@ docs/backups.md first.
 Example:
   cairn recover /var/lib/cairn-n2`)
     .action(async (directories, flags) =>
-      (await import("./recover.ts")).runRecover(directories, flags),
+      (await import("./storage/recover.ts")).runRecover(directories, flags),
     );
 }
 

@@ -2,10 +2,14 @@
 // nearest .cairn/profile.yaml, and connects to it.
 
 import path from "node:path";
-import { AUTHORITY_BASE, certificateFiles, clientBase } from "../agent/certificate-files.ts";
-import type { TlsFiles } from "../agent/config.ts";
-import { splitAddress } from "../agent/member-names.ts";
-import { readTlsFiles, type TlsPems } from "../agent/tls-files.ts";
+import type { TlsFiles } from "../agent/config/config.ts";
+import { splitAddress } from "../agent/config/member-names.ts";
+import {
+  AUTHORITY_BASE,
+  certificateFiles,
+  clientBase,
+} from "../agent/security/certificate-files.ts";
+import { readTlsFiles, type TlsPems } from "../agent/security/tls-files.ts";
 import { type CairnClient, CairnError, type CairnErrorCode, connect } from "../client/client.ts";
 import { PROFILE_PATH, type Profile, profileFile } from "../client/profile.ts";
 import { CommandError, EXIT } from "../console/exit.ts";

@@ -1,6 +1,6 @@
 // Refuses flags that a command would otherwise ignore. The rules are checked before every action,
 // so nothing has been read or written yet. An agent's settings can also come from a file or the
-// environment; their rules are in src/agent/config.ts.
+// environment; their rules are in src/agent/config/config.ts.
 
 import type { Command } from "commander";
 import { isBucketAddress } from "../adapters/object-store.ts";

@@ -3,8 +3,8 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { statusCall } from "../client/calls.ts";
-import { Channel } from "../client/channel.ts";
 import { CairnError, type ServerStatus } from "../client/client.ts";
+import { Channel } from "../client/connection/channel.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
 import { Output } from "../console/terminal.ts";
 import { describeCairnError, findTarget, type Target } from "./connect.ts";

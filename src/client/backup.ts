@@ -1,10 +1,10 @@
 // Reads the stream of a backup and checks that it is complete: the length and checksum of each
 // file, and the number of files at the end.
 
-import { crc32c } from "../base/crc32c.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import type { BackupFile, BackupHead } from "../base/rpc-messages.ts";
 import { type BackupRequest, backupRequest, backupResponse } from "../proto/cairn-admin.ts";
-import type { Channel } from "./channel.ts";
+import type { Channel } from "./connection/channel.ts";
 import { CairnError } from "./errors.ts";
 
 /** What an earlier backup has: its base and its last entry, by index; 0 for none. */

@@ -60,7 +60,7 @@ import {
 } from "../proto/cairn-topics.ts";
 import { Malformed } from "../proto/fields.ts";
 import { EMPTY_MESSAGE } from "../proto/log-v1.ts";
-import type { Channel } from "./channel.ts";
+import type { Channel } from "./connection/channel.ts";
 import { beyondEnd, CairnError, remedyOf, unsent } from "./errors.ts";
 
 type Signal = AbortSignal | undefined;

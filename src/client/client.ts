@@ -14,6 +14,13 @@ import type { TopicDescription } from "../proto/cairn-topics.ts";
 
 import { aborted, isAborted, unlessAborted } from "./abort-signals.ts";
 import {
+  type AppendOptions,
+  appendOptions,
+  noTotals,
+  Producer,
+  type ProducerCounts,
+} from "./appends/producer.ts";
+import {
   addressesOf,
   callOptions,
   count,
@@ -59,8 +66,9 @@ import {
   trimCall,
   withinLog,
 } from "./calls.ts";
-import type { Channel, CredentialsSource } from "./channel.ts";
 import { type ClientTime, ProgramTime } from "./client-time.ts";
+import type { Channel, CredentialsSource } from "./connection/channel.ts";
+import { type Route, Routes } from "./connection/routes.ts";
 import {
   CairnError,
   callSite,
@@ -71,20 +79,12 @@ import {
   remedyOf,
 } from "./errors.ts";
 import { type GossipEvent, type GossipQuery, runQuery, watchEvents } from "./gossip-events.ts";
-import { ConsumerGroup, describeGroups, type GroupDescription } from "./group-calls.ts";
+import { ConsumerGroup, describeGroups, type GroupDescription } from "./groups/group-calls.ts";
 import { flattened, leavable } from "./leavable.ts";
-import { LogReads, type ReadOptions, readPlan, warnBeyondEnd } from "./log-reads.ts";
 import { OrderedCalls } from "./ordered-calls.ts";
-import {
-  type AppendOptions,
-  appendOptions,
-  noTotals,
-  Producer,
-  type ProducerCounts,
-} from "./producer.ts";
 import { fromProfile, type ProfileOptions } from "./profile.ts";
-import type { LogRecord } from "./reader.ts";
-import { type Route, Routes } from "./routes.ts";
+import { LogReads, type ReadOptions, readPlan, warnBeyondEnd } from "./reads/log-reads.ts";
+import type { LogRecord } from "./reads/reader.ts";
 import { type Topic, type TopicOptions, Topics } from "./topics.ts";
 
 export type { BackupHead } from "../base/rpc-messages.ts";
@@ -99,6 +99,12 @@ export type {
 } from "../proto/cairn-admin.ts";
 export type { Cursor } from "../proto/cairn-cursors.ts";
 export type { PartitionBounds, TopicDescription } from "../proto/cairn-topics.ts";
+export type { AppendOptions, ProducerCounts } from "./appends/producer.ts";
+export type {
+  PartitionAppend,
+  TopicAppendOptions,
+  TopicAppendResult,
+} from "./appends/topic-appends.ts";
 export type { RecordToAppend } from "./arguments.ts";
 export type { BackupEvent, KnownBackup } from "./backup.ts";
 export type {
@@ -107,15 +113,13 @@ export type {
   ProducerPosition,
   ReadCursorOptions,
 } from "./calls.ts";
-export type { ClientCredentials, CredentialsSource } from "./channel.ts";
+export type { ClientCredentials, CredentialsSource } from "./connection/channel.ts";
 export { CairnError, type CairnErrorCode, type LogBounds } from "./errors.ts";
 export type { GossipEvent, GossipQuery } from "./gossip-events.ts";
-export type { ConsumerGroup, GroupDescription, GroupPosition } from "./group-calls.ts";
-export type { ConsumeOptions, GroupBatch } from "./group-consumer.ts";
-export type { ReadOptions } from "./log-reads.ts";
-export type { AppendOptions, ProducerCounts } from "./producer.ts";
-export type { LogRecord, ReadRecord } from "./reader.ts";
-export type { PartitionAppend, TopicAppendOptions, TopicAppendResult } from "./topic-appends.ts";
+export type { ConsumerGroup, GroupDescription, GroupPosition } from "./groups/group-calls.ts";
+export type { ConsumeOptions, GroupBatch } from "./groups/group-consumer.ts";
+export type { ReadOptions } from "./reads/log-reads.ts";
+export type { LogRecord, ReadRecord } from "./reads/reader.ts";
 export type {
   PartitionOptions,
   Topic,

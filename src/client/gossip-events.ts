@@ -13,9 +13,9 @@ import {
 import type { Malformed } from "../proto/fields.ts";
 import { EMPTY_MESSAGE } from "../proto/log-v1.ts";
 import { unlessAborted } from "./abort-signals.ts";
-import type { Channel } from "./channel.ts";
+import type { Channel } from "./connection/channel.ts";
+import type { Routes } from "./connection/routes.ts";
 import { CairnError, remedyOf } from "./errors.ts";
-import type { Routes } from "./routes.ts";
 
 /** An event that is sent to all members by gossip. */
 export interface GossipEvent {

@@ -6,7 +6,7 @@ import { createRequire } from "node:module";
 import path from "node:path";
 
 import { splitHostPort } from "../base/address.ts";
-import type { ClientCredentials } from "./channel.ts";
+import type { ClientCredentials } from "./connection/channel.ts";
 import { CairnError } from "./errors.ts";
 
 export const PROFILE_PATH: string = path.join(".cairn", "profile.yaml");

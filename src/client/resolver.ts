@@ -19,7 +19,7 @@ import {
   status as Status,
 } from "@grpc/grpc-js";
 import type { Server } from "../proto/log-v1.ts";
-import { Channel, type CredentialsSource } from "./channel.ts";
+import { Channel, type CredentialsSource } from "./connection/channel.ts";
 import { CairnError } from "./errors.ts";
 
 type Resolver = experimental.Resolver;

@@ -5,6 +5,13 @@ import type { TopicTarget } from "../base/rpc-messages.ts";
 import { faultOfTopicSettings, TOPIC_SETTINGS, type TopicSettings } from "../base/topics.ts";
 import type { TopicDescription } from "../proto/cairn-topics.ts";
 import { onAbort, unlessAborted } from "./abort-signals.ts";
+import { appendOptions } from "./appends/producer.ts";
+import {
+  type TopicAppendOptions,
+  type TopicAppendPorts,
+  type TopicAppendResult,
+  TopicAppends,
+} from "./appends/topic-appends.ts";
 import {
   callOptions,
   count,
@@ -29,16 +36,9 @@ import {
 } from "./calls.ts";
 import { CairnError, callSite, errorFor } from "./errors.ts";
 import { flattened, leavable } from "./leavable.ts";
-import { type LogReads, type ReadOptions, type ReadPlan, readPlan } from "./log-reads.ts";
-import { appendOptions } from "./producer.ts";
-import type { LogRecord } from "./reader.ts";
-import {
-  type TopicAppendOptions,
-  type TopicAppendPorts,
-  type TopicAppendResult,
-  TopicAppends,
-} from "./topic-appends.ts";
-import { MergedBlocks } from "./topic-reads.ts";
+import { type LogReads, type ReadOptions, type ReadPlan, readPlan } from "./reads/log-reads.ts";
+import type { LogRecord } from "./reads/reader.ts";
+import { MergedBlocks } from "./reads/topic-reads.ts";
 
 interface Abortable {
   /** Aborting it makes the call reject with "cancelled". */

@@ -1,12 +1,12 @@
 // The parts of a gossip machine that use no other part. Those that do are created in parts.ts.
 
-import type { Awareness } from "./awareness.ts";
 import type { Coordinates } from "./coordinates.ts";
 import type { LocalMember } from "./local-member.ts";
 import type { Outbox } from "./outbox.ts";
 import type { GossipOptions, GossipProfile } from "./protocol.ts";
-import type { Roster } from "./roster.ts";
-import type { Rumors } from "./rumors.ts";
+import type { Awareness } from "./swim/awareness.ts";
+import type { Roster } from "./swim/roster.ts";
+import type { Rumors } from "./swim/rumors.ts";
 
 export interface BasicParts {
   readonly options: GossipOptions;

@@ -1,13 +1,13 @@
 // The network coordinates of the members, exchanged in direct acks. Ours is computed in vivaldi.ts.
 // They are kept in memory and only shown; no decision depends on them.
 
-import { EMPTY_BYTES, type FrozenBytes } from "../base/bytes.ts";
+import { EMPTY_BYTES, type FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Micros, NodeId } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
 import { type Coordinate, decodeCoordinate, encodeCoordinate } from "./codec/coordinate.ts";
 import type { LocalMember } from "./local-member.ts";
 import type { DropReason } from "./protocol.ts";
-import type { Member, Roster } from "./roster.ts";
+import type { Member, Roster } from "./swim/roster.ts";
 import { filtered, ROUND_TRIP_MAX, roundTripBetween, Vivaldi } from "./vivaldi.ts";
 
 export class Coordinates {

@@ -3,17 +3,17 @@
 // push/pull. The periodic push/pull is started by anti-entropy.ts, a ping by prober.ts.
 
 import { type Address, describeIp, sameAddress } from "../base/address.ts";
-import { EMPTY_BYTES, type FrozenBytes } from "../base/bytes.ts";
+import { EMPTY_BYTES, type FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Instant, Micros, StreamId } from "../base/ids.ts";
-import { claimOf } from "./claims.ts";
 import { encodeStream } from "./codec/stream-codec.ts";
 import type { LocalMember } from "./local-member.ts";
 import type { MemberState, NodeRecord, PushPull, SerfState, StreamMessage } from "./messages.ts";
 import type { GossipParts } from "./parts.ts";
-import type { StreamPing } from "./prober.ts";
 import type { DropReason, GossipRequestId } from "./protocol.ts";
-import type { Member } from "./roster.ts";
 import { type Stream, Streams } from "./streams.ts";
+import { claimOf } from "./swim/claims.ts";
+import type { StreamPing } from "./swim/prober.ts";
+import type { Member } from "./swim/roster.ts";
 
 interface JoinRequest {
   readonly replay: boolean;

@@ -17,10 +17,9 @@
 
 import { type Address, describeAddress, sameAddress } from "../base/address.ts";
 import { assert, unreachable } from "../base/assert.ts";
-import type { FrozenBytes } from "../base/bytes.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import { earlier, type Instant, type Micros, NEVER, type NodeId } from "../base/ids.ts";
 import type { Machine } from "../base/machine.ts";
-import { AntiEntropy } from "./anti-entropy.ts";
 import type { Coordinate } from "./codec/coordinate.ts";
 import { encodeMessage } from "./codec/message-codec.ts";
 import { type PacketPart, readPacket } from "./codec/packet-codec.ts";
@@ -38,8 +37,9 @@ import type {
   GossipStatus,
 } from "./protocol.ts";
 import { ReplyBudget } from "./reply-budget.ts";
-import { Responder } from "./responder.ts";
 import { toGossipMember } from "./serf-members.ts";
+import { AntiEntropy } from "./swim/anti-entropy.ts";
+import { Responder } from "./swim/responder.ts";
 
 type Request = Extract<GossipEvent, { requestId: unknown }>;
 

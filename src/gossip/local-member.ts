@@ -3,12 +3,12 @@
 
 import type { Address } from "../base/address.ts";
 import { assert } from "../base/assert.ts";
-import type { FrozenBytes } from "../base/bytes.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { NodeId } from "../base/ids.ts";
-import { type Announcement, announcementOf } from "./claims.ts";
 import { decodeTags, encodeTags } from "./codec/tags.ts";
 import { type Alive, type Incarnation, META_BYTES_MAX, OUR_VERSIONS } from "./messages.ts";
 import type { ClusterMismatch, GossipOptions, Tags } from "./protocol.ts";
+import { type Announcement, announcementOf } from "./swim/claims.ts";
 
 export class LocalMember {
   readonly node: NodeId;

@@ -4,7 +4,7 @@
 // bytes, and versions are plausible.
 
 import type { Address } from "../base/address.ts";
-import type { FrozenBytes } from "../base/bytes.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Brand, NodeId } from "../base/ids.ts";
 
 /** Versions a member's claims about itself, 0 .. 2^32-1. Only that member raises it. */

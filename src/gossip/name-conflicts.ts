@@ -4,9 +4,9 @@
 // the others may not have noticed. It gives up the name only when another member answers there.
 
 import { type Address, describeAddress, sameAddress } from "../base/address.ts";
-import { type FrozenBytes, freeze } from "../base/bytes.ts";
+import { type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
+import { encodeUtf8 } from "../base/encoding/utf8.ts";
 import { after, type Instant, millis, NEVER, type NodeId } from "../base/ids.ts";
-import { encodeUtf8 } from "../base/utf8.ts";
 import { asName } from "./codec/fields.ts";
 import { encodeMessage } from "./codec/message-codec.ts";
 import { decodeConflictResponse, encodeConflictResponse } from "./codec/query-payloads.ts";

@@ -1,7 +1,7 @@
 // Collects the decisions of all parts until the host takes them.
 
 import type { Address } from "../base/address.ts";
-import type { FrozenBytes } from "../base/bytes.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Instant, StreamId } from "../base/ids.ts";
 import type { Notice } from "../base/notice.ts";
 import { sealPacket } from "./codec/packet-codec.ts";

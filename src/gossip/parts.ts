@@ -2,19 +2,19 @@
 // ones that it needs.
 
 import type { Instant } from "../base/ids.ts";
-import { Awareness } from "./awareness.ts";
 import type { BasicParts } from "./basic-parts.ts";
 import { Coordinates } from "./coordinates.ts";
-import { Disseminator } from "./disseminator.ts";
 import { LocalMember } from "./local-member.ts";
 import { Messaging } from "./messaging/messaging.ts";
 import { Outbox } from "./outbox.ts";
-import { Prober, Sequence } from "./prober.ts";
 import type { GossipOptions } from "./protocol.ts";
-import { Roster } from "./roster.ts";
-import { Rumors } from "./rumors.ts";
 import { SerfMembers } from "./serf-members.ts";
-import { SwimMembers } from "./swim-members.ts";
+import { Awareness } from "./swim/awareness.ts";
+import { Disseminator } from "./swim/disseminator.ts";
+import { Prober, Sequence } from "./swim/prober.ts";
+import { Roster } from "./swim/roster.ts";
+import { Rumors } from "./swim/rumors.ts";
+import { SwimMembers } from "./swim/swim-members.ts";
 
 export interface GossipParts extends BasicParts {
   readonly sequence: Sequence;

@@ -2,7 +2,7 @@
 // Types only. The messages between members are in messages.ts.
 
 import type { Address } from "../base/address.ts";
-import type { FrozenBytes } from "../base/bytes.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Brand, Instant, Micros, NodeId, StreamId } from "../base/ids.ts";
 import type { Notice } from "../base/notice.ts";
 import type { Prng } from "../base/prng.ts";

@@ -9,7 +9,7 @@ import { LamportClock } from "./lamport.ts";
 import type { JoinIntent, LamportTime, LeaveIntent, SerfState } from "./messages.ts";
 import type { Messaging } from "./messaging/messaging.ts";
 import type { DropReason, GossipMember, MemberEvent, MemberStatus } from "./protocol.ts";
-import type { LastIntent, Member } from "./roster.ts";
+import type { LastIntent, Member } from "./swim/roster.ts";
 
 /** Intents kept for unknown members; beyond this, the oldest is dropped. */
 export const EARLY_INTENTS_MAX = 1024;

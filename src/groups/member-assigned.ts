@@ -5,7 +5,7 @@
 //   beginning --- its entry is committed -------------> syncing: the first member assigns
 //   syncing --- the assignments have come ------------> stable
 
-import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../base/bytes.ts";
+import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../base/encoding/bytes.ts";
 import type {
   ClassicHeartbeatRequest,
   ClassicJoinRequest,

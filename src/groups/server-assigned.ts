@@ -3,7 +3,7 @@
 // the next. To move a partition, the server asks its owner to give it up. The new owner gets it in
 // the next generation, after the old one has released it or was removed.
 
-import { EMPTY_BYTES } from "../base/bytes.ts";
+import { EMPTY_BYTES } from "../base/encoding/bytes.ts";
 import type {
   Assigned,
   GroupDescription,

@@ -5,9 +5,9 @@
 import { assert } from "../base/assert.ts";
 import type { LogPoint } from "../base/entry.ts";
 import { type LogIndex, NO_INDEX } from "../base/ids.ts";
-import { pointOf } from "./checkpoint-files.ts";
 import type { Flow } from "./flow.ts";
-import { mayDrop, type Trimmed } from "./trimmed.ts";
+import { pointOf } from "./recovery/checkpoint-files.ts";
+import { mayDrop, type Trimmed } from "./retention/trimmed.ts";
 
 export class Checkpoints {
   /** Indexes of the checkpoints that are durable under their names, ascending. */

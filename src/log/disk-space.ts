@@ -4,10 +4,10 @@
 // checkpoint, to trim, and to stop cleanly. Until there is room for a new reserve, records wait,
 // because the little space that a trim frees is needed for the next trim.
 
-import { zeros } from "../base/bytes.ts";
+import { zeros } from "../base/encoding/bytes.ts";
 import type { Position } from "../base/ids.ts";
-import { RESERVE_FILE } from "./file-names.ts";
 import { attempt, DiskError, type Flow, Gate, perform } from "./flow.ts";
+import { RESERVE_FILE } from "./format/file-names.ts";
 
 export class DiskSpace {
   readonly #reserveBytes: number;

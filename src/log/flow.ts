@@ -6,8 +6,8 @@
 // until another flow or an event opens it.
 
 import { assert } from "../base/assert.ts";
-import type { FrozenBytes } from "../base/bytes.ts";
 import type { DiskOperation, DiskResult } from "../base/disk.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
 import { type Instant, NEVER, type OpId, type Position } from "../base/ids.ts";
 import { takeAll } from "../base/machine.ts";

@@ -9,19 +9,11 @@
 // before it is reported.
 
 import { assert } from "../base/assert.ts";
-import type { FrozenBytes } from "../base/bytes.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { LogPoint } from "../base/entry.ts";
 import { type LogIndex, NO_INDEX, type Position } from "../base/ids.ts";
-import {
-  CHECKPOINT_HEADER_BYTES,
-  type CheckpointHeader,
-  decodeCheckpointHeader,
-  encodeCheckpointHeader,
-} from "./checkpoint.ts";
-import { readCheckpoint } from "./checkpoint-files.ts";
 import type { Checkpoints } from "./checkpoints.ts";
 import { type DiskSpace, isFull } from "./disk-space.ts";
-import { incomingFile, indexOfIncoming } from "./file-names.ts";
 import {
   attempt,
   type DiskError,
@@ -33,8 +25,16 @@ import {
   readAt,
   sizesOf,
 } from "./flow.ts";
+import {
+  CHECKPOINT_HEADER_BYTES,
+  type CheckpointHeader,
+  decodeCheckpointHeader,
+  encodeCheckpointHeader,
+} from "./format/checkpoint.ts";
+import { incomingFile, indexOfIncoming } from "./format/file-names.ts";
 import type { LogEvent, LogOptions } from "./protocol.ts";
-import type { FileNames } from "./refusal.ts";
+import { readCheckpoint } from "./recovery/checkpoint-files.ts";
+import type { FileNames } from "./recovery/refusal.ts";
 import type { Reports } from "./reports.ts";
 import { removeIndex } from "./segment-files.ts";
 import type { Segments } from "./segments.ts";

@@ -31,20 +31,17 @@ import {
   type WriteId,
 } from "../base/ids.ts";
 import { type Machine, takeAll } from "../base/machine.ts";
-import { Catalogue } from "./catalogue.ts";
 import { Checkpoints } from "./checkpoints.ts";
-import { Cleaner } from "./cleaner.ts";
-import { CorruptEntries, type CorruptEntry, isFrameOf } from "./corrupt-entries.ts";
 import { DiskSpace, isFull, removeReserve } from "./disk-space.ts";
-import { MANIFEST_FILE } from "./file-names.ts";
 import { type DiskError, type Flow, FlowRunner, Mutex, perform } from "./flow.ts";
-import { FRAME_BODY_BYTES_MAX } from "./frame.ts";
-import type { HardStateFile } from "./hard-state.ts";
+import { Catalogue } from "./format/catalogue.ts";
+import { MANIFEST_FILE } from "./format/file-names.ts";
+import { FRAME_BODY_BYTES_MAX } from "./format/frame.ts";
+import type { HardStateFile } from "./format/hard-state.ts";
+import { type Difference, describeDifference, encodeManifest } from "./format/manifest.ts";
 import { IncomingCheckpoint } from "./incoming-checkpoint.ts";
 import { Maintenance } from "./maintenance.ts";
-import { type Difference, describeDifference, encodeManifest } from "./manifest.ts";
 import type { LogMemory } from "./memory.ts";
-import { type OpenDirectory, openDirectory, openedOf } from "./opening.ts";
 import type {
   Identity,
   LogEvent,
@@ -55,19 +52,22 @@ import type {
   OpenRefusal,
   WantedEntries,
 } from "./protocol.ts";
-import { Reader, type ReadRequest } from "./reader.ts";
-import { Refill, type RefilledStart, type RefillParts } from "./refill.ts";
-import { Refused } from "./refusal.ts";
+import { Reader, type ReadRequest } from "./reads/reader.ts";
+import { ResidentTail } from "./reads/resident-tail.ts";
+import { type OpenDirectory, openDirectory, openedOf } from "./recovery/opening.ts";
+import { Refused } from "./recovery/refusal.ts";
+import { CorruptEntries, type CorruptEntry, isFrameOf } from "./repair/corrupt-entries.ts";
+import { Refill, type RefilledStart, type RefillParts } from "./repair/refill.ts";
+import { Scrub } from "./repair/scrub.ts";
 import { replaceFile } from "./replace-file.ts";
 import { NO_REPORT, Reports } from "./reports.ts";
-import { ResidentTail } from "./resident-tail.ts";
-import { type Retained, type RetentionLimits, retained } from "./retention.ts";
-import { Scrub } from "./scrub.ts";
+import { Cleaner } from "./retention/cleaner.ts";
+import { type Retained, type RetentionLimits, retained } from "./retention/retention.ts";
+import { knownTrim, NO_TOPICS, notedIn, type Trimmed } from "./retention/trimmed.ts";
 import type { Segment } from "./segment.ts";
 import { ifRoomForIndex, sealIndex } from "./segment-files.ts";
 import { Segments } from "./segments.ts";
 import type { TermRuns } from "./term-runs.ts";
-import { knownTrim, NO_TOPICS, notedIn, type Trimmed } from "./trimmed.ts";
 import { Writer } from "./writer.ts";
 
 /** Interval between attempts on a full disk. */

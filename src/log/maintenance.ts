@@ -17,13 +17,8 @@ import { assert } from "../base/assert.ts";
 import type { LogPoint } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import type { LogIndex } from "../base/ids.ts";
-import type { Catalogue } from "./catalogue.ts";
-import { type Checkpoint, type CheckpointHeader, encodeCheckpoint } from "./checkpoint.ts";
-import { readState, verifyCheckpoint } from "./checkpoint-files.ts";
 import type { Checkpoints } from "./checkpoints.ts";
-import { type CorruptEntries, isFrameOf, restoreEntry } from "./corrupt-entries.ts";
 import { type DiskSpace, isFull } from "./disk-space.ts";
-import { checkpointFile, incomingFile, installFile } from "./file-names.ts";
 import {
   DiskError,
   type Flow,
@@ -33,24 +28,19 @@ import {
   type Operation,
   perform,
 } from "./flow.ts";
-import type { HardStateFile, HardStateSlot } from "./hard-state.ts";
+import type { Catalogue } from "./format/catalogue.ts";
+import { type Checkpoint, type CheckpointHeader, encodeCheckpoint } from "./format/checkpoint.ts";
+import { checkpointFile, incomingFile, installFile } from "./format/file-names.ts";
+import type { HardStateFile, HardStateSlot } from "./format/hard-state.ts";
+import { encodeTopicFile } from "./format/topic-file.ts";
 import type { IncomingCheckpoint } from "./incoming-checkpoint.ts";
 import type { LogMemory } from "./memory.ts";
 import type { LogEvent, LogOptions } from "./protocol.ts";
-import { type Refill, removeSegments } from "./refill.ts";
+import { readState, verifyCheckpoint } from "./recovery/checkpoint-files.ts";
+import { type CorruptEntries, isFrameOf, restoreEntry } from "./repair/corrupt-entries.ts";
+import { type Refill, removeSegments } from "./repair/refill.ts";
 import { replaceFile } from "./replace-file.ts";
 import type { Reports } from "./reports.ts";
-import { Segment } from "./segment.ts";
-import {
-  createFiles,
-  dropFiles,
-  mapIndex,
-  removeIndex,
-  removeUnfinished,
-  saveIndexes,
-} from "./segment-files.ts";
-import type { Segments } from "./segments.ts";
-import { encodeTopicFile } from "./topic-file.ts";
 import {
   advanced,
   isBeyond,
@@ -62,7 +52,17 @@ import {
   type Trimmed,
   trimmedIn,
   UNTRIMMED,
-} from "./trimmed.ts";
+} from "./retention/trimmed.ts";
+import { Segment } from "./segment.ts";
+import {
+  createFiles,
+  dropFiles,
+  mapIndex,
+  removeIndex,
+  removeUnfinished,
+  saveIndexes,
+} from "./segment-files.ts";
+import type { Segments } from "./segments.ts";
 
 export interface MaintenanceParts {
   readonly options: LogOptions;

@@ -2,10 +2,10 @@
 
 import type { HardState, LogPoint, TermRun } from "../base/entry.ts";
 import type { LogIndex } from "../base/ids.ts";
-import type { CorruptEntry } from "./corrupt-entries.ts";
 import type { DiskSpace } from "./disk-space.ts";
+import type { CorruptEntry } from "./repair/corrupt-entries.ts";
+import type { Trimmed } from "./retention/trimmed.ts";
 import type { Segment } from "./segment.ts";
-import type { Trimmed } from "./trimmed.ts";
 
 /** Valid until the log gets its next event. */
 export interface LogMemory {

@@ -1,7 +1,7 @@
 // The interface of the log machine: events in, disk operations and results out. Types only.
 
-import type { FrozenBytes } from "../base/bytes.ts";
 import type { DiskOperation, DiskResult } from "../base/disk.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type {
   Entry,
   EntryHead,
@@ -15,8 +15,8 @@ import type { Damage, Fault } from "../base/faults.ts";
 import type { Founding } from "../base/founding.ts";
 import type { LogIndex, NodeId, Offset, OpId, PartitionId, WallMs, WriteId } from "../base/ids.ts";
 import type { LogSizes } from "../base/log-sizes.ts";
-import type { Checkpoint, CheckpointHeader } from "./checkpoint.ts";
-import type { PartitionExcess, PartitionLimits } from "./retention.ts";
+import type { Checkpoint, CheckpointHeader } from "./format/checkpoint.ts";
+import type { PartitionExcess, PartitionLimits } from "./retention/retention.ts";
 
 /** Whose directory this is. A directory is never shared, renamed or moved between clusters. */
 export interface Identity {

@@ -3,8 +3,8 @@
 // never a mixture.
 
 import type { Position } from "../base/ids.ts";
-import { TEMPORARY_SUFFIX } from "./file-names.ts";
 import { attempt, DiskError, type Flow, perform } from "./flow.ts";
+import { TEMPORARY_SUFFIX } from "./format/file-names.ts";
 
 /**
  * Returns when the new content is durable under the file's name. No temporary file of an earlier

@@ -13,7 +13,7 @@ import type {
   LogRoom,
   OpenRefusal,
 } from "./protocol.ts";
-import type { PartitionExcess } from "./retention.ts";
+import type { PartitionExcess } from "./retention/retention.ts";
 
 /** The fields of LogOutput with these names. */
 export interface Report {

@@ -2,21 +2,21 @@
 // that is safe in a crash.
 
 import { assert } from "../base/assert.ts";
-import { zeros } from "../base/bytes.ts";
+import { zeros } from "../base/encoding/bytes.ts";
 import { isSamePoint } from "../base/entry.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
 import { isFull } from "./disk-space.ts";
 import { attempt, type Flow, type Operation, perform, readAt } from "./flow.ts";
-import { INDEX_SLOT_BYTES } from "./index-file.ts";
-import type { Identity, LogOptions } from "./protocol.ts";
-import type { Segment } from "./segment.ts";
+import { INDEX_SLOT_BYTES } from "./format/index-file.ts";
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
   misplacedHeader,
   SEGMENT_HEADER_BYTES,
   type SegmentHeader,
-} from "./segment-header.ts";
+} from "./format/segment-header.ts";
+import type { Identity, LogOptions } from "./protocol.ts";
+import type { Segment } from "./segment.ts";
 import type { Segments } from "./segments.ts";
 
 const START = 0 as Position;

@@ -4,11 +4,11 @@
 import { assert } from "../base/assert.ts";
 import type { EntryHead, LogPoint, TermRun } from "../base/entry.ts";
 import type { LogIndex, Offset, Position, WallMs } from "../base/ids.ts";
-import { digestAfter, NO_DIGEST } from "./digest.ts";
-import { indexFile, sealFile, storeFile, topicFile } from "./file-names.ts";
-import { IndexTable } from "./index-file.ts";
-import type { Seal } from "./seal.ts";
-import { SEGMENT_HEADER_BYTES } from "./segment-header.ts";
+import { digestAfter, NO_DIGEST } from "./format/digest.ts";
+import { indexFile, sealFile, storeFile, topicFile } from "./format/file-names.ts";
+import { IndexTable } from "./format/index-file.ts";
+import type { Seal } from "./format/seal.ts";
+import { SEGMENT_HEADER_BYTES } from "./format/segment-header.ts";
 import { TopicTable } from "./topic-table.ts";
 
 export class Segment {

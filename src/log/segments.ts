@@ -4,8 +4,8 @@
 import { assert } from "../base/assert.ts";
 import type { LogPoint } from "../base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../base/ids.ts";
-import { digestBehind, digestJoined, NO_DIGEST } from "./digest.ts";
-import type { SegmentExtent } from "./retention.ts";
+import { digestBehind, digestJoined, NO_DIGEST } from "./format/digest.ts";
+import type { SegmentExtent } from "./retention/retention.ts";
 import type { Segment } from "./segment.ts";
 
 /**

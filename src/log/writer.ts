@@ -15,8 +15,8 @@
 // behind entries could keep the cluster from electing the leader that frees space.
 
 import { assert } from "../base/assert.ts";
-import { zeros } from "../base/bytes.ts";
 import { makesRoom } from "../base/control.ts";
+import { zeros } from "../base/encoding/bytes.ts";
 import {
   type Entry,
   FRAME_HEADER_BYTES,
@@ -37,13 +37,13 @@ import {
   readAt,
   sizesOf,
 } from "./flow.ts";
-import { decodeHead, FRAME_ALIGNMENT, FRAME_LIMITS, paddedLength } from "./frame.ts";
-import type { HardStateFile, HardStateSlot } from "./hard-state.ts";
-import { RELATIVE_OFFSET_MAX } from "./index-file.ts";
-import { markerSalt, sealMarker } from "./marker.ts";
+import { decodeHead, FRAME_ALIGNMENT, FRAME_LIMITS, paddedLength } from "./format/frame.ts";
+import type { HardStateFile, HardStateSlot } from "./format/hard-state.ts";
+import { RELATIVE_OFFSET_MAX } from "./format/index-file.ts";
+import { markerSalt, sealMarker } from "./format/marker.ts";
+import { isSealable, writeSeal } from "./format/seal.ts";
 import type { LogOptions } from "./protocol.ts";
 import type { Reports } from "./reports.ts";
-import { isSealable, writeSeal } from "./seal.ts";
 import { Segment } from "./segment.ts";
 import {
   breakSeal,

@@ -8,10 +8,10 @@ import type { Damage, Fault } from "../base/faults.ts";
 import { type Instant, NO_INDEX, NO_TERM, type NodeId } from "../base/ids.ts";
 import type { Identity, OpenRefusal } from "../log/protocol.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
-import type { DigestCounts } from "./digests.ts";
-import type { Links } from "./links.ts";
-import { addressNow, membersOf, unfoundedMembers } from "./members.ts";
+import { addressNow, membersOf, unfoundedMembers } from "./membership/members.ts";
+import type { Links } from "./peers/links.ts";
 import type { NodeOptions, Stopped, StopReason } from "./protocol.ts";
+import type { DigestCounts } from "./repair/digests.ts";
 import type { Replica } from "./replica.ts";
 
 export type Phase = "new" | "opening" | "serving" | "poisoned" | "stopping" | "stopped" | "refused";

@@ -8,9 +8,9 @@
 // Production and simulation build it with createNode (create-node.ts).
 
 import { assert, unreachable } from "../base/assert.ts";
-import { hexOf } from "../base/bytes.ts";
 import type { NodeStatus } from "../base/client-requests.ts";
 import { nameOf } from "../base/cluster-members.ts";
+import { hexOf } from "../base/encoding/bytes.ts";
 import type { EntryHead, EntryKind, LogPoint } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import type { Founding } from "../base/founding.ts";
@@ -33,27 +33,18 @@ import type { RaftEvent, RaftMessage, RaftOutput, RaftStatus, Send } from "../ra
 import type { Raft } from "../raft/raft.ts";
 import { State } from "../state/state.ts";
 import type { StateMachine } from "../state/state-machine.ts";
-import { Administration } from "./administration.ts";
-import { AdmissionWatch } from "./admission-watch.ts";
-import { AppendSender } from "./append-sender.ts";
-import { Appends } from "./appends.ts";
-import { Applier, type MachineFailed } from "./applier.ts";
-import { Background } from "./background.ts";
-import { Backups, DISK_FULL, ENTRY_REPAIRED, LOG_REPLACED } from "./backups.ts";
-import { Cleaning } from "./cleaning.ts";
-import { Clocks } from "./clocks.ts";
-import { type ClusterInfo, describeClusterInfo } from "./cluster-info.ts";
-import { hasCompactedEntry } from "./compacted-entries.ts";
-import { ConsumerGroups } from "./consumer-groups.ts";
-import { CopiedLog } from "./copied-log.ts";
 import { CrashPointWatch } from "./crash-point-watch.ts";
-import { Fetches } from "./fetches.ts";
-import { Founders } from "./founding.ts";
+import { Cleaning } from "./duties/cleaning.ts";
+import { Clocks } from "./duties/clocks.ts";
+import { Background } from "./duties/duties.ts";
+import { LogClock } from "./duties/log-clock.ts";
+import { Retaining } from "./duties/retention.ts";
 import { assertNothingWaits, assertPartsAgree } from "./invariants.ts";
-import { Links } from "./links.ts";
-import { LogClock } from "./log-clock.ts";
-import { LogProtection } from "./log-protection.ts";
-import { lostVoters } from "./members.ts";
+import { Administration } from "./membership/administration.ts";
+import { AdmissionWatch } from "./membership/admission-watch.ts";
+import { Founders } from "./membership/bootstrap.ts";
+import { CopiedLog } from "./membership/copied-log.ts";
+import { lostVoters } from "./membership/members.ts";
 import type { NodeMemory } from "./memory.ts";
 import {
   describeDivergence,
@@ -71,15 +62,24 @@ import {
   stopReasonOf,
 } from "./node-status.ts";
 import { OutputDraft } from "./output.ts";
+import { AppendSender } from "./peers/append-sender.ts";
+import { type ClusterInfo, describeClusterInfo } from "./peers/cluster-info.ts";
+import { Links } from "./peers/links.ts";
+import { Snapshots } from "./peers/snapshots.ts";
+import { PART_BYTES_MAX, type SnapshotMessage } from "./peers/wire/snapshot-wire.ts";
+import type { Claim, PeerPayload } from "./peers/wire/wire.ts";
 import type { NodeEvent, NodeOptions, NodeOutput, Stopped, StopReason } from "./protocol.ts";
-import { Reads } from "./reads.ts";
+import { LogProtection } from "./repair/log-protection.ts";
+import { Applier, type MachineFailed } from "./replica/applier.ts";
 import { type EncodedState, type RaftListener, Replica } from "./replica.ts";
-import { Requests, type Standing } from "./requests.ts";
-import { Retaining } from "./retaining.ts";
-import { PART_BYTES_MAX, type SnapshotMessage } from "./snapshot-wire.ts";
-import { Snapshots } from "./snapshots.ts";
+import { Appends } from "./requests/appends.ts";
+import { Backups, DISK_FULL, ENTRY_REPAIRED, LOG_REPLACED } from "./requests/backups.ts";
+import { hasCompactedEntry } from "./requests/compacted-entries.ts";
+import { ConsumerGroups } from "./requests/consumer-groups.ts";
+import { Fetches } from "./requests/fetches.ts";
+import { Reads } from "./requests/reads.ts";
+import { Requests, type Standing } from "./requests/requests.ts";
 import { type TopicMetrics, topicMetrics } from "./topic-metrics.ts";
-import type { Claim, PeerPayload } from "./wire.ts";
 
 /** The refusal of a log from a release that had its members only in its settings. */
 const NO_MEMBERSHIP =
@@ -282,7 +282,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, RaftListener, Stand
 
   /**
    * For the simulator, after a turn: fails if a part of the node was not called in a turn that
-   * concerned it (background.ts), or keeps an outdated value.
+   * concerned it (duties.ts), or keeps an outdated value.
    */
   checkTurn(): void {
     const memory = this.memory();

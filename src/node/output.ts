@@ -3,7 +3,7 @@
 import type { Answer } from "../base/client-requests.ts";
 import type { DiskOperation } from "../base/disk.ts";
 import type { Notice } from "../base/notice.ts";
-import type { LinksOutput } from "./links.ts";
+import type { LinksOutput } from "./peers/links.ts";
 import type { Dial, LinkClose, LinkSend, NodeOutput, Stopped } from "./protocol.ts";
 
 /** Takes answers to clients. */

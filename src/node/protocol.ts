@@ -1,9 +1,9 @@
 // Everything that goes into a node and comes out of it, as data. A recording is a list of these
 // events, and a replay compares these outputs.
 
-import type { FrozenBytes } from "../base/bytes.ts";
 import type { Answer, ClientRequest } from "../base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../base/disk.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Founding } from "../base/founding.ts";
 import type { LinkId, LogIndex, Micros, NodeId, OpId, WallMs } from "../base/ids.ts";
 import type { LogSizes } from "../base/log-sizes.ts";
@@ -30,7 +30,7 @@ export interface NodeOptions extends Omit<RaftOptions, "self" | "startOffset" | 
   readonly address: string;
   /**
    * The founders, this node included, the same list on each of them. The lowest name founds, once
-   * (src/node/founding.ts). Later the log names the members, and these addresses are dialed as
+   * (src/node/membership/bootstrap.ts). Later the log names the members, and these addresses are dialed as
    * well. Empty: this node waits to be admitted.
    */
   readonly members: readonly MemberAddress[];

@@ -3,10 +3,10 @@
 // goes to the node.
 
 import { assert } from "../base/assert.ts";
-import { EMPTY_BYTES, type FrozenBytes } from "../base/bytes.ts";
 import type { TopicPlace } from "../base/client-requests.ts";
 import { type Membership, memberId, NO_MEMBERS } from "../base/cluster-members.ts";
 import { controlDraft, makesRoom } from "../base/control.ts";
+import { EMPTY_BYTES, type FrozenBytes } from "../base/encoding/bytes.ts";
 import {
   type Draft,
   type Entry,
@@ -35,8 +35,7 @@ import {
   type WriteId,
 } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
-import type { CorruptEntry } from "../log/corrupt-entries.ts";
-import { sealFrame } from "../log/frame.ts";
+import { sealFrame } from "../log/format/frame.ts";
 import { Log } from "../log/log.ts";
 import type {
   IncompleteLog,
@@ -49,8 +48,9 @@ import type {
   LogStatus,
   WantedEntries,
 } from "../log/protocol.ts";
-import type { Retained, RetentionLimits } from "../log/retention.ts";
-import { further, NO_TOPICS, type Trimmed, UNTRIMMED } from "../log/trimmed.ts";
+import type { CorruptEntry } from "../log/repair/corrupt-entries.ts";
+import type { Retained, RetentionLimits } from "../log/retention/retention.ts";
+import { further, NO_TOPICS, type Trimmed, UNTRIMMED } from "../log/retention/trimmed.ts";
 import { DISK_PATIENCE_TIMEOUTS } from "../raft/disk-health.ts";
 import type { AppendRequest } from "../raft/follower.ts";
 import type {
@@ -69,12 +69,12 @@ import { encodeStateAt, State, type StateAt } from "../state/state.ts";
 import { NOTHING_KEPT } from "../state/topic.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import type { ReplicaMemory } from "./memory.ts";
-import { Pending, type Then } from "./pending.ts";
+import { incomingBytesMax } from "./peers/wire/snapshot-wire.ts";
 import type { NodeOptions } from "./protocol.ts";
-import { hasOtherVoters, mayRepair } from "./repairable.ts";
-import { reserveBytesOf, uncommittedBytesMaxOf } from "./reserve.ts";
-import { incomingBytesMax } from "./snapshot-wire.ts";
-import { SyncTimes } from "./sync-times.ts";
+import { hasOtherVoters, mayRepair } from "./repair/repairable.ts";
+import { Pending, type Then } from "./replica/pending.ts";
+import { reserveBytesOf, uncommittedBytesMaxOf } from "./replica/reserve.ts";
+import { SyncTimes } from "./replica/sync-times.ts";
 
 /**
  * A log that is trimmed by age has this many segments within the limit, so that records stay no

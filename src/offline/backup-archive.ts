@@ -10,7 +10,7 @@ import { pipeline } from "node:stream/promises";
 import tar from "tar-stream";
 
 import { writeNewFile } from "../adapters/disk/durable-files.ts";
-import { type FrozenBytes, freeze } from "../base/bytes.ts";
+import { type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
 import { CommandError, describeError, EXIT } from "../console/exit.ts";
 import {
   BACKUP_MANIFEST_FILE,

@@ -4,8 +4,8 @@
 // state after the entries so far.
 
 import { createHash } from "node:crypto";
-import type { FrozenBytes } from "../base/bytes.ts";
-import { crc32c } from "../base/crc32c.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import { LOG_START, type LogPoint } from "../base/entry.ts";
 import { CommandError } from "../console/exit.ts";
 import {

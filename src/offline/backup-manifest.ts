@@ -4,8 +4,8 @@
 
 import { z } from "zod";
 
-import { crc32c } from "../base/crc32c.ts";
-import { encodeUtf8 } from "../base/utf8.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
+import { encodeUtf8 } from "../base/encoding/utf8.ts";
 import { CommandError } from "../console/exit.ts";
 
 export const BACKUP_MANIFEST_FILE = "backup.json";

@@ -4,9 +4,9 @@
 
 import { type EntryHead, isSamePoint, type LogPoint, pointAfter } from "../base/entry.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
-import { decodeCatalogue, type Seals } from "../log/catalogue.ts";
-import { decodeCheckpoint } from "../log/checkpoint.ts";
-import { digestAfter, NO_DIGEST } from "../log/digest.ts";
+import { decodeCatalogue, type Seals } from "../log/format/catalogue.ts";
+import { decodeCheckpoint } from "../log/format/checkpoint.ts";
+import { digestAfter, NO_DIGEST } from "../log/format/digest.ts";
 import {
   baseOfSeal,
   baseOfTopics,
@@ -18,12 +18,12 @@ import {
   MANIFEST_FILE,
   sealFile,
   storeFile,
-} from "../log/file-names.ts";
-import { decodeHardState, HARD_STATE_FILE_BYTES } from "../log/hard-state.ts";
-import { IndexTable } from "../log/index-file.ts";
-import { describeDifference, type Manifest } from "../log/manifest.ts";
-import { decodeSeal, type Seal } from "../log/seal.ts";
-import type { StoreScan } from "../log/store-scan.ts";
+} from "../log/format/file-names.ts";
+import { decodeHardState, HARD_STATE_FILE_BYTES } from "../log/format/hard-state.ts";
+import { IndexTable } from "../log/format/index-file.ts";
+import { describeDifference, type Manifest } from "../log/format/manifest.ts";
+import { decodeSeal, type Seal } from "../log/format/seal.ts";
+import type { StoreScan } from "../log/recovery/store-scan.ts";
 import { describeRefusal } from "../node/node-status.ts";
 import { describeOffsets, type LogFiles } from "./log-files.ts";
 import { tryOpening } from "./trial-opening.ts";

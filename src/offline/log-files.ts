@@ -12,35 +12,35 @@ import {
   lockDataDirectory,
 } from "../adapters/disk/data-lock.ts";
 import { readFully } from "../adapters/disk/file-transfer.ts";
-import { type FrozenBytes, freeze } from "../base/bytes.ts";
+import { type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../base/entry.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
 import { CommandError, describeError, EXIT } from "../console/exit.ts";
 import { grouped, Progress } from "../console/terminal.ts";
-import { CORRUPT_ENTRIES_MAX } from "../log/corrupt-entries.ts";
 import {
   baseOfStore,
   HARD_STATE_FILE,
   indexOfCheckpoint,
   MANIFEST_FILE,
   storeFile,
-} from "../log/file-names.ts";
-import { decodeHardState, HARD_STATE_FILE_BYTES } from "../log/hard-state.ts";
-import { decodeManifest, type Manifest, withoutOldStop } from "../log/manifest.ts";
-import { SECTOR_BYTES } from "../log/sector.ts";
+} from "../log/format/file-names.ts";
+import { decodeHardState, HARD_STATE_FILE_BYTES } from "../log/format/hard-state.ts";
+import { decodeManifest, type Manifest, withoutOldStop } from "../log/format/manifest.ts";
+import { SECTOR_BYTES } from "../log/format/sector.ts";
 import {
   decodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
   type SegmentHeader,
-} from "../log/segment-header.ts";
-import { StoreScan } from "../log/store-scan.ts";
+} from "../log/format/segment-header.ts";
+import { StoreScan } from "../log/recovery/store-scan.ts";
+import { CORRUPT_ENTRIES_MAX } from "../log/repair/corrupt-entries.ts";
 
 const openAsync = promisify(open);
 const closeAsync = promisify(close);
 
 export interface ScanOptions {
   readonly truncateFrom: LogIndex | null;
-  /** A corrupt entry was durable, and its body cannot be read (src/log/corrupt-entries.ts). */
+  /** A corrupt entry was durable, and its body cannot be read (src/log/repair/corrupt-entries.ts). */
   readonly visit: (head: EntryHead, position: Position, isCorrupt: boolean) => void;
   /** Called after each chunk with the number of bytes that were read. */
   readonly passed?: (bytes: number) => Promise<void>;

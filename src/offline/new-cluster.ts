@@ -19,10 +19,14 @@ import {
 import type { Founding } from "../base/founding.ts";
 import type { LogIndex, WallMs } from "../base/ids.ts";
 import { CommandError, describeError } from "../console/exit.ts";
-import type { Checkpoint } from "../log/checkpoint.ts";
-import { sealFrame } from "../log/frame.ts";
+import type { Checkpoint } from "../log/format/checkpoint.ts";
+import { sealFrame } from "../log/format/frame.ts";
 import type { Identity } from "../log/protocol.ts";
-import { foundingAfter, type Refounding, refoundingEntries } from "../node/refounding.ts";
+import {
+  foundingAfter,
+  type Refounding,
+  refoundingEntries,
+} from "../node/membership/restored-cluster.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";
 import { State } from "../state/state.ts";
 import { fillDirectory } from "./new-directory.ts";

@@ -20,8 +20,8 @@ import {
   MANIFEST_FILE,
   RESERVE_FILE,
   storeFile,
-} from "../log/file-names.ts";
-import { SEGMENT_HEADER_BYTES } from "../log/segment-header.ts";
+} from "../log/format/file-names.ts";
+import { SEGMENT_HEADER_BYTES } from "../log/format/segment-header.ts";
 
 const UNFINISHED = ".unfinished";
 const FINISHED = ".finished";

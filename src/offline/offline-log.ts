@@ -2,12 +2,12 @@
 // machine as a node, and turns its events into promises. The caller must hold the directory's lock
 // (data-lock.ts).
 
-import { freeze } from "../base/bytes.ts";
 import type { Membership } from "../base/cluster-members.ts";
-import { crc32c } from "../base/crc32c.ts";
+import { freeze } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import type { Entry, EntryHead, LogWrite } from "../base/entry.ts";
 import type { Instant, LogIndex, WriteId } from "../base/ids.ts";
-import type { Checkpoint } from "../log/checkpoint.ts";
+import type { Checkpoint } from "../log/format/checkpoint.ts";
 import { Log } from "../log/log.ts";
 import type {
   Identity,

@@ -3,8 +3,8 @@
 
 import type { EntryHead } from "../base/entry.ts";
 import type { PartitionId } from "../base/ids.ts";
-import { decodeCheckpoint } from "../log/checkpoint.ts";
-import { indexOfCheckpoint } from "../log/file-names.ts";
+import { decodeCheckpoint } from "../log/format/checkpoint.ts";
+import { indexOfCheckpoint } from "../log/format/file-names.ts";
 import { decodeCheckpoint as decodeState } from "../state/checkpoint.ts";
 import { decodePages } from "../state/topics-checkpoint.ts";
 import type { LogFiles } from "./log-files.ts";

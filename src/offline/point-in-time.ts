@@ -9,7 +9,7 @@ import { type Control, type Entry, type LogPoint, pointAfter } from "../base/ent
 import type { LogIndex, Offset, PartitionId } from "../base/ids.ts";
 import { DEFAULT_TOPIC } from "../base/topics.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
-import type { Checkpoint } from "../log/checkpoint.ts";
+import type { Checkpoint } from "../log/format/checkpoint.ts";
 import type { BackupContent } from "../service/backup-files.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";
 import { State } from "../state/state.ts";

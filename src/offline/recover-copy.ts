@@ -2,13 +2,13 @@
 // taken from another directory if one has them, and skipped otherwise. Also creates the checkpoint
 // that covers everything before the part, from the entries themselves.
 
-import { EMPTY_BYTES } from "../base/bytes.ts";
+import { EMPTY_BYTES } from "../base/encoding/bytes.ts";
 import { type Entry, type EntryHead, isEmptied } from "../base/entry.ts";
 import type { LogIndex, Offset } from "../base/ids.ts";
 import { CommandError } from "../console/exit.ts";
 import { grouped, Progress } from "../console/terminal.ts";
-import type { Checkpoint } from "../log/checkpoint.ts";
-import { isFrameOf, isVersionOf } from "../log/corrupt-entries.ts";
+import type { Checkpoint } from "../log/format/checkpoint.ts";
+import { isFrameOf, isVersionOf } from "../log/repair/corrupt-entries.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";
 import { encodeStateAt, State } from "../state/state.ts";
 import { outstanding, trimsOfAll } from "./base-records.ts";

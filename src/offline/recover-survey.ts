@@ -5,15 +5,20 @@
 import { readdir, readFile } from "node:fs/promises";
 import path from "node:path";
 import { OverlayDisk } from "../adapters/disk/overlay-disk.ts";
-import { freeze } from "../base/bytes.ts";
 import { type Membership, memberId, nameOf } from "../base/cluster-members.ts";
+import { freeze } from "../base/encoding/bytes.ts";
 import type { EntryHead, LogPoint } from "../base/entry.ts";
 import type { Damage } from "../base/faults.ts";
 import { type LogIndex, type MemberId, NO_INDEX, type Offset, type Term } from "../base/ids.ts";
 import { describeError } from "../console/exit.ts";
-import { type Checkpoint, decodeCheckpoint } from "../log/checkpoint.ts";
-import { baseOfSeal, CATALOGUE_FILE, indexOfCheckpoint, MANIFEST_FILE } from "../log/file-names.ts";
-import { decodeManifest } from "../log/manifest.ts";
+import { type Checkpoint, decodeCheckpoint } from "../log/format/checkpoint.ts";
+import {
+  baseOfSeal,
+  CATALOGUE_FILE,
+  indexOfCheckpoint,
+  MANIFEST_FILE,
+} from "../log/format/file-names.ts";
+import { decodeManifest } from "../log/format/manifest.ts";
 import type { Identity, IncompleteLog, LogOpened } from "../log/protocol.ts";
 import { jointOutcome } from "../raft/quorum.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";

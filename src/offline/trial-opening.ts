@@ -4,8 +4,8 @@
 
 import { OverlayDisk } from "../adapters/disk/overlay-disk.ts";
 import type { LogIndex } from "../base/ids.ts";
-import { indexFile, RESERVE_FILE } from "../log/file-names.ts";
-import { INDEX_SLOT_BYTES } from "../log/index-file.ts";
+import { indexFile, RESERVE_FILE } from "../log/format/file-names.ts";
+import { INDEX_SLOT_BYTES } from "../log/format/index-file.ts";
 import type {
   Identity,
   IncompleteLog,

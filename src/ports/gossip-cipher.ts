@@ -1,7 +1,7 @@
 // Encryption of gossip with keys that all members share. src/adapters/gossip/gossip-keyring.ts
-// implements it; the message format is in src/service/gossip-encryption.ts.
+// implements it; the message format is in src/service/gossip/gossip-encryption.ts.
 
-import type { FrozenBytes } from "../base/bytes.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
 
 export interface GossipCipher {
   /** Encrypts `plain` with the primary key and authenticates `context`. */

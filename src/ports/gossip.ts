@@ -3,7 +3,7 @@
 // implements them, and sim/world/sim-gossip-network.ts in simulations.
 
 import type { Address } from "../base/address.ts";
-import type { FrozenBytes } from "../base/bytes.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { StreamId } from "../base/ids.ts";
 
 export interface GossipNetwork {

@@ -3,7 +3,7 @@
 // one that accepted. The adapter is src/adapters/peers/peer-links.ts; the simulator has
 // sim/world/sim-network.ts.
 
-import type { FrozenBytes } from "../base/bytes.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { LinkId, NodeId } from "../base/ids.ts";
 
 /** Entries use a link of their own, so that votes, heartbeats and replies never wait for them. */

@@ -7,10 +7,10 @@
 // It reads records in the form that protobuf libraries write. Any other request, and a malformed
 // one, goes to decodeAppendRequest. Both give the same body (test/proto/append-in-place.test.ts).
 
+import { putVarint, varintLength } from "../base/encoding/varint.ts";
 import { FRAME_HEADER_BYTES } from "../base/entry.ts";
 import { BATCH_TAGS, type EncodedBatch } from "../base/record-batch.ts";
 import type { AppendRequest } from "../base/rpc-messages.ts";
-import { putVarint, varintLength } from "../base/varint.ts";
 import { APPEND_RECORDS_MAX, decodeAppendRequest, RECORD_TAGS } from "./cairn-append.ts";
 import { Malformed, putLength, putUint, uintLength } from "./fields.ts";
 import { HEADER_NAME, HEADER_VALUE } from "./record-headers.ts";

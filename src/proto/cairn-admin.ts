@@ -2,8 +2,8 @@
 // means.
 
 import { MEMBERS_MAX } from "../base/cluster-members.ts";
+import { encodeUtf8 } from "../base/encoding/utf8.ts";
 import type { BackupFile, BackupHead } from "../base/rpc-messages.ts";
-import { encodeUtf8 } from "../base/utf8.ts";
 import { Malformed } from "./fields.ts";
 import {
   bool,

@@ -1,11 +1,11 @@
 // The messages of proto/cairn/v1/log.proto for appends, and CheckTail's, for both ends. The records
 // of a decoded append are views of the request; encoding copies them once.
 
+import { encodeUtf8 } from "../base/encoding/utf8.ts";
+import { putVarint, varintLength } from "../base/encoding/varint.ts";
 import type { NewRecord, RecordHeader } from "../base/record-batch.ts";
 import type { AppendRequest, TopicTarget } from "../base/rpc-messages.ts";
 import { DEFAULT_TOPIC } from "../base/topics.ts";
-import { encodeUtf8 } from "../base/utf8.ts";
-import { putVarint, varintLength } from "../base/varint.ts";
 import {
   bytesLength,
   type Malformed,

@@ -1,7 +1,9 @@
 // ReadRequest and ReadResponse of proto/cairn/v1/log.proto, for both ends. The body of a batch is
 // sent as it is in the log: it is copied once, into the message, and the client reads it in place.
 
-import { concat } from "../base/bytes.ts";
+import { concat } from "../base/encoding/bytes.ts";
+import { encodeUtf8 } from "../base/encoding/utf8.ts";
+import { putVarint, varintLength } from "../base/encoding/varint.ts";
 import { decodeBatch, type RecordView } from "../base/record-batch.ts";
 import type {
   Consistency,
@@ -10,8 +12,6 @@ import type {
   ReadRequest,
   ReadResponse,
 } from "../base/rpc-messages.ts";
-import { encodeUtf8 } from "../base/utf8.ts";
-import { putVarint, varintLength } from "../base/varint.ts";
 import { targetOf } from "./cairn-append.ts";
 import {
   bytesLength,

@@ -1,8 +1,8 @@
 // What all protobuf codecs share: lengths and writers of fields, and a reader that reports the
 // first malformed byte as a value.
 
-import { decodeUtf8 } from "../base/utf8.ts";
-import { FieldReader, putVarint, varintLength } from "../base/varint.ts";
+import { decodeUtf8 } from "../base/encoding/utf8.ts";
+import { FieldReader, putVarint, varintLength } from "../base/encoding/varint.ts";
 
 /** The result of decoding bytes that are not the message. It is returned, never thrown. */
 export class Malformed {

@@ -3,8 +3,8 @@
 // codecs instead, which are several times faster. A protobuf library would add 40 ms to the start
 // of every command.
 
-import { encodeUtf8 } from "../base/utf8.ts";
-import { putVarint, varintLength } from "../base/varint.ts";
+import { encodeUtf8 } from "../base/encoding/utf8.ts";
+import { putVarint, varintLength } from "../base/encoding/varint.ts";
 import { type Malformed, MessageReader } from "./fields.ts";
 
 export interface Codec<Message> {

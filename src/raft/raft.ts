@@ -7,7 +7,7 @@
 //   const output = raft.takeOutput(); // writes, messages, answers, the commit index
 //
 // Equal events at equal times give equal outputs, so a simulator can replay any run. protocol.ts
-// defines the events and the output; src/raft-node.ts lists the duties of a host.
+// defines the events and the output; src/exports/raft.ts lists the duties of a host.
 //
 // This file has the rules for all servers (paper, Figure 2): terms, votes, and the changes between
 // roles. follower.ts, candidate.ts and leader.ts have the rules of each role; server.ts has the
@@ -35,7 +35,7 @@ import {
 import type { Machine } from "../base/machine.ts";
 import { Candidate, PreCandidate, type Tally, type VoteReply } from "./candidate.ts";
 import { type AppendRequest, Follower } from "./follower.ts";
-import { type AppendReply, Leader } from "./leader.ts";
+import { type AppendReply, Leader } from "./leader/leader.ts";
 import { malformedMessage, malformedSnapshot } from "./message-check.ts";
 import type {
   RaftEvent,

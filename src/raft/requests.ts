@@ -5,7 +5,7 @@
 import { type Instant, type MemberId, NEVER } from "../base/ids.ts";
 import type { Candidate, PreCandidate } from "./candidate.ts";
 import type { Follower } from "./follower.ts";
-import type { Leader } from "./leader.ts";
+import type { Leader } from "./leader/leader.ts";
 import type { RaftEvent, RaftMessage } from "./protocol.ts";
 import type { Server } from "./server.ts";
 

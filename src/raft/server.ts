@@ -17,10 +17,10 @@ import { Configuration } from "./configuration.ts";
 import { DISK_PATIENCE_TIMEOUTS, DiskHealth } from "./disk-health.ts";
 import { ForwardedReads } from "./forwarded-reads.ts";
 import { Journal } from "./journal.ts";
+import { Transfers } from "./leader/transfer.ts";
 import { Outbox } from "./outbox.ts";
 import type { RaftMessage, RaftOptions, RaftRestored } from "./protocol.ts";
 import { RaftLog } from "./raft-log.ts";
-import { Transfers } from "./transfer.ts";
 
 type VoteRequest = Extract<RaftMessage, { kind: "vote-request" }>;
 type AppendReply = Extract<RaftMessage, { kind: "append-reply" }>;

@@ -13,9 +13,9 @@ import {
   type StreamSink,
   streamFeed,
   streamReplies,
-} from "./gossip-feed.ts";
-import type { Member } from "./membership-api.ts";
-import type { QueryOptions } from "./membership-messages.ts";
+} from "./gossip/gossip-feed.ts";
+import type { Member } from "./gossip/membership-api.ts";
+import type { QueryOptions } from "./gossip/membership-messages.ts";
 import {
   type Done,
   doneIf,

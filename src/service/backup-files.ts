@@ -5,9 +5,9 @@
 // space: a segment file begins with its header, each frame begins at a multiple of 8, and the last
 // one ends the file.
 
-import { type FrozenBytes, viewOf } from "../base/bytes.ts";
 import type { BackupBase, BackupPart } from "../base/client-requests.ts";
-import { crc32c } from "../base/crc32c.ts";
+import { type FrozenBytes, viewOf } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import {
   brokenLink,
   type Entry,
@@ -19,14 +19,18 @@ import {
 } from "../base/entry.ts";
 import type { LogIndex } from "../base/ids.ts";
 import type { BackupFile } from "../base/rpc-messages.ts";
-import { type Checkpoint, decodeCheckpoint, encodeCheckpointHeader } from "../log/checkpoint.ts";
-import { checkpointFile, storeFile } from "../log/file-names.ts";
-import { decodeFrame, FRAME_LIMITS, paddedLength } from "../log/frame.ts";
+import {
+  type Checkpoint,
+  decodeCheckpoint,
+  encodeCheckpointHeader,
+} from "../log/format/checkpoint.ts";
+import { checkpointFile, storeFile } from "../log/format/file-names.ts";
+import { decodeFrame, FRAME_LIMITS, paddedLength } from "../log/format/frame.ts";
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
-} from "../log/segment-header.ts";
+} from "../log/format/segment-header.ts";
 
 /** A segment file ends with the entry that makes it this large. */
 export const BACKUP_STORE_BYTES = 16 * 1024 * 1024;

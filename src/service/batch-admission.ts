@@ -2,7 +2,7 @@
 // records, batches and producers for which the log is not needed. A compressed batch is
 // decompressed to be checked, and stored as it was sent.
 
-import { crc32c } from "../base/crc32c.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import { type Draft, FRAME_HEADER_BYTES, GZIP_CODEC } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import { isCount, type WallMs } from "../base/ids.ts";

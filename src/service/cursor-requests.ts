@@ -3,6 +3,7 @@
 
 import type { CursorInfo } from "../base/client-requests.ts";
 import { CURSOR_NAME_BYTES_MAX } from "../base/control.ts";
+import { utf8Length } from "../base/encoding/utf8.ts";
 import type { Control } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import type { Offset } from "../base/ids.ts";
@@ -13,7 +14,6 @@ import type {
   NamedRequest,
   TopicTarget,
 } from "../base/rpc-messages.ts";
-import { utf8Length } from "../base/utf8.ts";
 import { type Access, needFor } from "./access.ts";
 import type { Caller } from "./caller.ts";
 import {

@@ -11,8 +11,8 @@
 
 import { decode, encode } from "@msgpack/msgpack";
 
-import { viewOf } from "../base/bytes.ts";
-import { crc32c } from "../base/crc32c.ts";
+import { viewOf } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import type { Instant } from "../base/ids.ts";
 import type { NodeEvent, NodeOptions, NodeOutput } from "../node/protocol.ts";
 

@@ -3,7 +3,7 @@
 import { bodyOf, type Entry, GZIP_CODEC } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import { decodeBatch, type RecordHeader } from "../base/record-batch.ts";
-import { FRAME_BODY_BYTES_MAX } from "../log/frame.ts";
+import { FRAME_BODY_BYTES_MAX } from "../log/format/frame.ts";
 import type { Packing } from "../ports/packing.ts";
 
 /** All bytes are views of the entry's frame, or of its decompressed body. */

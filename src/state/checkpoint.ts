@@ -1,6 +1,7 @@
 // The bytes of a checkpoint: the state after an entry of the log. src/log writes them to a file
 // with a checksum.
 
+import { decodeMembership, encodeMembership, type Membership } from "../base/cluster-members.ts";
 import {
   concat,
   type FrozenBytes,
@@ -10,10 +11,9 @@ import {
   viewOf,
   writeU32,
   writeU64,
-} from "../base/bytes.ts";
-import { decodeMembership, encodeMembership, type Membership } from "../base/cluster-members.ts";
+} from "../base/encoding/bytes.ts";
+import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
 import { isCount, type LogIndex, type Offset, type WallMs } from "../base/ids.ts";
-import { decodeUtf8, encodeUtf8 } from "../base/utf8.ts";
 import type { Cursor } from "./cursors.ts";
 import { decodeGroups, encodeGroups, type GroupWithOffsets } from "./groups.ts";
 import type { Producer } from "./producers.ts";

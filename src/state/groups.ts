@@ -4,7 +4,9 @@
 // Groups without members expire by log time, which is equal on all nodes.
 
 import { assert } from "../base/assert.ts";
-import { type FrozenBytes, freeze } from "../base/bytes.ts";
+import { type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
+import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
+import { FieldReader, FieldWriter } from "../base/encoding/varint.ts";
 import type { Fault } from "../base/faults.ts";
 import {
   type Generation,
@@ -16,8 +18,6 @@ import {
   readGeneration,
 } from "../base/groups.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
-import { decodeUtf8, encodeUtf8 } from "../base/utf8.ts";
-import { FieldReader, FieldWriter } from "../base/varint.ts";
 
 /** A group without members is removed with its offsets when it was idle for this long. */
 export const GROUP_IDLE_MS = 7 * 24 * 3_600_000;

@@ -1,6 +1,6 @@
 // The producers in a checkpoint, as bytes. docs/formats.md has the layout.
 
-import { getU64, putU64, viewOf } from "../base/bytes.ts";
+import { getU64, putU64, viewOf } from "../base/encoding/bytes.ts";
 import {
   isCount,
   type LogIndex,

@@ -2,7 +2,7 @@
 // entry with records, in order and exactly once. After a restart it creates a new machine, restores
 // the latest checkpoint and applies the entries after it.
 
-import type { FrozenBytes } from "../base/bytes.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { EntryHead } from "../base/entry.ts";
 
 /**

@@ -6,8 +6,8 @@
 // are undone. The node reports what was appended, truncated and committed.
 
 import { assert } from "../base/assert.ts";
-import { EMPTY_BYTES, type FrozenBytes } from "../base/bytes.ts";
 import { type Membership, NO_MEMBERS } from "../base/cluster-members.ts";
+import { EMPTY_BYTES, type FrozenBytes } from "../base/encoding/bytes.ts";
 import {
   brokenLink,
   type Control,

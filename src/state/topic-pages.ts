@@ -2,10 +2,10 @@
 // the partitions, so that a checkpoint encodes only the pages that have changed since the last one.
 // docs/formats.md has the layout.
 
+import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
+import { FieldReader, FieldWriter } from "../base/encoding/varint.ts";
 import { isCount, type LogIndex, type Offset, type PartitionId, type WallMs } from "../base/ids.ts";
 import { faultOfTopicSettings, TOPIC_SETTINGS, type TopicSettings } from "../base/topics.ts";
-import { decodeUtf8, encodeUtf8 } from "../base/utf8.ts";
-import { FieldReader, FieldWriter } from "../base/varint.ts";
 import { firstKept, type Partition, type Topic } from "./topic.ts";
 
 /** Partition numbers of one page. */

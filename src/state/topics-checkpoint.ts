@@ -1,7 +1,7 @@
 // The part of a checkpoint about topics, as bytes: pages of topics and partitions, and the
 // producers that append to them. docs/formats.md has the layout.
 
-import { concat, viewOf } from "../base/bytes.ts";
+import { concat, viewOf } from "../base/encoding/bytes.ts";
 import type { LogIndex } from "../base/ids.ts";
 import type { Producer } from "./producers.ts";
 import { encodeProducers, producersIn } from "./producers-checkpoint.ts";

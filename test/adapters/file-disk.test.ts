@@ -21,7 +21,7 @@ import { FileIndex } from "../../src/adapters/disk/file-index.ts";
 import { writeFully } from "../../src/adapters/disk/file-transfer.ts";
 import { isShortage } from "../../src/adapters/disk/shortages.ts";
 import { UnreadableFiles } from "../../src/adapters/disk/unreadable-files.ts";
-import { concat } from "../../src/base/bytes.ts";
+import { concat } from "../../src/base/encoding/bytes.ts";
 import type { OpId, Position } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { DiskDesk } from "../contract/disk.contract.ts";

@@ -7,7 +7,7 @@ import {
   type GossipSocketsOptions,
 } from "../../src/adapters/gossip/gossip-sockets.ts";
 import { type Address, parseIp } from "../../src/base/address.ts";
-import { EMPTY_BYTES, freeze } from "../../src/base/bytes.ts";
+import { EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
 import type { StreamId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import type { GossipInbox } from "../../src/ports/gossip.ts";

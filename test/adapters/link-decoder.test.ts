@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { LinkDecoder } from "../../src/adapters/peers/link-decoder.ts";
-import { concat, equalBytes, type FrozenBytes } from "../../src/base/bytes.ts";
+import { concat, equalBytes, type FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { cases } from "../effort.ts";
 

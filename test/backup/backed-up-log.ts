@@ -2,9 +2,9 @@
 // may begin their logs at different entries, as after a trim.
 
 import { messagesOf } from "../../src/agent/agent-backups.ts";
-import { EMPTY_BYTES, freeze } from "../../src/base/bytes.ts";
 import type { Answer, BackupBase, NodeStatus } from "../../src/base/client-requests.ts";
-import { crc32c } from "../../src/base/crc32c.ts";
+import { EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex, Micros, Offset, RequestId, Term } from "../../src/base/ids.ts";
 import type { KnownBackup } from "../../src/service/backup-files.ts";
@@ -63,7 +63,7 @@ export class BackedUpLog {
     return { name, clusterId: "c1".repeat(16), members, founding } as unknown as NodeStatus;
   }
 
-  /** Answers as src/node/backups.ts does. */
+  /** Answers as src/node/requests/backups.ts does. */
   #answers(member: number, baseIndex: number): (request: NodeRequest) => Answer {
     const state = this.#stateAt(baseIndex);
     const at = this.pointAt(baseIndex);

@@ -11,6 +11,7 @@ import { type BucketBackup, encodeObject } from "../../src/backup/bucket-manifes
 import { bucketSource, chosenBackup } from "../../src/backup/bucket-source.ts";
 import { loadBackup } from "../../src/backup/load-backup.ts";
 import { controlDraft } from "../../src/base/control.ts";
+import { decodeUtf8, encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import { bodyOf, type Draft, type Entry, isEmptied } from "../../src/base/entry.ts";
 import type { Founding } from "../../src/base/founding.ts";
 import {
@@ -22,8 +23,7 @@ import {
 } from "../../src/base/ids.ts";
 import { decodeBatch, draftOf } from "../../src/base/record-batch.ts";
 import { TOPIC_SETTINGS, type TopicChange } from "../../src/base/topics.ts";
-import { decodeUtf8, encodeUtf8 } from "../../src/base/utf8.ts";
-import { restore } from "../../src/cli/restore.ts";
+import { restore } from "../../src/cli/storage/restore.ts";
 import { BackupCheck } from "../../src/offline/backup-check.ts";
 import { BACKUP_MANIFEST_FILE } from "../../src/offline/backup-manifest.ts";
 import { BackupRequests } from "../../src/service/backup-requests.ts";

@@ -3,7 +3,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { crc32c } from "../../src/base/crc32c.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 
 function slowCrc32c(bytes: Uint8Array): number {
   let crc = 0xffffffff;

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import protobuf from "protobufjs";
 import { describe, expect, test } from "vitest";
 
-import { crc32c } from "../../src/base/crc32c.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
 import type { WallMs } from "../../src/base/ids.ts";
 import { decodeBatch, draftOf, encodeBatch } from "../../src/base/record-batch.ts";

@@ -2,6 +2,7 @@
 
 import { expect, it } from "vitest";
 import { decodeControl, encodeControl } from "../../src/base/control.ts";
+import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import type { Control } from "../../src/base/entry.ts";
 import {
   decodeTopicChange,
@@ -9,7 +10,6 @@ import {
   faultOfTopicSettings,
   TOPIC_SETTINGS,
 } from "../../src/base/topics.ts";
-import { encodeUtf8 } from "../../src/base/utf8.ts";
 
 const CONTROLS = [
   { kind: "trim", startOffset: 7 },

@@ -7,7 +7,7 @@ import type { Computer, Stage } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { HARD_STATE_FILE } from "../../src/log/file-names.ts";
+import { HARD_STATE_FILE } from "../../src/log/format/file-names.ts";
 import { entry } from "./cluster.ts";
 import { FinishedRun } from "./finished-run.ts";
 

@@ -4,18 +4,18 @@
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { AgentSecurity } from "../../src/agent/agent-security.ts";
-import { certificateFiles } from "../../src/agent/certificate-files.ts";
-import { type AgentConfig, loadAgentConfig } from "../../src/agent/config.ts";
-import { ExpiryWarnings } from "../../src/agent/reload.ts";
-import type { TlsPems } from "../../src/agent/tls-files.ts";
+import { type AgentConfig, loadAgentConfig } from "../../src/agent/config/config.ts";
+import { AgentSecurity } from "../../src/agent/security/agent-security.ts";
+import { certificateFiles } from "../../src/agent/security/certificate-files.ts";
+import { ExpiryWarnings } from "../../src/agent/security/reload.ts";
+import type { TlsPems } from "../../src/agent/security/tls-files.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import {
   type Authority,
   createAuthority,
   createClientCertificate,
   createNodeCertificate,
-} from "../../src/cli/certificate-authority.ts";
+} from "../../src/cli/security/certificate-authority.ts";
 import { temporaryFolder } from "./temporary.ts";
 
 const folder = temporaryFolder();

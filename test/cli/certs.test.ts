@@ -10,8 +10,8 @@ import path from "node:path";
 import tls from "node:tls";
 import { BasicConstraintsExtension, X509CertificateGenerator } from "@peculiar/x509";
 import { beforeAll, describe, expect, test } from "vitest";
-import { certificateFiles } from "../../src/agent/certificate-files.ts";
-import { checkPeerCertificate, readTlsFiles } from "../../src/agent/tls-files.ts";
+import { certificateFiles } from "../../src/agent/security/certificate-files.ts";
+import { checkPeerCertificate, readTlsFiles } from "../../src/agent/security/tls-files.ts";
 import {
   type Authority,
   checkSubject,
@@ -21,8 +21,8 @@ import {
   createPeerCertificate,
   createServerCertificate,
   openAuthority,
-} from "../../src/cli/certificate-authority.ts";
-import { runCertsCluster, runCertsNode } from "../../src/cli/certs.ts";
+} from "../../src/cli/security/certificate-authority.ts";
+import { runCertsCluster, runCertsNode } from "../../src/cli/security/certs.ts";
 import { CommandError } from "../../src/console/exit.ts";
 import { naming } from "../naming.ts";
 import { temporaryFolder } from "./temporary.ts";

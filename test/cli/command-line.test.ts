@@ -2,8 +2,8 @@
 
 import type { Command } from "commander";
 import { describe, expect, test } from "vitest";
-import * as settings from "../../src/agent/settings.ts";
-import { SETTINGS } from "../../src/agent/settings.ts";
+import * as settings from "../../src/agent/config/settings.ts";
+import { SETTINGS } from "../../src/agent/config/settings.ts";
 import { createProgram } from "../../src/cli/commands.ts";
 
 function withOutput(): { program: Command; written: () => string; complaints: () => string } {

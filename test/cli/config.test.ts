@@ -6,8 +6,8 @@ import { hostname } from "node:os";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
 
-import { type AgentConfig, loadAgentConfig } from "../../src/agent/config.ts";
-import { environmentName, SETTINGS } from "../../src/agent/settings.ts";
+import { type AgentConfig, loadAgentConfig } from "../../src/agent/config/config.ts";
+import { environmentName, SETTINGS } from "../../src/agent/config/settings.ts";
 import { CommandError } from "../../src/console/exit.ts";
 import { naming } from "../naming.ts";
 import { temporaryFolder } from "./temporary.ts";

@@ -1,9 +1,8 @@
 // How the descriptors of a process are divided between its log, its peers and its clients.
 
 import { describe, expect, test } from "vitest";
-
+import { DEFAULT_LIMITS, LIMITS } from "../../src/agent/config/limits.ts";
 import { shareDescriptors } from "../../src/agent/descriptor-share.ts";
-import { DEFAULT_LIMITS, LIMITS } from "../../src/agent/limits.ts";
 
 describe("descriptors", () => {
   test("that are sufficient leave every limit unchanged", () => {

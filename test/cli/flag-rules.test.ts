@@ -2,7 +2,7 @@
 
 import type { Command } from "commander";
 import { expect, test } from "vitest";
-import { loadAgentConfig } from "../../src/agent/config.ts";
+import { loadAgentConfig } from "../../src/agent/config/config.ts";
 import { createProgram } from "../../src/cli/commands.ts";
 import type { CommandError } from "../../src/console/exit.ts";
 

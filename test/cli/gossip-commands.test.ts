@@ -2,9 +2,9 @@
 // control the terminal, and missing members are named with a hint.
 import { expect, test } from "vitest";
 
-import { jsonOf as eventJson, lineOf as eventLine } from "../../src/cli/event.ts";
-import { jsonOf as queryJson, lineOf as queryLine } from "../../src/cli/query.ts";
-import { compare, describeReachability } from "../../src/cli/reachability.ts";
+import { jsonOf as eventJson, lineOf as eventLine } from "../../src/cli/gossip/event.ts";
+import { jsonOf as queryJson, lineOf as queryLine } from "../../src/cli/gossip/query.ts";
+import { compare, describeReachability } from "../../src/cli/gossip/reachability.ts";
 import { queryResponse, watchEventsResponse } from "../../src/proto/cairn-admin.ts";
 import { naming } from "../naming.ts";
 

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 
-import { drawKeys } from "../../src/cli/keys.ts";
+import { drawKeys } from "../../src/cli/gossip/keys.ts";
 
 const [one, two] = ["A".repeat(44), "B".repeat(44)];
 const reported = (name: string, ...keys: string[]) => ({ name, keys, trouble: null });

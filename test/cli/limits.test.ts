@@ -4,9 +4,13 @@
 import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
-import { loadAgentConfig } from "../../src/agent/config.ts";
-import { DEFAULT_LIMITS } from "../../src/agent/limits.ts";
-import { grpcBoundsOf, restBoundsOf, serviceBoundsOf } from "../../src/agent/node-options.ts";
+import { loadAgentConfig } from "../../src/agent/config/config.ts";
+import { DEFAULT_LIMITS } from "../../src/agent/config/limits.ts";
+import {
+  grpcBoundsOf,
+  restBoundsOf,
+  serviceBoundsOf,
+} from "../../src/agent/config/node-options.ts";
 import { CommandError } from "../../src/console/exit.ts";
 import { temporaryFolder } from "./temporary.ts";
 

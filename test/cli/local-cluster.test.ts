@@ -5,13 +5,13 @@ import { readFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
 
-import { certificateFiles } from "../../src/agent/certificate-files.ts";
+import { certificateFiles } from "../../src/agent/security/certificate-files.ts";
+import { LocalCluster } from "../../src/cli/dev/local-cluster.ts";
 import {
   createClientCertificate,
   createNodeCertificate,
   openAuthority,
-} from "../../src/cli/certificate-authority.ts";
-import { LocalCluster } from "../../src/cli/dev/local-cluster.ts";
+} from "../../src/cli/security/certificate-authority.ts";
 import { temporaryFolder } from "./temporary.ts";
 
 const folder = temporaryFolder();

@@ -9,9 +9,9 @@ import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 import { FileDisk } from "../../src/adapters/disk/file-disk.ts";
 import { chooseIndex } from "../../src/adapters/disk/index-maps.ts";
 import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
-import { EMPTY_BYTES, freeze } from "../../src/base/bytes.ts";
 import { memberId, membershipOf } from "../../src/base/cluster-members.ts";
 import { controlDraft } from "../../src/base/control.ts";
+import { EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
 import {
   type Control,
   type Draft,
@@ -23,10 +23,10 @@ import {
 } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../src/base/ids.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
-import { recover } from "../../src/cli/recover.ts";
-import type { Checkpoint } from "../../src/log/checkpoint.ts";
-import { storeFile } from "../../src/log/file-names.ts";
-import { sealFrame } from "../../src/log/frame.ts";
+import { recover } from "../../src/cli/storage/recover.ts";
+import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
+import { storeFile } from "../../src/log/format/file-names.ts";
+import { sealFrame } from "../../src/log/format/frame.ts";
 import { OfflineLog, offlineOptions } from "../../src/offline/offline-log.ts";
 import { largest, type Part, partsOf } from "../../src/offline/recover-parts.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";

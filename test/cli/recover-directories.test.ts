@@ -10,7 +10,7 @@ import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
 import { assert } from "../../src/base/assert.ts";
 import { memberId, membershipOf } from "../../src/base/cluster-members.ts";
 import { controlDraft } from "../../src/base/control.ts";
-import { crc32c } from "../../src/base/crc32c.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import {
   bodyOf,
   type Draft,
@@ -22,10 +22,10 @@ import {
   pointAfter,
 } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId, Term, WallMs } from "../../src/base/ids.ts";
-import { recover } from "../../src/cli/recover.ts";
+import { recover } from "../../src/cli/storage/recover.ts";
 import { CommandError } from "../../src/console/exit.ts";
-import { sealFrame } from "../../src/log/frame.ts";
-import { decodeManifest } from "../../src/log/manifest.ts";
+import { sealFrame } from "../../src/log/format/frame.ts";
+import { decodeManifest } from "../../src/log/format/manifest.ts";
 import type { Identity } from "../../src/log/protocol.ts";
 import { OfflineLog, offlineOptions } from "../../src/offline/offline-log.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";

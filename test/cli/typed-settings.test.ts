@@ -5,10 +5,10 @@ import { homedir } from "node:os";
 import path from "node:path";
 import { afterEach, describe, expect, test, vi } from "vitest";
 
-import { type AgentConfig, loadAgentConfig } from "../../src/agent/config.ts";
-import { doubtOfPlace } from "../../src/agent/data-dir.ts";
+import { type AgentConfig, loadAgentConfig } from "../../src/agent/config/config.ts";
+import { doubtOfPlace } from "../../src/agent/config/data-dir.ts";
 import { CommandError } from "../../src/console/exit.ts";
-import { encodeManifest, type Manifest } from "../../src/log/manifest.ts";
+import { encodeManifest, type Manifest } from "../../src/log/format/manifest.ts";
 import { naming } from "../naming.ts";
 import { temporaryFolder } from "./temporary.ts";
 

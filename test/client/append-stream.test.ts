@@ -4,7 +4,11 @@ import { EventEmitter } from "node:events";
 import { expect, test } from "vitest";
 
 import type { CallWatcher } from "../../src/adapters/grpc/grpc-interceptor.ts";
-import { type AppendCall, AppendStream, AppendStreams } from "../../src/client/append-stream.ts";
+import {
+  type AppendCall,
+  AppendStream,
+  AppendStreams,
+} from "../../src/client/appends/append-stream.ts";
 import { type CairnClient, CairnError } from "../../src/client/client.ts";
 import { errorOf, Servers } from "./servers.ts";
 

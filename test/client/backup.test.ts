@@ -2,7 +2,7 @@
 
 import { Server, ServerCredentials, type ServerWritableStream } from "@grpc/grpc-js";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { crc32c } from "../../src/base/crc32c.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { type BackupEvent, type CairnClient, connect } from "../../src/client/client.ts";
 import { type BackupResponse, backupResponse } from "../../src/proto/cairn-admin.ts";
 

@@ -1,7 +1,7 @@
 // Why there is no connection, derived from the messages of gRPC and Node.
 
 import { expect, test } from "vitest";
-import { reasonOf } from "../../src/client/connection-errors.ts";
+import { reasonOf } from "../../src/client/connection/connection-errors.ts";
 
 const last = (error: string) =>
   `No connection established. Last error: ${error}. Resolution note: `;

@@ -13,8 +13,8 @@ import {
   type GroupCalls,
   type GroupPartition,
   type OwnedPartitions,
-} from "../../src/client/group-consumer.ts";
-import type { ReadRecord } from "../../src/client/reader.ts";
+} from "../../src/client/groups/group-consumer.ts";
+import type { ReadRecord } from "../../src/client/reads/reader.ts";
 import { Leader } from "../groups/machine.ts";
 
 const RECORDS = 12;

@@ -1,9 +1,8 @@
 // Tests of what src/base/disk.ts promises, for real and simulated disks.
 
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-
-import { concat } from "../../src/base/bytes.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
+import { concat } from "../../src/base/encoding/bytes.ts";
 import type { OpId, Position } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { Disk } from "../../src/ports/disk.ts";

@@ -4,7 +4,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 
 import { type Address, describeAddress, sameAddress } from "../../src/base/address.ts";
-import { concat, equalBytes, type FrozenBytes, freeze } from "../../src/base/bytes.ts";
+import { concat, equalBytes, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import type { StreamId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { GossipInbox, GossipNetwork } from "../../src/ports/gossip.ts";

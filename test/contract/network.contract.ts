@@ -3,7 +3,7 @@
 
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 
-import { equalBytes, type FrozenBytes } from "../../src/base/bytes.ts";
+import { equalBytes, type FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import type { LinkId, NodeId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { Network, NetworkInbox } from "../../src/ports/network.ts";

@@ -7,7 +7,7 @@ import { SimGossipNetwork } from "../../sim/world/sim-gossip-network.ts";
 import { SimNetwork } from "../../sim/world/sim-network.ts";
 import { Timeline } from "../../sim/world/timeline.ts";
 import type { Address } from "../../src/base/address.ts";
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { clockContract } from "./clock.contract.ts";

@@ -6,7 +6,7 @@ import path from "node:path";
 import { describe, expect, test } from "vitest";
 import { parseAllDocuments } from "yaml";
 
-import { loadAgentConfig } from "../../src/agent/config.ts";
+import { loadAgentConfig } from "../../src/agent/config/config.ts";
 import { useFolder } from "../e2e/program.ts";
 import { deployFolder, fetchTool, helmVersions, run } from "./tools.ts";
 

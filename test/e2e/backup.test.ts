@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { clusterIdOf } from "../../src/agent/member-names.ts";
+import { clusterIdOf } from "../../src/agent/config/member-names.ts";
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { certificateFolder, LocalCluster } from "../../src/cli/dev/local-cluster.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";

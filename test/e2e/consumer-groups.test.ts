@@ -11,7 +11,7 @@ import { partitionOfKey } from "../../src/base/partitioner.ts";
 import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { type CairnClient, connect, type GroupBatch } from "../../src/client/client.ts";
-import { createNode } from "../../src/embedded-node.ts";
+import { createNode } from "../../src/exports/node.ts";
 import { decodeAppendResponse, encodeAppendRequest } from "../../src/proto/cairn-append.ts";
 import { createTopicRequest } from "../../src/proto/cairn-topics.ts";
 

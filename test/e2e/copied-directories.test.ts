@@ -8,7 +8,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 
 import { isCopiedDirectory } from "../../src/adapters/disk/origin-file.ts";
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
-import { createNode, type EmbeddedNode } from "../../src/embedded-node.ts";
+import { createNode, type EmbeddedNode } from "../../src/exports/node.ts";
 
 const ALL = ["a", "b", "c"];
 const nodes = new Map<string, EmbeddedNode>();

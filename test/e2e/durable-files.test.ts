@@ -10,8 +10,11 @@ import { afterAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { makeDirectory, replaceFiles } from "../../src/adapters/disk/durable-files.ts";
 import { GossipFile } from "../../src/adapters/gossip/gossip-file.ts";
 import { GossipKeyring, generateGossipKey } from "../../src/adapters/gossip/gossip-keyring.ts";
-import { createAuthority, createClientCertificate } from "../../src/cli/certificate-authority.ts";
 import { writeProfile } from "../../src/cli/profile.ts";
+import {
+  createAuthority,
+  createClientCertificate,
+} from "../../src/cli/security/certificate-authority.ts";
 
 interface Call {
   readonly name: string;

@@ -8,9 +8,11 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-
-import { createNodeCertificate, openAuthority } from "../../src/cli/certificate-authority.ts";
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import {
+  createNodeCertificate,
+  openAuthority,
+} from "../../src/cli/security/certificate-authority.ts";
 import { connect } from "../../src/client/client.ts";
 import {
   type CreateNodeOptions,
@@ -20,7 +22,7 @@ import {
   type EntryHead,
   type FrozenBytes,
   type StateMachine,
-} from "../../src/embedded-node.ts";
+} from "../../src/exports/node.ts";
 import { naming } from "../naming.ts";
 import { type Pems, TestCertificates } from "../service/test-certificates.ts";
 
@@ -159,7 +161,7 @@ describe("an embedded node", () => {
 describe("a machine that fails", () => {
   /** In a process of its own, which logs uncaught exceptions and goes on, as error trackers do. */
   async function run(machine: string): Promise<string> {
-    const entry = pathToFileURL(join(import.meta.dirname, "../../dist/src/embedded-node.js")).href;
+    const entry = pathToFileURL(join(import.meta.dirname, "../../dist/src/exports/node.js")).href;
     const options = JSON.stringify(optionsOf({ dataDir: join(folder, "failing") }));
     const program = `
       import { createNode } from ${JSON.stringify(entry)};

@@ -9,9 +9,9 @@ import { connect as connectTls, type TLSSocket } from "node:tls";
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 
 import { decodeProduceResponse } from "../../bench/log-v1-client.ts";
-import { certificateFiles, clientBase } from "../../src/agent/certificate-files.ts";
+import { certificateFiles, clientBase } from "../../src/agent/security/certificate-files.ts";
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
-import { Channel, type ClientCredentials } from "../../src/client/channel.ts";
+import { Channel, type ClientCredentials } from "../../src/client/connection/channel.ts";
 import { encodeProduceRequest } from "../../src/proto/log-v1.ts";
 import { until } from "../until.ts";
 import { END_HEADERS, END_STREAM, frame, headerBlock, PREFACE, refused } from "./http2-frames.ts";

@@ -7,10 +7,10 @@ import { describe, expect, test } from "vitest";
 import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 
 import { lockDataDirectory } from "../../src/adapters/disk/data-lock.ts";
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import { FRAME_HEADER_BYTES, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
-import { CATALOGUE_FILE, indexFile, sealFile, storeFile } from "../../src/log/file-names.ts";
+import { CATALOGUE_FILE, indexFile, sealFile, storeFile } from "../../src/log/format/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { checkLog } from "../../src/offline/log-check.ts";
 import { LogFiles } from "../../src/offline/log-files.ts";

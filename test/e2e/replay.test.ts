@@ -10,12 +10,12 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { replayRecording } from "../../sim/commands/replay.ts";
 import { timelineOfRecordings } from "../../sim/page/recorded-run.ts";
+import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import {
   createAuthority,
   createClientCertificate,
   createNodeCertificate,
-} from "../../src/cli/certificate-authority.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+} from "../../src/cli/security/certificate-authority.ts";
 import { connect } from "../../src/client/client.ts";
 import { decodeRecording, type Recording } from "../../src/service/recording.ts";
 

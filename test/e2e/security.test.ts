@@ -7,7 +7,7 @@ import path from "node:path";
 import { connect } from "node:tls";
 import { beforeAll, describe, expect, test } from "vitest";
 
-import { certificateFiles, clientBase } from "../../src/agent/certificate-files.ts";
+import { certificateFiles, clientBase } from "../../src/agent/security/certificate-files.ts";
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { cairn, type Running, start, useFolder, useProgram } from "./program.ts";
 

@@ -6,15 +6,15 @@ import { readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { certificateFiles } from "../../src/agent/certificate-files.ts";
+import { certificateFiles } from "../../src/agent/security/certificate-files.ts";
+import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { writeProfile } from "../../src/cli/profile.ts";
 import {
   createAuthority,
   createClientCertificate,
   createNodeCertificate,
-} from "../../src/cli/certificate-authority.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
-import { writeProfile } from "../../src/cli/profile.ts";
-import { createNode, type EmbeddedNode } from "../../src/embedded-node.ts";
+} from "../../src/cli/security/certificate-authority.ts";
+import { createNode, type EmbeddedNode } from "../../src/exports/node.ts";
 import { blocksOf } from "../deploy/page.ts";
 import { mainFile, Running, repository, useFolder } from "../e2e/program.ts";
 

@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import type { Address } from "../../src/base/address.ts";
 import { canonicalIp } from "../../src/base/address.ts";
-import { type FrozenBytes, freeze } from "../../src/base/bytes.ts";
+import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import {
   type EventSlot,

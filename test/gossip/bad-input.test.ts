@@ -2,15 +2,15 @@
 // input makes a member flood another one.
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import type { Instant, StreamId } from "../../src/base/ids.ts";
 import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
 import { readPacket, sealPacket } from "../../src/gossip/codec/packet-codec.ts";
 import { encodeStream } from "../../src/gossip/codec/stream-codec.ts";
 import type { PacketMessage } from "../../src/gossip/messages.ts";
 import { AMPLIFICATION_MAX } from "../../src/gossip/reply-budget.ts";
-import { RELAYS_MAX } from "../../src/gossip/responder.ts";
 import { EARLY_INTENTS_MAX } from "../../src/gossip/serf-members.ts";
+import { RELAYS_MAX } from "../../src/gossip/swim/responder.ts";
 import { cases } from "../effort.ts";
 import { addressOf, id, seconds } from "./fleet.ts";
 import {

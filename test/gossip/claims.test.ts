@@ -2,8 +2,9 @@
 // of which claim wins.
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../src/base/ids.ts";
+import { type Alive, type Incarnation, OUR_VERSIONS } from "../../src/gossip/messages.ts";
 import {
   announcementOf,
   type Belief,
@@ -16,8 +17,7 @@ import {
   isCredible,
   mergeBeliefs,
   type Standing,
-} from "../../src/gossip/claims.ts";
-import { type Alive, type Incarnation, OUR_VERSIONS } from "../../src/gossip/messages.ts";
+} from "../../src/gossip/swim/claims.ts";
 
 const subject = "n1" as NodeId;
 const address = { ip: freeze(Uint8Array.of(10, 0, 0, 1)), port: 7946 };

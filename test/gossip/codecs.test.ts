@@ -2,7 +2,7 @@
 // memory.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { concat, type FrozenBytes, freeze, viewOf } from "../../src/base/bytes.ts";
+import { concat, type FrozenBytes, freeze, viewOf } from "../../src/base/encoding/bytes.ts";
 import { decodeCoordinate } from "../../src/gossip/codec/coordinate.ts";
 import { lzwDecode, lzwEncode } from "../../src/gossip/codec/lzw.ts";
 import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";

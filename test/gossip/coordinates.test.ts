@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 
-import { EMPTY_BYTES, type FrozenBytes } from "../../src/base/bytes.ts";
+import { EMPTY_BYTES, type FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import { millis } from "../../src/base/ids.ts";
 import {
   type Coordinate,

@@ -3,7 +3,7 @@
 
 import { type Address, describeAddress } from "../../src/base/address.ts";
 import { unreachable } from "../../src/base/assert.ts";
-import type { FrozenBytes } from "../../src/base/bytes.ts";
+import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { readPacket } from "../../src/gossip/codec/packet-codec.ts";
 import { StreamReader } from "../../src/gossip/codec/stream-codec.ts";

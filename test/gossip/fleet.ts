@@ -3,7 +3,7 @@
 // only a member itself has raised its incarnation.
 
 import { type Address, describeAddress } from "../../src/base/address.ts";
-import { type FrozenBytes, freeze } from "../../src/base/bytes.ts";
+import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import {
   type Instant,
   type Micros,

@@ -1,7 +1,7 @@
 // The payloads of Serf's queries about keys that this project answers but never reads or asks.
 
-import type { FrozenBytes } from "../../src/base/bytes.ts";
-import { decodeUtf8 } from "../../src/base/utf8.ts";
+import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
+import { decodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import { readOnlyFields } from "../../src/gossip/codec/fields.ts";
 import { MsgpackWriter } from "../../src/gossip/codec/msgpack.ts";
 import type { KeyResponse } from "../../src/gossip/codec/query-payloads.ts";

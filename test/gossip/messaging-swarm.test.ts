@@ -2,10 +2,10 @@
 // are lost. Each event is delivered at most once, only matching members ack, once for each name,
 // and each query ends once. After the faults, every member receives every event.
 import { describe, expect, test } from "vitest";
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
+import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import type { Micros } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { encodeUtf8 } from "../../src/base/utf8.ts";
 import { retransmitLimit } from "../../src/gossip/formulas.ts";
 import { LAN_PROFILE } from "../../src/gossip/profiles.ts";
 import type { Delivery, GossipRequestId } from "../../src/gossip/protocol.ts";

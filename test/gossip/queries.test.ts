@@ -1,9 +1,9 @@
 // Queries: filters, acks, answers, relays and timeouts, and the limits on what a forged query can
 // cause.
 import { describe, expect, test } from "vitest";
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
+import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import { type Micros, millis } from "../../src/base/ids.ts";
-import { encodeUtf8 } from "../../src/base/utf8.ts";
 import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
 import { encodeFilter } from "../../src/gossip/codec/query-payloads.ts";
 import { encodeSerf } from "../../src/gossip/codec/serf-codec.ts";

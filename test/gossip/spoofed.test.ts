@@ -3,7 +3,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { Address } from "../../src/base/address.ts";
-import { type FrozenBytes, freeze } from "../../src/base/bytes.ts";
+import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import { type Instant, millis, type NodeId, type StreamId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";

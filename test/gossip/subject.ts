@@ -1,6 +1,6 @@
 // A single gossip machine: tests send it messages and inspect its decoded replies.
 import type { Address } from "../../src/base/address.ts";
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import type { Instant, Micros, NodeId, StreamId } from "../../src/base/ids.ts";
 import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
 import { readPacket, sealPacket } from "../../src/gossip/codec/packet-codec.ts";

@@ -1,9 +1,9 @@
 // User events: delivered once to every member, ordered by a clock, forwarded unchanged, included in
 // push/pulls, and limited.
 import { describe, expect, test } from "vitest";
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
+import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import { millis, type StreamId } from "../../src/base/ids.ts";
-import { encodeUtf8 } from "../../src/base/utf8.ts";
 import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
 import { encodeSerf } from "../../src/gossip/codec/serf-codec.ts";
 import { encodeStream } from "../../src/gossip/codec/stream-codec.ts";

@@ -2,7 +2,7 @@
 // unique, encode to the same bytes.
 import { createHash } from "node:crypto";
 import { describe, expect, test } from "vitest";
-import type { FrozenBytes } from "../../src/base/bytes.ts";
+import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import { decodeCoordinate, encodeCoordinate } from "../../src/gossip/codec/coordinate.ts";
 import { lzwDecode, lzwEncode } from "../../src/gossip/codec/lzw.ts";
 import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";

@@ -2,7 +2,7 @@
 // the notation of that file for comparison.
 import { readFileSync } from "node:fs";
 import type { Address } from "../../src/base/address.ts";
-import { type FrozenBytes, freeze } from "../../src/base/bytes.ts";
+import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import { type Coordinate, decodeCoordinate } from "../../src/gossip/codec/coordinate.ts";
 import { encodeVersions } from "../../src/gossip/codec/message-codec.ts";
 import { decodeConflictResponse, decodeFilter } from "../../src/gossip/codec/query-payloads.ts";

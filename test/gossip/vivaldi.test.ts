@@ -3,7 +3,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import { type Micros, millis } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import {

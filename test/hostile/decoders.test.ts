@@ -7,7 +7,7 @@ import { describe, expect, test } from "vitest";
 
 import { LinkDecoder } from "../../src/adapters/peers/link-decoder.ts";
 import { consumeBodyOf, produceBodyOf, routeOf } from "../../src/adapters/rest/rest-requests.ts";
-import { concat, freeze } from "../../src/base/bytes.ts";
+import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import { LOG_START } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId, Term, WallMs } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
@@ -18,13 +18,13 @@ import {
   readPacket,
 } from "../../src/gossip/codec/packet-codec.ts";
 import { STREAM_BYTES_MAX, StreamReader } from "../../src/gossip/codec/stream-codec.ts";
-import { sealFrame } from "../../src/log/frame.ts";
-import { encodeDigest } from "../../src/node/digest-wire.ts";
-import { encodeFrame } from "../../src/node/frame-wire.ts";
-import { encodeRaft } from "../../src/node/raft-wire.ts";
-import { encodeSnapshot } from "../../src/node/snapshot-wire.ts";
-import { decodeMessage, encodeHello } from "../../src/node/wire.ts";
-import { headCrc, RouteBytes } from "../../src/node/wire-head.ts";
+import { sealFrame } from "../../src/log/format/frame.ts";
+import { encodeDigest } from "../../src/node/peers/wire/digest-wire.ts";
+import { encodeFrame } from "../../src/node/peers/wire/frame-wire.ts";
+import { headCrc, RouteBytes } from "../../src/node/peers/wire/head.ts";
+import { encodeRaft } from "../../src/node/peers/wire/raft-wire.ts";
+import { encodeSnapshot } from "../../src/node/peers/wire/snapshot-wire.ts";
+import { decodeMessage, encodeHello } from "../../src/node/peers/wire/wire.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
 import { cases } from "../effort.ts";
 import { bytesOf, vectors } from "../gossip/vectors.ts";

@@ -8,7 +8,7 @@ import {
   GossipKeyring,
   generateGossipKey,
   type Membership,
-} from "../../src/membership.ts";
+} from "../../src/exports/gossip.ts";
 import { until } from "../until.ts";
 import { findSerf, SerfAgent } from "./serf-agent.ts";
 

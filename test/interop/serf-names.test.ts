@@ -3,7 +3,7 @@
 
 import { afterEach, describe, expect, test } from "vitest";
 
-import { createMembership, type Membership, type Notice } from "../../src/membership.ts";
+import { createMembership, type Membership, type Notice } from "../../src/exports/gossip.ts";
 import { until } from "../until.ts";
 import { findSerf, SerfAgent } from "./serf-agent.ts";
 

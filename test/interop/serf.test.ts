@@ -10,14 +10,14 @@ import { fileURLToPath } from "node:url";
 import { isDeepStrictEqual } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { parseIp } from "../../src/base/address.ts";
-import { EMPTY_BYTES, freeze } from "../../src/base/bytes.ts";
+import { EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../src/base/ids.ts";
+import { createMembership, type Membership, type QueryOptions } from "../../src/exports/gossip.ts";
 import { encodeStream } from "../../src/gossip/codec/stream-codec.ts";
 import { encodeTags } from "../../src/gossip/codec/tags.ts";
 import { suspicionTimeoutMax, suspicionTimeoutMin } from "../../src/gossip/formulas.ts";
 import { type Incarnation, type NodeRecord, OUR_VERSIONS } from "../../src/gossip/messages.ts";
 import { LAN_PROFILE } from "../../src/gossip/profiles.ts";
-import { createMembership, type Membership, type QueryOptions } from "../../src/membership.ts";
 import { until } from "../until.ts";
 import { findSerf, SerfAgent } from "./serf-agent.ts";
 
@@ -26,7 +26,7 @@ const problem = "problem" in serf ? serf.problem : null;
 const isExcused = problem !== null && process.env["CAIRN_REQUIRE_ALL"] !== "1";
 if (isExcused) process.stderr.write(`serf.test.ts is not run: ${problem}\n`);
 
-const membershipFile = fileURLToPath(new URL("../../dist/src/membership.js", import.meta.url));
+const membershipFile = fileURLToPath(new URL("../../dist/src/exports/gossip.js", import.meta.url));
 const textOf = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 

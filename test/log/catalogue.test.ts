@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 
 import { type Entry, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
-import { decodeCatalogue } from "../../src/log/catalogue.ts";
+import { decodeCatalogue } from "../../src/log/format/catalogue.ts";
 import {
   baseOfSeal,
   baseOfStore,
@@ -15,7 +15,7 @@ import {
   indexOfCheckpoint,
   sealFile,
   storeFile,
-} from "../../src/log/file-names.ts";
+} from "../../src/log/format/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import {
   entriesAfter,

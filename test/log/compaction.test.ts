@@ -4,7 +4,8 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
-import { crc32c } from "../../src/base/crc32c.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
+import { decodeUtf8, encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import {
   bodyOf,
   type Entry,
@@ -18,10 +19,9 @@ import {
 import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { draftOf, type NewRecord } from "../../src/base/record-batch.ts";
-import { decodeUtf8, encodeUtf8 } from "../../src/base/utf8.ts";
-import { compactedFrame, sealFrame } from "../../src/log/frame.ts";
+import { compactedFrame, sealFrame } from "../../src/log/format/frame.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
-import { LatestRecords } from "../../src/node/latest-records.ts";
+import { LatestRecords } from "../../src/node/duties/latest-records.ts";
 import { recordsOf } from "../../src/service/records.ts";
 import { cases } from "../effort.ts";
 import { crashImages } from "./crash-images.ts";

@@ -3,12 +3,15 @@
 
 import { type ScannedStore, scanStore } from "../../sim/checks/disk/scanned-store.ts";
 import { assert } from "../../src/base/assert.ts";
-import { EMPTY_BYTES, freeze } from "../../src/base/bytes.ts";
+import { EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
 import type { Entry } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { CHECKPOINT_HEADER_BYTES, decodeCheckpointHeader } from "../../src/log/checkpoint.ts";
-import { baseOfStore, incomingFile, indexFile } from "../../src/log/file-names.ts";
+import {
+  CHECKPOINT_HEADER_BYTES,
+  decodeCheckpointHeader,
+} from "../../src/log/format/checkpoint.ts";
+import { baseOfStore, incomingFile, indexFile } from "../../src/log/format/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { crashImages, type ImageBudget } from "./crash-images.ts";
 import { type Bounds, inadmissible, sameFrame, samePoint, stateOf } from "./crash-model.ts";

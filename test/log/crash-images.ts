@@ -3,7 +3,7 @@
 // index files in any state.
 
 import type { Prng } from "../../src/base/prng.ts";
-import { baseOfIndex, baseOfTopics } from "../../src/log/file-names.ts";
+import { baseOfIndex, baseOfTopics } from "../../src/log/format/file-names.ts";
 import type { CrashChoices, DiskImage, FakeDisk } from "./fake-disk.ts";
 
 export interface ImageBudget {

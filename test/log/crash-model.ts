@@ -1,7 +1,7 @@
 // What a log may contain after a crash: a state between what was acknowledged and what was
 // requested. Says why a recovered log is none of these.
 
-import { type FrozenBytes, freeze, viewOf } from "../../src/base/bytes.ts";
+import { type FrozenBytes, freeze, viewOf } from "../../src/base/encoding/bytes.ts";
 import {
   type Entry,
   type HardState,

@@ -6,8 +6,8 @@ import { NO_MEMBERS } from "../../src/base/cluster-members.ts";
 import { type Entry, LOG_START, type LogPoint, type LogWrite } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
-import type { Checkpoint } from "../../src/log/checkpoint.ts";
-import { indexOfCheckpoint } from "../../src/log/file-names.ts";
+import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
+import { indexOfCheckpoint } from "../../src/log/format/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import type { Enumeration } from "./crash-enumeration.ts";
 import {

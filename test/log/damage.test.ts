@@ -9,8 +9,8 @@ import { describe, expect, test } from "vitest";
 import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 
 import { assert } from "../../src/base/assert.ts";
-import { concat, freeze } from "../../src/base/bytes.ts";
 import { NO_MEMBERS } from "../../src/base/cluster-members.ts";
+import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import {
   type Entry,
   FRAME_HEADER_BYTES,
@@ -28,10 +28,10 @@ import {
   installFile,
   MANIFEST_FILE,
   RESERVE_FILE,
-} from "../../src/log/file-names.ts";
-import type { LogPlace } from "../../src/log/lookup.ts";
-import { decodeManifest } from "../../src/log/manifest.ts";
+} from "../../src/log/format/file-names.ts";
+import { decodeManifest } from "../../src/log/format/manifest.ts";
 import type { LogOptions, LogRead } from "../../src/log/protocol.ts";
+import type { LogPlace } from "../../src/log/reads/lookup.ts";
 import { cases } from "../effort.ts";
 import { sameFrame, samePoint } from "./crash-model.ts";
 import {

@@ -4,11 +4,11 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { InvariantViolation } from "../../src/base/assert.ts";
-import { freeze } from "../../src/base/bytes.ts";
 import { type DiskErrorCode, type DiskOperation, isReadOnly } from "../../src/base/disk.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import { type LogIndex, NEVER } from "../../src/base/ids.ts";
-import { checkpointFile } from "../../src/log/file-names.ts";
+import { checkpointFile } from "../../src/log/format/file-names.ts";
 import { cases } from "../effort.ts";
 import {
   entriesAfter,

@@ -2,9 +2,9 @@
 // progress. Also creates entries that follow each other, as a leader would.
 
 import { assert } from "../../src/base/assert.ts";
-import { concat, type FrozenBytes, freeze } from "../../src/base/bytes.ts";
 import { controlDraft } from "../../src/base/control.ts";
-import { crc32c } from "../../src/base/crc32c.ts";
+import { concat, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import {
   clockDraft,
   type Entry,
@@ -29,8 +29,8 @@ import type {
   WallMs,
   WriteId,
 } from "../../src/base/ids.ts";
-import type { Checkpoint, CheckpointHeader } from "../../src/log/checkpoint.ts";
-import { sealFrame } from "../../src/log/frame.ts";
+import type { Checkpoint, CheckpointHeader } from "../../src/log/format/checkpoint.ts";
+import { sealFrame } from "../../src/log/format/frame.ts";
 import { Log } from "../../src/log/log.ts";
 import type {
   LogBase,
@@ -44,7 +44,7 @@ import type {
   OpenRefusal,
   ReadFrom,
 } from "../../src/log/protocol.ts";
-import type { PartitionExcess } from "../../src/log/retention.ts";
+import type { PartitionExcess } from "../../src/log/retention/retention.ts";
 import { FakeDisk } from "./fake-disk.ts";
 
 export const IDENTITY = {

@@ -5,8 +5,6 @@
 // a mapped file may contain anything.
 
 import { assert } from "../../src/base/assert.ts";
-import { concat, freeze } from "../../src/base/bytes.ts";
-import { crc32c } from "../../src/base/crc32c.ts";
 import {
   type DiskErrorCode,
   type DiskOperation,
@@ -15,6 +13,8 @@ import {
   rangesOf,
   readRanges,
 } from "../../src/base/disk.ts";
+import { concat, freeze } from "../../src/base/encoding/bytes.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import type { OpId } from "../../src/base/ids.ts";
 
 export const SECTOR = 512;

@@ -8,8 +8,8 @@ import { NO_MEMBERS } from "../../src/base/cluster-members.ts";
 import type { DiskOperation } from "../../src/base/disk.ts";
 import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import { type LogIndex, NEVER, type Offset, type Term } from "../../src/base/ids.ts";
-import { MANIFEST_FILE, RESERVE_FILE } from "../../src/log/file-names.ts";
-import { decodeManifest } from "../../src/log/manifest.ts";
+import { MANIFEST_FILE, RESERVE_FILE } from "../../src/log/format/file-names.ts";
+import { decodeManifest } from "../../src/log/format/manifest.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { cases } from "../effort.ts";
 import {

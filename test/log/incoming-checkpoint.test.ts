@@ -2,16 +2,16 @@
 // are dropped, and which a restarted node trusts.
 
 import { describe, expect, test } from "vitest";
-import { equalBytes, freeze } from "../../src/base/bytes.ts";
 import { NO_MEMBERS } from "../../src/base/cluster-members.ts";
+import { equalBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import type { LogPoint } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
 import {
   CHECKPOINT_HEADER_BYTES,
   type Checkpoint,
   encodeCheckpointHeader,
-} from "../../src/log/checkpoint.ts";
-import { checkpointFile, incomingFile, indexOfIncoming } from "../../src/log/file-names.ts";
+} from "../../src/log/format/checkpoint.ts";
+import { checkpointFile, incomingFile, indexOfIncoming } from "../../src/log/format/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import {
   entriesAfter,

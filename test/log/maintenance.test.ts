@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 
 import { assert } from "../../src/base/assert.ts";
 import { membershipOf, NO_MEMBERS } from "../../src/base/cluster-members.ts";
-import { crc32c } from "../../src/base/crc32c.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import {
   type Entry,
   type EntryHead,
@@ -22,8 +22,8 @@ import {
   installFile,
   storeFile,
   TEMPORARY_SUFFIX,
-} from "../../src/log/file-names.ts";
-import { sealFrame } from "../../src/log/frame.ts";
+} from "../../src/log/format/file-names.ts";
+import { sealFrame } from "../../src/log/format/frame.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { naming } from "../naming.ts";
 import {

@@ -2,13 +2,12 @@
 // then the next attempt succeeds. Acknowledged entries are neither cut nor written back wrong.
 
 import { describe, expect, test } from "vitest";
-
-import { freeze } from "../../src/base/bytes.ts";
 import type { DiskOperation } from "../../src/base/disk.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import { type Entry, FRAME_HEADER_BYTES, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
-import { compactedFrame } from "../../src/log/frame.ts";
-import { encodeSlot, SLOT_POSITIONS } from "../../src/log/hard-state.ts";
+import { compactedFrame } from "../../src/log/format/frame.ts";
+import { encodeSlot, SLOT_POSITIONS } from "../../src/log/format/hard-state.ts";
 import {
   entriesAfter,
   hardStateOf,

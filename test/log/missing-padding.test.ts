@@ -4,10 +4,10 @@ import { describe, expect, test } from "vitest";
 
 import { type Entry, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
-import { storeFile } from "../../src/log/file-names.ts";
-import { paddedLength } from "../../src/log/frame.ts";
+import { storeFile } from "../../src/log/format/file-names.ts";
+import { paddedLength } from "../../src/log/format/frame.ts";
+import { SEGMENT_HEADER_BYTES } from "../../src/log/format/segment-header.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
-import { SEGMENT_HEADER_BYTES } from "../../src/log/segment-header.ts";
 import {
   entriesAfter,
   entryAfter,

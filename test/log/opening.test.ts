@@ -1,11 +1,11 @@
 // Opening a directory: its identity, the leftovers of an interrupted creation, and what is refused.
 import { describe, expect, test } from "vitest";
 
-import { viewOf } from "../../src/base/bytes.ts";
+import { viewOf } from "../../src/base/encoding/bytes.ts";
 import { LOG_START } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId } from "../../src/base/ids.ts";
-import { checkpointFile, installFile } from "../../src/log/file-names.ts";
-import { closeSector } from "../../src/log/sector.ts";
+import { checkpointFile, installFile } from "../../src/log/format/file-names.ts";
+import { closeSector } from "../../src/log/format/sector.ts";
 import {
   entriesAfter,
   hardStateOf,

@@ -6,10 +6,10 @@ import { rangesOf } from "../../src/base/disk.ts";
 import { type Entry, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex, PartitionId, WallMs } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { baseOfStore, baseOfTopics } from "../../src/log/file-names.ts";
-import { compactedFrame } from "../../src/log/frame.ts";
+import { baseOfStore, baseOfTopics } from "../../src/log/format/file-names.ts";
+import { compactedFrame } from "../../src/log/format/frame.ts";
 import type { LogOptions, LogRead, ReadFrom } from "../../src/log/protocol.ts";
-import type { PartitionLimits } from "../../src/log/retention.ts";
+import type { PartitionLimits } from "../../src/log/retention/retention.ts";
 import { sameFrame } from "./crash-model.ts";
 import {
   entriesAfter,

@@ -6,8 +6,8 @@ import { describe, expect, test } from "vitest";
 
 import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex, Offset } from "../../src/base/ids.ts";
-import { READS_IN_FLIGHT_MAX, READS_WAITING_MAX } from "../../src/log/reader.ts";
-import { ResidentTail } from "../../src/log/resident-tail.ts";
+import { READS_IN_FLIGHT_MAX, READS_WAITING_MAX } from "../../src/log/reads/reader.ts";
+import { ResidentTail } from "../../src/log/reads/resident-tail.ts";
 import { cases } from "../effort.ts";
 import {
   entriesAfter,

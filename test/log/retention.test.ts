@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 
 import { LOG_START, type LogPoint } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
-import { retained, type SegmentExtent } from "../../src/log/retention.ts";
+import { retained, type SegmentExtent } from "../../src/log/retention/retention.ts";
 import { entriesAfter, entryAfter, OPTIONS, openedLog, reopened } from "./driver.ts";
 
 function point(index: number, timestamp: number): LogPoint {

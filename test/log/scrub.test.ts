@@ -3,15 +3,14 @@
 
 import { describe, expect, test } from "vitest";
 import { type ScannedEntry, scanStore } from "../../sim/checks/disk/scanned-store.ts";
-
-import { freeze } from "../../src/base/bytes.ts";
-import { crc32c } from "../../src/base/crc32c.ts";
 import type { DiskOperation } from "../../src/base/disk.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { FRAME_HEADER_BYTES, LOG_START } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
-import { digestAfter, NO_DIGEST } from "../../src/log/digest.ts";
-import { baseOfStore, sealFile, storeFile } from "../../src/log/file-names.ts";
-import { sealFrame } from "../../src/log/frame.ts";
+import { digestAfter, NO_DIGEST } from "../../src/log/format/digest.ts";
+import { baseOfStore, sealFile, storeFile } from "../../src/log/format/file-names.ts";
+import { sealFrame } from "../../src/log/format/frame.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { entriesAfter, type LogDriver, OPTIONS, openedLog, reopened } from "./driver.ts";
 

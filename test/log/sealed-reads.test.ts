@@ -6,7 +6,7 @@ import { describe, expect, test } from "vitest";
 import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { baseOfIndex, baseOfStore } from "../../src/log/file-names.ts";
+import { baseOfIndex, baseOfStore } from "../../src/log/format/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { cases } from "../effort.ts";
 import { sameFrame } from "./crash-model.ts";

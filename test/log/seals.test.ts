@@ -4,10 +4,15 @@ import { describe, expect, test } from "vitest";
 
 import { type Entry, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex, Position, Term } from "../../src/base/ids.ts";
-import { digestAfter, NO_DIGEST } from "../../src/log/digest.ts";
-import { baseOfSeal, baseOfStore, CATALOGUE_FILE, sealFile } from "../../src/log/file-names.ts";
+import { digestAfter, NO_DIGEST } from "../../src/log/format/digest.ts";
+import {
+  baseOfSeal,
+  baseOfStore,
+  CATALOGUE_FILE,
+  sealFile,
+} from "../../src/log/format/file-names.ts";
+import { decodeSeal, encodeSeal, type Seal } from "../../src/log/format/seal.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
-import { decodeSeal, encodeSeal, type Seal } from "../../src/log/seal.ts";
 import { entriesAfter, hardStateOf, LogDriver, OPTIONS, openedLog, reopened } from "./driver.ts";
 import { type DiskImage, digestOf, FakeDisk } from "./fake-disk.ts";
 

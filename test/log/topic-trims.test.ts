@@ -4,9 +4,9 @@ import { describe, expect, test } from "vitest";
 
 import { type Entry, LOG_START } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../../src/base/ids.ts";
-import { storeFile } from "../../src/log/file-names.ts";
+import { storeFile } from "../../src/log/format/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
-import type { PartitionLimits } from "../../src/log/retention.ts";
+import type { PartitionLimits } from "../../src/log/retention/retention.ts";
 import { REPORTED_BY_STATE, stateOf } from "./crash-model.ts";
 import { LogDriver, OPTIONS, openedLog, reopened, topicsAfter } from "./driver.ts";
 import { FakeDisk } from "./fake-disk.ts";

@@ -3,12 +3,12 @@
 
 import { GossipWorld, USUAL_NETWORK } from "../../sim/cluster/gossip-world.ts";
 import { millis } from "../../src/base/ids.ts";
-import { createMembership } from "../../src/membership.ts";
+import { createMembership } from "../../src/exports/gossip.ts";
 import {
   type Membership,
   type MembershipOptions,
   openMembership,
-} from "../../src/service/membership-api.ts";
+} from "../../src/service/gossip/membership-api.ts";
 
 export interface MembershipBench {
   /** `startJoinAddrs` are the `localAddr` of others. */

@@ -3,8 +3,12 @@
 
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { millis } from "../../src/base/ids.ts";
-import type { Member, Membership, MembershipOptions } from "../../src/service/membership-api.ts";
-import type { QueryOptions, UserEvent } from "../../src/service/membership-messages.ts";
+import type {
+  Member,
+  Membership,
+  MembershipOptions,
+} from "../../src/service/gossip/membership-api.ts";
+import type { QueryOptions, UserEvent } from "../../src/service/gossip/membership-messages.ts";
 import { inTheSimulator, type MembershipBench, onSockets } from "./bench.ts";
 
 const benches: readonly (readonly [string, () => MembershipBench])[] = [

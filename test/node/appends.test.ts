@@ -6,8 +6,8 @@ import { controlDraft } from "../../src/base/control.ts";
 import type { Draft } from "../../src/base/entry.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { Instant, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
-import { Appends } from "../../src/node/appends.ts";
 import { OutputDraft } from "../../src/node/output.ts";
+import { Appends } from "../../src/node/requests/appends.ts";
 import { Asked } from "./asked.ts";
 import { SETTINGS } from "./node-options.ts";
 

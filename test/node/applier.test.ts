@@ -2,10 +2,10 @@
 
 import { describe, expect, test } from "vitest";
 
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import { LOG_START } from "../../src/base/entry.ts";
 import type { Instant, LogIndex } from "../../src/base/ids.ts";
-import { Applier } from "../../src/node/applier.ts";
+import { Applier } from "../../src/node/replica/applier.ts";
 import type { StateMachine } from "../../src/state/state-machine.ts";
 import { entriesAfter } from "../log/driver.ts";
 

@@ -4,7 +4,7 @@
 import type { Draft } from "../../src/base/entry.ts";
 import type { Instant, LogIndex } from "../../src/base/ids.ts";
 import type { LogBase, LogEvent, LogRead } from "../../src/log/protocol.ts";
-import type { Then } from "../../src/node/pending.ts";
+import type { Then } from "../../src/node/replica/pending.ts";
 import type { BasePlace, ReadPlace } from "../../src/node/replica.ts";
 import type { ReadVerdict, Verdict } from "../../src/raft/protocol.ts";
 

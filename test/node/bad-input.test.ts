@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
-import { concat, freeze } from "../../src/base/bytes.ts";
+import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import {
   type Instant,
   type LinkId,
@@ -19,11 +19,11 @@ import {
 import type { Notice } from "../../src/base/notice.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { createNode } from "../../src/node/create-node.ts";
+import { RouteBytes } from "../../src/node/peers/wire/head.ts";
+import { encodeRaft } from "../../src/node/peers/wire/raft-wire.ts";
+import { encodeHello } from "../../src/node/peers/wire/wire.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import type { NodeOptions } from "../../src/node/protocol.ts";
-import { encodeRaft } from "../../src/node/raft-wire.ts";
-import { encodeHello } from "../../src/node/wire.ts";
-import { RouteBytes } from "../../src/node/wire-head.ts";
 import type { ClockInbox } from "../../src/ports/clock.ts";
 import type { NetworkInbox } from "../../src/ports/network.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";

@@ -8,7 +8,7 @@ import {
   membershipOf,
 } from "../../src/base/cluster-members.ts";
 import type { NodeId, WallMs } from "../../src/base/ids.ts";
-import { type Change, planChange } from "../../src/node/change-plan.ts";
+import { type Change, planChange } from "../../src/node/membership/change-plan.ts";
 import { naming } from "../naming.ts";
 
 const member = (name: string, instance = "1"): Member => {

@@ -15,7 +15,7 @@ import {
   type Term,
   type WallMs,
 } from "../../src/base/ids.ts";
-import { Changes } from "../../src/node/changes.ts";
+import { Changes } from "../../src/node/membership/changes.ts";
 import { OutputDraft } from "../../src/node/output.ts";
 
 const member = (name: string, instance = "1"): Member => {

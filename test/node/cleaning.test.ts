@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { type Instant, type LogIndex, NEVER } from "../../src/base/ids.ts";
 import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
 import type { LogEvent } from "../../src/log/protocol.ts";
-import { Cleaning } from "../../src/node/cleaning.ts";
+import { Cleaning } from "../../src/node/duties/cleaning.ts";
 import type { Replica } from "../../src/node/replica.ts";
 
 const at = (seconds: number) => (seconds * 1_000_000) as Instant;

@@ -4,8 +4,8 @@
 import { describe, expect, test } from "vitest";
 import { membershipOf } from "../../src/base/cluster-members.ts";
 import type { Instant, MemberId, WallMs } from "../../src/base/ids.ts";
-import { LEAP_MS } from "../../src/log/retention.ts";
-import { Clocks } from "../../src/node/clocks.ts";
+import { LEAP_MS } from "../../src/log/retention/retention.ts";
+import { Clocks } from "../../src/node/duties/clocks.ts";
 
 const MEMBERS = ["a/1", "b/2", "c/3", "d/4", "e/5"] as MemberId[];
 const TRUE = 1_900_000_000_000;

@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 
 import type { Founding } from "../../src/base/founding.ts";
 import type { NodeId, WallMs } from "../../src/base/ids.ts";
-import { type ClusterInfo, clusterMismatch } from "../../src/node/cluster-info.ts";
+import { type ClusterInfo, clusterMismatch } from "../../src/node/peers/cluster-info.ts";
 
 const [LABEL, OTHER_LABEL] = ["1".repeat(32), "2".repeat(32)];
 const name = "a" as NodeId;

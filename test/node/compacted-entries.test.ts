@@ -4,9 +4,9 @@ import { expect, test } from "vitest";
 import { type Entry, headOf, LOG_START } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
-import { compactedFrame, sealFrame } from "../../src/log/frame.ts";
-import { hasCompactedEntry } from "../../src/node/compacted-entries.ts";
-import type { PeerPayload } from "../../src/node/wire.ts";
+import { compactedFrame, sealFrame } from "../../src/log/format/frame.ts";
+import type { PeerPayload } from "../../src/node/peers/wire/wire.ts";
+import { hasCompactedEntry } from "../../src/node/requests/compacted-entries.ts";
 
 const partition = { id: 1 as PartitionId, offset: 0 as Offset, count: 1 };
 const records = draftOf([{ value: new Uint8Array(9) }], 5 as WallMs);

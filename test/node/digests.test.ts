@@ -3,10 +3,10 @@
 import { expect, test } from "vitest";
 import type { Draft } from "../../src/base/entry.ts";
 import { type Instant, type LogIndex, NEVER } from "../../src/base/ids.ts";
-import { LogProtection } from "../../src/node/log-protection.ts";
 import { OutputDraft } from "../../src/node/output.ts";
-import type { Then } from "../../src/node/pending.ts";
 import type { NodeOptions } from "../../src/node/protocol.ts";
+import { LogProtection } from "../../src/node/repair/log-protection.ts";
+import type { Then } from "../../src/node/replica/pending.ts";
 import type { Replica } from "../../src/node/replica.ts";
 import { SETTINGS } from "./node-options.ts";
 

@@ -12,8 +12,8 @@ import {
 } from "../../src/base/cluster-members.ts";
 import type { Instant, LogIndex, MemberId, NodeId, WallMs } from "../../src/base/ids.ts";
 import { millis } from "../../src/base/ids.ts";
-import { Discovery, type DiscoveryView, ownTags } from "../../src/node/discovery.ts";
-import { type Seen, tagsOf } from "../../src/node/nomination.ts";
+import { type Seen, tagsOf } from "../../src/node/membership/candidates.ts";
+import { Discovery, type DiscoveryView, ownTags } from "../../src/node/membership/discovery.ts";
 
 const CLUSTER = "00112233445566778899aabbccddeeff";
 const SIDE = { clusterId: CLUSTER, founding: null, joinsAny: false };

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { type Member, memberId, membershipOf } from "../../src/base/cluster-members.ts";
 import { type Instant, millis, type NodeId, type Term } from "../../src/base/ids.ts";
-import { DiskHandover } from "../../src/node/disk-handover.ts";
+import { DiskHandover } from "../../src/node/duties/disk-handover.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 
 const MEMBERS = ["n1", "n2"].map(

@@ -5,9 +5,9 @@ import { beforeEach, expect, test } from "vitest";
 import { type Membership, membershipOf } from "../../src/base/cluster-members.ts";
 import type { SegmentDigest } from "../../src/base/entry.ts";
 import { type Instant, type LogIndex, type MemberId, NEVER } from "../../src/base/ids.ts";
-import { type DisputeSource, Disputes } from "../../src/node/disputes.ts";
 import { OutputDraft } from "../../src/node/output.ts";
-import { changeTo } from "../../src/raft/membership-change.ts";
+import { type DisputeSource, Disputes } from "../../src/node/repair/disputes.ts";
+import { changeTo } from "../../src/raft/leader/membership-change.ts";
 
 const T0 = 1_000_000 as Instant;
 const [a, b, c] = ["a" as MemberId, "b" as MemberId, "c" as MemberId];

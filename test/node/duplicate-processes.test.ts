@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { memberId } from "../../src/base/cluster-members.ts";
 import type { NodeId } from "../../src/base/ids.ts";
-import { DuplicateProcesses } from "../../src/node/duplicate-processes.ts";
+import { DuplicateProcesses } from "../../src/node/peers/duplicate-processes.ts";
 
 const member = memberId("n3" as NodeId, "0123456789abcdef0123456789abcdef");
 const run = (start: number) => ({ start, from: `10.0.0.${start}:5000` });

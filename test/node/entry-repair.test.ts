@@ -1,9 +1,8 @@
 // Corrupt entries that peers replace: which peer is asked for which frame, which answers are
 // accepted, and what a peer sends.
 import { describe, expect, test } from "vitest";
-
-import { concat, type FrozenBytes, freeze } from "../../src/base/bytes.ts";
 import { membershipOf } from "../../src/base/cluster-members.ts";
+import { concat, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import { type Entry, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import {
   type Instant,
@@ -16,13 +15,13 @@ import {
   type Position,
 } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
-import type { CorruptEntry } from "../../src/log/corrupt-entries.ts";
 import type { LogEvent } from "../../src/log/protocol.ts";
+import type { CorruptEntry } from "../../src/log/repair/corrupt-entries.ts";
 import { Segment } from "../../src/log/segment.ts";
-import { EntryRepair } from "../../src/node/entry-repair.ts";
-import type { FrameMessage } from "../../src/node/frame-wire.ts";
-import { decodeMessage } from "../../src/node/wire.ts";
-import { RouteBytes } from "../../src/node/wire-head.ts";
+import type { FrameMessage } from "../../src/node/peers/wire/frame-wire.ts";
+import { RouteBytes } from "../../src/node/peers/wire/head.ts";
+import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
+import { EntryRepair } from "../../src/node/repair/entry-repair.ts";
 import type { RaftEvent } from "../../src/raft/protocol.ts";
 import { entriesAfter } from "../log/driver.ts";
 import { Asked } from "./asked.ts";

@@ -4,9 +4,9 @@
 import { beforeEach, expect, test } from "vitest";
 import type { Entry } from "../../src/base/entry.ts";
 import type { Instant, LogIndex, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
-import { Fetches } from "../../src/node/fetches.ts";
 import { OutputDraft } from "../../src/node/output.ts";
 import type { ReadablePartition } from "../../src/node/replica.ts";
+import { Fetches } from "../../src/node/requests/fetches.ts";
 import { Asked } from "./asked.ts";
 
 const NOW = 0 as Instant;

@@ -2,8 +2,8 @@
 // the time.
 
 import { describe, expect, test } from "vitest";
-import { concat, freeze } from "../../src/base/bytes.ts";
 import { memberId, peerIdentity } from "../../src/base/cluster-members.ts";
+import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import {
   type Instant,
   type LinkId,
@@ -13,11 +13,11 @@ import {
   type NodeId,
   type Term,
 } from "../../src/base/ids.ts";
-import type { ClusterInfo } from "../../src/node/cluster-info.ts";
-import { Links, type LinksOutput } from "../../src/node/links.ts";
-import { encodeRaft } from "../../src/node/raft-wire.ts";
-import { decodeMessage, encodeHello, type Hello } from "../../src/node/wire.ts";
-import { RouteBytes } from "../../src/node/wire-head.ts";
+import type { ClusterInfo } from "../../src/node/peers/cluster-info.ts";
+import { Links, type LinksOutput } from "../../src/node/peers/links.ts";
+import { RouteBytes } from "../../src/node/peers/wire/head.ts";
+import { encodeRaft } from "../../src/node/peers/wire/raft-wire.ts";
+import { decodeMessage, encodeHello, type Hello } from "../../src/node/peers/wire/wire.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
 
 const CLUSTER = "00112233445566778899aabbccddeeff";

@@ -4,9 +4,9 @@ import { expect, test } from "vitest";
 import { membershipOf } from "../../src/base/cluster-members.ts";
 import type { Draft } from "../../src/base/entry.ts";
 import type { Instant, LogIndex, MemberId, WallMs } from "../../src/base/ids.ts";
-import { LEAP_MS } from "../../src/log/retention.ts";
-import { Clocks } from "../../src/node/clocks.ts";
-import { LogClock } from "../../src/node/log-clock.ts";
+import { LEAP_MS } from "../../src/log/retention/retention.ts";
+import { Clocks } from "../../src/node/duties/clocks.ts";
+import { LogClock } from "../../src/node/duties/log-clock.ts";
 
 const TRUE = 1_900_000_000_000;
 const MONTHS = 200 * LEAP_MS;

@@ -2,16 +2,15 @@
 // was told of may be the reason.
 
 import { describe, expect, test } from "vitest";
-
-import { concat, freeze } from "../../src/base/bytes.ts";
 import { membershipOf } from "../../src/base/cluster-members.ts";
+import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import { LOG_START, type LogPoint } from "../../src/base/entry.ts";
 import { type Instant, type MemberId, millis, type NodeId } from "../../src/base/ids.ts";
-import { NO_TOPICS } from "../../src/log/trimmed.ts";
-import { LostTrims } from "../../src/node/lost-trims.ts";
-import type { RefillMessage } from "../../src/node/refill-wire.ts";
-import { decodeMessage } from "../../src/node/wire.ts";
-import { RouteBytes } from "../../src/node/wire-head.ts";
+import { NO_TOPICS } from "../../src/log/retention/trimmed.ts";
+import { RouteBytes } from "../../src/node/peers/wire/head.ts";
+import type { RefillMessage } from "../../src/node/peers/wire/refill-wire.ts";
+import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
+import { LostTrims } from "../../src/node/repair/lost-trims.ts";
 import { Asked } from "./asked.ts";
 
 const [A, B] = ["a/1", "b/2"] as MemberId[] as [MemberId, MemberId];

@@ -3,12 +3,12 @@
 
 import { beforeEach, expect, test, vi } from "vitest";
 import { controlDraft } from "../../src/base/control.ts";
+import { decodeUtf8, encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import { bodyOf, type Draft, isEmptied } from "../../src/base/entry.ts";
 import { millis, type WallMs } from "../../src/base/ids.ts";
 import { decodeBatch, draftOf } from "../../src/base/record-batch.ts";
 import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
-import { decodeUtf8, encodeUtf8 } from "../../src/base/utf8.ts";
-import { Compacting } from "../../src/node/compacting.ts";
+import { Compacting } from "../../src/node/duties/compaction.ts";
 import { runAlone } from "./lone-node.ts";
 
 const NOW = 5 as WallMs;

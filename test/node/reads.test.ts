@@ -15,8 +15,8 @@ import {
   type RequestId,
 } from "../../src/base/ids.ts";
 import { OutputDraft } from "../../src/node/output.ts";
-import { Reads } from "../../src/node/reads.ts";
 import type { ReadablePartition } from "../../src/node/replica.ts";
+import { Reads } from "../../src/node/requests/reads.ts";
 import { Asked } from "./asked.ts";
 
 const at = (micros: number) => micros as Instant;

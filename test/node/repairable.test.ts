@@ -4,8 +4,8 @@ import { expect, test } from "vitest";
 import { type Membership, memberId, membershipOf } from "../../src/base/cluster-members.ts";
 import { type EntryHead, LOG_START } from "../../src/base/entry.ts";
 import type { MemberId, NodeId } from "../../src/base/ids.ts";
-import { mayRepair } from "../../src/node/repairable.ts";
-import { changeTo } from "../../src/raft/membership-change.ts";
+import { mayRepair } from "../../src/node/repair/repairable.ts";
+import { changeTo } from "../../src/raft/leader/membership-change.ts";
 import { membershipEntry } from "../raft/subject.ts";
 
 const identity = { clusterId: "c1", nodeName: "n1" as NodeId, instanceId: "0a".repeat(16) };

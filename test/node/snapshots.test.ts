@@ -2,9 +2,9 @@
 // trims it meanwhile, and to a receiver that is slow, has no room, or restarts.
 
 import { beforeEach, describe, expect, test } from "vitest";
-import { concat, equalBytes, type FrozenBytes, freeze } from "../../src/base/bytes.ts";
 import { membershipOf } from "../../src/base/cluster-members.ts";
-import { crc32c } from "../../src/base/crc32c.ts";
+import { concat, equalBytes, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import type {
   Instant,
   LinkId,
@@ -16,13 +16,13 @@ import type {
   WallMs,
 } from "../../src/base/ids.ts";
 import { millis } from "../../src/base/ids.ts";
-import { CHECKPOINT_HEADER_BYTES } from "../../src/log/checkpoint.ts";
-import { incomingFile } from "../../src/log/file-names.ts";
+import { CHECKPOINT_HEADER_BYTES } from "../../src/log/format/checkpoint.ts";
+import { incomingFile } from "../../src/log/format/file-names.ts";
 import { OutputDraft } from "../../src/node/output.ts";
-import { PART_BYTES_MAX, type SnapshotMessage } from "../../src/node/snapshot-wire.ts";
-import { type Here, Snapshots } from "../../src/node/snapshots.ts";
-import { decodeMessage } from "../../src/node/wire.ts";
-import { RouteBytes } from "../../src/node/wire-head.ts";
+import { type Here, Snapshots } from "../../src/node/peers/snapshots.ts";
+import { RouteBytes } from "../../src/node/peers/wire/head.ts";
+import { PART_BYTES_MAX, type SnapshotMessage } from "../../src/node/peers/wire/snapshot-wire.ts";
+import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
 import type { RaftEvent } from "../../src/raft/protocol.ts";
 import { openedLog, reopened } from "../log/driver.ts";
 import { naming } from "../naming.ts";

@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 
 import type { Instant, LogIndex, WriteId } from "../../src/base/ids.ts";
-import { SyncTimes } from "../../src/node/sync-times.ts";
+import { SyncTimes } from "../../src/node/replica/sync-times.ts";
 
 const index = (value: number) => value as LogIndex;
 const write = (value: number) => value as WriteId;

@@ -2,16 +2,16 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { concat, freeze, hexOf } from "../../src/base/bytes.ts";
+import { concat, freeze, hexOf } from "../../src/base/encoding/bytes.ts";
 import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../src/base/ids.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
-import { sealFrame } from "../../src/log/frame.ts";
-import { type DigestMessage, encodeDigest } from "../../src/node/digest-wire.ts";
-import { encodeFrame, type FrameMessage } from "../../src/node/frame-wire.ts";
-import { encodeRaft } from "../../src/node/raft-wire.ts";
-import { decodeMessage, encodeHello } from "../../src/node/wire.ts";
-import { RouteBytes } from "../../src/node/wire-head.ts";
+import { sealFrame } from "../../src/log/format/frame.ts";
+import { type DigestMessage, encodeDigest } from "../../src/node/peers/wire/digest-wire.ts";
+import { encodeFrame, type FrameMessage } from "../../src/node/peers/wire/frame-wire.ts";
+import { RouteBytes } from "../../src/node/peers/wire/head.ts";
+import { encodeRaft } from "../../src/node/peers/wire/raft-wire.ts";
+import { decodeMessage, encodeHello } from "../../src/node/peers/wire/wire.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
 
 const route = new RouteBytes({

@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 
 import type { LogIndex } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { storeFile } from "../../src/log/file-names.ts";
+import { storeFile } from "../../src/log/format/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { cases } from "../effort.ts";
 import { Enumeration } from "../log/crash-enumeration.ts";

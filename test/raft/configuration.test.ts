@@ -1,7 +1,7 @@
 // The bare core refuses a configuration that could give a wrong majority or never make progress.
 
 import { expect, test } from "vitest";
-import { type Instant, InvariantViolation, millis, RaftNode } from "../../src/raft-node.ts";
+import { type Instant, InvariantViolation, millis, RaftNode } from "../../src/exports/raft.ts";
 
 const make = (options: object) =>
   new RaftNode({ id: "ada", voters: ["ada", "bob"], seed: "1", ...options }, 0 as Instant);

@@ -2,7 +2,7 @@
 // detects commands that are sent again. Producers are the thesis's clients, sequences its serial
 // numbers.
 import { describe, expect, test } from "vitest";
-import { EMPTY_BYTES } from "../../src/base/bytes.ts";
+import { EMPTY_BYTES } from "../../src/base/encoding/bytes.ts";
 import type { Draft } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";

@@ -2,8 +2,8 @@
 // that is committed or newer.
 import { describe, expect, test } from "vitest";
 import { Cluster } from "../../sim/solo/raft/cluster.ts";
-import { EMPTY_BYTES } from "../../src/base/bytes.ts";
 import type { Membership } from "../../src/base/cluster-members.ts";
+import { EMPTY_BYTES } from "../../src/base/encoding/bytes.ts";
 import { type Entry, type LogPoint, pointAfter, type Snapshot } from "../../src/base/entry.ts";
 import {
   appendRequest,

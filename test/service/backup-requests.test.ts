@@ -3,7 +3,7 @@
 
 import { beforeEach, expect, test } from "vitest";
 import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
-import { concat, freeze } from "../../src/base/bytes.ts";
+import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
 import type { BackupHead } from "../../src/base/rpc-messages.ts";

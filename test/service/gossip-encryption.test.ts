@@ -5,14 +5,14 @@ import { describe, expect, test } from "vitest";
 
 import { GossipWorld, USUAL_NETWORK } from "../../sim/cluster/gossip-world.ts";
 import { GossipKeyring, generateGossipKey } from "../../src/adapters/gossip/gossip-keyring.ts";
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import { millis, type StreamId } from "../../src/base/ids.ts";
 import {
   type EncryptionStage,
   FRAME_BYTES_WAITING_MAX,
   GossipEncryptor,
-} from "../../src/service/gossip-encryption.ts";
-import { Membership } from "../../src/service/membership-api.ts";
+} from "../../src/service/gossip/gossip-encryption.ts";
+import { Membership } from "../../src/service/gossip/membership-api.ts";
 
 const key = generateGossipKey();
 const id = (stream: number) => stream as StreamId;

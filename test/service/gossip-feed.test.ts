@@ -1,6 +1,6 @@
 // What a node does with received events and queries: log lines, answers and subscriptions.
 import { expect, test } from "vitest";
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import { type Instant, millis, type NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import type { GossipRequestId } from "../../src/gossip/protocol.ts";
@@ -12,8 +12,8 @@ import {
   SUBSCRIBERS_MAX,
   streamFeed,
   streamReplies,
-} from "../../src/service/gossip-feed.ts";
-import { type QuerySummary, RunningQuery } from "../../src/service/membership-messages.ts";
+} from "../../src/service/gossip/gossip-feed.ts";
+import { type QuerySummary, RunningQuery } from "../../src/service/gossip/membership-messages.ts";
 
 const payload = Uint8Array.of(1, 2, 3);
 const event = (name: string) => ({ name, payload, coalesced: false, time: 7 });

@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { GossipWorld, USUAL_NETWORK } from "../../sim/cluster/gossip-world.ts";
 import type { Address } from "../../src/base/address.ts";
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import { millis, type NodeId, type StreamId } from "../../src/base/ids.ts";
 import type { Incarnation } from "../../src/gossip/messages.ts";
 import { LAN_PROFILE } from "../../src/gossip/profiles.ts";
@@ -12,7 +12,7 @@ import {
   GossipHost,
   PACKETS_WAITING_MAX,
   STREAM_BYTES_WAITING_MAX,
-} from "../../src/service/gossip-host.ts";
+} from "../../src/service/gossip/gossip-host.ts";
 
 function makeHost() {
   const world = new GossipWorld({ seed: "host", network: USUAL_NETWORK, driftPpmMax: 0 });

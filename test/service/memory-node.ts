@@ -32,9 +32,9 @@ import type {
   WallMs,
 } from "../../src/base/ids.ts";
 import { decodeBatch } from "../../src/base/record-batch.ts";
-import { sealFrame } from "../../src/log/frame.ts";
-import { draftFor } from "../../src/node/appends.ts";
+import { sealFrame } from "../../src/log/format/frame.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
+import { draftFor } from "../../src/node/requests/appends.ts";
 import type { Clients } from "../../src/ports/clients.ts";
 import { CATCH_UP } from "../../src/service/readiness.ts";
 import { State } from "../../src/state/state.ts";

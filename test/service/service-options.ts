@@ -1,7 +1,7 @@
 // The options of a service with the defaults of an agent.
 
-import { loadAgentConfig } from "../../src/agent/config.ts";
-import { serviceBoundsOf } from "../../src/agent/node-options.ts";
+import { loadAgentConfig } from "../../src/agent/config/config.ts";
+import { serviceBoundsOf } from "../../src/agent/config/node-options.ts";
 import type { LogServiceOptions } from "../../src/service/log-service.ts";
 
 export const SERVICE_OPTIONS: LogServiceOptions = {

@@ -3,13 +3,13 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { certificateFiles, clientBase } from "../../src/agent/certificate-files.ts";
+import { certificateFiles, clientBase } from "../../src/agent/security/certificate-files.ts";
 import {
   type Authority,
   createAuthority,
   createClientCertificate,
   createNodeCertificate,
-} from "../../src/cli/certificate-authority.ts";
+} from "../../src/cli/security/certificate-authority.ts";
 
 export interface Pems {
   readonly cert: Buffer;

@@ -4,10 +4,10 @@ import { describe, expect, test } from "vitest";
 import { NODE_FRAMES } from "../../sim/cluster/node-frames.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { FrameRules, type PlannedRule } from "../../sim/world/frame-rules.ts";
-import { concat, type FrozenBytes, freeze } from "../../src/base/bytes.ts";
+import { concat, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import type { Instant, LogIndex, NodeId, Term } from "../../src/base/ids.ts";
-import { encodeRaft } from "../../src/node/raft-wire.ts";
-import { RouteBytes } from "../../src/node/wire-head.ts";
+import { RouteBytes } from "../../src/node/peers/wire/head.ts";
+import { encodeRaft } from "../../src/node/peers/wire/raft-wire.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
 
 const A = "a" as NodeId;

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { OldAnswers } from "../../sim/world/old-answers.ts";
-import { freeze } from "../../src/base/bytes.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 

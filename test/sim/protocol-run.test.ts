@@ -10,7 +10,7 @@ import type {
 } from "../../sim/protocol/protocol.ts";
 import { runProtocol } from "../../sim/protocol/protocol-run.ts";
 import { decodeValues, encodeValue } from "../../sim/protocol/stored-values.ts";
-import { concat } from "../../src/base/bytes.ts";
+import { concat } from "../../src/base/encoding/bytes.ts";
 
 type Event = ProcessEvent<unknown, unknown>;
 type Output = ProcessOutput<unknown, unknown>;

@@ -10,13 +10,13 @@ import { decodePlan, type Plan } from "../../sim/plan/plan.ts";
 import { REQUEST_IDS } from "../../sim/programs/node-service.ts";
 import type { RunReport } from "../../sim/run.ts";
 import { runPlanAsync } from "../../sim/run-async.ts";
-import { concat } from "../../src/base/bytes.ts";
 import type { Answer } from "../../src/base/client-requests.ts";
 import type { DiskOperation } from "../../src/base/disk.ts";
+import { concat } from "../../src/base/encoding/bytes.ts";
 import type { EntryHead } from "../../src/base/entry.ts";
 import type { Notice } from "../../src/base/notice.ts";
-import { HARD_STATE_FILE } from "../../src/log/file-names.ts";
-import { decodeFrame, FRAME_LIMITS, paddedLength } from "../../src/log/frame.ts";
+import { HARD_STATE_FILE } from "../../src/log/format/file-names.ts";
+import { decodeFrame, FRAME_LIMITS, paddedLength } from "../../src/log/format/frame.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
 
 const DIRECTORY = new URL("../../scenarios/", import.meta.url);

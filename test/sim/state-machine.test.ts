@@ -5,8 +5,8 @@ import { expect, test } from "vitest";
 
 import { drawUnmixedPlan } from "../../sim/plan/swarm.ts";
 import { World } from "../../sim/world.ts";
-import type { FrozenBytes } from "../../src/base/bytes.ts";
-import { crc32c } from "../../src/base/crc32c.ts";
+import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import type { EntryHead } from "../../src/base/entry.ts";
 import { decodeBatch } from "../../src/base/record-batch.ts";
 import type { StateMachine } from "../../src/state/state-machine.ts";

@@ -4,10 +4,13 @@
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { clusterIdOf } from "../../src/agent/member-names.ts";
-import { createAuthority, createClientCertificate } from "../../src/cli/certificate-authority.ts";
+import { clusterIdOf } from "../../src/agent/config/member-names.ts";
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { certificateFolder, LocalCluster } from "../../src/cli/dev/local-cluster.ts";
+import {
+  createAuthority,
+  createClientCertificate,
+} from "../../src/cli/security/certificate-authority.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
 import { cairn, mainFile, start, useFolder, useProgram } from "../e2e/program.ts";
 import { naming } from "../naming.ts";

@@ -2,9 +2,8 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-
-import { freeze } from "../../src/base/bytes.ts";
 import { memberId, membershipOf, NO_MEMBERS } from "../../src/base/cluster-members.ts";
+import { freeze } from "../../src/base/encoding/bytes.ts";
 import { type Control, type EntryHead, LOG_START } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../src/base/ids.ts";
 import { BATCHES_REMEMBERED, PRODUCER_IDLE_MS } from "../../src/state/producers.ts";

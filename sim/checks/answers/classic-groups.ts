@@ -1,8 +1,8 @@
 // Checks the answers to members that assign partitions themselves: they name a committed
 // generation, pass on what the members have sent, and remove no member before its time.
 
-import { equalBytes } from "../../../src/base/bytes.ts";
 import type { Answer, ClientRequest } from "../../../src/base/client-requests.ts";
+import { equalBytes } from "../../../src/base/encoding/bytes.ts";
 import type {
   ClassicJoinRequest,
   ClassicSyncRequest,

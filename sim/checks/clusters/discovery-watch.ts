@@ -6,7 +6,7 @@ import type { Answer, ClientRequest, MembershipChange } from "../../../src/base/
 import { nameOf } from "../../../src/base/cluster-members.ts";
 import type { Instant, NodeId, RequestId } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
-import type { DiscoveryView } from "../../../src/node/discovery.ts";
+import type { DiscoveryView } from "../../../src/node/membership/discovery.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 

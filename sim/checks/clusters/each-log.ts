@@ -2,7 +2,7 @@
 // hold only within one log. The events of a node go to the checkers of the log that its disk has;
 // foundings.ts must see them first.
 
-import type { FrozenBytes } from "../../../src/base/bytes.ts";
+import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";

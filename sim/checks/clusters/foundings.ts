@@ -4,10 +4,10 @@
 // first, and a node without a log joins the founding whose entries it accepts.
 // each-log.ts checks each log by itself.
 
-import type { FrozenBytes } from "../../../src/base/bytes.ts";
 import type { Answer } from "../../../src/base/client-requests.ts";
 import { type Membership, nameOf } from "../../../src/base/cluster-members.ts";
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
+import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { EntryHead, LogPoint } from "../../../src/base/entry.ts";
 import type { Instant, LogIndex, MemberId, NodeId, RequestId } from "../../../src/base/ids.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";

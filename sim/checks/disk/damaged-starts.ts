@@ -3,7 +3,7 @@
 
 import type { LogIndex } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
-import { storeFile } from "../../../src/log/file-names.ts";
+import { storeFile } from "../../../src/log/format/file-names.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
 import type { LostStore } from "../../cluster/named-files.ts";

@@ -2,8 +2,8 @@
 // the hard state, and how much of each would survive a power loss now. It relies only on the
 // operations that took effect on the disk, never on the node.
 
-import { viewOf } from "../../../src/base/bytes.ts";
 import type { DiskOperation } from "../../../src/base/disk.ts";
+import { viewOf } from "../../../src/base/encoding/bytes.ts";
 import {
   brokenLink,
   type Entry,
@@ -13,7 +13,7 @@ import {
   pointAfter,
 } from "../../../src/base/entry.ts";
 import { type LogIndex, NO_INDEX, NO_TERM, type Term } from "../../../src/base/ids.ts";
-import type { Checkpoint } from "../../../src/log/checkpoint.ts";
+import type { Checkpoint } from "../../../src/log/format/checkpoint.ts";
 import {
   baseOfIndex,
   baseOfStore,
@@ -21,11 +21,23 @@ import {
   indexOfCheckpoint,
   indexOfInstall,
   installFile,
-} from "../../../src/log/file-names.ts";
-import { decodeFrame, FRAME_LIMITS, FRAME_VERSION, paddedLength } from "../../../src/log/frame.ts";
-import { decodeSlot, type HardStateSlot, SLOT_POSITIONS } from "../../../src/log/hard-state.ts";
-import { SECTOR_BYTES } from "../../../src/log/sector.ts";
-import { decodeSegmentHeader, SEGMENT_HEADER_BYTES } from "../../../src/log/segment-header.ts";
+} from "../../../src/log/format/file-names.ts";
+import {
+  decodeFrame,
+  FRAME_LIMITS,
+  FRAME_VERSION,
+  paddedLength,
+} from "../../../src/log/format/frame.ts";
+import {
+  decodeSlot,
+  type HardStateSlot,
+  SLOT_POSITIONS,
+} from "../../../src/log/format/hard-state.ts";
+import { SECTOR_BYTES } from "../../../src/log/format/sector.ts";
+import {
+  decodeSegmentHeader,
+  SEGMENT_HEADER_BYTES,
+} from "../../../src/log/format/segment-header.ts";
 import type { DiskView } from "../../world/disk-view.ts";
 import { type Framed, WatchedFile } from "./watched-file.ts";
 

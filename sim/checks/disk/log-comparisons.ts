@@ -1,12 +1,12 @@
 // Checks the work that finds damage which no client has met. Leaders write digests. A node with a
 // forged entry stops for good once it is outvoted, and no other node does.
 
-import type { FrozenBytes } from "../../../src/base/bytes.ts";
 import type { DiskOperation } from "../../../src/base/disk.ts";
+import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { SegmentDigest } from "../../../src/base/entry.ts";
 import type { LogIndex, NodeId } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
-import { baseOfStore } from "../../../src/log/file-names.ts";
+import { baseOfStore } from "../../../src/log/format/file-names.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";

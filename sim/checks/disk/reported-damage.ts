@@ -2,16 +2,16 @@
 // rebuilds an index, or gets an entry or a snapshot again. That would hide code which writes or
 // reads the wrong bytes.
 
-import type { FrozenBytes } from "../../../src/base/bytes.ts";
 import type { Answer, ClientRequest } from "../../../src/base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
+import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
-import { baseOfIndex, indexOfCheckpoint, storeFile } from "../../../src/log/file-names.ts";
+import { baseOfIndex, indexOfCheckpoint, storeFile } from "../../../src/log/format/file-names.ts";
 import type { LogStatus } from "../../../src/log/protocol.ts";
-import { isFrameType } from "../../../src/node/frame-wire.ts";
+import { isFrameType } from "../../../src/node/peers/wire/frame-wire.ts";
+import { decodeMessage } from "../../../src/node/peers/wire/wire.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";
-import { decodeMessage } from "../../../src/node/wire.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

@@ -2,15 +2,18 @@
 // written, and how far it has compacted a partition. Peers rely on both, but harm follows only
 // after more coincidences than a run has.
 
-import { type FrozenBytes, freeze } from "../../../src/base/bytes.ts";
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
+import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
 import { type Entry, isEmptied } from "../../../src/base/entry.ts";
 import type { LogIndex, NodeId, PartitionId } from "../../../src/base/ids.ts";
-import { CHECKPOINT_HEADER_BYTES } from "../../../src/log/checkpoint.ts";
-import { baseOfStore, incomingFile, indexOfIncoming } from "../../../src/log/file-names.ts";
-import { COMPACTED, type CompactionMessage } from "../../../src/node/compaction-wire.ts";
-import { isSnapshotType, type SnapshotMessage } from "../../../src/node/snapshot-wire.ts";
-import { decodeMessage } from "../../../src/node/wire.ts";
+import { CHECKPOINT_HEADER_BYTES } from "../../../src/log/format/checkpoint.ts";
+import { baseOfStore, incomingFile, indexOfIncoming } from "../../../src/log/format/file-names.ts";
+import { COMPACTED, type CompactionMessage } from "../../../src/node/peers/wire/compaction-wire.ts";
+import {
+  isSnapshotType,
+  type SnapshotMessage,
+} from "../../../src/node/peers/wire/snapshot-wire.ts";
+import { decodeMessage } from "../../../src/node/peers/wire/wire.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";

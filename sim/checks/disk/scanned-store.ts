@@ -1,6 +1,6 @@
 // The entries of a whole store file, read as recovery reads them; for checkers and tests.
 
-import { type FrozenBytes, freeze } from "../../../src/base/bytes.ts";
+import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
 import {
   type Entry,
   type EntryHead,
@@ -8,8 +8,12 @@ import {
   type LogPoint,
 } from "../../../src/base/entry.ts";
 import type { LogIndex, Position } from "../../../src/base/ids.ts";
-import { decodeSegmentHeader, type SegmentHeader } from "../../../src/log/segment-header.ts";
-import { type ScanOptions, StoreScan, type StoreVerdict } from "../../../src/log/store-scan.ts";
+import { decodeSegmentHeader, type SegmentHeader } from "../../../src/log/format/segment-header.ts";
+import {
+  type ScanOptions,
+  StoreScan,
+  type StoreVerdict,
+} from "../../../src/log/recovery/store-scan.ts";
 
 export interface ScannedEntry {
   readonly entry: Entry;

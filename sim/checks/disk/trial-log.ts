@@ -1,7 +1,7 @@
 // A log on a copy of a disk, and what its reads must return. The answers are computed from the list
 // of all entries, without indexes, tables or caches.
 
-import { equalBytes } from "../../../src/base/bytes.ts";
+import { equalBytes } from "../../../src/base/encoding/bytes.ts";
 import { type Entry, isEmptied } from "../../../src/base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";

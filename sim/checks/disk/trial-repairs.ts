@@ -3,8 +3,8 @@
 // and be whole after the repair. A run itself has little damage, and gives up a node that refuses
 // its damaged disk.
 
-import { EMPTY_BYTES, equalBytes, freeze } from "../../../src/base/bytes.ts";
 import { decodeControl } from "../../../src/base/control.ts";
+import { EMPTY_BYTES, equalBytes, freeze } from "../../../src/base/encoding/bytes.ts";
 import { type Entry, FRAME_HEADER_BYTES, isEmptied } from "../../../src/base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
@@ -15,11 +15,11 @@ import {
   indexOfCheckpoint,
   sealFile,
   topicFile,
-} from "../../../src/log/file-names.ts";
-import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../../../src/log/frame.ts";
+} from "../../../src/log/format/file-names.ts";
+import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../../../src/log/format/frame.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../src/log/format/segment-header.ts";
 import type { Compaction, LogOpened, LogOptions } from "../../../src/log/protocol.ts";
-import { SEGMENT_HEADER_BYTES } from "../../../src/log/segment-header.ts";
-import { isTrimmed, mayDrop, trimmedIn } from "../../../src/log/trimmed.ts";
+import { isTrimmed, mayDrop, trimmedIn } from "../../../src/log/retention/trimmed.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import { type ScannedEntry, type ScannedStore, scanStore } from "./scanned-store.ts";
 import { Contradiction, TrialLog } from "./trial-log.ts";

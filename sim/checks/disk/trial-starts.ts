@@ -6,10 +6,14 @@ import { InvariantViolation } from "../../../src/base/assert.ts";
 import { type DiskOperation, type DiskResult, isReadOnly } from "../../../src/base/disk.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import { Prng } from "../../../src/base/prng.ts";
-import { baseOfStore, HARD_STATE_FILE, TEMPORARY_SUFFIX } from "../../../src/log/file-names.ts";
-import { decodeSlot } from "../../../src/log/hard-state.ts";
+import {
+  baseOfStore,
+  HARD_STATE_FILE,
+  TEMPORARY_SUFFIX,
+} from "../../../src/log/format/file-names.ts";
+import { decodeSlot } from "../../../src/log/format/hard-state.ts";
 import type { LogOpened, LogOptions } from "../../../src/log/protocol.ts";
-import { reserveBytesOf } from "../../../src/node/reserve.ts";
+import { reserveBytesOf } from "../../../src/node/replica/reserve.ts";
 import { keptFromIn, startOffsetIn } from "../../../src/state/checkpoint.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";

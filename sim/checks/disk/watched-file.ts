@@ -1,10 +1,10 @@
 // One file as the operations on a disk left it, and the entries or the checkpoint in it.
 
-import { freeze } from "../../../src/base/bytes.ts";
+import { freeze } from "../../../src/base/encoding/bytes.ts";
+import { allocateInSlab } from "../../../src/base/encoding/slab.ts";
 import type { EntryHead, LogPoint } from "../../../src/base/entry.ts";
-import { allocateInSlab } from "../../../src/base/slab.ts";
-import { type Checkpoint, decodeCheckpoint } from "../../../src/log/checkpoint.ts";
-import { SEGMENT_HEADER_BYTES } from "../../../src/log/segment-header.ts";
+import { type Checkpoint, decodeCheckpoint } from "../../../src/log/format/checkpoint.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../src/log/format/segment-header.ts";
 
 /** The place of an entry in its file. */
 export interface Framed {

@@ -13,7 +13,7 @@ import {
   indexOfIncoming,
   storeFile,
   TEMPORARY_SUFFIX,
-} from "../../../src/log/file-names.ts";
+} from "../../../src/log/format/file-names.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { clockErrorMs } from "../retention/retention.ts";

@@ -1,16 +1,16 @@
 // Checks that a frame has the same bytes after it is decoded and encoded again. A field that is
 // lost or misread on the way does harm only in the rare situation that it is for.
 
-import type { FrozenBytes } from "../../../src/base/bytes.ts";
+import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
-import { encodeCompacted } from "../../../src/node/compaction-wire.ts";
-import { encodeDigest } from "../../../src/node/digest-wire.ts";
-import { encodeFrame } from "../../../src/node/frame-wire.ts";
-import { encodeRaft } from "../../../src/node/raft-wire.ts";
-import { encodeRefill } from "../../../src/node/refill-wire.ts";
-import { encodeSnapshot } from "../../../src/node/snapshot-wire.ts";
-import { decodeMessage, encodeHello, type PeerMessage } from "../../../src/node/wire.ts";
-import { RouteBytes } from "../../../src/node/wire-head.ts";
+import { encodeCompacted } from "../../../src/node/peers/wire/compaction-wire.ts";
+import { encodeDigest } from "../../../src/node/peers/wire/digest-wire.ts";
+import { encodeFrame } from "../../../src/node/peers/wire/frame-wire.ts";
+import { RouteBytes } from "../../../src/node/peers/wire/head.ts";
+import { encodeRaft } from "../../../src/node/peers/wire/raft-wire.ts";
+import { encodeRefill } from "../../../src/node/peers/wire/refill-wire.ts";
+import { encodeSnapshot } from "../../../src/node/peers/wire/snapshot-wire.ts";
+import { decodeMessage, encodeHello, type PeerMessage } from "../../../src/node/peers/wire/wire.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";

@@ -2,7 +2,7 @@
 // is ahead does not set it. As the manual says, a leader uses a median of at least two clocks. It
 // uses its own only if that is less than a day ahead, or if it has nothing to compare it with.
 
-import type { FrozenBytes } from "../../../src/base/bytes.ts";
+import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { EntryHead } from "../../../src/base/entry.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import type { Lane } from "../../../src/ports/network.ts";

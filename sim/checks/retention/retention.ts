@@ -11,14 +11,14 @@ import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
 
-/** Nodes treat smaller differences between clocks as equal (src/node/clocks.ts). */
+/** Nodes treat smaller differences between clocks as equal (src/node/duties/clocks.ts). */
 const TOLERANCE_MS = 60_000;
 /** Nodes doubt a step of more than a day. */
 const LEAP_MS_MIN = 2 * 24 * 3_600_000;
 
 /**
  * A node asks for the wall clock again once its own time is off by a second, so a clock with a
- * drift causes no larger error (src/node/clocks.ts).
+ * drift causes no larger error (src/node/duties/clocks.ts).
  */
 const DRIFT_MS_MAX = 1000;
 

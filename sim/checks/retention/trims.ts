@@ -2,8 +2,8 @@
 // trim was requested by a client or follows from a limit. A leader may announce a trim to members
 // with full disks before it is committed, and other members may get their logs from those.
 
-import type { FrozenBytes } from "../../../src/base/bytes.ts";
 import type { ClientRequest } from "../../../src/base/client-requests.ts";
+import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { EntryHead, LogPoint } from "../../../src/base/entry.ts";
 import { NO_INDEX, type NodeId, type Offset, type PartitionId } from "../../../src/base/ids.ts";
 import type { Lane } from "../../../src/ports/network.ts";

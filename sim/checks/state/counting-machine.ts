@@ -2,8 +2,8 @@
 // which is enough to see every entry that is skipped, repeated, altered or not committed, and every
 // checkpoint that has the machine's state of another entry.
 
-import { type FrozenBytes, getU64, viewOf, writeU64 } from "../../../src/base/bytes.ts";
-import { crc32c } from "../../../src/base/crc32c.ts";
+import { type FrozenBytes, getU64, viewOf, writeU64 } from "../../../src/base/encoding/bytes.ts";
+import { crc32c } from "../../../src/base/encoding/crc32c.ts";
 import type { EntryHead } from "../../../src/base/entry.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import type { StateMachine } from "../../../src/state/state-machine.ts";

@@ -2,7 +2,7 @@
 // between, and compares the state with a model. replicated-state.ts compares the nodes with each
 // other, so it cannot see a bug that all of them have.
 
-import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/bytes.ts";
+import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { EntryHead } from "../../../src/base/entry.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import { decodeCheckpoint } from "../../../src/state/checkpoint.ts";

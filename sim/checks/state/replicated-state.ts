@@ -3,10 +3,10 @@
 // end, must have the same state at its index, whether it got there by entries or by a snapshot.
 
 import { InvariantViolation } from "../../../src/base/assert.ts";
-import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/bytes.ts";
+import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { EntryHead, LogPoint } from "../../../src/base/entry.ts";
 import type { LogIndex, NodeId, Offset } from "../../../src/base/ids.ts";
-import type { Checkpoint } from "../../../src/log/checkpoint.ts";
+import type { Checkpoint } from "../../../src/log/format/checkpoint.ts";
 import { decodeCheckpoint, encodeCheckpoint } from "../../../src/state/checkpoint.ts";
 import { encodeStateAt, State } from "../../../src/state/state.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";

@@ -1,7 +1,7 @@
 // Checks a group whose members assign the partitions, in the solo run of groups: who is a member
 // and for how long, when all have to join again, and what is passed on to them.
 
-import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/bytes.ts";
+import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type {
   ClassicJoinRequest,
   GroupRequest,

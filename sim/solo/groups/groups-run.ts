@@ -2,7 +2,7 @@
 // time, generations are committed late or not at all, topics change, and other leaders take over.
 // Now and then all behave, and then each group must settle.
 
-import { EMPTY_BYTES } from "../../../src/base/bytes.ts";
+import { EMPTY_BYTES } from "../../../src/base/encoding/bytes.ts";
 import type {
   ClassicJoinRequest,
   GroupRequest,

@@ -1,15 +1,15 @@
 // The faults of a log that runs alone: damaged files (log-damage.ts) and failing operations. It
 // checks that each failure and each report of damage has a cause.
 
-import { equalBytes } from "../../../src/base/bytes.ts";
+import { equalBytes } from "../../../src/base/encoding/bytes.ts";
 import { FRAME_HEADER_BYTES, type LogPoint } from "../../../src/base/entry.ts";
 import type { Fault } from "../../../src/base/faults.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { CorruptEntry } from "../../../src/log/corrupt-entries.ts";
-import { checkpointFile, indexOfCheckpoint } from "../../../src/log/file-names.ts";
-import { isBodyWhole } from "../../../src/log/frame.ts";
+import { checkpointFile, indexOfCheckpoint } from "../../../src/log/format/file-names.ts";
+import { isBodyWhole } from "../../../src/log/format/frame.ts";
 import type { LogOpened, LogOutput, OpenRefusal } from "../../../src/log/protocol.ts";
+import type { CorruptEntry } from "../../../src/log/repair/corrupt-entries.ts";
 import type { DiskSpell } from "../../world/disk-errors.ts";
 import { demand } from "../expectations.ts";
 import { LogDamage } from "./log-damage.ts";

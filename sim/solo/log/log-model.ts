@@ -1,8 +1,8 @@
 // What a log should contain, for its solo run: a list of entries, and how far they are committed
 // and trimmed. It has no segments, indexes or caches.
 
-import { type FrozenBytes, freeze } from "../../../src/base/bytes.ts";
 import { memberId } from "../../../src/base/cluster-members.ts";
+import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
 import {
   clockDraft,
   type Draft,
@@ -16,8 +16,8 @@ import {
 import type { LogIndex, NodeId, Offset, PartitionId, Term, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { draftOf } from "../../../src/base/record-batch.ts";
-import { sealFrame, withFrame } from "../../../src/log/frame.ts";
-import type { Trimmed } from "../../../src/log/trimmed.ts";
+import { sealFrame, withFrame } from "../../../src/log/format/frame.ts";
+import type { Trimmed } from "../../../src/log/retention/trimmed.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 
 /** The first one gets most of the records. */

@@ -1,12 +1,12 @@
 // The peer of a log that runs alone. It has all entries, sends those that the log has lost, asks
 // for the log's base, and checks that a repaired log is complete.
 
-import { crc32c } from "../../../src/base/crc32c.ts";
+import { crc32c } from "../../../src/base/encoding/crc32c.ts";
 import type { Entry } from "../../../src/base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import { checkpointFile } from "../../../src/log/file-names.ts";
-import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../../../src/log/frame.ts";
+import { checkpointFile } from "../../../src/log/format/file-names.ts";
+import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../../../src/log/format/frame.ts";
 import type { LogBase, LogOutput, WantedEntries } from "../../../src/log/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
 import type { LogDamage } from "./log-damage.ts";

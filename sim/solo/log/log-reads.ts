@@ -2,7 +2,7 @@
 // waits for the disk: the answer must be right for some moment since the request, and must not have
 // an entry that is truncated by now.
 
-import { equalBytes } from "../../../src/base/bytes.ts";
+import { equalBytes } from "../../../src/base/encoding/bytes.ts";
 import { type Entry, isEmptied, LOG_START, type LogPoint } from "../../../src/base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";

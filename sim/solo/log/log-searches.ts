@@ -5,7 +5,7 @@
 import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { LogEvent } from "../../../src/log/protocol.ts";
-import type { PartitionExcess, PartitionLimits } from "../../../src/log/retention.ts";
+import type { PartitionExcess, PartitionLimits } from "../../../src/log/retention/retention.ts";
 import { demand } from "../expectations.ts";
 import {
   bytesOf,

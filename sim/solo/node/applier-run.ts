@@ -1,12 +1,12 @@
 // Runs alone the part that feeds a user's state machine. Reads are slow or fail, snapshots replace
 // the log, the node restarts, and the machine throws. It must get each record once and in order.
 
-import { type FrozenBytes, freeze } from "../../../src/base/bytes.ts";
+import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
 import { clockDraft, type EntryHead } from "../../../src/base/entry.ts";
 import { type LogIndex, NEVER } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { LogOpened } from "../../../src/log/protocol.ts";
-import { Applier } from "../../../src/node/applier.ts";
+import { Applier } from "../../../src/node/replica/applier.ts";
 import type { ReadPlace } from "../../../src/node/replica.ts";
 import type { StateMachine } from "../../../src/state/state-machine.ts";
 import { demand, demandSame } from "../expectations.ts";

@@ -1,19 +1,19 @@
 // Runs the backups of a node alone. The log grows and is trimmed, and answers late, while clients
 // read, cancel and fall silent. A backup that reaches its end must be a complete copy.
 
-import { type FrozenBytes, freeze } from "../../../src/base/bytes.ts";
 import type { Answer, BackupBase, BackupPart } from "../../../src/base/client-requests.ts";
-import { crc32c } from "../../../src/base/crc32c.ts";
+import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
+import { crc32c } from "../../../src/base/encoding/crc32c.ts";
 import { type Entry, pointAfter } from "../../../src/base/entry.ts";
 import type { LogIndex, RequestId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { OutputDraft } from "../../../src/node/output.ts";
 import {
   BACKUP_PATIENCE,
   type BackupSource,
   Backups,
   DISK_FULL,
-} from "../../../src/node/backups.ts";
-import { OutputDraft } from "../../../src/node/output.ts";
+} from "../../../src/node/requests/backups.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 

@@ -13,7 +13,11 @@ import {
 import type { Founding } from "../../../src/base/founding.ts";
 import type { MemberId, NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import { type Change, type ChangeStep, planChange } from "../../../src/node/change-plan.ts";
+import {
+  type Change,
+  type ChangeStep,
+  planChange,
+} from "../../../src/node/membership/change-plan.ts";
 import { demand, demandSame } from "../expectations.ts";
 
 const NAMES = ["a", "b", "c", "d", "e"] as NodeId[];

@@ -25,10 +25,10 @@ import {
   type WallMs,
 } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import { Changes } from "../../../src/node/changes.ts";
-import type { Greeting } from "../../../src/node/links.ts";
+import { Changes } from "../../../src/node/membership/changes.ts";
 import { OutputDraft } from "../../../src/node/output.ts";
-import type { Then } from "../../../src/node/pending.ts";
+import type { Greeting } from "../../../src/node/peers/links.ts";
+import type { Then } from "../../../src/node/replica/pending.ts";
 import type { MembershipTarget, Refusal, Verdict } from "../../../src/raft/protocol.ts";
 import { demand } from "../expectations.ts";
 

@@ -7,12 +7,16 @@ import { type Draft, type LogPoint, logTimeOf } from "../../../src/base/entry.ts
 import type { Founding } from "../../../src/base/founding.ts";
 import type { Instant, MemberId, NodeId, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import { type RetentionLimits, retained, type SegmentExtent } from "../../../src/log/retention.ts";
-import { Clocks } from "../../../src/node/clocks.ts";
-import { LogClock } from "../../../src/node/log-clock.ts";
+import {
+  type RetentionLimits,
+  retained,
+  type SegmentExtent,
+} from "../../../src/log/retention/retention.ts";
+import { Clocks } from "../../../src/node/duties/clocks.ts";
+import { LogClock } from "../../../src/node/duties/log-clock.ts";
+import { type ReportNotice, Retaining } from "../../../src/node/duties/retention.ts";
 import type { NodeOptions } from "../../../src/node/protocol.ts";
 import type { Replica } from "../../../src/node/replica.ts";
-import { type ReportNotice, Retaining } from "../../../src/node/retaining.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { demand } from "../expectations.ts";
 import { recordsDraft } from "../state/state-proposals.ts";

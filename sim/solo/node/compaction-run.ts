@@ -2,9 +2,9 @@
 // more and less progress, and reads fail, also in the middle of a pass. Each record that a pass
 // removes must have a reason, and in the end nothing that has one may be left.
 
-import { freeze } from "../../../src/base/bytes.ts";
 import { membershipOf } from "../../../src/base/cluster-members.ts";
 import { controlDraft } from "../../../src/base/control.ts";
+import { freeze } from "../../../src/base/encoding/bytes.ts";
 import { bodyOf, type Entry, FRAME_HEADER_BYTES } from "../../../src/base/entry.ts";
 import {
   type Instant,
@@ -16,7 +16,7 @@ import {
 import type { Prng } from "../../../src/base/prng.ts";
 import { decodeBatch, draftOf } from "../../../src/base/record-batch.ts";
 import type { LogRead } from "../../../src/log/protocol.ts";
-import { type CompactedLog, Compacting } from "../../../src/node/compacting.ts";
+import { type CompactedLog, Compacting } from "../../../src/node/duties/compaction.ts";
 import type { Topic } from "../../../src/state/topic.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { MEMBERS, SoloLog } from "../solo-log.ts";

@@ -6,10 +6,10 @@ import { memberId, membershipOf } from "../../../src/base/cluster-members.ts";
 import type { Control, Draft, Entry, SegmentDigest } from "../../../src/base/entry.ts";
 import type { Instant, LogIndex, MemberId, NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import { digestAfter, NO_DIGEST } from "../../../src/log/digest.ts";
-import { Digests } from "../../../src/node/digests.ts";
-import { Disputes } from "../../../src/node/disputes.ts";
+import { digestAfter, NO_DIGEST } from "../../../src/log/format/digest.ts";
 import { OutputDraft } from "../../../src/node/output.ts";
+import { Digests } from "../../../src/node/repair/digests.ts";
+import { Disputes } from "../../../src/node/repair/disputes.ts";
 import type { Replica } from "../../../src/node/replica.ts";
 import { demand, demandSame } from "../expectations.ts";
 

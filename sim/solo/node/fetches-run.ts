@@ -9,7 +9,7 @@ import type { Fault } from "../../../src/base/faults.ts";
 import type { LogIndex, Offset, PartitionId, RequestId, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { LogRead, ReadFrom } from "../../../src/log/protocol.ts";
-import { type Fetch, Fetches, type FetchSource } from "../../../src/node/fetches.ts";
+import { type Fetch, Fetches, type FetchSource } from "../../../src/node/requests/fetches.ts";
 import { answerOf } from "../../checks/disk/trial-log.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";

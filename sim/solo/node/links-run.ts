@@ -2,14 +2,14 @@
 // of two clusters and learn right and wrong addresses. A message must reach only the instance that
 // it is meant for. Once the inputs calm down, all links that can work must be up, and stay up.
 
-import { EMPTY_BYTES } from "../../../src/base/bytes.ts";
 import { instanceOf, memberId, peerIdentity } from "../../../src/base/cluster-members.ts";
+import { EMPTY_BYTES } from "../../../src/base/encoding/bytes.ts";
 import type { Founding } from "../../../src/base/founding.ts";
 import { type Instant, type LogIndex, millis, type NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { ClusterInfo, LogReach } from "../../../src/node/cluster-info.ts";
-import { encodeDigest } from "../../../src/node/digest-wire.ts";
-import { GREETING_TIME, Links, type ReceivedMessage } from "../../../src/node/links.ts";
+import type { ClusterInfo, LogReach } from "../../../src/node/peers/cluster-info.ts";
+import { GREETING_TIME, Links, type ReceivedMessage } from "../../../src/node/peers/links.ts";
+import { encodeDigest } from "../../../src/node/peers/wire/digest-wire.ts";
 import type { MemberAddress } from "../../../src/node/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { type End, LinksWire, type Process } from "./links-wire.ts";

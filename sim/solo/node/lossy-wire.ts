@@ -1,12 +1,12 @@
 // Carries the messages of solo runs between the three members. It loses, repeats and reorders them,
 // and links go down.
 
-import { concat, freeze } from "../../../src/base/bytes.ts";
+import { concat, freeze } from "../../../src/base/encoding/bytes.ts";
 import type { LinkId, MemberId, NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { Links } from "../../../src/node/links.ts";
-import { type DecodedMessage, decodeMessage } from "../../../src/node/wire.ts";
-import { RouteBytes } from "../../../src/node/wire-head.ts";
+import type { Links } from "../../../src/node/peers/links.ts";
+import { RouteBytes } from "../../../src/node/peers/wire/head.ts";
+import { type DecodedMessage, decodeMessage } from "../../../src/node/peers/wire/wire.ts";
 import { MEMBERS } from "../solo-log.ts";
 
 export interface Packet {

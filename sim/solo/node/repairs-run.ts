@@ -1,8 +1,8 @@
 // Runs the exchange of lost entries between three members alone. Two get corrupt entries and
 // lose the start of their logs, also at the same time. The logs are plain lists that answer late.
 
-import { equalBytes } from "../../../src/base/bytes.ts";
 import { membershipOf } from "../../../src/base/cluster-members.ts";
+import { equalBytes } from "../../../src/base/encoding/bytes.ts";
 import {
   type Entry,
   headOf,
@@ -12,11 +12,11 @@ import {
 } from "../../../src/base/entry.ts";
 import type { Instant, LogIndex, MemberId, Micros, Offset, Term } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { CorruptEntry } from "../../../src/log/corrupt-entries.ts";
-import { sealFrame, withFrame } from "../../../src/log/frame.ts";
+import { sealFrame, withFrame } from "../../../src/log/format/frame.ts";
 import type { LogEvent, WantedEntries } from "../../../src/log/protocol.ts";
-import { EntryRepair, SERVED_MAX } from "../../../src/node/entry-repair.ts";
-import { Refilling } from "../../../src/node/refilling.ts";
+import type { CorruptEntry } from "../../../src/log/repair/corrupt-entries.ts";
+import { EntryRepair, SERVED_MAX } from "../../../src/node/repair/entry-repair.ts";
+import { Refilling } from "../../../src/node/repair/refill.ts";
 import type { Replica } from "../../../src/node/replica.ts";
 import type { RaftEvent } from "../../../src/raft/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";

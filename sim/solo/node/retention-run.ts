@@ -5,8 +5,8 @@
 import type { LogIndex, Offset } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { LogEvent } from "../../../src/log/protocol.ts";
-import type { PartitionExcess, PartitionLimits } from "../../../src/log/retention.ts";
-import { TopicRetaining } from "../../../src/node/topic-retaining.ts";
+import type { PartitionExcess, PartitionLimits } from "../../../src/log/retention/retention.ts";
+import { TopicRetaining } from "../../../src/node/duties/topic-retention.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 import { HOUR_MS, recordsDraft, WEEK_MS } from "../state/state-proposals.ts";

@@ -1,18 +1,23 @@
 // Runs the transfer of snapshots alone. Two members lead in turn, and send to a third that has a
 // real log. The run plays Raft, the wire and the logs of the senders.
 
-import { EMPTY_BYTES, equalBytes, type FrozenBytes, freeze } from "../../../src/base/bytes.ts";
 import { membershipOf } from "../../../src/base/cluster-members.ts";
-import { crc32c } from "../../../src/base/crc32c.ts";
+import {
+  EMPTY_BYTES,
+  equalBytes,
+  type FrozenBytes,
+  freeze,
+} from "../../../src/base/encoding/bytes.ts";
+import { crc32c } from "../../../src/base/encoding/crc32c.ts";
 import { LOG_START, type Snapshot } from "../../../src/base/entry.ts";
 import type { Instant, LogIndex, MemberId, Micros, Term, WriteId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { CheckpointHeader } from "../../../src/log/checkpoint.ts";
+import type { CheckpointHeader } from "../../../src/log/format/checkpoint.ts";
 import type { LogBase, LogReceived } from "../../../src/log/protocol.ts";
-import { UNTRIMMED } from "../../../src/log/trimmed.ts";
+import { UNTRIMMED } from "../../../src/log/retention/trimmed.ts";
 import { OutputDraft } from "../../../src/node/output.ts";
-import { type SnapshotMessage, WINDOW_PARTS } from "../../../src/node/snapshot-wire.ts";
-import { type SnapshotLog, Snapshots } from "../../../src/node/snapshots.ts";
+import { type SnapshotLog, Snapshots } from "../../../src/node/peers/snapshots.ts";
+import { type SnapshotMessage, WINDOW_PARTS } from "../../../src/node/peers/wire/snapshot-wire.ts";
 import type { RaftEvent } from "../../../src/raft/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SlowLog } from "../log/slow-log.ts";

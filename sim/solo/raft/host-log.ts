@@ -1,8 +1,8 @@
 // The log as a host keeps it: its start, the membership there, and the entries. Each node has one
 // on disk and one in memory.
 
-import { EMPTY_BYTES } from "../../../src/base/bytes.ts";
 import type { Membership } from "../../../src/base/cluster-members.ts";
+import { EMPTY_BYTES } from "../../../src/base/encoding/bytes.ts";
 import {
   type Entry,
   LOG_START,

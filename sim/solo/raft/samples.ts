@@ -1,8 +1,8 @@
 // Creates options, logs, entries and proposals for a Raft that runs without a node.
 
-import type { FrozenBytes } from "../../../src/base/bytes.ts";
 import type { Member, Membership } from "../../../src/base/cluster-members.ts";
 import { controlDraft } from "../../../src/base/control.ts";
+import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import {
   type Draft,
   type Entry,

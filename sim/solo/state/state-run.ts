@@ -2,8 +2,8 @@
 // released, and the state restarts from checkpoints. Its tables are small, so that they are often
 // full. The model predicts each decision, each answer and each checkpoint.
 
-import { EMPTY_BYTES, equalBytes, freeze } from "../../../src/base/bytes.ts";
 import { controlDraft } from "../../../src/base/control.ts";
+import { EMPTY_BYTES, equalBytes, freeze } from "../../../src/base/encoding/bytes.ts";
 import {
   clockDraft,
   type Draft,

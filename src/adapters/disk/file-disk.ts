@@ -14,8 +14,8 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 
 import { assert, unreachable } from "../../base/assert.ts";
-import { freeze } from "../../base/bytes.ts";
 import type { DiskErrorCode, DiskOperation, DiskResult } from "../../base/disk.ts";
+import { freeze } from "../../base/encoding/bytes.ts";
 import type { Disk, DiskInbox } from "../../ports/disk.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { DIRECT_AFTER, DirectReads, DirectWrites } from "./direct-io.ts";

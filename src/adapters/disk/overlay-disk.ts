@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 
 import { assert, unreachable } from "../../base/assert.ts";
-import { equalBytes, freeze } from "../../base/bytes.ts";
 import {
   type DiskErrorCode,
   type DiskOperation,
@@ -14,6 +13,7 @@ import {
   rangesOf,
   readRanges,
 } from "../../base/disk.ts";
+import { equalBytes, freeze } from "../../base/encoding/bytes.ts";
 import type { Disk, DiskInbox } from "../../ports/disk.ts";
 import { readFully } from "./file-transfer.ts";
 

@@ -1,5 +1,5 @@
 // Stores a gossip member's memory in a file. It is read once, and each update replaces the whole
-// file. The format is in src/service/gossip-memory.ts.
+// file. The format is in src/service/gossip/gossip-memory.ts.
 
 import { readFileSync } from "node:fs";
 import path from "node:path";
@@ -10,7 +10,7 @@ import {
   encodeRemembered,
   type GossipMemory,
   type Remembered,
-} from "../../service/gossip-memory.ts";
+} from "../../service/gossip/gossip-memory.ts";
 import { replaceFiles } from "../disk/durable-files.ts";
 
 export class GossipFile implements GossipMemory {

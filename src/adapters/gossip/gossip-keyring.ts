@@ -5,7 +5,7 @@
 import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 
-import { type FrozenBytes, freeze } from "../../base/bytes.ts";
+import { type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import type { GossipCipher } from "../../ports/gossip-cipher.ts";
 import { replaceFilesSync } from "../disk/durable-files.ts";
 

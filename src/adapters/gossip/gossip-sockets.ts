@@ -6,7 +6,7 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 
 import { type Address, describeAddress, describeIp, parseIp } from "../../base/address.ts";
 import { assert } from "../../base/assert.ts";
-import { type FrozenBytes, freeze } from "../../base/bytes.ts";
+import { type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import type { StreamId } from "../../base/ids.ts";
 import type { GossipInbox, GossipNetwork } from "../../ports/gossip.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";

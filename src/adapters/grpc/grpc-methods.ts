@@ -35,7 +35,7 @@ import { emptyMessage } from "../../proto/message.ts";
 import type { AdminRequests } from "../../service/admin-requests.ts";
 import type { KnownBackup } from "../../service/backup-files.ts";
 import type { Caller } from "../../service/caller.ts";
-import type { FeedMessage, QueryMessage } from "../../service/gossip-feed.ts";
+import type { FeedMessage, QueryMessage } from "../../service/gossip/gossip-feed.ts";
 import { BUSY_RETRY_MS } from "../../service/in-flight.ts";
 import type { LogService } from "../../service/log-service.ts";
 import type { Faulted } from "../../service/node-requests.ts";

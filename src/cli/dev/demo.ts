@@ -4,8 +4,8 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { clusterIdOf } from "../../agent/member-names.ts";
-import { readTlsFiles } from "../../agent/tls-files.ts";
+import { clusterIdOf } from "../../agent/config/member-names.ts";
+import { readTlsFiles } from "../../agent/security/tls-files.ts";
 import { type CairnClient, CairnError } from "../../client/client.ts";
 import { CommandError, EXIT } from "../../console/exit.ts";
 import { onStopSignal, onTerminalClosed } from "../../console/signals.ts";

@@ -7,7 +7,7 @@ import path from "node:path";
 import { DataDirectoryInUse, lockDataDirectory } from "../../adapters/disk/data-lock.ts";
 import { replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { FileWatch } from "../../adapters/disk/file-watch.ts";
-import { clusterIdOf } from "../../agent/member-names.ts";
+import { clusterIdOf } from "../../agent/config/member-names.ts";
 import { PROFILE_PATH } from "../../client/profile.ts";
 import { CommandError, describeError } from "../../console/exit.ts";
 import { onStopSignal, onTerminalClosed } from "../../console/signals.ts";

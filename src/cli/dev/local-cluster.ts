@@ -8,8 +8,12 @@ import path from "node:path";
 
 import { readCertificates } from "../../adapters/pem-certificates.ts";
 import type { AgentReady } from "../../agent/agent.ts";
-import { expiryOf } from "../../agent/certificate-expiry.ts";
-import { AUTHORITY_BASE, certificateFiles, clientBase } from "../../agent/certificate-files.ts";
+import { expiryOf } from "../../agent/security/certificate-expiry.ts";
+import {
+  AUTHORITY_BASE,
+  certificateFiles,
+  clientBase,
+} from "../../agent/security/certificate-files.ts";
 import type { Profile } from "../../client/profile.ts";
 import { CommandError } from "../../console/exit.ts";
 import {
@@ -17,7 +21,7 @@ import {
   createClientCertificate,
   createNodeCertificate,
   openAuthority,
-} from "../certificate-authority.ts";
+} from "../security/certificate-authority.ts";
 import { findFreePorts } from "./free-ports.ts";
 
 export const LOCAL_HOST = "127.0.0.1";

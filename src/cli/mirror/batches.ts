@@ -1,6 +1,6 @@
 // Joins the records of a read into batches for appends.
 
-import { bytesOf } from "../../client/append-queue.ts";
+import { bytesOf } from "../../client/appends/append-queue.ts";
 import type { ReadRecord } from "../../client/client.ts";
 import { APPEND_BYTES_MAX } from "../produce.ts";
 

@@ -1,7 +1,7 @@
 // A network coordinate (Vivaldi) as the payload of a direct ack. Refuses values that no correct
 // member has. The calculation is in vivaldi.ts.
 
-import type { FrozenBytes } from "../../base/bytes.ts";
+import type { FrozenBytes } from "../../base/encoding/bytes.ts";
 import { readOnlyFields } from "./fields.ts";
 import { MsgpackWriter } from "./msgpack.ts";
 

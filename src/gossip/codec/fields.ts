@@ -2,9 +2,9 @@
 // invalid field is remembered, and `finish` reports it.
 
 import { type Address, canonicalIp } from "../../base/address.ts";
-import { EMPTY_BYTES, type FrozenBytes, freeze } from "../../base/bytes.ts";
+import { EMPTY_BYTES, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
+import { decodeUtf8 } from "../../base/encoding/utf8.ts";
 import { isCount, type NodeId } from "../../base/ids.ts";
-import { decodeUtf8 } from "../../base/utf8.ts";
 import {
   type Incarnation,
   type LamportTime,

@@ -1,7 +1,7 @@
 // LZW as memberlist uses it: least significant bits first, 8-bit literals, codes of 9 to 12 bits.
 // The encoder's output equals that of Go's compress/lzw. The decoder's output is limited.
 
-import { type FrozenBytes, freeze } from "../../base/bytes.ts";
+import { type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 
 const CLEAR = 256;
 const END = 257;

@@ -2,7 +2,7 @@
 // Compound packets are in packet-codec.ts, push/pulls in stream-codec.ts.
 
 import type { Address } from "../../base/address.ts";
-import type { FrozenBytes } from "../../base/bytes.ts";
+import type { FrozenBytes } from "../../base/encoding/bytes.ts";
 import type {
   Alive,
   IndirectPing,

@@ -10,8 +10,8 @@ import {
   putU64,
   TWO_32,
   viewOf,
-} from "../../base/bytes.ts";
-import { decodeUtf8, encodeUtf8 } from "../../base/utf8.ts";
+} from "../../base/encoding/bytes.ts";
+import { decodeUtf8, encodeUtf8 } from "../../base/encoding/utf8.ts";
 
 /** Nesting of arrays and maps; Serf needs five levels. */
 const DEPTH_MAX = 8;

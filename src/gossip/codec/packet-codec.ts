@@ -2,7 +2,7 @@
 // Reading never throws and creates at most PLAIN_BYTES_MAX bytes for one datagram.
 
 import { assert } from "../../base/assert.ts";
-import { concat, type FrozenBytes, freeze, viewOf } from "../../base/bytes.ts";
+import { concat, type FrozenBytes, freeze, viewOf } from "../../base/encoding/bytes.ts";
 import { COMPOUND_PARTS_MAX, type PacketMessage } from "../messages.ts";
 import type { DropReason } from "../protocol.ts";
 import { readOnlyFields } from "./fields.ts";

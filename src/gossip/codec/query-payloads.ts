@@ -2,9 +2,9 @@
 // keys).
 
 import type { Address } from "../../base/address.ts";
-import type { FrozenBytes } from "../../base/bytes.ts";
+import type { FrozenBytes } from "../../base/encoding/bytes.ts";
+import { decodeUtf8 } from "../../base/encoding/utf8.ts";
 import type { NodeId } from "../../base/ids.ts";
-import { decodeUtf8 } from "../../base/utf8.ts";
 import type { QueryFilter } from "../messages.ts";
 import type { Tags } from "../protocol.ts";
 import { asName, readOnlyFields } from "./fields.ts";

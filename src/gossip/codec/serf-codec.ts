@@ -1,7 +1,7 @@
 // Encodes Serf's messages: a type byte and a map. They are sent inside memberlist's user messages,
 // and the Serf state inside a push/pull.
 
-import { EMPTY_BYTES, type FrozenBytes } from "../../base/bytes.ts";
+import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
 import { isCount, type NodeId } from "../../base/ids.ts";
 import type {
   EventSlot,

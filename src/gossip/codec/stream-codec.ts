@@ -2,7 +2,7 @@
 // error, optionally compressed. No length precedes a message, so the reader collects bytes until
 // the content is complete.
 
-import { EMPTY_BYTES, type FrozenBytes, freeze } from "../../base/bytes.ts";
+import { EMPTY_BYTES, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import type { MemberState, NodeRecord, PushPull, SerfState, StreamMessage } from "../messages.ts";
 import type { DropReason } from "../protocol.ts";
 import { type Fields, readFields } from "./fields.ts";

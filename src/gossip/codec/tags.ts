@@ -1,8 +1,8 @@
 // Encodes tags as a member's meta: a marker byte and a map of texts. In the old format, the whole
 // meta is the value of the tag `role`.
 
-import type { FrozenBytes } from "../../base/bytes.ts";
-import { decodeUtf8 } from "../../base/utf8.ts";
+import type { FrozenBytes } from "../../base/encoding/bytes.ts";
+import { decodeUtf8 } from "../../base/encoding/utf8.ts";
 import type { Tags } from "../protocol.ts";
 import { MsgpackWriter, readOnlyMap } from "./msgpack.ts";
 

@@ -3,7 +3,7 @@
 
 import type { Address } from "../../base/address.ts";
 import { unreachable } from "../../base/assert.ts";
-import type { FrozenBytes } from "../../base/bytes.ts";
+import type { FrozenBytes } from "../../base/encoding/bytes.ts";
 import { earlier, type Instant, type Micros } from "../../base/ids.ts";
 import type { UsesBasic } from "../basic-parts.ts";
 import { encodeKeyResponse } from "../codec/query-payloads.ts";

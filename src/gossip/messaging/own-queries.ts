@@ -1,7 +1,7 @@
 // The queries that this member sent, with their acks and answers. Only one ack and one answer count
 // for each member name; further ones are duplicates.
 
-import { type FrozenBytes, freeze } from "../../base/bytes.ts";
+import { type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import { after, earliest, type Instant, type Micros, type NodeId } from "../../base/ids.ts";
 import type { Prng } from "../../base/prng.ts";
 import { encodeFilter } from "../codec/query-payloads.ts";

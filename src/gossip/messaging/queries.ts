@@ -3,7 +3,7 @@
 // address in the query, which may be forged, so the bytes sent for each query are limited.
 
 import { type Address, sameAddress } from "../../base/address.ts";
-import { EMPTY_BYTES, type FrozenBytes, freeze } from "../../base/bytes.ts";
+import { EMPTY_BYTES, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import { after, earliest, type Instant, type Micros } from "../../base/ids.ts";
 import type { UsesBasic } from "../basic-parts.ts";
 import { encodeMessage } from "../codec/message-codec.ts";

@@ -2,7 +2,7 @@
 // Filters come from any sender, so the cost of their regular expressions is bounded here.
 
 import { RE2JS } from "re2js";
-import type { FrozenBytes } from "../../base/bytes.ts";
+import type { FrozenBytes } from "../../base/encoding/bytes.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { decodeFilter } from "../codec/query-payloads.ts";
 import type { QueryFilter } from "../messages.ts";

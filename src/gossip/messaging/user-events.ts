@@ -1,7 +1,7 @@
 // User events: each one is delivered to the host once and forwarded once. Push/pulls carry the
 // recent ones, so that members that were cut off receive them, too.
 
-import { equalBytes, type FrozenBytes, freeze } from "../../base/bytes.ts";
+import { equalBytes, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import { after, earlier, type Instant, type Micros, NEVER } from "../../base/ids.ts";
 import { encodeMessage } from "../codec/message-codec.ts";
 import { encodeSerf } from "../codec/serf-codec.ts";
@@ -15,7 +15,7 @@ import {
 } from "../messages.ts";
 import type { Outbox } from "../outbox.ts";
 import type { DropReason, GossipProfile } from "../protocol.ts";
-import type { Rumors } from "../rumors.ts";
+import type { Rumors } from "../swim/rumors.ts";
 import { Recent } from "./recent.ts";
 
 /** Serf's default limit, for name and payload and for the encoded event. */

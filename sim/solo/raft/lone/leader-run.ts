@@ -3,9 +3,9 @@
 // arrive. In a cluster, healing hides a leader that is late or gives up too soon. Here all times
 // are exact (leader-timing.ts). A new leader begins when the last one has stepped down.
 
-import { freeze } from "../../../../src/base/bytes.ts";
 import { memberId, membershipOf } from "../../../../src/base/cluster-members.ts";
 import { controlDraft } from "../../../../src/base/control.ts";
+import { freeze } from "../../../../src/base/encoding/bytes.ts";
 import { type Draft, FRAME_HEADER_BYTES, LOG_START } from "../../../../src/base/entry.ts";
 import {
   type Instant,

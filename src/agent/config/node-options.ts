@@ -1,0 +1,137 @@
+// Derives the options of the node and its servers from the settings, and holds the numbers that are
+// not configurable.
+
+import type { GrpcServerOptions } from "../../adapters/grpc/grpc-server.ts";
+import type { RestServerOptions } from "../../adapters/rest/rest-server.ts";
+import { type Micros, millis, type NodeId } from "../../base/ids.ts";
+import type { NodeOptions } from "../../node/protocol.ts";
+import { uncommittedBytesMaxOf } from "../../node/replica/reserve.ts";
+import type { LogServiceOptions } from "../../service/log-service.ts";
+import { PRODUCERS_MAX } from "../../state/producers.ts";
+import type { AgentConfig } from "./config.ts";
+
+const KIB = 1024;
+const MIB = 1024 * 1024;
+/**
+ * A fraction of the election timeout. A heartbeat's interval is at most half of that timeout, and a
+ * fifth by default.
+ */
+const LOST_LEADER_DIVISOR = 4;
+/**
+ * Longer than a client needs to send its next append, which then tells the followers about the
+ * commit.
+ */
+const COMMIT_NOTICE_DELAY = millis(2);
+
+/** Uncommitted entries that a leader appends itself, for example of its term. */
+const OWN_ENTRIES_BYTES = 64 * KIB;
+
+/** The longest interval between attempts to connect to another member. */
+const REDIAL_MAX: Micros = millis(500);
+/** How long a new node waits for members of an existing cluster to contact it. */
+const FOUNDING_PATIENCE: Micros = millis(800);
+
+/** A batch must have room for one record of the largest size with its key and headers. */
+export function batchBytesMax({ recordBytesMax }: AgentConfig): number {
+  return Math.max(4 * MIB, recordBytesMax + MIB);
+}
+
+/** A peer frame holds a full append, or one larger entry on its own. */
+export function peerFrameBytesMax(config: AgentConfig): number {
+  return batchBytesMax(config) + 64 * KIB;
+}
+
+export function nodeOptionsOf(config: AgentConfig): NodeOptions {
+  const { givesUpFounding } = config;
+  return {
+    name: config.nodeName as NodeId,
+    clusterId: config.clusterId,
+    ...(config.isClusterIdDerived ? { isClusterIdDerived: true } : {}),
+    address: config.address,
+    // Without a setting that says how the cluster begins, the node waits until a cluster adds it.
+    members: config.mayCreate
+      ? config.members.map(({ id, address }) => ({ id: id as NodeId, address }))
+      : [],
+    electionTimeoutMin: millis(config.electionTimeoutMs),
+    electionTimeoutMax: millis(2 * config.electionTimeoutMs),
+    heartbeatInterval: millis(config.heartbeatMs),
+    commitNoticeDelay: COMMIT_NOTICE_DELAY,
+    lostLeaderDivisor: LOST_LEADER_DIVISOR,
+    appendBytesMax: MIB,
+    appendsInFlightMax: 16,
+    uncommittedBytesMax: 64 * MIB,
+    readsWaitingMax: 4096,
+    segmentBytesMax: config.segmentBytes,
+    // A new segment begins when the index is full. This allows one entry per KiB of the segment.
+    indexEntriesMax: Math.max(1024, Math.floor(config.segmentBytes / KIB)),
+    preallocateBytes: Math.min(MIB, config.segmentBytes),
+    // Room for two of the largest batches, so that pending entries can be written to a full disk.
+    reserveEntriesBytes: 2 * batchBytesMax(config),
+    cacheBytesMax: 32 * MIB,
+    recordBytesMax: config.recordBytesMax,
+    batchBytesMax: batchBytesMax(config),
+    mailboxEventsMax: 1024,
+    turnEventsMax: 128,
+    requestsWaitingMax: config.limits.requests,
+    producersMax: PRODUCERS_MAX,
+    snapshotBytesMax: 1024 * MIB,
+    redialMin: millis(50),
+    redialMax: REDIAL_MAX,
+    foundingPatience: FOUNDING_PATIENCE,
+    ...(givesUpFounding === null ? {} : { givesUpFounding }),
+    retentionBytes: config.retentionBytes,
+    retentionMs: config.retentionMs,
+    scrubBytesPerSecond: 4 * MIB,
+    scrubEvery: millis(24 * 60 * 60 * 1000),
+    autoReplaceWiped: config.autoReplaceWiped,
+  };
+}
+
+type ServiceBounds = Omit<LogServiceOptions, "anonymousSubject" | "indexKind">;
+
+export function serviceBoundsOf(config: AgentConfig): ServiceBounds {
+  const { limits, recordBytesMax } = config;
+  return {
+    recordBytesMax,
+    // The node's own limit also applies to entries that the log already has, so a smaller one is
+    // set here.
+    batchBytesMax: Math.min(batchBytesMax(config), limits["batch-bytes"] || Number.MAX_VALUE),
+    requestsMax: limits.requests,
+    appendBytesMax: limits["append-bytes"],
+    proposedBytesMax: uncommittedBytesMaxOf(nodeOptionsOf(config)) - OWN_ENTRIES_BYTES,
+    requestTimeout: millis(limits["request-ms"]),
+    fetchBytesMax: limits["read-ahead-bytes"],
+    readBytesMax: limits["read-bytes"],
+    maxWaitMsMax: limits["wait-ms"],
+    produceWindowMax: limits["stream-window"],
+  };
+}
+
+type GrpcBounds = Omit<GrpcServerOptions, "tls" | "telemetry">;
+
+export function grpcBoundsOf(config: AgentConfig): GrpcBounds {
+  const { limits } = config;
+  return {
+    messageBytesMax: batchBytesMax(config) + MIB,
+    connectionsMax: limits.connections,
+    callsMax: limits.calls,
+    handshakeMsMax: limits["handshake-ms"],
+    idleMsMax: limits["idle-ms"],
+    ageMsMax: limits["age-ms"],
+    unreadBytesMax: limits["unread-bytes"],
+  };
+}
+
+type RestBounds = Omit<RestServerOptions, "host" | "port" | "tls" | "telemetry">;
+
+export function restBoundsOf({ limits, recordBytesMax }: AgentConfig): RestBounds {
+  return {
+    // A record in base64 with the surrounding JSON.
+    bodyBytesMax: Math.ceil(recordBytesMax / 3) * 4 + 4 * KIB,
+    bodiesBytesMax: limits["rest-body-bytes"],
+    connectionsMax: limits["rest-connections"],
+    handshakeMsMax: limits["handshake-ms"],
+    requestMsMax: limits["rest-request-ms"],
+    ageMsMax: limits["age-ms"],
+  };
+}

@@ -1,0 +1,197 @@
+// An agent's certificates, for clients and for peers, and its access rules. They are checked at the
+// start, and reloaded when their files change.
+
+import {
+  type CasbinAuthorizer,
+  DEFAULT_MODEL,
+  DEFAULT_POLICY,
+  type NamedText,
+  openCasbinAuthorizer,
+  PolicyError,
+} from "../../adapters/casbin-authorizer.ts";
+import { readCertificates } from "../../adapters/pem-certificates.ts";
+import { CommandError, describeError, EXIT } from "../../console/exit.ts";
+import { readText } from "../../console/text-file.ts";
+import type { Authorizer } from "../../ports/authorizer.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import { faultOfRule } from "../../service/access.ts";
+import type { AgentConfig, TlsFiles } from "../config/config.ts";
+import { expiryOf } from "./certificate-expiry.ts";
+import { ExpiryWarnings, Reloader, type ReloadSource } from "./reload.ts";
+import { checkPeerCertificate, readTlsFiles, samePems, type TlsPems } from "./tls-files.ts";
+
+type Kind = "server" | "peer";
+
+/** The users of certificates: the servers for clients and the links to peers. */
+export interface CertificateUser {
+  /** Applies to new connections. Throws, and changes nothing, if they cannot be used. */
+  replaceCertificates(pems: TlsPems): void;
+}
+
+export interface AccessRules {
+  readonly model: NamedText;
+  readonly policy: NamedText;
+  readonly casbin: CasbinAuthorizer;
+}
+
+export class AgentSecurity {
+  readonly #config: AgentConfig;
+  readonly #pems: Record<Kind, TlsPems | null>;
+  #rules: AccessRules;
+  #telemetry: Telemetry | null = null;
+  #reloader: Reloader | null = null;
+  #warnings: ExpiryWarnings | null = null;
+
+  private constructor(config: AgentConfig, rules: AccessRules) {
+    this.#config = config;
+    this.#pems = { server: readPems(config, "server"), peer: readPems(config, "peer") };
+    this.#rules = rules;
+  }
+
+  /** Throws a CommandError that names the setting and the file. */
+  static async open(config: AgentConfig): Promise<AgentSecurity> {
+    return new AgentSecurity(config, await openRules(config));
+  }
+
+  get serverTls(): TlsPems | null {
+    return this.#pems.server;
+  }
+
+  get peerTls(): TlsPems | null {
+    return this.#pems.peer;
+  }
+
+  /** Always decides by the current rules. */
+  get authorizer(): Authorizer {
+    return {
+      allows: (subject, object, action) => this.#rules.casbin.allows(subject, object, action),
+    };
+  }
+
+  /** When this node's own certificates expire. `to` is server or peer. */
+  expiries(): { to: string; notAfterMs: number }[] {
+    return (["server", "peer"] as const).flatMap((to) => {
+      const pems = this.#pems[to];
+      const [own] = pems === null ? [] : readCertificates(pems.cert);
+      return own === undefined ? [] : [{ to, notAfterMs: Date.parse(own.validTo) }];
+    });
+  }
+
+  /** Reloads files that change and warns of certificates that expire soon, until `close`. */
+  watch(
+    telemetry: Telemetry,
+    users: Readonly<Record<Kind, CertificateUser>>,
+    everyMs?: number,
+  ): void {
+    const { aclModelFile, aclPolicyFile } = this.#config;
+    const ruleFiles = [aclModelFile, aclPolicyFile].filter((file) => file !== null);
+    const sources: ReloadSource[] = [
+      ...this.#certificates("server", users.server),
+      ...this.#certificates("peer", users.peer),
+      {
+        what: "access-rules",
+        files: ruleFiles,
+        reload: () => this.#reloadRules(),
+      },
+    ];
+    this.#telemetry = telemetry;
+    this.#warnOfRules();
+    this.#reloader = new Reloader(
+      telemetry,
+      sources.filter(({ files }) => files.length > 0),
+      everyMs,
+    );
+    this.#warnings = new ExpiryWarnings(telemetry, () => this.#certificatesInUse());
+  }
+
+  close(): void {
+    this.#reloader?.close();
+    this.#warnings?.close();
+  }
+
+  #certificates(kind: Kind, user: CertificateUser): ReloadSource[] {
+    const files = filesOf(this.#config, kind);
+    if (files === null) return [];
+    const reload = async () => {
+      const pems = readPems(this.#config, kind);
+      const before = this.#pems[kind];
+      if (pems === null || (before !== null && samePems(pems, before))) return null;
+      user.replaceCertificates(pems);
+      this.#pems[kind] = pems;
+      this.#warnings?.check();
+      return describePems(pems);
+    };
+    return [{ what: `${kind}-certificates`, files: [files.cert, files.key, files.ca], reload }];
+  }
+
+  async #reloadRules(): Promise<string | null> {
+    const rules = await openRules(this.#config);
+    const { model, policy } = this.#rules;
+    if (rules.model.text === model.text && rules.policy.text === policy.text) return null;
+    this.#rules = rules;
+    this.#warnOfRules();
+    return `${rules.casbin.ruleCount} rules`;
+  }
+
+  #warnOfRules(): void {
+    for (const why of this.#rules.casbin.warnings) {
+      this.#telemetry?.notice({ level: "warn", what: "access-rules-doubtful", facts: { why } });
+    }
+  }
+
+  #certificatesInUse(): { file: string; pem: string }[] {
+    return (["server", "peer"] as const).flatMap((kind) => {
+      const files = filesOf(this.#config, kind);
+      const pems = this.#pems[kind];
+      if (files === null || pems === null) return [];
+      return [
+        { file: files.cert, pem: pems.cert.toString() },
+        { file: files.ca, pem: pems.ca.toString() },
+      ];
+    });
+  }
+}
+
+function filesOf(config: AgentConfig, kind: Kind): TlsFiles | null {
+  return kind === "server" ? config.serverTls : config.peerTls;
+}
+
+function readPems(config: AgentConfig, kind: Kind): TlsPems | null {
+  const files = filesOf(config, kind);
+  if (files === null) return null;
+  const pems = readTlsFiles(files, (part) => `${kind}-tls-${part}-file`);
+  if (kind === "peer") checkPeerCertificate(pems, files, config.nodeName);
+  return pems;
+}
+
+function describePems({ cert, ca }: TlsPems): string {
+  const [own] = readCertificates(cert);
+  const authorities = readCertificates(ca).length;
+  if (own === undefined) return "nothing";
+  const { name, notAfter } = expiryOf(own, Date.now());
+  const trusted = authorities === 1 ? "1 authority" : `${authorities} authorities`;
+  return `${name} until ${notAfter}, ${trusted}`;
+}
+
+/** Throws a CommandError that names the file, and the line if there is one. */
+export async function openRules(
+  config: Pick<AgentConfig, "aclModelFile" | "aclPolicyFile">,
+): Promise<AccessRules> {
+  const model = textOf("model", config.aclModelFile, DEFAULT_MODEL);
+  const policy = textOf("policy", config.aclPolicyFile, DEFAULT_POLICY);
+  try {
+    return { model, policy, casbin: await openCasbinAuthorizer(model, policy, faultOfRule) };
+  } catch (error) {
+    const lines = error instanceof PolicyError ? error.message.split("\n") : [describeError(error)];
+    throw new CommandError(
+      lines.map((line) => `acl: ${line}`),
+      EXIT.usage,
+    );
+  }
+}
+
+/** The text of a file with its name, or the built-in text. */
+function textOf(what: "model" | "policy", file: string | null, builtIn: string): NamedText {
+  if (file === null) return { file: `built-in ${what}`, text: builtIn };
+  return { file, text: readText(file, `acl-${what}-file`) };
+}

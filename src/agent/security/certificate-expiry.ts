@@ -1,0 +1,37 @@
+// Decides which certificates have expired or expire soon.
+
+import type { X509Certificate } from "node:crypto";
+
+import { commonNameIn } from "../../adapters/pem-certificates.ts";
+import { DAY_MS } from "../../base/encoding/utc.ts";
+
+/** "Soon" is this long before the end, but at most a third of the certificate's lifetime. */
+const SOON_DAYS = 30;
+
+export interface Expiry {
+  /** The common name, or the whole subject if there is none. */
+  readonly name: string;
+  readonly notAfter: string;
+  /** Full days until the end. Negative after it. */
+  readonly daysLeft: number;
+  readonly state: "valid" | "expires-soon" | "expired";
+}
+
+/** `now` is in milliseconds since 1970. `soonDays` replaces the default meaning of "soon". */
+export function expiryOf(
+  certificate: X509Certificate,
+  now: number,
+  soonDays: number | null = null,
+): Expiry {
+  const begins = Date.parse(certificate.validFrom);
+  const ends = Date.parse(certificate.validTo);
+  const third = (ends - begins) / 3;
+  const soonMs = soonDays === null ? Math.min(SOON_DAYS * DAY_MS, third) : soonDays * DAY_MS;
+  const state = ends <= now ? "expired" : ends - now <= soonMs ? "expires-soon" : "valid";
+  return {
+    name: commonNameIn(certificate.subject) ?? certificate.subject.replaceAll("\n", ", "),
+    notAfter: new Date(ends).toISOString(),
+    daysLeft: Math.floor((ends - now) / DAY_MS),
+    state,
+  };
+}

@@ -1,0 +1,64 @@
+// `cairn keys`: lists and changes the keys that encrypt gossip, by a request to each member.
+// Members that failed are reported.
+
+import { generateGossipKey } from "../../adapters/gossip/gossip-keyring.ts";
+import { CairnError } from "../../client/client.ts";
+import { EXIT } from "../../console/exit.ts";
+import { paint, printNote, printResult } from "../../console/terminal.ts";
+import { connectTo, findTarget, type Target, withClient } from "../connect.ts";
+import type { OutputFlags } from "../hints.ts";
+
+export type KeyAction = "list" | "install" | "use" | "remove";
+
+const ANSWER_MS = 5_000;
+
+interface Answer {
+  readonly name: string;
+  readonly keys: readonly string[];
+  /** Why it failed, or null. */
+  readonly trouble: string | null;
+}
+
+export async function runGenerate(flags: { readonly json?: boolean }): Promise<void> {
+  const key = generateGossipKey();
+  await printResult(flags, { key }, key);
+}
+
+export async function runKeys(action: KeyAction, key: string, flags: OutputFlags): Promise<void> {
+  const target = findTarget(flags);
+  const { members } = await withClient(target, {}, (client) => client.status());
+  const answers = await Promise.all(
+    members.map(({ name, address }) => ask({ ...target, addresses: [address] }, name, action, key)),
+  );
+  await printResult(flags, answers, drawKeys(answers));
+  const troubled = answers.filter(({ trouble }) => trouble !== null);
+  for (const { name, trouble } of troubled) printNote(`${name}: ${trouble}`);
+  if (troubled.length > 0) process.exitCode = EXIT.failed;
+}
+
+async function ask(target: Target, name: string, action: KeyAction, key: string): Promise<Answer> {
+  const client = connectTo(target, { timeoutMs: ANSWER_MS, attemptTimeoutMs: ANSWER_MS });
+  try {
+    return { name, keys: await client.gossipKeys(action, key), trouble: null };
+  } catch (error) {
+    if (!(error instanceof CairnError)) throw error;
+    return { name, keys: [], trouble: `${error.message} [${error.code}]` };
+  } finally {
+    client.close();
+  }
+}
+
+/** One row per key: how many members have it, and how many encrypt with it. */
+export function drawKeys(answers: readonly Answer[]): readonly string[] {
+  const answered = answers.filter(({ trouble }) => trouble === null);
+  if (answered.length === 0) return [];
+  const keys = [...new Set(answered.flatMap((one) => one.keys))].sort();
+  const width = Math.max(3, ...keys.map(({ length }) => length));
+  const head = `${"key".padEnd(width)}  installed  in use`;
+  const rows = keys.map((key) => {
+    const installed = answered.filter((one) => one.keys.includes(key)).length;
+    const inUse = answered.filter((one) => one.keys[0] === key).length;
+    return `${key.padEnd(width)}  ${`${installed}/${answers.length}`.padEnd(9)}  ${inUse}/${answers.length}`;
+  });
+  return [paint("bold", head, process.stdout), ...rows];
+}

@@ -1,0 +1,243 @@
+// `cairn backup`: copies the log of a running node to a directory or a tar stream, and checks every
+// byte on the way. An interrupted backup is removed, or ends without its manifest, so that it
+// cannot pass for a complete one.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { isBucketAddress } from "../../adapters/object-store.ts";
+import { concat, freeze } from "../../base/encoding/bytes.ts";
+import {
+  type BackupEvent,
+  type BackupHead,
+  type CairnClient,
+  CairnError,
+} from "../../client/client.ts";
+import { CommandError, EXIT } from "../../console/exit.ts";
+import { grouped, Progress, printNote, printResult, Rate } from "../../console/terminal.ts";
+import {
+  type BackupTarget,
+  FILE_BYTES_MAX,
+  STREAM,
+  withTarget,
+} from "../../offline/backup-archive.ts";
+import { BackupCheck } from "../../offline/backup-check.ts";
+import {
+  BACKUP_MANIFEST_FILE,
+  type BackupManifest,
+  decodeBackupManifest,
+  encodeBackupManifest,
+} from "../../offline/backup-manifest.ts";
+import { filesAndBytes, mebibytes } from "../../offline/log-files.ts";
+import { findTarget, type Target, withClient } from "../connect.ts";
+import type { ClusterFlags } from "../hints.ts";
+import { type BucketFlags, backUpTo, printTaken, withBucket } from "./bucket.ts";
+
+export interface BackupFlags extends ClusterFlags, BucketFlags {
+  readonly to?: string;
+  readonly rate?: string;
+  readonly json?: boolean;
+}
+
+/** With a lower rate the node would close the stream, as if the client had gone. */
+const RATE_MIN = 64 * 1024;
+const UNITS: Readonly<Record<string, number>> = { "": 1, K: 1024, M: 1024 ** 2, G: 1024 ** 3 };
+
+export async function runBackup(flags: BackupFlags, version: string): Promise<void> {
+  if (flags.to === undefined) {
+    throw new CommandError(
+      "--to: name a directory, s3://bucket/path, or - for standard output",
+      EXIT.usage,
+    );
+  }
+  const rate = rateOf(flags.rate);
+  const cluster = findTarget(flags);
+  if (isBucketAddress(flags.to)) {
+    await backUpToBucket(flags.to, flags, cluster, { version, rate });
+    return;
+  }
+  const interrupted = new AbortController();
+  process.once("SIGINT", () => interrupted.abort());
+  const { signal } = interrupted;
+  try {
+    const manifest = await withTarget(flags.to, (target) =>
+      withClient(cluster, {}, async (client) => {
+        try {
+          return await copyAndCheck(client, target, { version, rate, signal });
+        } catch (error) {
+          throw error instanceof CairnError ? withAdvice(error) : error;
+        }
+      }),
+    );
+    await print(manifest, flags.to, flags.json === true);
+  } catch (error) {
+    if (signal.aborted)
+      throw new CommandError("interrupted: the incomplete backup was removed", EXIT.interrupted);
+    throw error;
+  }
+}
+
+async function backUpToBucket(
+  to: string,
+  flags: BackupFlags,
+  cluster: Target,
+  { version, rate }: Omit<CopyOptions, "signal">,
+): Promise<void> {
+  const taken = await withBucket(to, "--to", flags, async (bucket, signal) => {
+    let pace: RateLimit | null = null;
+    const received = async (bytes: number, head: BackupHead) => {
+      pace ??= new RateLimit(rate, head.bytes, signal);
+      await pace.add(bytes);
+    };
+    try {
+      const parts = { version, received, signal };
+      return await withClient(cluster, {}, async (client) => {
+        const backup = await backUpTo(bucket, client, parts).catch((error: unknown) => {
+          throw error instanceof CairnError ? withAdvice(error) : error;
+        });
+        return { bucket, backup };
+      });
+    } finally {
+      (pace as RateLimit | null)?.stop();
+    }
+  });
+  await printTaken(taken.bucket, taken.backup, flags.json === true);
+}
+
+/** Another member's copy may be fine. */
+function withAdvice(error: CairnError): Error {
+  const { code, message } = error;
+  if (!["backup-ended", "damaged", "disk-failed", "disk-full", "not-serving"].includes(code)) {
+    return error;
+  }
+  return new CommandError([
+    `${message} [${code}]`,
+    "back up another member instead: name it with --addr",
+  ]);
+}
+
+/** Bytes per second. Null for no limit. */
+export function rateOf(text: string | undefined): number | null {
+  if (text === undefined) return null;
+  const [, digits = "", unit = ""] = /^(\d+(?:\.\d+)?)([KMG]?)$/i.exec(text) ?? [];
+  const rate = Number(digits) * (UNITS[unit.toUpperCase()] ?? 1);
+  if (digits !== "" && rate >= RATE_MIN) return rate;
+  const form = "bytes a second, 64K at least, such as 20M";
+  throw new CommandError(`--rate: expected ${form}, got "${text}"`, EXIT.usage);
+}
+
+interface CopyOptions {
+  readonly version: string;
+  readonly rate: number | null;
+  readonly signal: AbortSignal;
+}
+
+async function copyAndCheck(
+  client: CairnClient,
+  target: BackupTarget,
+  { version, rate, signal }: CopyOptions,
+): Promise<BackupManifest> {
+  const events = client.backup({ signal });
+  const first = await events.next();
+  if (first.done === true || first.value.kind !== "head") {
+    throw new CommandError("the node's response has no header; does it run another version?");
+  }
+  const { head } = first.value;
+  const check = new BackupCheck(head);
+  const pace = new RateLimit(rate, head.bytes, signal);
+  try {
+    await copyFiles(events, target, check, pace);
+  } finally {
+    pace.stop();
+  }
+  const manifest = manifestOf(head, check, version);
+  const text = encodeBackupManifest(manifest);
+  // Checks the manifest as it will be read back.
+  check.end(decodeBackupManifest(text));
+  if (check.missing !== null)
+    throw new CommandError(`${check.missing}; back up another member instead`);
+  await target.file(BACKUP_MANIFEST_FILE, Buffer.from(text));
+  return manifest;
+}
+
+async function copyFiles(
+  events: AsyncIterable<BackupEvent>,
+  target: BackupTarget,
+  check: BackupCheck,
+  pace: RateLimit,
+): Promise<void> {
+  let parts: Uint8Array[] = [];
+  let waiting = 0;
+  for await (const event of events) {
+    if (event.kind === "bytes") {
+      parts.push(event.bytes);
+      waiting += event.bytes.length;
+      if (waiting > FILE_BYTES_MAX)
+        throw new CommandError("the node sent a file over the size limit");
+      await pace.add(event.bytes.length);
+    } else if (event.kind === "file") {
+      const bytes = freeze(concat(parts));
+      [parts, waiting] = [[], 0];
+      check.file(event.file.name, bytes);
+      await target.file(event.file.name, bytes);
+    }
+  }
+}
+
+function manifestOf(head: BackupHead, check: BackupCheck, version: string): BackupManifest {
+  const { node: nodeName, clusterId, instanceId, address, term, hasMachine } = head;
+  const { baseIndex, lastIndex, lastTerm, startOffset, endOffset } = head;
+  return {
+    version: 1,
+    cairn: version,
+    time: new Date().toISOString(),
+    ...{ clusterId, nodeName, instanceId, address, term, hasMachine },
+    ...{ baseIndex, lastIndex, lastTerm, startOffset, endOffset },
+    files: [...check.files],
+  };
+}
+
+/** Limits the rate and shows the progress. */
+class RateLimit {
+  readonly #rate: number | null;
+  readonly #signal: AbortSignal;
+  readonly #progress: Progress;
+  readonly #total: number;
+  readonly #since = new Rate();
+  #bytes = 0;
+
+  constructor(rate: number | null, total: number, signal: AbortSignal) {
+    this.#rate = rate;
+    this.#signal = signal;
+    this.#total = total;
+    this.#progress = new Progress("backing up", total);
+  }
+
+  async add(bytes: number): Promise<void> {
+    this.#bytes += bytes;
+    const speed = `${mebibytes(this.#since.of(this.#bytes))}/s`;
+    const done = Math.min(this.#bytes, this.#total);
+    this.#progress.update(done, `${mebibytes(this.#bytes)} of ${mebibytes(this.#total)}, ${speed}`);
+    if (this.#rate === null) return;
+    const aheadMs = (this.#bytes / this.#rate - this.#since.seconds) * 1000;
+    if (aheadMs > 1) await sleep(aheadMs, undefined, { signal: this.#signal });
+  }
+
+  stop(): void {
+    this.#progress.stop();
+  }
+}
+
+async function print(manifest: BackupManifest, to: string, asJson: boolean): Promise<void> {
+  const { nodeName, lastIndex, endOffset, files, ...rest } = manifest;
+  const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
+  const facts = { ...rest, nodeName, lastIndex, endOffset, files: files.length, bytes };
+  const where = to === STREAM ? "standard output" : to;
+  const what = filesAndBytes(files.length, bytes);
+  const words = [
+    `${where}: the log of ${nodeName} up to entry ${grouped(lastIndex)}, verified: ${what}`,
+    `it has every record that was acknowledged before it began, up to offset ${grouped(endOffset)}`,
+  ];
+  // Standard output may be the backup itself.
+  if (to === STREAM) {
+    for (const line of asJson ? [JSON.stringify(facts)] : words) printNote(line);
+  } else await printResult({ json: asJson }, facts, words);
+}

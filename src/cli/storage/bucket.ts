@@ -1,0 +1,151 @@
+// Backups in object storage for the commands `backup`, `backup verify`, `backup list` and
+// `restore`: opens the bucket, shows what fails meanwhile, and ends it all with Ctrl-C.
+
+import { StoreError } from "../../adapters/object-store.ts";
+import type { BackupBucket } from "../../backup/backup-bucket.ts";
+import { type TakenBackup, takeBackup } from "../../backup/bucket-backup.ts";
+import { keyIdsOf, splitBackupAddress } from "../../backup/bucket-manifest.ts";
+import { namedBackup } from "../../backup/bucket-source.ts";
+import { openBucket, randomSuffix } from "../../backup/open-bucket.ts";
+import type { BackupHead, CairnClient } from "../../client/client.ts";
+import { CairnError } from "../../client/client.ts";
+import { CommandError, EXIT } from "../../console/exit.ts";
+import { grouped, Output, printNote } from "../../console/terminal.ts";
+import { filesAndBytes } from "../../offline/log-files.ts";
+import type { BackupMessage } from "../../service/backup-requests.ts";
+
+export interface BucketFlags {
+  readonly s3Endpoint?: string;
+  readonly s3CredentialsDir?: string;
+  readonly keyFile?: string;
+}
+
+/** A failure is printed again after this time. */
+const REPEAT_MS = 10_000;
+
+export async function withBucket<Result>(
+  address: string,
+  named: string,
+  { s3Endpoint, s3CredentialsDir, keyFile }: BucketFlags,
+  use: (bucket: BackupBucket, signal: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  const interrupted = new AbortController();
+  const interrupt = () => interrupted.abort();
+  process.once("SIGINT", interrupt);
+  const { signal } = interrupted;
+  let printedMs = Number.NEGATIVE_INFINITY;
+  const failed = (error: StoreError) => {
+    if (performance.now() - printedMs < REPEAT_MS) return;
+    printedMs = performance.now();
+    printNote(`${error.message}: trying again`);
+  };
+  const key = keyFile === undefined ? null : { path: keyFile, named: "--key-file" };
+  const place = {
+    address,
+    named,
+    endpoint: s3Endpoint ?? null,
+    credentialsDir: s3CredentialsDir ?? null,
+    keyFile: key,
+  };
+  try {
+    return await use(await openBucket(place, { signal, failed }), signal);
+  } catch (error) {
+    if (signal.aborted) throw new CommandError("interrupted", EXIT.interrupted);
+    throw error instanceof StoreError ? new CommandError(error.message) : error;
+  } finally {
+    process.off("SIGINT", interrupt);
+  }
+}
+
+export interface BucketBackupParts {
+  readonly version: string;
+  /** Called with the bytes that were received; resolves when more may come. */
+  readonly received: (bytes: number, head: BackupHead) => Promise<void>;
+  readonly signal: AbortSignal;
+}
+
+export function backUpTo(
+  bucket: BackupBucket,
+  client: CairnClient,
+  { version, received, signal }: BucketBackupParts,
+): Promise<TakenBackup> {
+  return takeBackup({
+    bucket,
+    version,
+    open: (known) => client.backup({ signal, known }) as AsyncIterable<BackupMessage>,
+    // The node closes the stream of a client that waits too long for the bucket. The next stream
+    // continues.
+    mayContinue: (error) => {
+      return error instanceof CairnError && ["backup-ended", "unreachable"].includes(error.code);
+    },
+    now: Date.now,
+    random: randomSuffix,
+    received,
+  });
+}
+
+export async function printTaken(
+  { name }: BackupBucket,
+  { key, backup, files, bytes }: TakenBackup,
+  asJson: boolean,
+): Promise<void> {
+  const { files: all, end, nodeName, ...facts } = backup;
+  const total = all.reduce((sum, file) => sum + file.bytes, 0);
+  const written = { files, bytes };
+  const json = { backup: `${name}/${key}`, nodeName, ...facts, ...end };
+  const output = new Output();
+  if (asJson) {
+    const whole = { files: all.length, bytes: total, written };
+    await output.line(JSON.stringify({ ...json, ...whole }));
+  } else {
+    const what = `the log of ${nodeName} up to entry ${grouped(end.index)}, verified`;
+    await output.line(`${name}/${key}: ${what}: ${filesAndBytes(all.length, total)}`);
+    await output.line(
+      `${filesAndBytes(files, bytes)} written now; it has every record that was acknowledged ` +
+        `before it began, up to offset ${grouped(end.endOffset)}`,
+    );
+  }
+  await output.flush();
+}
+
+export async function runListBackups(
+  address: string,
+  flags: BucketFlags & { readonly json?: boolean },
+): Promise<void> {
+  const { base, key: only } = splitBackupAddress(address);
+  await withBucket(base, address, flags, async (bucket) => {
+    const backups = (await bucket.backups()).filter(({ key }) => only === null || key === only);
+    if (backups.length === 0) throw new CommandError(`${address} has no complete backup`);
+    const output = new Output();
+    for (const { key, timeMs, lastIndex } of backups) {
+      const time = new Date(timeMs).toISOString();
+      const keys = bucket.keys === null ? null : await keysOf(bucket, key);
+      const json = { backup: key, address: `${bucket.name}/${key}`, time, lastIndex, ...keys };
+      const words = [
+        time,
+        `up to entry ${grouped(lastIndex)}`,
+        ...describeKeys(keys),
+        json.address,
+      ];
+      await output.line(flags.json === true ? JSON.stringify(json) : words.join("  "));
+    }
+    await output.flush();
+  });
+}
+
+interface NeededKeys {
+  readonly keyIds: readonly string[];
+  /** Those that the key file lacks. */
+  readonly missingKeyIds: readonly string[];
+}
+
+async function keysOf(bucket: BackupBucket, key: string): Promise<NeededKeys> {
+  const keyIds = keyIdsOf(await namedBackup(bucket, key));
+  return { keyIds, missingKeyIds: keyIds.filter((id) => bucket.keys?.get(id) === null) };
+}
+
+function describeKeys(keys: NeededKeys | null): string[] {
+  if (keys === null) return [];
+  if (keys.keyIds.length === 0) return ["not encrypted"];
+  return keys.keyIds.map((id) => `key ${id}${keys.missingKeyIds.includes(id) ? " (missing)" : ""}`);
+}

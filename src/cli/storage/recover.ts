@@ -1,0 +1,398 @@
+// `cairn recover DIR...`: creates a new cluster of one node after a quorum was lost for good. It
+// takes the log that goes furthest among the given data directories, and copies it to a new
+// directory; the old ones stay unchanged. Corrupt entries are copied from the other directories. If
+// no directory has them, the new log is one of the intact parts. This file asks the questions and
+// prints the texts; src/offline compares the directories and copies the log.
+
+import { randomBytes } from "node:crypto";
+import { stat } from "node:fs/promises";
+import { connect } from "node:net";
+import path from "node:path";
+
+import { type DataLock, lockDataDirectory } from "../../adapters/disk/data-lock.ts";
+import { splitHostPort } from "../../base/address.ts";
+import { nameOf } from "../../base/cluster-members.ts";
+import type { EntryHead, LogPoint } from "../../base/entry.ts";
+import type { Damage } from "../../base/faults.ts";
+import type { LogIndex, MemberId, Term } from "../../base/ids.ts";
+import { type ConfirmFlags, confirm } from "../../console/confirm.ts";
+import { CommandError, describeError, EXIT } from "../../console/exit.ts";
+import { grouped, printNote, printResult } from "../../console/terminal.ts";
+import { MANIFEST_FILE } from "../../log/format/file-names.ts";
+import type { Identity } from "../../log/protocol.ts";
+import { describeOffsets } from "../../offline/log-files.ts";
+import { makeCluster } from "../../offline/new-cluster.ts";
+import { freeDirectory, isEmptyDirectory } from "../../offline/new-directory.ts";
+import {
+  type Filled,
+  filledFrom,
+  machineIn,
+  PartCopy,
+  withTopicRecords,
+} from "../../offline/recover-copy.ts";
+import { largest, type Part, partsOf } from "../../offline/recover-parts.ts";
+import {
+  canElectLeader,
+  greatest,
+  hasLog,
+  isUsable,
+  laterTerm,
+  possibleLoss,
+  type SurveyedLog,
+  survey,
+  type Unusable,
+} from "../../offline/recover-survey.ts";
+import { startHint } from "../hints.ts";
+
+export interface RecoverFlags extends ConfirmFlags {
+  readonly into?: string;
+  /** Which part of a log with gaps, counted from 1. */
+  readonly part?: string;
+  readonly json?: boolean;
+}
+
+const ANSWER_MS_MAX = 1000;
+
+/** What will be done, for the question and for the JSON output. */
+export interface Plan {
+  readonly chosen: SurveyedLog;
+  readonly found: readonly SurveyedLog[];
+  readonly unusable: readonly Unusable[];
+  /** Directories of nodes that started again on an empty disk. */
+  readonly empty: readonly SurveyedLog[];
+  /** Entries that are corrupt in the chosen log and intact in another. */
+  readonly filled: ReadonlyMap<LogIndex, Filled>;
+  /** Corrupt entries that no directory has intact. */
+  readonly lacking: readonly EntryHead[];
+  /** The intact parts between them. One becomes the new log. */
+  readonly parts: readonly Part[];
+  readonly part: Part;
+  /** A user's own state machine applies the log. */
+  readonly hasMachine: boolean;
+  readonly into: string;
+  readonly identity: Identity;
+  readonly term: Term;
+  readonly mayBeLost: readonly string[];
+}
+
+export async function runRecover(
+  directories: readonly string[],
+  flags: RecoverFlags,
+): Promise<void> {
+  await print(await recover(directories, flags, printNote), flags);
+}
+
+/** `remark` receives the lines that are printed before the question. */
+export async function recover(
+  directories: readonly string[],
+  flags: RecoverFlags,
+  remark: (line: string) => void,
+): Promise<Plan> {
+  const locks: DataLock[] = [];
+  const surveyed: (SurveyedLog | Unusable)[] = [];
+  try {
+    await lockDirectories(directories, locks);
+    for (const directory of directories) surveyed.push(await survey(directory));
+    const plan = await planFor(surveyed, flags);
+    for (const line of describePlan(plan)) remark(line);
+    await confirm("Create the new cluster?", "nothing was written", flags);
+    await make(plan);
+    return plan;
+  } finally {
+    for (const found of surveyed.filter(isUsable)) await found.close();
+    for (const lock of locks) await lock.release();
+  }
+}
+
+// ---- survey ----
+
+const EMPTY = "it is empty: leave it out, and start its node again when the new cluster runs";
+
+/** Locks the directories, so that no node runs on them meanwhile. */
+async function lockDirectories(directories: readonly string[], locks: DataLock[]): Promise<void> {
+  const real = directories.map((directory) => path.resolve(directory));
+  if (new Set(real).size < real.length) {
+    throw new CommandError("a directory is named twice", EXIT.usage);
+  }
+  for (const directory of directories) {
+    if (!(await isThere(path.join(directory, MANIFEST_FILE)))) {
+      const isEmpty = (await isThere(directory)) && isEmptyDirectory(directory);
+      const why = isEmpty ? EMPTY : "not the data directory of a node";
+      throw new CommandError(`${directory}: ${why}`, EXIT.usage);
+    }
+    try {
+      locks.push(await lockDataDirectory(directory));
+    } catch (error) {
+      throw new CommandError(describeError(error));
+    }
+  }
+}
+
+async function planFor(
+  surveyed: readonly (SurveyedLog | Unusable)[],
+  flags: RecoverFlags,
+): Promise<Plan> {
+  const unusable = surveyed.filter((each): each is Unusable => !isUsable(each));
+  const empty = surveyed.filter(isUsable).filter((each) => !hasLog(each));
+  const [first, ...others] = surveyed.filter(isUsable).filter(hasLog);
+  if (first === undefined) {
+    const why = unusable.map((each) => `${each.directory}: ${each.why}`);
+    why.push(...empty.map(describeEmpty));
+    throw new CommandError(["none of these directories has a usable log", ...why]);
+  }
+  const found = [first, ...others] as const;
+  const other = others.find((each) => !areOfOneCluster(first, each));
+  if (other !== undefined) {
+    const clusters = [first, other].map(({ directory, membership, identity }) => {
+      return `${directory} of ${membership.founding?.id ?? identity.clusterId}`;
+    });
+    throw new CommandError(`these are of different clusters: ${clusters.join(", ")}`, EXIT.usage);
+  }
+  const chosen = greatest(found);
+  await checkNoQuorum(chosen, found);
+  const { lacking, ...kept } = await partFor(chosen, found, flags);
+  return {
+    chosen,
+    found,
+    unusable,
+    empty,
+    lacking,
+    ...kept,
+    into: await freeInto(flags, chosen),
+    identity: {
+      clusterId: randomBytes(16).toString("hex"),
+      nodeName: chosen.identity.nodeName,
+      instanceId: randomBytes(16).toString("hex"),
+    },
+    term: laterTerm(found),
+    mayBeLost: [
+      ...describeMissing(chosen),
+      ...lacking.map(describeEntry),
+      ...possibleLoss(chosen, found),
+    ],
+  };
+}
+
+/** Compares the ids of their foundings, or the cluster ids if a log is too old to have one. */
+function areOfOneCluster(one: SurveyedLog, other: SurveyedLog): boolean {
+  const [ours, theirs] = [one.membership.founding, other.membership.founding];
+  if (ours !== undefined && theirs !== undefined) return ours.id === theirs.id;
+  return one.identity.clusterId === other.identity.clusterId;
+}
+
+/** Throws if the nodes still have a quorum: then nothing needs to be lost. */
+async function checkNoQuorum(chosen: SurveyedLog, found: readonly SurveyedLog[]): Promise<void> {
+  const { membership } = chosen;
+  const isAtHand = (id: MemberId): boolean => found.some(({ member }) => member === id);
+  const voting = found.filter(({ lost }) => lost === null).map(({ member }) => member);
+  const away = membership.members.filter(({ id }) => !isAtHand(id));
+  const answers = await Promise.all(away.map(({ address }) => isAnswered(address)));
+  const reached = new Set(away.filter((_, at) => answers[at]).map(({ id }) => id));
+  if (!canElectLeader(membership, found, (id) => reached.has(id))) return;
+  const present = membership.voters.filter((id) => voting.includes(id)).map(nameOf);
+  const listening = away.filter(({ id }) => reached.has(id));
+  if (listening.length === 0) {
+    const what = "start them, and nothing that was acknowledged is lost";
+    throw new CommandError(`${present.join(", ")} are a majority: ${what}`);
+  }
+  // The node that answers may have its log, or may have started again on an empty disk.
+  const them = listening.map(({ id }) => nameOf(id)).join(" and ");
+  const here = found.map(({ identity }) => identity.nodeName).join(" and ");
+  throw new CommandError([
+    ...listening.map(
+      ({ id, address }) => `something answers at ${address}, where ${nameOf(id)} was`,
+    ),
+    `if ${them} still have their logs, nothing is lost: start ${here} again, and ` +
+      "`cairn members` shows a leader",
+    `if their disks are empty, stop ${them}, and run this command again`,
+  ]);
+}
+
+/** The whole chosen log if every entry is available, or else one of its parts. */
+async function partFor(
+  chosen: SurveyedLog,
+  found: readonly SurveyedLog[],
+  { part: wanted }: RecoverFlags,
+): Promise<Pick<Plan, "filled" | "lacking" | "parts" | "part" | "hasMachine">> {
+  const filled = await filledFrom(chosen, found);
+  const lacking = chosen.corruptEntries.filter(({ index }) => !filled.has(index));
+  const { opened, end, startOffset: trimmedTo, directory } = chosen;
+  const start = chosen.begin?.at ?? opened.base;
+  const all = partsOf({ start, end, trimmedTo }, lacking);
+  if (lacking.length > 0 && chosen.topics.length > 0) {
+    for (const [at, each] of all.entries()) all[at] = await withTopicRecords(chosen, each);
+  }
+  const [first, ...others] = all;
+  if (first === undefined) throw new CommandError(`${directory}: none of its entries can be read`);
+  // The machine's state in the middle of the log is unknown, so it must apply all from the start.
+  const hasMachine = opened.checkpoint !== null && machineIn(opened.checkpoint) > 0;
+  const parts: readonly [Part, ...Part[]] = hasMachine ? [first] : [first, ...others];
+  const part = wanted === undefined ? largest(parts) : parts[Number(wanted) - 1];
+  if (part !== undefined) return { filled, lacking, parts, part, hasMachine };
+  throw new CommandError(`--part ${wanted}: the log has parts 1 to ${parts.length}`, EXIT.usage);
+}
+
+function isAnswered(address: string): Promise<boolean> {
+  const place = splitHostPort(address, 0);
+  if (place === null) return Promise.resolve(false);
+  return new Promise((resolve) => {
+    const socket = connect({ host: place.host, port: place.port });
+    const end = (isOpen: boolean): void => {
+      socket.destroy();
+      resolve(isOpen);
+    };
+    socket.setTimeout(ANSWER_MS_MAX, () => end(false));
+    socket.once("connect", () => end(true));
+    socket.once("error", () => end(false));
+  });
+}
+
+function freeInto({ into }: RecoverFlags, chosen: SurveyedLog): Promise<string> {
+  const directory = into ?? `${path.resolve(chosen.directory)}-recovered`;
+  return freeDirectory(directory, `--into ${directory}`, "log");
+}
+
+const isThere = (file: string): Promise<boolean> =>
+  stat(file).then(
+    () => true,
+    () => false,
+  );
+
+// ---- texts ----
+
+function describePlan(plan: Plan): string[] {
+  const { chosen, found, unusable, empty, into, identity, term, mayBeLost } = plan;
+  const rows = found.flatMap((each) => {
+    const { directory, identity: own, end, lost, missing } = each;
+    const place = `last entry ${end.index} of term ${end.term}, ${grouped(end.endOffset)} records`;
+    const row = `  ${directory}  ${own.nodeName}, ${place}${each === chosen ? "  <-" : ""}`;
+    if (missing !== null) return [row, `    ${missing.file}: ${missing.what}`];
+    if (lost === null) return [row];
+    return [row, `    cut in ${placeIn(lost)}:`, `    ${lost.what}`];
+  });
+  return [
+    `Cluster ${chosen.identity.clusterId}, in these directories:`,
+    ...rows,
+    ...empty.map((each) => `  ${describeEmpty(each)}`),
+    ...unusable.map(({ directory, why }) => `  ${directory}  cannot be used: ${why}`),
+    ...describeHoles(plan),
+    `The longest log becomes a new cluster of ${identity.nodeName} alone, in ${into}:`,
+    `  cluster id ${identity.clusterId}, term ${term}`,
+    "The directories above are not changed.",
+    ...(mayBeLost.length === 0
+      ? ["No acknowledged record is lost."]
+      : ["What may be lost:", ...mayBeLost.map((what) => `  ${what}`)]),
+    "Entries at its end are kept, even if their producers got no acknowledgement.",
+  ];
+}
+
+const describeEmpty = ({ directory, identity }: SurveyedLog): string =>
+  `${directory}  ${identity.nodeName}, started on an empty disk: it has no entries`;
+
+/** What the chosen log lacks: where it is copied from, or which parts remain. */
+function describeHoles({ filled, lacking, parts, part, hasMachine }: Plan): string[] {
+  const taken = [...filled].map(
+    ([index, { from }]) => `Entry ${index} is corrupt: taken from ${from}.`,
+  );
+  if (lacking.length === 0) return taken;
+  const rows = parts.map((each, at) => {
+    const entries = `entries ${each.firstIndex} to ${each.lastIndex}`;
+    const { topicRecords } = each;
+    const topics =
+      topicRecords === undefined ? "" : ` in default, ${grouped(topicRecords)} in other topics`;
+    return `  ${at + 1}  ${entries}: ${describeRecords(each)}${topics}${each === part ? "  <-" : ""}`;
+  });
+  return [
+    ...taken,
+    "Corrupt, and in none of these directories:",
+    ...lacking.map((head) => `  ${describeEntry(head)}`),
+    ...(hasMachine ? FIRST_ONLY : ANY_PART),
+    ...rows,
+  ];
+}
+
+const ANY_PART = [
+  "A log cannot have gaps, so the new one has one of these parts. Choose another",
+  "with --part N; with --into each can become a cluster of its own.",
+];
+
+const FIRST_ONLY = [
+  "A log cannot have gaps, and the program that applies this one needs it from its",
+  "start: the new log ends before the first corrupt entry.",
+];
+
+/** Records before the first checkpoint that are missing and were not trimmed. */
+function describeMissing({ begin, startOffset, keptFrom }: SurveyedLog): string[] {
+  if (begin === null) return [];
+  const { index, endOffset } = begin.at;
+  const lost = endOffset > startOffset ? [describeRecords({ startOffset, endOffset })] : [];
+  if (keptFrom !== null && keptFrom <= index) {
+    lost.push(`records of topics in entries ${keptFrom} to ${index}`);
+  }
+  return lost.map((what) => `${what}, in files that are missing`);
+}
+
+function describeEntry({ index, kind, offset, count }: EntryHead): string {
+  const endOffset = offset + count;
+  const what =
+    count === 0 ? `a ${kind} entry` : describeRecords({ startOffset: offset, endOffset });
+  return `entry ${index}: ${what}`;
+}
+
+function describeRecords(span: {
+  readonly startOffset: number;
+  readonly endOffset: number;
+}): string {
+  const { startOffset, endOffset } = span;
+  if (startOffset === endOffset) return "no records";
+  const records = grouped(endOffset - startOffset);
+  return `${describeOffsets(startOffset, endOffset)} (records: ${records})`;
+}
+
+const placeIn = ({ file, position }: Damage): string => `${file} at byte ${position}`;
+
+// ---- the new cluster ----
+
+/** Copies every frame unchanged, and adds the membership of the new cluster. */
+async function make(plan: Plan): Promise<void> {
+  const { chosen, into, identity, term, filled, part } = plan;
+  await makeCluster(into, identity, async (to) => {
+    const checkpoint = await new PartCopy(chosen, filled, part).run(to);
+    return { end: { term, address: addressOf(plan), record: recordOf(plan), checkpoint } };
+  });
+}
+
+/** The address of the member whose log was chosen. Empty if its log does not have it. */
+function addressOf({ chosen }: Plan): string {
+  return chosen.membership.members.find(({ id }) => id === chosen.member)?.address ?? "";
+}
+
+/** Contains only names and numbers. Paths stay on this machine. */
+function recordOf(plan: Plan): object {
+  const { chosen, found, unusable, identity, term, mayBeLost, filled, lacking, part } = plan;
+  const { clusterId, nodeName, instanceId } = chosen.identity;
+  return {
+    version: 1,
+    from: { clusterId, nodeName, instanceId, ...placeOf(chosen.end) },
+    to: { ...identity, term },
+    compared: found.map((each) => ({ nodeName: each.identity.nodeName, ...placeOf(each.end) })),
+    unusable: unusable.length,
+    filled: [...filled.keys()],
+    lacking: lacking.map(({ index, kind, offset, count }) => ({ index, kind, offset, count })),
+    kept: part,
+    members: chosen.membership.members.map(({ id }) => nameOf(id)),
+    mayBeLost,
+  };
+}
+
+const placeOf = ({ index, term, endOffset }: LogPoint) => {
+  return { lastIndex: index, lastTerm: term, endOffset };
+};
+
+async function print(plan: Plan, flags: RecoverFlags): Promise<void> {
+  const { into, identity } = plan;
+  await printResult(flags, { directory: into, ...recordOf(plan) }, [
+    `${into} is a cluster of one.`,
+    ...startHint(identity.nodeName, addressOf(plan), into),
+  ]);
+}

@@ -1,0 +1,270 @@
+// `cairn restore` and `cairn backup verify`: read a backup and check every byte. A restore creates
+// a new cluster of one node. The directory gets its files only after the whole backup was verified.
+
+import { randomBytes } from "node:crypto";
+import { isBucketAddress } from "../../adapters/object-store.ts";
+import { refusalOfName, splitAddress } from "../../agent/config/member-names.ts";
+import { keyIdsOf, splitBackupAddress } from "../../backup/bucket-manifest.ts";
+import {
+  bucketSource,
+  type ChosenBackup,
+  chosenBackup,
+  namedBackup,
+  untilOf,
+} from "../../backup/bucket-source.ts";
+import { decodeUtf8 } from "../../base/encoding/utf8.ts";
+import type { LogPoint } from "../../base/entry.ts";
+import type { NodeId, Term } from "../../base/ids.ts";
+import { CommandError, EXIT } from "../../console/exit.ts";
+import { grouped, Progress, printNote, printResult } from "../../console/terminal.ts";
+import type { Identity } from "../../log/protocol.ts";
+import { type BackupSource, sourceOf } from "../../offline/backup-archive.ts";
+import { BackupCheck } from "../../offline/backup-check.ts";
+import {
+  BACKUP_MANIFEST_FILE,
+  type BackupManifest,
+  decodeBackupManifest,
+} from "../../offline/backup-manifest.ts";
+import { describeOffsets, filesAndBytes, mebibytes } from "../../offline/log-files.ts";
+import { makeCluster, type NewEnd, type NewLog } from "../../offline/new-cluster.ts";
+import { freeDirectory, hasLogEntries } from "../../offline/new-directory.ts";
+import { type Gap, PointInTime } from "../../offline/point-in-time.ts";
+import type { BackupContent } from "../../service/backup-files.ts";
+import { startHint } from "../hints.ts";
+import { type BucketFlags, withBucket } from "./bucket.ts";
+
+export interface RestoreFlags extends BucketFlags {
+  readonly until?: string;
+  readonly allowMissing?: boolean;
+  readonly ifEmpty?: boolean;
+  readonly ifNode?: string;
+  readonly nodeName?: string;
+  readonly address?: string;
+  readonly json?: boolean;
+}
+
+export interface VerifyBackupFlags extends BucketFlags {
+  readonly json?: boolean;
+}
+
+/** A backup that was verified. */
+export interface VerifiedBackup {
+  readonly manifest: BackupManifest;
+  readonly check: BackupCheck;
+}
+
+export async function runVerifyBackup(from: string, flags: VerifyBackupFlags): Promise<void> {
+  const { json } = flags;
+  const { manifest, check } = await verifyBackup(from, flags);
+  if (check.missing !== null) throw new CommandError(`${from}: ${check.missing}`);
+  const { nodeName, lastIndex, endOffset, startOffset, time } = manifest;
+  const { entries, bytes } = check;
+  const { files, ...fields } = manifest;
+  const size = filesAndBytes(files.length, bytes);
+  const facts = { whole: true, ...fields, files: files.length, entries, bytes };
+  await printResult({ json: json === true }, facts, [
+    `${from}: the log of ${nodeName} up to entry ${grouped(lastIndex)}, taken ${time}`,
+    `offsets ${grouped(startOffset)} to ${grouped(endOffset)}, ${grouped(entries)} entries, ` +
+      `${size}: whole`,
+  ]);
+}
+
+/** Throws a CommandError that says what is wrong with the backup. */
+export async function verifyBackup(from: string, flags: BucketFlags = {}): Promise<VerifiedBackup> {
+  return withSource(from, flags, null, (source) => {
+    return readAll(source, "verified", async () => undefined);
+  });
+}
+
+/** `untilMs`: the backup only needs the log up to this time. */
+function withSource<Result>(
+  from: string,
+  flags: BucketFlags,
+  untilMs: number | null,
+  use: (source: BackupSource, olderIndex?: number) => Promise<Result>,
+): Promise<Result> {
+  if (!isBucketAddress(from)) return sourceOf(from).then(use);
+  const { base, key } = splitBackupAddress(from);
+  return withBucket(base, from, flags, async (bucket) => {
+    const backup: ChosenBackup =
+      key === null ? await chosenBackup(bucket, untilMs) : await namedBackup(bucket, key);
+    const keyIds = keyIdsOf(backup);
+    if (bucket.keys !== null && keyIds.length === 0) {
+      const what = "this backup is not encrypted; if you expect that, leave the flag out";
+      throw new CommandError(`--key-file: ${what}`, EXIT.usage);
+    }
+    if (bucket.keys !== null && keyIds.some((id) => id !== bucket.keys?.first.id)) {
+      printNote(`this backup needs the keys ${keyIds.join(", ")}; ${bucket.keys.describe()}`);
+    }
+    return use(bucketSource(bucket, backup), backup.olderIndex).catch((error: unknown) => {
+      if (!(error instanceof CommandError) || backup.older === undefined) throw error;
+      const hint = `the last backup before that time is ${backup.older}`;
+      throw new CommandError([...error.lines, hint], error.exitCode);
+    });
+  });
+}
+
+export async function runRestore(
+  from: string,
+  directory: string,
+  flags: RestoreFlags,
+): Promise<void> {
+  const skip = (why: string) => printResult(flags, { skipped: why }, `not restored: ${why}`);
+  const { ifNode, ifEmpty, nodeName } = flags;
+  if (ifNode !== undefined && ifNode !== nodeName) return skip(`${nodeName} is not ${ifNode}`);
+  if (ifEmpty === true && (await hasLogEntries(directory))) return skip(`${directory} has a log`);
+  await printRestored(await restore(from, directory, flags), flags);
+}
+
+export interface Restored extends VerifiedBackup {
+  readonly into: string;
+  readonly identity: Identity;
+  readonly end: NewEnd;
+  /** After the last restored entry. */
+  readonly point: LogPoint;
+  /** See Losses. */
+  readonly missing: readonly Gap[];
+  readonly compacted: readonly Gap[];
+}
+
+/** Throws a CommandError that says what is wrong with the backup. Then nothing is created. */
+export async function restore(
+  from: string,
+  directory: string,
+  flags: RestoreFlags,
+): Promise<Restored> {
+  checkAddress(flags.address);
+  const into = await freeDirectory(directory, directory, "log");
+  const untilMs = untilOf(flags.until);
+  return withSource(from, flags, untilMs, (source, olderIndex = 0) => {
+    const cut = untilMs === null ? null : new PointInTime(untilMs, olderIndex);
+    return fromSource(source, into, flags, cut);
+  });
+}
+
+async function fromSource(
+  source: BackupSource,
+  into: string,
+  flags: RestoreFlags,
+  cut: PointInTime | null,
+): Promise<Restored> {
+  // In a tar stream the name comes last, but the directory needs it first.
+  const nodeName = (flags.nodeName ?? source.manifest?.nodeName ?? null) as NodeId | null;
+  if (nodeName === null) {
+    throw new CommandError("--node-name: missing; it is required for a tar stream", EXIT.usage);
+  }
+  const wrong = refusalOfName(nodeName);
+  if (wrong !== null) throw new CommandError(`--node-name: ${wrong}`, EXIT.usage);
+  const clusterId = randomBytes(16).toString("hex");
+  const identity: Identity = { clusterId, nodeName, instanceId: randomBytes(16).toString("hex") };
+  return makeCluster(into, identity, async (log) => {
+    return { ...(await fill(log, cut, source, identity, flags)), into, identity };
+  });
+}
+
+async function fill(
+  log: NewLog,
+  cut: PointInTime | null,
+  source: BackupSource,
+  identity: Identity,
+  flags: RestoreFlags,
+): Promise<Omit<Restored, "into" | "identity">> {
+  const whole = await readAll(source, "restored", (content) => {
+    const kept = cut?.take(content) ?? content;
+    return kept.kind === "checkpoint" ? log.base(kept.checkpoint) : log.append(kept.entries);
+  });
+  const { manifest, check } = whole;
+  const { point } = cut ?? check;
+  const { missing = [], compacted = [], trims = check.trims } = cut?.end(check.state) ?? {};
+  if (missing.length > 0 && flags.allowMissing !== true) {
+    throw new CommandError([
+      "--until: records of that time are missing; they were removed before the backup was taken:",
+      ...missing.map(describeGap),
+      "restore an older backup, or add --allow-missing to let these partitions begin after them",
+    ]);
+  }
+  await log.appendControls(trims);
+  const term = (Math.max(manifest.term, manifest.lastTerm) + 1) as Term;
+  const address = flags.address ?? manifest.address;
+  const { clusterId, nodeName, instanceId, time } = manifest;
+  const { index: lastIndex, term: lastTerm, endOffset } = point;
+  const until = flags.until === undefined ? {} : { until: flags.until };
+  const record = {
+    version: 1,
+    backup: { time, clusterId, nodeName, instanceId, lastIndex, lastTerm, endOffset, ...until },
+    to: { ...identity, term },
+  };
+  // The backup has no state of a user's state machine at its end. The next start applies the log.
+  const at = check.point;
+  const isWhole = point.index === at.index;
+  const isKnown = isWhole && !manifest.hasMachine && at.index > manifest.baseIndex;
+  const checkpoint = isKnown ? { at, state: check.state.encodeCommitted() } : null;
+  return { ...whole, end: { term, address, record, checkpoint }, point, missing, compacted };
+}
+
+function describeGap({ topic, partition, startOffset, endOffset }: Gap): string {
+  return `  topic ${topic}, partition ${partition}: ${describeOffsets(startOffset, endOffset)}`;
+}
+
+function warnOf(gaps: readonly Gap[], what: string): void {
+  if (gaps.length > 0) printNote([`warning: ${what}:`, ...gaps.map(describeGap)].join("\n"));
+}
+
+/** Reads every file in order, then the manifest. Awaits `each` before it reads the next file. */
+async function readAll(
+  source: BackupSource,
+  label: string,
+  each: (content: BackupContent) => Promise<void>,
+): Promise<VerifiedBackup> {
+  const check = new BackupCheck(null);
+  const progress = new Progress(label, source.bytes);
+  let manifest: BackupManifest | null = null;
+  try {
+    for await (const { name, bytes } of source.files) {
+      if (manifest !== null) throw new CommandError(`${name} comes after ${BACKUP_MANIFEST_FILE}`);
+      if (name === BACKUP_MANIFEST_FILE) {
+        manifest = decodeBackupManifest(decodeUtf8(bytes) ?? "");
+        continue;
+      }
+      await each(check.file(name, bytes));
+      const total = source.bytes === null ? "" : ` of ${mebibytes(source.bytes)}`;
+      progress.update(check.bytes, `${mebibytes(check.bytes)}${total}`);
+    }
+  } finally {
+    progress.stop();
+  }
+  if (manifest === null) {
+    throw new CommandError(`it is incomplete: ${BACKUP_MANIFEST_FILE}, the last file, is missing`);
+  }
+  check.end(manifest);
+  return { manifest, check };
+}
+
+function checkAddress(address: string | undefined): void {
+  if (address === undefined || splitAddress(address) !== null) return;
+  throw new CommandError(`--address: expected host:port, got "${address}"`, EXIT.usage);
+}
+
+async function printRestored(
+  { into, identity, manifest, check, end, point, missing, compacted }: Restored,
+  flags: RestoreFlags,
+): Promise<void> {
+  const { nodeName } = identity;
+  const { entries, bytes } = check;
+  const { index, endOffset, timestamp } = point;
+  const isWhole = index === check.point.index;
+  const time = isWhole ? manifest.time : new Date(timestamp).toISOString();
+  const count = grouped(isWhole ? entries : index - manifest.baseIndex);
+  const facts = { directory: into, ...end.record, entries, bytes, address: end.address };
+  if (check.missing !== null) printNote(`warning: ${check.missing}; all others are here`);
+  warnOf(missing, "these records are missing, and their partitions begin after them");
+  warnOf(compacted, "compaction may have removed values or tombstones of that time");
+  if (isWhole && (untilOf(flags.until) ?? 0) > Math.max(Date.parse(time), timestamp)) {
+    printNote(`warning: the backup is of ${time}; records from then to ${flags.until} are missing`);
+  }
+  await printResult(flags, { ...facts, missing, compacted }, [
+    `${into} is a cluster of one: all ${count} entries up to ${grouped(index)}, ` +
+      `offset ${grouped(endOffset)}, as of ${time}, verified.`,
+    ...startHint(nodeName, end.address, into),
+  ]);
+}

@@ -1,0 +1,232 @@
+// The appends of a client that wait to be sent, in the order of the calls. Adding, removing and
+// taking one costs the same however many wait.
+
+import type { NewRecord } from "../../base/record-batch.ts";
+import type { AppendResult } from "../calls.ts";
+import { CairnError } from "../errors.ts";
+import type { Fingerprint } from "./lost-records.ts";
+
+/** The conditions of an append. Appends with a condition are not joined with others. */
+export interface Conditions {
+  readonly expectedEndOffset: number | null;
+  readonly fencingToken: string | null;
+}
+
+export const NO_CONDITIONS: Conditions = { expectedEndOffset: null, fencingToken: null };
+
+function ignore(): void {}
+
+/** One call of `append`. */
+export class PendingAppend {
+  readonly records: readonly NewRecord[];
+  readonly bytes: number;
+  readonly conditions: Conditions;
+  readonly madeAt: number;
+  readonly deadline: number;
+  readonly promise: Promise<AppendResult>;
+  /** In the queue. */
+  before: PendingAppend | null = null;
+  after: PendingAppend | null = null;
+  /** The batch that it was taken into; null while it waits. */
+  batch: Batch | null = null;
+  isSettled = false;
+  #resolve: (result: AppendResult) => void = ignore;
+  #reject: (error: CairnError) => void = ignore;
+
+  constructor(
+    records: readonly NewRecord[],
+    conditions: Conditions,
+    madeAt: number,
+    timeoutMs: number,
+  ) {
+    this.records = records;
+    this.conditions = conditions;
+    this.madeAt = madeAt;
+    this.deadline = madeAt + timeoutMs;
+    this.bytes = bytesOf(records);
+    this.promise = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+    });
+  }
+
+  get isConditional(): boolean {
+    const { expectedEndOffset, fencingToken } = this.conditions;
+    return expectedEndOffset !== null || fencingToken !== null;
+  }
+
+  /** Stops listening to the abort signal. */
+  settled: () => void = ignore;
+
+  resolve(result: AppendResult): void {
+    this.isSettled = true;
+    this.settled();
+    this.#resolve(result);
+  }
+
+  reject(error: CairnError): void {
+    this.isSettled = true;
+    this.settled();
+    this.#reject(error);
+  }
+}
+
+/** Appends that are sent together. */
+export class Batch {
+  /** Those that settle before anything was sent are taken out. */
+  appends: readonly PendingAppend[];
+  /** Null before it is encoded, and when it must be encoded anew. */
+  request: Buffer | null = null;
+  /** The first record, as it was encoded. */
+  first: Fingerprint | null = null;
+  /** The current attempt was sent. */
+  isSent = false;
+  /** An earlier attempt may have been carried out. */
+  isInDoubt = false;
+
+  constructor(appends: readonly PendingAppend[]) {
+    this.appends = appends;
+    for (const append of appends) append.batch = this;
+  }
+
+  get conditions(): Conditions {
+    return this.appends[0]?.conditions ?? NO_CONDITIONS;
+  }
+
+  get records(): readonly NewRecord[] {
+    const [first] = this.appends;
+    if (first !== undefined && this.appends.length === 1) return first.records;
+    // PERF: this loop is several times as fast as `flatMap`.
+    const all: NewRecord[] = [];
+    for (const { records } of this.appends) for (const record of records) all.push(record);
+    return all;
+  }
+
+  /** The deadline of the last append. The others fail at their own deadlines. */
+  get deadline(): number {
+    return this.appends.at(-1)?.deadline ?? 0;
+  }
+
+  /** Whether its records may be in the log. */
+  get mayBeInLog(): boolean {
+    return this.isSent || this.isInDoubt;
+  }
+
+  get isSettled(): boolean {
+    return this.appends.every(({ isSettled }) => isSettled);
+  }
+
+  removeSettled(): void {
+    if (this.mayBeInLog || !this.appends.some(({ isSettled }) => isSettled)) return;
+    this.appends = this.appends.filter(({ isSettled }) => !isSettled);
+    this.request = null;
+  }
+
+  /** The program may have transferred a buffer to a worker, which leaves an empty one. */
+  removeChanged(): void {
+    for (const append of this.appends) {
+      if (bytesOf(append.records) !== append.bytes) append.reject(CHANGED);
+    }
+    this.removeSettled();
+  }
+}
+
+/** The approximate size of records in a request. */
+export function bytesOf(records: readonly NewRecord[]): number {
+  let bytes = 0;
+  for (const { value, key, headers } of records) {
+    bytes += value.length + (key?.length ?? 0) + 16;
+    if (headers === undefined) continue;
+    for (const header of headers) bytes += header.name.length + header.value.length + 8;
+  }
+  return bytes;
+}
+
+const CHANGED = new CairnError(
+  "malformed",
+  "append: the memory of its records was transferred or resized before they were sent",
+);
+
+/** The bytes of appends that wait in all queues of a client. */
+export interface WaitingBytes {
+  bytes: number;
+}
+
+export class AppendQueue {
+  readonly #waiting: WaitingBytes;
+  #first: PendingAppend | null = null;
+  #last: PendingAppend | null = null;
+  #bytes = 0;
+  #records = 0;
+  #length = 0;
+  #conditional = 0;
+
+  constructor(waiting: WaitingBytes) {
+    this.#waiting = waiting;
+  }
+
+  get first(): PendingAppend | null {
+    return this.#first;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get records(): number {
+    return this.#records;
+  }
+
+  get length(): number {
+    return this.#length;
+  }
+
+  get hasConditional(): boolean {
+    return this.#conditional > 0;
+  }
+
+  push(append: PendingAppend): void {
+    append.before = this.#last;
+    if (this.#last === null) this.#first = append;
+    else this.#last.after = append;
+    this.#last = append;
+    this.#count(append, 1);
+  }
+
+  /** `append` must be in the queue. */
+  delete(append: PendingAppend): void {
+    const { before, after } = append;
+    if (before === null) this.#first = after;
+    else before.after = after;
+    if (after === null) this.#last = before;
+    else after.before = before;
+    append.before = null;
+    append.after = null;
+    this.#count(append, -1);
+  }
+
+  /** Takes at least one append, and more while they fit and none has a condition. */
+  takeBatch(bytesMax: number, recordsMax: number): Batch {
+    const batch: PendingAppend[] = [];
+    let bytes = 0;
+    let records = 0;
+    for (let next = this.#first; next !== null; next = this.#first) {
+      bytes += next.bytes;
+      records += next.records.length;
+      const fits = bytes <= bytesMax && records <= recordsMax;
+      if (batch.length > 0 && (!fits || next.isConditional)) break;
+      this.delete(next);
+      batch.push(next);
+      if (next.isConditional) break;
+    }
+    return new Batch(batch);
+  }
+
+  #count({ bytes, records, isConditional }: PendingAppend, sign: 1 | -1): void {
+    this.#bytes += sign * bytes;
+    this.#waiting.bytes += sign * bytes;
+    this.#records += sign * records.length;
+    this.#length += sign;
+    if (isConditional) this.#conditional += sign;
+  }
+}

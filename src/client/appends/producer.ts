@@ -1,0 +1,571 @@
+// Appends records without duplicates and in order. One batch is in flight at a time and is retried
+// until its outcome is known; appends that wait meanwhile become the next batch.
+//
+// An attempt without an answer may have been carried out. It is repeated with the same sequence,
+// and the server answers a duplicate with the offset of the original. If the outcome is still
+// unknown at the deadline, the append fails with that error, and the next batch begins a new epoch:
+// once it is in the log, the earlier batch can no longer be appended after it.
+
+import { gzipSync } from "node:zlib";
+import { encodeBatch, type NewRecord } from "../../base/record-batch.ts";
+import type { TopicTarget } from "../../base/rpc-messages.ts";
+import {
+  type AppendResponse,
+  decodeAppendResponse,
+  encodeAppendRequest,
+} from "../../proto/cairn-append.ts";
+import { onAbort } from "../abort-signals.ts";
+import { callOptions, maybeCount, maybeText } from "../arguments.ts";
+import type { AppendResult } from "../calls.ts";
+import type { ClientTime } from "../client-time.ts";
+import { UNSENT } from "../connection/channel.ts";
+import type { Route, Routes } from "../connection/routes.ts";
+import { CairnError, remedyOf } from "../errors.ts";
+import {
+  AppendQueue,
+  Batch,
+  NO_CONDITIONS,
+  PendingAppend,
+  type WaitingBytes,
+} from "./append-queue.ts";
+import {
+  Acknowledged,
+  describeLoss,
+  expectedSequence,
+  factsOfLoss,
+  findLoss,
+  fingerprintOf,
+  type Loss,
+  type ProducerSession,
+} from "./lost-records.ts";
+
+export interface ProducerOptions {
+  /** From the call of an append until it fails. */
+  readonly timeoutMs: number;
+  /** How much longer the first attempt may take if `timeoutMs` is too short for it. */
+  readonly graceMs: number;
+  /** The timeout of one attempt. */
+  readonly attemptTimeoutMs: number;
+  /** Waiting appends are joined up to these bounds; a larger single append is sent alone. */
+  readonly batchBytesMax: number;
+  readonly batchRecordsMax: number;
+  /** How long a batch that is not full waits for more appends. */
+  readonly lingerMs: number;
+  /** With more bytes of appends waiting, further ones are refused. */
+  readonly queueBytesMax: number;
+  readonly compression: "none" | "gzip";
+}
+
+export interface AppendOptions {
+  /** Append only if the log ends exactly here. Such an append is not joined with others. */
+  readonly expectedEndOffset?: number;
+  /** Append only if the log is not fenced with another token. It is not joined with others. */
+  readonly fencingToken?: string;
+  /** Stops waiting. Records that were sent may be in the log: see `isOutcomeUnknown`. */
+  readonly signal?: AbortSignal;
+}
+
+/** Counts since the client was created. */
+export interface ProducerCounts {
+  /** Attempts whose outcome was not known when they ended. */
+  readonly unknownOutcomes: number;
+  /** Attempts after the first, of any batch. */
+  readonly retries: number;
+  /** Batches that a retry found in the log: without a sequence each would be there twice. */
+  readonly duplicates: number;
+  readonly batches: number;
+  readonly records: number;
+}
+
+/** What the producers of one client have in common. */
+export interface Totals extends WaitingBytes {
+  readonly counts: { -readonly [Name in keyof ProducerCounts]: number };
+  readonly attempts: Attempts;
+}
+
+/** Batches that are sent at the same time, each to another partition. */
+const ATTEMPTS_MAX = 128;
+
+/**
+ * Limits how many batches a client sends at once. Otherwise an append to a thousand partitions
+ * would take longer than the time for one attempt, and all would be sent again and again.
+ */
+class Attempts {
+  #count = 0;
+  readonly #waiting: (() => void)[] = [];
+
+  /** Null if the attempt may begin now. */
+  begin(): Promise<void> | null {
+    if (this.#count < ATTEMPTS_MAX) {
+      this.#count++;
+      return null;
+    }
+    return new Promise((resolve) => this.#waiting.push(resolve));
+  }
+
+  end(): void {
+    const next = this.#waiting.shift();
+    if (next === undefined) this.#count--;
+    else next();
+  }
+}
+
+export function noTotals(): Totals {
+  const counts = { unknownOutcomes: 0, retries: 0, duplicates: 0, batches: 0, records: 0 };
+  return { bytes: 0, counts, attempts: new Attempts() };
+}
+
+const PRODUCER_ID_END = 2 ** 48 - 1;
+function drawProducerId(): number {
+  return 1 + Math.floor(Math.random() * (PRODUCER_ID_END - 1));
+}
+
+/** Every server accepts a batch of this size. Appends are not joined beyond it. */
+const JOINED_BYTES_MAX = 4 * 1024 * 1024;
+const JOINED_BYTES_MIN = 64 * 1024;
+/**
+ * Late appends are failed together at this interval, because a timer for each would cost too much.
+ */
+const LATE_MS = 50;
+
+/** Shared by all aborted appends; each caller gets a copy. */
+const ABORTED = new CairnError("cancelled", "append: aborted, not sent");
+const ABORTED_IN_DOUBT = inDoubt(new CairnError("cancelled", "append: aborted, sent already"));
+const NOBODY_WAITS = new CairnError("cancelled", "nobody waits for it", { facts: UNSENT });
+
+export class Producer {
+  readonly #routes: Routes;
+  readonly #options: ProducerOptions;
+  readonly #time: ClientTime;
+  #id = drawProducerId();
+  #epoch = 0;
+  #sequence = 0;
+  /** The current batch is sent without producer and sequence. */
+  #isPlain = false;
+  readonly #acknowledged = new Acknowledged();
+  readonly #queue: AppendQueue;
+  readonly #totals: Totals;
+  readonly #topic: { readonly topic?: TopicTarget };
+  #joinedBytesMax: number;
+  #stopLingering: () => void = () => undefined;
+  #running = false;
+  #inFlight: Batch | null = null;
+  #stopAlarm: (() => void) | null = null;
+  #closed: CairnError | null = null;
+  readonly counts: Totals["counts"];
+
+  /** Appends to the default topic, or to the partition that `topic` names. */
+  constructor(
+    routes: Routes,
+    options: ProducerOptions,
+    time: ClientTime,
+    totals: Totals,
+    topic?: TopicTarget,
+  ) {
+    this.#totals = totals;
+    this.counts = totals.counts;
+    this.#queue = new AppendQueue(totals);
+    this.#topic = topic === undefined ? {} : { topic };
+    this.#routes = routes;
+    this.#options = options;
+    this.#time = time;
+    this.#joinedBytesMax = Math.min(options.batchBytesMax, JOINED_BYTES_MAX);
+  }
+
+  /** How many appends wait to be sent. */
+  get waiting(): number {
+    return this.#queue.length;
+  }
+
+  /** Whether the next append begins a new batch. */
+  get isBatchOver(): boolean {
+    return this.#queue.length === 0 || this.#queue.bytes >= this.#joinedBytesMax;
+  }
+
+  /** The offset after the last record that was acknowledged. */
+  get end(): number {
+    return this.#acknowledged.end;
+  }
+
+  /** The bytes of the records must not change until the promise settles. */
+  append(records: readonly NewRecord[], options: AppendOptions): Promise<AppendResult> {
+    const { expectedEndOffset = null, fencingToken = null, signal } = options;
+    const isPlain = expectedEndOffset === null && fencingToken === null;
+    const conditions = isPlain ? NO_CONDITIONS : { expectedEndOffset, fencingToken };
+    const { timeoutMs } = this.#options;
+    const append = new PendingAppend(records, conditions, this.#time.now(), timeoutMs);
+    const refusal = this.#refusal(append, signal);
+    if (refusal !== null) return Promise.reject(refusal);
+    if (signal !== undefined) append.settled = onAbort(signal, () => this.#abort(append));
+    this.#queue.push(append);
+    if (this.#isReadyToSend) this.#stopLingering();
+    if (this.#stopAlarm === null) this.#setAlarm();
+    if (!this.#running) void this.#run();
+    return append.promise;
+  }
+
+  close(error: CairnError): void {
+    this.#closed = error;
+    this.#stopLingering();
+    this.#stopAlarm?.();
+    for (let next = this.#queue.first; next !== null; next = this.#queue.first) {
+      this.#queue.delete(next);
+      next.reject(error);
+    }
+    const batch = this.#inFlight;
+    for (const append of batch?.appends ?? []) {
+      append.reject(batch?.mayBeInLog === true ? inDoubt(error) : error);
+    }
+  }
+
+  #refusal({ records, bytes }: PendingAppend, signal: AbortSignal | undefined): CairnError | null {
+    if (this.#closed !== null) return this.#closed;
+    if (records.length === 0) return new CairnError("malformed", "append: at least one record");
+    if (signal?.aborted === true) return ABORTED;
+    const waiting = this.#totals.bytes;
+    if (waiting > 0 && waiting + bytes > this.#options.queueBytesMax) {
+      return new CairnError(
+        "overloaded",
+        `${waiting} bytes of appends are waiting: await some first`,
+      );
+    }
+    return null;
+  }
+
+  #abort(append: PendingAppend): void {
+    const { batch } = append;
+    if (batch === null) this.#queue.delete(append);
+    // If the batch was not sent yet, it is sent without this append.
+    append.reject(batch?.mayBeInLog === true ? ABORTED_IN_DOUBT : ABORTED);
+  }
+
+  #setAlarm(): void {
+    const next = this.#inFlight?.appends.find(({ isSettled }) => !isSettled) ?? this.#queue.first;
+    const expire = () => {
+      this.#expire(null);
+      this.#setAlarm();
+    };
+    const leftMs = (next?.deadline ?? 0) + this.#options.graceMs - this.#time.now();
+    this.#stopAlarm =
+      next === null ? null : (this.#time.alarm?.(Math.max(0, leftMs) + LATE_MS, expire) ?? null);
+  }
+
+  /** Rejects the appends whose deadline has passed; others in their batch may continue. */
+  #expire(cause: CairnError | null): void {
+    const now = this.#time.now() - (cause === null ? this.#options.graceMs : 0);
+    const why = cause === null ? "" : `: ${cause.message}`;
+    const batch = this.#inFlight;
+    for (const append of batch?.appends ?? []) {
+      if (append.deadline > now) break;
+      if (append.isSettled) continue;
+      const error = new CairnError("deadline-exceeded", `no answer until the deadline${why}`, {
+        facts: batch?.mayBeInLog === true ? {} : UNSENT,
+        cause,
+      });
+      append.reject(batch?.mayBeInLog === true ? inDoubt(error) : error);
+    }
+    const message = `not sent, earlier appends took until the deadline${why}`;
+    const late = new CairnError("deadline-exceeded", message, { facts: UNSENT, cause });
+    for (let next = this.#queue.first; next !== null; next = this.#queue.first) {
+      if (next.deadline > now) break;
+      this.#queue.delete(next);
+      next.reject(late);
+    }
+  }
+
+  async #run(): Promise<void> {
+    this.#running = true;
+    try {
+      // Appends that are made together become one batch.
+      await Promise.resolve();
+      while (this.#queue.first !== null) {
+        await this.#linger(this.#queue.first.madeAt);
+        if (this.#queue.first === null) continue;
+        const { batchRecordsMax } = this.#options;
+        await this.#deliver(this.#queue.takeBatch(this.#joinedBytesMax, batchRecordsMax));
+      }
+    } finally {
+      this.#running = false;
+    }
+  }
+
+  /** Waits until the oldest append has waited for `lingerMs`, or the batch should be sent. */
+  async #linger(oldestAt: number): Promise<void> {
+    const leftMs = oldestAt + this.#options.lingerMs - this.#time.now();
+    if (leftMs <= 0 || this.#isReadyToSend) return;
+    const stopped = new Promise<void>((resolve) => {
+      this.#stopLingering = resolve;
+    });
+    await Promise.race([this.#time.pause(leftMs), stopped]);
+    this.#stopLingering = () => undefined;
+  }
+
+  /** Whether the batch is full, or has a condition. */
+  get #isReadyToSend(): boolean {
+    const { bytes, records, hasConditional } = this.#queue;
+    const isFull = bytes >= this.#joinedBytesMax || records >= this.#options.batchRecordsMax;
+    return isFull || hasConditional;
+  }
+
+  /** Returns whether the log has all of them. */
+  async #deliver(batch: Batch): Promise<boolean> {
+    this.#inFlight = batch;
+    try {
+      const response = await this.#send(batch);
+      this.#checkOffset(response);
+      this.#delivered(batch, response);
+      return true;
+    } catch (error) {
+      const isKnown = error instanceof CairnError;
+      // After an error in this library the log may expect another sequence.
+      if (!isKnown) this.#renew();
+      const isAboutOne = isKnown
+        ? !error.isOutcomeUnknown && isAboutRecords(error)
+        : !batch.mayBeInLog;
+      if (isAboutOne && batch.appends.length > 1) {
+        await this.#deliverHalves(batch);
+      } else {
+        for (const append of batch.appends) append.reject(error as CairnError);
+        if (isKnown) this.#expire(error);
+      }
+      return false;
+    } finally {
+      this.#inFlight = null;
+    }
+  }
+
+  /** One invalid append must not fail the others of a batch. */
+  async #deliverHalves({ appends }: Batch): Promise<void> {
+    const middle = appends.length >> 1;
+    const halves = [new Batch(appends.slice(0, middle)), new Batch(appends.slice(middle))];
+    let isWhole = true;
+    for (const half of halves) isWhole = (await this.#deliver(half)) && isWhole;
+    // No append was invalid: the server has a lower limit for a batch.
+    const bytes = appends.reduce((sum, append) => sum + append.bytes, 0);
+    if (isWhole) this.#joinedBytesMax = Math.max(JOINED_BYTES_MIN, Math.ceil(bytes / 2));
+  }
+
+  /** Offsets only grow, unless the log was restored from an older backup. */
+  #checkOffset({ offset }: AppendResponse): void {
+    const loss = this.#acknowledged.since(offset);
+    if (loss === null) return;
+    this.#acknowledged.forget();
+    this.#renew();
+    const what = `${describeLoss(loss)} are lost: the log was restored from an older backup`;
+    const message = `${what}; this append is in it, at offset ${offset}`;
+    const facts = { ...factsOfLoss(loss), offset: `${offset}` };
+    throw new CairnError("records-lost", message, { facts, isOutcomeUnknown: true });
+  }
+
+  #delivered({ appends, first }: Batch, response: AppendResponse): void {
+    const { term } = response;
+    let { offset } = response;
+    for (const append of appends) {
+      const count = append.records.length;
+      append.resolve({ offset, count, term });
+      offset += count;
+    }
+    const count = offset - response.offset;
+    this.counts.batches++;
+    this.counts.records += count;
+    if (response.duplicate) this.counts.duplicates++;
+    if (!this.#isPlain) this.#sequence += count;
+    if (first !== null) this.#acknowledged.add(response.offset, count, first);
+  }
+
+  /** Retries until the outcome of the batch is known, or all of its appends have failed. */
+  async #send(batch: Batch): Promise<AppendResponse> {
+    const route = this.#routes.toLeader();
+    this.#isPlain = false;
+    for (let attempt = 0; ; attempt++) {
+      if (attempt > 0) this.counts.retries++;
+      const outcome = await this.#attempt(route, batch);
+      if (!(outcome instanceof CairnError)) return outcome;
+      const remedy = remedyOf(outcome);
+      if (remedy === "retry-in-doubt") {
+        batch.isInDoubt = true;
+        this.counts.unknownOutcomes++;
+      }
+      batch.isSent = false;
+      if (await this.#canSendAnew(batch, outcome)) continue;
+      if (outcome.code === "other-cluster") throw await this.#inOtherCluster(outcome);
+      const isFinal = remedy === "give-up" || (batch.isInDoubt && this.#isPlain);
+      if (!isFinal && !this.#isOver(batch)) {
+        this.#expire(outcome);
+        await route.failed(outcome, this.#leftMs(batch));
+        if (!this.#isOver(batch)) continue;
+      }
+      throw batch.isInDoubt ? this.#failInDoubt(outcome) : outcome;
+    }
+  }
+
+  #isOver(batch: Batch): boolean {
+    return this.#closed !== null || this.#time.now() >= batch.deadline || batch.isSettled;
+  }
+
+  /** Whether a refused batch can be sent again at once, with a new producer or without one. */
+  async #canSendAnew(batch: Batch, outcome: CairnError): Promise<boolean> {
+    if (outcome.code === "sequence-gap" && this.#sequence > 0) {
+      await this.#checkLog(outcome);
+      // Nothing is lost: the log has forgotten a producer that was idle for long. A batch that was
+      // certainly not appended can be sent as a new producer's.
+      if (batch.isInDoubt) return false;
+      this.#renew();
+    } else if (hasTooManyProducers(outcome) && !batch.isInDoubt && this.#sequence === 0) {
+      // The log cannot remember one more producer, perhaps for an hour. The batch is sent without a
+      // sequence, and repeated only if an attempt was certainly not carried out.
+      this.#isPlain = true;
+    } else {
+      return false;
+    }
+    batch.request = null;
+    return true;
+  }
+
+  /** The log expects an earlier sequence: throws if it has lost records. */
+  async #checkLog({ facts }: CairnError): Promise<void> {
+    const loss = await this.#lossIn(this.#routes, Number(facts["expected"]));
+    if (loss === null) return;
+    this.#acknowledged.forget();
+    this.#renew();
+    const what = `${describeLoss(loss)} are lost: the log was restored from an older backup`;
+    const message = `${what}; this append is not in it`;
+    throw new CairnError("records-lost", message, { facts: factsOfLoss(loss) });
+  }
+
+  /** Adds to the error which acknowledged records the new cluster does not have. */
+  async #inOtherCluster(error: CairnError): Promise<CairnError> {
+    if (this.#acknowledged.records === 0) return error;
+    const routes = this.#routes.toSuccessor();
+    try {
+      const { attemptTimeoutMs } = this.#options;
+      const loss = await this.#lossIn(
+        routes,
+        await expectedSequence(routes, attemptTimeoutMs, this.#session),
+      );
+      if (loss === null) return error;
+      const message = `${error.message}. ${describeLoss(loss)} are not in its log`;
+      return new CairnError(error.code, message, {
+        facts: { ...error.facts, ...factsOfLoss(loss) },
+      });
+    } catch (failure) {
+      if (!(failure instanceof CairnError)) throw failure;
+      return error;
+    } finally {
+      routes.close();
+    }
+  }
+
+  #lossIn(routes: Routes, expected: number): Promise<Loss | null> {
+    const { attemptTimeoutMs } = this.#options;
+    return findLoss(routes, attemptTimeoutMs, this.#session, expected, this.#acknowledged);
+  }
+
+  get #session(): ProducerSession {
+    return { ...this.#topic, id: this.#id, epoch: this.#epoch, sequence: this.#sequence };
+  }
+
+  async #attempt(route: Route, batch: Batch): Promise<AppendResponse | CairnError> {
+    const begins = this.#totals.attempts.begin();
+    if (begins !== null) await begins;
+    try {
+      await this.#routes.checked(this.#leftMs(batch), undefined);
+      const channel = route.next();
+      const request = () => this.#requestOf(batch);
+      const leftMs = this.#leftMs(batch);
+      const response = await channel.append(request, decodeAppendResponse, leftMs);
+      this.#routes.succeeded(channel);
+      return response;
+    } catch (error) {
+      if (error instanceof CairnError) return error;
+      throw error;
+    } finally {
+      this.#totals.attempts.end();
+    }
+  }
+
+  /** The time for one attempt; the last one ends at the deadline. */
+  #leftMs(batch: Batch): number {
+    const leftMs = batch.deadline + this.#options.graceMs - this.#time.now();
+    return Math.max(1, Math.min(leftMs, this.#options.attemptTimeoutMs));
+  }
+
+  /** Called when the request is sent. */
+  #requestOf(batch: Batch): Buffer {
+    batch.removeSettled();
+    if (batch.request === null) {
+      batch.removeChanged();
+      const [first] = batch.records;
+      if (first === undefined) throw NOBODY_WAITS;
+      batch.first = fingerprintOf(first);
+      batch.request = this.#encode(batch.records, batch.conditions);
+    }
+    batch.isSent = true;
+    return batch.request;
+  }
+
+  #encode(records: readonly NewRecord[], conditions: Batch["conditions"]): Buffer {
+    const position = this.#isPlain ? [0, 0, 0] : [this.#id, this.#epoch, this.#sequence];
+    const [producerId = 0, epoch = 0, sequence = 0] = position;
+    const gzip = this.#options.compression === "gzip" ? compress(records) : null;
+    const request = { ...this.#topic, producerId, epoch, sequence, ...conditions };
+    if (gzip === null) return encodeAppendRequest({ records, gzip, ...request });
+    return encodeAppendRequest({ records: [], gzip, ...request });
+  }
+
+  #failInDoubt(error: CairnError): CairnError {
+    this.#epoch++;
+    this.#sequence = 0;
+    return inDoubt(error);
+  }
+
+  #renew(): void {
+    this.#id = drawProducerId();
+    this.#epoch = 0;
+    this.#sequence = 0;
+  }
+}
+
+/** The log remembers as many producers as it can, all of them active lately. */
+function hasTooManyProducers({ code, facts }: CairnError): boolean {
+  return code === "overloaded" && facts["what"] === "producers";
+}
+
+/** Other appends in the same batch may be valid. */
+function isAboutRecords(error: CairnError): boolean {
+  return error.code === "record-too-large" || error.code === "malformed";
+}
+
+/** Smaller batches do not get smaller with gzip. */
+const COMPRESSED_BYTES_MIN = 256;
+
+/** Null when compression does not make the batch smaller. */
+function compress(records: readonly NewRecord[]): Uint8Array | null {
+  const plain = encodeBatch(records);
+  if (plain.length < COMPRESSED_BYTES_MIN) return null;
+  const gzip = gzipSync(plain, { level: 1 });
+  return gzip.length < plain.length ? gzip : null;
+}
+
+/** An error after which the records may be in the log. */
+function inDoubt(error: CairnError): CairnError {
+  const message = `outcome unknown, the records may be in the log: ${error.message}`;
+  const { facts, code } = error;
+  const known = code === "closed" || code === "cancelled" ? code : "outcome-unknown";
+  return new CairnError(known, message, { facts, isOutcomeUnknown: true, cause: error });
+}
+
+/** The checked options of an append. */
+export function appendOptions(options: AppendOptions): AppendOptions {
+  const given = callOptions("append", options);
+  const { expectedEndOffset, fencingToken, signal } = given;
+  // PERF: most appends have no condition.
+  if (expectedEndOffset === undefined && fencingToken === undefined) return given;
+  const end = maybeCount("append: expectedEndOffset", expectedEndOffset);
+  const token = maybeText("append: fencingToken", fencingToken);
+  return {
+    ...(end === undefined ? {} : { expectedEndOffset: end }),
+    ...(token === undefined ? {} : { fencingToken: token }),
+    ...(signal === undefined ? {} : { signal }),
+  };
+}

@@ -1,0 +1,230 @@
+// Appends to a topic: chooses a partition for each record, and has one producer for each partition.
+// The number of partitions is looked up again now and then. If the topic was deleted and another
+// one has its name, appends that are certainly not in the old one go there.
+
+import { partitionOfKey } from "../../base/partitioner.ts";
+import type { NewRecord } from "../../base/record-batch.ts";
+import type { TopicTarget } from "../../base/rpc-messages.ts";
+import type { TopicDescription } from "../../proto/cairn-topics.ts";
+import { unlessAborted } from "../abort-signals.ts";
+import type { AppendResult } from "../calls.ts";
+import type { ClientTime } from "../client-time.ts";
+import { CairnError } from "../errors.ts";
+import { bytesOf, type WaitingBytes } from "./append-queue.ts";
+import type { AppendOptions, Producer } from "./producer.ts";
+
+/** Records of one append that went to the same partition: all or none, at consecutive offsets. */
+export interface PartitionAppend extends AppendResult {
+  readonly partition: number;
+}
+
+/** One element for each partition that got records, by number. */
+export type TopicAppendResult = readonly [PartitionAppend, ...PartitionAppend[]];
+
+export interface TopicAppendOptions extends AppendOptions {
+  /** From 0. Default: that of each record's key; records without keys go to all in turn. */
+  readonly partition?: number;
+}
+
+/** How appends to topics use the client. */
+export interface TopicAppendPorts {
+  readonly time: ClientTime;
+  /** The bytes of all appends of the client that wait. */
+  readonly waiting: WaitingBytes;
+  readonly queueBytesMax: number;
+  describe(name: string): Promise<TopicDescription>;
+  producerOf(topic: TopicTarget): Producer;
+}
+
+/** The topic as it was at the time `at`. */
+interface Layout {
+  readonly id: number;
+  readonly partitions: number;
+  readonly at: number;
+  /** By partition; made when they are needed. */
+  readonly producers: Map<number, Producer>;
+}
+
+/** After this time the topic is looked up again, while appends continue. */
+const LAYOUT_MS = 5_000;
+/** After this time appends wait until the topic has been looked up. */
+const STALE_LAYOUT_MS = 30_000;
+const NEVER: AbortSignal = new AbortController().signal;
+
+export class TopicAppends {
+  readonly #name: string;
+  readonly #ports: TopicAppendPorts;
+  #layout: Layout | null = null;
+  #lookup: Promise<Layout> | null = null;
+  /** Appends that wait for the lookup. Later ones wait, too, so that they stay in order. */
+  #waiting = 0;
+  /**
+   * The partition that records without keys go to. The first one is random, so that programs which
+   * append only once use all partitions.
+   */
+  #turn: number = Math.floor(Math.random() * 2 ** 20);
+
+  constructor(name: string, ports: TopicAppendPorts) {
+    this.#name = name;
+    this.#ports = ports;
+  }
+
+  async append(
+    records: readonly NewRecord[],
+    options: TopicAppendOptions,
+  ): Promise<TopicAppendResult> {
+    if (records.length === 0) throw new CairnError("malformed", "append: at least one record");
+    const layout = this.#known() ?? (await this.#lookedUp(records, options.signal));
+    const appended = await this.#appendTo(layout, records, options);
+    appended.sort((a, b) => a.partition - b.partition);
+    return appended as [PartitionAppend, ...PartitionAppend[]];
+  }
+
+  /** The layout, if appends need not wait for another one. */
+  #known(): Layout | null {
+    const layout = this.#layout;
+    if (layout === null || this.#waiting > 0) return null;
+    const ageMs = this.#ports.time.now() - layout.at;
+    // A failed lookup is repeated by a later append, which then waits for it.
+    if (ageMs >= LAYOUT_MS) this.#look().catch(() => undefined);
+    return ageMs < STALE_LAYOUT_MS ? layout : null;
+  }
+
+  async #lookedUp(records: readonly NewRecord[], signal: AbortSignal | undefined): Promise<Layout> {
+    const { waiting, queueBytesMax } = this.#ports;
+    const bytes = bytesOf(records);
+    if (waiting.bytes > 0 && waiting.bytes + bytes > queueBytesMax) {
+      const what = `${waiting.bytes} bytes of appends are waiting: await some first`;
+      throw new CairnError("overloaded", what);
+    }
+    this.#waiting++;
+    waiting.bytes += bytes;
+    try {
+      // Every append gets a signal: one without a signal would overtake those with one.
+      return await unlessAborted(this.#look(), signal ?? NEVER);
+    } finally {
+      this.#waiting--;
+      waiting.bytes -= bytes;
+      if (this.#waiting === 0) this.#lookup = null;
+    }
+  }
+
+  #look(): Promise<Layout> {
+    this.#lookup ??= this.#describe().finally(() => {
+      if (this.#waiting === 0) this.#lookup = null;
+    });
+    return this.#lookup;
+  }
+
+  async #describe(): Promise<Layout> {
+    const { id, partitions } = await this.#ports.describe(this.#name);
+    const before = this.#layout;
+    const producers = before?.id === id ? before.producers : new Map<number, Producer>();
+    const at = this.#ports.time.now();
+    this.#layout = { id, partitions: partitions.length, at, producers };
+    return this.#layout;
+  }
+
+  async #appendTo(
+    layout: Layout,
+    records: readonly NewRecord[],
+    options: TopicAppendOptions,
+  ): Promise<PartitionAppend[]> {
+    const parts = this.#partsOf(layout, records, options.partition);
+    const [first] = parts;
+    if (parts.size === 1 && first !== undefined) {
+      return this.#appendPart(layout, first[0], first[1], options);
+    }
+    if (options.expectedEndOffset !== undefined) {
+      const what = "append: expectedEndOffset: the records belong to several partitions";
+      throw new CairnError("malformed", what);
+    }
+    const settled = await Promise.allSettled(
+      [...parts].map(([partition, part]) => this.#appendPart(layout, partition, part, options)),
+    );
+    const appended = settled.flatMap((one) => (one.status === "fulfilled" ? one.value : []));
+    const errors = settled.flatMap((one) => (one.status === "rejected" ? [one.reason] : []));
+    if (errors.length > 0) throw partly(errors, appended, records.length);
+    return appended;
+  }
+
+  #partsOf(
+    layout: Layout,
+    records: readonly NewRecord[],
+    partition: number | undefined,
+  ): ReadonlyMap<number, readonly NewRecord[]> {
+    if (partition !== undefined) return new Map([[partition, records]]);
+    if (layout.partitions === 1) return new Map([[0, records]]);
+    const parts = new Map<number, NewRecord[]>();
+    let unkeyed: number | null = null;
+    for (const record of records) {
+      const { key } = record;
+      if (key === undefined) unkeyed ??= this.#next(layout);
+      const place = key === undefined ? (unkeyed ?? 0) : partitionOfKey(key, layout.partitions);
+      const part = parts.get(place);
+      if (part === undefined) parts.set(place, [record]);
+      else part.push(record);
+    }
+    return parts;
+  }
+
+  /** The same partition as long as its next batch has room, so that batches get large. */
+  #next(layout: Layout): number {
+    const current = layout.producers.get(this.#turn % layout.partitions);
+    if (current === undefined || current.isBatchOver) this.#turn++;
+    return this.#turn % layout.partitions;
+  }
+
+  async #appendPart(
+    layout: Layout,
+    partition: number,
+    records: readonly NewRecord[],
+    options: TopicAppendOptions,
+  ): Promise<PartitionAppend[]> {
+    try {
+      const result = await this.#producer(layout, partition).append(records, options);
+      return [{ partition, ...result }];
+    } catch (error) {
+      const isGone = error instanceof CairnError && error.code === "topic-deleted";
+      // A condition was meant for the old topic.
+      const isConditional =
+        options.expectedEndOffset !== undefined || options.fencingToken !== undefined;
+      if (!isGone || error.isOutcomeUnknown || isConditional) throw error;
+      if (this.#layout?.id === layout.id) {
+        this.#layout = null;
+        this.#lookup = null;
+      }
+      const fresh = this.#known() ?? (await this.#lookedUp(records, options.signal));
+      if (fresh.id === layout.id) throw error;
+      return this.#appendTo(fresh, records, options);
+    }
+  }
+
+  #producer({ id, producers }: Layout, partition: number): Producer {
+    let producer = producers.get(partition);
+    if (producer === undefined) {
+      producer = this.#ports.producerOf({ name: this.#name, partition, id });
+      producers.set(partition, producer);
+    }
+    return producer;
+  }
+}
+
+/** The error of an append to several partitions, of which not all succeeded. */
+function partly(
+  errors: readonly unknown[],
+  appended: readonly PartitionAppend[],
+  records: number,
+): unknown {
+  const [first] = errors;
+  if (!(first instanceof CairnError)) return first;
+  const { code, retryAfterMs, cause } = first;
+  const isInDoubt = errors.some((error) => (error as CairnError).isOutcomeUnknown);
+  const done = appended.reduce((sum, { count }) => sum + count, 0);
+  const places = appended.map(({ partition }) => partition).join(", ");
+  const rest = `${done} of ${records} records were appended, to partition ${places}`;
+  return new CairnError(code, done === 0 ? first.message : `${first.message}; ${rest}`, {
+    facts: { ...first.facts, appended: `${done}`, appendedTo: places },
+    ...{ retryAfterMs, cause, isOutcomeUnknown: isInDoubt || done > 0 },
+  });
+}

@@ -1,0 +1,482 @@
+// A gRPC channel to one server. It knows whether a failed call was sent at all, which decides
+// whether the call may be repeated; routes.ts decides where.
+
+import { isIP } from "node:net";
+import { checkServerIdentity } from "node:tls";
+import {
+  type CallOptions,
+  ChannelCredentials,
+  Client,
+  type ClientReadableStream,
+  connectivityState,
+  type Metadata,
+  type ServiceError,
+  status as Status,
+} from "@grpc/grpc-js";
+import { assert } from "../../base/assert.ts";
+import { certificatePem } from "../../base/encoding/pem.ts";
+import { CLUSTER_METADATA } from "../../base/rpc-messages.ts";
+import { Malformed } from "../../proto/fields.ts";
+import { EMPTY_MESSAGE, getServersResponse, type Server } from "../../proto/log-v1.ts";
+import { aborted, isAborted, onAbort, unlessAborted } from "../abort-signals.ts";
+import { type AppendCall, AppendStreams } from "../appends/append-stream.ts";
+import type { ClientTime } from "../client-time.ts";
+import { CairnError, errorOfCall } from "../errors.ts";
+import { beginSpan, type CallSpan } from "../span.ts";
+import { compareAuthorities, OTHER_AUTHORITY, reasonOf } from "./connection-errors.ts";
+import { Connections, dialerTarget } from "./dialer.ts";
+
+/** Contents of PEM files. */
+export interface ClientCredentials {
+  /** The client's certificate and its key. */
+  readonly cert: Buffer | string;
+  readonly key: Buffer | string;
+  /** The authority that signs the servers' certificates. */
+  readonly ca: Buffer | string;
+}
+
+/**
+ * Credentials, or a function that returns them. The function is called for each new connection, so
+ * that renewed certificates are used. If it throws, or returns credentials that cannot be used, the
+ * client keeps the ones it has.
+ */
+export type CredentialsSource = ClientCredentials | (() => ClientCredentials);
+
+/** Keeps the channels of one client to one cluster. */
+export interface ClusterCheck {
+  /** The id that is sent with every call; null while it is not known. */
+  readonly cluster: string | null;
+  /** Resolves once the cluster is known; rejects when the given addresses are of several. */
+  checked(timeoutMs: number, signal: AbortSignal | undefined): Promise<void>;
+  /** The server answered a call. */
+  answered(address: string): void;
+  /** The server sent the id of its cluster. */
+  identified(address: string, cluster: string): void;
+  /** The error to throw after a server of another cluster refused a call. */
+  refused(address: string, error: CairnError): CairnError;
+}
+
+/** Allowed before the server's cluster is checked, because it changes nothing. */
+const GET_SERVERS_PATH = "/log.v1.Log/GetServers";
+const APPEND_PATH = "/cairn.v1.Log/Append";
+const APPEND_STREAM_PATH = "/cairn.v1.Log/AppendStream";
+
+const CHANNEL_OPTIONS = {
+  // What a server may send before the program has read it. HTTP/2 begins with 64 KiB, which a
+  // connection has sent long before the answer to it arrives.
+  "grpc-node.flow_control_window": 4 * 1024 * 1024,
+  // Detects a dead server while a reader waits at the end of the log.
+  "grpc.keepalive_time_ms": 10_000,
+  "grpc.keepalive_timeout_ms": 5_000,
+  "grpc.initial_reconnect_backoff_ms": 100,
+  "grpc.max_reconnect_backoff_ms": 1_000,
+  "grpc.max_receive_message_length": 64 * 1024 * 1024,
+  "grpc.enable_http_proxy": 0,
+  "grpc.enable_channelz": 0,
+  // The client retries by itself: it knows which calls are idempotent.
+  "grpc.enable_retries": 0,
+  "grpc.use_local_subchannel_pool": 1,
+} as const;
+
+const NAME_FOR_ADDRESSES = "node.cairn";
+
+/** Without the port, and without the brackets of an IPv6 address. */
+function hostOf(address: string): string {
+  return address.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1");
+}
+
+/** A harmless call, made only to learn why there is no connection. */
+const HEALTH_PATH = "/grpc.health.v1.Health/Check";
+const REASON_TIMEOUT_MS = 1_000;
+/** An open connection may end in order for this long before it is destroyed. */
+const CLOSE_TIMEOUT_MS = 1_000;
+
+/** How long a connection may still be made after the last call has stopped waiting for it. */
+const UNUSED_MS = 20_000;
+
+/** Facts of a failure before anything was sent. */
+export const UNSENT = { sent: "no" } as const;
+
+const asIs = (bytes: Buffer) => bytes;
+
+export class Channel {
+  readonly address: string;
+  readonly #source: CredentialsSource | null;
+  #credentials: ClientCredentials | null = null;
+  /** Null until there are usable credentials. */
+  #client: Client | null = null;
+  /** All of the client's, also those that are still being made. */
+  #connections = new Connections();
+  /** Calls that wait for a connection. */
+  #waiting = 0;
+  #keepUnused: (() => void) | undefined;
+  /** Closing a gRPC client does not end its calls. */
+  readonly #calls = new Set<{ cancel(): void }>();
+  readonly #check: ClusterCheck | null;
+  readonly #time: ClientTime | null;
+  #isClosed = false;
+  readonly #appends: AppendStreams | null;
+  /** The program has an OpenTelemetry SDK. */
+  #isTraced = false;
+  /** The authorities of both sides, once they were found to differ. */
+  #authorities: string | null = null;
+
+  /** Without a `check` the server may be of any cluster. */
+  constructor(
+    address: string,
+    source: CredentialsSource | null,
+    check?: ClusterCheck,
+    time?: ClientTime,
+  ) {
+    this.address = address;
+    this.#time = time ?? null;
+    this.#check = check ?? null;
+    this.#source = source;
+    this.#appends = time?.alarm === undefined ? null : this.#makeAppends(time);
+    // Fixed credentials that cannot be used throw here.
+    if (typeof source !== "function") this.#use(source);
+  }
+
+  /**
+   * Rejects with a CairnError, whose fact `sent` is "no" when the call was not sent. A function as
+   * `request` is called when it is.
+   */
+  async call<Response>(
+    path: string,
+    request: Buffer | (() => Buffer),
+    decode: (bytes: Buffer) => Response | Malformed,
+    timeoutMs: number,
+    signal?: AbortSignal,
+  ): Promise<Response> {
+    if (path !== GET_SERVERS_PATH) await this.#check?.checked(timeoutMs, signal);
+    const deadline = Date.now() + timeoutMs;
+    const client = await this.#connected(deadline, signal);
+    if (isAborted(signal)) throw aborted(signal as AbortSignal, UNSENT);
+    const sent = typeof request === "function" ? request() : request;
+    const { metadata, ended } = this.#begin(path);
+    // gRPC's own deadline would also pass while the program is busy and the answer has arrived.
+    const alarm = this.#time?.alarm?.bind(this.#time);
+    const options: CallOptions = alarm === undefined ? { deadline } : {};
+    if (alarm !== undefined) metadata.set("grpc-timeout", grpcTimeout(timeoutMs));
+    const bytes = await new Promise<Buffer>((resolve, reject) => {
+      let isLate = false;
+      const call = client.makeUnaryRequest(
+        path,
+        asIs,
+        asIs,
+        sent,
+        metadata,
+        options,
+        (error, got) => {
+          this.#calls.delete(call);
+          settled?.();
+          stopAlarm?.();
+          ended(error?.code ?? Status.OK);
+          if (error !== null) reject(isLate ? this.#late(timeoutMs) : this.errorOf(error));
+          else resolve(got ?? Buffer.alloc(0));
+        },
+      );
+      call.on("metadata", (metadata: Metadata) => this.#identify(metadata));
+      const settled = signal === undefined ? null : onAbort(signal, () => call.cancel());
+      const stopAlarm = alarm?.(timeoutMs, () => {
+        isLate = true;
+        call.cancel();
+      });
+      this.#calls.add(call);
+    });
+    return this.#answered(path, bytes, decode);
+  }
+
+  #answered<Response>(
+    path: string,
+    bytes: Buffer,
+    decode: (bytes: Buffer) => Response | Malformed,
+  ): Response {
+    this.#check?.answered(this.address);
+    const response = decode(bytes);
+    if (response instanceof Malformed) {
+      throw new CairnError("unreachable", `${this.address}: ${path}: ${response.what}`);
+    }
+    return response;
+  }
+
+  /** The same for an append. Appends in a row share a stream. */
+  async append<Response>(
+    request: () => Buffer,
+    decode: (bytes: Buffer) => Response | Malformed,
+    timeoutMs: number,
+  ): Promise<Response> {
+    // With a span for each append, each has a call.
+    const stream = this.#isReady && !this.#isTraced ? this.#appends?.next() : null;
+    if (stream === null || stream === undefined) {
+      return this.call(APPEND_PATH, request, decode, timeoutMs);
+    }
+    const bytes = await stream.send(request(), timeoutMs);
+    return this.#answered(APPEND_STREAM_PATH, bytes, decode);
+  }
+
+  #makeAppends(time: ClientTime): AppendStreams {
+    return new AppendStreams({
+      time,
+      open: () => this.#openAppends(),
+      errorOf: (error) => this.errorOf(error),
+      unanswered: () => {
+        const what = `${this.address}: the server ended the stream of appends`;
+        return new CairnError("unreachable", what);
+      },
+      late: (timeoutMs) => this.#late(timeoutMs),
+    });
+  }
+
+  #openAppends(): AppendCall {
+    const { metadata, ended } = this.#begin(APPEND_STREAM_PATH);
+    assert(this.#client !== null, "a connection belongs to a client");
+    const call = this.#client.makeBidiStreamRequest(APPEND_STREAM_PATH, asIs, asIs, metadata);
+    this.#follow(call, ended);
+    return call;
+  }
+
+  /** The members as this server knows them. */
+  async servers(timeoutMs: number, signal?: AbortSignal): Promise<readonly Server[]> {
+    const { decode } = getServersResponse;
+    const response = await this.call(GET_SERVERS_PATH, EMPTY_MESSAGE, decode, timeoutMs, signal);
+    return response.servers;
+  }
+
+  /** Opens a stream of responses. Pass its errors to `errorOf`, or read it with `messages`. */
+  async stream(
+    path: string,
+    request: Buffer,
+    connectMs: number,
+    signal?: AbortSignal,
+  ): Promise<ClientReadableStream<Buffer>> {
+    await this.#check?.checked(connectMs, signal);
+    const client = await this.#connected(Date.now() + connectMs, signal);
+    const { metadata, ended } = this.#begin(path);
+    const call = client.makeServerStreamRequest(path, asIs, asIs, request, metadata);
+    this.#follow(call, ended);
+    return call;
+  }
+
+  #follow(call: ClientReadableStream<Buffer> | AppendCall, ended: CallSpan["ended"]): void {
+    this.#calls.add(call);
+    call.on("metadata", (metadata: Metadata) => this.#identify(metadata));
+    call.on("status", ({ code }) => ended(code));
+    call.on("close", () => this.#calls.delete(call));
+  }
+
+  /** The messages of a stream; it is cancelled when the iteration is left or the signal aborted. */
+  async *messages<Message>(
+    call: ClientReadableStream<Buffer>,
+    decode: (bytes: Buffer) => Message | Malformed,
+    signal: AbortSignal | undefined,
+  ): AsyncGenerator<Message, void, undefined> {
+    const left = signal === undefined ? null : onAbort(signal, () => call.cancel());
+    // The signal may have been aborted while the call was opened.
+    if (signal?.aborted === true) call.cancel();
+    try {
+      for await (const bytes of call as AsyncIterable<Buffer>) {
+        const message = decode(bytes);
+        if (message instanceof Malformed) {
+          throw new CairnError("unreachable", `${this.address}: ${message.what}`);
+        }
+        yield message;
+      }
+    } catch (error) {
+      if (isAborted(signal)) throw new CairnError("cancelled", "aborted", { cause: error });
+      throw error instanceof CairnError ? error : this.errorOf(error as ServiceError);
+    } finally {
+      left?.();
+      call.cancel();
+    }
+  }
+
+  errorOf(error: ServiceError): CairnError {
+    if (this.#isClosed) return closed();
+    // If a call is refused at once, its trailers are the only metadata.
+    if (error.metadata !== undefined) this.#identify(error.metadata);
+    const known = errorOfCall(error, this.address);
+    if (known.code !== "other-cluster" || this.#check === null) return known;
+    return this.#check.refused(this.address, known);
+  }
+
+  #begin(path: string): CallSpan {
+    const begun = beginSpan(path, this.address);
+    const cluster = this.#check?.cluster ?? null;
+    if (cluster !== null) begun.metadata.set(CLUSTER_METADATA, cluster);
+    this.#isTraced = begun.isTraced;
+    return begun;
+  }
+
+  #identify(metadata: Metadata): void {
+    const [cluster] = metadata.get(CLUSTER_METADATA);
+    if (typeof cluster === "string") this.#check?.identified(this.address, cluster);
+  }
+
+  /** Also cancels all calls. */
+  close(): void {
+    this.#isClosed = true;
+    for (const call of this.#calls) call.cancel();
+    this.#disconnect();
+  }
+
+  /** An open connection ends in order; one that is still being made is destroyed at once. */
+  #disconnect(): void {
+    this.#keepUnused?.();
+    const connections = this.#connections;
+    const isReady = this.#isReady;
+    this.#client?.close();
+    if (isReady) setTimeout(() => connections.destroy(), CLOSE_TIMEOUT_MS).unref();
+    else connections.destroy();
+  }
+
+  get #isReady(): boolean {
+    const channel = this.#client?.getChannel();
+    return channel?.getConnectivityState(false) === connectivityState.READY;
+  }
+
+  /** The client for the next connection, with the credentials that the source has now. */
+  #renew(): Client {
+    if (typeof this.#source === "function") {
+      try {
+        const fresh = this.#source();
+        const isNew = this.#credentials === null || !isSame(fresh, this.#credentials);
+        if (isNew) this.#use(fresh);
+      } catch (error) {
+        // Perhaps the files are just being renewed: keep using the old ones.
+        if (this.#client === null) throw this.#unsent(`no credentials: ${textOf(error)}`);
+      }
+    }
+    assert(this.#client !== null, "a channel without a client had unusable credentials");
+    return this.#client;
+  }
+
+  #use(credentials: ClientCredentials | null): void {
+    const connections = new Connections();
+    const client =
+      this.#time?.dial?.(this.address) ?? clientOf(this.address, credentials, connections);
+    this.#disconnect();
+    this.#client = client;
+    this.#connections = connections;
+    this.#credentials = credentials;
+    this.#authorities = null;
+  }
+
+  /** Waits for a connection, so that a failure to connect is known to be no failure of the call. */
+  async #connected(deadline: number, signal?: AbortSignal): Promise<Client> {
+    if (this.#isClosed) throw closed(UNSENT);
+    if (this.#isReady) return this.#client as Client;
+    this.#waiting++;
+    this.#keepUnused?.();
+    try {
+      return await this.#connect(deadline, signal);
+    } finally {
+      this.#waiting--;
+      if (this.#waiting === 0 && !this.#isReady && !this.#isClosed) this.#endUnused();
+    }
+  }
+
+  /** A connection that nobody waits for would keep a finished program running. */
+  #endUnused(): void {
+    const end = () => {
+      // The old client would continue to connect; a new one does not.
+      if (!this.#isReady && this.#client !== null) this.#use(this.#credentials);
+    };
+    this.#keepUnused = this.#time?.alarm?.(UNUSED_MS, end);
+  }
+
+  async #connect(deadline: number, signal: AbortSignal | undefined): Promise<Client> {
+    const client = this.#renew();
+    const channel = client.getChannel();
+    for (;;) {
+      if (signal?.aborted === true) throw aborted(signal, UNSENT);
+      const state = channel.getConnectivityState(true);
+      if (state === connectivityState.READY) return client;
+      if (state === connectivityState.TRANSIENT_FAILURE) {
+        const reason = await unlessAborted(this.#reason(client), signal, UNSENT);
+        if (reason !== null) throw this.#unsent(reason);
+      }
+      if (state === connectivityState.SHUTDOWN) {
+        throw this.#isClosed ? closed(UNSENT) : this.#unsent("its credentials were renewed");
+      }
+      const changed = new Promise<void>((resolve, reject) => {
+        channel.watchConnectivityState(state, deadline, (error) => {
+          if (error) reject(this.#unsent("no connection within the timeout"));
+          else resolve();
+        });
+      });
+      await unlessAborted(changed, signal, UNSENT);
+    }
+  }
+
+  /** Why there is no connection; null when there is one now. */
+  async #reason(client: Client): Promise<string | null> {
+    const reason = await reasonFrom(client);
+    if (reason !== OTHER_AUTHORITY || this.#credentials === null) return reason;
+    this.#authorities ??= await compareAuthorities(this.address, this.#credentials);
+    return `${reason}${this.#authorities}`;
+  }
+
+  #late(timeoutMs: number): CairnError {
+    const message = `${this.address}: no answer within ${Math.round(timeoutMs)} ms`;
+    return this.#isClosed ? closed() : new CairnError("deadline-exceeded", message);
+  }
+
+  #unsent(what: string): CairnError {
+    return new CairnError("unreachable", `${this.address}: ${what}`, { facts: UNSENT });
+  }
+}
+
+/** At most 8 digits. */
+function grpcTimeout(ms: number): string {
+  return `${Math.min(Math.ceil(ms), 99_999_999)}m`;
+}
+
+/** gRPC says only in the failure of a call why there is no connection. */
+function reasonFrom(client: Client): Promise<string | null> {
+  const deadline = Date.now() + REASON_TIMEOUT_MS;
+  return new Promise((resolve) => {
+    const ended = (error: ServiceError | null) =>
+      resolve(error?.code === Status.UNAVAILABLE ? reasonOf(error.details) : null);
+    client.makeUnaryRequest(HEALTH_PATH, asIs, asIs, EMPTY_MESSAGE, { deadline }, ended);
+  });
+}
+
+function textOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
+function clientOf(
+  address: string,
+  credentials: ClientCredentials | null,
+  connections: Connections,
+): Client {
+  const host = hostOf(address);
+  const channelCredentials =
+    credentials === null
+      ? ChannelCredentials.createInsecure()
+      : ChannelCredentials.createSsl(
+          pemOf(credentials.ca),
+          Buffer.from(credentials.key),
+          pemOf(credentials.cert),
+          { checkServerIdentity: (_name, certificate) => checkServerIdentity(host, certificate) },
+        );
+  // By RFC 6066 an IP address is no server name, and Node warns about one. Another name is sent
+  // instead; the certificate is still checked for the address.
+  const name = isIP(host) === 0 ? {} : { "grpc.ssl_target_name_override": NAME_FOR_ADDRESSES };
+  const { target, options } = dialerTarget(address, connections);
+  return new Client(target, channelCredentials, { ...CHANNEL_OPTIONS, ...name, ...options });
+}
+
+const pemOf = (pem: string | Uint8Array): Buffer =>
+  Buffer.from(certificatePem(Buffer.from(pem).toString("latin1")));
+
+function isSame(a: ClientCredentials, b: ClientCredentials): boolean {
+  return (["cert", "key", "ca"] as const).every((part) =>
+    Buffer.from(a[part]).equals(Buffer.from(b[part])),
+  );
+}
+
+function closed(facts: CairnError["facts"] = {}): CairnError {
+  return new CairnError("closed", "the client was closed", { facts });
+}

@@ -1,0 +1,90 @@
+// Why a server could not be reached, and what to do about it. gRPC gives the cause only as text, in
+// the failure of a call.
+
+import { X509Certificate } from "node:crypto";
+import { connect } from "node:tls";
+
+import { splitHostPort } from "../../base/address.ts";
+import { authorityOf, signerOf } from "../../base/authority-names.ts";
+import { certificatePem } from "../../base/encoding/pem.ts";
+
+export const OTHER_AUTHORITY =
+  "its certificate is of another authority than ours: is this the cluster's ca.pem?";
+
+/** The first match counts, because a refused certificate also breaks the connection. */
+const REASONS: readonly (readonly [RegExp, string])[] = [
+  [/ECONNREFUSED/, "connection refused: is it running?"],
+  [/ENOTFOUND|EAI_AGAIN|Name resolution failed/, "no such host"],
+  [/self-signed certificate|unable to (?:verify|get)|UNABLE_TO/, OTHER_AUTHORITY],
+  [/certificate has expired|CERT_HAS_EXPIRED/, "its certificate has expired: renew it there"],
+  [/certificate is not yet valid/, "its certificate is not valid yet: is the clock right?"],
+  [
+    /SSL routines|wrong version number|no application protocol/,
+    "it does not speak gRPC over TLS there: is this its --rpc-port?",
+  ],
+  [
+    /ECONNRESET|socket hang up|socket disconnected|Failed to connect/,
+    "it closed the connection: is our certificate of its authority? Its log says why",
+  ],
+];
+
+/** Node's error about a certificate for other host names. */
+const OTHER_NAMES =
+  /altnames: (?:Host|IP): (.+?)\.? is not (?:in the cert's \w+|cert's CN): (.*?)(?:\. Resolution|$)/s;
+
+/** `details` are those of a call that failed without a connection. */
+export function reasonOf(details: string): string {
+  const names = OTHER_NAMES.exec(details);
+  if (names !== null) {
+    return `its certificate is not for ${names[1]} but for ${names[2]}: use such an address`;
+  }
+  const reason = REASONS.find(([pattern]) => pattern.test(details));
+  if (reason !== undefined) return reason[1];
+  const last = /Last error: (.+?)\.? Resolution note/s.exec(details)?.[1] ?? "";
+  return last === "" ? "no connection" : `no connection: ${last.replace(/\s+/g, " ")}`;
+}
+
+const COMPARE_TIMEOUT_MS = 2000;
+
+type Pems = Readonly<Record<"ca" | "cert" | "key", string | Uint8Array>>;
+
+/**
+ * Names the authority of the server's certificate and ours, each with its key; empty when the
+ * server does not show its certificate. Connects without trusting the server, and sends it nothing.
+ */
+export function compareAuthorities(address: string, { ca, cert, key }: Pems): Promise<string> {
+  const place = splitHostPort(address, 0);
+  if (place === null) return Promise.resolve("");
+  const pems = {
+    ca: certificatePem(Buffer.from(ca).toString("latin1")),
+    cert: Buffer.from(cert),
+    key: Buffer.from(key),
+  };
+  const ours = describeAuthority(pems.ca);
+  return new Promise((resolve) => {
+    const options = { ...place, ...pems, servername: "", ALPNProtocols: ["h2"] };
+    const socket = connect({ ...options, rejectUnauthorized: false, timeout: COMPARE_TIMEOUT_MS });
+    const end = (found: string) => {
+      socket.destroy();
+      resolve(found);
+    };
+    socket.once("secureConnect", () => {
+      const { issuer, raw } = socket.getPeerCertificate();
+      const theirs = signerOf(String(issuer.CN), { raw });
+      end(` (it is of ${theirs}, ours is ${ours})`);
+    });
+    socket.once("timeout", () => end(""));
+    socket.once("error", () => end(""));
+    socket.once("close", () => end(""));
+  });
+}
+
+/** The first authority of a PEM text. */
+function describeAuthority(ca: string): string {
+  try {
+    const certificate = new X509Certificate(ca);
+    return authorityOf(/^CN=(.+)$/m.exec(certificate.subject)?.[1] ?? "unnamed", certificate);
+  } catch {
+    return "unreadable";
+  }
+}

@@ -1,0 +1,356 @@
+// A consumer group as programs use it, and the calls of its members (proto/cairn/v1/groups.proto).
+
+import type { CommittedOffset, TopicPartition } from "../../base/rpc-messages.ts";
+import { DEFAULT_TOPIC } from "../../base/topics.ts";
+import {
+  commitOffsetsRequest,
+  deleteGroupRequest,
+  heartbeatRequest,
+  joinGroupRequest,
+  leaveGroupRequest,
+  listGroupsRequest,
+  listGroupsResponse,
+  type MembershipResponse,
+  membershipResponse,
+} from "../../proto/cairn-groups.ts";
+import { callOptions, maybeCount, maybeText, oneOf, text, texts } from "../arguments.ts";
+import { type Call, callOf, listTopicsCall, readBatchCall } from "../calls.ts";
+import type { ClientTime } from "../client-time.ts";
+import type { Routes } from "../connection/routes.ts";
+import { CairnError, type LogBounds } from "../errors.ts";
+import { leavable } from "../leavable.ts";
+import { type LogRecord, type ReaderOptions, readRecords } from "../reads/reader.ts";
+import {
+  type ConsumeOptions,
+  consumeGroup,
+  type GroupBatch,
+  type GroupCalls,
+  type GroupMemberId,
+  type GroupPartition,
+  type OwnedPartitions,
+} from "./group-consumer.ts";
+
+/** What the calls need of the client. */
+export interface GroupClient {
+  readonly routes: Routes;
+  readonly time: ClientTime;
+  /** The parts of a reader's options that concern the whole client. */
+  readonly reader: Pick<ReaderOptions, "timeoutMs" | "stallMs" | "time" | "beyondEnd">;
+  call<Result>(call: Call<Result>): Promise<Result>;
+}
+
+/** Processes that share the partitions of topics. */
+export class ConsumerGroup {
+  readonly name: string;
+  readonly #client: GroupClient;
+
+  constructor(name: string, client: GroupClient) {
+    this.name = text("group: name", name);
+    this.#client = client;
+  }
+
+  /**
+   * Works on the records of these topics together with all other processes of the group. Each
+   * partition belongs to one of them at a time. The offsets of a batch are committed when the loop
+   * asks for the next batch. If the loop is left before, or the process dies, the batch is given to
+   * another one: a record may be processed twice, but is never skipped.
+   */
+  consume(
+    topics: readonly string[],
+    options: ConsumeOptions = {},
+  ): AsyncGenerator<GroupBatch<LogRecord>, void, undefined> {
+    return leavable(options, "consume", (signal) => {
+      const { instance, sessionTimeoutMs, rebalanceTimeoutMs, batchRecordsMax } = options ?? {};
+      const given = {
+        instance: maybeText("consume: instance", instance),
+        sessionTimeoutMs: maybeCount("consume: sessionTimeoutMs", sessionTimeoutMs),
+        rebalanceTimeoutMs: maybeCount("consume: rebalanceTimeoutMs", rebalanceTimeoutMs),
+        batchRecordsMax: maybeCount("consume: batchRecordsMax", batchRecordsMax),
+      };
+      const { ifTrimmed = "earliest" } = options ?? {};
+      oneOf("consume: ifTrimmed", ["earliest", "latest", "error"], ifTrimmed);
+      const calls = new RemoteGroup(this.#client, this.name, ifTrimmed);
+      const wanted = texts("consume: topics", topics);
+      void this.#warnOfMissing(wanted, signal);
+      return consumeGroup(calls, this.#client.time, this.name, wanted, { ...given, signal });
+    });
+  }
+
+  /** A group waits for topics that do not exist yet, which may be a typing error. */
+  async #warnOfMissing(topics: readonly string[], signal: AbortSignal): Promise<void> {
+    try {
+      const known = await this.#client.call(listTopicsCall("", signal));
+      const names = new Set(known.topics.map(({ name }) => name));
+      const missing = topics.filter((topic) => !names.has(topic)).join(", ");
+      if (missing === "") return;
+      const what = `the group ${this.name} waits for topics that do not exist yet: ${missing}`;
+      process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_TOPIC_MISSING" });
+    } catch (error) {
+      // The calls of the member report what is wrong.
+      if (!(error instanceof CairnError)) throw error;
+    }
+  }
+
+  /** Its members, and where it is. Rejects with "group-not-found" if there is no such group. */
+  async describe(options: { readonly signal?: AbortSignal } = {}): Promise<GroupDescription> {
+    const { signal } = callOptions("describe", options);
+    const [group] = await describeGroups(this.#client, this.name, signal);
+    return group ?? { name: this.name, members: [], positions: [] };
+  }
+
+  /**
+   * Sets where the group continues in all partitions of a topic: at an offset, at the first record
+   * of a time or later, at the first record that was not trimmed, or at the end. Rejects with
+   * "group-in-use" while the group has members.
+   */
+  async reset(
+    topic: string,
+    to: number | Date | "earliest" | "latest",
+    options: { readonly signal?: AbortSignal } = {},
+  ): Promise<void> {
+    const { signal } = callOptions("reset", options);
+    const name = text("reset: topic", topic);
+    const place = typeof to === "number" ? maybeCount("reset: to", to) : to;
+    const { topics } = await this.#client.call(listTopicsCall(name, signal));
+    const partitions = topics[0]?.partitions ?? [];
+    const offsets = await Promise.all(
+      partitions.map(async ({ startOffset, endOffset }, partition) => {
+        let offset = typeof place === "number" ? place : startOffset;
+        if (place === "latest") offset = endOffset;
+        else if (place instanceof Date) {
+          const from = { kind: "timestamp", timestampMs: place.getTime() } as const;
+          const target = name === DEFAULT_TOPIC ? undefined : { name, partition };
+          const call = readBatchCall(from, "linearizable", signal, target);
+          offset = (await this.#client.call(call)).batches[0]?.offset ?? endOffset;
+        }
+        return offset;
+      }),
+    );
+    return this.#commit(name, offsets, signal);
+  }
+
+  /**
+   * Stores where a program continues that reads a topic without sharing it: the next offset of each
+   * partition, or that of the only one. Rejects with "group-in-use" while the group has members.
+   */
+  async commit(
+    topic: string,
+    next: number | readonly (number | undefined)[],
+    options: { readonly signal?: AbortSignal } = {},
+  ): Promise<void> {
+    const { signal } = callOptions("commit", options);
+    const name = text("commit: topic", topic);
+    const given: readonly unknown[] = Array.isArray(next) ? Array.from(next) : [next];
+    const offsets = given.map((offset) => maybeCount("commit: next", offset));
+    if (offsets.every((offset) => offset === undefined)) return;
+    await this.#commit(name, offsets, signal);
+  }
+
+  /**
+   * What was committed: the next offset of each partition, as `read({ from })` takes it. Partitions
+   * without a committed offset are read from their first record.
+   */
+  async committed(
+    topic: string,
+    options: { readonly signal?: AbortSignal } = {},
+  ): Promise<readonly (number | undefined)[]> {
+    const { signal } = callOptions("committed", options);
+    const name = text("committed: topic", topic);
+    const next: (number | undefined)[] = [];
+    for (const { partition, offset } of await offsetsOf(this.#client, this.name, signal)) {
+      if (partition?.topic === name) next[partition.partition] = offset;
+    }
+    return Array.from(next);
+  }
+
+  #commit(
+    topic: string,
+    next: readonly (number | undefined)[],
+    signal: AbortSignal | undefined,
+  ): Promise<void> {
+    const offsets = next.flatMap((offset, partition) => {
+      if (offset === undefined) return [];
+      return [{ partition: { id: 0, topic, partition }, offset, metadata: "" }];
+    });
+    const commit = { group: this.name, member: "", generation: 0, offsets };
+    const request = commitOffsetsRequest.encode(commit);
+    const rest = { signal, ...LEADER };
+    return this.#client.call(callOf(`${GROUPS}/CommitOffsets`, request, nothing, rest));
+  }
+
+  /** Deletes the group and its offsets. Rejects with "group-in-use" while it has members. */
+  async delete(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
+    const { signal } = callOptions("delete", options);
+    const request = deleteGroupRequest.encode({ group: this.name });
+    const rest = { signal, leader: true, isRepeatable: false };
+    return this.#client.call(callOf(`${GROUPS}/DeleteGroup`, request, nothing, rest));
+  }
+}
+
+/** Where a group is in a partition. */
+export interface GroupPosition {
+  readonly topic: string;
+  readonly partition: number;
+  /** What the group reads next; null if it has committed nothing there. */
+  readonly offset: number | null;
+  /** The id of the member that owns the partition; null if none does. */
+  readonly member: string | null;
+  /** Where the records of the partition begin and end. */
+  readonly startOffset: number;
+  readonly endOffset: number;
+}
+
+export interface GroupDescription {
+  readonly name: string;
+  readonly members: readonly {
+    readonly id: string;
+    /** The name of a static member; empty for others. */
+    readonly instance: string;
+    readonly topics: readonly string[];
+  }[];
+  /** All partitions that the group has committed offsets of, or that its members own. */
+  readonly positions: readonly GroupPosition[];
+}
+
+/** One group, or all if `name` is empty. */
+export async function describeGroups(
+  client: Pick<GroupClient, "call">,
+  name: string,
+  signal?: AbortSignal,
+): Promise<readonly GroupDescription[]> {
+  const request = listGroupsRequest.encode({ name, consistency: "linearizable" });
+  const rest = { signal, ...LEADER, isRead: true } as const;
+  const list = callOf(`${GROUPS}/ListGroups`, request, listGroupsResponse.decode, rest);
+  const { groups } = await client.call(list);
+  const { topics } = await client.call(listTopicsCall("", signal));
+  const bounds = new Map(topics.map((topic) => [topic.name, topic.partitions]));
+  return groups.map(({ name: group, members, offsets }) => {
+    const positions = new Map<number, GroupPosition>();
+    const add = ({ id, topic, partition }: TopicPartition, more: Partial<GroupPosition>) => {
+      const { startOffset = 0, endOffset = 0 } = bounds.get(topic)?.[partition] ?? {};
+      const known = positions.get(id) ?? { topic, partition, offset: null, member: null };
+      positions.set(id, { ...known, startOffset, endOffset, ...more });
+    };
+    for (const { partition, offset } of offsets) if (partition !== null) add(partition, { offset });
+    for (const { id: member, partitions } of members) {
+      for (const partition of partitions) add(partition, { member });
+    }
+    const sorted = [...positions.values()].sort((a, b) => {
+      return a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1;
+    });
+    const plain = members.map(({ id, instance, topics: wanted }) => {
+      return { id, instance, topics: wanted };
+    });
+    return { name: group, members: plain, positions: sorted };
+  });
+}
+
+/** What a group has committed; nothing if it does not exist. */
+async function offsetsOf(
+  client: Pick<GroupClient, "call">,
+  name: string,
+  signal?: AbortSignal,
+): Promise<readonly CommittedOffset[]> {
+  const request = listGroupsRequest.encode({ name, consistency: "linearizable" });
+  const rest = { signal, ...LEADER, isRead: true } as const;
+  const call = callOf(`${GROUPS}/ListGroups`, request, listGroupsResponse.decode, rest);
+  const { groups } = await client.call(call).catch((error) => {
+    if (error instanceof CairnError && error.code === "group-not-found") return { groups: [] };
+    throw error;
+  });
+  return groups.flatMap(({ offsets }) => offsets);
+}
+
+const GROUPS = "/cairn.v1.Groups";
+const LEADER = { leader: true, isRepeatable: true } as const;
+const nothing = (): undefined => undefined;
+
+class RemoteGroup implements GroupCalls<LogRecord> {
+  readonly #client: GroupClient;
+  readonly #group: string;
+  readonly #ifTrimmed: ReaderOptions["ifTrimmed"];
+  /** The offsets that were asked for in this turn of the event loop. */
+  #offsets: Promise<ReadonlyMap<number, number>> | null = null;
+
+  constructor(client: GroupClient, group: string, ifTrimmed: ReaderOptions["ifTrimmed"]) {
+    this.#client = client;
+    this.#group = group;
+    this.#ifTrimmed = ifTrimmed;
+  }
+
+  async join(call: Parameters<GroupCalls["join"]>[0], signal: AbortSignal) {
+    const request = joinGroupRequest.encode(wireOf(call));
+    const rest = { signal, ...LEADER };
+    const path = `${GROUPS}/JoinGroup`;
+    return owned(await this.#client.call(callOf(path, request, membershipResponse.decode, rest)));
+  }
+
+  async heartbeat(call: Parameters<GroupCalls["heartbeat"]>[0], signal: AbortSignal) {
+    const released = call.released.map(placeOf);
+    const request = heartbeatRequest.encode({ ...wireOf(call), released });
+    const rest = { signal, ...LEADER };
+    const plain = callOf(`${GROUPS}/Heartbeat`, request, membershipResponse.decode, rest);
+    const attempt: typeof plain.attempt = (channel, timeoutMs, until) =>
+      plain.attempt(channel, timeoutMs + call.waitMs, until);
+    return owned(await this.#client.call({ ...plain, attempt }));
+  }
+
+  leave(call: GroupMemberId, signal: AbortSignal): Promise<void> {
+    const request = leaveGroupRequest.encode(wireOf(call));
+    const rest = { signal, ...LEADER };
+    return this.#client.call(callOf(`${GROUPS}/LeaveGroup`, request, nothing, rest));
+  }
+
+  commit(call: Parameters<GroupCalls["commit"]>[0], signal: AbortSignal): Promise<void> {
+    const offsets = [...call.offsets].map(([id, offset]) => {
+      return { partition: placeOf(id), offset, metadata: "" };
+    });
+    const request = commitOffsetsRequest.encode({ ...call, offsets });
+    const rest = { signal, ...LEADER };
+    return this.#client.call(callOf(`${GROUPS}/CommitOffsets`, request, nothing, rest));
+  }
+
+  async committed(group: string, { id }: GroupPartition): Promise<number | null> {
+    // A member asks for all its partitions at once.
+    this.#offsets ??= Promise.resolve().then(() => {
+      this.#offsets = null;
+      return this.#committed(group);
+    });
+    return (await this.#offsets).get(id) ?? null;
+  }
+
+  async #committed(group: string): Promise<ReadonlyMap<number, number>> {
+    const offsets = await offsetsOf(this.#client, group);
+    return new Map(offsets.map(({ partition, offset }) => [partition?.id ?? 0, offset]));
+  }
+
+  async *read({ topic, partition }: GroupPartition, from: number | null, signal: AbortSignal) {
+    const { routes, reader } = this.#client;
+    const target = topic === DEFAULT_TOPIC ? undefined : { name: topic, partition };
+    const bounds = async (left?: AbortSignal): Promise<LogBounds> => {
+      const call = readBatchCall({ kind: "latest" }, "linearizable", left, target);
+      const { startOffset, endOffset } = await this.#client.call(call);
+      return { startOffset, endOffset };
+    };
+    const place = target === undefined ? {} : { topic: target };
+    const leftOut = (first: number, next: number) => {
+      const records = first === next - 1 ? `record ${first}` : `records ${first} to ${next - 1}`;
+      const what = `the group ${this.#group} has missed ${records} of ${topic}/${partition}`;
+      const why = "they were deleted before the group read them";
+      process.emitWarning(`cairnlog: ${what}: ${why}`, { code: "CAIRN_RECORDS_MISSED" });
+    };
+    const ifTrimmed = this.#ifTrimmed;
+    const options: ReaderOptions = { ...reader, ...place, bounds, ifTrimmed, leftOut };
+    yield* readRecords(routes, options, from, null, signal);
+  }
+}
+
+const placeOf = (id: number) => ({ id, topic: "", partition: 0 });
+
+function wireOf<Given extends GroupMemberId>(given: Given): Given & { readonly instance: string } {
+  return { ...given, instance: given.instance ?? "" };
+}
+
+function owned({ givesUp, ...rest }: MembershipResponse): OwnedPartitions {
+  return { ...rest, givesUp: givesUp.map(({ id }) => id) };
+}

@@ -1,0 +1,310 @@
+// The package export `cairnlog/node`: one member of a cluster inside your own process, and your own
+// StateMachine on its log. It is the same node that `cairn agent` runs. It handles no signals and
+// does not read the environment.
+
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { type DataLock, lockDataDirectory } from "../adapters/disk/data-lock.ts";
+import { chooseIndex } from "../adapters/disk/index-maps.ts";
+import { AppliedMachine } from "../agent/applied-machine.ts";
+import { type AgentConfig, loadAgentConfig } from "../agent/config/config.ts";
+import { splitAddress } from "../agent/config/member-names.ts";
+import { NodeAssembly } from "../agent/node-assembly.ts";
+import { checkPeerCertificate, type TlsPems } from "../agent/security/tls-files.ts";
+import { finishSettingAside, setLogAside } from "../agent/superseded-log.ts";
+import type { NodeStatus } from "../base/client-requests.ts";
+import type { Notice } from "../base/notice.ts";
+import { within } from "../client/abort-signals.ts";
+import {
+  type AppendOptions,
+  type AppendResult,
+  type CairnClient,
+  CairnError,
+  connect,
+  type RecordToAppend,
+} from "../client/client.ts";
+import { describeError } from "../console/exit.ts";
+import type { Stopped } from "../node/protocol.ts";
+import { finishRestore } from "../offline/new-directory.ts";
+import type { StateMachine } from "../state/state-machine.ts";
+
+export type { NodeStatus } from "../base/client-requests.ts";
+export type { FrozenBytes } from "../base/encoding/bytes.ts";
+export type { EntryHead } from "../base/entry.ts";
+export type { Notice } from "../base/notice.ts";
+export { decodeBatch, type RecordView } from "../base/record-batch.ts";
+export {
+  type AppendOptions,
+  type AppendResult,
+  type CairnClient,
+  CairnError,
+  type RecordToAppend,
+} from "../client/client.ts";
+export type { Stopped, StopReason } from "../node/protocol.ts";
+export type { StateMachine } from "../state/state-machine.ts";
+
+/** The contents of PEM files that belong together. */
+export interface NodePems {
+  readonly cert: Buffer | string;
+  readonly key: Buffer | string;
+  readonly ca: Buffer | string;
+}
+
+export interface CreateNodeOptions {
+  /** This member's name in `peers`. */
+  readonly name: string;
+  /** The directory of the log, created if missing. Each node needs its own. */
+  readonly dataDir: string;
+  /** The `host:port` to listen on. It must be this member's address in `peers`. */
+  readonly address: string;
+  /** The addresses of the first members by name, including this one. The same on each member. */
+  readonly peers: Readonly<Record<string, string>>;
+  /** A name that only members of this cluster share. Default: derived from the names in `peers`. */
+  readonly clusterId?: string;
+  /**
+   * Certificates as `cairn certs node` creates them: `server` for clients and for this node's own
+   * client, `peer` for links between members. Every client with a certificate of `server.ca` may do
+   * everything. Absent: no TLS, and only loopback addresses.
+   */
+  readonly tls?: { readonly server: NodePems; readonly peer: NodePems };
+  /**
+   * Receives every committed record. Create a new one for each node. If it throws, the node stops
+   * as "failed", and the exception is an uncaught exception of the process. If it throws while its
+   * last checkpoint is restored, `createNode` rejects.
+   */
+  readonly machine?: StateMachine;
+  /** The minimum time without a leader before an election. Default: 1000. */
+  readonly electionTimeoutMs?: number;
+  /** Receives notices for operators. */
+  readonly onNotice?: (notice: Notice) => void;
+}
+
+export interface LinearizableOptions {
+  readonly signal?: AbortSignal;
+  /** Default: 30,000. */
+  readonly timeoutMs?: number;
+}
+
+const TIMEOUT_MS = 30_000;
+const GRACE_MS = 2_000;
+/** How often `linearizable` checks what the machine has applied. */
+const LOOK_MS = 2;
+
+/**
+ * Locks the directory, opens the log, listens and connects to the other members. Resolves when the
+ * node serves, which may be before there is a leader. Rejects with an Error that names the wrong
+ * option, or says why the directory or the address cannot be used.
+ */
+export async function createNode(options: CreateNodeOptions): Promise<EmbeddedNode> {
+  const config = configOf(options);
+  const lock = await lockDataDirectory(config.dataDir);
+  await finishRestore(config.dataDir).catch(async (error: unknown) => {
+    await lock.release();
+    throw error;
+  });
+  await finishSettingAside(config.dataDir);
+  const node = await openNode(config, options, lock).catch(async (error: unknown) => {
+    await lock.release();
+    throw error;
+  });
+  return node;
+}
+
+async function openNode(
+  config: AgentConfig,
+  { tls, machine, onNotice = () => undefined }: CreateNodeOptions,
+  lock: DataLock,
+): Promise<EmbeddedNode> {
+  const serverTls = tls === undefined ? null : pemsOf(tls.server);
+  const peerTls = tls === undefined ? null : pemsOf(tls.peer);
+  if (peerTls !== null) checkPeerCertificate(peerTls, PEER_PARTS, config.nodeName);
+  const applied = machine === undefined ? null : new AppliedMachine(machine);
+  const { maps: index, fallback } = chooseIndex(config.index);
+  onNotice({ level: "info", what: "index", facts: { index: index.kind, fallback } });
+  const assembly = new NodeAssembly(config, {
+    serverTls,
+    peerTls,
+    authorizer: { allows: () => true },
+    anonymousSubject: serverTls === null ? "loopback" : null,
+    telemetry: { notice: onNotice },
+    index,
+    machine: applied,
+    // The program may have its own OpenTelemetry SDK, and can read the node's status itself.
+    watchers: [],
+    measured: (disk) => disk,
+    recorder: null,
+  });
+  try {
+    await assembly.listen();
+  } catch (error) {
+    await assembly.release();
+    throw error;
+  }
+  const client = connect({
+    addresses: config.members.map(({ address }) => address),
+    ...(serverTls === null ? {} : { credentials: serverTls }),
+  });
+  const node = new EmbeddedNode(assembly, client, applied, async (how) => {
+    if (how.kind === "superseded") await setLogAside(config.dataDir, how.founding);
+    await lock.release();
+  });
+  assembly.host.start();
+  if (await assembly.untilServing()) {
+    void assembly.stopped.then((how) => {
+      if (how.kind !== "failed" || how.thrown === undefined) return;
+      const { thrown } = how;
+      // Outside of any promise, so that it is not taken for an unhandled rejection.
+      setImmediate(() => {
+        throw thrown;
+      });
+    });
+    return node;
+  }
+  const end = await node.stopped;
+  if (end.kind === "clean") throw new Error("the node has stopped");
+  throw new Error(end.why, end.kind === "failed" ? { cause: end.thrown } : {});
+}
+
+const PEER_PARTS = { cert: "tls.peer.cert", key: "tls.peer.key", ca: "tls.peer.ca" };
+
+/** A member of the cluster in this process. */
+export class EmbeddedNode {
+  /** A client of the whole cluster, closed with the node. */
+  readonly client: CairnClient;
+  /**
+   * Resolves when the node has stopped and everything is closed. Never rejects. "superseded" means:
+   * the node had founded a cluster by mistake and belongs to another one. Its log was moved into a
+   * folder of the data directory. Create the node again, and it joins the other members.
+   */
+  readonly stopped: Promise<Stopped>;
+  readonly #assembly: NodeAssembly;
+  readonly #applied: AppliedMachine | null;
+  #isEnding = false;
+
+  constructor(
+    assembly: NodeAssembly,
+    client: CairnClient,
+    applied: AppliedMachine | null,
+    leaveDirectory: (how: Stopped) => Promise<void>,
+  ) {
+    this.#assembly = assembly;
+    this.#applied = applied;
+    this.client = client;
+    this.stopped = assembly.stopped.then(async (how) => {
+      // The node stopped by itself, so calls in progress cannot finish.
+      if (!this.#isEnding) await this.#closeDoors(0);
+      await assembly.release();
+      await leaveDirectory(how);
+      return how;
+    });
+  }
+
+  /**
+   * Appends records at consecutive offsets, all or none, on whichever member leads. Resolves with
+   * the first offset when a majority has the records on disk. Retries never append twice.
+   */
+  append(records: readonly RecordToAppend[], options: AppendOptions = {}): Promise<AppendResult> {
+    return this.client.append(records, options);
+  }
+
+  /**
+   * Resolves when this node's machine has applied every record that any member had acknowledged
+   * before the call. What you read from it then is linearizable. Without a machine, it waits for
+   * this node's committed records. Rejects with a CairnError: "deadline-exceeded", "cancelled" or
+   * "closed".
+   */
+  async linearizable(options: LinearizableOptions = {}): Promise<void> {
+    const { signal: given, timeoutMs = TIMEOUT_MS } = options;
+    const reason = () =>
+      given?.aborted === true
+        ? new CairnError("cancelled", "aborted")
+        : new CairnError("deadline-exceeded", `not up to date within ${timeoutMs} ms`);
+    await within(timeoutMs, given, async (signal) => {
+      const end = await orAborted(this.client.checkTail({ signal }), signal, reason);
+      while (this.appliedEndOffset < end) {
+        if (this.#isEnding) throw new CairnError("closed", "the node was stopped");
+        if (signal.aborted) throw reason();
+        await sleep(LOOK_MS);
+      }
+    });
+  }
+
+  /**
+   * The offset after the last record that the machine has applied. Without a machine: after the
+   * last committed record on this node.
+   */
+  get appliedEndOffset(): number {
+    return this.#applied?.endOffset ?? this.#assembly.host.status().endOffset;
+  }
+
+  status(): NodeStatus {
+    return this.#assembly.host.status();
+  }
+
+  /**
+   * Ends calls in progress, then the node. Resolves with how it ended. May be called repeatedly.
+   */
+  async stop(): Promise<Stopped> {
+    if (!this.#isEnding) {
+      await this.#closeDoors(GRACE_MS);
+      this.#assembly.host.stop();
+    }
+    return this.stopped;
+  }
+
+  async #closeDoors(graceMs: number): Promise<void> {
+    this.#isEnding = true;
+    this.client.close();
+    await this.#assembly.closeDoors(graceMs);
+  }
+}
+
+function orAborted<T>(promise: Promise<T>, signal: AbortSignal, reason: () => Error): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(reason());
+    if (signal.aborted) abort();
+    signal.addEventListener("abort", abort, { once: true });
+    promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+  });
+}
+
+function pemsOf({ cert, key, ca }: NodePems): TlsPems {
+  return { cert: Buffer.from(cert), key: Buffer.from(key), ca: Buffer.from(ca) };
+}
+
+/** Checks the options as the agent checks its settings, and fills in the agent's defaults. */
+function configOf(options: CreateNodeOptions): AgentConfig {
+  const { name, dataDir, address, peers, clusterId, electionTimeoutMs } = options;
+  const place = splitAddress(address);
+  if (place === null) throw refused("address", `expected host:port, got ${address}`);
+  if (Object.hasOwn(peers, name) && peers[name] !== address) {
+    throw refused("address", `${address}, but in peers ${name} has ${peers[name]}`);
+  }
+  if (options.tls === undefined) {
+    for (const [peer, where] of Object.entries(peers)) checkLoopback(peer, where);
+  }
+  const flags = {
+    "node-name": name,
+    "data-dir": dataDir,
+    peers,
+    ...(clusterId === undefined ? {} : { "cluster-id": clusterId }),
+    ...(electionTimeoutMs === undefined ? {} : { "election-timeout-ms": electionTimeoutMs }),
+  };
+  try {
+    const givenBy = { originOf: () => "createNode", securesLinks: true };
+    return loadAgentConfig(flags, {}, givenBy);
+  } catch (error) {
+    throw new Error(describeError(error), { cause: error });
+  }
+}
+
+function checkLoopback(peer: string, address: string): void {
+  const host = splitAddress(address)?.host ?? "";
+  if (/^127(\.\d{1,3}){3}$/.test(host) || host === "::1" || host === "localhost") return;
+  const why = "without tls only loopback addresses are allowed";
+  throw refused("peers", `${peer} is ${address}, and ${why}: give tls: { server, peer }`);
+}
+
+function refused(option: string, what: string): Error {
+  return new Error(`createNode: ${option}: ${what}`);
+}

@@ -1,0 +1,224 @@
+// Reads sealed segments again and again, a little at a time, to find corruption while other copies
+// exist. The host decides how much is read and when. Segments that can still be truncated are not
+// read.
+
+import type { Fault } from "../../base/faults.ts";
+import type { LogIndex } from "../../base/ids.ts";
+import { DiskError, type Flow, type FlowRunner, perform, readAt, sizesOf } from "../flow.ts";
+import { digestAfter, NO_DIGEST } from "../format/digest.ts";
+import { paddedLength } from "../format/frame.ts";
+import type { Identity, ScrubStatus } from "../protocol.ts";
+import { StoreScan } from "../recovery/store-scan.ts";
+import type { Segment } from "../segment.ts";
+import { readSealedHeader } from "../segment-files.ts";
+import type { Segments } from "../segments.ts";
+import type { CorruptEntries } from "./corrupt-entries.ts";
+
+/** Files whose sizes are requested at once. */
+const SIZES_AT_ONCE = 64;
+
+export interface ScrubParts {
+  readonly identity: Identity;
+  readonly chunkBytes?: number | undefined;
+  readonly runner: FlowRunner;
+  readonly segments: Segments;
+  /** The corrupt entries that are already known. */
+  readonly corruptEntries: CorruptEntries;
+  /** Called if a segment was unreadable or damaged twice in a row. */
+  readonly damaged: (segment: Segment, fault: Fault) => void;
+  /** Called if a segment is readable, but its entries are not those that were sealed. */
+  readonly differs: (segment: Segment) => void;
+}
+
+/** The segment that is being read. */
+interface Work {
+  readonly segment: Segment;
+  readonly scan: StoreScan;
+  digest: number;
+}
+
+export class Scrub {
+  readonly #parts: ScrubParts;
+  #work: Work | null = null;
+  /** Continue with the first segment that begins here or later. */
+  #nextBase = 1 as LogIndex;
+  #isSecondLook = false;
+  /** The disk has failed to read the segment once. */
+  #isSecondTry = false;
+  #isRunning = false;
+  #passes = 0;
+  #bytes = 0;
+
+  constructor(parts: ScrubParts) {
+    this.#parts = parts;
+  }
+
+  get passes(): number {
+    return this.#passes;
+  }
+
+  get status(): ScrubStatus {
+    const work = this.#work;
+    return {
+      passes: this.#passes,
+      bytes: this.#bytes,
+      baseIndex: work?.segment.baseIndex ?? this.#nextBase,
+      position: work?.scan.end ?? 0,
+    };
+  }
+
+  /** Checks that the stores are as long as when they were sealed, which takes little time. */
+  checkSizes(): void {
+    const { runner, segments } = this.#parts;
+    runner.start(this.#checkSizes(segments.released), () => undefined);
+  }
+
+  *#checkSizes(segments: readonly Segment[]): Flow<void> {
+    const [listed] = yield* perform({ kind: "list" });
+    const files = new Set(listed?.kind === "listed" ? listed.files : []);
+    for (let n = 0; n < segments.length; n += SIZES_AT_ONCE) {
+      const some = segments.slice(n, n + SIZES_AT_ONCE);
+      const there = some.map(({ store }) => store).filter((store) => files.has(store));
+      const sizes = yield* sizesOf(...there);
+      for (const segment of some) {
+        const position = sizes[there.indexOf(segment.store)] ?? 0;
+        const isShort = yield* this.#isCutShort(segment, position);
+        if (!isShort || !this.#parts.segments.has(segment)) continue;
+        const what = `the file ends here, but had ${segment.end} bytes when it was sealed`;
+        this.#parts.damaged(segment, { code: "damaged", file: segment.store, position, what });
+      }
+    }
+  }
+
+  /**
+   * A partial write may have left out the padding of the last frame, which is no damage. Only the
+   * frames show whether more is missing. They are read twice, because a disk may return a wrong
+   * byte now and then.
+   */
+  *#isCutShort(segment: Segment, fileBytes: number): Flow<boolean> {
+    if (fileBytes >= segment.end) return false;
+    if (paddedLength(fileBytes) < segment.end) return true;
+    try {
+      return (yield* this.#lacksFrame(segment)) && (yield* this.#lacksFrame(segment));
+    } catch (thrown) {
+      if (!(thrown instanceof DiskError)) throw thrown;
+      // A trim has removed the store, or it cannot be read now. The next check tries again.
+      return false;
+    }
+  }
+
+  /** Whether the frames end before the segment does. Wrong bodies do not matter here. */
+  *#lacksFrame(segment: Segment): Flow<boolean> {
+    const { identity, chunkBytes } = this.#parts;
+    const scan = new StoreScan({
+      header: { ...identity, before: segment.before },
+      chunkBytes,
+      truncateFrom: null,
+      mayBeCorrupt: () => true,
+      visit: () => undefined,
+    });
+    for (let wanted = scan.wanted; wanted !== null; wanted = scan.wanted) {
+      scan.take(yield* readAt(segment.store, wanted.position, wanted.length));
+    }
+    return scan.end < segment.end;
+  }
+
+  /**
+   * Reads about `bytesMax` more bytes, at least one chunk; ignored while the last call is in
+   * progress.
+   */
+  advance(bytesMax: number): void {
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    this.#parts.runner.start(this.#advance(bytesMax), () => this.#giveUp());
+  }
+
+  /** A segment that cannot be read is tried once more, and then skipped in favour of the others. */
+  #giveUp(): void {
+    const segment = this.#work?.segment ?? this.#parts.segments.releasedFrom(this.#nextBase);
+    this.#work = null;
+    this.#isRunning = false;
+    if (this.#isSecondTry && segment !== null) this.#goOn(segment);
+    else this.#isSecondTry = true;
+  }
+
+  *#advance(bytesMax: number): Flow<void> {
+    for (let left = bytesMax; left > 0; ) {
+      this.#work ??= yield* this.#begin();
+      const work = this.#work;
+      if (work === null) break;
+      const wanted = work.scan.wanted;
+      if (wanted === null) {
+        this.#judge(work);
+        continue;
+      }
+      const bytes = yield* readAt(work.segment.store, wanted.position, wanted.length);
+      left -= Math.max(bytes.length, 1);
+      this.#bytes += bytes.length;
+      if (this.#parts.segments.has(work.segment)) work.scan.take(bytes);
+      else this.#work = null;
+    }
+    this.#isRunning = false;
+  }
+
+  /** The next sealed segment; null if there is none, or if a pass has just ended. */
+  *#begin(): Flow<Work | null> {
+    const segment = this.#parts.segments.releasedFrom(this.#nextBase);
+    if (this.#nextBase === 1) yield* this.#checkSizes(this.#parts.segments.released);
+    if (segment === null) {
+      if (this.#nextBase > 1) this.#passes++;
+      this.#nextBase = 1 as LogIndex;
+      return null;
+    }
+    const header = yield* readSealedHeader(segment, this.#parts.identity);
+    if (typeof header === "string") {
+      this.#suspect(segment, 0, header);
+      return null;
+    }
+    const work: Work = {
+      segment,
+      digest: NO_DIGEST,
+      scan: new StoreScan({
+        header,
+        chunkBytes: this.#parts.chunkBytes,
+        truncateFrom: (segment.lastIndex + 1) as LogIndex,
+        mayBeCorrupt: ({ index }) => this.#parts.corruptEntries.at(index) !== null,
+        visit: (entry) => {
+          work.digest = digestAfter(work.digest, entry);
+        },
+      }),
+    };
+    return work;
+  }
+
+  #judge({ segment, scan, digest }: Work): void {
+    this.#work = null;
+    if (scan.point.index < segment.lastIndex) {
+      this.#suspect(segment, scan.end, `entry ${scan.point.index + 1} cannot be read`);
+    } else if (digest !== segment.digest) {
+      this.#suspect(segment, 0, null);
+    } else this.#goOn(segment);
+  }
+
+  /**
+   * `what` is null if the entries are not those that were sealed. Reported only the second time,
+   * because a disk may return a wrong byte now and then.
+   */
+  #suspect(segment: Segment, position: number, what: string | null): void {
+    this.#work = null;
+    if (!this.#isSecondLook) {
+      this.#isSecondLook = true;
+      this.#nextBase = segment.baseIndex;
+      return;
+    }
+    if (what === null) this.#parts.differs(segment);
+    else this.#parts.damaged(segment, { code: "damaged", file: segment.store, position, what });
+    this.#goOn(segment);
+  }
+
+  #goOn(segment: Segment): void {
+    this.#isSecondLook = false;
+    this.#isSecondTry = false;
+    this.#nextBase = (segment.lastIndex + 1) as LogIndex;
+  }
+}

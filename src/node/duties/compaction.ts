@@ -1,0 +1,377 @@
+// Compacts topics: finds the latest record of each key by reading the partitions that have changed
+// enough, and lets the log remove the others (cleaning.ts). Each node does it for itself, so a
+// reader may get a replaced record from one node and not from another.
+//
+// A record without a value deletes its key. If such a record were removed while another node still
+// had an older record of that key, the key could come back. So members tell each other how far they
+// have compacted each partition, and only deletions before that are removed, after the time that
+// the topic sets. The time lets readers that have seen the older record see its deletion, too.
+
+import { controlDraft } from "../../base/control.ts";
+import type { Entry } from "../../base/entry.ts";
+import {
+  type Instant,
+  type LogIndex,
+  type MemberId,
+  type Micros,
+  millis,
+  NO_INDEX,
+  type Offset,
+  type PartitionId,
+  type WallMs,
+} from "../../base/ids.ts";
+import type { LogSizes } from "../../base/log-sizes.ts";
+import type { LogRead } from "../../log/protocol.ts";
+import type { Packing } from "../../ports/packing.ts";
+import type { Raft } from "../../raft/raft.ts";
+import type { Topic } from "../../state/topic.ts";
+import type { CompactionMessage } from "../peers/wire/compaction-wire.ts";
+import type { Replica } from "../replica.ts";
+import { LatestRecords } from "./latest-records.ts";
+import type { ReportNotice } from "./retention.ts";
+
+/** Memory for keys. What does not fit is compacted the next time. */
+const KEYS_BYTES_MAX = 64 * 1024 * 1024;
+const READ_BYTES = 256 * 1024;
+/** A partition is compacted when it has as many new records as keys, and at least this many. */
+const RECORDS_MIN = 1000;
+/**
+ * The longer ago the last compaction was, the fewer new records are needed. After this multiple of
+ * the patience, RECORDS_MIN does not count any more.
+ */
+const WAIT_FOR_RECORDS = 5;
+/**
+ * After this multiple of the patience, the number of keys does not count any more either: one new
+ * record is enough.
+ */
+const WAIT_FOR_KEYS = 1440;
+
+/** What is known of a partition. */
+interface Known {
+  /** When it was last compacted, or first seen. */
+  readonly at: Instant;
+  /** Records before this offset were read. */
+  readonly end: Offset;
+  readonly found: Found;
+  /** Among the entries before this one, no record is left that another of them replaces. */
+  readonly through: LogIndex;
+  /** The last compaction ended here, because the keys did not fit into memory; else null. */
+  readonly rest: { readonly from: Offset; readonly found: Found } | null;
+}
+
+/** What a compaction has found, from the first record on. */
+interface Found {
+  readonly keys: number;
+  /** Records that delete a key. */
+  readonly deletions: number;
+  /** Deletions in entries before this one were removed. */
+  readonly deletionsBefore: LogIndex;
+  /** Everything that is replaced before this entry was removed; 0 if some could not be. */
+  readonly through: LogIndex;
+  /** The last entry with records that was read; 0 if there was none. */
+  readonly lastRead: LogIndex;
+}
+
+/** When deletions may be removed. */
+interface Deletions {
+  /** All members have compacted up to here since `since`. */
+  readonly through: LogIndex;
+  readonly since: Instant;
+  /** Deletions in entries before this one may be removed. */
+  readonly before: LogIndex;
+}
+
+/** A partition that is being compacted. */
+interface Chosen {
+  readonly id: PartitionId;
+  readonly topic: Topic;
+  readonly from: Offset;
+  readonly deletionsBefore: LogIndex;
+  /** Records before this offset were read. */
+  end: Offset;
+  /** Entries up to this one are read. */
+  lastIndex: LogIndex;
+  /** The last of them with records of this partition. */
+  lastRead: LogIndex;
+  /** "rest": more is left for the next time. */
+  state: "reading" | "whole" | "rest" | "failed";
+}
+
+interface Job {
+  readonly latest: LatestRecords;
+  /** The entry up to which a checkpoint covers the log. */
+  readonly upTo: LogIndex;
+  /** Log time at the beginning. */
+  readonly time: WallMs;
+  /** The last entry that had changed a topic. */
+  readonly changedIndex: LogIndex;
+  readonly waiting: Chosen[];
+  readonly read: Chosen[];
+}
+
+/** What compaction needs of this node's replica. */
+export interface CompactedLog
+  extends Pick<Replica, "state" | "self" | "isBehind" | "read" | "propose"> {
+  readonly raft: Pick<Raft, "role" | "leader"> | null;
+}
+
+export class Compacting {
+  readonly #replica: CompactedLog;
+  readonly #notice: ReportNotice;
+  readonly #packing: Packing | null;
+  readonly #patience: Micros;
+  readonly #sizes: LogSizes;
+  #known = new Map<PartitionId, Known>();
+  #deletions = new Map<PartitionId, Deletions>();
+  /** How far each other member has compacted. */
+  readonly #others = new Map<MemberId, Map<PartitionId, LogIndex>>();
+  #job: Job | null = null;
+  /** The end of the last segment that was sealed and committed. */
+  #sealedTo = NO_INDEX;
+
+  constructor(
+    replica: CompactedLog,
+    notice: ReportNotice,
+    packing: Packing | null,
+    patience: Micros,
+    sizes: LogSizes = {},
+  ) {
+    this.#sizes = sizes;
+    this.#replica = replica;
+    this.#notice = notice;
+    this.#packing = packing;
+    this.#patience = patience;
+  }
+
+  /** What the log may remove; undefined if nothing is being compacted. */
+  get latest(): LatestRecords | undefined {
+    return this.#job?.latest;
+  }
+
+  /** Whether all partitions that were chosen have been read. */
+  get isRead(): boolean {
+    return this.#job === null || this.#job.waiting.length === 0;
+  }
+
+  /** The log was replaced, or has older entries than before. */
+  reset(): void {
+    this.#job = null;
+    this.#known.clear();
+    this.#deletions.clear();
+  }
+
+  /** A segment that ends with `last` is sealed and committed, so the log can clean it. */
+  sealed(last: LogIndex): void {
+    this.#sealedTo = last;
+  }
+
+  /** Chooses the partitions that are worth it; false if there are none. */
+  begin(now: Instant): boolean {
+    const { state } = this.#replica;
+    const topics = state.topics.compacted;
+    if (topics.length === 0) this.reset();
+    const ids = new Set(topics.flatMap(({ partitions }) => partitions));
+    for (const id of this.#known.keys()) if (!ids.has(id)) this.#known.delete(id);
+    for (const id of this.#deletions.keys()) if (!ids.has(id)) this.#deletions.delete(id);
+    const waiting = topics.flatMap((topic) =>
+      topic.partitions.flatMap((id) => this.#choose(now, topic, id) ?? []),
+    );
+    if (waiting.length === 0) return false;
+    this.#job = {
+      latest: new LatestRecords(this.#packing, this.#sizes.blockRecords),
+      upTo: NO_INDEX,
+      time: state.committed.timestamp,
+      changedIndex: state.topics.topicsChangedIndex,
+      waiting,
+      read: [],
+    };
+    return true;
+  }
+
+  #choose(now: Instant, topic: Topic, id: PartitionId): Chosen | null {
+    const { startOffset, endOffset } = this.#replica.state.topics.committedRecords(id);
+    const known = this.#known.get(id) ?? firstSight(now, startOffset);
+    this.#known.set(id, known);
+    const deletionsBefore = this.#deletionsBefore(now, topic, id);
+    const { found, rest } = known;
+    const due = deletionsBefore > found.deletionsBefore ? found.deletions : 0;
+    // The last pass could not clean the active segment. Once that is sealed, it counts as a change.
+    const left = known.through < found.lastRead && found.lastRead <= this.#sealedTo ? 1 : 0;
+    const changes = Math.max(0, endOffset - Math.max(known.end, startOffset)) + due + left;
+    const waited = (now - known.at) / this.#patience;
+    const isEnough =
+      changes > 0 &&
+      changes >= found.keys * (1 - waited / WAIT_FOR_KEYS) &&
+      changes >= (this.#sizes.compactRecordsMin ?? RECORDS_MIN) * (1 - waited / WAIT_FOR_RECORDS);
+    if (!isEnough && rest === null) return null;
+    const from = Math.max(rest?.from ?? 0, startOffset) as Offset;
+    const unread = { end: from, lastIndex: NO_INDEX, lastRead: NO_INDEX };
+    return { id, topic, from, deletionsBefore, ...unread, state: "reading" };
+  }
+
+  /** Records that delete a key may be removed if their entries are before this one. */
+  #deletionsBefore(now: Instant, { settings }: Topic, id: PartitionId): LogIndex {
+    const { members } = this.#replica.state.committedMembership;
+    let through = this.#known.get(id)?.through ?? NO_INDEX;
+    for (const { id: member } of members) {
+      if (member === this.#replica.self) continue;
+      through = Math.min(through, this.#others.get(member)?.get(id) ?? 0) as LogIndex;
+    }
+    const known = this.#deletions.get(id) ?? { through, since: now, before: NO_INDEX };
+    // A node that is cut off or behind may not know of a member that was added again (old-logs.ts).
+    const { raft, isBehind } = this.#replica;
+    const knowsMembers = raft?.leader !== null && !isBehind;
+    const isDue = knowsMembers && now - known.since >= millis(settings.tombstoneMs);
+    // After a loss of data, a member may have compacted less than it had before.
+    const before = Math.min(isDue ? known.through : known.before, through) as LogIndex;
+    const next = isDue ? { through, since: now } : known;
+    this.#deletions.set(id, {
+      through: Math.min(next.through, through) as LogIndex,
+      since: next.since,
+      before,
+    });
+    return before;
+  }
+
+  /**
+   * Reads a little more of the partitions, up to the entry `upTo`, which a checkpoint covers; calls
+   * `then` afterwards.
+   */
+  read(now: Instant, upTo: LogIndex, then: (now: Instant) => void): void {
+    if (this.#job?.upTo === NO_INDEX) this.#job = { ...this.#job, upTo };
+    const job = this.#job;
+    const next = job?.waiting[0];
+    if (job === null || next === undefined) {
+      then(now);
+      return;
+    }
+    const { keptFrom: since, startOffset } = this.#replica.state.topics.committedRecords(next.id);
+    if (next.end === next.from) job.latest.begin(next.id, next.from, next.deletionsBefore);
+    const offset = Math.max(next.end, startOffset) as Offset;
+    const from = { kind: "partition", partition: next.id, offset, since } as const;
+    const { compactReadBytes: bytesMax = READ_BYTES } = this.#sizes;
+    const place = { from, lastIndex: job.upTo, bytesMax };
+    this.#replica.read(now, place, (read, at) => {
+      if (this.#job === job) this.#hasRead(job, next, read);
+      then(at);
+    });
+  }
+
+  #hasRead(job: Job, chosen: Chosen, read: LogRead): void {
+    const { keysBytesMax = KEYS_BYTES_MAX } = this.#sizes;
+    chosen.state =
+      read.kind === "failed" ? "failed" : take(job, chosen, read.entries, keysBytesMax);
+    if (chosen.state === "reading") return;
+    job.waiting.shift();
+    job.read.push(chosen);
+    // Memory is full, so the other partitions wait for the next pass.
+    if (chosen.state === "rest") job.waiting.length = 0;
+  }
+
+  /** The log has removed what it could, in all entries up to `cleanedTo`. */
+  finish(now: Instant, cleanedTo: LogIndex): void {
+    const job = this.#job;
+    this.#job = null;
+    if (job === null) return;
+    for (const { id, topic, end, lastIndex, lastRead, state, deletionsBefore } of job.read) {
+      const before = this.#known.get(id);
+      if (before === undefined) continue;
+      const { rest } = before;
+      // The next part removes what it replaces in this one, too, so a clean part sets no limit.
+      const isCleanPart = state === "rest" && cleanedTo >= lastIndex;
+      const cleanTo = isCleanPart ? NO_LIMIT : earlierOf(cleanedTo, lastIndex);
+      const found: Found = {
+        keys: job.latest.keysOf(id) + (rest?.found.keys ?? 0),
+        deletions: job.latest.deletionsOf(id) + (rest?.found.deletions ?? 0),
+        deletionsBefore: earlierOf(deletionsBefore, rest?.found.deletionsBefore),
+        through: earlierOf(cleanTo, rest?.found.through),
+        lastRead: Math.max(lastRead, rest?.found.lastRead ?? 0) as LogIndex,
+      };
+      if (state === "rest") this.#known.set(id, { ...before, rest: { from: end, found } });
+      else if (state === "failed") {
+        const unread = { ...before.found, lastRead: NO_INDEX };
+        this.#known.set(id, { ...before, at: now, end, found: unread, rest: null });
+        const place = this.#replica.state.topics.placeOf(id);
+        const why = "this node cannot read its records; it is tried again when there are new ones";
+        this.#notice("warn", "compaction-failed", { ...place, offset: end, why });
+      } else {
+        const through = Math.max(before.through, found.through) as LogIndex;
+        this.#known.set(id, { at: now, end, found, through, rest: null });
+        if (rest === null && topic.settings.cleanup === "compact") this.#trim(now, job, id);
+      }
+    }
+  }
+
+  /** The log can begin later if the oldest records are all replaced. The leader proposes it. */
+  #trim(now: Instant, job: Job, id: PartitionId): void {
+    const { raft, state } = this.#replica;
+    if (raft?.role !== "leader" || state.topics.topicsChangedIndex !== job.changedIndex) return;
+    const first = job.latest.firstOf(id);
+    const { startOffset } = state.topics.committedRecords(id);
+    if (first === null || first.offset <= startOffset) return;
+    const partition = { id, keptFrom: first.index };
+    const trim = { kind: "trim", startOffset: first.offset, partition } as const;
+    this.#replica.propose(now, controlDraft(trim, 0 as WallMs), () => undefined);
+  }
+
+  /**
+   * How far this node has compacted each partition, for the other members. After a reset that is 0,
+   * and the others must know it.
+   */
+  get progress(): CompactionMessage["partitions"] {
+    return [...this.#known].map(([id, { through }]) => [id, through]);
+  }
+
+  received(from: MemberId, { partitions }: CompactionMessage): void {
+    const { members } = this.#replica.state.committedMembership;
+    if (!members.some(({ id }) => id === from)) return;
+    const known = this.#others.get(from) ?? new Map<PartitionId, LogIndex>();
+    for (const [id, index] of partitions) known.set(id, index);
+    this.#others.set(from, known);
+    for (const id of this.#others.keys()) {
+      if (!members.some((member) => member.id === id)) this.#others.delete(id);
+    }
+  }
+}
+
+const NO_LIMIT = Number.MAX_SAFE_INTEGER as LogIndex;
+const NOTHING: Found = {
+  keys: 0,
+  deletions: 0,
+  deletionsBefore: NO_INDEX,
+  through: NO_INDEX,
+  lastRead: NO_INDEX,
+};
+
+function firstSight(at: Instant, end: Offset): Known {
+  return { at, end, found: NOTHING, through: NO_INDEX, rest: null };
+}
+
+function earlierOf(index: LogIndex, other = index): LogIndex {
+  return index < other ? index : other;
+}
+
+/** Takes entries that were read, in order; none if there are no more. */
+function take(
+  job: Job,
+  chosen: Chosen,
+  entries: readonly Entry[],
+  keysBytesMax: number,
+): Chosen["state"] {
+  const youngest = job.time - chosen.topic.settings.compactAfterMs;
+  for (const entry of entries) {
+    if (entry.timestamp > youngest) return "whole";
+    if (!job.latest.add(entry)) return "failed";
+    chosen.end = endOf(entry);
+    chosen.lastIndex = entry.index;
+    chosen.lastRead = entry.index;
+  }
+  if (job.latest.bytes > keysBytesMax) return "rest";
+  if (entries.length > 0) return "reading";
+  chosen.lastIndex = job.upTo;
+  return "whole";
+}
+
+function endOf({ partition }: Entry): Offset {
+  return ((partition?.offset ?? 0) + (partition?.count ?? 0)) as Offset;
+}

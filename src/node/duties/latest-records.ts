@@ -1,0 +1,179 @@
+// The latest record of each key in some partitions, up to one entry of the log. From this the log
+// knows which records are replaced, and removes them (src/log/retention/cleaner.ts).
+//
+// A record without a value deletes its key. Such a record is removed, too, once no node or reader
+// needs it (compaction.ts). The last record of a partition always stays, so that a reader finds
+// where the partition ends.
+
+import { bodyOf, type Entry, type EntryHead, GZIP_CODEC } from "../../base/entry.ts";
+import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
+import { decodeBatch, type RecordView, withRecords } from "../../base/record-batch.ts";
+import { FRAME_BODY_BYTES_MAX } from "../../log/format/frame.ts";
+import type { Compaction, Remains } from "../../log/protocol.ts";
+import type { Packing } from "../../ports/packing.ts";
+
+/** About how much memory a key takes besides its bytes. */
+const KEY_BYTES = 64;
+/** Replaced records are remembered by the block of this many offsets that they are in. */
+const BLOCK_RECORDS = 1024;
+/** Longer argument lists may not fit on the stack. */
+const CHARS_AT_ONCE = 4096;
+
+/** What is known of one partition. */
+interface Latest {
+  readonly offsets: Map<string, Offset>;
+  /** Records that delete a key may be removed if their entries are before this one. */
+  readonly deletionsBefore: LogIndex;
+  /** Records before this offset were not read: any of them may be replaced. */
+  readonly from: Offset;
+  /** Blocks with replaced records. */
+  readonly replaced: Set<number>;
+  /** The first entry with records of each block. */
+  readonly entries: Map<number, LogIndex>;
+  end: Offset;
+  /** The number of records that delete a key. */
+  deletions: number;
+  /** The first record without a key, which nothing replaces; null if there is none. */
+  firstPlain: Offset | null;
+}
+
+export class LatestRecords implements Compaction {
+  readonly #partitions = new Map<PartitionId, Latest>();
+  readonly #packing: Packing | null;
+  readonly #blockOf: (offset: Offset) => number;
+  #bytes = 0;
+
+  constructor(packing: Packing | null, blockRecords: number = BLOCK_RECORDS) {
+    this.#blockOf = (offset) => Math.floor(offset / blockRecords);
+    this.#packing = packing;
+  }
+
+  /** About how much memory this takes. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** The number of keys in a partition. */
+  keysOf(id: PartitionId): number {
+    return this.#partitions.get(id)?.offsets.size ?? 0;
+  }
+
+  /** The number of records of a partition that delete a key. */
+  deletionsOf(id: PartitionId): number {
+    return this.#partitions.get(id)?.deletions ?? 0;
+  }
+
+  /** The first record that is not replaced; its entry is not before `index`. */
+  firstOf(id: PartitionId): { readonly offset: Offset; readonly index: LogIndex } | null {
+    const latest = this.#partitions.get(id);
+    if (latest === undefined) return null;
+    let first: number = latest.firstPlain ?? Number.POSITIVE_INFINITY;
+    for (const offset of latest.offsets.values()) if (offset < first) first = offset;
+    const index = latest.entries.get(this.#blockOf(first as Offset));
+    return index === undefined ? null : { offset: first as Offset, index };
+  }
+
+  begin(id: PartitionId, from: Offset, deletionsBefore: LogIndex): void {
+    this.#partitions.set(id, {
+      offsets: new Map(),
+      deletionsBefore,
+      from,
+      replaced: new Set(),
+      entries: new Map(),
+      end: from,
+      deletions: 0,
+      firstPlain: null,
+    });
+  }
+
+  /** Takes the next entry of a partition; false if its records cannot be read. */
+  add(entry: Entry): boolean {
+    const { partition } = entry;
+    const latest = partition === undefined ? undefined : this.#partitions.get(partition.id);
+    if (partition === undefined || latest === undefined) return false;
+    const records = recordsIn(entry, bodyOf(entry), this.#packing);
+    if (records === null) return false;
+    const blockOf = this.#blockOf;
+    for (const { offsetDelta, key, value } of records) {
+      const offset = (partition.offset + offsetDelta) as Offset;
+      latest.end = (offset + 1) as Offset;
+      if (!latest.entries.has(blockOf(offset))) latest.entries.set(blockOf(offset), entry.index);
+      if (key === null) {
+        latest.firstPlain ??= offset;
+        continue;
+      }
+      if (value.length === 0) latest.deletions++;
+      const text = textOf(key);
+      const before = latest.offsets.get(text);
+      if (before === undefined) this.#bytes += KEY_BYTES + key.length;
+      else latest.replaced.add(blockOf(before));
+      latest.offsets.set(text, offset);
+      const isDue = value.length === 0 && entry.index < latest.deletionsBefore;
+      if (isDue) latest.replaced.add(blockOf(offset));
+    }
+    return true;
+  }
+
+  mayShorten(id: PartitionId, offset: Offset, endOffset: Offset): boolean {
+    const latest = this.#partitions.get(id);
+    if (latest === undefined) return false;
+    if (offset < latest.from) return true;
+    const { replaced } = latest;
+    const blockOf = this.#blockOf;
+    const [first, last] = [blockOf(offset), blockOf((endOffset - 1) as Offset)];
+    if (last - first > replaced.size) {
+      for (const block of replaced) if (block >= first && block <= last) return true;
+      return false;
+    }
+    for (let block = first; block <= last; block++) if (replaced.has(block)) return true;
+    return false;
+  }
+
+  remainsOf(head: EntryHead, body: Uint8Array): Remains {
+    const { partition, index } = head;
+    const latest = partition === undefined ? undefined : this.#partitions.get(partition.id);
+    if (partition === undefined || latest === undefined) return "all";
+    const records = recordsIn(head, body, this.#packing);
+    if (records === null) return "all";
+    const kept = records.filter((record) => {
+      const offset = (partition.offset + record.offsetDelta) as Offset;
+      return isKept(latest, offset, index, record);
+    });
+    if (kept.length === records.length) return "all";
+    if (kept.length === 0) return "none";
+    const batch = withRecords(kept);
+    return head.codec === 0 || this.#packing === null ? batch : this.#packing.pack(batch);
+  }
+}
+
+function isKept(
+  { offsets, deletionsBefore, end }: Latest,
+  offset: Offset,
+  index: LogIndex,
+  { key, value }: RecordView,
+): boolean {
+  const last = key === null ? undefined : offsets.get(textOf(key));
+  if (last === undefined || offset > last) return true;
+  if (offset < last) return false;
+  return value.length > 0 || index >= deletionsBefore || offset + 1 === end;
+}
+
+function recordsIn(
+  { codec }: EntryHead,
+  body: Uint8Array,
+  packing: Packing | null,
+): RecordView[] | null {
+  if (codec === 0) return decodeBatch(body);
+  const plain = codec === GZIP_CODEC ? (packing?.unpack(body, FRAME_BODY_BYTES_MAX) ?? null) : null;
+  return plain === null ? null : decodeBatch(plain);
+}
+
+/** One character for each byte, so that different keys have different texts. */
+function textOf(key: Uint8Array): string {
+  if (key.length <= CHARS_AT_ONCE) return String.fromCharCode.apply(null, key as never);
+  let text = "";
+  for (let at = 0; at < key.length; at += CHARS_AT_ONCE) {
+    text += String.fromCharCode.apply(null, key.subarray(at, at + CHARS_AT_ONCE) as never);
+  }
+  return text;
+}

@@ -1,0 +1,81 @@
+// Sets log time back after wrong clocks were corrected. If most clocks are months ahead for so long
+// that nodes accept the time, all later records get that time until the real time has reached it.
+//
+// Log time is set back if it is more than a day ahead of most voters' clocks, and these have been
+// steady for a twelfth of the time after which a leap forward is accepted. So short a time is safe:
+// retention assumes the latest time that a record can have (src/log/retention/retention.ts), and if the
+// clocks leap forward once more, that is again ignored at first.
+
+import { utcText } from "../../base/encoding/utc.ts";
+import { clockDraft, type EntryHead, type LogPoint } from "../../base/entry.ts";
+import { after, type Instant, type Micros, millis, NEVER } from "../../base/ids.ts";
+import { LEAP_MS } from "../../log/retention/retention.ts";
+import type { Replica } from "../replica.ts";
+import { CLOCK_TOLERANCE_MS, type Clocks } from "./clocks.ts";
+import type { ReportNotice } from "./retention.ts";
+
+export class LogClock {
+  readonly #replica: Replica;
+  readonly #clocks: Clocks;
+  readonly #notice: ReportNotice;
+  readonly #patience: Micros;
+  /**
+   * Since when log time has been far ahead of the clocks; and wall time minus monotonic time, ms.
+   */
+  #doubt: { readonly since: Instant; readonly offset: number } | null = null;
+
+  constructor(replica: Replica, clocks: Clocks, notice: ReportNotice) {
+    this.#replica = replica;
+    this.#clocks = clocks;
+    this.#notice = notice;
+    this.#patience = millis(Math.ceil(clocks.doubtMs / 12));
+  }
+
+  get deadline(): Instant {
+    return this.#doubt === null ? NEVER : after(this.#doubt.since, this.#patience);
+  }
+
+  /** Whether clocks are in doubt: each time that is read may settle it. */
+  get awaitsEntries(): boolean {
+    return this.#doubt !== null || this.#clocks.isDoubted;
+  }
+
+  /** Does nothing, because `advance` checks the time. */
+  alarm(): void {}
+
+  stop(): void {
+    this.#doubt = null;
+  }
+
+  /** PERF: called in most turns, see duties.ts. */
+  advance(now: Instant): void {
+    const { raft, state, self } = this.#replica;
+    const time = this.#clocks.time(now);
+    const offset = this.#clocks.offset(now);
+    const { timestamp } = state.end;
+    const isAhead = timestamp - time > LEAP_MS && raft?.role === "leader";
+    if (
+      !isAhead ||
+      offset === null ||
+      !this.#clocks.isAhead(now, timestamp, state.membership, self)
+    ) {
+      this.#doubt = null;
+      return;
+    }
+    const isSteady = Math.abs(offset - (this.#doubt?.offset ?? offset)) < CLOCK_TOLERANCE_MS;
+    if (this.#doubt === null || !isSteady) this.#doubt = { since: now, offset };
+    if (now < this.deadline) return;
+    this.#doubt = { since: now, offset };
+    // A log has an identity only when every member can read this entry, too.
+    const isReadable = state.committedMembership.founding !== undefined;
+    if (!isReadable || this.#replica.room === "full") return;
+    // If the entry is refused, the clocks must be steady for the same time again.
+    this.#replica.propose(now, clockDraft(time), () => undefined);
+  }
+
+  /** An entry that sets log time back is committed; `before` is the point before it. */
+  committed({ index, timestamp }: EntryHead, before: LogPoint): void {
+    const facts = { from: utcText(before.timestamp), to: utcText(timestamp), index };
+    this.#notice("warn", "log-time-set-back", facts);
+  }
+}

@@ -1,0 +1,154 @@
+// Requests of operators that only the leader accepts: membership changes and leadership transfers.
+// The steps of a membership change are in changes.ts.
+
+import type { ClientRequest } from "../../base/client-requests.ts";
+import { nameOf } from "../../base/cluster-members.ts";
+import type { EntryHead } from "../../base/entry.ts";
+import type { Fault } from "../../base/faults.ts";
+import type { Instant, MemberId, NodeId, RequestId } from "../../base/ids.ts";
+import type { TransferVerdict } from "../../raft/protocol.ts";
+import type { AnswerOutput } from "../output.ts";
+import type { Links } from "../peers/links.ts";
+import type { NodeOptions } from "../protocol.ts";
+import type { Replica } from "../replica.ts";
+import type { Founders } from "./bootstrap.ts";
+import { Changes } from "./changes.ts";
+import { addressesOf } from "./members.ts";
+import { OldLogs } from "./old-logs.ts";
+
+type AbortedBecause = Extract<TransferVerdict, { kind: "aborted" }>["why"];
+
+const WHY_IT_STAYS: Readonly<Record<Exclude<AbortedBecause, "not-leader">, string>> = {
+  "not-a-voter": "leadership stays here: the other member is not a voter",
+  "does-not-answer": "leadership stays here: the other member has not answered lately, try again",
+  "cannot-lead": "leadership stays here: the other member's log lacks entries, or its disk is slow",
+  transferring: "another leadership transfer is in progress: try again soon",
+  "timed-out": "leadership stays here: the other member was not elected in time, try again",
+  "another-leader": "another member has become the leader",
+};
+
+/** Requests that only a leader accepts. */
+export type AdminRequest = Extract<
+  ClientRequest,
+  { kind: "change-membership" | "transfer-leadership" }
+>;
+
+export class Administration {
+  readonly #output: AnswerOutput;
+  readonly #notLeader: () => Fault;
+  readonly #founders: Founders;
+  readonly #replica: Replica;
+  readonly #changes: Changes;
+  readonly #oldLogs: OldLogs;
+  readonly #transfers = new Set<RequestId>();
+
+  constructor(
+    options: NodeOptions,
+    replica: Replica,
+    founders: Founders,
+    output: AnswerOutput,
+    notLeader: () => Fault,
+  ) {
+    this.#output = output;
+    this.#notLeader = notLeader;
+    this.#founders = founders;
+    this.#replica = replica;
+    this.#changes = new Changes(options.autoReplaceWiped, output);
+    this.#oldLogs = new OldLogs(replica);
+  }
+
+  get deadline(): Instant {
+    return this.#changes.deadline;
+  }
+
+  get awaitsEntries(): boolean {
+    return this.#changes.isOutdated;
+  }
+
+  /** Does nothing, because `advance` checks the time. */
+  alarm(): void {}
+
+  /** Called on the leader only. */
+  request(now: Instant, request: AdminRequest): void {
+    if (request.kind === "change-membership") this.#changes.request(now, request);
+    else this.#transfer(now, request.requestId, request.to);
+  }
+
+  /** Whether a node with that name is about to become a member. */
+  wants(name: NodeId): boolean {
+    return this.#changes.addresses.some(({ id }) => id === name);
+  }
+
+  committed(head: EntryHead): void {
+    this.#oldLogs.committed(head);
+  }
+
+  /** Continues membership changes where this node leads. */
+  advance(now: Instant, links: Links): void {
+    const { self, raft, state } = this.#replica;
+    if (raft === null || self === null) return;
+    this.#changes.follow(state.membership);
+    this.#oldLogs.follow(now);
+    const isLeader = raft.role === "leader";
+    const seen = 2 * links.changes + (isLeader ? 1 : 0);
+    if (!this.#changes.isDue(now, seen)) return;
+    const { greetings } = links;
+    const refusalAt = (address: string) => links.refusalAt(address);
+    const startOf = (member: MemberId) => links.startOf(member);
+    const newFounding = () => this.#founders.make(now, true);
+    const { membership } = state;
+    this.#changes.advance(now, seen, {
+      self,
+      isLeader,
+      membership,
+      isCommitted: state.membershipIndex <= state.committed.index,
+      greetings,
+      configured: this.#founders.list,
+      refusalAt,
+      startOf,
+      hindranceOf: (entrant) => this.#oldLogs.hindranceOf(now, entrant, links),
+      newFounding,
+      notLeader: this.#notLeader,
+      propose: (target, then) => this.#replica.proposeMembership(now, target, then),
+    });
+    this.dialMembers(now, links);
+  }
+
+  /** Dials the members, and nodes that are about to join. */
+  dialMembers(now: Instant, links: Links): void {
+    const { membership } = this.#replica.state;
+    this.#changes.follow(membership);
+    links.setMembers(now, addressesOf(membership), this.#changes.addresses);
+  }
+
+  #transferred(requestId: RequestId, verdict: TransferVerdict): void {
+    if (!this.#transfers.delete(requestId)) return;
+    if (verdict.kind === "completed") this.#output.answer({ kind: "done", requestId });
+    else if (verdict.why === "not-leader") this.#refuse(requestId, this.#notLeader());
+    else {
+      this.#refuse(requestId, { code: "change-refused", what: WHY_IT_STAYS[verdict.why] });
+    }
+  }
+
+  /** The node stops, or has lost its log. */
+  stop(fault: Fault): void {
+    this.#changes.abandon(fault);
+    for (const requestId of this.#transfers) this.#refuse(requestId, { code: "outcome-unknown" });
+    this.#transfers.clear();
+  }
+
+  #transfer(now: Instant, requestId: RequestId, name: NodeId | null): void {
+    const { voters } = this.#replica.state.membership;
+    const to = voters.find((id) => nameOf(id) === name) ?? null;
+    if (name !== null && to === null) {
+      this.#refuse(requestId, { code: "change-refused", what: `no voter is named ${name}` });
+      return;
+    }
+    this.#transfers.add(requestId);
+    this.#replica.transferLeadership(now, to, (verdict) => this.#transferred(requestId, verdict));
+  }
+
+  #refuse(requestId: RequestId, fault: Fault): void {
+    this.#output.answer({ kind: "fault", requestId, fault });
+  }
+}

@@ -1,0 +1,340 @@
+// Turns a membership change into proposals for Raft. A name becomes the instance that answers at
+// its address; the next step is planned from the membership in force, so that a new leader
+// continues where the last one stopped. One change is under way at a time. A member that lost its
+// disk is automatically replaced by the new instance at its address (docs/design.md). Which changes
+// are safe is decided by Raft.
+
+import type { ClientRequest } from "../../base/client-requests.ts";
+import { isJoint, type Membership, NO_MEMBERS, nameOf } from "../../base/cluster-members.ts";
+import type { Fault } from "../../base/faults.ts";
+import type { Founding } from "../../base/founding.ts";
+import {
+  after,
+  type Instant,
+  type MemberId,
+  type Micros,
+  millis,
+  NEVER,
+  type NodeId,
+  type RequestId,
+} from "../../base/ids.ts";
+import type { MembershipTarget, Verdict } from "../../raft/protocol.ts";
+import type { AnswerOutput } from "../output.ts";
+import type { Greeting } from "../peers/links.ts";
+import type { MemberAddress } from "../protocol.ts";
+import type { Then } from "../replica/pending.ts";
+import { type Change, type ChangeStep, isOtherInstance, planChange } from "./change-plan.ts";
+
+/** Time until a step that is not possible yet is tried again. */
+const RETRY: Micros = millis(100);
+/**
+ * A change that makes no progress for this long is refused. The refusal says what it waited for.
+ */
+const PATIENCE: Micros = millis(30_000);
+/** The same while no node answers at the address. */
+const GREETING_PATIENCE: Micros = millis(5000);
+/**
+ * The same for changes that no operator requested. After a failure they also pause for this long,
+ * so that a replaced member that never catches up does not block the next one.
+ */
+const UNASKED_PATIENCE: Micros = millis(5000);
+const WAITING_MAX = 16;
+
+type ChangeRequest = Extract<ClientRequest, { kind: "change-membership" }>;
+
+/** What a change is planned from. */
+export interface ChangeView {
+  readonly self: MemberId;
+  readonly isLeader: boolean;
+  readonly membership: Membership;
+  /** Whether the entry with `membership` is known to be committed. */
+  readonly isCommitted: boolean;
+  readonly greetings: readonly Greeting[];
+  /** The addresses in this node's settings. After a move they differ from the membership's. */
+  readonly configured?: readonly MemberAddress[];
+  readonly notLeader: () => Fault;
+  /** As Links.refusalAt. */
+  readonly refusalAt: (address: string) => string | null;
+  /** As Links.startOf. */
+  readonly startOf: (member: MemberId) => number;
+  /** As OldLogs.hindranceOf. */
+  readonly hindranceOf: (entrant: MemberId) => ChangeStep | null;
+  /** Makes an identity for a log that has none. */
+  readonly newFounding: () => Founding;
+  readonly propose: (target: MembershipTarget, then: Then<Verdict>) => void;
+}
+
+interface Operation {
+  /** Null if no operator requested it. */
+  readonly requestId: RequestId | null;
+  readonly change: Change;
+  /** One of its steps was proposed. */
+  isBegun: boolean;
+  /** One of its steps was committed. */
+  hasEffect: boolean;
+  /** The last proposed step has no verdict yet. */
+  isProposed: boolean;
+  nextTry: Instant;
+  giveUpAt: Instant;
+  /** What it waits for, in words for the operator. */
+  waitsFor: string;
+}
+
+export class Changes {
+  readonly #replacesWiped: boolean;
+  readonly #output: AnswerOutput;
+  readonly #waiting: Operation[] = [];
+  #current: Operation | null = null;
+  /** No member is replaced automatically before this time. */
+  #nextReplacement = 0 as Instant;
+  /** By member name: no automatic change is tried before this time. */
+  readonly #pausedUntil = new Map<NodeId, Instant>();
+  /** The argument `seen` of the last call of `isDue`. */
+  #seen = -1;
+  #membership: Membership = NO_MEMBERS;
+
+  /** `replacesWiped`: automatically replace a member that lost its disk. */
+  constructor(replacesWiped: boolean, output: AnswerOutput) {
+    this.#output = output;
+    this.#replacesWiped = replacesWiped;
+  }
+
+  get deadline(): Instant {
+    const current = this.#current;
+    // The next change begins at once: no other event may come for a long time.
+    if (current === null) return this.#waiting.length > 0 ? (0 as Instant) : NEVER;
+    // Only an attempt gives up. An alarm at `giveUpAt` would ring without a break until then.
+    return current.isProposed ? NEVER : current.nextTry;
+  }
+
+  /**
+   * The membership has changed since the last `advance`, or a pause has to end first, which has no
+   * deadline: another change may be due.
+   */
+  get isOutdated(): boolean {
+    return this.#seen < 0;
+  }
+
+  /** Addresses to dial for the change under way, besides those of the members. */
+  get addresses(): MemberAddress[] {
+    const change = this.#current?.change;
+    if (change?.kind === "add") return [{ id: change.name, address: change.address }];
+    if (change?.kind !== "replace") return [];
+    return [{ id: change.withName, address: change.withAddress }];
+  }
+
+  /** Another membership is in force. Called on every node. */
+  follow(membership: Membership): void {
+    if (membership === this.#membership) return;
+    this.#membership = membership;
+    this.#seen = -1;
+  }
+
+  request(now: Instant, { requestId, change }: ChangeRequest): void {
+    if (this.#waiting.length >= WAITING_MAX) {
+      const what = "membership changes";
+      this.#refuse(requestId, { code: "overloaded", what, retryAfterMs: 1000 });
+      return;
+    }
+    this.#waiting.push(operation(requestId, change, now));
+  }
+
+  /** Whether there is something to do. `seen` counts changes of links and of leadership. */
+  isDue(now: Instant, seen: number): boolean {
+    if (this.#current !== null) return this.deadline <= now;
+    return this.#waiting.length > 0 || seen !== this.#seen;
+  }
+
+  /** Continues the change under way, or begins the next. */
+  advance(now: Instant, seen: number, view: ChangeView): void {
+    this.#seen = seen;
+    if (!view.isLeader) {
+      this.#endAll(view.notLeader());
+      return;
+    }
+    this.#current ??=
+      this.#waiting.shift() ?? this.#naming(now, view) ?? this.#replacement(now, view);
+    const current = this.#current;
+    if (current === null || current.isProposed || current.nextTry > now) return;
+    if (isJoint(view.membership)) this.#wait(now, current, "another change is being completed");
+    else this.#plan(now, current, view);
+  }
+
+  #decided(now: Instant, current: Operation, verdict: Verdict, notLeader: Fault): void {
+    if (this.#current !== current) return;
+    current.isProposed = false;
+    if (verdict.kind === "committed") {
+      current.hasEffect = true;
+      current.nextTry = now;
+      current.giveUpAt = after(now, timeoutOf(current.requestId));
+    } else if (verdict.kind === "unknown") this.#end({ code: "outcome-unknown" });
+    else if (verdict.why === "not-leader") this.#interrupt(current, notLeader);
+    else if (verdict.why === "invalid")
+      this.#giveUp(now, verdict.what ?? "the change is not valid");
+    else this.#wait(now, current, verdict.what ?? verdict.why);
+  }
+
+  /** The node stops. */
+  abandon(fault: Fault): void {
+    this.#endAll(fault);
+    if (this.#current !== null) this.#end({ code: "outcome-unknown" });
+  }
+
+  #plan(now: Instant, current: Operation, view: ChangeView): void {
+    const step = planChange(current.change, view, current.isBegun);
+    // A new leader may have inherited the membership, and another leader may still replace it.
+    if (!view.isCommitted && (step.kind === "done" || step.kind === "refused")) {
+      this.#wait(now, current, "another change is being completed");
+      return;
+    }
+    switch (step.kind) {
+      case "done":
+        this.#end(null);
+        return;
+      case "refused":
+        this.#giveUp(now, step.what);
+        return;
+      case "waits":
+        if (!current.isBegun && current.waitsFor === "") {
+          current.giveUpAt = after(now, GREETING_PATIENCE);
+        }
+        this.#wait(now, current, step.what);
+        return;
+      case "propose":
+        current.isBegun = true;
+        current.isProposed = true;
+        view.propose(step.target, (verdict, then) => {
+          this.#decided(then, current, verdict, view.notLeader());
+        });
+    }
+  }
+
+  #wait(now: Instant, current: Operation, what: string): void {
+    current.waitsFor = what;
+    current.nextTry = after(now, RETRY);
+    if (now >= current.giveUpAt) this.#giveUp(now, `given up: ${what}`);
+  }
+
+  #giveUp(now: Instant, why: string): void {
+    const current = this.#current;
+    if (current?.requestId === null && "name" in current.change) {
+      this.#pausedUntil.set(current.change.name, after(now, UNASKED_PATIENCE));
+    }
+    this.#end(refused(why));
+  }
+
+  /**
+   * A log from before identities existed gets one as soon as every member can read it. Until then
+   * another cluster with the same member names looks like this one.
+   */
+  #naming(now: Instant, view: ChangeView): Operation | null {
+    const { self, membership, greetings } = view;
+    if (membership.founding !== undefined || membership.members.length === 0) return null;
+    const areAllReady = membership.members.every(({ id }) => {
+      return (
+        id === self || greetings.some(({ member, clusterInfo }) => member === id && clusterInfo)
+      );
+    });
+    if (!areAllReady) return null;
+    return operation(null, { kind: "identify", founding: view.newFounding() }, now);
+  }
+
+  /**
+   * A member that lost its disk: another instance answers at its address and takes its place, as a
+   * learner first. A later leader can do the second half, because the membership says which learner
+   * is owed a vote.
+   */
+  #replacement(now: Instant, view: ChangeView): Operation | null {
+    const { self, membership, greetings, configured = [] } = view;
+    if (!this.#replacesWiped) return null;
+    for (const { id, isOwedVote } of membership.members) {
+      if (!isOwedVote || this.#isPaused(now, id)) continue;
+      if (greetings.some(({ member }) => member === id)) {
+        return operation(null, { kind: "promote", name: nameOf(id) }, now);
+      }
+    }
+    for (const { id, address } of membership.members) {
+      if (id === self || this.#isPaused(now, id)) continue;
+      if (greetings.some(({ member }) => member === id)) continue;
+      const movedTo = configured.find((member) => member.id === nameOf(id))?.address;
+      const there = greetings.find((greeting) => {
+        return (
+          isOtherInstance(greeting.member, id) && [address, movedTo].includes(greeting.address)
+        );
+      });
+      if (there === undefined) continue;
+      if (now < this.#nextReplacement) {
+        this.#seen = -1; // Checked again until the pause is over.
+        return null;
+      }
+      this.#nextReplacement = after(now, PATIENCE);
+      const name: NodeId = nameOf(id);
+      const change = { kind: "replace", name, withName: name, withAddress: there.address } as const;
+      return operation(null, change, now);
+    }
+    return null;
+  }
+
+  /**
+   * Whether the last attempt for this member failed recently. If so, the member is checked again
+   * later.
+   */
+  #isPaused(now: Instant, id: MemberId): boolean {
+    const until = this.#pausedUntil.get(nameOf(id));
+    if (until === undefined) return false;
+    if (now >= until) this.#pausedUntil.delete(nameOf(id));
+    else this.#seen = -1;
+    return now < until;
+  }
+
+  #endAll(fault: Fault): void {
+    // The verdict on a proposed step is still to come, and ends the change.
+    if (this.#current !== null && !this.#current.isProposed) this.#interrupt(this.#current, fault);
+    for (const { requestId } of this.#waiting.splice(0)) {
+      if (requestId !== null) this.#refuse(requestId, fault);
+    }
+    this.#nextReplacement = 0 as Instant;
+    this.#pausedUntil.clear();
+  }
+
+  /** Clients take `fault` to mean that nothing was done. That is false after a committed step. */
+  #interrupt({ hasEffect }: Operation, fault: Fault): void {
+    this.#end(hasEffect ? { code: "outcome-unknown" } : fault);
+  }
+
+  /** The change under way has ended; `fault` says why it failed. */
+  #end(fault: Fault | null): void {
+    const requestId = this.#current?.requestId ?? null;
+    this.#current = null;
+    this.#seen = -1; // An automatic change may be due again.
+    if (requestId === null) return;
+    if (fault === null) this.#output.answer({ kind: "done", requestId });
+    else this.#refuse(requestId, fault);
+  }
+
+  #refuse(requestId: RequestId, fault: Fault): void {
+    this.#output.answer({ kind: "fault", requestId, fault });
+  }
+}
+
+function operation(requestId: RequestId | null, change: Change, now: Instant): Operation {
+  const giveUpAt = after(now, timeoutOf(requestId));
+  return {
+    requestId,
+    change,
+    isBegun: false,
+    hasEffect: false,
+    isProposed: false,
+    nextTry: now,
+    giveUpAt,
+    waitsFor: "",
+  };
+}
+
+function timeoutOf(requestId: RequestId | null): Micros {
+  return requestId === null ? UNASKED_PATIENCE : PATIENCE;
+}
+
+function refused(what: string): Fault {
+  return { code: "change-refused", what };
+}

@@ -1,0 +1,98 @@
+// The members as this node knows them, for status, client hints and dialing.
+
+import type { MemberInfo } from "../../base/client-requests.ts";
+import { instanceOf, type Member, type Membership, nameOf } from "../../base/cluster-members.ts";
+import type { MemberId, NodeId } from "../../base/ids.ts";
+import type { PeerStatus, RaftStatus } from "../../raft/protocol.ts";
+import type { Greeting } from "../peers/links.ts";
+import type { MemberAddress } from "../protocol.ts";
+import { isOtherInstance } from "./change-plan.ts";
+
+export function addressesOf({ members }: Membership): MemberAddress[] {
+  return members.map(({ id, address }) => ({ id: nameOf(id), address }));
+}
+
+/** Before the cluster is founded: the nodes on this node's list. */
+export function unfoundedMembers(members: readonly MemberAddress[]): MemberInfo[] {
+  return members.map(({ id, address }) => {
+    return {
+      id,
+      address,
+      isLeader: false,
+      instance: "",
+      standing: "none",
+      lag: null,
+      replication: null,
+      isUp: false,
+      answersAs: null,
+    };
+  });
+}
+
+export function membersOf(
+  membership: Membership,
+  raft: RaftStatus | null,
+  greetings: readonly Greeting[],
+  own: Member | null,
+): MemberInfo[] {
+  return membership.members.map(({ id, address: written }) => {
+    const address = addressNow({ id, address: written }, greetings, own);
+    const peer = raft?.peers.find((each) => each.peer === id);
+    const leads = raft?.role === "leader";
+    const lag = raft?.self === id && leads ? 0 : null;
+    return {
+      id: nameOf(id),
+      address,
+      isLeader: raft?.leader === id,
+      instance: instanceOf(id),
+      standing: standingOf(membership, id),
+      lag: peer === undefined || raft === null ? lag : raft.lastIndex - peer.matchIndex,
+      replication: replicationTo(peer),
+      isUp: raft?.self === id || greetings.some(({ member }) => member === id),
+      answersAs: answersAs(id, greetings),
+    };
+  });
+}
+
+/**
+ * Voters that have lost their data directories, because nodes with other directories answer at
+ * their addresses. Empty while the remaining voters are a majority. If they are not, records may be
+ * lost, and no leader can be elected.
+ */
+export function lostVoters(
+  { voters }: Membership,
+  greetings: readonly Greeting[],
+): readonly NodeId[] {
+  const lost = voters.filter((id) => answersAs(id, greetings) !== null);
+  return 2 * (voters.length - lost.length) > voters.length ? [] : lost.map(nameOf);
+}
+
+/**
+ * Where a member listens now. The membership has its address at the time of writing; the hello of a
+ * node that was moved has the new one.
+ */
+export function addressNow(
+  { id, address }: Member,
+  greetings: readonly Greeting[],
+  own: Member | null,
+): string {
+  if (own?.id === id) return own.address;
+  const advertised = greetings.find(({ member }) => member === id)?.address ?? "";
+  return advertised === "" ? address : advertised;
+}
+
+function replicationTo(peer: PeerStatus | undefined): MemberInfo["replication"] {
+  if (peer === undefined) return null;
+  return peer.mode === "replicate" ? "pipeline" : peer.mode;
+}
+
+function standingOf(membership: Membership, id: MemberId): MemberInfo["standing"] {
+  if (membership.voters.includes(id)) return "voter";
+  return membership.outgoing.includes(id) ? "outgoing" : "learner";
+}
+
+function answersAs(id: MemberId, greetings: readonly Greeting[]): string | null {
+  if (greetings.some(({ member }) => member === id)) return null;
+  const other = greetings.find(({ member }) => isOtherInstance(member, id));
+  return other === undefined ? null : instanceOf(other.member);
+}

@@ -1,0 +1,81 @@
+// Appends on their way to peers. Raft says which entries a peer is to get; what is in memory leaves
+// at once, and the rest is read from the log first. An outdated message is dropped, as a network
+// might do.
+
+import type { Entry } from "../../base/entry.ts";
+import type { Instant, LogIndex, WallMs } from "../../base/ids.ts";
+import type { LogRead } from "../../log/protocol.ts";
+import type { RaftMessage, Send } from "../../raft/protocol.ts";
+import type { OutputDraft } from "../output.ts";
+import type { Replica } from "../replica.ts";
+import type { Links } from "./links.ts";
+import { encodeRaft } from "./wire/raft-wire.ts";
+
+type EntriesSend = Extract<Send, { kind: "entries" }>;
+
+/** Called when a peer needs an entry whose body this node has lost. */
+export type EntryLacks = (index: LogIndex) => void;
+
+export class AppendSender {
+  readonly #replica: Replica;
+  readonly #links: Links;
+  readonly #output: OutputDraft;
+  readonly #entryLacks: EntryLacks;
+
+  constructor(replica: Replica, links: Links, output: OutputDraft, entryLacks: EntryLacks) {
+    this.#replica = replica;
+    this.#links = links;
+    this.#output = output;
+    this.#entryLacks = entryLacks;
+  }
+
+  /** `wallMs` is this machine's clock, which the answer to a leader carries. */
+  send(now: Instant, send: Exclude<Send, { kind: "snapshot" }>, wallMs: WallMs): void {
+    if (send.kind === "message") {
+      const route = this.#links.routeTo(send.to, "control");
+      if (route === null) return;
+      this.#links.send(route.link, encodeRaft(route.route, send.message, undefined, wallMs));
+      return;
+    }
+    if (this.#links.routeTo(send.to, "bulk") === null) return;
+    const { lastIndex, bytesMax } = send;
+    const index = (send.prevIndex + 1) as LogIndex;
+    const entries = this.#replica.readResident(index, lastIndex, bytesMax);
+    if (entries !== null) {
+      this.#sendEntries(send, entries);
+      return;
+    }
+    const place = { from: { kind: "index", index }, lastIndex, bytesMax } as const;
+    this.#replica.read(now, place, (read) => this.#hasRead(send, read));
+  }
+
+  #hasRead(send: EntriesSend, read: LogRead): void {
+    if (!this.#isLed(send)) return;
+    if (read.kind === "entries") {
+      this.#sendEntries(send, read.entries);
+      return;
+    }
+    const index = (send.prevIndex + 1) as LogIndex;
+    const facts = { peer: send.to, index, fault: read.fault.code };
+    this.#output.notice("error", "replication-read-failed", facts);
+    if (read.fault.code === "not-serving") this.#entryLacks(index);
+  }
+
+  /**
+   * An append is sent only while this node leads its term. Later the log may have another leader's
+   * entries at the same indexes.
+   */
+  #isLed({ term }: EntriesSend): boolean {
+    const { raft } = this.#replica;
+    return raft?.role === "leader" && raft.term === term;
+  }
+
+  #sendEntries(send: EntriesSend, entries: readonly Entry[]): void {
+    const { term, prevIndex, prevTerm, commitIndex, round } = send;
+    const route = this.#links.routeTo(send.to, "bulk");
+    if (route === null || !this.#isLed(send) || entries[0]?.prevTerm !== prevTerm) return;
+    const place = { term, prevIndex, prevTerm, commitIndex, round };
+    const message: RaftMessage = { kind: "append-request", ...place, entries };
+    this.#links.send(route.link, encodeRaft(route.route, message));
+  }
+}

@@ -1,0 +1,87 @@
+// Which cluster a node belongs to, and whether two nodes may exchange messages. These pure rules
+// keep two clusters apart; links.ts checks every hello with them, and candidates.ts what gossip
+// says.
+//
+// A node with entries in its log belongs to one cluster for ever. It talks to members of that
+// cluster, and to nodes whose logs are empty. An empty node joins the cluster of the leader that
+// sends it the first entry. While a leader sends it messages, it ignores those of other clusters.
+
+import { utcText } from "../../base/encoding/utc.ts";
+import type { Founding } from "../../base/founding.ts";
+import type { LogIndex, NodeId, Term } from "../../base/ids.ts";
+
+/** What a node says about itself in a hello. */
+export interface ClusterInfo {
+  /** 32 hex digits. Members of one cluster share it; another cluster may have the same. */
+  readonly clusterId: string;
+  /** An operator chose the id: an empty node then joins no cluster with another id. */
+  readonly isClusterIdGiven: boolean;
+  readonly hasLog: boolean;
+  /** Null for an empty node, and for a log from before identities existed. */
+  readonly founding: Founding | null;
+  /** The members in its log. */
+  readonly members: readonly NodeId[];
+  /** Absent from older releases. */
+  readonly reach?: LogReach;
+}
+
+/** How far a log reaches; zeros for an empty one. */
+export interface LogReach {
+  readonly commitIndex: LogIndex;
+  readonly lastIndex: LogIndex;
+  readonly lastTerm: Term;
+}
+
+/**
+ * Why two nodes must not exchange messages; null when they may. `theirs` is null for a release that
+ * names only its cluster id.
+ */
+export function clusterMismatch(
+  ours: ClusterInfo,
+  theirs: ClusterInfo | null,
+  theirClusterId: string,
+): string | null {
+  if (theirs === null) return mismatchOfOldRelease(ours, theirClusterId);
+  if (ours.founding !== null && theirs.founding !== null) {
+    return ours.founding.id === theirs.founding.id ? null : twoClusters(ours, theirs);
+  }
+  const isSameId = ours.clusterId === theirs.clusterId;
+  if (ours.hasLog && theirs.hasLog) {
+    // At least one of them has no identity yet. They can be of one cluster only if the identity of
+    // the other was added later.
+    const founding = ours.founding ?? theirs.founding;
+    const isOpen = founding === null || founding.isNamedLater;
+    return isSameId && isOpen ? null : twoClusters(ours, theirs);
+  }
+  const empty = ours.hasLog ? theirs : ours;
+  const other = ours.hasLog ? ours : theirs;
+  if (isSameId) return null;
+  if (empty.isClusterIdGiven && (other.hasLog || other.isClusterIdGiven)) {
+    return `one node is configured for cluster ${empty.clusterId} (cluster-id), the other is of ${other.clusterId}`;
+  }
+  // The members of that cluster may run releases that know only this id.
+  if (other.hasLog && other.founding === null) {
+    return "the cluster has no identity yet: it gets one once all its members run this release";
+  }
+  return null;
+}
+
+function mismatchOfOldRelease(ours: ClusterInfo, theirClusterId: string): string | null {
+  if (ours.founding !== null) {
+    return "it runs a release that cannot tell clusters apart, and this cluster has an identity: upgrade it";
+  }
+  if (ours.clusterId === theirClusterId) return null;
+  return `it is of cluster ${theirClusterId}, this is ${ours.clusterId}`;
+}
+
+function twoClusters(ours: ClusterInfo, theirs: ClusterInfo): string {
+  return `it belongs to another cluster: ${describeClusterInfo(theirs)}; this is ${describeClusterInfo(ours)}`;
+}
+
+/** For operators: identity, time of founding and members. */
+export function describeClusterInfo({ clusterId, founding, members }: ClusterInfo): string {
+  const names = members.length === 0 ? "" : `, members ${members.join(", ")}`;
+  if (founding === null) return `cluster id ${clusterId}, without an identity${names}`;
+  const { id, at, isNamedLater } = founding;
+  return `${id}, ${isNamedLater ? "named" : "founded"} ${utcText(at)}${names}`;
+}

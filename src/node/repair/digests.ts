@@ -1,0 +1,204 @@
+// Compares this node's log with the digests that the leader writes for each sealed segment, or that
+// another member sends. Checksums find bytes that changed on disk; digests also find an entry that
+// was wrong before its checksum was made. Digests that are not known any more, mostly after a
+// restart, are computed by reading the entries again. If two members differ, disputes.ts decides
+// which of them is right.
+
+import { controlDraft } from "../../base/control.ts";
+import type { EntryHead, SegmentDigest } from "../../base/entry.ts";
+import {
+  after,
+  earlier,
+  type Instant,
+  type LogIndex,
+  type MemberId,
+  millis,
+  NEVER,
+  type WallMs,
+} from "../../base/ids.ts";
+import type { LogSizes } from "../../base/log-sizes.ts";
+import { takeAll } from "../../base/machine.ts";
+import { digestAfter, NO_DIGEST } from "../../log/format/digest.ts";
+import type { LogRead } from "../../log/protocol.ts";
+import type { DigestMessage } from "../peers/wire/digest-wire.ts";
+import type { Replica } from "../replica.ts";
+import type { Disputes } from "./disputes.ts";
+
+const READ_BYTES = 256 * 1024;
+
+/** A digest of the leader's, from the log, or of a member that asks. */
+interface Claim extends SegmentDigest {
+  readonly asker: MemberId | null;
+}
+
+/** Entries that are read to compute their digest. */
+interface Reading {
+  readonly claim: Claim;
+  digest: number;
+  next: LogIndex;
+}
+
+/** Digests that wait until their entries are on this disk; more of them are not compared. */
+const WAITING_MAX = 64;
+/** A digest that Raft has refused is proposed again after this time, unless too many wait. */
+const RETRY_AFTER = millis(250);
+const UNSENT_MAX = 64;
+
+export interface DigestCounts {
+  readonly checked: number;
+  /** Digests that were not compared, because the entries are trimmed or cannot be read. */
+  readonly unchecked: number;
+}
+
+export class Digests {
+  readonly #replica: Replica;
+  readonly #disputes: Disputes;
+  readonly #readBytes: number;
+  readonly #waiting: Claim[] = [];
+  /** Last entries of sealed segments whose digests wait for room on the disk, or were refused. */
+  readonly #unsent: LogIndex[] = [];
+  #retryAt: Instant = NEVER;
+  #reading: Reading | null = null;
+  #checked = 0;
+  #unchecked = 0;
+
+  constructor(replica: Replica, disputes: Disputes, sizes: LogSizes = {}) {
+    this.#readBytes = sizes.digestReadBytes ?? READ_BYTES;
+    this.#replica = replica;
+    this.#disputes = disputes;
+  }
+
+  get deadline(): Instant {
+    return this.#retryAt;
+  }
+
+  alarm(now: Instant): void {
+    if (now < this.#retryAt) return;
+    this.#retryAt = NEVER;
+    this.roomChanged(now);
+  }
+
+  get counts(): DigestCounts {
+    return { checked: this.#checked, unchecked: this.#unchecked };
+  }
+
+  /** Whether digests wait until their entries are on this disk, or are read. */
+  get isWaiting(): boolean {
+    return this.#waiting.length > 0 || this.#reading !== null;
+  }
+
+  /** A segment that ends with `last` was sealed: the leader sends its digest to the others. */
+  sealed(now: Instant, last: LogIndex): void {
+    this.#unsent.push(last);
+    this.roomChanged(now);
+  }
+
+  /**
+   * Digests wait until the disk has room. Entries before a trim would delay it, and a cluster
+   * of one refuses a trim that would have to wait.
+   */
+  roomChanged(now: Instant): void {
+    const isLeader = this.#replica.raft?.role === "leader";
+    if (isLeader && this.#replica.room === "full") return;
+    for (const last of takeAll(this.#unsent)) {
+      const segment = isLeader ? this.#replica.segmentDigest(last) : null;
+      if (segment === null) continue;
+      const draft = controlDraft({ kind: "digest", ...segment }, 0 as WallMs);
+      this.#replica.propose(now, draft, ({ kind }, then) => {
+        if (kind === "refused") this.#retryLater(then, last);
+      });
+    }
+  }
+
+  /** A leader refuses entries while it transfers its leadership, or too much is uncommitted. */
+  #retryLater(now: Instant, last: LogIndex): void {
+    if (this.#unsent.length < UNSENT_MAX) this.#unsent.push(last);
+    this.#retryAt = earlier(this.#retryAt, after(now, RETRY_AFTER));
+  }
+
+  /** An entry is committed. */
+  committed({ control }: EntryHead): void {
+    if (control?.kind !== "digest") return;
+    const { firstIndex, lastIndex, digest } = control;
+    this.#waiting.push({ asker: null, firstIndex, lastIndex, digest });
+    if (this.#waiting.length <= WAITING_MAX) return;
+    this.#waiting.shift();
+    this.#unchecked++;
+  }
+
+  /** Another member sends its digest, because members disagree. */
+  received(now: Instant, from: MemberId, message: DigestMessage): void {
+    this.#disputes.received(from, message);
+    // Entries that are not known to be committed may still be different here.
+    const isKnown = message.lastIndex <= this.#replica.state.committed.index;
+    if (!message.asks || !isKnown || this.#waiting.length >= WAITING_MAX) return;
+    const { firstIndex, lastIndex, digest } = message;
+    this.#waiting.push({ asker: from, firstIndex, lastIndex, digest });
+    this.advance(now);
+  }
+
+  /** Compares the digests whose entries are on this disk. */
+  advance(now: Instant): void {
+    while (this.#reading === null) {
+      const [claim] = this.#waiting;
+      // Other members may have committed it before this disk has it.
+      if (claim === undefined || claim.lastIndex > this.#replica.durableIndex) return;
+      this.#waiting.shift();
+      const { firstIndex, lastIndex } = claim;
+      const own = this.#replica.digestOf(firstIndex, lastIndex);
+      if (own !== null) this.#compare(now, claim, own);
+      else if (firstIndex <= this.#replica.startsAfter) this.#skip(claim);
+      else this.#read(now, { claim, digest: NO_DIGEST, next: firstIndex });
+    }
+  }
+
+  #hasRead(now: Instant, reading: Reading, read: LogRead): void {
+    // The log was replaced while it was read.
+    if (this.#reading !== reading) return;
+    this.#reading = null;
+    const { claim } = reading;
+    const last = read.kind === "entries" ? read.entries.at(-1) : undefined;
+    // A failed read is reported by the log. Entries may also have been trimmed meanwhile.
+    if (read.kind !== "entries" || last === undefined) this.#skip(claim);
+    else {
+      for (const entry of read.entries) reading.digest = digestAfter(reading.digest, entry);
+      reading.next = (last.index + 1) as LogIndex;
+      if (last.index < claim.lastIndex) this.#read(now, reading);
+      else this.#compare(now, claim, reading.digest);
+    }
+    this.advance(now);
+  }
+
+  /** The log was replaced by a snapshot. */
+  reset(): void {
+    this.#waiting.length = 0;
+    this.#unsent.length = 0;
+    this.#reading = null;
+  }
+
+  /** A member that requested it gets no answer, and asks again. */
+  #skip({ asker }: Claim): void {
+    if (asker === null) this.#unchecked++;
+  }
+
+  #compare(now: Instant, claim: Claim, digest: number): void {
+    const { asker, firstIndex, lastIndex } = claim;
+    const own: SegmentDigest = { firstIndex, lastIndex, digest };
+    if (digest !== claim.digest) this.#disputes.begin(now, own);
+    if (asker === null) this.#checked++;
+    else {
+      this.#disputes.answer(asker, own);
+      this.#disputes.received(asker, claim);
+    }
+  }
+
+  #read(now: Instant, reading: Reading): void {
+    this.#reading = reading;
+    const { next: index, claim } = reading;
+    const from = { kind: "index", index } as const;
+    const { lastIndex } = claim;
+    this.#replica.read(now, { from, lastIndex, bytesMax: this.#readBytes }, (read, then) => {
+      this.#hasRead(then, reading, read);
+    });
+  }
+}

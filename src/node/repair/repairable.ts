@@ -1,0 +1,32 @@
+// Whether peers can repair this node's log, as far as the rest of it tells. If its end is lost, the
+// other voters must be able to decide without this node. If only some bodies or the start are lost,
+// another voter must exist, which can lead meanwhile. Otherwise the directory stays as it is, for
+// `cairn recover`.
+
+import { type Membership, memberId } from "../../base/cluster-members.ts";
+import type { MemberId } from "../../base/ids.ts";
+import type { IncompleteLog } from "../../log/protocol.ts";
+import { majorityOf } from "../../raft/quorum.ts";
+import { State } from "../../state/state.ts";
+
+export function mayRepair(producersMax: number, left: IncompleteLog): boolean {
+  const { identity, checkpoint, tail, lacks } = left;
+  const state =
+    checkpoint === null
+      ? State.empty(producersMax)
+      : State.restore(producersMax, checkpoint.at, checkpoint.state);
+  if (state === null) return false;
+  for (const head of tail) state.append(head);
+  const self = memberId(identity.nodeName, identity.instanceId);
+  const { voters, outgoing } = state.membership;
+  if (lacks !== "end") return hasOtherVoters(state.membership, self);
+  const isDispensable = (half: readonly string[]) =>
+    half.filter((voter) => voter !== self).length >= majorityOf(half.length);
+  return isDispensable(voters) && (outgoing.length === 0 || isDispensable(outgoing));
+}
+
+/** Whether another member can lead while this node's log is incomplete. */
+export function hasOtherVoters({ voters, outgoing }: Membership, self: MemberId | null): boolean {
+  const hasOther = (half: readonly MemberId[]) => half.some((voter) => voter !== self);
+  return hasOther(voters) && (outgoing.length === 0 || hasOther(outgoing));
+}

@@ -1,0 +1,144 @@
+// Feeds a user's state machine with the committed entries, in order, read back from the log in
+// batches.
+
+import { assert } from "../../base/assert.ts";
+import { concat, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
+import { bodyOf } from "../../base/entry.ts";
+import { after, type Instant, type LogIndex, millis, NEVER, NO_INDEX } from "../../base/ids.ts";
+import type { LogSizes } from "../../base/log-sizes.ts";
+import type { LogOpened, LogRead } from "../../log/protocol.ts";
+import { checkBytes, checkNothing, type StateMachine } from "../../state/state-machine.ts";
+import type { ReadPlace } from "../replica.ts";
+
+/** Frame bytes applied in one turn, so that a turn does not take too long. */
+const APPLY_BYTES_MAX = 256 * 1024;
+
+/** Time until a read that failed is repeated. */
+const AGAIN_AFTER = millis(250);
+
+/**
+ * Precedes the machine's own bytes in a checkpoint; without a machine there are no bytes at all.
+ */
+const SAVED_VERSION = 1;
+
+/** Called when the machine has thrown in one of its methods. */
+export type MachineFailed = (method: keyof StateMachine, error: unknown) => void;
+
+export class Applier {
+  readonly #machine: StateMachine;
+  readonly #failed: MachineFailed;
+  readonly #bytesMax: number;
+  #appliedIndex: LogIndex = NO_INDEX;
+  #isReading = false;
+  #isStopped = false;
+  #isWaiting = false;
+  #againAt: Instant = NEVER;
+  /** The read under way is older than the snapshot that replaced the machine. */
+  #skipping = false;
+
+  constructor(machine: StateMachine, failed: MachineFailed, sizes: LogSizes = {}) {
+    this.#bytesMax = sizes.applyBytesMax ?? APPLY_BYTES_MAX;
+    this.#failed = failed;
+    this.#machine = machine;
+  }
+
+  /** The last applied entry; control entries count as applied. */
+  get appliedIndex(): LogIndex {
+    return this.#appliedIndex;
+  }
+
+  /** Whether the last read has failed. The machine never skips an entry, so it waits for it. */
+  get isWaiting(): boolean {
+    return this.#isWaiting;
+  }
+
+  /** When a read that failed is repeated. */
+  get deadline(): Instant {
+    return this.#againAt;
+  }
+
+  alarm(now: Instant): void {
+    if (now >= this.#againAt) this.#againAt = NEVER;
+  }
+
+  /** The next entries to read; null when all committed ones are applied or being read. */
+  nextRead(commitIndex: LogIndex): ReadPlace | null {
+    if (this.#isReading || this.#appliedIndex >= commitIndex) return null;
+    if (this.#isStopped || this.#againAt !== NEVER) return null;
+    this.#skipping = false;
+    this.#isReading = true;
+    return {
+      from: { kind: "index", index: (this.#appliedIndex + 1) as LogIndex },
+      lastIndex: commitIndex,
+      bytesMax: this.#bytesMax,
+    };
+  }
+
+  /** Applies the entries of the last read. */
+  apply(read: LogRead, now: Instant): void {
+    this.#isReading = false;
+    if (this.#skipping || this.#isStopped) return;
+    this.#isWaiting = read.kind === "failed";
+    if (read.kind === "failed") {
+      // The log may be busy, or a peer may restore the entry.
+      this.#againAt = after(now, AGAIN_AFTER);
+      return;
+    }
+    for (const entry of read.entries) {
+      assert(entry.index === this.#appliedIndex + 1, "entries are applied in order", entry.index);
+      const isApplied =
+        entry.kind !== "records" ||
+        this.#call("apply", () => this.#machine.apply(entry, bodyOf(entry)));
+      if (!isApplied) return;
+      this.#appliedIndex = entry.index;
+    }
+  }
+
+  /**
+   * Restores the machine from a checkpoint at `at`. False if the checkpoint was made without a
+   * machine, because the entries before it are no longer there.
+   */
+  maybeRestore(at: LogIndex, saved: FrozenBytes): boolean {
+    if (saved[0] !== SAVED_VERSION) return false;
+    if (!this.#call("restore", () => this.#machine.restore(saved.subarray(1) as FrozenBytes)))
+      return true;
+    this.#appliedIndex = at;
+    this.#skipping = this.#isReading;
+    return true;
+  }
+
+  /**
+   * Prepares the machine when the log is open. False if the log was trimmed and no checkpoint has
+   * the machine's state.
+   */
+  maybeBegin({ checkpoint, base }: LogOpened, saved: FrozenBytes): boolean {
+    if (checkpoint === null || this.maybeRestore(checkpoint.at.index, saved)) return true;
+    return base.index === NO_INDEX;
+  }
+
+  /** Stops applying, because entries are missing for good. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** The machine as of `appliedIndex`, for a checkpoint; null when it failed. */
+  save(): FrozenBytes | null {
+    let saved: Uint8Array | null = null;
+    const isSaved = this.#call("snapshot", () => {
+      saved = concat([Uint8Array.of(SAVED_VERSION), checkBytes(this.#machine.snapshot())]);
+    });
+    return isSaved && saved !== null ? freeze(saved) : null;
+  }
+
+  /** False when the machine has thrown: then it misses an entry, and nothing more is applied. */
+  #call(method: keyof StateMachine, act: () => unknown): boolean {
+    try {
+      checkNothing(act());
+      return true;
+    } catch (error) {
+      this.stop();
+      this.#failed(method, error);
+      return false;
+    }
+  }
+}

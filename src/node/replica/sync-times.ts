@@ -1,0 +1,48 @@
+// Remembers when entries became durable on this node's disk, for traces of appends.
+
+import type { Instant, LogIndex, WriteId } from "../../base/ids.ts";
+
+/** Older ones are forgotten, because no trace includes an append that took so long. */
+const SYNCS_MAX = 64;
+
+interface Sync {
+  readonly lastIndex: LogIndex;
+  readonly at: Instant;
+}
+
+export class SyncTimes {
+  readonly #written: { readonly writeId: WriteId; readonly lastIndex: LogIndex }[] = [];
+  readonly #syncs: Sync[] = [];
+  /** The last entry whose time is forgotten. */
+  #forgotten = 0;
+
+  /** A write that ends with this entry was handed to the log. */
+  wrote(writeId: WriteId, lastIndex: LogIndex): void {
+    // Written again after a truncation: the old times do not count.
+    while ((this.#syncs.at(-1)?.lastIndex ?? -1) >= lastIndex) this.#syncs.pop();
+    this.#written.push({ writeId, lastIndex });
+  }
+
+  /** This write and all before it are on the disk. */
+  persisted(at: Instant, writeId: WriteId): void {
+    let lastIndex: LogIndex | null = null;
+    while ((this.#written[0]?.writeId ?? Number.POSITIVE_INFINITY) <= writeId) {
+      lastIndex = this.#written.shift()?.lastIndex ?? null;
+    }
+    if (lastIndex === null) return;
+    this.#syncs.push({ lastIndex, at });
+    if (this.#syncs.length > SYNCS_MAX) this.#forgotten = this.#syncs.shift()?.lastIndex ?? 0;
+  }
+
+  /** Null: not yet, or forgotten. */
+  durableAt(index: LogIndex): Instant | null {
+    if (index <= this.#forgotten) return null;
+    let found: Instant | null = null;
+    for (let at = this.#syncs.length - 1; at >= 0; at--) {
+      const sync = this.#syncs[at];
+      if (sync === undefined || sync.lastIndex < index) break;
+      found = sync.at;
+    }
+    return found;
+  }
+}

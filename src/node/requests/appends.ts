@@ -1,0 +1,309 @@
+// Appends from admission to answer. An append waits for Raft's verdict, a duplicate for the commit
+// of its original, and a refusal for the commit of the entry that is its reason. Each request is
+// answered exactly once.
+
+import { assert } from "../../base/assert.ts";
+import type { Answer, ClientRequest } from "../../base/client-requests.ts";
+import { controlDraft, isClientControl, makesRoom } from "../../base/control.ts";
+import { type Draft, FRAME_HEADER_BYTES } from "../../base/entry.ts";
+import type { Fault } from "../../base/faults.ts";
+import {
+  type Instant,
+  type LogIndex,
+  NO_TERM,
+  type Offset,
+  type RequestId,
+  type Term,
+} from "../../base/ids.ts";
+import type { Verdict } from "../../raft/protocol.ts";
+import type { AcceptedBatch } from "../../state/recent-batches.ts";
+import type { FoundPartition } from "../../state/topic-state.ts";
+import type { Clocks } from "../duties/clocks.ts";
+import type { AnswerOutput } from "../output.ts";
+import type { NodeOptions } from "../protocol.ts";
+import type { LogProtection } from "../repair/log-protection.ts";
+import type { Replica } from "../replica.ts";
+
+export type AppendRequest = Extract<ClientRequest, { kind: "append" }>;
+
+/** The first entry that a trim of a topic keeps, in the log of the leader of `term`. */
+interface Kept {
+  readonly from: LogIndex;
+  readonly term: Term;
+}
+
+/** Waits until an index is committed, or until leadership is lost. */
+interface Waiter {
+  readonly requestId: RequestId;
+  readonly index: LogIndex;
+  readonly committed: Answer;
+  /** The answer when leadership is lost first. */
+  readonly lost: Answer;
+}
+
+export class Appends {
+  /** Trims for which the log is being read, and what they are answered if leadership is lost. */
+  readonly #searching = new Map<RequestId, () => Fault>();
+  /** Proposed, without a verdict. */
+  readonly #proposed = new Set<RequestId>();
+  readonly #waiters = new Map<RequestId, Waiter>();
+  readonly #options: NodeOptions;
+  readonly #replica: Replica;
+  readonly #protection: LogProtection;
+  readonly #clocks: Pick<Clocks, "stamp">;
+  readonly #output: AnswerOutput;
+
+  constructor(
+    options: NodeOptions,
+    replica: Replica,
+    protection: LogProtection,
+    clocks: Pick<Clocks, "stamp">,
+    output: AnswerOutput,
+  ) {
+    this.#output = output;
+    this.#clocks = clocks;
+    this.#options = options;
+    this.#replica = replica;
+    this.#protection = protection;
+  }
+
+  get size(): number {
+    return this.#searching.size + this.#proposed.size + this.#waiters.size;
+  }
+
+  /** Between two turns, appends wait only at a leader, and only for uncommitted entries. */
+  check(): void {
+    const { raft, state } = this.#replica;
+    assert(this.size === 0 || raft?.role === "leader", "appends wait only at a leader");
+    for (const { index } of this.#waiters.values())
+      assert(
+        index > state.committed.index && index <= state.end.index,
+        "an append waits for an uncommitted entry",
+        index,
+      );
+  }
+
+  /**
+   * Admits an append once, against the whole log, or refuses it with the reason. Called only while
+   * the node serves. `kept` is what the log has found for a trim of a topic; absent until then.
+   */
+  request(now: Instant, request: AppendRequest, notLeader: () => Fault, kept?: Kept): void {
+    const { requestId, topic } = request;
+    let draft = this.#stamped(now, request.draft);
+    const refusal = this.#refusalOf(draft);
+    if (refusal !== null) {
+      this.refuse(requestId, refusal);
+      return;
+    }
+    const replica = this.#replica;
+    replica.settleEvents();
+    if (replica.raft?.role !== "leader") {
+      this.refuse(requestId, notLeader());
+      return;
+    }
+    const full = makesRoom(draft) ? this.#protection.trimRefusal() : this.#protection.refusal(now);
+    if (full !== null) {
+      this.refuse(requestId, full);
+      return;
+    }
+    const commitIndex = replica.state.committed.index;
+    let ordinal: number | null = null;
+    let trimmedTo: Offset | null = null;
+    if (topic !== undefined) {
+      const found = replica.state.topics.lastPartition(topic, request);
+      if ("fault" in found) {
+        this.#refuseAfter(requestId, found.fault, found.dependsOn, commitIndex, notLeader());
+        return;
+      }
+      // Entries of another term may have replaced the one that was found.
+      if (draft.kind === "trim" && kept?.term !== replica.raft.term) {
+        this.#findKept(now, request, found, notLeader);
+        return;
+      }
+      draft = draftFor(draft, found, kept?.from);
+      ordinal = found.ordinal;
+      trimmedTo = found.startOffset;
+    }
+    if (draft.control?.kind === "trim") {
+      trimmedTo ??= replica.state.startOffsetAt(replica.state.end.index);
+      if (draft.control.startOffset <= trimmedTo) draft = { ...draft, isRepeated: true };
+    }
+    const admission = replica.state.admit(draft, request);
+    if (admission.kind === "duplicate") {
+      this.#duplicate(requestId, admission.batch, ordinal, commitIndex);
+    } else if (admission.kind === "refused") {
+      const { fault, dependsOn } = admission;
+      this.#refuseAfter(requestId, fault, dependsOn, commitIndex, notLeader());
+    } else {
+      this.#proposed.add(requestId);
+      const { partition } = draft;
+      const place =
+        partition === undefined ? null : { offset: partition.offset, partition: ordinal ?? 0 };
+      replica.propose(now, draft, (verdict) => {
+        this.#decided(requestId, verdict, notLeader, place);
+      });
+    }
+  }
+
+  /**
+   * Finds the first entry that must be kept after a trim of a topic. The state does not know which
+   * entry contains an offset, so the log is read. The trim's entry then tells this to every member.
+   */
+  #findKept(
+    now: Instant,
+    request: AppendRequest,
+    { id: partition, startOffset, endOffset, keptFrom: since }: FoundPartition,
+    notLeader: () => Fault,
+  ): void {
+    const { requestId, draft } = request;
+    const { control } = draft;
+    const { state, raft } = this.#replica;
+    const { index: lastIndex } = state.end;
+    const term = raft?.term ?? NO_TERM;
+    const before = control?.kind === "trim" ? control.startOffset : startOffset;
+    if (before >= endOffset) {
+      this.request(now, request, notLeader, { from: (lastIndex + 1) as LogIndex, term });
+      return;
+    }
+    this.#searching.set(requestId, notLeader);
+    const offset = Math.max(before, startOffset) as Offset;
+    const from = { kind: "partition", partition, offset, since } as const;
+    this.#replica.read(now, { from, lastIndex, bytesMax: 1 }, (read, then) => {
+      if (!this.#searching.delete(requestId)) return;
+      const entry = read.kind === "entries" ? read.entries[0] : undefined;
+      this.request(then, request, notLeader, { from: entry?.index ?? since, term });
+    });
+  }
+
+  /** The draft with the log time that its entry will get, because admission depends on it. */
+  #stamped(now: Instant, draft: Draft): Draft {
+    const { state, logTimeSince } = this.#replica;
+    const isAlone = state.membership.voters.length < 2;
+    const { timestamp: last } = state.end;
+    const timestamp = this.#clocks.stamp(now, draft.timestamp, last, isAlone, logTimeSince);
+    return timestamp === draft.timestamp ? draft : { ...draft, timestamp };
+  }
+
+  #refusalOf(draft: Draft): Fault | null {
+    const bytes = draft.bytes.length - FRAME_HEADER_BYTES;
+    const { batchBytesMax, requestsWaitingMax } = this.#options;
+    if (!isClientControl(draft.kind) && (draft.count < 1 || draft.kind !== "records")) {
+      return { code: "malformed", what: "an append holds at least one record" };
+    }
+    if (bytes > batchBytesMax) {
+      return { code: "record-too-large", bytes, bytesMax: batchBytesMax };
+    }
+    // A trim is always accepted, because other appends may be waiting for the room that it makes.
+    // Raft limits how many trims wait.
+    if (this.size >= requestsWaitingMax && !makesRoom(draft)) {
+      return { code: "overloaded", what: "appends", retryAfterMs: 50 };
+    }
+    return null;
+  }
+
+  refuse(requestId: RequestId, fault: Fault): void {
+    this.#output.answer({ kind: "fault", requestId, fault });
+  }
+
+  /** The batch is in the log already; the answer waits until the original is committed. */
+  #duplicate(
+    requestId: RequestId,
+    { index, term, offset }: AcceptedBatch,
+    partition: number | null,
+    commitIndex: LogIndex,
+  ): void {
+    const within = partition === null ? {} : { partition };
+    const place = { offset, index, term, durableAt: null, ...within };
+    const committed: Answer = { kind: "appended", requestId, ...place, duplicate: true };
+    if (index <= commitIndex) {
+      this.#output.answer(committed);
+      return;
+    }
+    const lost: Answer = { kind: "fault", requestId, fault: { code: "outcome-unknown" } };
+    this.#waiters.set(requestId, { requestId, index, committed, lost });
+  }
+
+  /** A refusal is answered only when the entry that is its reason is committed. */
+  #refuseAfter(
+    requestId: RequestId,
+    fault: Fault,
+    dependsOn: LogIndex,
+    commitIndex: LogIndex,
+    notLeader: Fault,
+  ): void {
+    const committed: Answer = { kind: "fault", requestId, fault };
+    if (dependsOn <= commitIndex) {
+      this.#output.answer(committed);
+      return;
+    }
+    // Nothing of this request is in the log, so if leadership is lost it simply was not carried
+    // out.
+    const lost: Answer = { kind: "fault", requestId, fault: notLeader };
+    this.#waiters.set(requestId, { requestId, index: dependsOn, committed, lost });
+  }
+
+  /** `inPartition`: where records of a topic are; null for the default one. */
+  #decided(
+    requestId: RequestId,
+    verdict: Verdict,
+    notLeader: () => Fault,
+    inPartition: { readonly offset: Offset; readonly partition: number } | null,
+  ): void {
+    if (!this.#proposed.delete(requestId)) return;
+    switch (verdict.kind) {
+      case "committed": {
+        const { index, term, offset } = verdict;
+        const place = { offset, index, term, durableAt: this.#replica.durableAt(index) };
+        const appended = { kind: "appended", requestId, ...place, duplicate: false } as const;
+        this.#output.answer(inPartition === null ? appended : { ...appended, ...inPartition });
+        return;
+      }
+      case "refused": {
+        const overloaded: Fault = { code: "overloaded", what: "appends", retryAfterMs: 50 };
+        this.refuse(requestId, verdict.why === "overloaded" ? overloaded : notLeader());
+        return;
+      }
+      case "unknown":
+        this.refuse(requestId, { code: "outcome-unknown" });
+    }
+  }
+
+  /** Everything up to `index` is committed, while this node leads. */
+  committed(index: LogIndex): void {
+    for (const waiter of this.#waiters.values()) {
+      if (waiter.index > index) continue;
+      this.#waiters.delete(waiter.requestId);
+      this.#output.answer(waiter.committed);
+    }
+  }
+
+  /** Leadership is lost: entries that requests wait for may be committed or not. */
+  leadershipLost(): void {
+    for (const waiter of this.#waiters.values()) this.#output.answer(waiter.lost);
+    this.#waiters.clear();
+    for (const [requestId, notLeader] of this.#searching) this.refuse(requestId, notLeader());
+    this.#searching.clear();
+  }
+
+  /** The node stops: no verdict will come. */
+  abandon(): void {
+    for (const requestId of this.#proposed) this.refuse(requestId, { code: "outcome-unknown" });
+    this.#proposed.clear();
+    this.leadershipLost();
+  }
+}
+
+/** The same append for a partition of a topic, at its current end. */
+export function draftFor(
+  draft: Draft,
+  { id, endOffset, keptFrom: since }: FoundPartition,
+  keptFrom = since,
+): Draft {
+  const { control, timestamp, count } = draft;
+  if (control?.kind === "fence") return controlDraft({ ...control, partition: id }, timestamp);
+  if (control?.kind === "trim") {
+    return controlDraft({ ...control, partition: { id, keptFrom } }, timestamp);
+  }
+  const partition = { id, offset: endOffset, count };
+  return { ...draft, kind: "topic-records", count: 0, partition };
+}

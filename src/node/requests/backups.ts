@@ -1,0 +1,291 @@
+// Gives a client a copy of the committed log, for a backup. There is one at a time, read from this
+// member's own disk, up to an index that a quorum has confirmed (Raft thesis, 6.4). The form of the
+// copy is in src/service/backup-files.ts.
+//
+//   1. the index is confirmed (reads.ts): the copy ends there
+//   2. the log is pinned from its first entry on, so that base and entries belong together
+//   3. each request gets the next part, and the pin moves on to the entries after it
+//
+// A trim that is committed meanwhile applies to all readers at once, but this member keeps the
+// files until the backup has them. It removes no records from its entries either (cleaning.ts).
+
+import type { BackupBase, BackupPart, ClientRequest } from "../../base/client-requests.ts";
+import { instanceOf } from "../../base/cluster-members.ts";
+import { crc32c } from "../../base/encoding/crc32c.ts";
+import type { LogPoint } from "../../base/entry.ts";
+import type { Fault } from "../../base/faults.ts";
+import {
+  after,
+  earlier,
+  type Instant,
+  type LogIndex,
+  type Micros,
+  millis,
+  NEVER,
+  type RequestId,
+  type Term,
+} from "../../base/ids.ts";
+import { checkpointFile } from "../../log/format/file-names.ts";
+import type { LogBase, LogRead } from "../../log/protocol.ts";
+import { mayDrop, NO_TOPICS, type Trimmed } from "../../log/retention/trimmed.ts";
+import type { OutputDraft } from "../output.ts";
+import type { Replica } from "../replica.ts";
+
+/**
+ * After this time without a request from the client, its backup ends and the files are released.
+ */
+export const BACKUP_PATIENCE = millis(60_000);
+/** The longest duration of a backup. */
+export const BACKUP_TIME_MAX = millis(24 * 3_600_000);
+const BUSY_RETRY_MS = 1000;
+
+export const DISK_FULL =
+  "the member's disk is full, and had no room for the files that the backup needs";
+export const LOG_REPLACED = "the member fell behind, and its log was replaced by a snapshot";
+export const ENTRY_REPAIRED = "a corrupt entry was repaired, and its copy may lack records";
+const TRIMMED_AHEAD = "the log was trimmed by an entry that the backup does not include";
+
+type ReadBackup = Extract<ClientRequest, { kind: "read-backup" }>;
+
+/** What a backup needs of this node's replica. */
+export type BackupSource = Pick<
+  Replica,
+  | "state"
+  | "startsAfter"
+  | "room"
+  | "self"
+  | "raft"
+  | "hasMachine"
+  | "logStatus"
+  | "lacksStart"
+  | "pin"
+  | "read"
+  | "readBase"
+  | "readBasePart"
+>;
+
+interface Session {
+  readonly id: RequestId;
+  readonly cut: LogPoint;
+  /** What is trimmed at `cut`. The backup needs all other records. */
+  readonly trimmed: Trimmed;
+  readonly endsAt: Instant;
+  /**
+   * The checkpoint at the start of the log; null until the log has named it, and if the log begins
+   * with its first entry.
+   */
+  base: BackupBase | null;
+  /** Bytes of the base's state that were read, and their checksum. */
+  position: number;
+  crc: number;
+  /** The next entry to read. */
+  next: LogIndex;
+  /** The request to answer; null while the client has not asked for more. */
+  asked: RequestId | null;
+  deadline: Instant;
+}
+
+export class Backups {
+  readonly #replica: BackupSource;
+  readonly #output: OutputDraft;
+  readonly #patience: Micros;
+  #session: Session | null = null;
+
+  constructor(replica: BackupSource, output: OutputDraft, patience = BACKUP_PATIENCE) {
+    this.#patience = patience;
+    this.#replica = replica;
+    this.#output = output;
+  }
+
+  /** When the backup of a silent client ends. */
+  get deadline(): Instant {
+    return this.#session?.deadline ?? NEVER;
+  }
+
+  get awaitsEntries(): boolean {
+    return this.#session !== null;
+  }
+
+  /** Why no backup may begin now; null when one may. */
+  get refusal(): Fault | null {
+    // On a full disk, the files that a backup would keep must be deleted.
+    if (this.#replica.room === "full") return { code: "disk-full" };
+    if (this.#replica.lacksStart) return { code: "not-serving", state: "mending" };
+    if (this.#session === null) return null;
+    return { code: "overloaded", what: "one backup at a time", retryAfterMs: BUSY_RETRY_MS };
+  }
+
+  /**
+   * Begins a backup. Everything that was committed when the request came is committed here by now,
+   * and the copy ends with it.
+   */
+  begin(now: Instant, id: RequestId): void {
+    const fault = this.refusal;
+    if (fault !== null) {
+      this.#refuse(id, fault);
+      return;
+    }
+    const { committed: cut, startOffset } = this.#replica.state;
+    const trimmed = {
+      offset: startOffset,
+      keptFrom: this.#replica.state.topics.keptFrom ?? NO_TOPICS,
+    };
+    const next = (this.#replica.startsAfter + 1) as LogIndex;
+    const endsAt = after(now, BACKUP_TIME_MAX);
+    const place = { base: null, position: 0, crc: 0, next, asked: id };
+    const session: Session = { id, cut, trimmed, endsAt, ...place, deadline: NEVER };
+    this.#session = session;
+    this.#touch(now, session);
+    this.#pin(next);
+    this.#replica.readBase(now, (read, then) => this.#hasReadBase(then, session, id, read));
+    this.#output.notice("info", "backup-began", { lastIndex: cut.index, lastTerm: cut.term });
+  }
+
+  #hasReadBase(now: Instant, session: Session, asked: RequestId, read: LogBase): void {
+    if (this.#session !== session || session.asked !== asked) return;
+    if (read.kind === "failed") this.#end(read.fault, "its base cannot be read");
+    else if (read.kind === "part") this.#answerState(now, session, read.bytes);
+    else this.#answerBegun(now, session, read.kind === "base" ? read.base : null);
+  }
+
+  read(now: Instant, { requestId, backupId, bytesMax, skips }: ReadBackup): void {
+    const session = this.#session;
+    if (session === null || session.id !== backupId || session.asked !== null) {
+      this.#refuse(requestId, { code: "backup-ended", what: "it is not under way any more" });
+      return;
+    }
+    session.asked = requestId;
+    this.#touch(now, session);
+    if (skips !== undefined) {
+      if (skips.base) session.position = session.base?.stateBytes ?? 0;
+      session.next = Math.max(session.next, skips.entriesBefore) as LogIndex;
+    }
+    const { base, position, next, cut } = session;
+    if (base !== null && position < base.stateBytes) {
+      const length = Math.min(bytesMax, base.stateBytes - position);
+      const place = { index: base.at.index, position, length };
+      this.#replica.readBasePart(now, place, (read, then) => {
+        this.#hasReadBase(then, session, requestId, read);
+      });
+    } else if (next <= cut.index) {
+      const from = { kind: "index", index: next } as const;
+      this.#replica.read(now, { from, lastIndex: cut.index, bytesMax }, (read, then) => {
+        this.#hasRead(then, session, requestId, read);
+      });
+    } else {
+      this.#answer(now, session, { kind: "end" });
+      this.#release("read to its end");
+    }
+  }
+
+  #hasRead(now: Instant, session: Session, asked: RequestId, read: LogRead): void {
+    if (this.#session !== session || session.asked !== asked) return;
+    if (read.kind === "failed") {
+      this.#end(read.fault, "its entries cannot be read");
+      return;
+    }
+    const last = read.entries.at(-1);
+    if (last === undefined || last.index > session.cut.index) {
+      this.#end({ code: "backup-ended", what: LOG_REPLACED }, LOG_REPLACED);
+      return;
+    }
+    session.next = (last.index + 1) as LogIndex;
+    this.#pin(session.next);
+    this.#answer(now, session, { kind: "entries", entries: read.entries });
+  }
+
+  /** The client has cancelled the request that began the backup, or the last one. */
+  cancel(requestId: RequestId): void {
+    const session = this.#session;
+    if (session === null || (session.id !== requestId && session.asked !== requestId)) return;
+    this.#end({ code: "cancelled" }, "taken back");
+  }
+
+  alarm(now: Instant): void {
+    const session = this.#session;
+    if (session === null || session.deadline > now) return;
+    const isLate = session.endsAt <= now;
+    this.giveUp(isLate ? "it took longer than a day" : "nothing was asked of it for a minute");
+  }
+
+  /** This backup cannot continue; another one may begin. */
+  giveUp(what: string): void {
+    this.#end({ code: "backup-ended", what }, what);
+  }
+
+  /** The node stops. */
+  stop(fault: Fault): void {
+    this.#end(fault, "the node stops");
+  }
+
+  // ---- the backup under way ----
+
+  #answerBegun(now: Instant, session: Session, base: BackupBase | null): void {
+    const { id, cut, trimmed } = session;
+    // A snapshot, or a trim that was announced to a full disk, can be ahead of the committed
+    // entries. The backup would lack records that its own state still offers.
+    if (base !== null && !mayDrop(trimmed, base.at)) {
+      this.#end({ code: "not-serving", state: "mending" }, TRIMMED_AHEAD);
+      return;
+    }
+    const startOffset = trimmed.offset;
+    const { self, raft, hasMachine } = this.#replica;
+    session.base = base;
+    session.asked = null;
+    this.#touch(now, session);
+    const term = Math.max(raft?.term ?? 0, cut.term) as Term;
+    const instanceId = self === null ? "" : instanceOf(self);
+    const bytes = this.#replica.logStatus().storeBytes + (base?.stateBytes ?? 0);
+    const backup = { base, cut, startOffset, term, instanceId, hasMachine, bytes };
+    this.#output.answer({ kind: "backup-begun", requestId: id, backup });
+  }
+
+  #answerState(now: Instant, session: Session, bytes: BackupBytes): void {
+    const { base } = session;
+    session.position += bytes.length;
+    session.crc = crc32c(bytes, session.crc);
+    const isDone = base !== null && session.position >= base.stateBytes;
+    if (bytes.length === 0 || (isDone && session.crc !== base.stateCrc)) {
+      const file = checkpointFile(base?.at.index ?? session.cut.index);
+      const what = "the base checkpoint is not what it was";
+      this.#end({ code: "damaged", file, position: session.position, what }, what);
+    } else this.#answer(now, session, { kind: "state", bytes });
+  }
+
+  #answer(now: Instant, session: Session, part: BackupPart): void {
+    if (session.asked !== null) {
+      this.#output.answer({ kind: "backup-part", requestId: session.asked, part });
+    }
+    session.asked = null;
+    this.#touch(now, session);
+  }
+
+  #touch(now: Instant, session: Session): void {
+    session.deadline = earlier(after(now, this.#patience), session.endsAt);
+  }
+
+  #end(fault: Fault, why: string): void {
+    const session = this.#session;
+    if (session === null) return;
+    if (session.asked !== null) this.#refuse(session.asked, fault);
+    this.#release(why);
+  }
+
+  #release(why: string): void {
+    const { next = 0, cut } = this.#session ?? {};
+    this.#session = null;
+    this.#pin(null);
+    const facts = { why, nextIndex: next, lastIndex: cut?.index ?? 0 };
+    this.#output.notice("info", "backup-ended", facts);
+  }
+
+  #pin(from: LogIndex | null): void {
+    this.#replica.pin(from);
+  }
+
+  #refuse(requestId: RequestId, fault: Fault): void {
+    this.#output.answer({ kind: "fault", requestId, fault });
+  }
+}
+
+type BackupBytes = Extract<BackupPart, { kind: "state" }>["bytes"];

@@ -1,0 +1,215 @@
+// Gives each request of a client to the part that answers it, or refuses it when this node cannot.
+
+import { unreachable } from "../../base/assert.ts";
+import type { Answer, ClientRequest } from "../../base/client-requests.ts";
+import type { Control } from "../../base/entry.ts";
+import type { Fault } from "../../base/faults.ts";
+import { after, type Instant, millis, type NodeId, type RequestId } from "../../base/ids.ts";
+import type { Administration, AdminRequest } from "../membership/administration.ts";
+import type { OutputDraft } from "../output.ts";
+import type { Replica } from "../replica.ts";
+import type { AppendRequest, Appends } from "./appends.ts";
+import type { Backups } from "./backups.ts";
+import { type ConsumerGroups, groupsAnswer } from "./consumer-groups.ts";
+import type { Fetches } from "./fetches.ts";
+import type { ReadIndexRequest, Reads } from "./reads.ts";
+
+/**
+ * For this long after a read, the log counts as being read, because the client will probably read
+ * again.
+ */
+const READER_REMEMBERED = millis(1000);
+
+export interface RequestParts {
+  readonly replica: Replica;
+  readonly appends: Appends;
+  readonly fetches: Fetches;
+  readonly reads: Reads;
+  readonly backups: Backups;
+  readonly admin: Administration;
+  readonly groups: ConsumerGroups;
+  readonly output: OutputDraft;
+  readonly standing: Standing;
+}
+
+/** What the node can do when a request comes. */
+export interface Standing {
+  /** Why the node refuses requests now; null while it serves. */
+  notServing(): Fault | null;
+  /** The same for reads of committed records, which a node with a failed disk still serves. */
+  notReading(): Fault | null;
+  notLeader(): Fault;
+  /** Other members that have no link, or run a release that does not know topics. */
+  withoutTopics(): readonly NodeId[];
+}
+
+export class Requests {
+  readonly #parts: RequestParts;
+  readonly #notLeader = (): Fault => this.#parts.standing.notLeader();
+  /** Until then the log counts as being read. */
+  #readUntil = 0 as Instant;
+
+  constructor(parts: RequestParts) {
+    this.#parts = parts;
+  }
+
+  request(now: Instant, request: ClientRequest): void {
+    switch (request.kind) {
+      case "append":
+        this.#append(now, request);
+        return;
+      case "fetch":
+        this.#noteReader(now);
+        this.#fetch(now, request);
+        return;
+      case "check-tail":
+        this.#noteReader(now);
+        this.#findReadIndex(now, request);
+        return;
+      case "begin-backup":
+        this.#beginBackup(now, request);
+        return;
+      case "read-backup":
+        this.#parts.backups.read(now, request);
+        return;
+      case "read-cursors":
+        this.#noteReader(now);
+        this.#readCursors(request.requestId, request.names);
+        return;
+      case "group-member":
+        this.#memberRequest(now, request);
+        return;
+      case "read-groups":
+        this.#readGroups(request.requestId, request.names);
+        return;
+      case "read-topics":
+        this.#readTopics(request.requestId, request.names);
+        return;
+      case "change-membership":
+      case "transfer-leadership":
+        this.#administer(now, request);
+        return;
+      case "cancel":
+        this.#cancel(now, request.requestId);
+        return;
+      default:
+        unreachable(request);
+    }
+  }
+
+  /**
+   * Notifies Raft when the last reader has left. A user's state machine reads without a request, so
+   * its log always counts as being read.
+   */
+  followReaders(now: Instant): void {
+    const { fetches, replica } = this.#parts;
+    if (fetches.size > 0) this.#noteReader(now);
+    const isUnread = now >= this.#readUntil && !replica.hasMachine;
+    if (replica.raft?.isUnread !== !isUnread) return;
+    replica.consult(now, { kind: "log-unread", isUnread });
+  }
+
+  #noteReader(now: Instant): void {
+    this.#readUntil = after(now, READER_REMEMBERED);
+  }
+
+  #append(now: Instant, request: AppendRequest): void {
+    const { appends, standing } = this.#parts;
+    const { control } = request.draft;
+    const fault =
+      standing.notServing() ?? (control === undefined ? null : this.#refusalOf(now, control));
+    if (fault !== null) appends.refuse(request.requestId, fault);
+    else appends.request(now, request, this.#notLeader);
+  }
+
+  /** Why the leader refuses a change of topics or consumer groups before the log is asked. */
+  #refusalOf(now: Instant, control: Control): Fault | null {
+    const { standing, replica, groups } = this.#parts;
+    const isOfTopics = control.kind === "topic" || control.kind === "group";
+    if (!isOfTopics || replica.raft?.role !== "leader") return null;
+    // Older releases refuse a log with topics. So the first topic is refused until every member has
+    // reported that it can read one.
+    const nodes = replica.state.topics.isUsed ? [] : standing.withoutTopics();
+    if (nodes.length > 0) return { code: "topics-unsupported", nodes: nodes.join(", ") };
+    // A member that commits offsets is alive, and a member that was removed is refused at once.
+    const commits = control.kind === "group" && control.change.kind === "commit";
+    return commits ? groups.refusalOf(now, control.change) : null;
+  }
+
+  #fetch(now: Instant, fetch: Extract<ClientRequest, { kind: "fetch" }>): void {
+    const fault = this.#parts.standing.notReading();
+    if (fault !== null) this.#refuse(fetch.requestId, fault);
+    else this.#parts.fetches.request(now, fetch);
+  }
+
+  #readCursors(requestId: RequestId, names: readonly string[] | null): void {
+    const { standing, replica, output } = this.#parts;
+    const fault = standing.notServing();
+    const answer: Answer =
+      fault === null
+        ? { kind: "cursors", requestId, cursors: replica.state.committedCursors(names) }
+        : { kind: "fault", requestId, fault };
+    output.answer(answer);
+  }
+
+  #memberRequest(now: Instant, message: Extract<ClientRequest, { kind: "group-member" }>): void {
+    const { requestId, request } = message;
+    const fault = this.#refusalHere();
+    if (fault !== null) this.#refuse(requestId, fault);
+    else this.#parts.groups.request(now, requestId, request);
+  }
+
+  #readGroups(requestId: RequestId, names: readonly string[] | null): void {
+    const { standing, replica, output } = this.#parts;
+    const fault = standing.notReading();
+    if (fault !== null) this.#refuse(requestId, fault);
+    else output.answer(groupsAnswer(requestId, replica.state, names));
+  }
+
+  #readTopics(requestId: RequestId, names: readonly string[] | null): void {
+    const { standing, replica, output } = this.#parts;
+    const fault = standing.notReading();
+    if (fault !== null) this.#refuse(requestId, fault);
+    else output.answer({ kind: "topics", requestId, topics: replica.state.topics.infos(names) });
+  }
+
+  #cancel(now: Instant, requestId: RequestId): void {
+    const { fetches, reads, backups, groups } = this.#parts;
+    if (fetches.maybeCancel(requestId) || reads.maybeCancel(requestId)) return;
+    if (groups.maybeCancel(now, requestId)) return;
+    backups.cancel(requestId);
+  }
+
+  #beginBackup(now: Instant, request: Extract<ClientRequest, { kind: "begin-backup" }>): void {
+    const fault = this.#parts.backups.refusal;
+    if (fault !== null) this.#refuse(request.requestId, fault);
+    else this.#findReadIndex(now, request);
+  }
+
+  #findReadIndex(now: Instant, request: ReadIndexRequest): void {
+    const { standing, replica, reads } = this.#parts;
+    // A node that does not know the members yet cannot decide which answers count.
+    const isMember = replica.state.membership.members.length > 0;
+    const anywhere = standing.notServing() ?? (isMember ? null : standing.notLeader());
+    const fault = request.within === undefined ? this.#refusalHere() : anywhere;
+    if (fault !== null) this.#refuse(request.requestId, fault);
+    else reads.request(now, request);
+  }
+
+  #administer(now: Instant, request: AdminRequest): void {
+    const fault = this.#refusalHere();
+    if (fault === null) this.#parts.admin.request(now, request);
+    else this.#refuse(request.requestId, fault);
+  }
+
+  #refuse(requestId: RequestId, fault: Fault): void {
+    this.#parts.output.answer({ kind: "fault", requestId, fault });
+  }
+
+  /** Why a request for the leader is refused here; null on the leader. */
+  #refusalHere(): Fault | null {
+    const { standing, replica } = this.#parts;
+    const isLeader = replica.raft?.role === "leader";
+    return standing.notServing() ?? (isLeader ? null : standing.notLeader());
+  }
+}

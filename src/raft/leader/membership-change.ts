@@ -1,0 +1,76 @@
+// How one membership becomes another (paper, section 6; thesis, 4.1 and 4.3): in a single step, or
+// through a joint configuration. leader.ts decides when a step may be appended.
+
+import { assert } from "../../base/assert.ts";
+import {
+  brokenMembership,
+  compareIds,
+  isJoint,
+  type Member,
+  type Membership,
+  membershipOf,
+  nameOf,
+} from "../../base/cluster-members.ts";
+import type { MemberId } from "../../base/ids.ts";
+import type { MembershipTarget } from "../protocol.ts";
+
+export type Change =
+  /** The membership to append next: the final one, or a joint one that leads to it. */
+  | { readonly kind: "change"; readonly membership: Membership }
+  | { readonly kind: "invalid"; readonly what: string };
+
+/**
+ * The first step from `current`, which is not joint, to `target`. If the voters differ by at most
+ * one, any majority of the old voters overlaps with any majority of the new ones, and one entry is
+ * enough (thesis, 4.1). Otherwise a joint configuration comes between, in which both have to agree.
+ */
+export function changeTo(current: Membership, target: MembershipTarget): Change {
+  assert(!isJoint(current), "a change begins in a simple configuration");
+  const what = invalidTarget(target);
+  if (what !== null) return { kind: "invalid", what };
+  const founding = current.founding ?? target.founding;
+  const leftToOperator = target.leftToOperator ?? current.leftToOperator;
+  const final = membershipOf(target.voters, target.learners, founding, leftToOperator);
+  const isSimple = votersApart(current.voters, final.voters) <= 1;
+  const membership = isSimple ? final : enterJoint(current, final);
+  const broken = brokenMembership(membership);
+  return broken === null ? { kind: "change", membership } : { kind: "invalid", what: broken };
+}
+
+/** The final membership of a joint one. */
+export function leaveJoint(joint: Membership): Membership {
+  assert(isJoint(joint), "only a joint configuration is left");
+  const { voters, learners, learnersNext, members, founding, leftToOperator } = joint;
+  const kept = (ids: readonly MemberId[]): Member[] => members.filter(({ id }) => ids.includes(id));
+  const allLearners = kept([...learners, ...learnersNext]);
+  return membershipOf(kept(voters), allLearners, founding, leftToOperator);
+}
+
+function enterJoint(current: Membership, final: Membership): Membership {
+  const isOutgoing = (id: MemberId): boolean => current.voters.includes(id);
+  const leaving = current.members.filter(
+    ({ id }) => isOutgoing(id) && !final.members.some((member) => member.id === id),
+  );
+  return {
+    ...final,
+    outgoing: current.voters,
+    learners: final.learners.filter((id) => !isOutgoing(id)),
+    learnersNext: final.learners.filter(isOutgoing),
+    members: [...final.members, ...leaving].sort((a, b) => compareIds(a.id, b.id)),
+  };
+}
+
+/** How many members are voters in only one of the two. */
+function votersApart(before: readonly MemberId[], after: readonly MemberId[]): number {
+  const added = after.filter((id) => !before.includes(id));
+  const removed = before.filter((id) => !after.includes(id));
+  return added.length + removed.length;
+}
+
+/** A name may occur once: two instances of one node cannot both be alive. */
+function invalidTarget({ voters, learners }: MembershipTarget): string | null {
+  if (voters.length === 0) return "it leaves no voter";
+  const names = [...voters, ...learners].map(({ id }) => nameOf(id)).sort();
+  const twice = names.find((name, at) => name === names[at + 1]);
+  return twice === undefined ? null : `it names ${twice} twice`;
+}

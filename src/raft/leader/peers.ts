@@ -1,0 +1,219 @@
+// The servers that a leader replicates to: the other members and, for a short while, members that
+// were removed, so that they learn of it. Also computes what a majority of the voters has reached.
+
+import { assert } from "../../base/assert.ts";
+import type { Member } from "../../base/cluster-members.ts";
+import { after, type Instant, type LogIndex, type MemberId } from "../../base/ids.ts";
+import type { RecoveryTarget } from "../lost-entries.ts";
+import type { MembershipTarget, PeerStatus } from "../protocol.ts";
+import { majorityOf, reachedByQuorum } from "../quorum.ts";
+import type { Server } from "../server.ts";
+import { Progress } from "./progress.ts";
+
+export class Peers {
+  readonly #server: Server;
+  readonly #progress = new Map<MemberId, Progress>();
+  /** Removed members, and until when they get heartbeats. Null: the removal is not committed. */
+  readonly #departing = new Map<MemberId, Instant | null>();
+
+  /** Invariant: #progress has every voter except the leader. */
+  constructor(server: Server, nextIndex: LogIndex, now: Instant) {
+    this.#server = server;
+    this.follow(nextIndex, now);
+  }
+
+  get size(): number {
+    return this.#progress.size;
+  }
+
+  [Symbol.iterator](): IterableIterator<Progress> {
+    return this.#progress.values();
+  }
+
+  get(peer: MemberId): Progress | undefined {
+    return this.#progress.get(peer);
+  }
+
+  /** Returns `before` itself if nothing has changed. */
+  status(before: readonly PeerStatus[]): readonly PeerStatus[] {
+    const { log } = this.#server;
+    let at = 0;
+    for (const peer of this.#progress.values()) {
+      const last = before[at];
+      if (last === undefined || !peer.hasStatus(last, log)) break;
+      at++;
+    }
+    if (at === before.length && at === this.#progress.size) return before;
+    return [...this.#progress.values()].map((peer) => peer.status(log));
+  }
+
+  /** See Raft.check. */
+  check(): void {
+    const { configuration, log } = this.#server;
+    for (const { peer, mode, matchIndex, nextIndex } of this) {
+      assert(
+        configuration.has(peer) !== this.#departing.has(peer),
+        "a peer stays or departs",
+        peer,
+      );
+      const isInLog = matchIndex < nextIndex && nextIndex <= log.lastIndex + 1;
+      assert(isInLog || mode === "snapshot", "the next entry follows what a peer has", peer);
+    }
+  }
+
+  /** The membership has changed. Replication to new members begins at `nextIndex`. */
+  follow(nextIndex: LogIndex, now: Instant): void {
+    const { membership, self, options } = this.#server;
+    const members = new Set(membership.members.map(({ id }) => id));
+    for (const id of members) {
+      this.#departing.delete(id);
+      if (id === self || this.#progress.has(id)) continue;
+      this.#progress.set(id, new Progress(id, nextIndex, now, options));
+    }
+    for (const id of this.#progress.keys()) {
+      if (!members.has(id) && !this.#departing.has(id)) this.#departing.set(id, null);
+    }
+  }
+
+  /** The membership is committed. Removed members get heartbeats for electionTimeoutMax more. */
+  removalCommitted(now: Instant): void {
+    const until = after(now, this.#server.options.electionTimeoutMax);
+    for (const [id, known] of this.#departing) if (known === null) this.#departing.set(id, until);
+  }
+
+  /** Forgets removed members after that time. */
+  timePassed(now: Instant): void {
+    for (const [id, until] of this.#departing) {
+      if (until === null || now < until) continue;
+      this.#departing.delete(id);
+      this.#progress.delete(id);
+    }
+  }
+
+  /**
+   * The value that a majority of the voters has reached, in a joint configuration a majority of
+   * each half. `own` is the leader's value; it counts only if the leader is a voter. Peers that are
+   * recovering from lost entries count as 0.
+   */
+  reachedByQuorum(own: number, reachedBy: (peer: Progress) => number): number {
+    const { self, membership } = this.#server;
+    return reachedByQuorum(membership, (voter) => {
+      if (voter === self) return own;
+      const peer = this.#progress.get(voter);
+      assert(peer !== undefined, "a leader knows every voter", voter);
+      return peer.isRecovering ? 0 : reachedBy(peer);
+    });
+  }
+
+  /** The last index that a majority has on disk. `own` is the leader's. */
+  heldByQuorum(own: LogIndex): LogIndex {
+    return this.reachedByQuorum(own, matchIndexOf) as LogIndex;
+  }
+
+  /** Whether a majority is responsive and has room on its disks. */
+  haveQuorumWithRoom(now: Instant): boolean {
+    const own = this.#server.disk.isFull ? 0 : 1;
+    const isReady = (peer: Progress) => !peer.isFull && this.#isResponsive(now, peer);
+    return this.reachedByQuorum(own, (peer) => (isReady(peer) ? 1 : 0)) > 0;
+  }
+
+  /**
+   * What a peer needs to recover from lost entries. Null until a majority without it has all of
+   * that (lost-entries.ts), or if it has lost nothing.
+   */
+  recoveryTargetOf(peer: Progress): RecoveryTarget | null {
+    if (!peer.isRecovering) return null;
+    const { recoveryTarget } = peer;
+    const held = this.heldByQuorum(this.#server.journal.durableIndex);
+    return held >= recoveryTarget.index ? recoveryTarget : null;
+  }
+
+  /** Whether another voter could lead. In a joint configuration only the new voters can. */
+  get hasVoters(): boolean {
+    return this.#server.membership.voters.some((voter) => this.mayLead(voter));
+  }
+
+  /** Whether another voter could lead: it is not recovering from lost entries. */
+  mayLead(voter: MemberId): boolean {
+    const peer = this.#progress.get(voter);
+    return peer !== undefined && !peer.isRecovering;
+  }
+
+  /** Whether a peer has replied within electionTimeoutMin. */
+  answers(now: Instant, id: MemberId): boolean {
+    const peer = this.#progress.get(id);
+    return peer !== undefined && this.#isResponsive(now, peer);
+  }
+
+  #isResponsive(now: Instant, { contactAt }: Progress): boolean {
+    return now < after(contactAt, this.#server.options.electionTimeoutMin);
+  }
+
+  /**
+   * The best successor: preferably a voter that is responsive, has not declined lately and has room
+   * on its disk; among those the one with the longest log. Null if no other voter could lead.
+   */
+  mostCaughtUp(now: Instant): MemberId | null {
+    let best: Progress | null = null;
+    for (const voter of this.#server.membership.voters) {
+      const peer = this.#progress.get(voter);
+      if (peer === undefined || peer.isRecovering) continue;
+      if (best === null || this.#isBetter(now, peer, best)) best = peer;
+    }
+    return best?.peer ?? null;
+  }
+
+  #isBetter(now: Instant, one: Progress, other: Progress): boolean {
+    const isResponsive = this.#isResponsive(now, one);
+    if (isResponsive !== this.#isResponsive(now, other)) return isResponsive;
+    const mayBeSuccessor = one.mayBeSuccessor(now);
+    if (mayBeSuccessor !== other.mayBeSuccessor(now)) return mayBeSuccessor;
+    if (one.isFull !== other.isFull) return other.isFull;
+    return one.matchIndex > other.matchIndex;
+  }
+
+  /** The first learner that shall become a voter but is still more than one append behind. */
+  learnerBehind(now: Instant, { voters }: MembershipTarget): string | null {
+    const { membership, commitIndex } = this.#server;
+    for (const { id } of voters) {
+      const peer = membership.learners.includes(id) ? this.#progress.get(id) : undefined;
+      if (peer === undefined || this.#isCaughtUp(now, peer)) continue;
+      return `${id} has ${peer.matchIndex} of ${commitIndex} committed entries`;
+    }
+    return null;
+  }
+
+  /**
+   * Refuses a change if the new voters have no majority without a peer that is recovering from lost
+   * entries: the change could never be committed, and the peer could never recover. Peers that have
+   * not replied to this leader may be recovering, too. New members are assumed to be complete.
+   */
+  neededButRecovering(voters: readonly Member[]): string | null {
+    const recovering = voters.flatMap(({ id }) => {
+      const peer = this.#progress.get(id);
+      return peer !== undefined && (peer.isRecovering || peer.round === 0) ? [peer] : [];
+    });
+    const first = recovering[0];
+    if (first === undefined || voters.length - recovering.length >= majorityOf(voters.length)) {
+      return null;
+    }
+    const why = first.isRecovering
+      ? "is recovering lost entries"
+      : "has not replied to the new leader yet";
+    return `${first.peer} ${why}, and the new voters have no majority without it`;
+  }
+
+  /**
+   * A learner has caught up when it is responsive and the committed entries that it lacks fit into
+   * one append. The thesis (4.2.1) measures rounds of replication instead.
+   */
+  #isCaughtUp(now: Instant, peer: Progress): boolean {
+    const { log, commitIndex, options } = this.#server;
+    if (!this.#isResponsive(now, peer)) return false;
+    if (peer.isRecovering || peer.mode !== "replicate") return false;
+    if (!log.isRecent(peer.matchIndex)) return false;
+    return log.bytesBetween(peer.matchIndex, commitIndex) <= options.appendBytesMax;
+  }
+}
+
+const matchIndexOf = (peer: Progress): LogIndex => peer.matchIndex;

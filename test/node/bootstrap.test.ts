@@ -1,0 +1,100 @@
+// When a cluster is founded, by which node, and with which members.
+
+import { describe, expect, test } from "vitest";
+import { memberId } from "../../src/base/cluster-members.ts";
+import type { NodeId } from "../../src/base/ids.ts";
+import { decodeFrame } from "../../src/log/format/frame.ts";
+import { founderOf, foundingMembership } from "../../src/node/membership/bootstrap.ts";
+import type { Greeting } from "../../src/node/peers/links.ts";
+import type { NodeHost } from "../../src/node/ports.ts";
+import type { BackupFinding } from "../../src/node/protocol.ts";
+import { FOUNDING_TERM, foundingEntry } from "../../src/node/replica.ts";
+import { runAlone } from "./lone-node.ts";
+
+const instance = (digit: string) => digit.repeat(32);
+const list = (...names: string[]) =>
+  names.map((name) => ({ id: name as NodeId, address: `${name}:1` }));
+const a = memberId("a" as NodeId, instance("1"));
+const b = memberId("b" as NodeId, instance("2"));
+const c = memberId("c" as NodeId, instance("3"));
+const greeting = (member: Greeting["member"], awaits = true): Greeting => {
+  return { member, address: "somewhere:1", awaits };
+};
+
+describe("the lowest of a list", () => {
+  const founders = list("c", "a", "b");
+
+  test("founds once all others have said on their links that they wait for it", () => {
+    const membership = foundingMembership(a, founders, [greeting(c), greeting(b)]);
+    expect(membership?.voters).toEqual([a, b, c]);
+    expect(membership?.members).toContainEqual({ id: b, address: "b:1" });
+  });
+
+  test("counts a member once that is listed with two addresses", () => {
+    const twice = [...founders, { id: "b" as NodeId, address: "b:2" }];
+    expect(foundingMembership(a, twice, [greeting(c), greeting(b)])?.voters).toEqual([a, b, c]);
+  });
+
+  const short: [string, Greeting[]][] = [
+    ["nobody has greeted", []],
+    ["one has not greeted", [greeting(b)]],
+    ["one has data, or waits for somebody else", [greeting(b), greeting(c, false)]],
+    [
+      "one goes by two instances",
+      [greeting(b), greeting(c), greeting(memberId("c" as NodeId, instance("4")))],
+    ],
+    [
+      "only strangers have greeted",
+      [greeting(memberId("x" as NodeId, instance("5"))), greeting(b)],
+    ],
+  ];
+  test.each(short)("waits while %s", (_, greetings) => {
+    expect(foundingMembership(a, founders, greetings)).toBeNull();
+  });
+
+  test("founds a cluster of its own if it is alone on the list", () => {
+    expect(foundingMembership(a, list("a"), [])?.voters).toEqual([a]);
+  });
+});
+
+test("only the lowest name founds, whichever nodes wait", () => {
+  expect(foundingMembership(b, list("a", "b"), [greeting(a)])).toBeNull();
+});
+
+test("a joiner has an empty list and founds nothing", () => {
+  expect(founderOf([])).toBeNull();
+  expect(foundingMembership(a, [], [greeting(b)])).toBeNull();
+});
+
+test("the founding entry is the first, of the first term, and has the membership", () => {
+  const membership = foundingMembership(a, list("a", "b"), [greeting(b)]);
+  if (membership === null) throw new Error("not founded");
+  const entry = foundingEntry(membership);
+  expect(entry).toMatchObject({ index: 1, term: FOUNDING_TERM, prevTerm: 0, offset: 0 });
+  const decoded = decodeFrame(entry.frame, 0, { bodyBytesMax: 1000 });
+  if (decoded.kind !== "entry") throw new Error(decoded.kind);
+  expect(decoded.entry.control).toEqual({ kind: "membership", membership });
+  expect(foundingEntry(membership).frame).toEqual(entry.frame);
+});
+
+describe("a node alone that knows of backups", () => {
+  const backup: BackupFinding = {
+    kind: "backup",
+    founding: instance("f"),
+    place: "s3://backups/a",
+    lastIndex: null,
+  };
+  const said = (before: (host: NodeHost) => void, micros: number) => {
+    const { notices } = runAlone({ before, micros });
+    return notices.filter(({ what }) => what.includes("found"));
+  };
+
+  test("founds no other cluster, and says so when none has admitted it for a while", () => {
+    const before = (host: NodeHost) => host.discovered(backup);
+    expect(said(() => undefined, 1_000_000)).toMatchObject([{ what: "cluster-founded" }]);
+    expect(said(before, 9_000_000)).toEqual([]);
+    expect(said(before, 60_000_000)).toMatchObject([
+      { level: "error", what: "not-founding", facts: { cluster: backup.founding } },
+    ]);
+  });
+});

@@ -1,0 +1,136 @@
+// The leader trims the partitions whose topics have limits, and only what is committed.
+
+import { beforeEach, expect, test } from "vitest";
+import type { Draft } from "../../src/base/entry.ts";
+import { type Instant, NEVER, type WallMs } from "../../src/base/ids.ts";
+import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
+import type { LogEvent } from "../../src/log/protocol.ts";
+import type { PartitionExcess } from "../../src/log/retention/retention.ts";
+import { TopicRetaining } from "../../src/node/duties/topic-retention.ts";
+import type { Then } from "../../src/node/replica/pending.ts";
+
+const HOUR = 3_600_000;
+const at = (seconds: number) => (seconds * 1_000_000) as Instant;
+const time = 9 as WallMs;
+
+let steps: LogEvent[];
+let proposed: { draft: Draft; then: Then<never> }[];
+let settings: object;
+let changedIndex: number;
+/** When the settings of the topic were last changed. */
+let settingsIndex: number;
+let isChanging: boolean;
+let retaining: TopicRetaining;
+const replica = {
+  raft: { role: "leader", term: 2 },
+  state: {
+    committed: { index: 30, term: 2 },
+    end: { index: 30 },
+    topics: {
+      get topicsChangedIndex() {
+        return changedIndex;
+      },
+      get limited() {
+        const partitions = [1, 2, 3];
+        const all = { ...TOPIC_SETTINGS, ...settings };
+        return [{ partitions, changedIndex: settingsIndex, settings: all }];
+      },
+      isChanging: () => isChanging,
+      committedRecords: (id: number) => ({ startOffset: 0, endOffset: id === 3 ? 0 : 10 * id }),
+    },
+  },
+  stepLog: (_: Instant, event: LogEvent) => void steps.push(event),
+  propose: (_: Instant, draft: Draft, then: Then<never>) => void proposed.push({ draft, then }),
+};
+const excess = (partition: number, startOffset: number) =>
+  ({ partition, startOffset, keptFrom: 44 }) as PartitionExcess;
+
+beforeEach(() => {
+  steps = [];
+  proposed = [];
+  settings = { retentionMs: HOUR, retentionBytes: 1000 };
+  changedIndex = 5;
+  settingsIndex = 5;
+  isChanging = false;
+  replica.raft = { role: "leader", term: 2 };
+  replica.state.committed = { index: 30, term: 2 };
+  replica.state.end = { index: 30 };
+  retaining = new TopicRetaining(replica as never);
+});
+
+test("an age that the clocks cannot be trusted with is ignored", () => {
+  retaining.advance(at(1), true, time, () => false);
+  expect(steps).toMatchObject([{ partitions: [{ ageMsMax: null, bytesMax: 1000 }, {}] }]);
+  settings = { retentionMs: HOUR };
+  const other = new TopicRetaining(replica as never);
+  expect(other.advance(at(1), true, time, () => false)).toBe(true);
+  expect(steps).toHaveLength(1);
+  expect(other.deadline).toBe(at(1 + HOUR / 8000));
+});
+
+test("it trims what exceeds the limits, but no records that may still be replaced", () => {
+  retaining.advance(at(1), true, time, () => true);
+  retaining.found(at(2), [excess(1, 7), excess(2, 25), excess(3, 0)]);
+  expect(proposed.map(({ draft }) => draft.control)).toEqual([
+    { kind: "trim", startOffset: 7, partition: { id: 1, keptFrom: 44 } },
+    { kind: "trim", startOffset: 20, partition: { id: 2, keptFrom: 31 } },
+  ]);
+  retaining.rolled(at(3));
+  expect(retaining.advance(at(3), true, time, () => true)).toBe(false);
+  for (const { then } of proposed) then({ kind: "committed" } as never, at(4));
+  expect(retaining.advance(at(4), true, time, () => true)).toBe(true);
+});
+
+test("a new leader waits until it knows the latest settings, and so does a search", () => {
+  replica.state.committed = { index: 30, term: 1 };
+  expect(retaining.advance(at(1), true, time, () => true)).toBe(false);
+  expect([retaining.deadline, retaining.awaitsEntries]).toEqual([NEVER, true]);
+  replica.state.committed = { index: 31, term: 2 };
+  expect(retaining.advance(at(2), true, time, () => true)).toBe(true);
+  changedIndex = 32;
+  settingsIndex = 32;
+  retaining.found(at(3), [excess(1, 7)]);
+  expect(proposed).toEqual([]);
+  expect(retaining.advance(at(3), true, time, () => true)).toBe(true);
+});
+
+test("no trim is put behind a change of the limits that is not committed yet", () => {
+  retaining.advance(at(1), true, time, () => true);
+  isChanging = true;
+  retaining.found(at(2), [excess(1, 7)]);
+  expect(proposed).toEqual([]);
+  [isChanging, changedIndex, settingsIndex] = [false, 30, 30];
+  retaining.advance(at(3), true, time, () => true);
+  retaining.found(at(3), [excess(1, 7)]);
+  expect(proposed).toHaveLength(1);
+});
+
+test("limits from a checkpoint are applied, although no topic has changed since the start", () => {
+  changedIndex = 0;
+  retaining.advance(at(1), true, time, () => true);
+  retaining.found(at(2), [excess(1, 7)]);
+  expect(proposed).toHaveLength(1);
+});
+
+test("records that were not committed when their segment was sealed are looked at again", () => {
+  settings = { retentionBytes: 1000 };
+  retaining.advance(at(1), true, time, () => true);
+  retaining.found(at(1), []);
+  expect(retaining.deadline).toBe(NEVER);
+  replica.state.end = { index: 40 };
+  retaining.rolled(at(2));
+  retaining.advance(at(2), true, time, () => true);
+  retaining.found(at(2), []);
+  expect(retaining.deadline).toBe(at(3));
+});
+
+test("a leader that was deposed during a search goes on when it leads again", () => {
+  retaining.advance(at(1), true, time, () => true);
+  retaining.advance(at(2), false, time, () => true);
+  replica.raft = { role: "follower", term: 3 };
+  retaining.found(at(3), [excess(1, 7)]);
+  replica.raft = { role: "leader", term: 4 };
+  replica.state.committed = { index: 31, term: 4 };
+  expect(retaining.advance(at(4), true, time, () => true)).toBe(true);
+  expect([steps.length, proposed.length]).toEqual([2, 0]);
+});
