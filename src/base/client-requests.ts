@@ -18,7 +18,7 @@ import type {
   Term,
   WallMs,
 } from "./ids.ts";
-import type { TopicSettings } from "./topics.ts";
+import { DEFAULT_TOPIC, type TopicSettings } from "./topics.ts";
 
 /** A partition of a topic, as a client names it. */
 export interface TopicPlace {
@@ -29,6 +29,9 @@ export interface TopicPlace {
   /** Only the topic with this id, not another one of the same name. */
   readonly id?: number;
 }
+
+/** What a request means that names no topic. */
+export const DEFAULT_PLACE: TopicPlace = { name: DEFAULT_TOPIC, partition: 0 };
 
 export type ClientRequest =
   /**

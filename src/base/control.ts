@@ -17,7 +17,14 @@ import { crc32c } from "./encoding/crc32c.ts";
 import { decodeUtf8, encodeUtf8 } from "./encoding/utf8.ts";
 import { type Control, type Draft, type EntryKind, FRAME_HEADER_BYTES } from "./entry.ts";
 import { decodeGroupChange, encodeGroupChange } from "./groups.ts";
-import { isCount, type LogIndex, type Offset, type PartitionId, type WallMs } from "./ids.ts";
+import {
+  DEFAULT_PARTITION,
+  isCount,
+  type LogIndex,
+  type Offset,
+  type PartitionId,
+  type WallMs,
+} from "./ids.ts";
 import { decodeTopicChange, encodeTopicChange } from "./topics.ts";
 
 /** For the name of a cursor and for a fencing token. */
@@ -194,4 +201,28 @@ export function controlDraft(control: Control, wall: WallMs): Draft {
     control,
     bytes,
   };
+}
+
+/** The trim of a partition. That of partition 0 has no `keptFrom`: every header has its offset. */
+export function trimOf(id: PartitionId, startOffset: Offset, keptFrom: LogIndex): Control {
+  if (id === DEFAULT_PARTITION) return { kind: "trim", startOffset };
+  return { kind: "trim", startOffset, partition: { id, keptFrom } };
+}
+
+/**
+ * Addresses a client's records, trim or fence to a partition that ends at `endOffset`. They arrive
+ * in the format of partition 0. Only a trim uses `keptFrom`.
+ */
+export function draftIn(
+  draft: Draft,
+  id: PartitionId,
+  endOffset: Offset,
+  keptFrom: LogIndex,
+): Draft {
+  if (id === DEFAULT_PARTITION) return draft;
+  const { control, timestamp, count } = draft;
+  if (control?.kind === "fence") return controlDraft({ ...control, partition: id }, timestamp);
+  if (control?.kind === "trim")
+    return controlDraft(trimOf(id, control.startOffset, keptFrom), timestamp);
+  return { ...draft, kind: "topic-records", count: 0, partition: { id, offset: endOffset, count } };
 }

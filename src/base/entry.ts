@@ -5,7 +5,16 @@ import type { Membership } from "./cluster-members.ts";
 import type { FrozenBytes } from "./encoding/bytes.ts";
 import type { Founding } from "./founding.ts";
 import type { GroupChange } from "./groups.ts";
-import type { LogIndex, MemberId, Offset, PartitionId, Term, WallMs, WriteId } from "./ids.ts";
+import {
+  DEFAULT_PARTITION,
+  type LogIndex,
+  type MemberId,
+  type Offset,
+  type PartitionId,
+  type Term,
+  type WallMs,
+  type WriteId,
+} from "./ids.ts";
 import type { TopicChange } from "./topics.ts";
 
 export type EntryKind =
@@ -76,7 +85,7 @@ export interface PartitionTrim {
   readonly keptFrom: LogIndex;
 }
 
-/** The records of a "topic-records" entry. */
+/** The records of an entry. */
 export interface PartitionSpan {
   readonly id: PartitionId;
   /** The offset of the first record, in the partition. */
@@ -319,6 +328,24 @@ export function headOf(draft: Draft, index: LogIndex, term: Term, end: LogPoint)
     ...(draft.control === undefined ? {} : { control: draft.control }),
     ...(draft.partition === undefined ? {} : { partition: draft.partition }),
   };
+}
+
+/**
+ * The records of an entry; null if it has none. A header has those of partition 0 in other fields
+ * than the rest, so read them with this function.
+ */
+export function spanOf(head: EntryHead): PartitionSpan | null {
+  if (head.kind !== "records") return head.partition ?? null;
+  return { id: DEFAULT_PARTITION, offset: head.offset, count: head.count };
+}
+
+/** The partition that an entry appends to, trims or fences. For any other entry it is 0. */
+export function partitionOf({
+  partition,
+  control,
+}: Pick<Draft, "partition" | "control">): PartitionId {
+  if (control?.kind === "fence") return control.partition ?? DEFAULT_PARTITION;
+  return (control?.kind === "trim" ? control.partition : partition)?.id ?? DEFAULT_PARTITION;
 }
 
 /** The number of records in an entry, of whichever topic. */

@@ -17,10 +17,7 @@ export type Term = Brand<number, "Term">;
 export type LogIndex = Brand<number, "LogIndex">;
 /** The position of a record that clients see, from 0, without gaps. */
 export type Offset = Brand<number, "Offset">;
-/**
- * The number of a topic's partition in the log, from 1; never used again. The default topic has
- * none.
- */
+/** The number of a partition in the log; never used again. */
 export type PartitionId = Brand<number, "PartitionId">;
 /** A position in a file, in bytes. */
 export type Position = Brand<number, "Position">;
@@ -45,6 +42,8 @@ export type StreamId = Brand<number, "StreamId">;
 export const NEVER = Number.MAX_SAFE_INTEGER as Instant;
 /** Before the first entry. */
 export const NO_INDEX = 0 as LogIndex;
+/** The only partition of the topic `default`. */
+export const DEFAULT_PARTITION = 0 as PartitionId;
 /** The term before the first election. */
 export const NO_TERM = 0 as Term;
 
