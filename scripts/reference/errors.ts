@@ -43,6 +43,8 @@ export const ERRORS: Readonly<Record<CairnErrorCode, string>> = {
   "invalid-topic": "The name is invalid, or `default` does not allow this.",
   "too-many-partitions": "See the [limits](guarantees.md#limits).",
   "topics-unsupported": "Start or upgrade the members that the message names.",
+  "feature-unavailable":
+    "Start or upgrade the members that the message names, or raise their `feature-level`.",
   "change-refused": "The change of members or leader is not possible now.",
   "backup-ended": "The member abandoned the backup. Use another.",
 };

@@ -26,7 +26,10 @@ export type EntryKind =
   | "fence"
   | "trim"
   | "compact"
+  /** Raises the cluster's feature level (features.ts). */
   | "feature-level"
+  /** Lets members remove old tombstones. */
+  | "horizons"
   | "command"
   | "digest"
   /** The cluster was created by `cairn recover`; the body is JSON for people. */
@@ -76,7 +79,12 @@ export type Control =
     }
   | { readonly kind: "topic"; readonly change: TopicChange }
   | { readonly kind: "group"; readonly change: GroupChange }
+  | { readonly kind: "feature-level"; readonly level: number }
+  | { readonly kind: "horizons"; readonly horizons: readonly Horizon[] }
   | ({ readonly kind: "digest" } & SegmentDigest);
+
+/** The partition's tombstones in entries up to the index may be removed. */
+export type Horizon = readonly [PartitionId, LogIndex];
 
 /** Which partition is trimmed. */
 export interface PartitionTrim {
@@ -235,6 +243,8 @@ export interface LogWrite {
   readonly hardState: HardState | null;
   /** The identity of the log's cluster, if it has changed. */
   readonly founding?: Founding;
+  /** The feature level that the directory needs from this write on, if it has risen. */
+  readonly featureLevel?: number;
   /**
    * Replaces the whole log, atomically; the next entry is at.index + 1. Never together with a
    * truncation.

@@ -54,6 +54,8 @@ export type Fault =
     }
   /** These members run a release that does not know topics, or have not been reached. */
   | { readonly code: "topics-unsupported"; readonly nodes: string }
+  /** The request needs this feature level. These members lack it, hold it back or are down. */
+  | { readonly code: "feature-unavailable"; readonly level: number; readonly nodes: string }
   | GroupFault
   | { readonly code: "record-too-large"; readonly bytes: number; readonly bytesMax: number }
   | { readonly code: "malformed"; readonly what: string }

@@ -91,6 +91,7 @@ interface PendingWrite {
   readonly writeId: WriteId;
   hardState: HardState | null;
   founding: Founding | null;
+  featureLevel: number;
   install: LogPoint | null;
   truncateFrom: LogIndex | null;
   entries: readonly Entry[];
@@ -168,10 +169,10 @@ export class Writer {
   }
 
   enqueue(write: LogWrite): void {
-    const { writeId, hardState, founding = null, truncateFrom, entries } = write;
+    const { writeId, hardState, founding = null, featureLevel = 0, truncateFrom, entries } = write;
     const install = write.install?.at ?? null;
     for (const { frame } of entries) this.#backlogBytes += frame.length;
-    const first = { hardState, founding, install, truncateFrom };
+    const first = { hardState, founding, featureLevel, install, truncateFrom };
     this.#queue.push({ writeId, ...first, entries, taken: 0 });
     if (hardState !== null) this.#newest = { hardState, writeId };
     // Entries that wait for room may use the reserve now.
@@ -311,11 +312,12 @@ export class Writer {
     const cut = write.truncateFrom;
     const truncateFrom = cut !== null && cut <= this.#durable.index ? cut : null;
     const isNew = write.hardState !== null && write.writeId > this.#hardStateId;
-    if (isNew || write.founding !== null || truncateFrom !== null) {
+    if (isNew || write.founding !== null || write.featureLevel > 0 || truncateFrom !== null) {
       const durableIndex = this.#durable.index;
       const begin = (current: HardStateSlot) => {
         const founding = write.founding ?? current.founding;
-        return { ...current, founding, truncateFrom, durableIndex };
+        const featureLevel = Math.max(write.featureLevel, current.featureLevel ?? 0);
+        return { ...current, founding, featureLevel, truncateFrom, durableIndex };
       };
       yield* space.retryUntilRoom(() => this.#putHardState(begin));
     }
@@ -331,6 +333,7 @@ export class Writer {
     }
     write.hardState = null;
     write.founding = null;
+    write.featureLevel = 0;
     write.install = null;
     write.truncateFrom = null;
   }
@@ -612,7 +615,7 @@ function* zeroOut(segment: Segment, position: Position, parts: Uint8Array[]): Fl
 
 /** Whether only its entries are left to write. */
 function isReady(write: PendingWrite): boolean {
-  if (write.hardState !== null || write.founding !== null) return false;
+  if (write.hardState !== null || write.founding !== null || write.featureLevel > 0) return false;
   return write.install === null && write.truncateFrom === null;
 }
 

@@ -132,6 +132,10 @@ const table: Table = {
       `the first topic or group needs all members, with a release that knows topics: start or upgrade ` +
       nodes,
   }),
+  "feature-unavailable": ({ level, nodes }) => ({
+    code: GRPC.failedPrecondition,
+    message: `this needs feature level ${level}: start or upgrade ${nodes}, or raise the setting feature-level there`,
+  }),
   "unknown-member": ({ member }) => ({
     code: GRPC.notFound,
     message: `${member} is not a member of the group any more: join again`,
@@ -267,6 +271,7 @@ export const HTTP_STATUS: Readonly<Record<FaultCode, number>> = {
   "invalid-topic": 400,
   "too-many-partitions": 400,
   "topics-unsupported": 409,
+  "feature-unavailable": 409,
   "unknown-member": 404,
   "instance-replaced": 409,
   "old-generation": 409,

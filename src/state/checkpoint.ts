@@ -5,7 +5,6 @@ import { decodeMembership, encodeMembership, type Membership } from "../base/clu
 import {
   concat,
   type FrozenBytes,
-  freeze,
   getU64,
   putU64,
   viewOf,
@@ -16,8 +15,10 @@ import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
 import { isCount, type LogIndex, type Offset, type WallMs } from "../base/ids.ts";
 import type { Cursor } from "./cursors.ts";
 import { decodeGroups, encodeGroups, type GroupWithOffsets } from "./groups.ts";
+import { Horizons } from "./horizons.ts";
 import type { Producer } from "./producers.ts";
 import { encodeProducers, producersIn } from "./producers-checkpoint.ts";
+import { joinSections, type Sections, splitSections } from "./sections.ts";
 import { decodeTopics, encodeTopics, type TopicsCheckpoint } from "./topics-checkpoint.ts";
 
 /** Written for a log that has never had a topic, so that releases before topics can read it. */
@@ -35,6 +36,8 @@ const HEAD_BYTES = 36;
 const TOPICS_HEAD_BYTES = 52;
 const CURSOR_BYTES = 34; // offset, ttlMs, timestamp, index, bytes of the name (u16), then the name
 export interface CheckpointState {
+  readonly featureLevel: number;
+  readonly horizons: Horizons;
   readonly membership: Membership;
   readonly startOffset: Offset;
   /** The fencing token; empty if there is none. */
@@ -52,6 +55,24 @@ export interface CheckpointState {
 }
 
 export function encodeCheckpoint(state: CheckpointState): FrozenBytes {
+  const sections: Sections = {};
+  if (state.horizons.firstIndex > 0) sections.horizons = state.horizons.encode();
+  return joinSections(state.featureLevel, sections, encodeCore(state));
+}
+
+/** Null if the version is unknown or the bytes are invalid. */
+export function decodeCheckpoint(bytes: FrozenBytes): CheckpointState | null {
+  const { featureLevel, sections, core } = splitSections(bytes);
+  const state = decodeCore(core);
+  const horizons = sections.horizons ? Horizons.decode(sections.horizons) : Horizons.NONE;
+  if (state === null || horizons === null) return null;
+  return { ...state, featureLevel, horizons };
+}
+
+/** What a checkpoint has at every feature level. */
+type Core = Omit<CheckpointState, "featureLevel" | keyof Sections>;
+
+function encodeCore(state: Core): Uint8Array[] {
   const { producers, machine, startOffset, topics } = state;
   const membership = encodeMembership(state.membership);
   const fence = encodeUtf8(state.fence);
@@ -73,7 +94,7 @@ export function encodeCheckpoint(state: CheckpointState): FrozenBytes {
     writeU32(head, 48, groups.length);
   }
   const middle = encodeProducers(producers);
-  return freeze(concat([head, membership, fence, cursors, topicBytes, groups, middle, machine]));
+  return [head, membership, fence, cursors, topicBytes, groups, middle, machine];
 }
 
 function encodeCursors(cursors: readonly Cursor[]): Uint8Array {
@@ -92,12 +113,14 @@ function encodeCursors(cursors: readonly Cursor[]): Uint8Array {
 }
 
 /** Reads only the start offset; 0 if the checkpoint has none. */
-export function startOffsetIn(bytes: FrozenBytes): Offset {
+export function startOffsetIn(checkpoint: FrozenBytes): Offset {
+  const bytes = splitSections(checkpoint).core;
   return (headBytesOf(bytes) === null ? 0 : getU64(viewOf(bytes), 8)) as Offset;
 }
 
 /** No entry before this one has a record of a topic that is kept; null for a log without topics. */
-export function keptFromIn(bytes: FrozenBytes): LogIndex | null {
+export function keptFromIn(checkpoint: FrozenBytes): LogIndex | null {
+  const bytes = splitSections(checkpoint).core;
   if (headBytesOf(bytes) !== TOPICS_HEAD_BYTES) return null;
   return getU64(viewOf(bytes), 40) as LogIndex;
 }
@@ -110,8 +133,7 @@ function headBytesOf(bytes: FrozenBytes): number | null {
   return hasTopics ? TOPICS_HEAD_BYTES : null;
 }
 
-/** Null if the version is unknown or the bytes are invalid. */
-export function decodeCheckpoint(bytes: FrozenBytes): CheckpointState | null {
+function decodeCore(bytes: FrozenBytes): Core | null {
   const headBytes = headBytesOf(bytes);
   if (headBytes === null) return null;
   const view = viewOf(bytes);

@@ -17,10 +17,12 @@ import {
   pointAfter,
 } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
+import { ARCHIVE_LEVEL } from "../base/features.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
 import { type CheckpointState, decodeCheckpoint, encodeCheckpoint } from "./checkpoint.ts";
 import { type Cursor, CursorTable, type CursorUndo, isExpired } from "./cursors.ts";
 import type { GroupLimits } from "./groups.ts";
+import { Horizons } from "./horizons.ts";
 import {
   type Producer,
   type ProducerAppend,
@@ -86,6 +88,8 @@ export const CURSORS_MAX = 10_000;
 export class State {
   #producers: ProducerTable;
   readonly #memberships: Versions<Membership>;
+  readonly #levels: Versions<number>;
+  readonly #horizons: Versions<Horizons>;
   readonly #starts: Versions<Offset>;
   readonly #fences: Versions<Fence>;
   #cursors: CursorTable;
@@ -109,6 +113,8 @@ export class State {
     this.#cursors = tables.cursors;
     this.topics = tables.topics;
     this.#memberships = new Versions(from.membership, at.index);
+    this.#levels = new Versions(from.featureLevel);
+    this.#horizons = new Versions(from.horizons);
     this.#starts = new Versions(from.startOffset);
     this.#fences = new Versions({ token: from.fence, index: at.index });
     this.#machine = from.machine;
@@ -121,6 +127,8 @@ export class State {
   static empty(producersMax: number, cursorsMax = CURSORS_MAX, groups: GroupLimits = {}): State {
     return new State(tablesOf(producersMax, cursorsMax, groups), LOG_START, {
       membership: NO_MEMBERS,
+      featureLevel: 0,
+      horizons: Horizons.NONE,
       startOffset: 0 as Offset,
       fence: "",
       producers: [],
@@ -185,6 +193,21 @@ export class State {
 
   get committedMembership(): Membership {
     return this.#memberships.at(this.#committed.index);
+  }
+
+  /** The committed feature level. */
+  get featureLevel(): number {
+    return this.#levels.at(this.#committed.index);
+  }
+
+  /** The level at the end of the log, which decides what the leader may append. */
+  get latestFeatureLevel(): number {
+    return this.#levels.latest;
+  }
+
+  /** The committed horizons of tombstones. */
+  get horizons(): Horizons {
+    return this.#horizons.at(this.#committed.index);
   }
 
   /** The first offset that was not trimmed. */
@@ -288,9 +311,20 @@ export class State {
     if (partitionOf(head) !== null) return;
     if (control?.kind === "fence") this.#fences.set(index, { token: control.token, index });
     else if (control?.kind === "membership") this.#memberships.set(head.index, control.membership);
-    else if (control?.kind === "trim") {
+    else if (control?.kind === "feature-level") this.#raiseLevel(index, control.level);
+    else if (control?.kind === "horizons") {
+      this.#horizons.set(index, this.#horizons.latest.with(index, control.horizons));
+    } else if (control?.kind === "trim") {
       const startOffset = Math.max(this.#starts.latest, control.startOffset) as Offset;
       this.#starts.set(head.index, startOffset);
+    }
+  }
+
+  #raiseLevel(index: LogIndex, level: number): void {
+    const before = this.#levels.latest;
+    if (level > before) this.#levels.set(index, level);
+    if (before < ARCHIVE_LEVEL && level >= ARCHIVE_LEVEL) {
+      this.#horizons.set(index, Horizons.since(index));
     }
   }
 
@@ -315,6 +349,8 @@ export class State {
       this.#end = live && last !== undefined ? pointAfter(last.head) : this.#kept;
     }
     this.#memberships.truncate(fromIndex);
+    this.#levels.truncate(fromIndex);
+    this.#horizons.truncate(fromIndex);
     this.#starts.truncate(fromIndex);
     this.#fences.truncate(fromIndex);
   }
@@ -348,6 +384,8 @@ export class State {
     this.#producers.release(this.#kept.index);
     this.topics.release(this.#kept.index);
     this.#memberships.release(this.#kept.index);
+    this.#levels.release(this.#kept.index);
+    this.#horizons.release(this.#kept.index);
     this.#starts.release(this.#kept.index);
     this.#fences.release(this.#kept.index);
     // PERF: removing released entries in bulk keeps the cost per commit constant.
@@ -377,6 +415,8 @@ export class State {
           ? this.#kept
           : pointAfter(this.#headAfter((index - 1) as LogIndex)),
       membership: this.#memberships.at(index),
+      featureLevel: this.#levels.at(index),
+      horizons: this.#horizons.at(index),
       startOffset: this.#starts.at(index),
       fence: this.#fences.at(index).token,
       producers: producers.checkpointed(index),

@@ -139,9 +139,9 @@ describe("the hard state", () => {
     expect(decodeHardState(hardStateFile(nothing, nothing)).kind).toBe("malformed");
     expect(decodeHardState(new Uint8Array(0)).kind).toBe("malformed");
     const newer = encodeSlot(slot(9, 9));
-    viewOf(newer).setUint32(8, 3);
+    viewOf(newer).setUint32(8, 99);
     const bytes = hardStateFile(encodeSlot(slot(7, 3)), closeSector(newer));
-    expect(decodeHardState(bytes)).toEqual({ kind: "newer", found: 3 });
+    expect(decodeHardState(bytes)).toEqual({ kind: "newer", found: 99 });
     expect(decodeSlot(bytes, 0)).toEqual({ kind: "hard-state", slot: 0, state: slot(7, 3) });
   });
 });

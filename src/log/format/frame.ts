@@ -66,7 +66,6 @@ export const KIND_CODES: Readonly<Record<Exclude<EntryKind, "unknown">, number>>
   fence: 6,
   trim: 7,
   compact: 8,
-  "feature-level": 9,
   command: 10,
   digest: 11,
   recovered: 12,
@@ -74,6 +73,9 @@ export const KIND_CODES: Readonly<Record<Exclude<EntryKind, "unknown">, number>>
   "topic-records": 14,
   topic: 15,
   group: 16,
+  // Not 9, which releases without levels reserve for it and would ignore.
+  "feature-level": 17,
+  horizons: 18,
   marker: 127,
 };
 

@@ -6,14 +6,17 @@
 // durable index at that time, as evidence for recovery.
 //
 //   0   8  "CAIRNHRD"                  32   8  first index of a truncation under way, 0 without
-//   8   4  format version, 1 or 2      40   8  durable index when written
+//   8   4  format version (below)      40   8  durable index when written
 //  12   4  length of the vote, or 0    48      votedFor, UTF-8, at most 255 bytes
 //  16   8  sequence number            480   8  first entry that topics need after trims, or 0
 //                                     488   8  records before this offset are trimmed, or 0
-//  24   8  term                       496   8  version 2: the loss being recovered from
+//  24   8  term                       496   8  the loss being recovered from, or 0
 // 304   1  1 with a founding           508   4  CRC-32C
 // 305  57  the cluster's founding (src/base/founding.ts)
 // 464  16  index and term of an entry that was committed at the last clean stop, or zeros
+//
+// The version is 1, or 2 during a loss. From feature level 1 on it is 2 plus the level, so a release
+// that lacks the level refuses the directory before it reads or changes anything else.
 //
 // A release that does not know foundings ignores this one, and leaves it out when it writes.
 
@@ -21,6 +24,7 @@ import { assert } from "../../base/assert.ts";
 import { getU64, putU64, viewOf } from "../../base/encoding/bytes.ts";
 import { decodeUtf8, encodeUtf8 } from "../../base/encoding/utf8.ts";
 import type { EntryId, HardState } from "../../base/entry.ts";
+import { FEATURE_LEVEL_MAX } from "../../base/features.ts";
 import { type Founding, getFounding, putFounding } from "../../base/founding.ts";
 import {
   isCount,
@@ -34,7 +38,8 @@ import { type Flow, Mutex, type Operation, perform } from "../flow.ts";
 import { HARD_STATE_FILE } from "./file-names.ts";
 import { areCounts, beginSector, closeSector, openSector, SECTOR_BYTES } from "./sector.ts";
 
-export const HARD_STATE_VERSION = 2;
+const LOSS_VERSION = 2;
+export const HARD_STATE_VERSION: number = LOSS_VERSION + FEATURE_LEVEL_MAX;
 /** Used while no entries are lost, so that older releases can read it. */
 const WHOLE_VERSION = 1;
 const COMMITTED_AT = 464;
@@ -56,6 +61,8 @@ export interface HardStateSlot {
   readonly hardState: HardState;
   /** The founding of the log's cluster; null if it has no cluster yet, or one without a name. */
   readonly founding: Founding | null;
+  /** The highest feature level that was ever written to the log; absent for 0. */
+  readonly featureLevel?: number;
   /** Grows by one with each write; the valid slot with the highest number counts. */
   readonly sequence: number;
   /** Entries from here on are being truncated; null if no truncation is in progress. */
@@ -80,8 +87,9 @@ export type DecodedHardState =
 
 export function encodeSlot(slot: HardStateSlot): Uint8Array {
   const { term, votedFor, loss } = slot.hardState;
-  const { founding } = slot;
-  const bytes = beginSector(MAGIC, loss === undefined ? WHOLE_VERSION : HARD_STATE_VERSION);
+  const { founding, featureLevel = 0 } = slot;
+  const isOldest = loss === undefined && featureLevel === 0;
+  const bytes = beginSector(MAGIC, isOldest ? WHOLE_VERSION : LOSS_VERSION + featureLevel);
   const view = viewOf(bytes);
   if (loss !== undefined) putU64(view, LOSS_AT, loss);
   if (slot.trimOffset !== undefined) putU64(view, TRIM_OFFSET_AT, slot.trimOffset);
@@ -130,7 +138,8 @@ export function decodeSlot(bytes: Uint8Array, slot: SlotNumber): DecodedHardStat
   const opened = openSector(bytes, at, MAGIC, HARD_STATE_VERSION, WHOLE_VERSION);
   if (opened.kind !== "sector") return opened;
   const { view } = opened;
-  const loss = view.getUint32(8) === HARD_STATE_VERSION ? getU64(view, LOSS_AT) : null;
+  const version = view.getUint32(8);
+  const loss = version === WHOLE_VERSION ? 0 : getU64(view, LOSS_AT);
   const voteLength = view.getUint32(12);
   const vote =
     voteLength > VOTE_BYTES_MAX ? null : decodeUtf8(bytes.subarray(at + 48, at + 48 + voteLength));
@@ -148,8 +157,8 @@ export function decodeSlot(bytes: Uint8Array, slot: SlotNumber): DecodedHardStat
       COMMITTED_AT,
       COMMITTED_AT + 8,
     ) ||
-    !isCount(loss ?? 0) ||
-    loss === 0
+    !isCount(loss) ||
+    (loss === 0 && version === LOSS_VERSION)
   ) {
     return { kind: "malformed", what: "a field is out of range" };
   }
@@ -164,9 +173,10 @@ export function decodeSlot(bytes: Uint8Array, slot: SlotNumber): DecodedHardStat
     hardState: {
       term: getU64(view, 24) as Term,
       votedFor: vote === "" ? null : (vote as MemberId),
-      ...(loss === null ? {} : { loss }),
+      ...(loss === 0 ? {} : { loss }),
     },
     founding,
+    ...(version > LOSS_VERSION ? { featureLevel: version - LOSS_VERSION } : {}),
     sequence: getU64(view, 16),
     truncateFrom: truncateFrom === 0 ? null : (truncateFrom as LogIndex),
     durableIndex: getU64(view, 40) as LogIndex,

@@ -1,0 +1,13 @@
+// Feature levels. A level names the formats that every member of a cluster can read. The leader
+// raises it by an entry once all members support it, and it never goes down. Level 0 is what
+// releases without levels read.
+
+/** Kafka's batches, null values, classic groups and users. */
+export const KAFKA_LEVEL = 1;
+/** Old segments move from the log to the archive. */
+export const ARCHIVE_LEVEL = 2;
+
+/** The highest level that this release supports. */
+export const FEATURE_LEVEL_MAX: number = ARCHIVE_LEVEL;
+/** The level that a cluster reaches unless its operator holds it back. */
+export const FEATURE_LEVEL_DEFAULT: number = KAFKA_LEVEL;

@@ -1,0 +1,72 @@
+// Version 4 of the state's checkpoint, written from feature level 1 on. It puts tagged sections
+// before the core, which is a checkpoint of version 2 or 3. New state gets a new tag.
+//
+//   u32 version = 4, u32 feature level, u32 number of sections
+//   for each section: u32 tag, u32 length, bytes
+//   the core
+
+import {
+  concat,
+  EMPTY_BYTES,
+  type FrozenBytes,
+  freeze,
+  readU32,
+  writeU32,
+} from "../base/encoding/bytes.ts";
+import { FEATURE_LEVEL_MAX } from "../base/features.ts";
+
+const VERSION = 4;
+const HEAD_BYTES = 12;
+const SECTION_HEAD_BYTES = 8;
+/** A section's tag is its position here, so new names go to the end. */
+const NAMES = ["horizons"] as const;
+
+export type Sections = Partial<Record<(typeof NAMES)[number], Uint8Array>>;
+
+export interface SplitCheckpoint {
+  readonly featureLevel: number;
+  readonly sections: Sections;
+  /** Empty if the sections are invalid, or of a newer release. */
+  readonly core: FrozenBytes;
+}
+
+const UNREADABLE: SplitCheckpoint = { featureLevel: 0, sections: {}, core: EMPTY_BYTES };
+
+/** At level 0 only the core is written, which older releases can read. */
+export function joinSections(
+  featureLevel: number,
+  sections: Sections,
+  core: readonly Uint8Array[],
+): FrozenBytes {
+  if (featureLevel === 0) return freeze(concat(core));
+  const parts = NAMES.flatMap((name, tag) => {
+    const bytes = sections[name];
+    return bytes === undefined ? [] : [words(tag, bytes.length), bytes];
+  });
+  return freeze(concat([words(VERSION, featureLevel, parts.length / 2), ...parts, ...core]));
+}
+
+/** The results are views of `bytes`. */
+export function splitSections(bytes: FrozenBytes): SplitCheckpoint {
+  const sections: Sections = {};
+  if (bytes.length < HEAD_BYTES || readU32(bytes, 0) !== VERSION) {
+    return { featureLevel: 0, sections, core: bytes };
+  }
+  const featureLevel = readU32(bytes, 4);
+  if (featureLevel > FEATURE_LEVEL_MAX) return UNREADABLE;
+  let at = HEAD_BYTES;
+  for (let left = readU32(bytes, 8); left > 0; left--) {
+    const from = at + SECTION_HEAD_BYTES;
+    const name = from > bytes.length ? undefined : NAMES[readU32(bytes, at)];
+    if (name === undefined) return UNREADABLE;
+    at = from + readU32(bytes, at + 4);
+    sections[name] = bytes.subarray(from, at);
+  }
+  return { featureLevel, sections, core: bytes.subarray(at) as FrozenBytes };
+}
+
+function words(...values: readonly number[]): Uint8Array {
+  const bytes = new Uint8Array(4 * values.length);
+  for (const [nth, value] of values.entries()) writeU32(bytes, 4 * nth, value);
+  return bytes;
+}
