@@ -31,6 +31,7 @@ import {
   type WriteId,
 } from "../base/ids.ts";
 import { type Machine, takeAll } from "../base/machine.ts";
+import { type ArchiveSummary, EMPTY_SUMMARY, type IndexRange } from "./archive/summary.ts";
 import { Checkpoints } from "./checkpoints.ts";
 import { DiskSpace, isFull, removeReserve } from "./disk-space.ts";
 import { type DiskError, type Flow, FlowRunner, Mutex, perform } from "./flow.ts";
@@ -230,6 +231,11 @@ export class Log implements Machine<LogEvent, LogOutput> {
       case "forget-received":
         if (this.#state === "open") this.#opened?.incoming.step(event);
         break;
+      case "begin-frames":
+      case "frames":
+      case "free":
+        assert(false, "this log has no archive", event.kind);
+        break;
       case "disk-done":
         this.#runner.done(event.opId, event.result);
         break;
@@ -311,6 +317,25 @@ export class Log implements Machine<LogEvent, LogOutput> {
   /** The log position before the first entry. */
   get start(): LogPoint {
     return this.#opened?.maintenance.start ?? LOG_START;
+  }
+
+  /** The log position up to which neither the log nor the archive has anything. */
+  get origin(): LogPoint {
+    return this.start;
+  }
+
+  get summary(): ArchiveSummary {
+    return { ...EMPTY_SUMMARY, origin: this.origin };
+  }
+
+  /** The ranges of the archive that peers must send again, ascending. */
+  get archiveGaps(): readonly IndexRange[] {
+    return [];
+  }
+
+  /** Whether all frames of the snapshot at `index` are durable, so that it may be installed. */
+  hasFramesFor(_index: LogIndex): boolean {
+    return false;
   }
 
   /** The index before the log's first entry. */

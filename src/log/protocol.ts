@@ -15,6 +15,7 @@ import type { Damage, Fault } from "../base/faults.ts";
 import type { Founding } from "../base/founding.ts";
 import type { LogIndex, NodeId, Offset, OpId, PartitionId, WallMs, WriteId } from "../base/ids.ts";
 import type { LogSizes } from "../base/log-sizes.ts";
+import type { ArchiveSummary, IndexRange, StartOf } from "./archive/summary.ts";
 import type { Checkpoint, CheckpointHeader } from "./format/checkpoint.ts";
 import type { PartitionExcess, PartitionLimits } from "./retention/retention.ts";
 
@@ -75,6 +76,8 @@ export interface LogOptions {
    * sends `keptFrom` with trims must give this, too.
    */
   readonly keptFromIn?: (state: FrozenBytes) => LogIndex | null;
+  /** Returns where each partition begins, from a checkpoint's state. Absent: all records are kept. */
+  readonly startsIn?: (state: FrozenBytes) => StartOf;
   /**
    * Whether peers can repair an incomplete log; called on opening with the part that can be read.
    * If the end is lost, the log is cut there, and its hard state records the loss until peers have
@@ -243,6 +246,29 @@ export type LogEvent =
       readonly position: number;
       readonly bytes: FrozenBytes;
     }
+  /**
+   * Begin or resume to receive frames for the archive, from a copy with this summary. Answered by
+   * one LogBase with the range to send, which may be wider than the target.
+   */
+  | {
+      readonly kind: "begin-frames";
+      readonly readId: number;
+      readonly summary: ArchiveSummary;
+      readonly target: FramesTarget;
+    }
+  /** The result of a "kept" read at that copy. Ignored unless it is next. Answered likewise. */
+  | {
+      readonly kind: "frames";
+      readonly readId: number;
+      readonly after: LogIndex;
+      readonly through: LogIndex;
+      readonly entries: readonly Entry[];
+    }
+  /**
+   * Delete the archive files that have no records left as of the committed entry `at`. This needs
+   * no room on the disk.
+   */
+  | { readonly kind: "free"; readonly at: LogIndex; readonly startOf: StartOf }
   /** What has been received will not be installed. */
   | { readonly kind: "forget-received" }
   | { readonly kind: "disk-done"; readonly opId: OpId; readonly result: DiskResult }
@@ -254,6 +280,12 @@ export type LogEvent =
       /** The last committed entry, which the next opening reports. */
       readonly commitIndex?: LogIndex;
     };
+
+export type FramesTarget =
+  /** The frames count once the checkpoint at this point is installed. */
+  | { readonly kind: "snapshot"; readonly at: LogPoint }
+  /** One of `Log.archiveGaps`. The frames count once they are complete. */
+  | { readonly kind: "repair"; readonly range: IndexRange; readonly commitIndex: LogIndex };
 
 /** Says which records are replaced by later ones. It does not change while it is in use. */
 export interface Compaction {
@@ -287,6 +319,11 @@ export interface Supply {
 
 export type ReadFrom =
   | { readonly kind: "index"; readonly index: LogIndex }
+  /**
+   * The entries that an archive keeps, from the archive and the log: those with records, and those
+   * that set log time back. The answer may be empty; its `through` says where to continue.
+   */
+  | { readonly kind: "kept"; readonly after: LogIndex; readonly startOf?: StartOf | undefined }
   /** The entry with this record; control entries in between are returned, too. */
   | { readonly kind: "offset"; readonly offset: Offset }
   /** The first entry whose log time is not before this. */
@@ -316,12 +353,26 @@ export type LogRead =
    * Whole entries in order, without gaps; of a partition, all its entries in order. Empty if `from`
    * is after lastIndex.
    */
-  | { readonly kind: "entries"; readonly readId: number; readonly entries: readonly Entry[] }
+  | {
+      readonly kind: "entries";
+      readonly readId: number;
+      readonly entries: readonly Entry[];
+      /** Only for a "kept" read: it has looked at all entries up to this one. */
+      readonly through?: LogIndex;
+    }
   | { readonly kind: "failed"; readonly readId: number; readonly fault: Fault };
 
 /** The checkpoint at the log's start; the entries after it are the log. */
 export type LogBase =
-  | { readonly kind: "base"; readonly readId: number; readonly base: CheckpointHeader }
+  | {
+      readonly kind: "base";
+      readonly readId: number;
+      readonly base: CheckpointHeader;
+      /** With an archive, this is the newest checkpoint, and the kept frames up to it belong to it. */
+      readonly frames?: { readonly summary: ArchiveSummary; readonly startOf: StartOf };
+    }
+  /** The frames that the archive still wants; null once all are durable. */
+  | { readonly kind: "frames"; readonly readId: number; readonly wanted: IndexRange | null }
   | {
       readonly kind: "part";
       readonly readId: number;

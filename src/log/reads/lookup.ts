@@ -24,7 +24,7 @@ export interface LookupParts {
 }
 
 /** Where a read of the whole log begins. */
-export type LogPlace = Exclude<ReadFrom, { kind: "partition" | "partition-time" }>;
+export type LogPlace = Exclude<ReadFrom, { kind: "partition" | "partition-time" | "kept" }>;
 
 const MARKER_BYTES = paddedLength(FRAME_HEADER_BYTES);
 

@@ -6,7 +6,7 @@
 import { viewOf } from "../../base/encoding/bytes.ts";
 import { brokenLink, type Entry, type LogPoint, pointAfter } from "../../base/entry.ts";
 import type { Damage, Fault } from "../../base/faults.ts";
-import type { LogIndex, Position } from "../../base/ids.ts";
+import { DEFAULT_PARTITION, type LogIndex, type Position } from "../../base/ids.ts";
 import { DiskError, type Flow, type FlowRunner, readAt } from "../flow.ts";
 import { decodeFrame, FRAME_LIMITS, type FrameLimits, paddedLength } from "../format/frame.ts";
 import type { LogEvent, LogOptions, ReadFrom } from "../protocol.ts";
@@ -136,7 +136,8 @@ export class Reader {
   }
 
   /** Answers at once if the entries are in memory, and otherwise after reads from the disk. */
-  request(request: ReadRequest): void {
+  request(asked: ReadRequest): void {
+    const request = { ...asked, from: byIndexOfDefault(asked.from) };
     const trial = this.#answerOf(request);
     const begun = trial.next();
     if (begun.done === true) {
@@ -381,6 +382,13 @@ export class Reader {
       length = decoded.needs;
     }
   }
+}
+
+/** Segments find the records of the default partition by their own index, not by a topic table. */
+function byIndexOfDefault(from: ReadFrom): ReadFrom {
+  if (!("partition" in from) || from.partition !== DEFAULT_PARTITION) return from;
+  if (from.kind === "partition") return { kind: "offset", offset: from.offset };
+  return { kind: "timestamp", at: from.at };
 }
 
 function isOfPartition(request: ReadRequest): request is ReadRequest & PartitionRequest {

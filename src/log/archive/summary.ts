@@ -1,0 +1,122 @@
+// What was removed from an archive. Members merge and compact on their own, so their copies differ.
+// The summary travels with the frames, and says whether frames of two copies can be mixed.
+
+import { decodeUtf8, encodeUtf8 } from "../../base/encoding/utf8.ts";
+import { LOG_START, type LogPoint } from "../../base/entry.ts";
+import { isCount, type LogIndex, NO_INDEX, type Offset, type PartitionId } from "../../base/ids.ts";
+
+/** The entries after `after`, up to and including `last`. */
+export interface IndexRange {
+  readonly after: LogIndex;
+  readonly last: LogIndex;
+}
+
+/** The first record of a partition that is kept; null if the partition was deleted. */
+export type StartOf = (partition: PartitionId) => Offset | null;
+
+/** How far a partition is compacted. */
+export interface CompactionMark {
+  readonly id: PartitionId;
+  /** Among the entries up to here, no record is left that another of them replaces. */
+  readonly cleanTo: LogIndex;
+  /** No tombstone after this entry was removed. */
+  readonly purgedTo: LogIndex;
+}
+
+/** Log time jumped forward, so a clock may have been wrong. Retention waits after that. */
+export interface Leap {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+export interface ArchiveSummary {
+  /** Trims have removed everything up to here. */
+  readonly origin: LogPoint;
+  /** Other records are missing only if an entry up to this one trims or replaces them. */
+  readonly asOf: LogIndex;
+  readonly marks: readonly CompactionMark[];
+  /** Oldest first. */
+  readonly leaps: readonly Leap[];
+}
+
+export const EMPTY_SUMMARY: ArchiveSummary = {
+  origin: LOG_START,
+  asOf: NO_INDEX,
+  marks: [],
+  leaps: [],
+};
+
+/**
+ * Whether `range` of one copy can be replaced with the frames of another. A deleted key would
+ * return if the earlier part still had its value, and the later part had dropped its tombstone:
+ *
+ *   own     k=v |               |
+ *   theirs      | (k deleted)   |
+ *             after            last
+ */
+export function mayJoin(own: ArchiveSummary, theirs: ArchiveSummary, range: IndexRange): boolean {
+  const hasEarlier = range.after > own.origin.index;
+  return pairsOf(own, theirs).every(([ours, other]) => {
+    if (hasEarlier && other.purgedTo > Math.max(range.after, ours.cleanTo)) return false;
+    return ours.purgedTo <= Math.max(range.last, other.cleanTo);
+  });
+}
+
+/** The summary of a copy that has frames of both. */
+export function joined(own: ArchiveSummary, theirs: ArchiveSummary): ArchiveSummary {
+  return {
+    origin: theirs.origin.index > own.origin.index ? theirs.origin : own.origin,
+    asOf: Math.max(own.asOf, theirs.asOf) as LogIndex,
+    marks: pairsOf(own, theirs).map(([ours, other]) => ({
+      id: ours.id,
+      cleanTo: Math.min(ours.cleanTo, other.cleanTo) as LogIndex,
+      purgedTo: Math.max(ours.purgedTo, other.purgedTo) as LogIndex,
+    })),
+    leaps: theirs.asOf >= own.asOf ? theirs.leaps : own.leaps,
+  };
+}
+
+/** Raises the marks of some partitions. */
+export function withMarks(
+  summary: ArchiveSummary,
+  marks: readonly CompactionMark[],
+): ArchiveSummary {
+  return {
+    ...summary,
+    marks: pairsOf(summary, { marks }).map(([old, raised]) => ({
+      id: old.id,
+      cleanTo: Math.max(old.cleanTo, raised.cleanTo) as LogIndex,
+      purgedTo: Math.max(old.purgedTo, raised.purgedTo) as LogIndex,
+    })),
+  };
+}
+
+type Marked = Pick<ArchiveSummary, "marks">;
+
+function pairsOf(one: Marked, other: Marked): [CompactionMark, CompactionMark][] {
+  const none = (id: PartitionId) => ({ id, cleanTo: NO_INDEX, purgedTo: NO_INDEX });
+  const pairs = new Map<PartitionId, [CompactionMark, CompactionMark]>();
+  for (const mark of one.marks) pairs.set(mark.id, [mark, none(mark.id)]);
+  for (const mark of other.marks)
+    pairs.set(mark.id, [pairs.get(mark.id)?.[0] ?? none(mark.id), mark]);
+  return [...pairs.values()];
+}
+
+export function encodeSummary(summary: ArchiveSummary): Uint8Array {
+  return encodeUtf8(JSON.stringify(summary));
+}
+
+/** Null if the bytes are not a summary. */
+export function decodeSummary(bytes: Uint8Array): ArchiveSummary | null {
+  try {
+    const { origin, asOf, marks, leaps } = JSON.parse(decodeUtf8(bytes) ?? "") as ArchiveSummary;
+    const numbers = [
+      [asOf, origin.index, origin.term, origin.endOffset, origin.timestamp],
+      ...marks.map(({ id, cleanTo, purgedTo }) => [id, cleanTo, purgedTo]),
+      ...leaps.map(({ fromMs, toMs }) => [fromMs, toMs]),
+    ];
+    return numbers.flat().every(isCount) ? { origin, asOf, marks, leaps } : null;
+  } catch {
+    return null;
+  }
+}
