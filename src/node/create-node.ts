@@ -11,11 +11,10 @@ import type { DiskInbox } from "../ports/disk.ts";
 import type { NetworkInbox } from "../ports/network.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
 import { Mailbox, type MailClass } from "./mailbox.ts";
-import type { NodeMemory } from "./memory.ts";
+import type { EncodedState, NodeMemory } from "./memory.ts";
 import { Node } from "./node.ts";
 import type { NodeHost, NodePorts } from "./ports.ts";
 import type { Finding, NodeEvent, NodeOptions, NodeOutput } from "./protocol.ts";
-import type { EncodedState } from "./replica.ts";
 import type { TopicMetrics } from "./topic-metrics.ts";
 
 /** A node on these ports; it does nothing until `start`. */

@@ -1,5 +1,6 @@
 // What the parts of a serving node keep in memory about one log. invariants.ts compares them.
 
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { LogPoint } from "../base/entry.ts";
 import type { LogIndex } from "../base/ids.ts";
 import type { LogMemory } from "../log/memory.ts";
@@ -24,4 +25,11 @@ export interface NodeMemory extends ReplicaMemory {
   /** A read for that machine has failed, and will be repeated. */
   readonly readsAgain: boolean;
   readonly isBackingUp: boolean;
+}
+
+/** The state that results from entries, encoded as a checkpoint without a user's state machine. */
+export interface EncodedState {
+  /** The index of the last of these entries. */
+  readonly index: LogIndex;
+  readonly bytes: FrozenBytes;
 }

@@ -8,28 +8,22 @@ import type { Damage, Fault } from "../base/faults.ts";
 import { type Instant, NO_INDEX, NO_TERM, type NodeId } from "../base/ids.ts";
 import type { Identity, OpenRefusal } from "../log/protocol.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
+import type { NodeContext } from "./context.ts";
 import { addressNow, membersOf, unfoundedMembers } from "./membership/members.ts";
 import type { Links } from "./peers/links.ts";
-import type { NodeOptions, Stopped, StopReason } from "./protocol.ts";
+import type { Stopped, StopReason } from "./protocol.ts";
 import type { DigestCounts } from "./repair/digests.ts";
 import type { Replica } from "./replica.ts";
 
-export type Phase = "new" | "opening" | "serving" | "poisoned" | "stopping" | "stopped" | "refused";
-
 /** The parts of a node that its status is read from. */
-export interface StatusParts {
-  readonly options: NodeOptions;
-  readonly start: number;
-  readonly phase: Phase;
-  readonly replica: Replica;
+export interface StatusParts extends NodeContext {
   readonly links: Links | null;
-  readonly protection: { readonly digestCounts: DigestCounts };
-  /** Why the log was refused; null when it was not. */
-  readonly damage: string | null;
+  readonly digests: DigestCounts;
 }
 
 export function nodeStatus(parts: StatusParts, now: Instant): NodeStatus {
-  const { options, phase, replica } = parts;
+  const { options, replica } = parts;
+  const { phase } = parts.lifecycle;
   const raft = replica.raft?.status() ?? null;
   const { committed, startOffset, membershipIndex } = replica.state;
   return {
@@ -53,21 +47,10 @@ export function nodeStatus(parts: StatusParts, now: Instant): NodeStatus {
   };
 }
 
-function diskStatus({ replica, protection, damage }: StatusParts): DiskStatus {
-  const { room, segments, storeBytes, isReserved, scrub } = replica.logStatus();
-  const digests = protection.digestCounts;
+function diskStatus({ replica, digests, lifecycle, duties }: StatusParts): DiskStatus {
+  const { room, segments, storeBytes, isReserved, scrub } = replica.log.status();
+  const damage = lifecycle.damage ?? duties.trouble;
   return { room, segments, storeBytes, isReserved, scrub, digests, damage };
-}
-
-/** Why the node refuses requests; null while it serves. */
-export function notServing(phase: Phase, poison: Fault | null): Fault | null {
-  if (phase === "serving") return null;
-  if (poison !== null) return poison;
-  const opening = phase === "new" || phase === "opening";
-  return {
-    code: "not-serving",
-    state: opening ? "opening" : phase === "stopping" ? "stopping" : "stopped",
-  };
 }
 
 /** The answer of a node that does not lead: the leader, as far as this node knows. */

@@ -32,6 +32,11 @@ export class OutputDraft {
     this.#empty = false;
   }
 
+  close(close: LinkClose): void {
+    this.#closes.push(close);
+    this.#empty = false;
+  }
+
   answer(answer: Answer): void {
     this.#answers.push(answer);
     this.#empty = false;

@@ -15,9 +15,8 @@ import type { Telemetry } from "../ports/telemetry.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { MailClass } from "./mailbox.ts";
-import type { NodeMemory } from "./memory.ts";
+import type { EncodedState, NodeMemory } from "./memory.ts";
 import type { Finding, NodeEvent, NodeOutput, Stopped } from "./protocol.ts";
-import type { EncodedState } from "./replica.ts";
 import type { TopicMetrics } from "./topic-metrics.ts";
 
 export interface NodePorts {

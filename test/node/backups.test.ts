@@ -23,7 +23,7 @@ function pointAt(index: number): LogPoint {
   return { index: index as LogIndex, term, timestamp, endOffset: (offset + count) as Offset };
 }
 
-let room: BackupSource["room"];
+let room: BackupSource["log"]["room"];
 let trimmed: { startOffset: number; topics: { keptFrom: number | null } };
 let log: Asked;
 let output: OutputDraft;
@@ -39,14 +39,16 @@ beforeEach(() => {
     get state() {
       return { committed: pointAt(10), ...trimmed };
     },
-    startsAfter: 4 as LogIndex,
-    get room() {
-      return room;
+    log: {
+      status: () => ({ storeBytes: 5000 }),
+      startsAfter: 4 as LogIndex,
+      get room() {
+        return room;
+      },
     },
     self: `n1/${"ab".repeat(16)}` as MemberId,
     raft: { term: 9 as Term },
     hasMachine: false,
-    logStatus: () => ({ storeBytes: 5000 }),
     pin: log.pin,
     read: log.read,
     readBase: log.readBase,

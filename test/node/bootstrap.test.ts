@@ -8,7 +8,7 @@ import { founderOf, foundingMembership } from "../../src/node/membership/bootstr
 import type { Greeting } from "../../src/node/peers/links.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import type { BackupFinding } from "../../src/node/protocol.ts";
-import { FOUNDING_TERM, foundingEntry } from "../../src/node/replica.ts";
+import { FOUNDING_TERM, foundingEntry } from "../../src/node/replica/first-entry.ts";
 import { runAlone } from "./lone-node.ts";
 
 const instance = (digit: string) => digit.repeat(32);

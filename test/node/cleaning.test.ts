@@ -15,33 +15,39 @@ function setUp(isUsed = false) {
   const topics = { isUsed, ...trims, compacted: [] };
   const replica = {
     state: { topics, committedMembership: { members: [] } },
-    checkpointIndex: 40,
+    get log() {
+      return this;
+    },
+    checkpoints: {
+      index: 40,
+      request: () => void replica.requested++,
+      take: () => void replica.taken++,
+    },
     cleanPasses: 7,
     isCleaning: false,
     requested: 0,
-    requestCheckpoint: () => void replica.requested++,
     taken: 0,
-    takeCheckpoint: () => void replica.taken++,
     stepLog: (_: Instant, event: LogEvent) => void steps.push(event),
   };
-  const cleaning = new Cleaning(replica as unknown as Replica, () => undefined);
-  cleaning.begin(at(0), { routeTo: () => null, send: () => undefined });
+  const links = { routeTo: () => null, send: () => undefined };
+  const cleaning = new Cleaning(replica as unknown as Replica, links, () => undefined);
+  cleaning.start(at(0));
   return { steps, topics, replica, cleaning };
 }
 
 test("nothing is cleaned while nothing is trimmed", () => {
   const { cleaning } = setUp();
-  cleaning.committed(at(1));
-  cleaning.checkpointTaken(at(2));
+  cleaning.onCommit(at(1));
+  cleaning.onCheckpoint(at(2));
   expect(cleaning.deadline).toBe(NEVER);
 });
 
 test("after a trim the segments are cleaned once a checkpoint covers it, until the end", () => {
   const { cleaning, topics, replica, steps } = setUp();
   topics.trimCount++;
-  cleaning.committed(at(1));
+  cleaning.onCommit(at(1));
   expect(cleaning.deadline).toBe(at(61));
-  cleaning.checkpointTaken(at(10));
+  cleaning.onCheckpoint(at(10));
   expect(cleaning.deadline).toBe(at(12));
   cleaning.alarm(at(12));
   replica.isCleaning = true;
@@ -58,7 +64,7 @@ test("after a trim the segments are cleaned once a checkpoint covers it, until t
 test("a trim in an idle log gets a checkpoint of its own", () => {
   const { cleaning, topics, replica, steps } = setUp();
   topics.trimCount++;
-  cleaning.committed(at(1));
+  cleaning.onCommit(at(1));
   cleaning.alarm(at(61));
   cleaning.alarm(at(63));
   expect([replica.requested, steps.length]).toEqual([1, 1]);
@@ -86,12 +92,12 @@ test.each([
   const parts = setUp();
   const { cleaning, topics, replica, steps } = parts;
   Object.assign(topics, { trimCount: 1, lastTrimIndex: 41 });
-  cleaning.committed(at(1));
+  cleaning.onCommit(at(1));
   // The disk or the state machine lags, so this checkpoint ends before the trim.
-  cleaning.checkpointTaken(at(10));
+  cleaning.onCheckpoint(at(10));
   runPass(parts, () => Object.assign(replica, { checkpointIndex: index }));
   expect([cleaning.deadline, replica.taken]).toEqual([at(76), taken]);
-  replica.checkpointIndex = 41;
+  replica.checkpoints.index = 41;
   cleaning.alarm(at(76));
   runPass(parts);
   expect(steps).toMatchObject([{ at: 40 }, { at: index }, { at: 41 }, { at: 41 }]);
@@ -102,11 +108,11 @@ test("one pass is enough if the checkpoint reaches the trim before the log begin
   const parts = setUp();
   const { cleaning, topics, replica } = parts;
   Object.assign(topics, { trimCount: 1, lastTrimIndex: 41 });
-  cleaning.committed(at(1));
-  cleaning.checkpointTaken(at(10));
+  cleaning.onCommit(at(1));
+  cleaning.onCheckpoint(at(10));
   // The log ignores this step, because the checkpoint is not durable yet.
   cleaning.alarm(at(12));
-  replica.checkpointIndex = 41;
+  replica.checkpoints.index = 41;
   runPass(parts);
   expect([cleaning.deadline, replica.taken]).toEqual([NEVER, 0]);
 });
@@ -117,7 +123,7 @@ test.each([
 ])("a snapshot is installed, and %i trims after it are committed at once", (trimCount, due) => {
   const { cleaning, topics, replica } = setUp();
   replica.state = { ...replica.state, topics: { ...topics, trimCount } };
-  cleaning.committed(at(1));
+  cleaning.onCommit(at(1));
   expect(cleaning.deadline).toBe(due);
 });
 
@@ -130,7 +136,7 @@ test("a log that cannot be cleaned yet, as on a full disk, is asked again only a
   const read = (now: Instant, _: unknown, then: (read: unknown, now: Instant) => void) =>
     then({ kind: "failed" }, now);
   Object.assign(replica, { state, read });
-  cleaning.committed(at(1));
+  cleaning.onCommit(at(1));
   for (let alarms = 0; alarms < 10; alarms++) cleaning.alarm(cleaning.deadline);
   expect(steps.length).toBeGreaterThan(1);
   expect(cleaning.deadline).toBeGreaterThan(at(75));
@@ -151,12 +157,12 @@ test("a segment that may have trims from before the start is cleaned when it is 
   cleaning.sealed(at(100), 50 as LogIndex);
   expect([cleaning.deadline, cleaning.awaitsEntries]).toEqual([NEVER, true]);
   committed.index = 70;
-  cleaning.committed(at(101));
+  cleaning.onCommit(at(101));
   expect([cleaning.deadline, cleaning.awaitsEntries]).toEqual([at(161), false]);
   // The checkpoint of this pass ends before the segment does.
   pass();
   expect(replica.taken).toBe(1);
-  replica.checkpointIndex = 50;
+  replica.checkpoints.index = 50;
   pass();
   expect(steps.at(-1)).toMatchObject({ at: 50 });
   cleaning.sealed(at(300), 70 as LogIndex);

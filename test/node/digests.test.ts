@@ -5,9 +5,8 @@ import type { Draft } from "../../src/base/entry.ts";
 import { type Instant, type LogIndex, NEVER } from "../../src/base/ids.ts";
 import { OutputDraft } from "../../src/node/output.ts";
 import type { NodeOptions } from "../../src/node/protocol.ts";
-import { LogProtection } from "../../src/node/repair/log-protection.ts";
+import { LogComparison } from "../../src/node/repair/log-comparison.ts";
 import type { Then } from "../../src/node/replica/pending.ts";
-import type { Replica } from "../../src/node/replica.ts";
 import { SETTINGS } from "./node-options.ts";
 
 const at = (ms: number) => (ms * 1000) as Instant;
@@ -16,6 +15,9 @@ function setUp() {
   const proposed: LogIndex[] = [];
   const replica = {
     raft: { role: "leader" },
+    get log() {
+      return this;
+    },
     room: "plenty",
     verdict: "refused",
     consult: () => undefined,
@@ -26,49 +28,52 @@ function setUp() {
     },
   };
   const options = SETTINGS as NodeOptions;
-  const protection = new LogProtection(options, replica as unknown as Replica, new OutputDraft());
+  const comparison = new LogComparison(
+    { options, replica, output: new OutputDraft() } as never,
+    {} as never,
+  );
   const report = (what: object) => {
     const nothing = { rolled: null, room: null, persisted: null, bases: [], refilled: null };
-    protection.afterLogOutput(at(0), { ...nothing, ...what } as never);
+    comparison.onLogOutput(at(0), { ...nothing, ...what } as never);
   };
-  return { proposed, replica, protection, report };
+  return { proposed, replica, comparison, report };
 }
 
 test.each(["committed", "unknown"])("a refused digest is proposed until it is %s", (verdict) => {
-  const { proposed, replica, protection, report } = setUp();
+  const { proposed, replica, comparison, report } = setUp();
   report({ rolled: { index: 9 } });
-  protection.alarm(at(249));
-  expect([proposed, protection.deadline]).toEqual([[9], at(250)]);
-  protection.alarm(at(250));
-  expect([proposed, protection.deadline]).toEqual([[9, 9], at(500)]);
+  comparison.alarm(at(249));
+  expect([proposed, comparison.deadline]).toEqual([[9], at(250)]);
+  comparison.alarm(at(250));
+  expect([proposed, comparison.deadline]).toEqual([[9, 9], at(500)]);
   replica.verdict = verdict;
-  protection.alarm(at(500));
-  expect([proposed, protection.deadline]).toEqual([[9, 9, 9], NEVER]);
+  comparison.alarm(at(500));
+  expect([proposed, comparison.deadline]).toEqual([[9, 9, 9], NEVER]);
 });
 
 test("a node that no longer leads forgets a refused digest", () => {
-  const { proposed, replica, protection, report } = setUp();
+  const { proposed, replica, comparison, report } = setUp();
   report({ rolled: { index: 9 } });
   replica.raft.role = "follower";
-  protection.alarm(at(250));
-  expect([proposed, protection.deadline]).toEqual([[9], NEVER]);
+  comparison.alarm(at(250));
+  expect([proposed, comparison.deadline]).toEqual([[9], NEVER]);
 });
 
 test("on a full disk a refused digest waits for room without a timer", () => {
-  const { proposed, replica, protection, report } = setUp();
+  const { proposed, replica, comparison, report } = setUp();
   report({ rolled: { index: 9 } });
   replica.room = "full";
-  protection.alarm(at(250));
-  expect([proposed, protection.deadline]).toEqual([[9], NEVER]);
+  comparison.alarm(at(250));
+  expect([proposed, comparison.deadline]).toEqual([[9], NEVER]);
   replica.room = "plenty";
   report({ room: "plenty" });
   expect(proposed).toEqual([9, 9]);
 });
 
 test("at most 64 refused digests are kept", () => {
-  const { proposed, protection, report } = setUp();
+  const { proposed, comparison, report } = setUp();
   for (let index = 1; index <= 100; index++) report({ rolled: { index } });
   proposed.length = 0;
-  protection.alarm(at(250));
+  comparison.alarm(at(250));
   expect(proposed).toHaveLength(64);
 });

@@ -33,8 +33,8 @@ beforeEach(() => {
   output = new OutputDraft();
   const source = {
     self: a,
-    get startsAfter() {
-      return startsAfter;
+    get log() {
+      return { startsAfter };
     },
     get state() {
       return { committedMembership };

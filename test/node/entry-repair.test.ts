@@ -86,10 +86,14 @@ class Member {
       },
       consult: (_: Instant, event: RaftEvent) => void this.reported.push(event),
       stepLog: (_: Instant, event: LogEvent) => void this.asked.push(event),
+      get log() {
+        return this;
+      },
       read: this.log.read,
     };
     const to = new Map<LinkId, MemberId>([A, B, C].map((id, at) => [at as LinkId, id]));
     const links = {
+      dropped: () => undefined,
       isUp: (id: MemberId) => this.giving.includes(id),
       routeTo: (id: MemberId) => {
         const names = { from: "a" as NodeId, to: id as string as NodeId };

@@ -35,9 +35,7 @@ class Leader {
       get raft() {
         return { role: leader.role };
       },
-      get room() {
-        return leader.room;
-      },
+      log: leader,
       get state() {
         const { timestamp, founding } = leader;
         const membership = leader.#membership;
@@ -74,8 +72,8 @@ class Leader {
   }
 
   committed(): this {
-    const head = { index: 7 as LogIndex, timestamp: TRUE as WallMs };
-    this.#logClock.committed(head as never, { timestamp: TRUE + MONTHS } as never);
+    const head = { kind: "clock", index: 7 as LogIndex, timestamp: TRUE as WallMs };
+    this.#logClock.onControlEntry(head as never, { timestamp: TRUE + MONTHS } as never);
     return this;
   }
 }

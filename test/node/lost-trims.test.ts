@@ -42,7 +42,14 @@ function memberOf({
   const trims = { startOffset: 0, startOffsetAt: () => 0 };
   const state = { membership, committedMembership: membership, topics, ...ends, ...trims };
   const raft = { leader: A, role: self === A ? "leader" : "follower" };
-  const here = { ...log, self, start, announced, lacksStart: false, raft, state };
+  const here = {
+    ...log,
+    self,
+    log: { start, lacksStart: false },
+    trims: { announced },
+    raft,
+    state,
+  };
   const links = {
     givesEntries: () => true,
     routeTo: () => ({ link: 0, route: ROUTE }),

@@ -18,7 +18,7 @@ import type { LogEvent, WantedEntries } from "../../src/log/protocol.ts";
 import { RouteBytes } from "../../src/node/peers/wire/head.ts";
 import { encodeRefill, type RefillMessage } from "../../src/node/peers/wire/refill-wire.ts";
 import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
-import { Refilling } from "../../src/node/repair/refill.ts";
+import { Refill } from "../../src/node/repair/refill.ts";
 import { entriesAfter } from "../log/driver.ts";
 import { Asked } from "./asked.ts";
 
@@ -43,7 +43,7 @@ class Member {
   readonly asked: LogEvent[] = [];
   readonly log = new Asked();
   readonly sent: [MemberId, RefillMessage][] = [];
-  readonly refilling: Refilling;
+  readonly refilling: Refill;
 
   constructor() {
     const member = this;
@@ -66,6 +66,9 @@ class Member {
         committed: { index: 9 as LogIndex },
         membership: membershipOf([A, B, C].map((id) => ({ id, address: "" }))),
       },
+      get log() {
+        return this;
+      },
       read: this.log.read,
       stepLog: (_: Instant, event: LogEvent) => {
         this.asked.push(event);
@@ -85,7 +88,7 @@ class Member {
         this.sent.push([[A, B, C][link] as MemberId, decoded.message]);
       },
     };
-    this.refilling = new Refilling(here, links, millis(100));
+    this.refilling = new Refill(here, links, millis(100));
   }
 
   want(after: number, last: number): this {

@@ -14,8 +14,8 @@ import {
 import type { Retained, RetentionLimits } from "../../src/log/retention/retention.ts";
 import { LEAP_MS } from "../../src/log/retention/retention.ts";
 import { Clocks } from "../../src/node/duties/clocks.ts";
-import { Background } from "../../src/node/duties/duties.ts";
-import { Retaining } from "../../src/node/duties/retention.ts";
+import { Duties } from "../../src/node/duties/duties.ts";
+import { Retention } from "../../src/node/duties/retention.ts";
 import type { Then } from "../../src/node/replica/pending.ts";
 import type { Verdict } from "../../src/raft/protocol.ts";
 import { SETTINGS } from "./node-options.ts";
@@ -38,7 +38,7 @@ class Leader {
   readonly clocks = new Clocks();
   membership = MEMBERS;
   hasTopics = false;
-  readonly retaining: Retaining;
+  readonly retention: Retention;
 
   constructor(newestAgeMs: number, aheadMs = 0) {
     const newest = TRUE + this.at - newestAgeMs;
@@ -59,6 +59,9 @@ class Leader {
           end: { timestamp: newest },
         };
       },
+      get log() {
+        return this;
+      },
       retained: ({ ageMsMax }: RetentionLimits, now: WallMs): Retained => {
         const isDue = ageMsMax !== null && now >= this.dueAt;
         if (isDue) return { offset: this.endOffset as Offset, dueAt: null };
@@ -73,8 +76,8 @@ class Leader {
     this.sets(aheadMs);
     const options = { ...SETTINGS, retentionMs: 3_600_000 } as never;
     const notice = (_: unknown, what: string) => void this.said.push(what);
-    this.retaining = new Retaining(options, replica as never, this.clocks, notice);
-    this.retaining.begin(this.now);
+    this.retention = new Retention(options, replica as never, this.clocks, notice);
+    this.retention.start(this.now);
   }
 
   get now(): Instant {
@@ -89,11 +92,11 @@ class Leader {
   /** Turns at each deadline until so much time has passed; how many there were. */
   passes(ms: number): number {
     const end = this.at + ms;
-    this.retaining.advance(this.now);
+    this.retention.advance(this.now);
     let turns = 0;
-    for (; this.retaining.deadline <= end * 1000; turns++) {
-      this.at = this.retaining.deadline / 1000;
-      this.retaining.advance(this.now);
+    for (; this.retention.deadline <= end * 1000; turns++) {
+      this.at = this.retention.deadline / 1000;
+      this.retention.advance(this.now);
       const decide = this.undecided;
       this.undecided = null;
       if (decide !== null) this.startOffset = this.endOffset;
@@ -112,28 +115,29 @@ describe("a leader", () => {
     leader.role = "follower";
     leader.hasTopics = false;
     leader.passes(10);
-    leader.retaining.rolled(leader.now);
-    leader.retaining.advance(leader.now);
-    expect(leader.retaining.deadline).toBe(NEVER);
+    leader.retention.rolled(leader.now);
+    leader.retention.advance(leader.now);
+    expect(leader.retention.deadline).toBe(NEVER);
   });
 
   test("plans a check in the turn that commits the first records of an empty log", () => {
     const leader = new Leader(600_000);
     leader.startOffset = leader.endOffset;
-    const background = new Background([leader.retaining]);
+    const duties = new Duties();
+    duties.start(leader.now, [leader.retention]);
     // As in a node, a turn that only commits records does not wake the parts.
     const turn = () => {
-      if (!background.isAwake) return;
-      leader.retaining.advance(leader.now);
-      background.rest();
+      if (!duties.isAwake) return;
+      leader.retention.advance(leader.now);
+      duties.rest();
     };
     turn();
-    expect(background.deadline).toBe(NEVER);
+    expect(duties.deadline).toBe(NEVER);
     leader.endOffset += 1;
     turn();
-    expect(background.deadline).toBeLessThan(NEVER);
+    expect(duties.deadline).toBeLessThan(NEVER);
     // Later appends do not concern retention.
-    expect(background.isAwake).toBe(false);
+    expect(duties.isAwake).toBe(false);
   });
 
   test("trims at once if the limit became shorter", () => {
@@ -151,17 +155,17 @@ describe("a leader", () => {
 
   test("waits quietly until its trim is decided, also when a segment is sealed meanwhile", () => {
     const leader = new Leader(7_200_000);
-    leader.retaining.advance(leader.now);
+    leader.retention.advance(leader.now);
     expect(leader.trims).toEqual([10]);
-    leader.retaining.rolled(leader.now);
-    expect(leader.retaining.deadline).toBe(NEVER);
+    leader.retention.rolled(leader.now);
+    expect(leader.retention.deadline).toBe(NEVER);
     leader.undecided?.({ kind: "committed" } as Verdict, leader.now);
-    expect(leader.retaining.deadline).toBe(leader.now);
+    expect(leader.retention.deadline).toBe(leader.now);
   });
 
   test("tries again after a second if its trim was refused", () => {
     const leader = new Leader(7_200_000);
-    leader.retaining.advance(leader.now);
+    leader.retention.advance(leader.now);
     leader.undecided?.({ kind: "refused" } as Verdict, leader.now);
     leader.passes(999);
     expect(leader.trims).toEqual([10]);

@@ -6,7 +6,7 @@ import { type Instant, NEVER, type WallMs } from "../../src/base/ids.ts";
 import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
 import type { LogEvent } from "../../src/log/protocol.ts";
 import type { PartitionExcess } from "../../src/log/retention/retention.ts";
-import { TopicRetaining } from "../../src/node/duties/topic-retention.ts";
+import { TopicRetention } from "../../src/node/duties/topic-retention.ts";
 import type { Then } from "../../src/node/replica/pending.ts";
 
 const HOUR = 3_600_000;
@@ -20,7 +20,7 @@ let changedIndex: number;
 /** When the settings of the topic were last changed. */
 let settingsIndex: number;
 let isChanging: boolean;
-let retaining: TopicRetaining;
+let retention: TopicRetention;
 const replica = {
   raft: { role: "leader", term: 2 },
   state: {
@@ -55,82 +55,82 @@ beforeEach(() => {
   replica.raft = { role: "leader", term: 2 };
   replica.state.committed = { index: 30, term: 2 };
   replica.state.end = { index: 30 };
-  retaining = new TopicRetaining(replica as never);
+  retention = new TopicRetention(replica as never);
 });
 
 test("an age that the clocks cannot be trusted with is ignored", () => {
-  retaining.advance(at(1), true, time, () => false);
+  retention.advance(at(1), true, time, () => false);
   expect(steps).toMatchObject([{ partitions: [{ ageMsMax: null, bytesMax: 1000 }, {}] }]);
   settings = { retentionMs: HOUR };
-  const other = new TopicRetaining(replica as never);
+  const other = new TopicRetention(replica as never);
   expect(other.advance(at(1), true, time, () => false)).toBe(true);
   expect(steps).toHaveLength(1);
   expect(other.deadline).toBe(at(1 + HOUR / 8000));
 });
 
 test("it trims what exceeds the limits, but no records that may still be replaced", () => {
-  retaining.advance(at(1), true, time, () => true);
-  retaining.found(at(2), [excess(1, 7), excess(2, 25), excess(3, 0)]);
+  retention.advance(at(1), true, time, () => true);
+  retention.found(at(2), [excess(1, 7), excess(2, 25), excess(3, 0)]);
   expect(proposed.map(({ draft }) => draft.control)).toEqual([
     { kind: "trim", startOffset: 7, partition: { id: 1, keptFrom: 44 } },
     { kind: "trim", startOffset: 20, partition: { id: 2, keptFrom: 31 } },
   ]);
-  retaining.rolled(at(3));
-  expect(retaining.advance(at(3), true, time, () => true)).toBe(false);
+  retention.rolled(at(3));
+  expect(retention.advance(at(3), true, time, () => true)).toBe(false);
   for (const { then } of proposed) then({ kind: "committed" } as never, at(4));
-  expect(retaining.advance(at(4), true, time, () => true)).toBe(true);
+  expect(retention.advance(at(4), true, time, () => true)).toBe(true);
 });
 
 test("a new leader waits until it knows the latest settings, and so does a search", () => {
   replica.state.committed = { index: 30, term: 1 };
-  expect(retaining.advance(at(1), true, time, () => true)).toBe(false);
-  expect([retaining.deadline, retaining.awaitsEntries]).toEqual([NEVER, true]);
+  expect(retention.advance(at(1), true, time, () => true)).toBe(false);
+  expect([retention.deadline, retention.awaitsEntries]).toEqual([NEVER, true]);
   replica.state.committed = { index: 31, term: 2 };
-  expect(retaining.advance(at(2), true, time, () => true)).toBe(true);
+  expect(retention.advance(at(2), true, time, () => true)).toBe(true);
   changedIndex = 32;
   settingsIndex = 32;
-  retaining.found(at(3), [excess(1, 7)]);
+  retention.found(at(3), [excess(1, 7)]);
   expect(proposed).toEqual([]);
-  expect(retaining.advance(at(3), true, time, () => true)).toBe(true);
+  expect(retention.advance(at(3), true, time, () => true)).toBe(true);
 });
 
 test("no trim is put behind a change of the limits that is not committed yet", () => {
-  retaining.advance(at(1), true, time, () => true);
+  retention.advance(at(1), true, time, () => true);
   isChanging = true;
-  retaining.found(at(2), [excess(1, 7)]);
+  retention.found(at(2), [excess(1, 7)]);
   expect(proposed).toEqual([]);
   [isChanging, changedIndex, settingsIndex] = [false, 30, 30];
-  retaining.advance(at(3), true, time, () => true);
-  retaining.found(at(3), [excess(1, 7)]);
+  retention.advance(at(3), true, time, () => true);
+  retention.found(at(3), [excess(1, 7)]);
   expect(proposed).toHaveLength(1);
 });
 
 test("limits from a checkpoint are applied, although no topic has changed since the start", () => {
   changedIndex = 0;
-  retaining.advance(at(1), true, time, () => true);
-  retaining.found(at(2), [excess(1, 7)]);
+  retention.advance(at(1), true, time, () => true);
+  retention.found(at(2), [excess(1, 7)]);
   expect(proposed).toHaveLength(1);
 });
 
 test("records that were not committed when their segment was sealed are looked at again", () => {
   settings = { retentionBytes: 1000 };
-  retaining.advance(at(1), true, time, () => true);
-  retaining.found(at(1), []);
-  expect(retaining.deadline).toBe(NEVER);
+  retention.advance(at(1), true, time, () => true);
+  retention.found(at(1), []);
+  expect(retention.deadline).toBe(NEVER);
   replica.state.end = { index: 40 };
-  retaining.rolled(at(2));
-  retaining.advance(at(2), true, time, () => true);
-  retaining.found(at(2), []);
-  expect(retaining.deadline).toBe(at(3));
+  retention.rolled(at(2));
+  retention.advance(at(2), true, time, () => true);
+  retention.found(at(2), []);
+  expect(retention.deadline).toBe(at(3));
 });
 
 test("a leader that was deposed during a search goes on when it leads again", () => {
-  retaining.advance(at(1), true, time, () => true);
-  retaining.advance(at(2), false, time, () => true);
+  retention.advance(at(1), true, time, () => true);
+  retention.advance(at(2), false, time, () => true);
   replica.raft = { role: "follower", term: 3 };
-  retaining.found(at(3), [excess(1, 7)]);
+  retention.found(at(3), [excess(1, 7)]);
   replica.raft = { role: "leader", term: 4 };
   replica.state.committed = { index: 31, term: 4 };
-  expect(retaining.advance(at(4), true, time, () => true)).toBe(true);
+  expect(retention.advance(at(4), true, time, () => true)).toBe(true);
   expect([steps.length, proposed.length]).toEqual([2, 0]);
 });

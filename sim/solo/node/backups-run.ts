@@ -82,7 +82,12 @@ export class BackupsRun {
         });
       },
     };
-    const rest = { self: this.#log.self, raft: null, logStatus: () => ({ storeBytes: 0 }) };
+    const rest = {
+      self: this.#log.self,
+      raft: null,
+      log: this.#source,
+      status: () => ({ storeBytes: 0 }),
+    };
     const source = Object.defineProperty(Object.assign(this.#source, calls, rest), "state", {
       get: () => ({
         committed: this.#log.state.committed,

@@ -14,7 +14,7 @@ import {
 } from "../../../src/log/retention/retention.ts";
 import { Clocks } from "../../../src/node/duties/clocks.ts";
 import { LogClock } from "../../../src/node/duties/log-clock.ts";
-import { type ReportNotice, Retaining } from "../../../src/node/duties/retention.ts";
+import { type ReportNotice, Retention } from "../../../src/node/duties/retention.ts";
 import type { NodeOptions } from "../../../src/node/protocol.ts";
 import type { Replica } from "../../../src/node/replica.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
@@ -50,7 +50,7 @@ export class ClocksRun {
   #segments: Segment[] = [];
   #verdicts: ((isCommitted: boolean) => void)[] = [];
   #clocks!: Clocks;
-  #retaining!: Retaining;
+  #retention!: Retention;
   #logClock!: LogClock;
   /** The errors of the clocks that have been reported since the start. */
   readonly #heard = new Map<MemberId, number>();
@@ -142,8 +142,10 @@ export class ClocksRun {
       state: this.#state,
       raft: this.#raft,
       self: SELF,
-      room: "plenty",
-      retained: (limits: RetentionLimits, time: WallMs) => retained(this.#segments, limits, time),
+      log: {
+        room: "plenty",
+        retained: (limits: RetentionLimits, time: WallMs) => retained(this.#segments, limits, time),
+      },
       propose: (_now: Instant, draft: Draft, then: (verdict: unknown, now: Instant) => void) => {
         const commit = this.#proposed(draft);
         this.#verdicts.push((isCommitted) => {
@@ -155,7 +157,7 @@ export class ClocksRun {
     const options = { retentionBytes: null, retentionMs: this.#limitMs } as NodeOptions;
     const notice: ReportNotice = () => undefined;
     this.#clocks = new Clocks();
-    this.#retaining = new Retaining(options, replica, this.#clocks, notice);
+    this.#retention = new Retention(options, replica, this.#clocks, notice);
     this.#logClock = new LogClock(replica, this.#clocks, notice);
     this.#verdicts = [];
     this.#heard.clear();
@@ -163,7 +165,7 @@ export class ClocksRun {
     this.#logTimeSince = this.#now;
     this.#rightUntil = this.#unsound.length > 0 || this.#errorOf(SELF) === 0 ? Infinity : 0;
     this.#report(SELF);
-    this.#retaining.begin(this.#instant);
+    this.#retention.start(this.#instant);
   }
 
   #errorOf(id: MemberId): number {
@@ -206,7 +208,7 @@ export class ClocksRun {
     const time = this.#clocks.stamp(this.#instant, made, before.timestamp, isAlone, since);
     this.#checkStamp(time - this.#time);
     this.#extend(recordsDraft(time, {}));
-    this.#retaining.rolled(this.#instant);
+    this.#retention.rolled(this.#instant);
   }
 
   #checkStamp(errorMs: number): void {
@@ -258,8 +260,8 @@ export class ClocksRun {
       for (const each of this.#segments) each.writtenAt = Math.min(each.writtenAt, draft.timestamp);
       this.#extend(draft);
       return () => {
-        this.#retaining.rolled(this.#instant);
-        this.#retaining.advance(this.#instant);
+        this.#retention.rolled(this.#instant);
+        this.#retention.advance(this.#instant);
       };
     }
     const known = this.#knownErrors.filter((error) => error !== UNSET).sort((a, b) => a - b);
@@ -284,18 +286,18 @@ export class ClocksRun {
     const hasNews = this.#state.committed.endOffset < this.#state.end.endOffset;
     if (isCommitted) this.#state.committed = this.#state.end;
     for (const verdict of this.#verdicts.splice(0)) verdict(isCommitted);
-    if (hasNews && this.#retaining.awaitsEntries) this.#turn();
+    if (hasNews && this.#retention.awaitsEntries) this.#turn();
   }
 
   #pass(ms: number): void {
     this.#now += Math.ceil(ms);
-    if (Math.min(this.#retaining.deadline, this.#logClock.deadline) <= this.#instant) this.#turn();
+    if (Math.min(this.#retention.deadline, this.#logClock.deadline) <= this.#instant) this.#turn();
   }
 
   #turn(): void {
-    this.#retaining.advance(this.#instant);
+    this.#retention.advance(this.#instant);
     this.#logClock.advance(this.#instant);
-    const deadline = Math.min(this.#retaining.deadline, this.#logClock.deadline);
+    const deadline = Math.min(this.#retention.deadline, this.#logClock.deadline);
     demand(deadline > this.#instant, "the parts do not keep the node busy");
   }
 }

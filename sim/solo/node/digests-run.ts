@@ -94,7 +94,7 @@ export class DigestsRun {
 
   #equip(member: Member): void {
     const prng = this.#prng;
-    const log: Pick<Replica, "digestOf" | "read" | "propose"> = {
+    const log: Pick<Replica & Replica["log"], "digestOf" | "read" | "propose"> = {
       digestOf: (first, last) => {
         demand(last <= member.durableIndex, "only entries on the disk are compared");
         demand(last <= member.state.committed.index, "only committed entries are compared");
@@ -119,7 +119,7 @@ export class DigestsRun {
         this.#claims.push(control);
       },
     };
-    const replica = Object.assign(member, log) as unknown as Replica;
+    const replica = Object.assign(member, log, { log: member }) as unknown as Replica;
     member.disputes = new Disputes(replica, new OutputDraft());
     member.digests = new Digests(replica, member.disputes);
   }

@@ -16,7 +16,7 @@ import { sealFrame, withFrame } from "../../../src/log/format/frame.ts";
 import type { LogEvent, WantedEntries } from "../../../src/log/protocol.ts";
 import type { CorruptEntry } from "../../../src/log/repair/corrupt-entries.ts";
 import { EntryRepair, SERVED_MAX } from "../../../src/node/repair/entry-repair.ts";
-import { Refilling } from "../../../src/node/repair/refill.ts";
+import { Refill } from "../../../src/node/repair/refill.ts";
 import type { Replica } from "../../../src/node/replica.ts";
 import type { RaftEvent } from "../../../src/raft/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
@@ -41,8 +41,9 @@ function pointAt(index: number): LogPoint {
 /** The two parts of a member, and the replica that they see. */
 class Member {
   readonly self: MemberId;
+  readonly log = this;
   readonly repair: EntryRepair;
-  readonly refilling: Refilling;
+  readonly refilling: Refill;
   readonly raft = {
     leader: null as MemberId | null,
     termAt: (index: LogIndex) => (index < this.startsAfter ? null : pointAt(index).term),
@@ -66,8 +67,9 @@ class Member {
   constructor(self: MemberId, wire: LossyWire) {
     this.self = self;
     const links = wire.linksOf(self, (packet) => this.#sent(packet));
-    this.repair = new EntryRepair(this, links, { notice: () => undefined }, PATIENCE);
-    this.refilling = new Refilling(this, links, PATIENCE);
+    const ways = { ...links, dropped: () => undefined };
+    this.repair = new EntryRepair(this, ways, { notice: () => undefined }, PATIENCE);
+    this.refilling = new Refill(this, links, PATIENCE);
   }
 
   get start(): LogPoint {

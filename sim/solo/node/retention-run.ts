@@ -6,7 +6,7 @@ import type { LogIndex, Offset } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { LogEvent } from "../../../src/log/protocol.ts";
 import type { PartitionExcess, PartitionLimits } from "../../../src/log/retention/retention.ts";
-import { TopicRetaining } from "../../../src/node/duties/topic-retention.ts";
+import { TopicRetention } from "../../../src/node/duties/topic-retention.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 import { HOUR_MS, recordsDraft, WEEK_MS } from "../state/state-proposals.ts";
@@ -25,7 +25,7 @@ export class RetentionRun {
   readonly #prng: Prng;
   readonly #order: Prng;
   readonly #log = new SoloLog();
-  readonly #retaining: TopicRetaining;
+  readonly #retention: TopicRetention;
   #search: Search | null = null;
   /** The leader must look at the limits by then, unless it is busy. */
   #dueAt = Number.POSITIVE_INFINITY;
@@ -39,7 +39,7 @@ export class RetentionRun {
     this.#prng = prng;
     this.#order = prng.fork("order");
     const stepLog = (_: unknown, event: LogEvent) => this.#searches(event);
-    this.#retaining = new TopicRetaining(Object.assign(this.#log, { stepLog }));
+    this.#retention = new TopicRetention(Object.assign(this.#log, { stepLog }));
   }
 
   step(): void {
@@ -102,7 +102,7 @@ export class RetentionRun {
   }
 
   #rolled(): void {
-    this.#retaining.rolled(this.#log.instant);
+    this.#retention.rolled(this.#log.instant);
     if (!this.#isLeading) return;
     this.#dueAt = this.#log.now;
     this.#sealedIndex = this.#log.entries.length;
@@ -118,19 +118,19 @@ export class RetentionRun {
     [this.#wasLeading, this.#changedIndex] = [isLeading, topicsChangedIndex];
     const isDue = now >= this.#dueAt && this.#search === null && !hasProposals;
     const isElected = raft.role === "leader";
-    const hasLooked = this.#retaining.advance(
+    const hasLooked = this.#retention.advance(
       instant,
       isElected,
       time,
       (ms) => ms >= this.#trustedMs,
     );
     demandSame("whether the leader looks at the limits", hasLooked, isDue);
-    demandSame("awaitsEntries", this.#retaining.awaitsEntries, isElected && !isLeading);
+    demandSame("awaitsEntries", this.#retention.awaitsEntries, isElected && !isLeading);
     if (hasLooked) {
       demandSame("the limits of a search", this.#search?.partitions ?? [], this.#limits());
       this.#dueAt = now + this.#pauseMs();
     }
-    const { deadline } = this.#retaining;
+    const { deadline } = this.#retention;
     const isBusy = this.#search !== null || hasProposals;
     demand(deadline > instant, "an alarm does not ring for ever");
     const isSet =
@@ -199,7 +199,7 @@ export class RetentionRun {
       const keptFrom = each.startOffset > end ? committed.index + 1 : each.keptFrom;
       return [{ kind: "trim", startOffset, partition: { id: each.partition, keptFrom } }];
     });
-    this.#retaining.found(log.instant, excess);
+    this.#retention.found(log.instant, excess);
     demandSame("the trims after a search", log.proposed.splice(0), trims);
     if (!isSameTerm || excess.length > TRIMS_MAX) this.#dueAt = log.now;
   }

@@ -15,16 +15,15 @@ import {
   NO_INDEX,
 } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
+import type { LogOutput } from "../../log/protocol.ts";
 import type { Packing } from "../../ports/packing.ts";
 import type { State } from "../../state/state.ts";
 import type { Links } from "../peers/links.ts";
-import {
-  COMPACTED_MAX,
-  type CompactionMessage,
-  encodeCompacted,
-} from "../peers/wire/compaction-wire.ts";
+import { COMPACTED_MAX, encodeCompacted } from "../peers/wire/compaction-wire.ts";
+import type { PeerPayload } from "../peers/wire/wire.ts";
 import type { Replica } from "../replica.ts";
 import { Compacting } from "./compaction.ts";
+import type { Duty } from "./duties.ts";
 import type { ReportNotice } from "./retention.ts";
 
 /** How long a trim waits for the next regular checkpoint. Then a checkpoint is taken for it. */
@@ -36,10 +35,10 @@ const REST_MIN: Micros = millis(1);
 
 type Ways = Pick<Links, "routeTo" | "send">;
 
-export class Cleaning {
+export class Cleaning implements Duty {
   readonly #replica: Replica;
   readonly #compacting: Compacting;
-  #links: Ways | null = null;
+  readonly #links: Ways;
   #next: Instant = NEVER;
   /** The state whose trims were counted. A snapshot replaces it. */
   #state: State | null = null;
@@ -66,12 +65,14 @@ export class Cleaning {
 
   constructor(
     replica: Replica,
+    links: Ways,
     notice: ReportNotice,
     packing: Packing | null = null,
     patience: Micros = PATIENCE,
     sizes: LogSizes = {},
   ) {
     this.#replica = replica;
+    this.#links = links;
     this.#patience = patience;
     this.#slice = Math.ceil(patience / SEGMENTS) as Micros;
     this.#compacting = new Compacting(replica, notice, packing, patience, sizes);
@@ -81,28 +82,31 @@ export class Cleaning {
     return this.#next;
   }
 
+  onLogOutput(now: Instant, { rolled, refilled }: LogOutput): void {
+    if (rolled !== null) this.sealed(now, rolled.index);
+    if (refilled !== null) this.refilled(now);
+  }
+
+  onMessage(now: Instant, from: MemberId, payload: PeerPayload): void {
+    if (payload.kind === "compacted") this.#compacting.received(from, payload.message);
+    else if (payload.message.kind === "frame-reply") this.refilled(now);
+  }
+
   /** Whether entries may be read for compaction, or a sealed segment waits for its commit. */
   get awaitsEntries(): boolean {
     return this.#passesBefore !== null || this.#sealed !== null;
   }
 
   /** The log was opened. It may have been closed before its space was freed. */
-  begin(now: Instant, links: Ways): void {
-    this.#links = links;
+  start(now: Instant): void {
     this.#state = this.#replica.state;
     this.#hasTrims = this.#state.topics.isUsed;
-    if (this.#hasTrims) this.#uncountedTo = this.#replica.checkpointIndex;
+    if (this.#hasTrims) this.#uncountedTo = this.#replica.checkpoints.index;
     if (this.#hasTrims) this.#next = after(now, this.#patience);
   }
 
-  stop(): void {
-    this.#links = null;
-    this.#sealed = null;
-    this.#next = NEVER;
-  }
-
   /** Entries were committed: a trim or a deleted topic may be among them. */
-  committed(now: Instant): void {
+  onCommit(now: Instant): void {
     const { state } = this.#replica;
     const { trimCount } = state.topics;
     if (state !== this.#state) {
@@ -119,11 +123,11 @@ export class Cleaning {
 
   /** A segment that ends with `last` was sealed. */
   sealed(now: Instant, last: LogIndex): void {
-    const segment = this.#links === null ? null : this.#replica.segmentDigest(last);
+    const segment = this.#replica.log.segmentDigest(last);
     if (segment === null) return;
     const first = Math.min(segment.firstIndex, this.#sealed?.firstIndex ?? last) as LogIndex;
     this.#sealed = { firstIndex: first, lastIndex: last };
-    this.committed(now);
+    this.onCommit(now);
   }
 
   /**
@@ -151,11 +155,6 @@ export class Cleaning {
     if (this.#next === NEVER && this.#passesBefore === null) this.#rest(now);
   }
 
-  /** Another member says how far it has compacted topics. */
-  received(from: MemberId, message: CompactionMessage): void {
-    this.#compacting.received(from, message);
-  }
-
   /** Sets when to look for work again, because nothing is in progress. */
   #rest(now: Instant): void {
     const isNeeded = this.#hasTrims || this.#replica.state.topics.compacted.length > 0;
@@ -163,7 +162,7 @@ export class Cleaning {
   }
 
   /** A checkpoint was taken: what it covers can be cleaned. */
-  checkpointTaken(now: Instant): void {
+  onCheckpoint(now: Instant): void {
     if (this.#next === NEVER || this.#passesBefore !== null || !this.#hasTrims) return;
     this.#compacting.begin(now);
     this.#start(now);
@@ -171,34 +170,36 @@ export class Cleaning {
 
   #start(now: Instant): void {
     this.#hasTrims = false;
-    this.#passesBefore = this.#replica.cleanPasses;
+    this.#passesBefore = this.#replica.log.cleanPasses;
     this.#passAt = null;
     this.#next = after(now, this.#slice);
   }
 
   alarm(now: Instant): void {
     if (now < this.#next) return;
-    const { checkpointIndex: at, state, cleanPasses } = this.#replica;
+    const { state } = this.#replica;
+    const { cleanPasses } = this.#replica.log;
+    const at = this.#replica.checkpoints.index;
     if (this.#passesBefore === null) {
       this.#tell();
       const isCompacting = this.#compacting.begin(now);
       if (this.#hasTrims || isCompacting) {
         this.#start(now);
-        this.#replica.requestCheckpoint();
+        this.#replica.checkpoints.request();
       } else this.#rest(now);
       // Compaction reads up to the checkpoint, which an idle node without peers would never take.
       const isAlone = state.committedMembership.members.length === 1;
-      if (isCompacting && isAlone) this.#replica.takeCheckpoint();
+      if (isCompacting && isAlone) this.#replica.checkpoints.take();
     } else if (!this.#compacting.isRead) {
       this.#stepAt = now;
       this.#next = NEVER;
       this.#compacting.read(now, at, (then) => this.#pause(then));
     } else if (cleanPasses > this.#passesBefore) {
-      this.#compacting.finish(now, this.#replica.cleanedTo);
+      this.#compacting.finish(now, this.#replica.log.cleanedTo);
       this.#keepMissedTrims();
       this.#passesBefore = null;
       this.#rest(now);
-    } else if (this.#replica.isCleaning) this.#pause(now);
+    } else if (this.#replica.log.isCleaning) this.#pause(now);
     // A backup would lose records that were trimmed or replaced only after its last entry.
     else if (this.#replica.isPinned) this.#next = after(now, this.#slice);
     else {
@@ -208,7 +209,7 @@ export class Cleaning {
       this.#stepAt = now;
       this.#replica.stepLog(now, { kind: "clean", at, startOf, bytesMax: 1, ...compacted });
       // The log does nothing if it cannot be cleaned yet, which may last while the disk is full.
-      const hasBegun = this.#replica.isCleaning || this.#replica.cleanPasses > cleanPasses;
+      const hasBegun = this.#replica.log.isCleaning || this.#replica.log.cleanPasses > cleanPasses;
       if (hasBegun) this.#passAt ??= at;
       if (hasBegun) this.#pause(now);
       else this.#next = after(now, this.#slice);
@@ -221,11 +222,11 @@ export class Cleaning {
    * The same holds for the end of a segment that was sealed after a trim.
    */
   #keepMissedTrims(): void {
-    const { checkpointIndex, state } = this.#replica;
+    const { checkpoints, state } = this.#replica;
     const needed = Math.max(state.topics.lastTrimIndex, this.#sealedTo);
     if (this.#hasTrims || needed <= (this.#passAt ?? 0)) return;
     this.#hasTrims = true;
-    if (checkpointIndex < needed) this.#replica.takeCheckpoint();
+    if (checkpoints.index < needed) this.#replica.checkpoints.take();
   }
 
   /** Compaction may have much to do, so it takes half of the time; trims are not urgent. */
@@ -240,12 +241,12 @@ export class Cleaning {
     const { progress } = this.#compacting;
     const { state, self } = this.#replica;
     for (const { id } of progress.length === 0 ? [] : state.committedMembership.members) {
-      const route = id === self ? null : (this.#links?.routeTo(id, "control") ?? null);
+      const route = id === self ? null : this.#links.routeTo(id, "control");
       if (route === null) continue;
       for (let at = 0; at < progress.length; at += COMPACTED_MAX) {
         const partitions = progress.slice(at, at + COMPACTED_MAX);
         const bytes = encodeCompacted(route.route, { kind: "compacted", partitions });
-        this.#links?.send(route.link, bytes);
+        this.#links.send(route.link, bytes);
       }
     }
   }

@@ -1,74 +1,97 @@
-// Decides in which turns the parts of a node are called that an ordinary append does not concern:
-// founding, membership changes, consumer groups, retention, cleaning, repair, backups and
-// snapshots. Under load nearly every turn only appends, replicates or reads records. Such a turn
-// changes nothing for these parts, so it calls none of them, and their deadlines are not computed
-// again. Any other event wakes them all, and so does a deadline that has passed.
+// A duty is work of a node that an ordinary append does not concern: bootstrap, membership changes,
+// consumer groups, retention, repair, backups. The node has a list of them (parts.ts) and knows
+// none by name.
 //
-// If an event failed to wake the parts, they would only act late, and nobody would notice.
-// Therefore the simulator checks after its turns that no part was missed (Node.checkTurn).
+// Under load nearly every turn only appends, replicates or reads records. Duties sleep through such
+// turns, and their deadlines are not computed again. Any other event wakes them all. If an event
+// failed to, they would only act late, so the simulator checks for that (Node.checkTurn).
 
+import type { EntryHead, LogPoint } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
-import { earlier, type Instant, NEVER } from "../../base/ids.ts";
+import { earlier, type Instant, type MemberId, NEVER } from "../../base/ids.ts";
+import type { LogOutput } from "../../log/protocol.ts";
+import type { PeerPayload } from "../peers/wire/wire.ts";
 
-export interface Part {
-  /** When to call `alarm`; NEVER if it waits for no time. */
-  readonly deadline: Instant;
+/** A duty implements the methods for the events that concern it. */
+export interface Duty {
+  /** When it needs a turn; NEVER or absent if it waits for no time. */
+  readonly deadline?: Instant;
   /** Whether it waits for something that an append, its commit or a read may bring about. */
   readonly awaitsEntries?: boolean;
-  /** Called when the deadline of any part has passed. */
-  alarm(now: Instant): void;
-  /** The node leaves the cluster: requests that wait are answered with `fault`. */
-  stop(fault: Fault): void;
+  /** What the node's status should tell an operator; null when all is well. */
+  readonly trouble?: string | null;
+
+  /** The log is open, and the node begins to serve. */
+  start?(now: Instant): void;
+  /** Does what is due. Called repeatedly in a turn, until Raft and the log have no more output. */
+  advance?(now: Instant): void;
+  /** Some deadline of the node has passed, not necessarily this duty's. */
+  alarm?(now: Instant): void;
+  /** The last call. Requests that still wait are answered with `fault`. */
+  stop?(fault: Fault): void;
+
+  onMessage?(now: Instant, from: MemberId, payload: PeerPayload): void;
+  /** Raft has already seen this output of the log. */
+  onLogOutput?(now: Instant, output: LogOutput): void;
+  /** An entry without records is committed. `before` is the point before it. */
+  onControlEntry?(head: EntryHead, before: LogPoint): void;
+  /** The commit index has advanced. */
+  onCommit?(now: Instant): void;
+  onMembership?(now: Instant): void;
+  /** Called before any commit of a later term is reported. */
+  onLeadershipLost?(): void;
+  /** A checkpoint is on its way to the log. */
+  onCheckpoint?(now: Instant): void;
+  /** A snapshot has replaced the log and the state. */
+  onSnapshot?(): void;
 }
 
-export class Background {
-  /** In the order in which they are called. */
-  readonly #parts: Part[];
+export class Duties {
+  /** In the order in which they are called; empty unless the node serves. */
+  #duties: readonly Duty[] = [];
   #isAwake = true;
-  /** The earliest deadline of the parts; null if it must be computed again. */
+  /** The earliest deadline; null if it must be computed again. */
   #deadline: Instant | null = null;
 
-  constructor(parts: readonly Part[]) {
-    this.#parts = [...parts];
-  }
-
-  /** Adds parts that are called before the others. */
-  addFirst(...parts: readonly Part[]): void {
-    this.#parts.unshift(...parts);
-  }
-
-  /** Whether the parts are called in this turn. */
   get isAwake(): boolean {
     return this.#isAwake;
   }
 
   get deadline(): Instant {
-    if (this.#isAwake || this.#deadline === null) this.#deadline = this.#nextDeadline();
+    if (this.#isAwake || this.#deadline === null) {
+      this.#deadline = this.#duties.reduce(
+        (due, { deadline = NEVER }) => earlier(due, deadline),
+        NEVER,
+      );
+    }
     return this.#deadline;
   }
 
-  #nextDeadline(): Instant {
-    let due = NEVER;
-    for (const part of this.#parts) due = earlier(due, part.deadline);
-    return due;
+  /** That of the first duty that has any. */
+  get trouble(): string | null {
+    return this.#duties.find(({ trouble }) => trouble != null)?.trouble ?? null;
   }
 
-  /** Something has happened that may concern one of the parts. */
-  wake(): void {
+  start(now: Instant, duties: readonly Duty[]): void {
+    this.#duties = duties;
+    for (const duty of this.wake()) duty.start?.(now);
+  }
+
+  /** Wakes the duties for the rest of the turn. Returns them, so that they can be told why. */
+  wake(): readonly Duty[] {
     this.#isAwake = true;
+    return this.#duties;
   }
 
-  /** The turn has ended: the parts sleep until something concerns them. */
+  /** The turn has ended: the duties sleep, unless one of them waits for entries. */
   rest(): void {
-    this.#isAwake = this.#parts.some(({ awaitsEntries }) => awaitsEntries === true);
+    if (!this.#isAwake) return;
+    this.#isAwake = this.#duties.some(({ awaitsEntries }) => awaitsEntries === true);
     this.#deadline = null;
   }
 
-  alarm(now: Instant): void {
-    for (const part of this.#parts) part.alarm(now);
-  }
-
   stop(fault: Fault): void {
-    for (const part of this.#parts) part.stop(fault);
+    for (const duty of this.wake()) duty.stop?.(fault);
+    this.#duties = [];
   }
 }

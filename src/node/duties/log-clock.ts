@@ -12,9 +12,10 @@ import { after, type Instant, type Micros, millis, NEVER } from "../../base/ids.
 import { LEAP_MS } from "../../log/retention/retention.ts";
 import type { Replica } from "../replica.ts";
 import { CLOCK_TOLERANCE_MS, type Clocks } from "./clocks.ts";
+import type { Duty } from "./duties.ts";
 import type { ReportNotice } from "./retention.ts";
 
-export class LogClock {
+export class LogClock implements Duty {
   readonly #replica: Replica;
   readonly #clocks: Clocks;
   readonly #notice: ReportNotice;
@@ -40,14 +41,6 @@ export class LogClock {
     return this.#doubt !== null || this.#clocks.isDoubted;
   }
 
-  /** Does nothing, because `advance` checks the time. */
-  alarm(): void {}
-
-  stop(): void {
-    this.#doubt = null;
-  }
-
-  /** PERF: called in most turns, see duties.ts. */
   advance(now: Instant): void {
     const { raft, state, self } = this.#replica;
     const time = this.#clocks.time(now);
@@ -68,13 +61,13 @@ export class LogClock {
     this.#doubt = { since: now, offset };
     // A log has an identity only when every member can read this entry, too.
     const isReadable = state.committedMembership.founding !== undefined;
-    if (!isReadable || this.#replica.room === "full") return;
+    if (!isReadable || this.#replica.log.room === "full") return;
     // If the entry is refused, the clocks must be steady for the same time again.
     this.#replica.propose(now, clockDraft(time), () => undefined);
   }
 
-  /** An entry that sets log time back is committed; `before` is the point before it. */
-  committed({ index, timestamp }: EntryHead, before: LogPoint): void {
+  onControlEntry({ kind, index, timestamp }: EntryHead, before: LogPoint): void {
+    if (kind !== "clock") return;
     const facts = { from: utcText(before.timestamp), to: utcText(timestamp), index };
     this.#notice("warn", "log-time-set-back", facts);
   }

@@ -14,16 +14,13 @@ import {
   type WallMs,
 } from "../../base/ids.ts";
 import type { Notice } from "../../base/notice.ts";
-import {
-  HOLD_MS_MAX,
-  LEAP_MS,
-  type PartitionExcess,
-  type RetentionLimits,
-} from "../../log/retention/retention.ts";
+import type { LogOutput } from "../../log/protocol.ts";
+import { HOLD_MS_MAX, LEAP_MS, type RetentionLimits } from "../../log/retention/retention.ts";
 import type { NodeOptions } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
 import { type Clocks, describeSpan } from "./clocks.ts";
-import { nextCheck, TopicRetaining } from "./topic-retention.ts";
+import type { Duty } from "./duties.ts";
+import { nextCheck, TopicRetention } from "./topic-retention.ts";
 
 /** Time until the next attempt, after a trim was refused or could not be proposed yet. */
 const AGAIN_AFTER = millis(1000);
@@ -36,7 +33,7 @@ interface Hold {
   readonly leftMs: number;
 }
 
-export class Retaining {
+export class Retention implements Duty {
   readonly #limits: RetentionLimits;
   readonly #replica: Replica;
   readonly #clocks: Clocks;
@@ -59,19 +56,24 @@ export class Retaining {
   #isHeld = false;
   /** How much longer the age limit was to be ignored at the last check. */
   #heldMs = 0;
-  readonly #topics: TopicRetaining;
+  readonly #topics: TopicRetention;
 
   constructor(options: NodeOptions, replica: Replica, clocks: Clocks, notice: ReportNotice) {
     this.#limits = { bytesMax: options.retentionBytes, ageMsMax: options.retentionMs };
     this.#replica = replica;
     this.#clocks = clocks;
     this.#notice = notice;
-    this.#topics = new TopicRetaining(replica);
+    this.#topics = new TopicRetention(replica);
   }
 
   get deadline(): Instant {
     // While a trim is open there is nothing to do, also if a segment was sealed meanwhile.
     return earlier(this.#isTrimming ? NEVER : this.#next, this.#topics.deadline);
+  }
+
+  onLogOutput(now: Instant, { rolled, excess }: LogOutput): void {
+    if (rolled !== null) this.rolled(now);
+    for (const found of excess) this.#topics.found(now, found);
   }
 
   get awaitsEntries(): boolean {
@@ -83,11 +85,8 @@ export class Retaining {
     return this.#wasLeader && this.#limits.ageMsMax !== null && this.#next === NEVER;
   }
 
-  /** Does nothing, because `advance` checks the time. */
-  alarm(): void {}
-
   /** The log is open: its entries were written before this start. */
-  begin(now: Instant): void {
+  start(now: Instant): void {
     this.#begun = { newest: this.#replica.state.end.timestamp, at: now };
   }
 
@@ -95,11 +94,6 @@ export class Retaining {
   rolled(now: Instant): void {
     if (this.#wasLeader) this.#next = now;
     this.#topics.rolled(now);
-  }
-
-  /** The log has found records of topics that exceed their limits. */
-  excessFound(now: Instant, excess: readonly PartitionExcess[]): void {
-    this.#topics.found(now, excess);
   }
 
   /** Checks what is due. */
@@ -165,7 +159,7 @@ export class Retaining {
     const hold = ageMsMax === null ? null : this.#holdOf(now, ageMsMax);
     this.#reportHold(hold);
     const limits = hold !== null || isUnsure ? { ...this.#limits, ageMsMax: null } : this.#limits;
-    const { offset, dueAt } = this.#replica.retained(limits, time);
+    const { offset, dueAt } = this.#replica.log.retained(limits, time);
     this.#next = isUnsure ? after(now, AGAIN_AFTER) : this.#nextLook(now, time, dueAt);
     if (offset === null || offset <= state.startOffset) return;
     // Only committed records are trimmed, because others may still be replaced. The rest may be

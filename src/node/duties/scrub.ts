@@ -4,6 +4,7 @@
 
 import { after, type Instant, type Micros, NEVER } from "../../base/ids.ts";
 import type { Replica } from "../replica.ts";
+import type { Duty } from "./duties.ts";
 
 /** Time between two slices. */
 const SLICE: Micros = 250_000 as Micros;
@@ -15,7 +16,7 @@ export interface ScrubPace {
   readonly scrubEvery: Micros;
 }
 
-export class Scrubbing {
+export class Scrub implements Duty {
   readonly #pace: ScrubPace;
   readonly #replica: Replica;
   #next: Instant = NEVER;
@@ -32,14 +33,10 @@ export class Scrubbing {
     return this.#next;
   }
 
-  begin(now: Instant): void {
+  start(now: Instant): void {
     if (this.#pace.scrubBytesPerSecond === 0) return;
     this.#passBegan = now;
     this.#next = after(now, SLICE);
-  }
-
-  stop(): void {
-    this.#next = NEVER;
   }
 
   alarm(now: Instant): void {
@@ -48,7 +45,7 @@ export class Scrubbing {
       this.#isResting = false;
       this.#passBegan = now;
     }
-    const { scrubPasses, hasSealed } = this.#replica;
+    const { scrubPasses, hasSealed } = this.#replica.log;
     if (scrubPasses > this.#passes || !hasSealed) this.#rest(now);
     else {
       const bytesMax = Math.ceil(this.#pace.scrubBytesPerSecond / 4);
@@ -58,7 +55,7 @@ export class Scrubbing {
   }
 
   #rest(now: Instant): void {
-    this.#passes = this.#replica.scrubPasses;
+    this.#passes = this.#replica.log.scrubPasses;
     this.#isResting = true;
     const next = after(this.#passBegan, this.#pace.scrubEvery);
     this.#next = next > now ? next : after(now, SLICE);

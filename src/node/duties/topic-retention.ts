@@ -47,7 +47,7 @@ export interface RetainedLog extends Pick<Replica, "state" | "stepLog" | "propos
   readonly raft: Pick<Raft, "role" | "term"> | null;
 }
 
-export class TopicRetaining {
+export class TopicRetention {
   readonly #replica: RetainedLog;
   /** When to check next. */
   #next: Instant = NEVER;

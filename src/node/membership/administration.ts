@@ -7,11 +7,13 @@ import type { EntryHead } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { Instant, MemberId, NodeId, RequestId } from "../../base/ids.ts";
 import type { TransferVerdict } from "../../raft/protocol.ts";
+import type { NodeContext } from "../context.ts";
+import type { Duty } from "../duties/duties.ts";
 import type { AnswerOutput } from "../output.ts";
 import type { Links } from "../peers/links.ts";
-import type { NodeOptions } from "../protocol.ts";
+import type { Claim } from "../peers/wire/wire.ts";
 import type { Replica } from "../replica.ts";
-import type { Founders } from "./bootstrap.ts";
+import type { Bootstrap } from "./bootstrap.ts";
 import { Changes } from "./changes.ts";
 import { addressesOf } from "./members.ts";
 import { OldLogs } from "./old-logs.ts";
@@ -33,26 +35,27 @@ export type AdminRequest = Extract<
   { kind: "change-membership" | "transfer-leadership" }
 >;
 
-export class Administration {
+export class Administration implements Duty {
   readonly #output: AnswerOutput;
   readonly #notLeader: () => Fault;
-  readonly #founders: Founders;
+  readonly #bootstrap: Bootstrap;
   readonly #replica: Replica;
+  readonly #links: Links;
   readonly #changes: Changes;
   readonly #oldLogs: OldLogs;
   readonly #transfers = new Set<RequestId>();
 
   constructor(
-    options: NodeOptions,
-    replica: Replica,
-    founders: Founders,
-    output: AnswerOutput,
+    { options, replica, output }: NodeContext,
+    links: Links,
+    bootstrap: Bootstrap,
     notLeader: () => Fault,
   ) {
     this.#output = output;
     this.#notLeader = notLeader;
-    this.#founders = founders;
+    this.#bootstrap = bootstrap;
     this.#replica = replica;
+    this.#links = links;
     this.#changes = new Changes(options.autoReplaceWiped, output);
     this.#oldLogs = new OldLogs(replica);
   }
@@ -61,12 +64,13 @@ export class Administration {
     return this.#changes.deadline;
   }
 
+  start(now: Instant): void {
+    this.onMembership(now);
+  }
+
   get awaitsEntries(): boolean {
     return this.#changes.isOutdated;
   }
-
-  /** Does nothing, because `advance` checks the time. */
-  alarm(): void {}
 
   /** Called on the leader only. */
   request(now: Instant, request: AdminRequest): void {
@@ -74,17 +78,22 @@ export class Administration {
     else this.#transfer(now, request.requestId, request.to);
   }
 
-  /** Whether a node with that name is about to become a member. */
-  wants(name: NodeId): boolean {
-    return this.#changes.addresses.some(({ id }) => id === name);
+  /** Whether the node with that name is a member of this cluster, or is about to be. */
+  claimTo(name: NodeId): Claim {
+    const { members } = this.#replica.state.membership;
+    const member = members.find(({ id }) => nameOf(id) === name);
+    // While that member is linked, another node with its name is at a wrong address.
+    if (member !== undefined && !this.#links.isUp(member.id)) return "member";
+    return this.#changes.addresses.some(({ id }) => id === name) ? "wanted" : "none";
   }
 
-  committed(head: EntryHead): void {
+  onControlEntry(head: EntryHead): void {
     this.#oldLogs.committed(head);
   }
 
   /** Continues membership changes where this node leads. */
-  advance(now: Instant, links: Links): void {
+  advance(now: Instant): void {
+    const links = this.#links;
     const { self, raft, state } = this.#replica;
     if (raft === null || self === null) return;
     this.#changes.follow(state.membership);
@@ -95,7 +104,7 @@ export class Administration {
     const { greetings } = links;
     const refusalAt = (address: string) => links.refusalAt(address);
     const startOf = (member: MemberId) => links.startOf(member);
-    const newFounding = () => this.#founders.make(now, true);
+    const newFounding = () => this.#bootstrap.make(now, true);
     const { membership } = state;
     this.#changes.advance(now, seen, {
       self,
@@ -103,7 +112,7 @@ export class Administration {
       membership,
       isCommitted: state.membershipIndex <= state.committed.index,
       greetings,
-      configured: this.#founders.list,
+      configured: this.#bootstrap.list,
       refusalAt,
       startOf,
       hindranceOf: (entrant) => this.#oldLogs.hindranceOf(now, entrant, links),
@@ -111,14 +120,14 @@ export class Administration {
       notLeader: this.#notLeader,
       propose: (target, then) => this.#replica.proposeMembership(now, target, then),
     });
-    this.dialMembers(now, links);
+    this.onMembership(now);
   }
 
   /** Dials the members, and nodes that are about to join. */
-  dialMembers(now: Instant, links: Links): void {
+  onMembership(now: Instant): void {
     const { membership } = this.#replica.state;
     this.#changes.follow(membership);
-    links.setMembers(now, addressesOf(membership), this.#changes.addresses);
+    this.#links.setMembers(now, addressesOf(membership), this.#changes.addresses);
   }
 
   #transferred(requestId: RequestId, verdict: TransferVerdict): void {

@@ -2,7 +2,7 @@
 // reason, but an operator first looks at the node that does not become ready.
 
 import { after, type Instant, type Micros, millis, NEVER } from "../../base/ids.ts";
-import type { Part } from "../duties/duties.ts";
+import type { Duty } from "../duties/duties.ts";
 import type { OutputDraft } from "../output.ts";
 import type { Links } from "../peers/links.ts";
 import { HELLO_NAMES_MAX } from "../peers/wire/wire.ts";
@@ -13,25 +13,22 @@ import type { Replica } from "../replica.ts";
 const GRACE_PERIOD: Micros = millis(10_000);
 const REPEAT_EVERY: Micros = millis(300_000);
 
-export class AdmissionWatch implements Part {
+export class AdmissionWatch implements Duty {
   deadline: Instant = NEVER;
   readonly #options: NodeOptions;
   readonly #replica: Replica;
+  readonly #links: Links;
   readonly #output: OutputDraft;
 
-  constructor(options: NodeOptions, replica: Replica, output: OutputDraft) {
+  constructor(options: NodeOptions, replica: Replica, links: Links, output: OutputDraft) {
     this.#options = options;
     this.#replica = replica;
+    this.#links = links;
     this.#output = output;
   }
 
-  /** Does nothing, because `advance` checks the time. */
-  alarm(): void {}
-
-  stop(): void {}
-
-  advance(now: Instant, links: Links): void {
-    const why = this.#replica.raft?.leader === null ? this.#diagnose(links) : null;
+  advance(now: Instant): void {
+    const why = this.#replica.raft?.leader === null ? this.#diagnose(this.#links) : null;
     if (why === null) this.deadline = NEVER;
     else if (this.deadline === NEVER) this.deadline = after(now, GRACE_PERIOD);
     else if (now >= this.deadline) {

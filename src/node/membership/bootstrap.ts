@@ -15,6 +15,7 @@
 
 import { type Member, type Membership, membershipOf, nameOf } from "../../base/cluster-members.ts";
 import { hexOf } from "../../base/encoding/bytes.ts";
+import type { Fault } from "../../base/faults.ts";
 import type { Founding } from "../../base/founding.ts";
 import {
   after,
@@ -27,7 +28,8 @@ import {
 } from "../../base/ids.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { RaftMessage } from "../../raft/protocol.ts";
-import type { Clocks } from "../duties/clocks.ts";
+import type { NodeContext } from "../context.ts";
+import type { Duty } from "../duties/duties.ts";
 import type { OutputDraft } from "../output.ts";
 import { type ClusterInfo, describeClusterInfo } from "../peers/cluster-info.ts";
 import type { Claimant, Greeting, Links } from "../peers/links.ts";
@@ -78,54 +80,56 @@ export function foundingMembership(
   return membershipOf(voters);
 }
 
-/** Two clusters that both list this node as a member; see Founders.clusterConflict. */
+/** Two clusters that both list this node as a member. */
 interface ClusterConflict {
   readonly claimant: Claimant;
   readonly ours: Founding;
   readonly theirs: ClusterInfo;
 }
 
-/** Founds this node's cluster, if that is its task. */
-export class Founders {
+function mayExist({ founding, isUnknown }: BackupFinding): boolean {
+  return founding !== null || isUnknown === true;
+}
+
+/** Bootstraps this node's cluster, if that is its task. */
+export class Bootstrap implements Duty {
   readonly #options: NodeOptions;
   readonly #replica: Replica;
+  readonly #links: Links;
   readonly #output: OutputDraft;
-  readonly #clocks: Clocks;
+  readonly #context: NodeContext;
   readonly #prng: Prng;
   #list: readonly MemberAddress[];
   #now = 0 as Instant;
   #mayFoundAloneAt = NEVER;
-  #backup: BackupFinding | null = null;
+  #backup: BackupFinding | null;
   #reportsBackupAt = NEVER;
   /** The cluster that the last notice was about. */
   #reported: string | null = null;
 
-  constructor(
-    options: NodeOptions,
-    replica: Replica,
-    output: OutputDraft,
-    clocks: Clocks,
-    prng: Prng,
-  ) {
-    this.#clocks = clocks;
+  constructor(context: NodeContext, links: Links, backup: BackupFinding | null) {
+    const { options, replica, output, prng } = context;
+    this.#context = context;
+    this.#backup = backup !== null && mayExist(backup) ? backup : null;
     this.#options = options;
     this.#replica = replica;
+    this.#links = links;
     this.#output = output;
     this.#prng = prng.fork("node.founding");
     this.#list = options.members;
   }
 
   /** The log is open, and other nodes can say hello from now on. */
-  serves(now: Instant): void {
+  start(now: Instant): void {
     this.#now = now;
     this.#mayFoundAloneAt = after(now, this.#options.foundingPatience ?? (0 as Micros));
     if (this.#backup !== null) this.#reportsBackupAt = after(now, ADMISSION_TIME);
   }
 
-  setBackup(now: Instant, backup: BackupFinding, links: Links | null): void {
-    this.#backup = backup.founding === null && backup.isUnknown !== true ? null : backup;
+  setBackup(now: Instant, backup: BackupFinding): void {
+    this.#backup = mayExist(backup) ? backup : null;
     // Earlier hellos said that this node waits for no founder.
-    if (this.#backup === null && this.#replica.isEmpty) links?.setContacts(now, this.#list);
+    if (this.#backup === null && this.#replica.isEmpty) this.#links.setContacts(now, this.#list);
   }
 
   /**
@@ -148,15 +152,25 @@ export class Founders {
     return this.#now < due ? due : NEVER;
   }
 
-  /** The first entry may be on its way to the disk. */
+  /** The first entry may be on its way to the disk, and the records decide a conflict. */
   get awaitsEntries(): boolean {
-    return !this.#replica.hasLog;
+    return !this.#replica.hasLog || this.#conflict() !== null;
   }
 
-  /** Does nothing, because `maybeFound` checks the time. */
-  alarm(): void {}
+  /**
+   * Why requests are refused: another cluster lists this node as a member, and would not have the
+   * records that are acknowledged here. That another cluster only wants to add it is no reason.
+   */
+  get refusal(): Fault | null {
+    const isDisputed = this.#conflict()?.claimant.claim === "member";
+    return isDisputed ? { code: "not-serving", state: "founded-twice" } : null;
+  }
 
-  stop(): void {}
+  advance(now: Instant): void {
+    this.#now = now;
+    this.#maybeBootstrap(now, this.#links);
+    this.#settleConflict();
+  }
 
   get list(): readonly MemberAddress[] {
     return this.#list;
@@ -168,15 +182,14 @@ export class Founders {
   }
 
   /** Takes the list of founders from discovery, once: another node may already rely on it. */
-  setFounders(now: Instant, members: readonly MemberAddress[], links: Links): void {
+  setFounders(now: Instant, members: readonly MemberAddress[]): void {
     if (this.#list.length > 0 || !this.#replica.isEmpty) return;
     this.#list = members;
-    links.setContacts(now, members);
+    this.#links.setContacts(now, members);
   }
 
   /** Writes the first entry as soon as all founders have said that they wait for it. */
-  maybeFound(now: Instant, links: Links): void {
-    this.#now = now;
+  #maybeBootstrap(now: Instant, links: Links): void {
     const { self, isEmpty } = this.#replica;
     if (self === null || !isEmpty) return;
     if (links.claimant !== null) {
@@ -196,14 +209,14 @@ export class Founders {
     const founding = isReadable ? this.make(now, false) : null;
     const voters = membership.voters.join(", ");
     this.#output.notice("info", "cluster-founded", { founding: founding?.id ?? null, voters });
-    this.#replica.found(founding === null ? membership : { ...membership, founding });
+    this.#replica.bootstrap(founding === null ? membership : { ...membership, founding });
   }
 
   /** A new identity, for a new log or for one from before identities existed. */
   make(now: Instant, isNamedLater: boolean): Founding {
     return {
       id: hexOf(this.#prng.bytes(16)),
-      at: this.#clocks.time(now),
+      at: this.#context.clocks.time(now),
       clusterId: this.#replica.clusterId,
       isNamedLater,
       madeOf: null,
@@ -214,8 +227,10 @@ export class Founders {
    * Another cluster whose log lists this node, while this node is alone in a cluster that it
    * founded: most likely it lost its disk and started before the others. Null when there is none.
    */
-  clusterConflict(now: Instant, { claimant }: Links): ClusterConflict | null {
-    if (claimant === null || now >= after(claimant.receivedAt, CLAIM_TIME)) return null;
+  #conflict(): ClusterConflict | null {
+    const { claimant } = this.#links;
+    if (claimant === null) return null;
+    if (this.#context.now() >= after(claimant.receivedAt, CLAIM_TIME)) return null;
     const { founding: ours, state } = this.#replica;
     const { clusterInfo: theirs } = claimant;
     if (ours === null || theirs === null || theirs.founding === null) return null;
@@ -224,22 +239,28 @@ export class Founders {
   }
 
   /**
-   * Whether this node acknowledges nothing because of the other cluster. That is so when it is a
-   * member there, not when the other cluster only wants to add it.
+   * If no client has written to this log, the directory is renamed at once and the node joins the
+   * other cluster. Otherwise an operator has to decide.
    */
-  isDisputed({ claimant }: ClusterConflict): boolean {
-    return claimant.claim === "member";
+  #settleConflict(): void {
+    const conflict = this.#conflict();
+    if (conflict === null) return;
+    const { ours, theirs, claimant } = conflict;
+    if (this.#mayGiveUp(conflict)) {
+      const why = `this node is a member of another cluster: ${describeClusterInfo(theirs)}`;
+      this.#context.lifecycle.end({ kind: "superseded", founding: ours.id, why });
+    } else if (claimant.claim === "member") this.#reportConflict(conflict);
   }
 
   /** Whether this node may give up the log of its own cluster for the other one. */
-  mayGiveUp({ ours }: ClusterConflict): boolean {
+  #mayGiveUp({ ours }: ClusterConflict): boolean {
     const { end, producerCount, committed } = this.#replica.state;
     const isUnused = end.endOffset === 0 && producerCount === 0 && committed.index === end.index;
     return isUnused || this.#options.givesUpFounding === ours.id;
   }
 
   /** Tells the operator once why this node acknowledges nothing. */
-  reportConflict({ claimant, ours, theirs }: ClusterConflict): void {
+  #reportConflict({ claimant, ours, theirs }: ClusterConflict): void {
     if (this.#reported === ours.id) return;
     this.#reported = ours.id;
     this.#output.notice("error", "founded-twice", {

@@ -11,8 +11,8 @@
 
 import { nameOf } from "../../base/cluster-members.ts";
 import { type EntryId, isBehind, LOG_START } from "../../base/entry.ts";
-import { type Instant, type MemberId, NEVER } from "../../base/ids.ts";
-import type { Part } from "../duties/duties.ts";
+import type { Instant, MemberId } from "../../base/ids.ts";
+import type { Duty } from "../duties/duties.ts";
 import type { OutputDraft } from "../output.ts";
 import type { Greeting, Links } from "../peers/links.ts";
 import type { Replica } from "../replica.ts";
@@ -21,9 +21,9 @@ const WHY =
   "the data directory is a copy and may lack acknowledged records: this node votes again once it " +
   "has caught up with a leader or with all other voters; see docs/operate.md if one is gone for good";
 
-export class CopiedLog implements Part {
-  readonly deadline: Instant = NEVER;
+export class CopiedLog implements Duty {
   readonly #replica: Replica;
+  readonly #links: Links;
   readonly #output: OutputDraft;
   #isCopy: boolean;
   /** What Raft was last told. */
@@ -31,9 +31,10 @@ export class CopiedLog implements Part {
   /** The last committed entry when this node first was level with a leader. */
   #committed: EntryId | null = null;
 
-  constructor(isCopy: boolean, replica: Replica, output: OutputDraft) {
+  constructor(isCopy: boolean, replica: Replica, links: Links, output: OutputDraft) {
     this.#isCopy = isCopy;
     this.#replica = replica;
+    this.#links = links;
     this.#output = output;
   }
 
@@ -41,12 +42,9 @@ export class CopiedLog implements Part {
     return this.#isCopy;
   }
 
-  alarm(): void {}
-
-  stop(): void {}
-
-  advance(now: Instant, links: Links): void {
-    const { raft, state, self, durableIndex } = this.#replica;
+  advance(now: Instant): void {
+    const { raft, state, self } = this.#replica;
+    const { durableIndex } = this.#replica.log;
     if (!this.#isCopy || raft === null) return;
     const { voters, outgoing } = state.membership;
     const others = [...new Set([...voters, ...outgoing])].filter((id) => id !== self);
@@ -55,7 +53,7 @@ export class CopiedLog implements Part {
       this.#output.notice("warn", "data-dir-copied", facts);
     }
     if (!this.#replica.isBehind) this.#committed ??= state.committed;
-    const floor = this.#floorOf(others, links.greetings);
+    const floor = this.#floorOf(others, this.#links.greetings);
     const durable = { index: durableIndex, term: raft.termAt(durableIndex) ?? LOG_START.term };
     this.#isCopy = floor === "unknown" || isBehind(durable, floor);
     if (!this.#isCopy) this.#output.notice("info", "copy-caught-up", { index: durableIndex });

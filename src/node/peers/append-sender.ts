@@ -40,7 +40,7 @@ export class AppendSender {
     if (this.#links.routeTo(send.to, "bulk") === null) return;
     const { lastIndex, bytesMax } = send;
     const index = (send.prevIndex + 1) as LogIndex;
-    const entries = this.#replica.readResident(index, lastIndex, bytesMax);
+    const entries = this.#replica.log.readResident(index, lastIndex, bytesMax);
     if (entries !== null) {
       this.#sendEntries(send, entries);
       return;

@@ -99,9 +99,9 @@ export class Digests {
    */
   roomChanged(now: Instant): void {
     const isLeader = this.#replica.raft?.role === "leader";
-    if (isLeader && this.#replica.room === "full") return;
+    if (isLeader && this.#replica.log.room === "full") return;
     for (const last of takeAll(this.#unsent)) {
-      const segment = isLeader ? this.#replica.segmentDigest(last) : null;
+      const segment = isLeader ? this.#replica.log.segmentDigest(last) : null;
       if (segment === null) continue;
       const draft = controlDraft({ kind: "digest", ...segment }, 0 as WallMs);
       this.#replica.propose(now, draft, ({ kind }, then) => {
@@ -142,12 +142,12 @@ export class Digests {
     while (this.#reading === null) {
       const [claim] = this.#waiting;
       // Other members may have committed it before this disk has it.
-      if (claim === undefined || claim.lastIndex > this.#replica.durableIndex) return;
+      if (claim === undefined || claim.lastIndex > this.#replica.log.durableIndex) return;
       this.#waiting.shift();
       const { firstIndex, lastIndex } = claim;
-      const own = this.#replica.digestOf(firstIndex, lastIndex);
+      const own = this.#replica.log.digestOf(firstIndex, lastIndex);
       if (own !== null) this.#compare(now, claim, own);
-      else if (firstIndex <= this.#replica.startsAfter) this.#skip(claim);
+      else if (firstIndex <= this.#replica.log.startsAfter) this.#skip(claim);
       else this.#read(now, { claim, digest: NO_DIGEST, next: firstIndex });
     }
   }

@@ -16,7 +16,7 @@ import type { DigestMessage } from "../peers/wire/digest-wire.ts";
 import type { Replica } from "../replica.ts";
 
 /** What is needed of this node's replica. */
-export type DisputeSource = Pick<Replica, "self" | "startsAfter" | "state">;
+export type DisputeSource = Pick<Replica, "self" | "log" | "state">;
 
 /** Open disputes at a time. The node stops if it loses one. */
 const DISPUTES_MAX = 8;
@@ -88,7 +88,7 @@ export class Disputes {
     if (now < this.#askAt) return;
     this.#askAt = NEVER;
     // Trimmed entries need no decision.
-    const { startsAfter } = this.#replica;
+    const { startsAfter } = this.#replica.log;
     this.#open = this.#open.filter(({ own }) => own.firstIndex > startsAfter);
     for (const dispute of this.#open) {
       this.#ask(dispute);

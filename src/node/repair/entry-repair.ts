@@ -20,9 +20,13 @@ import type { LogRead } from "../../log/protocol.ts";
 import { type CorruptEntry, isFrameOf, isVersionOf } from "../../log/repair/corrupt-entries.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { State } from "../../state/state.ts";
+import type { Duty } from "../duties/duties.ts";
+import { CORRUPT_ENTRIES } from "../node-status.ts";
 import type { OutputDraft } from "../output.ts";
 import type { Links } from "../peers/links.ts";
 import { encodeFrame, type FrameMessage } from "../peers/wire/frame-wire.ts";
+import type { PeerPayload } from "../peers/wire/wire.ts";
+import type { LogView } from "../replica/storage.ts";
 import type { Replica } from "../replica.ts";
 
 type FrameRequest = Extract<FrameMessage, { kind: "frame-request" }>;
@@ -32,23 +36,21 @@ type FrameReply = Extract<FrameMessage, { kind: "frame-reply" }>;
 export const SERVED_MAX = 4;
 
 /** What is needed of this node's replica and of its links. */
-type Here = Pick<
-  Replica,
-  "corruptEntries" | "lacksStart" | "self" | "startsAfter" | "consult" | "stepLog" | "read"
-> & {
+type Here = Pick<Replica, "self" | "consult" | "stepLog" | "read"> & {
+  readonly log: Pick<LogView, "corruptEntries" | "lacksStart" | "startsAfter">;
   readonly raft: Pick<Raft, "leader" | "termAt"> | null;
   readonly state: Pick<State, "startOffset" | "membership" | "isTrimmed"> & {
     readonly committed: Pick<LogPoint, "index">;
   };
 };
-type Ways = Pick<Links, "isUp" | "routeTo" | "send">;
+type Ways = Pick<Links, "isUp" | "routeTo" | "send" | "dropped">;
 
 interface Asked {
   readonly index: LogIndex;
   readonly peer: MemberId;
 }
 
-export class EntryRepair {
+export class EntryRepair implements Duty {
   readonly #replica: Here;
   readonly #links: Ways;
   readonly #output: Pick<OutputDraft, "notice">;
@@ -78,6 +80,19 @@ export class EntryRepair {
     return this.#next;
   }
 
+  get awaitsEntries(): boolean {
+    return this.#replica.log.corruptEntries.length > 0;
+  }
+
+  get trouble(): string | null {
+    return this.#lacksEntries ? CORRUPT_ENTRIES : null;
+  }
+
+  onMessage(now: Instant, from: MemberId, payload: PeerPayload): void {
+    const fault = payload.kind === "frame" ? this.received(now, from, payload.message) : null;
+    if (fault !== null) this.#links.dropped(now, from, fault);
+  }
+
   /** Whether an entry is missing that a reader may ask for. */
   get lacksEntries(): boolean {
     return this.#lacksEntries;
@@ -92,7 +107,7 @@ export class EntryRepair {
    * Compares with the log's list of corrupt entries, and asks for the next one when that is due.
    */
   advance(now: Instant): void {
-    const { corruptEntries, lacksStart } = this.#replica;
+    const { corruptEntries, lacksStart } = this.#replica.log;
     if (corruptEntries.length === 0 && !lacksStart && !this.#lacksAny) return;
     const lacksEntries = corruptEntries.some(({ head }) => !this.#trimmed.has(head.index));
     if (lacksEntries !== this.#lacksEntries) this.#changed(now, lacksEntries, corruptEntries);
@@ -155,7 +170,7 @@ export class EntryRepair {
 
   #replied(now: Instant, from: MemberId, { index, frame }: FrameReply): string | null {
     if (this.#asked?.index !== index || this.#asked.peer !== from) return null;
-    const corrupt = this.#replica.corruptEntries.find(({ head }) => head.index === index);
+    const corrupt = this.#replica.log.corruptEntries.find(({ head }) => head.index === index);
     if (corrupt === undefined || frame === "later") return null;
     if (frame !== "trimmed") {
       const isRight = isFrameOf(corrupt.head, frame) || isVersionOf(corrupt.head, frame);
@@ -171,7 +186,8 @@ export class EntryRepair {
 
   #requested(now: Instant, to: MemberId, request: FrameRequest): void {
     const { index, term } = request;
-    const { raft, state, startsAfter, lacksStart } = this.#replica;
+    const { raft, state } = this.#replica;
+    const { startsAfter, lacksStart } = this.#replica.log;
     if (index <= startsAfter) this.#give(to, request, lacksStart ? "later" : "trimmed");
     else if (index > state.committed.index || raft?.termAt(index) !== term) {
       this.#give(to, request, "later");

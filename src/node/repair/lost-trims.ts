@@ -25,15 +25,14 @@ import {
   type WallMs,
 } from "../../base/ids.ts";
 import { advanced, mayDrop, NO_TOPICS } from "../../log/retention/trimmed.ts";
+import type { Duty } from "../duties/duties.ts";
 import type { OutputDraft } from "../output.ts";
 import type { Links } from "../peers/links.ts";
 import { encodeRefill, type RefillMessage } from "../peers/wire/refill-wire.ts";
+import type { PeerPayload } from "../peers/wire/wire.ts";
 import type { Replica } from "../replica.ts";
 
-type Here = Pick<
-  Replica,
-  "lacksStart" | "start" | "announced" | "self" | "raft" | "state" | "read" | "propose"
->;
+type Here = Pick<Replica, "log" | "trims" | "self" | "raft" | "state" | "read" | "propose">;
 type Ways = Pick<Links, "givesEntries" | "routeTo" | "send">;
 
 /** The log of `member` begins after `start`. */
@@ -42,7 +41,7 @@ interface Removal {
   readonly start: LogPoint;
 }
 
-export class LostTrims {
+export class LostTrims implements Duty {
   readonly #replica: Here;
   readonly #links: Ways;
   readonly #output: Pick<OutputDraft, "notice">;
@@ -64,6 +63,10 @@ export class LostTrims {
 
   get deadline(): Instant {
     return this.#next;
+  }
+
+  onMessage(_now: Instant, from: MemberId, payload: PeerPayload): void {
+    if (payload.kind === "refill") this.received(from, payload.message);
   }
 
   /** A member says where its log begins. It says so again until the trims are committed. */
@@ -97,11 +100,12 @@ export class LostTrims {
 
   /** Whether a trim has removed entries here that the committed state still needs. */
   #hasRemovedKept(): boolean {
-    const { start, lacksStart, state } = this.#replica;
+    const { state } = this.#replica;
+    const { start, lacksStart } = this.#replica.log;
     if (start.index === NO_INDEX || lacksStart) return false;
     const committed = { offset: state.startOffset, keptFrom: state.topics.keptFrom ?? NO_TOPICS };
     if (mayDrop(committed, start)) return false;
-    return this.#leadsAlone || mayDrop(advanced(committed, this.#replica.announced), start);
+    return this.#leadsAlone || mayDrop(advanced(committed, this.#replica.trims.announced), start);
   }
 
   /** As after `cairn recover`. It does not wait, because other members may join soon. */
@@ -113,7 +117,8 @@ export class LostTrims {
 
   /** It has the form of an answer that nobody has asked for, which older releases ignore. */
   #report(): void {
-    const { raft, self, start } = this.#replica;
+    const { raft, self } = this.#replica;
+    const { start } = this.#replica.log;
     const leader = raft?.leader ?? null;
     if (leader === null) return;
     if (leader === self) this.#note(leader, start);
@@ -163,7 +168,7 @@ export class LostTrims {
     this.#replica.read(now, { from, lastIndex, bytesMax: 1 }, (read, then) => {
       const isNeeded = this.#replica.state.topics.needsEntriesUpTo(id, start.index);
       // If this log begins even later, the read has skipped records that nobody has reported.
-      const isComplete = this.#replica.start.index <= start.index;
+      const isComplete = this.#replica.log.start.index <= start.index;
       if (read.kind === "entries" && isNeeded && isComplete) {
         const [first] = read.entries;
         const startOffset: Offset = first?.partition?.offset ?? endOffset;

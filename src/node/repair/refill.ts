@@ -14,8 +14,11 @@ import {
 } from "../../base/ids.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { State } from "../../state/state.ts";
+import type { Duty } from "../duties/duties.ts";
 import type { Links } from "../peers/links.ts";
 import { encodeRefill, type RefillMessage } from "../peers/wire/refill-wire.ts";
+import type { PeerPayload } from "../peers/wire/wire.ts";
+import type { LogView } from "../replica/storage.ts";
 import type { Replica } from "../replica.ts";
 import { SERVED_MAX } from "./entry-repair.ts";
 
@@ -25,13 +28,14 @@ type EntriesReply = Extract<RefillMessage, { kind: "entries-reply" }>;
 /** Frame bytes in one reply. */
 const REPLY_BYTES = 256 * 1024;
 
-type Here = Pick<Replica, "lacksStart" | "wanted" | "self" | "start" | "stepLog" | "read"> & {
+type Here = Pick<Replica, "self" | "stepLog" | "read"> & {
+  readonly log: Pick<LogView, "lacksStart" | "wanted" | "start">;
   readonly raft: Pick<Raft, "leader" | "termAt"> | null;
   readonly state: Pick<State, "membership"> & { readonly committed: Pick<EntryHead, "index"> };
 };
 type Ways = Pick<Links, "givesEntries" | "routeTo" | "send">;
 
-export class Refilling {
+export class Refill implements Duty {
   readonly #replica: Here;
   readonly #links: Ways;
   /** How long to wait for a peer's answer. */
@@ -59,9 +63,13 @@ export class Refilling {
     return this.#isWanting ? this.#next : NEVER;
   }
 
+  onMessage(now: Instant, from: MemberId, payload: PeerPayload): void {
+    if (payload.kind === "refill") this.received(now, from, payload.message);
+  }
+
   /** Asks for the next missing entries when that is due. */
   advance(now: Instant): void {
-    const { wanted } = this.#replica;
+    const { wanted } = this.#replica.log;
     this.#isWanting = wanted !== null;
     if (wanted === null) {
       this.#asked = null;
@@ -116,7 +124,8 @@ export class Refilling {
   // ---- requests of peers ----
 
   #requested(now: Instant, to: MemberId, request: EntriesRequest): void {
-    const { raft, state, start, lacksStart } = this.#replica;
+    const { raft, state } = this.#replica;
+    const { start, lacksStart } = this.#replica.log;
     const { after: place, afterTerm, last } = request;
     const lastIndex = Math.min(last, state.committed.index) as LogIndex;
     if (place < start.index) this.#give(to, request, [], lacksStart ? null : start);

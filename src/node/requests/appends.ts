@@ -19,9 +19,9 @@ import type { Verdict } from "../../raft/protocol.ts";
 import type { AcceptedBatch } from "../../state/recent-batches.ts";
 import type { FoundPartition } from "../../state/topic-state.ts";
 import type { Clocks } from "../duties/clocks.ts";
+import type { DiskGuard } from "../duties/disk-guard.ts";
 import type { AnswerOutput } from "../output.ts";
 import type { NodeOptions } from "../protocol.ts";
-import type { LogProtection } from "../repair/log-protection.ts";
 import type { Replica } from "../replica.ts";
 
 export type AppendRequest = Extract<ClientRequest, { kind: "append" }>;
@@ -49,14 +49,14 @@ export class Appends {
   readonly #waiters = new Map<RequestId, Waiter>();
   readonly #options: NodeOptions;
   readonly #replica: Replica;
-  readonly #protection: LogProtection;
+  readonly #diskGuard: DiskGuard;
   readonly #clocks: Pick<Clocks, "stamp">;
   readonly #output: AnswerOutput;
 
   constructor(
     options: NodeOptions,
     replica: Replica,
-    protection: LogProtection,
+    diskGuard: DiskGuard,
     clocks: Pick<Clocks, "stamp">,
     output: AnswerOutput,
   ) {
@@ -64,7 +64,7 @@ export class Appends {
     this.#clocks = clocks;
     this.#options = options;
     this.#replica = replica;
-    this.#protection = protection;
+    this.#diskGuard = diskGuard;
   }
 
   get size(): number {
@@ -101,7 +101,7 @@ export class Appends {
       this.refuse(requestId, notLeader());
       return;
     }
-    const full = makesRoom(draft) ? this.#protection.trimRefusal() : this.#protection.refusal(now);
+    const full = makesRoom(draft) ? this.#diskGuard.trimRefusal() : this.#diskGuard.refusal(now);
     if (full !== null) {
       this.refuse(requestId, full);
       return;

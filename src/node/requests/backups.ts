@@ -26,8 +26,9 @@ import {
   type Term,
 } from "../../base/ids.ts";
 import { checkpointFile } from "../../log/format/file-names.ts";
-import type { LogBase, LogRead } from "../../log/protocol.ts";
+import type { LogBase, LogOutput, LogRead } from "../../log/protocol.ts";
 import { mayDrop, NO_TOPICS, type Trimmed } from "../../log/retention/trimmed.ts";
+import type { Duty } from "../duties/duties.ts";
 import type { OutputDraft } from "../output.ts";
 import type { Replica } from "../replica.ts";
 
@@ -50,18 +51,7 @@ type ReadBackup = Extract<ClientRequest, { kind: "read-backup" }>;
 /** What a backup needs of this node's replica. */
 export type BackupSource = Pick<
   Replica,
-  | "state"
-  | "startsAfter"
-  | "room"
-  | "self"
-  | "raft"
-  | "hasMachine"
-  | "logStatus"
-  | "lacksStart"
-  | "pin"
-  | "read"
-  | "readBase"
-  | "readBasePart"
+  "state" | "log" | "self" | "raft" | "hasMachine" | "pin" | "read" | "readBase" | "readBasePart"
 >;
 
 interface Session {
@@ -85,7 +75,7 @@ interface Session {
   deadline: Instant;
 }
 
-export class Backups {
+export class Backups implements Duty {
   readonly #replica: BackupSource;
   readonly #output: OutputDraft;
   readonly #patience: Micros;
@@ -102,6 +92,14 @@ export class Backups {
     return this.#session?.deadline ?? NEVER;
   }
 
+  onLogOutput(_now: Instant, { room }: LogOutput): void {
+    if (room === "full") this.giveUp(DISK_FULL);
+  }
+
+  onSnapshot(): void {
+    this.giveUp(LOG_REPLACED);
+  }
+
   get awaitsEntries(): boolean {
     return this.#session !== null;
   }
@@ -109,8 +107,8 @@ export class Backups {
   /** Why no backup may begin now; null when one may. */
   get refusal(): Fault | null {
     // On a full disk, the files that a backup would keep must be deleted.
-    if (this.#replica.room === "full") return { code: "disk-full" };
-    if (this.#replica.lacksStart) return { code: "not-serving", state: "mending" };
+    if (this.#replica.log.room === "full") return { code: "disk-full" };
+    if (this.#replica.log.lacksStart) return { code: "not-serving", state: "mending" };
     if (this.#session === null) return null;
     return { code: "overloaded", what: "one backup at a time", retryAfterMs: BUSY_RETRY_MS };
   }
@@ -130,7 +128,7 @@ export class Backups {
       offset: startOffset,
       keptFrom: this.#replica.state.topics.keptFrom ?? NO_TOPICS,
     };
-    const next = (this.#replica.startsAfter + 1) as LogIndex;
+    const next = (this.#replica.log.startsAfter + 1) as LogIndex;
     const endsAt = after(now, BACKUP_TIME_MAX);
     const place = { base: null, position: 0, crc: 0, next, asked: id };
     const session: Session = { id, cut, trimmed, endsAt, ...place, deadline: NEVER };
@@ -235,7 +233,7 @@ export class Backups {
     this.#touch(now, session);
     const term = Math.max(raft?.term ?? 0, cut.term) as Term;
     const instanceId = self === null ? "" : instanceOf(self);
-    const bytes = this.#replica.logStatus().storeBytes + (base?.stateBytes ?? 0);
+    const bytes = this.#replica.log.status().storeBytes + (base?.stateBytes ?? 0);
     const backup = { base, cut, startOffset, term, instanceId, hasMachine, bytes };
     this.#output.answer({ kind: "backup-begun", requestId: id, backup });
   }

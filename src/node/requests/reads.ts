@@ -15,6 +15,7 @@ import {
   type RequestId,
 } from "../../base/ids.ts";
 import { takeAll } from "../../base/machine.ts";
+import type { Duty } from "../duties/duties.ts";
 import type { AnswerOutput } from "../output.ts";
 import type { Replica } from "../replica.ts";
 
@@ -34,7 +35,7 @@ interface Waiting {
 /** What these reads need of this node's replica. */
 type ReadSource = Pick<Replica, "findReadIndex" | "self" | "readablePartition">;
 
-export class Reads {
+export class Reads implements Duty {
   readonly #replica: ReadSource;
   readonly #output: AnswerOutput;
   readonly #notLeader: () => Fault;

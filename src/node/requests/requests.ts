@@ -4,12 +4,22 @@ import { unreachable } from "../../base/assert.ts";
 import type { Answer, ClientRequest } from "../../base/client-requests.ts";
 import type { Control } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
-import { after, type Instant, millis, type NodeId, type RequestId } from "../../base/ids.ts";
+import {
+  after,
+  type Instant,
+  type MemberId,
+  millis,
+  type NodeId,
+  type RequestId,
+} from "../../base/ids.ts";
+import type { Duty } from "../duties/duties.ts";
 import type { Administration, AdminRequest } from "../membership/administration.ts";
 import type { OutputDraft } from "../output.ts";
+import type { PeerPayload } from "../peers/wire/wire.ts";
 import type { Replica } from "../replica.ts";
 import type { AppendRequest, Appends } from "./appends.ts";
-import type { Backups } from "./backups.ts";
+import { type Backups, ENTRY_REPAIRED } from "./backups.ts";
+import { hasCompactedEntry } from "./compacted-entries.ts";
 import { type ConsumerGroups, groupsAnswer } from "./consumer-groups.ts";
 import type { Fetches } from "./fetches.ts";
 import type { ReadIndexRequest, Reads } from "./reads.ts";
@@ -43,7 +53,7 @@ export interface Standing {
   withoutTopics(): readonly NodeId[];
 }
 
-export class Requests {
+export class Requests implements Duty {
   readonly #parts: RequestParts;
   readonly #notLeader = (): Fault => this.#parts.standing.notLeader();
   /** Until then the log counts as being read. */
@@ -95,6 +105,48 @@ export class Requests {
       default:
         unreachable(request);
     }
+  }
+
+  /** The commit index has advanced. Unlike the methods of a duty, this is called in any turn. */
+  committed(now: Instant): void {
+    const { replica, appends, fetches } = this.#parts;
+    if (replica.raft?.role === "leader") appends.committed(replica.state.committed.index);
+    fetches.advanced(now);
+  }
+
+  advance(now: Instant): void {
+    const { replica, reads, backups } = this.#parts;
+    const { index, endOffset } = replica.state.committed;
+    reads.committed(index, endOffset);
+    for (const id of reads.takeConfirmed()) backups.begin(now, id);
+  }
+
+  onMessage(_now: Instant, _from: MemberId, payload: PeerPayload): void {
+    if (!hasCompactedEntry(payload)) return;
+    this.#parts.reads.refuseBackups();
+    if (payload.kind === "frame") this.#parts.backups.giveUp(ENTRY_REPAIRED);
+  }
+
+  /** Another leader may replace the entries that appends wait for. */
+  onLeadershipLost(): void {
+    this.#parts.appends.leadershipLost();
+  }
+
+  /** Fetches go on, because a node with a failed disk still serves them. */
+  stop(): void {
+    this.#parts.appends.abandon();
+  }
+
+  refuseFetches(fault: Fault): void {
+    this.#parts.fetches.refuseAll(fault);
+  }
+
+  get isBackingUp(): boolean {
+    return this.#parts.backups.awaitsEntries;
+  }
+
+  check(): void {
+    this.#parts.appends.check();
   }
 
   /**

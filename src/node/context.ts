@@ -1,0 +1,27 @@
+// What exists for the whole life of a node, and is shared by its parts.
+
+import type { Instant } from "../base/ids.ts";
+import type { Prng } from "../base/prng.ts";
+import type { Packing } from "../ports/packing.ts";
+import type { Clocks } from "./duties/clocks.ts";
+import type { Duties } from "./duties/duties.ts";
+import type { Lifecycle } from "./lifecycle.ts";
+import type { OutputDraft } from "./output.ts";
+import type { NodeOptions } from "./protocol.ts";
+import type { Replica } from "./replica.ts";
+
+export interface NodeContext {
+  readonly options: NodeOptions;
+  readonly prng: Prng;
+  /** Without it, compressed records are not compacted. */
+  readonly packing: Packing | null;
+  /** Distinguishes this process from earlier ones with the same directory. */
+  readonly start: number;
+  readonly replica: Replica;
+  readonly clocks: Clocks;
+  readonly duties: Duties;
+  readonly lifecycle: Lifecycle;
+  readonly output: OutputDraft;
+  /** The time of the present turn. */
+  now(): Instant;
+}

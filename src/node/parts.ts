@@ -1,0 +1,161 @@
+// Builds the parts of a node once its log is open, and lists its duties. A new duty is a file and a
+// line here.
+
+import { nameOf } from "../base/cluster-members.ts";
+import type { LogOpened } from "../log/protocol.ts";
+import type { NodeContext } from "./context.ts";
+import { Cleaning } from "./duties/cleaning.ts";
+import { DiskGuard } from "./duties/disk-guard.ts";
+import type { Duty } from "./duties/duties.ts";
+import { LogClock } from "./duties/log-clock.ts";
+import { Retention } from "./duties/retention.ts";
+import { Scrub } from "./duties/scrub.ts";
+import { Administration } from "./membership/administration.ts";
+import { AdmissionWatch } from "./membership/admission-watch.ts";
+import { Bootstrap } from "./membership/bootstrap.ts";
+import { CopiedLog } from "./membership/copied-log.ts";
+import { MajorityWatch } from "./membership/majority-watch.ts";
+import { notLeader } from "./node-status.ts";
+import { AppendSender } from "./peers/append-sender.ts";
+import type { ClusterInfo } from "./peers/cluster-info.ts";
+import { Links, type LinksOptions } from "./peers/links.ts";
+import { Peers } from "./peers/peers.ts";
+import type { BackupFinding } from "./protocol.ts";
+import { EntryRepair } from "./repair/entry-repair.ts";
+import { LogComparison } from "./repair/log-comparison.ts";
+import { LostTrims } from "./repair/lost-trims.ts";
+import { RecoveryWatch } from "./repair/recovery-watch.ts";
+import { Refill } from "./repair/refill.ts";
+import { Appends } from "./requests/appends.ts";
+import { Backups } from "./requests/backups.ts";
+import { ConsumerGroups } from "./requests/consumer-groups.ts";
+import { Fetches } from "./requests/fetches.ts";
+import { Reads } from "./requests/reads.ts";
+import { Requests, type Standing } from "./requests/requests.ts";
+
+/** Accepted links: two for each member, and as many again while links are replaced. */
+const LINKS_ACCEPTED_MAX = 256;
+/** Nodes that are not members and are dialed because they said hello. */
+const UNKNOWN_DIALERS_MAX = 16;
+
+/** The parts that node.ts calls by name. */
+export interface Parts {
+  readonly links: Links;
+  readonly peers: Peers;
+  readonly requests: Requests;
+  readonly bootstrap: Bootstrap;
+  readonly comparison: LogComparison;
+  readonly duties: readonly Duty[];
+}
+
+export function buildParts(
+  context: NodeContext,
+  opened: LogOpened,
+  backup: BackupFinding | null,
+): Parts {
+  const { options, replica, clocks, output, packing } = context;
+  const { electionTimeoutMax: timeout } = options;
+  const notice = output.notice.bind(output);
+  const links: Links = buildLinks(context, {
+    instanceId: opened.identity.instanceId,
+    awaits: (node) => bootstrap.awaits(node),
+    claim: (name) => admin.claimTo(name),
+  });
+  const bootstrap = new Bootstrap(context, links, backup);
+  const standing = standingOf(context, links, bootstrap);
+  const admin = new Administration(context, links, bootstrap, standing.notLeader);
+  const comparison = new LogComparison(context, links);
+  const entryRepair = new EntryRepair(replica, links, output, timeout);
+  const diskGuard = new DiskGuard(replica, output);
+  const appendSender = new AppendSender(replica, links, output, (index) => {
+    // A corrupt entry that the other members have trimmed never comes back.
+    if (entryRepair.isTrimmed(index)) diskGuard.entryLost();
+  });
+  const peers = new Peers(context, links, bootstrap, appendSender);
+
+  const appends = new Appends(options, replica, diskGuard, clocks, output);
+  const fetches = new Fetches(replica, output, options.requestsWaitingMax);
+  const reads = new Reads(replica, output, standing.notLeader);
+  const backups = new Backups(replica, output, options.backupPatience);
+  const groups = new ConsumerGroups(replica, output, standing, clocks);
+  const handlers = { appends, fetches, reads, backups, groups, admin };
+  const requests = new Requests({ replica, output, standing, ...handlers });
+
+  const duties: Duty[] = [
+    links,
+    peers,
+    reads,
+    backups,
+    requests,
+    bootstrap,
+    new RecoveryWatch(replica, output, opened),
+    comparison,
+    new Scrub(options, replica),
+    entryRepair,
+    new Refill(replica, links, timeout, options.refillBytesMax),
+    new LostTrims(replica, links, output, timeout),
+    diskGuard,
+    new Retention(options, replica, clocks, notice),
+    new LogClock(replica, clocks, notice),
+    admin,
+    groups,
+    new Cleaning(replica, links, notice, packing, options.cleanAfter, options.logSizes),
+    new CopiedLog(options.isCopy === true, replica, links, output),
+    new MajorityWatch(replica, links, output),
+    new AdmissionWatch(options, replica, links, output),
+  ];
+  return { links, peers, requests, bootstrap, comparison, duties };
+}
+
+function buildLinks(
+  context: NodeContext,
+  hello: Pick<LinksOptions, "instanceId" | "awaits" | "claim">,
+): Links {
+  const { options, start } = context;
+  const linksOptions: LinksOptions = {
+    ...hello,
+    start,
+    self: options.name,
+    address: options.address,
+    contacts: options.members,
+    clusterInfo: () => clusterInfoOf(context),
+    redialMin: options.redialMin,
+    redialMax: options.redialMax,
+    bodyBytesMax: options.batchBytesMax,
+    acceptedMax: LINKS_ACCEPTED_MAX,
+    unknownDialersMax: UNKNOWN_DIALERS_MAX,
+  };
+  return new Links(linksOptions, context.now());
+}
+
+function clusterInfoOf({ options, replica }: NodeContext): ClusterInfo {
+  const { clusterId, founding, hasLog, state } = replica;
+  const { committed, end } = state;
+  return {
+    clusterId,
+    isClusterIdGiven: options.isClusterIdDerived !== true,
+    hasLog,
+    founding,
+    members: state.membership.members.map(({ id }) => nameOf(id)),
+    reach: { commitIndex: committed.index, lastIndex: end.index, lastTerm: end.term },
+  };
+}
+
+function standingOf(
+  { lifecycle, replica }: NodeContext,
+  links: Links,
+  bootstrap: Bootstrap,
+): Standing {
+  return {
+    notServing: () => (lifecycle.isServing ? bootstrap.refusal : lifecycle.refusal),
+    notReading() {
+      const isStopping = lifecycle.phase === "stopping" || lifecycle.phase === "stopped";
+      return isStopping ? { code: "not-serving", state: "stopping" } : bootstrap.refusal;
+    },
+    notLeader: () => notLeader(replica, links),
+    withoutTopics() {
+      const others = replica.state.membership.members.filter(({ id }) => id !== replica.self);
+      return others.filter(({ id }) => !links.knowsTopics(id)).map(({ id }) => nameOf(id));
+    },
+  };
+}

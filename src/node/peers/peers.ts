@@ -1,0 +1,212 @@
+// Carries messages between the links and Raft, and hands all others to the duties. It also decides
+// which cluster an empty node listens to.
+
+import { nameOf } from "../../base/cluster-members.ts";
+import type { FrozenBytes } from "../../base/encoding/bytes.ts";
+import type { Founding } from "../../base/founding.ts";
+import { type Instant, type LinkId, type MemberId, NO_TERM, type NodeId } from "../../base/ids.ts";
+import type { LogOutput } from "../../log/protocol.ts";
+import type { RaftEvent, RaftMessage, Send } from "../../raft/protocol.ts";
+import { State } from "../../state/state.ts";
+import type { NodeContext } from "../context.ts";
+import type { Duty } from "../duties/duties.ts";
+import type { Bootstrap } from "../membership/bootstrap.ts";
+import { describeDivergence } from "../node-status.ts";
+import type { Replica } from "../replica.ts";
+import { hasCompactedEntry } from "../requests/compacted-entries.ts";
+import type { AppendSender } from "./append-sender.ts";
+import type { Links } from "./links.ts";
+import { Snapshots } from "./snapshots.ts";
+import { PART_BYTES_MAX, type SnapshotMessage } from "./wire/snapshot-wire.ts";
+import type { PeerPayload } from "./wire/wire.ts";
+
+export class Peers implements Duty {
+  readonly #context: NodeContext;
+  readonly #replica: Replica;
+  readonly #links: Links;
+  readonly #bootstrap: Bootstrap;
+  readonly #appendSender: AppendSender;
+  readonly #snapshots: Snapshots;
+  /** The cluster that this node last named to its peers as its own. */
+  #founding: Founding | null = null;
+  #hadLog = false;
+  /** The member that sent the last message while this node belonged to no cluster. */
+  #lastSender: { readonly from: MemberId; readonly founding: Founding } | null = null;
+
+  constructor(context: NodeContext, links: Links, bootstrap: Bootstrap, sender: AppendSender) {
+    const { options, replica, output } = context;
+    this.#context = context;
+    this.#replica = replica;
+    this.#links = links;
+    this.#bootstrap = bootstrap;
+    this.#appendSender = sender;
+    const { producersMax, snapshotBytesMax, electionTimeoutMax: askAgainAfter } = options;
+    const partBytes = options.snapshotPartBytes ?? PART_BYTES_MAX;
+    const bounds = { snapshotBytesMax, partBytes, askAgainAfter };
+    this.#snapshots = new Snapshots(bounds, replica, links, output, ({ at, state }) => {
+      return State.restore(producersMax, at, state)?.committedMembership ?? null;
+    });
+  }
+
+  get deadline(): Instant {
+    return this.#snapshots.deadline;
+  }
+
+  alarm(now: Instant): void {
+    this.#snapshots.alarm(now);
+  }
+
+  advance(now: Instant): void {
+    this.#announceCluster(now);
+  }
+
+  onLogOutput(now: Instant, output: LogOutput): void {
+    for (const received of output.received) {
+      const event = this.#snapshots.baseReceived(now, received);
+      if (event?.kind === "snapshot-received") this.#consult(now, event.from, event);
+    }
+  }
+
+  onLeadershipLost(): void {
+    this.#snapshots.stop();
+  }
+
+  stop(): void {
+    this.#snapshots.stop();
+  }
+
+  send(now: Instant, send: Send): void {
+    if (send.kind === "snapshot") {
+      this.#context.duties.wake();
+      this.#snapshots.begin(now, send);
+    } else this.#appendSender.send(now, send, this.#context.clocks.own(now));
+  }
+
+  received(now: Instant, link: LinkId, frame: FrozenBytes): void {
+    const { duties } = this.#context;
+    const received = this.#links.frame(now, link, frame);
+    if (received === null || !this.#listensTo(received.from)) {
+      duties.wake();
+      return;
+    }
+    const { from, payload } = received;
+    if (!isRoutine(payload)) for (const duty of duties.wake()) duty.onMessage?.(now, from, payload);
+    if (payload.kind === "raft") this.#raftReceived(now, from, payload.message);
+    else if (payload.kind === "snapshot") this.#snapshotReceived(now, from, payload.message);
+  }
+
+  closed(now: Instant, link: LinkId, why: string): void {
+    const peer = this.#links.closed(now, link, why);
+    if (peer !== null) this.#replica.consult(now, { kind: "peer-unreachable", peer });
+  }
+
+  /** Gossip has declared the node with this name failed. */
+  failed(now: Instant, name: NodeId): void {
+    for (const { id: peer } of this.#replica.state.membership.members) {
+      const isMeant = nameOf(peer) === name && peer !== this.#replica.self;
+      if (isMeant) this.#replica.consult(now, { kind: "peer-unreachable", peer });
+    }
+  }
+
+  #raftReceived(now: Instant, from: MemberId, message: RaftMessage): void {
+    // A refusal has no room for a clock, and must not count as the answer of an older release.
+    if (message.kind === "append-reply" && message.conflict === null) {
+      const { clocks, duties } = this.#context;
+      const { membership } = this.#replica.state;
+      const hasChanged = clocks.peerReported(now, from, message.wallMs, membership);
+      if (hasChanged) duties.wake();
+    }
+    if (this.#replica.founding === null) this.#consultWithoutCluster(now, from, message);
+    else this.#consult(now, from, { kind: "received", from, message });
+  }
+
+  #snapshotReceived(now: Instant, from: MemberId, message: SnapshotMessage): void {
+    const event =
+      message.kind === "snapshot-reply"
+        ? this.#snapshots.replied(now, from, message)
+        : this.#snapshots.partReceived(now, from, message, {
+            commitIndex: this.#replica.state.committed.index,
+            membership: this.#replica.state.committedMembership,
+            term: this.#replica.raft?.term ?? NO_TERM,
+            leader: this.#replica.raft?.leader ?? null,
+          });
+    if (event !== null) this.#consult(now, from, event);
+  }
+
+  /** Raft drops messages that no correct peer sends; the link counts them. */
+  #consult(now: Instant, from: MemberId, event: RaftEvent): void {
+    const raft = this.#replica.raft;
+    const before = raft?.dropped;
+    this.#replica.consult(now, event);
+    if (raft === null || raft.dropped === before) return;
+    const { duties, lifecycle, output } = this.#context;
+    duties.wake();
+    this.#links.dropped(now, from, raft.lastDropped ?? "for no reason");
+    if (!raft.hasDiverged || lifecycle.ending !== null) return;
+    const why = describeDivergence(nameOf(from));
+    output.notice("error", "log-diverged", { leader: nameOf(from), term: raft.term, why });
+    lifecycle.end({ kind: "failed", reason: "log-diverged", why });
+  }
+
+  // ---- a node that belongs to no cluster yet ----
+
+  foundingOf(leader: MemberId): Founding | null {
+    const received = this.#lastSender;
+    return received?.from === leader ? received.founding : this.#links.foundingOf(leader);
+  }
+
+  #listensTo(from: MemberId): boolean {
+    if (this.#replica.founding !== null) return true;
+    if (this.#isRivalOfLeader(from)) return false;
+    // The link may be gone before the entries that came over it are written.
+    const founding = this.#links.foundingOf(from);
+    if (founding !== null) this.#lastSender = { from, founding };
+    return true;
+  }
+
+  /**
+   * This node belongs to no cluster yet, and the leader of one already speaks to it. Messages of
+   * another cluster are dropped until that leader has been silent for an election timeout: their
+   * entries could arrive before the snapshot of its own cluster.
+   */
+  #isRivalOfLeader(from: MemberId): boolean {
+    const leader = this.#replica.raft?.leader ?? null;
+    if (leader === null || leader === from) return false;
+    const [ours, theirs] = [leader, from].map((member) => this.#links.foundingOf(member)?.id);
+    return ours !== undefined && theirs !== undefined && ours !== theirs;
+  }
+
+  /**
+   * Leaders of two clusters may both speak to a node that belongs to none. Its cluster is decided
+   * by the first entries that it takes, before the next message is processed: entries of two
+   * clusters can have the same index and term.
+   */
+  #consultWithoutCluster(now: Instant, from: MemberId, message: RaftMessage): void {
+    const toLoad = this.#bootstrap.clusterToLoad(this.#links.foundingOf(from), message);
+    if (toLoad !== null) {
+      const why = "a cluster admits this empty node, and there is a backup of its log";
+      this.#context.lifecycle.end({ kind: "loads-backup", founding: toLoad, why });
+      return;
+    }
+    this.#consult(now, from, { kind: "received", from, message });
+    this.#replica.performRaft();
+    this.#announceCluster(now);
+  }
+
+  /** Tells peers at once when this node's log belongs to another cluster than before. */
+  #announceCluster(now: Instant): void {
+    const { founding, hasLog } = this.#replica;
+    if (founding === this.#founding && hasLog === this.#hadLog) return;
+    // A snapshot is on its way through Raft: its cluster is known once it is installed.
+    if (founding === null && this.#replica.hasPendingEvents) return;
+    this.#founding = founding;
+    this.#hadLog = hasLog;
+    this.#links.belongs(now);
+  }
+}
+
+/** Ordinary replication concerns no duty. */
+function isRoutine(payload: PeerPayload): boolean {
+  if (payload.kind !== "raft" || hasCompactedEntry(payload)) return false;
+  return payload.message.kind === "append-request" || payload.message.kind === "append-reply";
+}

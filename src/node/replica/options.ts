@@ -1,0 +1,52 @@
+// Derives the options of the log from those of the node.
+
+import type { Micros } from "../../base/ids.ts";
+import type { LogOptions } from "../../log/protocol.ts";
+import { DISK_PATIENCE_TIMEOUTS } from "../../raft/disk-health.ts";
+import { keptFromIn, startOffsetIn } from "../../state/checkpoint.ts";
+import { incomingBytesMax } from "../peers/wire/snapshot-wire.ts";
+import type { NodeOptions } from "../protocol.ts";
+import { mayRepair } from "../repair/repairable.ts";
+import { reserveBytesOf } from "./reserve.ts";
+
+/**
+ * A log that is trimmed by age has this many segments within the limit, so that records stay no
+ * more than an eighth longer.
+ */
+const SEGMENTS_IN_AGE = 8;
+const SEGMENT_AGE_MS_LEAST = 10_000;
+
+function segmentAgeOf({ retentionMs }: NodeOptions): { readonly segmentAgeMsMax?: number } {
+  if (retentionMs === null) return {};
+  const part = Math.floor(retentionMs / SEGMENTS_IN_AGE);
+  return { segmentAgeMsMax: Math.max(SEGMENT_AGE_MS_LEAST, part) };
+}
+
+export function logOptionsOf(
+  options: NodeOptions,
+  instanceId: string,
+  own: Required<Pick<LogOptions, "mayRepairOnline" | "replaysRecords">>,
+): LogOptions {
+  return {
+    identity: { clusterId: options.clusterId, nodeName: options.name, instanceId },
+    isClusterIdDerived: options.isClusterIdDerived ?? false,
+    segmentBytesMax: options.segmentBytesMax,
+    ...segmentAgeOf(options),
+    indexEntriesMax: options.indexEntriesMax,
+    preallocateBytes: options.preallocateBytes,
+    cacheBytesMax: options.cacheBytesMax,
+    backlogBytesMax: options.backlogBytesMax,
+    reserveBytes: reserveBytesOf(options),
+    incomingBytesMax: incomingBytesMax(options.snapshotPartBytes),
+    sizes: options.logSizes,
+    mayRepair: (left) => mayRepair(options.producersMax, left),
+    startOffsetIn,
+    keptFromIn,
+    ...own,
+  };
+}
+
+/** A disk that is silent for this long counts as hung. */
+export function diskPatienceOf({ diskPatience, electionTimeoutMax }: NodeOptions): Micros {
+  return diskPatience ?? ((DISK_PATIENCE_TIMEOUTS * electionTimeoutMax) as Micros);
+}

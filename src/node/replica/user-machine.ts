@@ -1,0 +1,68 @@
+// Connects a user's state machine with the replica: reads entries for it (applier.ts), saves it with
+// each checkpoint, and restores it from snapshots.
+
+import type { Instant } from "../../base/ids.ts";
+import type { LogOpened } from "../../log/protocol.ts";
+import type { StateMachine } from "../../state/state-machine.ts";
+import type { NodeContext } from "../context.ts";
+import { MACHINE_LOST } from "../node-status.ts";
+import type { OutputDraft } from "../output.ts";
+import type { Replica } from "../replica.ts";
+import { Applier, type MachineFailed } from "./applier.ts";
+
+export class UserMachine {
+  readonly applier: Applier;
+  readonly #replica: Replica;
+  readonly #output: OutputDraft;
+
+  constructor(machine: StateMachine, { options, replica, output, lifecycle }: NodeContext) {
+    this.#replica = replica;
+    this.#output = output;
+    // The machine misses an entry from here on, so the node stops.
+    const failed: MachineFailed = (method, error) => {
+      const what = error instanceof Error ? error.message : String(error);
+      const why = `the state machine failed in ${method}: ${what}`;
+      output.notice("error", "machine-failed", { why });
+      lifecycle.end({ kind: "failed", reason: "machine-failed", why, thrown: error });
+    };
+    this.applier = new Applier(machine, failed, options.logSizes);
+  }
+
+  /** False if the log was trimmed and no checkpoint has the machine's state. */
+  maybeBegin(opened: LogOpened): boolean {
+    return this.applier.maybeBegin(opened, this.#replica.state.takeMachine());
+  }
+
+  onSnapshot(): void {
+    const { state } = this.#replica;
+    const { index } = state.committed;
+    if (this.applier.maybeRestore(index, state.takeMachine())) return;
+    this.#output.notice("error", "machine-left-behind", { index, why: MACHINE_LOST });
+    this.applier.stop();
+  }
+
+  /** Reads what the user's state machine has not applied yet, one read at a time. */
+  advance(now: Instant): void {
+    const { applier } = this;
+    const { checkpoints } = this.#replica;
+    checkpoints.maybeWrite();
+    // A checkpoint holds the state and the user's state machine as of the same entry.
+    const awaits = checkpoints.awaitedIndex;
+    if (awaits === applier.appliedIndex) {
+      const saved = applier.save();
+      if (saved === null) return;
+      checkpoints.finish(saved);
+    }
+    const place = applier.nextRead(checkpoints.applyUpTo());
+    if (place === null) return;
+    this.#replica.read(now, place, (read, then) => {
+      const { isWaiting } = applier;
+      applier.apply(read, then);
+      if (applier.isWaiting === isWaiting) return;
+      const index = applier.appliedIndex + 1;
+      if (isWaiting) this.#output.notice("info", "machine-goes-on", {});
+      else if (read.kind === "failed")
+        this.#output.notice("warn", "machine-waits", { index, why: read.fault.code });
+    });
+  }
+}
