@@ -95,7 +95,7 @@ test.each([
   cleaning.onCommit(at(1));
   // The disk or the state machine lags, so this checkpoint ends before the trim.
   cleaning.onCheckpoint(at(10));
-  runPass(parts, () => Object.assign(replica, { checkpointIndex: index }));
+  runPass(parts, () => Object.assign(replica.checkpoints, { index }));
   expect([cleaning.deadline, replica.taken]).toEqual([at(76), taken]);
   replica.checkpoints.index = 41;
   cleaning.alarm(at(76));
