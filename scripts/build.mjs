@@ -93,31 +93,6 @@ function removeOrphans() {
   }
 }
 
-/** For `npm ci` and `npm pack`. Without dev dependencies a finished dist/ will do. */
-async function prepare() {
-  const hasCompiler = existsSync(path.join(root, "node_modules/typescript"));
-  const hasSources =
-    existsSync(path.join(root, "src")) && existsSync(path.join(root, "tsconfig.json"));
-  if (existsSync(path.join(dist, "src/main.js")) && !(hasCompiler && hasSources)) {
-    return true;
-  }
-  if (!hasSources) {
-    console.error(
-      "prepare: src/ or tsconfig.json is missing here: copy the whole repository first.",
-    );
-    return false;
-  }
-  // The package has the simulator's page. In a clone it is made when somebody wants it.
-  if (!(await build())) return false;
-  if (process.env.npm_command !== "ci") await (await import("./page.mjs")).buildPage();
-  return true;
-}
-
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const flags = new Set(process.argv.slice(2));
-  const work = flags.has("--prepare") ? prepare() : build({ withTests: flags.has("--tests") });
-  // No top-level await: page.mjs imports this module, and would wait for it.
-  void work.then((ok) => {
-    process.exitCode = ok ? 0 : 1;
-  });
+  process.exitCode = (await build({ withTests: process.argv.includes("--tests") })) ? 0 : 1;
 }

@@ -1,0 +1,3 @@
+// The exports of `cairnlog/client`: the client library with all its types.
+
+export * from "../client/client.ts";
