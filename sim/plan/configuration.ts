@@ -1,6 +1,7 @@
 // Draws the options of the nodes, and the speeds of their network and disks. Most limits are far
 // smaller than those of a real node, so that a short run reaches them.
 
+import { FEATURE_LEVEL_DEFAULT } from "../../src/base/features.ts";
 import type { LogSizes } from "../../src/base/log-sizes.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { PlanDraft } from "./plan.ts";
@@ -30,6 +31,7 @@ export function drawConfiguration(prng: Prng): Pick<PlanDraft, "options" | "netw
       ...(prng.chance(1, 4) ? { recentEntriesMax: prng.pick([1, 4, 16]) } : {}),
       ...(prng.chance(1, 4) ? { backupPatienceMs: prng.pick([120, 1000]) } : {}),
       ...(prng.chance(1, 6) ? { requestsWaitingMax: 24 } : {}),
+      featureLevelMax: prng.fork("level").chance(1, 6) ? 0 : FEATURE_LEVEL_DEFAULT,
     },
     network: {
       delayMinMicros: prng.pick([50, 200, 1000]),

@@ -4,6 +4,7 @@
 // milliseconds unless a name says otherwise.
 
 import { z } from "zod";
+import { FEATURE_LEVEL_MAX } from "../../src/base/features.ts";
 import { LOG_SIZE_NAMES } from "../../src/base/log-sizes.ts";
 import { count, operation, perMille, target, targets } from "./plan-operations.ts";
 import { program } from "./programs.ts";
@@ -44,6 +45,8 @@ const options = z
      * Room that a full disk keeps free for waiting entries: the limit of uncommitted bytes then.
      */
     reserveEntriesBytes: z.int().min(1).default(16_384),
+    /** Absent: 0. */
+    featureLevelMax: count.max(FEATURE_LEVEL_MAX).optional(),
     autoReplaceWiped: z.boolean().default(true),
     /** 0: sealed segments are not scrubbed. */
     scrubBytesPerSecond: count.default(0),

@@ -408,6 +408,9 @@ export interface NodeStatus {
   readonly members: readonly MemberInfo[];
   /** The index of the entry with the membership; 0 before the cluster is founded. */
   readonly membershipIndex: LogIndex;
+  /** The committed feature level, and the highest that this node accepts. */
+  readonly featureLevel: number;
+  readonly featureLevelMax: number;
   readonly disk: DiskStatus;
   readonly at: Instant;
 }

@@ -61,6 +61,7 @@ const COLUMNS = [
   "room",
   "index",
   "scrub",
+  "level",
 ] as const;
 
 function cellsOf({ address, status }: Answer): string[] {
@@ -70,7 +71,10 @@ function cellsOf({ address, status }: Answer): string[] {
   const log = `${startOffset}..${endOffset}`;
   const cells = [name, state, role, `${term}`, log, `${commitIndex}`, `${durableIndex}`];
   const index = status.disk?.index || "-";
-  return [...cells, status.disk?.room ?? "-", index, scrubbed(status.disk)];
+  const { featureLevel, featureLevelMax } = status;
+  const level =
+    featureLevel < featureLevelMax ? `${featureLevel}/${featureLevelMax}` : `${featureLevel}`;
+  return [...cells, status.disk?.room ?? "-", index, scrubbed(status.disk), level];
 }
 
 /**

@@ -42,6 +42,8 @@ export function nodeStatus(parts: StatusParts, now: Instant): NodeStatus {
     endOffset: committed.endOffset,
     members: memberInfos(parts, raft),
     membershipIndex,
+    featureLevel: replica.state.featureLevel,
+    featureLevelMax: Math.max(options.featureLevelMax ?? 0, replica.state.featureLevel),
     disk: diskStatus(parts),
     at: now,
   };

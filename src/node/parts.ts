@@ -14,6 +14,7 @@ import { Administration } from "./membership/administration.ts";
 import { AdmissionWatch } from "./membership/admission-watch.ts";
 import { Bootstrap } from "./membership/bootstrap.ts";
 import { CopiedLog } from "./membership/copied-log.ts";
+import { acceptedLevel, FeatureLevel } from "./membership/feature-level.ts";
 import { MajorityWatch } from "./membership/majority-watch.ts";
 import { notLeader } from "./node-status.ts";
 import { AppendSender } from "./peers/append-sender.ts";
@@ -62,7 +63,8 @@ export function buildParts(
     claim: (name) => admin.claimTo(name),
   });
   const bootstrap = new Bootstrap(context, links, backup);
-  const standing = standingOf(context, links, bootstrap);
+  const level = new FeatureLevel(context, links);
+  const standing = standingOf(context, links, bootstrap, level);
   const admin = new Administration(context, links, bootstrap, standing.notLeader);
   const comparison = new LogComparison(context, links);
   const entryRepair = new EntryRepair(replica, links, output, timeout);
@@ -88,6 +90,7 @@ export function buildParts(
     backups,
     requests,
     bootstrap,
+    level,
     new RecoveryWatch(replica, output, opened),
     comparison,
     new Scrub(options, replica),
@@ -128,7 +131,8 @@ function buildLinks(
   return new Links(linksOptions, context.now());
 }
 
-function clusterInfoOf({ options, replica }: NodeContext): ClusterInfo {
+function clusterInfoOf(context: NodeContext): ClusterInfo {
+  const { options, replica } = context;
   const { clusterId, founding, hasLog, state } = replica;
   const { committed, end } = state;
   return {
@@ -138,6 +142,7 @@ function clusterInfoOf({ options, replica }: NodeContext): ClusterInfo {
     founding,
     members: state.membership.members.map(({ id }) => nameOf(id)),
     reach: { commitIndex: committed.index, lastIndex: end.index, lastTerm: end.term },
+    levels: { committed: state.featureLevel, accepted: acceptedLevel(context) },
   };
 }
 
@@ -145,6 +150,7 @@ function standingOf(
   { lifecycle, replica }: NodeContext,
   links: Links,
   bootstrap: Bootstrap,
+  level: FeatureLevel,
 ): Standing {
   return {
     notServing: () => (lifecycle.isServing ? bootstrap.refusal : lifecycle.refusal),
@@ -153,7 +159,9 @@ function standingOf(
       return isStopping ? { code: "not-serving", state: "stopping" } : bootstrap.refusal;
     },
     notLeader: () => notLeader(replica, links),
+    featureFault: (needed) => level.faultOf(needed),
     withoutTopics() {
+      if (replica.state.latestFeatureLevel > 0) return [];
       const others = replica.state.membership.members.filter(({ id }) => id !== replica.self);
       return others.filter(({ id }) => !links.knowsTopics(id)).map(({ id }) => nameOf(id));
     },

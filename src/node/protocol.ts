@@ -97,6 +97,8 @@ export interface NodeOptions extends Omit<RaftOptions, "self" | "startOffset" | 
   readonly isCopy?: boolean;
   /** Whether the leader replaces a member that lost its disk by the new instance at its address. */
   readonly autoReplaceWiped: boolean;
+  /** The cluster does not go beyond this feature level while this node is a member; absent: 0. */
+  readonly featureLevelMax?: number | undefined;
 }
 
 export type NodeEvent =

@@ -123,6 +123,8 @@ export class Replica implements Storage {
    */
   #founding: Founding | null = null;
   #isFoundingWritten = true;
+  /** The highest feature level that the log was told of since the start. */
+  #writtenLevel = 0;
   /** As the directory names it. */
   #clusterId: string;
   /** The last write handed to the log, and the last durable one. */
@@ -253,12 +255,16 @@ export class Replica implements Storage {
     if (last !== undefined) this.#joinLeader();
     const founding = this.#isFoundingWritten ? null : this.#founding;
     this.#isFoundingWritten = true;
+    const { latestFeatureLevel: featureLevel } = this.#state;
+    const isRaised = featureLevel > this.#writtenLevel;
+    if (isRaised) this.#writtenLevel = featureLevel;
     const own = {
       writeId,
       hardState,
       truncateFrom,
       entries,
       ...(founding === null ? {} : { founding }),
+      ...(isRaised ? { featureLevel } : {}),
       ...(install === undefined ? {} : { install }),
     };
     this.#log.step(this.#now, { kind: "write", write: own });

@@ -114,6 +114,9 @@ export interface AdminStatus {
   readonly clusterId: string;
   /** The id of the cluster's founding, for `cluster` of `connect`; empty if there is none. */
   readonly founding: string;
+  /** The feature level of the cluster, and the highest that this member accepts. */
+  readonly featureLevel: number;
+  readonly featureLevelMax: number;
   /** opening, serving, poisoned, stopping, stopped or refused. */
   readonly state: string;
   /** leader, follower, candidate, pre-candidate or none. */
@@ -155,6 +158,8 @@ export const statusResponse: Codec<AdminStatus> = message("StatusResponse", {
   gossip: repeated(nested(13, GOSSIP_MEMBER)),
   disk: optional(nested(14, DISK)),
   founding: text(15),
+  featureLevel: uint(20),
+  featureLevelMax: uint(21),
 });
 
 /** One change of the members. */

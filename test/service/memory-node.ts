@@ -286,6 +286,8 @@ export class MemoryNode implements NodeHost {
         return { ...member, ...rest, isLeader: member.id === leader };
       }),
       membershipIndex: 1 as LogIndex,
+      featureLevel: 0,
+      featureLevelMax: 0,
       disk: {
         room: "plenty",
         segments: 1,

@@ -68,6 +68,7 @@ export interface AgentConfig {
   readonly segmentBytes: number;
   readonly recordBytesMax: number;
   readonly autoReplaceWiped: boolean;
+  readonly featureLevelMax: number;
   /** Null: old segments are not removed. */
   readonly retentionBytes: number | null;
   readonly retentionMs: number | null;
@@ -328,6 +329,7 @@ function buildConfig(settings: Settings, securesLinks: boolean): AgentConfig | n
     retentionBytes: take<number>("retention-bytes") ?? null,
     retentionMs: take<number>("retention-ms") ?? null,
     givesUpFounding: take<string>("give-up-founding") ?? null,
+    featureLevelMax: settings.valueOf<number>("feature-level"),
     autoReplaceWiped: settings.valueOf<boolean>("auto-replace-wiped"),
     recordBytesMax: settings.valueOf<number>("record-bytes-max"),
     backup: buildBackup(settings),

@@ -83,6 +83,7 @@ export function nodeOptionsOf(config: AgentConfig): NodeOptions {
     retentionMs: config.retentionMs,
     scrubBytesPerSecond: 4 * MIB,
     scrubEvery: millis(24 * 60 * 60 * 1000),
+    featureLevelMax: config.featureLevelMax,
     autoReplaceWiped: config.autoReplaceWiped,
   };
 }

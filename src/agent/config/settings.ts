@@ -3,6 +3,7 @@
 
 import { z } from "zod";
 import { splitHostPort } from "../../base/address.ts";
+import { FEATURE_LEVEL_DEFAULT, FEATURE_LEVEL_MAX } from "../../base/features.ts";
 import { encodeTags } from "../../gossip/codec/tags.ts";
 import { OWN_TAGS } from "../../node/membership/candidates.ts";
 import { limits } from "./limits.ts";
@@ -252,6 +253,13 @@ export const SETTINGS: ReadonlyMap<string, Setting> = new Map([
   setting("node-name", "NAME", "unique name; do not change it later [host name]", memberName),
   setting("peers", "LIST", "the members: name=host:port,...", peers),
   setting("auto-replace-wiped", "BOOL", "replace a member that lost its disk", onOff, true),
+  amount(
+    "feature-level",
+    "N",
+    "the highest feature level to use; 0 allows a downgrade",
+    [0, FEATURE_LEVEL_MAX],
+    FEATURE_LEVEL_DEFAULT,
+  ),
   setting("bootstrap", "", "start a new cluster of one node", onOff),
   setting("cluster-id", "ID", "a name or 32 hex digits [from the peers]", clusterId),
   setting(

@@ -23,6 +23,8 @@ export interface ClusterInfo {
   readonly members: readonly NodeId[];
   /** Absent from older releases. */
   readonly reach?: LogReach;
+  /** Its committed feature level, and the highest that it accepts. Absent if both are 0. */
+  readonly levels?: { readonly committed: number; readonly accepted: number };
 }
 
 /** How far a log reaches; zeros for an empty one. */
@@ -41,7 +43,22 @@ export function clusterMismatch(
   theirs: ClusterInfo | null,
   theirClusterId: string,
 ): string | null {
-  if (theirs === null) return mismatchOfOldRelease(ours, theirClusterId);
+  const mismatch =
+    theirs === null ? mismatchOfOldRelease(ours, theirClusterId) : identityMismatch(ours, theirs);
+  return mismatch ?? lackOfLevel("it", theirs, ours) ?? lackOfLevel("this node", ours, theirs);
+}
+
+function lackOfLevel(
+  who: string,
+  node: ClusterInfo | null,
+  cluster: ClusterInfo | null,
+): string | null {
+  const [accepted, needed] = [node?.levels?.accepted ?? 0, cluster?.levels?.committed ?? 0];
+  if (accepted >= needed) return null;
+  return `the cluster has feature level ${needed}, and ${who} accepts only ${accepted}: upgrade it, or raise its setting feature-level`;
+}
+
+function identityMismatch(ours: ClusterInfo, theirs: ClusterInfo): string | null {
   if (ours.founding !== null && theirs.founding !== null) {
     return ours.founding.id === theirs.founding.id ? null : twoClusters(ours, theirs);
   }

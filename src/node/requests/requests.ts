@@ -51,6 +51,8 @@ export interface Standing {
   notLeader(): Fault;
   /** Other members that have no link, or run a release that does not know topics. */
   withoutTopics(): readonly NodeId[];
+  /** Why the leader cannot append an entry that needs this feature level; null if it can. */
+  featureFault(level: number): Fault | null;
 }
 
 export class Requests implements Duty {

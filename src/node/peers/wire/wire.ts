@@ -98,6 +98,8 @@ export interface HelloClusterInfo extends ClusterInfo {
 
 /** Behind the feature bits, where older releases ignore it. */
 const START_SHIFT = 16;
+/** The byte between them has the committed and the accepted feature level, in four bits each. */
+const LEVELS_AT = 23;
 
 /** What follows the hello. */
 export type PeerPayload =
@@ -139,6 +141,8 @@ export function encodeHello(route: RouteBytes, hello: Hello): Uint8Array[] {
   putHex(head, at + 4, hello.instanceId);
   head[at + 20] = hello.lane === "control" ? 0 : 1;
   writeU32(head, at + 21, (featuresOf(hello) | ((hello.start ?? 0) << START_SHIFT)) >>> 0);
+  const { committed = 0, accepted = 0 } = hello.clusterInfo?.levels ?? {};
+  head[at + LEVELS_AT] = (committed << 4) | accepted;
   writeU16(head, at + HELLO_BYTES, address.length);
   head.set(address, at + HELLO_BYTES + 2);
   head.set(clusterInfo, at + addressEnd);
@@ -276,13 +280,17 @@ function decodeHello(
   };
   const rest = frame.subarray(at + address.end, at + fields.byteLength);
   if (rest.length === 0) return { kind: "hello", route, hello };
-  const clusterInfo = decodeClusterInfo(rest, route.clusterId);
+  const clusterInfo = decodeClusterInfo(rest, route.clusterId, fields.getUint8(LEVELS_AT));
   if (clusterInfo === null) return malformed("hello");
   return { kind: "hello", route, hello: { clusterInfo, ...hello } };
 }
 
 /** Fields of later releases are ignored. */
-function decodeClusterInfo(bytes: Uint8Array, clusterId: string): HelloClusterInfo | null {
+function decodeClusterInfo(
+  bytes: Uint8Array,
+  clusterId: string,
+  levels: number,
+): HelloClusterInfo | null {
   const flags = bytes[0] as number;
   const founding = (flags & FOUNDED) === 0 ? null : getFounding(bytes, 1);
   if ((flags & FOUNDED) !== 0 && founding === null) return null;
@@ -304,6 +312,7 @@ function decodeClusterInfo(bytes: Uint8Array, clusterId: string): HelloClusterIn
     founding,
     members,
     ...(reach === null ? {} : { reach }),
+    ...(levels === 0 ? {} : { levels: { committed: levels >> 4, accepted: levels & 15 } }),
   };
 }
 

@@ -1,0 +1,71 @@
+// Raises the cluster's feature level (src/base/features.ts). Each hello names the highest level that
+// its sender accepts, and the leader proposes the lowest of them. Only open links count: a member
+// that is down may come back with an older release.
+
+import { nameOf } from "../../base/cluster-members.ts";
+import { controlDraft } from "../../base/control.ts";
+import type { EntryHead } from "../../base/entry.ts";
+import type { Fault } from "../../base/faults.ts";
+import { after, type Instant, type MemberId, NEVER, type WallMs } from "../../base/ids.ts";
+import type { NodeContext } from "../context.ts";
+import type { Duty } from "../duties/duties.ts";
+import type { Links } from "../peers/links.ts";
+
+export class FeatureLevel implements Duty {
+  readonly #context: NodeContext;
+  readonly #links: Links;
+  /** Raft may refuse the proposal, for example during a leadership transfer. */
+  #retryAt: Instant = NEVER;
+
+  constructor(context: NodeContext, links: Links) {
+    this.#context = context;
+    this.#links = links;
+  }
+
+  get deadline(): Instant {
+    return this.#retryAt;
+  }
+
+  advance(now: Instant): void {
+    if (this.#retryAt <= now) this.#retryAt = NEVER;
+    const { replica, options } = this.#context;
+    if (this.#retryAt !== NEVER || replica.raft?.role !== "leader") return;
+    if (replica.state.latestFeatureLevel >= acceptedLevel(this.#context)) return;
+    replica.settleEvents();
+    const { membership, latestFeatureLevel } = replica.state;
+    const level = Math.min(...membership.members.map(({ id }) => this.#levelOf(id)));
+    if (level <= latestFeatureLevel || replica.log.room === "full") return;
+    this.#retryAt = after(now, options.electionTimeoutMax);
+    const draft = controlDraft({ kind: "feature-level", level }, 0 as WallMs);
+    replica.propose(now, draft, () => undefined);
+  }
+
+  onControlEntry({ control, index }: EntryHead): void {
+    if (control?.kind !== "feature-level") return;
+    const { output, now } = this.#context;
+    output.notice("info", "feature-level-raised", { featureLevel: control.level, index });
+    // Closes links to nodes that lack the level.
+    this.#links.belongs(now());
+  }
+
+  /** Why the leader cannot append an entry that needs `level`; null if it can. */
+  faultOf(level: number): Fault | null {
+    const { latestFeatureLevel, membership } = this.#context.replica.state;
+    if (latestFeatureLevel >= level) return null;
+    const lacking = membership.members.filter(({ id }) => this.#levelOf(id) < level);
+    const nodes = lacking.map(({ id }) => nameOf(id)).join(", ");
+    if (nodes !== "") return { code: "feature-unavailable", level, nodes };
+    return { code: "overloaded", what: "the feature level is being raised", retryAfterMs: 100 };
+  }
+
+  #levelOf(id: MemberId): number {
+    if (id === this.#context.replica.self) return acceptedLevel(this.#context);
+    const greeting = this.#links.greetings.find(({ member }) => member === id);
+    return greeting?.clusterInfo?.levels?.accepted ?? 0;
+  }
+}
+
+/** The setting holds a level back, but cannot undo one that the log already has. */
+export function acceptedLevel({ options, replica }: NodeContext): number {
+  return Math.max(options.featureLevelMax ?? 0, replica.state.latestFeatureLevel);
+}
