@@ -4,7 +4,7 @@
 
 import type { MembershipChange } from "../../src/base/client-requests.ts";
 import type { NodeId } from "../../src/base/ids.ts";
-import { OLD_LOG_REMEDY } from "../../src/node/membership/old-logs.ts";
+import { OLD_LOG_REMEDY } from "../../src/node/before-archive/old-logs.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import { voterNames } from "../cluster/quorums.ts";
 import type { Plan } from "../plan/plan.ts";

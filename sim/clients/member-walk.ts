@@ -5,7 +5,7 @@ import type { MembershipChange } from "../../src/base/client-requests.ts";
 import { type Membership, nameOf } from "../../src/base/cluster-members.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { NodeId } from "../../src/base/ids.ts";
-import { OLD_LOG_REMEDY } from "../../src/node/membership/old-logs.ts";
+import { OLD_LOG_REMEDY } from "../../src/node/before-archive/old-logs.ts";
 import { describeMembership } from "../checks/raft/memberships.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { Plan } from "../plan/plan.ts";

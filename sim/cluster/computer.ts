@@ -11,8 +11,8 @@ import { type Micros, millis, type NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { GossipStatus } from "../../src/gossip/protocol.ts";
+import { OLD_LOG_REMEDY } from "../../src/node/before-archive/old-logs.ts";
 import { createNode } from "../../src/node/create-node.ts";
-import { OLD_LOG_REMEDY } from "../../src/node/membership/old-logs.ts";
 import { foundingAfter } from "../../src/node/membership/restored-cluster.ts";
 import type { NodeHost, NodePorts, Recorder } from "../../src/node/ports.ts";
 import type {

@@ -7,7 +7,7 @@ import type { LogIndex } from "../base/ids.ts";
 import type { NodeMemory } from "./memory.ts";
 
 /** Raft, the state and the log describe the same entries. */
-export function assertPartsAgree({ log, raft, end, committed, isBackingUp }: NodeMemory): void {
+export function assertPartsAgree({ log, raft, end, committed, mayPin }: NodeMemory): void {
   const { lastIndex, lastTerm, endOffset, commitIndex } = raft.status();
   assert(raft.startIndex === log.start.index, "Raft and the log begin together", raft.startIndex);
   for (const point of [log.end, end]) {
@@ -29,7 +29,7 @@ export function assertPartsAgree({ log, raft, end, committed, isBackingUp }: Nod
   }
   const { end: position = 0, storeFileBytes = 0 } = log.segments.at(-1) ?? {};
   assert(position <= storeFileBytes, "preallocation begins after the entries", position);
-  assert(!log.isPinned || isBackingUp, "files are pinned only for a backup");
+  assert(!log.isPinned || mayPin, "files are pinned only for a backup or a transfer");
 }
 
 /** No disk operation is under way, so no result will come to continue any work. */

@@ -24,7 +24,7 @@ export interface NodeMemory extends ReplicaMemory {
   readonly appliedIndex: LogIndex | null;
   /** A read for that machine has failed, and will be repeated. */
   readonly readsAgain: boolean;
-  readonly isBackingUp: boolean;
+  readonly mayPin: boolean;
 }
 
 /** The state that results from entries, encoded as a checkpoint without a user's state machine. */

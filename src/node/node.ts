@@ -372,7 +372,8 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
     const own = this.#lifecycle.isServing ? this.#replica.memory() : null;
     if (own === null || this.#parts === null) return null;
     const { appliedIndex = null, isWaiting: readsAgain = false } = this.#machine?.applier ?? {};
-    return { appliedIndex, readsAgain, isBackingUp: this.#parts.requests.isBackingUp, ...own };
+    const mayPin = this.#parts.requests.isBackingUp || this.#parts.pins.deadline !== NEVER;
+    return { appliedIndex, readsAgain, mayPin, ...own };
   }
 
   /** For the simulator: fails if parts disagree, or a duty slept through a turn that concerned it. */

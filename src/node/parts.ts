@@ -33,6 +33,7 @@ import { ConsumerGroups } from "./requests/consumer-groups.ts";
 import { Fetches } from "./requests/fetches.ts";
 import { Reads } from "./requests/reads.ts";
 import { Requests, type Standing } from "./requests/requests.ts";
+import { buildTransfer } from "./transfer/parts.ts";
 
 /** Accepted links: two for each member, and as many again while links are replaced. */
 const LINKS_ACCEPTED_MAX = 256;
@@ -46,6 +47,7 @@ export interface Parts {
   readonly requests: Requests;
   readonly bootstrap: Bootstrap;
   readonly comparison: LogComparison;
+  readonly pins: Duty;
   readonly duties: readonly Duty[];
 }
 
@@ -73,7 +75,8 @@ export function buildParts(
     // A corrupt entry that the other members have trimmed never comes back.
     if (entryRepair.isTrimmed(index)) diskGuard.entryLost();
   });
-  const peers = new Peers(context, links, bootstrap, appendSender);
+  const transfer = buildTransfer(context, links);
+  const peers = new Peers(context, links, bootstrap, appendSender, transfer.snapshots);
 
   const appends = new Appends(options, replica, diskGuard, clocks, output);
   const fetches = new Fetches(replica, output, options.requestsWaitingMax);
@@ -95,6 +98,7 @@ export function buildParts(
     comparison,
     new Scrub(options, replica),
     entryRepair,
+    ...transfer.duties,
     new Refill(replica, links, timeout, options.refillBytesMax),
     new LostTrims(replica, links, output, timeout),
     diskGuard,
@@ -107,7 +111,7 @@ export function buildParts(
     new MajorityWatch(replica, links, output),
     new AdmissionWatch(options, replica, links, output),
   ];
-  return { links, peers, requests, bootstrap, comparison, duties };
+  return { links, peers, requests, bootstrap, comparison, pins: transfer.pins, duties };
 }
 
 function buildLinks(

@@ -75,6 +75,9 @@ interface FirstWrite {
 
 /** Which entries to read from the log, and how many bytes of them. */
 export type ReadPlace = Omit<Extract<LogEvent, { kind: "read" }>, "kind" | "readId">;
+type FramesEvent =
+  | Omit<Extract<LogEvent, { kind: "begin-frames" }>, "readId">
+  | Omit<Extract<LogEvent, { kind: "frames" }>, "readId">;
 /** Which part of the base checkpoint's state to read. */
 export type BasePlace = Omit<Extract<LogEvent, { kind: "read-base-part" }>, "kind" | "readId">;
 
@@ -146,7 +149,7 @@ export class Replica implements Storage {
   #logTimeSince = 0 as Instant;
   /** The last entry that a leader has reported as committed since the start. */
   #leaderCommit = NO_INDEX;
-  #isPinned = false;
+  readonly #pins = new Map<"backup" | "transfer", LogIndex>();
 
   constructor(
     options: NodeOptions,
@@ -341,15 +344,21 @@ export class Replica implements Storage {
     this.stepLog(now, { kind: "read-base-part", readId: this.#pending.add(then), ...place });
   }
 
-  /** Keeps the files of entries from `from` on, also when they are trimmed; null releases them. */
-  pin(from: LogIndex | null): void {
-    this.#isPinned = from !== null;
-    this.stepLog(this.#now, { kind: "pin", from });
+  receiveFrames(now: Instant, event: FramesEvent, then: Then<LogBase>): void {
+    this.stepLog(now, { readId: this.#pending.add(then), ...event });
   }
 
-  /** Whether a backup is reading the log. */
+  /** Keeps the files of entries from `from` on, also when they are trimmed; null releases them. */
+  pin(from: LogIndex | null, owner: "backup" | "transfer" = "backup"): void {
+    if (from === null) this.#pins.delete(owner);
+    else this.#pins.set(owner, from);
+    const first = this.isPinned ? (Math.min(...this.#pins.values()) as LogIndex) : null;
+    this.stepLog(this.#now, { kind: "pin", from: first });
+  }
+
+  /** Whether a backup or a peer is reading the log. */
   get isPinned(): boolean {
-    return this.#isPinned;
+    return this.#pins.size > 0;
   }
 
   proposeMembership(now: Instant, target: MembershipTarget, then: Then<Verdict>): void {

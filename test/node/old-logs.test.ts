@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 
 import type { Instant, LogIndex, MemberId, Term } from "../../src/base/ids.ts";
-import { OldLogs } from "../../src/node/membership/old-logs.ts";
+import { OldLogs } from "../../src/node/before-archive/old-logs.ts";
 import type { Replica } from "../../src/node/replica.ts";
 
 const DAY = 1440;

@@ -7,6 +7,7 @@ import type { EntryHead } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { Instant, MemberId, NodeId, RequestId } from "../../base/ids.ts";
 import type { TransferVerdict } from "../../raft/protocol.ts";
+import { OldLogs } from "../before-archive/old-logs.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { AnswerOutput } from "../output.ts";
@@ -16,7 +17,6 @@ import type { Replica } from "../replica.ts";
 import type { Bootstrap } from "./bootstrap.ts";
 import { Changes } from "./changes.ts";
 import { addressesOf } from "./members.ts";
-import { OldLogs } from "./old-logs.ts";
 
 type AbortedBecause = Extract<TransferVerdict, { kind: "aborted" }>["why"];
 

@@ -7,17 +7,16 @@ import type { Founding } from "../../base/founding.ts";
 import { type Instant, type LinkId, type MemberId, NO_TERM, type NodeId } from "../../base/ids.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { RaftEvent, RaftMessage, Send } from "../../raft/protocol.ts";
-import { State } from "../../state/state.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Bootstrap } from "../membership/bootstrap.ts";
 import { describeDivergence } from "../node-status.ts";
 import type { Replica } from "../replica.ts";
 import { hasCompactedEntry } from "../requests/compacted-entries.ts";
+import type { Snapshots } from "../transfer/snapshots.ts";
 import type { AppendSender } from "./append-sender.ts";
 import type { Links } from "./links.ts";
-import { Snapshots } from "./snapshots.ts";
-import { PART_BYTES_MAX, type SnapshotMessage } from "./wire/snapshot-wire.ts";
+import type { SnapshotMessage } from "./wire/snapshot-wire.ts";
 import type { PeerPayload } from "./wire/wire.ts";
 
 export class Peers implements Duty {
@@ -33,19 +32,19 @@ export class Peers implements Duty {
   /** The member that sent the last message while this node belonged to no cluster. */
   #lastSender: { readonly from: MemberId; readonly founding: Founding } | null = null;
 
-  constructor(context: NodeContext, links: Links, bootstrap: Bootstrap, sender: AppendSender) {
-    const { options, replica, output } = context;
+  constructor(
+    context: NodeContext,
+    links: Links,
+    bootstrap: Bootstrap,
+    sender: AppendSender,
+    snapshots: Snapshots,
+  ) {
     this.#context = context;
-    this.#replica = replica;
+    this.#replica = context.replica;
     this.#links = links;
     this.#bootstrap = bootstrap;
     this.#appendSender = sender;
-    const { producersMax, snapshotBytesMax, electionTimeoutMax: askAgainAfter } = options;
-    const partBytes = options.snapshotPartBytes ?? PART_BYTES_MAX;
-    const bounds = { snapshotBytesMax, partBytes, askAgainAfter };
-    this.#snapshots = new Snapshots(bounds, replica, links, output, ({ at, state }) => {
-      return State.restore(producersMax, at, state)?.committedMembership ?? null;
-    });
+    this.#snapshots = snapshots;
   }
 
   get deadline(): Instant {
@@ -63,7 +62,10 @@ export class Peers implements Duty {
   onLogOutput(now: Instant, output: LogOutput): void {
     for (const received of output.received) {
       const event = this.#snapshots.baseReceived(now, received);
-      if (event?.kind === "snapshot-received") this.#consult(now, event.from, event);
+      if (event?.kind !== "snapshot-received") continue;
+      this.#consult(now, event.from, event);
+      // The log claims what it has received before a duty can begin another download.
+      this.#replica.performRaft();
     }
   }
 

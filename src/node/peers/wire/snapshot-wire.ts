@@ -15,6 +15,8 @@ export interface SnapshotName {
   readonly length: number;
   /** CRC-32C of the whole snapshot. */
   readonly crc: number;
+  /** Archived frames belong to it, and follow in a transfer of their own. */
+  readonly hasFrames?: true;
 }
 
 export type SnapshotMessage =
@@ -54,6 +56,7 @@ export function incomingBytesMax(partBytes = PART_BYTES_MAX): number {
 
 const SNAPSHOT_PART = 9;
 const SNAPSHOT_REPLY = 10;
+const PART_WITH_FRAMES = 17;
 const PART_FIELDS = 64;
 const REPLY_FIELDS = 16;
 
@@ -66,7 +69,11 @@ export function encodeSnapshot(route: RouteBytes, message: SnapshotMessage): Uin
     return [sealHead(head)];
   }
   const { term, round, name, position, bytes } = message;
-  const { head, at } = beginHead(route, SNAPSHOT_PART, PART_FIELDS);
+  const { head, at } = beginHead(
+    route,
+    name.hasFrames ? PART_WITH_FRAMES : SNAPSHOT_PART,
+    PART_FIELDS,
+  );
   writeU64(head, at, term);
   writeU64(head, at + 8, round);
   writeU64(head, at + 16, name.at.index);
@@ -81,7 +88,7 @@ export function encodeSnapshot(route: RouteBytes, message: SnapshotMessage): Uin
 }
 
 export function isSnapshotType(type: number): boolean {
-  return type === SNAPSHOT_PART || type === SNAPSHOT_REPLY;
+  return type === SNAPSHOT_PART || type === PART_WITH_FRAMES || type === SNAPSHOT_REPLY;
 }
 
 /** The message; null when it is malformed. Its bytes are a view of the frame. */
@@ -109,7 +116,8 @@ export function decodeSnapshot(
     timestamp: getU64(fields, 40) as WallMs,
   };
   const counts = [term, round, at.index, at.term, at.endOffset, at.timestamp];
-  const name = { at, length: fields.getUint32(48), crc: fields.getUint32(52) };
+  const frames = type === PART_WITH_FRAMES ? ({ hasFrames: true } as const) : {};
+  const name = { at, length: fields.getUint32(48), crc: fields.getUint32(52), ...frames };
   const position = fields.getUint32(56);
   if (!counts.every(isCount) || at.index === 0 || at.term > term) return null;
   if (bytes.length > PART_BYTES_MAX || position + bytes.length > name.length) return null;

@@ -38,6 +38,7 @@ import {
 import { decodeRaft, isRaftType } from "./raft-wire.ts";
 import { decodeRefill, isRefillType, type RefillMessage } from "./refill-wire.ts";
 import { decodeSnapshot, isSnapshotType, type SnapshotMessage } from "./snapshot-wire.ts";
+import { decodeTransfer, TRANSFER, type TransferMessage } from "./transfer-wire.ts";
 
 /**
  * The protocol versions that this release speaks. In version 2 a member is a name with an instance,
@@ -105,6 +106,7 @@ const LEVELS_AT = 23;
 export type PeerPayload =
   | { readonly kind: "raft"; readonly route: Route; readonly message: RaftMessage }
   | { readonly kind: "snapshot"; readonly route: Route; readonly message: SnapshotMessage }
+  | { readonly kind: "transfer"; readonly route: Route; readonly message: TransferMessage }
   | { readonly kind: "digest"; readonly route: Route; readonly message: DigestMessage }
   | { readonly kind: "frame"; readonly route: Route; readonly message: FrameMessage }
   | { readonly kind: "refill"; readonly route: Route; readonly message: RefillMessage }
@@ -227,6 +229,12 @@ export function decodeMessage(
     return part === null
       ? malformed("snapshot")
       : { kind: "snapshot", route: route.route, message: part };
+  }
+  if (type === TRANSFER) {
+    const message = decodeTransfer(fields, frame.subarray(headLength) as FrozenBytes, bodyBytesMax);
+    return message === null
+      ? malformed("transfer")
+      : { kind: "transfer", route: route.route, message };
   }
   if (type === DIGEST) {
     const message = frame.length === headLength ? decodeDigest(fields) : null;

@@ -10,6 +10,10 @@
 //     | <------------- reply: position --- |   once they are written
 //     |              ...                   |   complete, synced and checked: to Raft
 //
+// If the sender has an archive, the kept frames up to the checkpoint belong to the snapshot. The
+// receiver then downloads them (download.ts) before Raft sees anything, so it acknowledges only
+// records that it has.
+//
 // Parts and replies may be lost, duplicated or late. A silent receiver is asked again. If it never
 // answers, the attempt ends and Raft begins a new one. A loss halves the window, which then grows
 // slowly.
@@ -31,14 +35,16 @@ import type { CheckpointHeader } from "../../log/format/checkpoint.ts";
 import type { LogBase, LogReceived } from "../../log/protocol.ts";
 import type { RaftEvent, Send } from "../../raft/protocol.ts";
 import type { OutputDraft } from "../output.ts";
-import type { Replica } from "../replica.ts";
-import type { Links } from "./links.ts";
+import type { Links } from "../peers/links.ts";
 import {
   encodeSnapshot,
   type SnapshotMessage,
   type SnapshotName,
   WINDOW_PARTS,
-} from "./wire/snapshot-wire.ts";
+} from "../peers/wire/snapshot-wire.ts";
+import type { Replica } from "../replica.ts";
+import type { Downloads } from "./downloads.ts";
+import type { Lease, PinBudget } from "./pin-budget.ts";
 
 export interface SnapshotsOptions {
   /** The largest snapshot that is sent or taken, in bytes on disk. */
@@ -56,6 +62,7 @@ const ASKED_MAX = 8;
 
 type Part = Extract<SnapshotMessage, { kind: "snapshot-part" }>;
 type Reply = Extract<SnapshotMessage, { kind: "snapshot-reply" }>;
+type SnapshotFrames = NonNullable<Extract<LogBase, { kind: "base" }>["frames"]>;
 type SnapshotSend = Extract<Send, { kind: "snapshot" }>;
 
 interface Sending {
@@ -70,6 +77,10 @@ interface Sending {
   window: number;
   askAt: Instant;
   asked: number;
+  /** Held while a snapshot with frames is sent. */
+  lease?: Lease;
+  /** Until the receiver asks for them. */
+  frames?: SnapshotFrames | undefined;
 }
 
 /** The sender of the parts that are being received. */
@@ -97,7 +108,14 @@ export type MembershipIn = (snapshot: Omit<Snapshot, "membership">) => Membershi
 /** What snapshots need of this node's replica. */
 export type SnapshotLog = Pick<Replica, "readBase" | "readBasePart" | "consult" | "stepLog">;
 
+/** What a snapshot with frames needs besides. */
+export interface SnapshotArchive {
+  readonly pins: Pick<PinBudget, "lease">;
+  readonly downloads: Pick<Downloads, "fetchSnapshot" | "hasSnapshot" | "stop">;
+}
+
 export class Snapshots {
+  readonly #archive: SnapshotArchive | null;
   readonly #options: SnapshotsOptions;
   readonly #log: SnapshotLog;
   readonly #links: SnapshotLinks;
@@ -106,6 +124,8 @@ export class Snapshots {
   readonly #sendings = new Map<MemberId, Sending>();
   /** One snapshot at a time. When the leader changes, the new one continues it. */
   #receiving: Receiving | null = null;
+  /** Its checkpoint has arrived, and its frames are on their way. */
+  #isDownloading = false;
 
   constructor(
     options: SnapshotsOptions,
@@ -113,7 +133,9 @@ export class Snapshots {
     links: SnapshotLinks,
     output: OutputDraft,
     membershipIn: MembershipIn,
+    archive: SnapshotArchive | null = null,
   ) {
+    this.#archive = archive;
     this.#options = options;
     this.#log = log;
     this.#links = links;
@@ -142,6 +164,7 @@ export class Snapshots {
       askAt,
       asked: 0,
     };
+    this.#end(send.to, false);
     this.#sendings.set(send.to, sending);
     this.#log.readBase(now, (read, then) => this.#hasRead(then, sending, read));
   }
@@ -158,9 +181,7 @@ export class Snapshots {
         return;
       }
     } else if (read.kind === "base" && !isLarge) {
-      const { at, stateBytes, stateCrc } = read.base;
-      sending.name = { at, length: stateBytes, crc: stateCrc };
-      this.#ask(now, sending);
+      this.#named(now, sending, read.base, read.frames);
       return;
     }
     const { to: peer } = sending.send;
@@ -169,6 +190,45 @@ export class Snapshots {
     const why = isLarge ? "it is too large to send" : read.kind;
     this.#output.notice(name === null ? "error" : "warn", "snapshot-not-sent", { peer, why });
     this.#log.consult(now, this.#end(peer, false));
+  }
+
+  #named(now: Instant, sending: Sending, base: CheckpointHeader, frames?: SnapshotFrames): void {
+    if (frames !== undefined && sending.lease === undefined) {
+      const giveUp = (then: Instant) => this.#log.consult(then, this.#end(sending.send.to, false));
+      const lease = this.#archive?.pins.lease(now, giveUp) ?? null;
+      if (lease === null) giveUp(now);
+      else {
+        // The answer is from before the pin.
+        sending.lease = lease;
+        this.#log.readBase(now, (read, then) => this.#hasRead(then, sending, read));
+      }
+      return;
+    }
+    const name = { at: base.at, length: base.stateBytes, crc: base.stateCrc };
+    sending.name = frames === undefined ? name : { ...name, hasFrames: true };
+    sending.frames = frames;
+    this.#ask(now, sending);
+  }
+
+  /**
+   * The frames of the snapshot at `index` that the peer is getting. A peer that asks twice has
+   * failed, perhaps for lack of room, so it gets a new attempt with the newest checkpoint.
+   */
+  takeFrames(now: Instant, peer: MemberId, index: LogIndex): SnapshotFrames | null {
+    const sending = this.#sendings.get(peer);
+    if (sending?.name?.at.index !== index) return null;
+    const { frames = null } = sending;
+    sending.frames = undefined;
+    if (frames === null) this.#log.consult(now, this.#end(peer, false));
+    return frames;
+  }
+
+  /** The peer is downloading frames, and answers no questions meanwhile. */
+  keepAlive(now: Instant, peer: MemberId): void {
+    const sending = this.#sendings.get(peer);
+    if (sending === undefined || sending.frames !== undefined) return;
+    sending.asked = 0;
+    sending.askAt = after(now, this.#options.askAgainAfter);
   }
 
   /** The receiver says how far it is: sends the next parts, or ends. */
@@ -218,11 +278,12 @@ export class Snapshots {
   /** Ends what was sent in another term than this one; null ends everything. */
   keepTerm(term: Term | null): void {
     for (const [peer, { send }] of this.#sendings) {
-      if (send.term !== term) this.#sendings.delete(peer);
+      if (send.term !== term) this.#end(peer, false);
     }
   }
 
   #end(peer: MemberId, ok: boolean): RaftEvent {
+    this.#sendings.get(peer)?.lease?.release();
     this.#sendings.delete(peer);
     return { kind: "snapshot-ended", peer, ok };
   }
@@ -284,6 +345,14 @@ export class Snapshots {
       const snapshot = { at: name.at, membership: here.membership, state: EMPTY_BYTES };
       return { kind: "snapshot-received", from, term, round, snapshot };
     }
+    if (this.#isDownloading) {
+      // A question or a late part must not end the download.
+      const current = this.#receiving;
+      if (current?.from === from && current.term === term && name.at.index <= current.name.at.index)
+        return null;
+      this.#archive?.downloads.stop();
+      this.#isDownloading = false;
+    }
     this.#receiving = { from, term, round, name };
     this.#log.stepLog(now, { kind: "receive-base", base: baseOf(name), position, bytes });
     return null;
@@ -304,6 +373,7 @@ export class Snapshots {
   baseReceived(now: Instant, received: LogReceived): RaftEvent | null {
     const receiving = this.#receiving;
     if (receiving === null || !isNamed(receiving.name, received.base)) return null;
+    if (this.#isDownloading) return null;
     const { from, term, round, name } = receiving;
     const { at } = name;
     if (received.kind === "part") {
@@ -319,6 +389,10 @@ export class Snapshots {
       this.#reply(from, name, 0);
       return null;
     }
+    if (name.hasFrames === true && this.#archive?.downloads.hasSnapshot(from, at) !== true) {
+      this.#download(now, receiving, state);
+      return null;
+    }
     this.#output.notice("info", "snapshot-received", {
       from,
       index: at.index,
@@ -326,6 +400,18 @@ export class Snapshots {
     });
     this.#reply(from, name, name.length);
     return { kind: "snapshot-received", from, term, round, snapshot: { at, membership, state } };
+  }
+
+  #download(now: Instant, receiving: Receiving, state: FrozenBytes): void {
+    const { from, name } = receiving;
+    this.#receiving = receiving;
+    this.#isDownloading = true;
+    this.#archive?.downloads.fetchSnapshot(now, from, { at: name.at, state }, (then, isDone) => {
+      this.#isDownloading = false;
+      // The log reports the checkpoint again. After a failure, the leader's next question does that.
+      const question = { base: baseOf(name), position: 0, bytes: EMPTY_BYTES };
+      if (isDone) this.#log.stepLog(then, { kind: "receive-base", ...question });
+    });
   }
 
   #reply(to: MemberId, { at, crc }: SnapshotName, position: number): void {

@@ -26,10 +26,10 @@ import {
 } from "../../base/ids.ts";
 import type { State } from "../../state/state.ts";
 import type { Topic } from "../../state/topic.ts";
+import type { ChangeStep } from "../membership/change-plan.ts";
 import type { LogReach } from "../peers/cluster-info.ts";
 import type { Links } from "../peers/links.ts";
 import type { Replica } from "../replica.ts";
-import type { ChangeStep } from "./change-plan.ts";
 
 /** The least time between two notes. */
 const NOTE_EVERY: Micros = millis(100);

@@ -1,0 +1,173 @@
+// Decides which frames this node fetches, one download at a time. A snapshot's frames come first.
+// Otherwise it repairs the gaps that lost or corrupt archive files have left, asking the members in
+// turn until one can help or a trim has made the gap needless.
+
+import { nameOf } from "../../base/cluster-members.ts";
+import type { LogPoint } from "../../base/entry.ts";
+import { ARCHIVE_LEVEL } from "../../base/features.ts";
+import {
+  after,
+  type Instant,
+  type MemberId,
+  type Micros,
+  NEVER,
+  NO_INDEX,
+} from "../../base/ids.ts";
+import type { Prng } from "../../base/prng.ts";
+import type { IndexRange } from "../../log/archive/summary.ts";
+import type { Checkpoint } from "../../log/format/checkpoint.ts";
+import { startsIn } from "../../state/checkpoint.ts";
+import type { NodeContext } from "../context.ts";
+import type { Duty } from "../duties/duties.ts";
+import type { Links } from "../peers/links.ts";
+import type { PeerPayload } from "../peers/wire/wire.ts";
+import { Download, type DownloadOptions, type SendTransfer } from "./download.ts";
+
+const HAS_GAPS =
+  "archive files are lost or corrupt; their records cannot be read here until another member has sent them";
+
+export type DownloadEnded = (now: Instant, isDone: boolean) => void;
+
+export class Downloads implements Duty {
+  readonly #context: NodeContext;
+  readonly #links: Links;
+  readonly #send: SendTransfer;
+  readonly #prng: Prng;
+  #running: { readonly download: Download; readonly ended: DownloadEnded } | null = null;
+  #last: Download | null = null;
+  /** NEVER while there is no gap. */
+  #repairAt = NEVER;
+  /** Counts failed repairs, so that every member is asked for every gap. */
+  #turn = 0;
+  #hasGaps = false;
+
+  constructor(context: NodeContext, links: Links, send: SendTransfer) {
+    this.#context = context;
+    this.#links = links;
+    this.#send = send;
+    this.#prng = context.prng.fork("node.downloads");
+  }
+
+  get deadline(): Instant {
+    return this.#running?.download.deadline ?? this.#repairAt;
+  }
+
+  get awaitsEntries(): boolean {
+    return this.#running !== null || this.#repairAt !== NEVER;
+  }
+
+  get trouble(): string | null {
+    return this.#hasGaps ? HAS_GAPS : null;
+  }
+
+  onMessage(now: Instant, from: MemberId, payload: PeerPayload): void {
+    if (payload.kind === "transfer") this.#running?.download.received(now, from, payload.message);
+  }
+
+  alarm(now: Instant): void {
+    this.#running?.download.alarm(now);
+  }
+
+  /** Ends the running download without calling its `ended`. */
+  stop(): void {
+    this.#running?.download.cancel();
+    this.#running = null;
+  }
+
+  onSnapshot(): void {
+    this.#running?.download.cancel();
+  }
+
+  /** Whether all frames of that leader's snapshot are durable here. */
+  hasSnapshot(from: MemberId, at: LogPoint): boolean {
+    const isDone = this.#last?.outcome === "done" && this.#last.options.from === from;
+    return isDone && this.#context.replica.log.hasFramesFor(at.index);
+  }
+
+  /** Fetches the frames that belong to the leader's checkpoint at `at`. */
+  fetchSnapshot(
+    now: Instant,
+    from: MemberId,
+    { at, state }: Checkpoint,
+    ended: DownloadEnded,
+  ): void {
+    const { replica } = this.#context;
+    if (replica.log.room === "full" || this.#last?.lackedRoom === true) {
+      replica.stepLog(now, { kind: "free", at: at.index, startOf: startsIn(state) });
+    }
+    const cluster = (replica.founding ?? this.#links.foundingOf(from))?.id ?? "";
+    const target = () => ({ kind: "snapshot", at, cluster }) as const;
+    const range = { after: NO_INDEX, last: at.index };
+    this.#begin(now, { from, opening: "open-snapshot", range, target }, ended);
+  }
+
+  advance(now: Instant): void {
+    if (this.#running?.download.outcome != null) {
+      const { download, ended } = this.#running;
+      this.#running = null;
+      const { outcome, bytes, options, lackedRoom } = download;
+      const facts = { peer: nameOf(options.from), to: options.range.last, bytes };
+      if (outcome === "done") this.#context.output.notice("info", "archive-received", facts);
+      else if (lackedRoom) this.#context.output.notice("warn", "archive-lacks-room", facts);
+      ended(now, outcome === "done");
+    }
+    const { log, state } = this.#context.replica;
+    const gaps = state.latestFeatureLevel < ARCHIVE_LEVEL ? [] : log.archiveGaps;
+    this.#report(gaps.filter((gap) => !this.#isStartOfLog(gap)));
+    if (gaps.length === 0) this.#repairAt = NEVER;
+    else if (this.#repairAt === NEVER) this.#repairAt = now;
+    if (this.#running === null && now >= this.#repairAt) this.#repair(now, gaps);
+  }
+
+  #report(gaps: readonly IndexRange[]): void {
+    const [first] = gaps;
+    if (first !== undefined && !this.#hasGaps) {
+      const facts = { gaps: gaps.length, from: first.after + 1, to: first.last, why: HAS_GAPS };
+      this.#context.output.notice("error", "archive-damaged", facts);
+    }
+    if (first === undefined && this.#hasGaps)
+      this.#context.output.notice("info", "archive-repaired", {});
+    this.#hasGaps = first !== undefined;
+  }
+
+  #isStartOfLog({ last }: IndexRange): boolean {
+    const { log } = this.#context.replica;
+    return log.lacksStart && last === log.start.index;
+  }
+
+  #repair(now: Instant, gaps: readonly IndexRange[]): void {
+    const { replica } = this.#context;
+    const peers = replica.state.membership.members.filter(({ id }) => this.#links.isUp(id));
+    const from = peers[this.#turn % peers.length]?.id;
+    const range = gaps[Math.floor(this.#turn / peers.length) % gaps.length];
+    // A repair would discard the frames that an interrupted snapshot has brought.
+    if (from === undefined || range === undefined || replica.log.incomingIndex !== NO_INDEX) {
+      this.#retryLater(now);
+      return;
+    }
+    const opening = this.#isStartOfLog(range) ? "open-start" : "open-repair";
+    const target = () =>
+      ({ kind: "repair", range, commitIndex: replica.checkpoints.stableIndex }) as const;
+    this.#begin(now, { from, opening, range, target }, (then, isDone) => {
+      if (!isDone) this.#retryLater(then);
+    });
+  }
+
+  /** The pause is random, because two members that ask each other at once both fail. */
+  #retryLater(now: Instant): void {
+    const { electionTimeoutMin, electionTimeoutMax } = this.#context.options;
+    this.#turn++;
+    this.#repairAt = after(
+      now,
+      this.#prng.between(electionTimeoutMin >> 1, electionTimeoutMax) as Micros,
+    );
+  }
+
+  #begin(now: Instant, what: Omit<DownloadOptions, "id" | "timeout">, ended: DownloadEnded): void {
+    this.stop();
+    const { options, replica } = this.#context;
+    const own = { id: this.#prng.between(1, 2 ** 31), timeout: options.electionTimeoutMin };
+    this.#last = new Download(now, { ...what, ...own }, replica, this.#send);
+    this.#running = { download: this.#last, ended };
+  }
+}

@@ -1,0 +1,102 @@
+// Pins this node's files while peers copy them. Nothing is merged or deleted meanwhile, so a peer
+// that is slow or never finishes could fill the disk. Pins are therefore revoked from time to time.
+// The peer keeps what it has, and continues after the pause.
+
+import { makesRoom } from "../../base/control.ts";
+import type { EntryHead } from "../../base/entry.ts";
+import { after, type Instant, type LogIndex, type Micros, millis, NEVER } from "../../base/ids.ts";
+import type { LogOutput } from "../../log/protocol.ts";
+import type { NodeContext } from "../context.ts";
+import type { Duty } from "../duties/duties.ts";
+
+/** A pause lasts for one round of merging, and comes after this many. */
+const ROUNDS_MAX = 15;
+const ROUND: Micros = millis(60_000);
+
+export interface Lease {
+  release(): void;
+}
+
+export class PinBudget implements Duty {
+  readonly #context: NodeContext;
+  readonly #round: Micros;
+  /** Each with the function that tells its holder of a revocation. */
+  readonly #leases = new Map<Lease, (now: Instant) => void>();
+  #isPinned = false;
+  /** When the budget is used up. */
+  #pauseAt = NEVER;
+  #resumeAt = 0 as Instant;
+  #releasedAt = Number.NEGATIVE_INFINITY;
+  #isDisturbed = false;
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+    this.#round = context.options.cleanAfter ?? ROUND;
+  }
+
+  get deadline(): Instant {
+    if (this.#leases.size > 0) return this.#pauseAt;
+    // The pin lingers until the receiver of a snapshot has asked for the entries after it.
+    const { electionTimeoutMin } = this.#context.options;
+    return this.#isPinned ? after(this.#releasedAt as Instant, electionTimeoutMin) : NEVER;
+  }
+
+  /** Null during a pause. */
+  lease(now: Instant, revoked: (now: Instant) => void): Lease | null {
+    if (now < this.#resumeAt) return null;
+    // Attempts that follow each other closely share a budget.
+    if (this.#leases.size === 0 && now - this.#releasedAt >= this.#round) {
+      this.#pauseAt = after(now, (ROUNDS_MAX * this.#round) as Micros);
+    }
+    const lease: Lease = {
+      release: () => {
+        if (this.#leases.delete(lease)) this.#releasedAt = this.#context.now();
+      },
+    };
+    this.#leases.set(lease, revoked);
+    this.#pin(true);
+    return lease;
+  }
+
+  advance(now: Instant): void {
+    if (this.#isDisturbed && this.#isPinned) this.interrupt(now);
+    this.#isDisturbed = false;
+    if (now < this.deadline) return;
+    if (this.#leases.size > 0) this.#pause(now, this.#round);
+    else this.#pin(false);
+  }
+
+  /** Revokes all leases for a moment. */
+  interrupt(now: Instant): void {
+    this.#pause(now, this.#context.options.electionTimeoutMax);
+  }
+
+  /** A full disk gets to delete what it can. It still sends, because a quorum may depend on that. */
+  onLogOutput(_now: Instant, { room }: LogOutput): void {
+    if (room === "full") this.#isDisturbed = true;
+  }
+
+  onControlEntry(head: EntryHead): void {
+    if (makesRoom(head) && this.#context.replica.log.room === "full") this.#isDisturbed = true;
+  }
+
+  onSnapshot(): void {
+    this.interrupt(this.#context.now());
+  }
+
+  #pause(now: Instant, time: Micros): void {
+    if (!this.#isPinned) return;
+    this.#resumeAt = after(now, time);
+    for (const [lease, revoked] of this.#leases) {
+      lease.release();
+      revoked(now);
+    }
+    this.#pin(false);
+  }
+
+  #pin(isPinned: boolean): void {
+    if (isPinned === this.#isPinned) return;
+    this.#isPinned = isPinned;
+    this.#context.replica.pin(isPinned ? (1 as LogIndex) : null, "transfer");
+  }
+}

@@ -1,0 +1,191 @@
+// Serves the downloads of peers (download.ts), one for each. An upload pins the archive, so that all
+// of its frames fit the summary that it has offered. The next part is read while the last ones are
+// on the network or wait for the receiver's disk.
+
+import {
+  after,
+  earlier,
+  type Instant,
+  type LogIndex,
+  type MemberId,
+  type Micros,
+  NEVER,
+} from "../../base/ids.ts";
+import type { Prng } from "../../base/prng.ts";
+import type { ArchiveSummary, StartOf } from "../../log/archive/summary.ts";
+import type { LogRead } from "../../log/protocol.ts";
+import type { NodeContext } from "../context.ts";
+import type { Duty } from "../duties/duties.ts";
+import type { TransferMessage } from "../peers/wire/transfer-wire.ts";
+import type { PeerPayload } from "../peers/wire/wire.ts";
+import { type SendTransfer, SILENCES_MAX, WINDOW_PARTS } from "./download.ts";
+import type { Lease, PinBudget } from "./pin-budget.ts";
+import type { Snapshots } from "./snapshots.ts";
+
+const PART_BYTES = 1024 * 1024;
+
+/** Which frames are sent. Without `startOf`, all that the archive has. */
+export interface FrameSource {
+  readonly summary: ArchiveSummary;
+  readonly startOf?: StartOf;
+}
+
+interface Upload extends FrameSource {
+  readonly to: MemberId;
+  readonly ids: Pick<TransferMessage, "download" | "upload">;
+  readonly lease: Lease;
+  /** The frames in (sent, last] are still to be sent. */
+  sent: LogIndex;
+  last: LogIndex;
+  /** Where the unacknowledged parts end. */
+  inFlight: LogIndex[];
+  /** Grows with each ack, and starts again after a loss. */
+  window: number;
+  isReading: boolean;
+  expiresAt: Instant;
+}
+
+export class Uploads implements Duty {
+  readonly #context: NodeContext;
+  readonly #send: SendTransfer;
+  readonly #pins: PinBudget;
+  readonly #snapshots: Pick<Snapshots, "takeFrames" | "keepAlive">;
+  readonly #prng: Prng;
+  readonly #uploads = new Map<MemberId, Upload>();
+
+  constructor(
+    context: NodeContext,
+    send: SendTransfer,
+    pins: PinBudget,
+    snapshots: Pick<Snapshots, "takeFrames" | "keepAlive">,
+  ) {
+    this.#context = context;
+    this.#send = send;
+    this.#pins = pins;
+    this.#snapshots = snapshots;
+    this.#prng = context.prng.fork("node.uploads");
+  }
+
+  get deadline(): Instant {
+    let due = NEVER;
+    for (const { expiresAt } of this.#uploads.values()) due = earlier(due, expiresAt);
+    return due;
+  }
+
+  alarm(now: Instant): void {
+    for (const upload of this.#uploads.values()) if (upload.expiresAt <= now) this.#refuse(upload);
+  }
+
+  stop(): void {
+    this.#uploads.clear();
+  }
+
+  onMessage(now: Instant, from: MemberId, payload: PeerPayload): void {
+    if (payload.kind !== "transfer") return;
+    const { message } = payload;
+    const { kind } = message;
+    if (kind === "offer" || kind === "part" || kind === "refusal") return;
+    const isOpening = kind.startsWith("open");
+    const upload = isOpening ? this.#open(now, from, message) : this.#uploads.get(from);
+    if (upload === undefined || (!isOpening && upload.ids.upload !== message.upload)) {
+      if (kind !== "close") this.#send(from, { ...message, kind: "refusal" });
+      return;
+    }
+    const { electionTimeoutMax } = this.#context.options;
+    upload.expiresAt = after(now, (SILENCES_MAX * electionTimeoutMax) as Micros);
+    if (upload.startOf !== undefined) this.#snapshots.keepAlive(now, from);
+    if (isOpening) this.#reply(upload, { kind: "offer", summary: upload.summary });
+    else if (kind === "close") this.#end(upload);
+    else this.#continue(now, upload, message);
+  }
+
+  #open(now: Instant, to: MemberId, message: TransferMessage): Upload | undefined {
+    const { download, last } = message;
+    const known = this.#uploads.get(to);
+    if (known?.ids.download === download) return known;
+    const source = this.#sourceFor(now, to, message);
+    const lease = source && this.#pins.lease(now, () => this.#refuse(upload));
+    if (source === null || lease === null) return undefined;
+    known?.lease.release();
+    const ids = { download, upload: this.#prng.between(1, 2 ** 31) };
+    const idle = { sent: last, last, inFlight: [], window: 0, isReading: false, expiresAt: now };
+    const upload: Upload = { ...source, ...idle, to, ids, lease };
+    this.#uploads.set(to, upload);
+    return upload;
+  }
+
+  #sourceFor(
+    now: Instant,
+    to: MemberId,
+    { kind, after: before, last }: TransferMessage,
+  ): FrameSource | null {
+    if (kind === "open-snapshot") return this.#snapshots.takeFrames(now, to, last);
+    const { log, checkpoints } = this.#context.replica;
+    // A refill serves entries that are still in the log here.
+    if (kind === "open-start" && log.start.index <= Math.max(before, log.origin.index)) return null;
+    const isLost = log.archiveGaps.some((gap) => gap.after < last && before < gap.last);
+    return isLost || last > checkpoints.stableIndex ? null : { summary: log.summary };
+  }
+
+  #continue(now: Instant, upload: Upload, { kind, after: written, last }: TransferMessage): void {
+    if (last > this.#context.replica.state.committed.index) {
+      this.#refuse(upload);
+      return;
+    }
+    if (kind === "request") Object.assign(upload, { sent: written, last, inFlight: [], window: 2 });
+    if (kind === "ack") upload.window = Math.min(upload.window + 1, WINDOW_PARTS);
+    if (kind === "probe") this.#reply(upload, { kind: "part" });
+    upload.inFlight = upload.inFlight.filter((end) => end > written);
+    if (written > upload.sent) upload.sent = written;
+    this.#maybeRead(now, upload);
+  }
+
+  #maybeRead(now: Instant, upload: Upload): void {
+    const { sent, last: lastIndex, startOf } = upload;
+    if (upload.isReading || sent >= lastIndex || upload.inFlight.length >= upload.window) return;
+    const { replica, options, duties } = this.#context;
+    const from = { kind: "kept", after: sent, startOf } as const;
+    const bytesMax = options.refillBytesMax ?? PART_BYTES;
+    upload.isReading = true;
+    replica.read(now, { from, lastIndex, bytesMax }, (read, then) => {
+      upload.isReading = false;
+      if (this.#uploads.get(upload.to) !== upload) return;
+      duties.wake();
+      if (upload.sent === sent) this.#hasRead(then, upload, read);
+      else this.#maybeRead(then, upload);
+    });
+  }
+
+  #hasRead(now: Instant, upload: Upload, read: LogRead): void {
+    const { replica, output } = this.#context;
+    if (read.kind === "failed") {
+      output.notice("warn", "archive-not-sent", { peer: upload.to, why: read.fault.code });
+      // This node may have to repair its own archive, which it cannot while that is pinned.
+      this.#pins.interrupt(now);
+    } else if (replica.log.summary !== upload.summary) this.#pins.interrupt(now);
+    else {
+      const { entries, through: last = upload.sent } = read;
+      this.#reply(upload, { kind: "part", last, entries });
+      upload.sent = last;
+      upload.inFlight.push(last);
+      this.#maybeRead(now, upload);
+    }
+  }
+
+  #refuse(upload: Upload): void {
+    this.#reply(upload, { kind: "refusal" });
+    this.#end(upload);
+  }
+
+  #end({ to, lease }: Upload): void {
+    this.#uploads.delete(to);
+    lease.release();
+  }
+
+  #reply(
+    { to, ids, sent }: Upload,
+    own: Partial<TransferMessage> & Pick<TransferMessage, "kind">,
+  ): void {
+    this.#send(to, { ...ids, after: sent, last: sent, ...own });
+  }
+}
