@@ -69,6 +69,9 @@ class Member {
       get startsAfter() {
         return member.startsAfter as LogIndex;
       },
+      get origin() {
+ return { index: member.startsAfter as LogIndex };
+},
       get lacksStart() {
         return member.lacksStart;
       },

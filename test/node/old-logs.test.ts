@@ -30,7 +30,7 @@ function leaderOf(since: number, tombstoneDays = 1, removed = NOW) {
   const admits = (last: number, term = 1, commitIndex = 0) => {
     const end = { lastIndex: last as LogIndex, lastTerm: term as Term };
     const reachOf = () => ({ commitIndex: commitIndex as LogIndex, ...end });
-    return oldLogs.hindranceOf(at(NOW), "n2" as MemberId, { reachOf }) === null;
+    return oldLogs.hindranceOf(at(NOW), "n2" as MemberId, { reachOf, greetings: [] }) === null;
   };
   const configure = (index: number, changed: { cleanup?: string }) => {
     Object.assign(settings, changed);

@@ -55,6 +55,9 @@ class Member {
       get start() {
         return member.start;
       },
+      get origin() {
+ return member.start;
+},
       get lacksStart() {
         return member.lacksStart;
       },

@@ -76,6 +76,10 @@ class Member {
     return pointAt(this.startsAfter);
   }
 
+  get origin(): LogPoint {
+    return this.start;
+  }
+
   get lacksAny(): boolean {
     const isLost = ({ head }: CorruptEntry) => !this.repair.isTrimmed(head.index);
     return this.lacksStart || this.corruptEntries.some(isLost);

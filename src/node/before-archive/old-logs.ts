@@ -16,6 +16,7 @@
 
 import { nameOf } from "../../base/cluster-members.ts";
 import type { EntryHead } from "../../base/entry.ts";
+import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
   type Instant,
   type LogIndex,
@@ -119,7 +120,7 @@ export class OldLogs {
   }
 
   /** Why a node that is no member cannot become one now; null if it can. */
-  hindranceOf(now: Instant, id: MemberId, links: Pick<Links, "reachOf">): ChangeStep | null {
+  hindranceOf(now: Instant, id: MemberId, links: Pick<Links, "reachOf" | "greetings">): ChangeStep | null {
     const topics = this.#replica.state.topics.all.filter((topic) => {
       return topic.settings.cleanup !== "delete" || this.#compactedUntil(topic) !== NO_INDEX;
     });
@@ -128,7 +129,9 @@ export class OldLogs {
     if (reach === "asked") {
       return { kind: "waits", what: `${nameOf(id)} has not said where its log ends` };
     }
-    if (reach === null) return null;
+    // Since that level the log keeps all tombstones, and the archive knows which it has dropped.
+    const { levels } = links.greetings.find(({ member }) => member === id)?.clusterInfo ?? {};
+    if (reach === null || (levels?.committed ?? 0) >= ARCHIVE_LEVEL) return null;
     const topic = topics.find((each) => this.#isAtRisk(now, each, id, reach));
     if (topic === undefined) return null;
     const why = `keys of the topic ${topic.name} that were deleted meanwhile could come back`;

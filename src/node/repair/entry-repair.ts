@@ -16,7 +16,7 @@ import {
   type Micros,
   NEVER,
 } from "../../base/ids.ts";
-import type { LogRead } from "../../log/protocol.ts";
+import type { LogRead, ReadFrom } from "../../log/protocol.ts";
 import { type CorruptEntry, isFrameOf, isVersionOf } from "../../log/repair/corrupt-entries.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { State } from "../../state/state.ts";
@@ -37,7 +37,7 @@ export const SERVED_MAX = 4;
 
 /** What is needed of this node's replica and of its links. */
 type Here = Pick<Replica, "self" | "consult" | "stepLog" | "read"> & {
-  readonly log: Pick<LogView, "corruptEntries" | "lacksStart" | "startsAfter">;
+  readonly log: Pick<LogView, "corruptEntries" | "lacksStart" | "startsAfter"> & { readonly origin: Pick<LogPoint, "index"> };
   readonly raft: Pick<Raft, "leader" | "termAt"> | null;
   readonly state: Pick<State, "startOffset" | "membership" | "isTrimmed"> & {
     readonly committed: Pick<LogPoint, "index">;
@@ -187,13 +187,14 @@ export class EntryRepair implements Duty {
   #requested(now: Instant, to: MemberId, request: FrameRequest): void {
     const { index, term } = request;
     const { raft, state } = this.#replica;
-    const { startsAfter, lacksStart } = this.#replica.log;
-    if (index <= startsAfter) this.#give(to, request, lacksStart ? "later" : "trimmed");
-    else if (index > state.committed.index || raft?.termAt(index) !== term) {
+    const { startsAfter, origin, lacksStart } = this.#replica.log;
+    const isArchived = index <= startsAfter;
+    if (index <= origin.index) this.#give(to, request, lacksStart ? "later" : "trimmed");
+    else if (index > state.committed.index || (!isArchived && raft?.termAt(index) !== term)) {
       this.#give(to, request, "later");
     } else if (this.#served < SERVED_MAX) {
       this.#served++;
-      const from = { kind: "index", index } as const;
+      const from: ReadFrom = isArchived ? { kind: "kept", after: (index - 1) as LogIndex } : { kind: "index", index };
       this.#replica.read(now, { from, lastIndex: index, bytesMax: 1 }, (read) => {
         this.#served--;
         this.#serveRead(to, request, read);
@@ -204,7 +205,8 @@ export class EntryRepair implements Duty {
   #serveRead(to: MemberId, request: FrameRequest, read: LogRead): void {
     const entry: Entry | undefined = read.kind === "entries" ? read.entries[0] : undefined;
     const isIt = entry?.index === request.index && entry.term === request.term;
-    this.#give(to, request, isIt ? entry.frame : "later");
+    const isDropped = read.kind === "entries" && read.through === request.index;
+    this.#give(to, request, isIt ? entry.frame : isDropped ? "trimmed" : "later");
   }
 
   #give(to: MemberId, { index, term }: FrameRequest, frame: FrameReply["frame"]): void {

@@ -29,7 +29,7 @@ type EntriesReply = Extract<RefillMessage, { kind: "entries-reply" }>;
 const REPLY_BYTES = 256 * 1024;
 
 type Here = Pick<Replica, "self" | "stepLog" | "read"> & {
-  readonly log: Pick<LogView, "lacksStart" | "wanted" | "start">;
+  readonly log: Pick<LogView, "lacksStart" | "wanted" | "start" | "origin">;
   readonly raft: Pick<Raft, "leader" | "termAt"> | null;
   readonly state: Pick<State, "membership"> & { readonly committed: Pick<EntryHead, "index"> };
 };
@@ -125,10 +125,12 @@ export class Refill implements Duty {
 
   #requested(now: Instant, to: MemberId, request: EntriesRequest): void {
     const { raft, state } = this.#replica;
-    const { start, lacksStart } = this.#replica.log;
+    const { start, origin, lacksStart } = this.#replica.log;
     const { after: place, afterTerm, last } = request;
     const lastIndex = Math.min(last, state.committed.index) as LogIndex;
-    if (place < start.index) this.#give(to, request, [], lacksStart ? null : start);
+    // Archived entries are not trimmed. The peer gets their records by a download instead.
+    const isTrimmed = !lacksStart && origin.index === start.index;
+    if (place < start.index) this.#give(to, request, [], isTrimmed ? start : null);
     else if (place >= lastIndex || raft?.termAt(place) !== afterTerm) this.#give(to, request, []);
     else if (this.#served < SERVED_MAX) {
       this.#served++;
