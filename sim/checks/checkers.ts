@@ -15,6 +15,7 @@ import { DiscoveryWatch } from "./clusters/discovery-watch.ts";
 import { EachLog, type LogCheckers } from "./clusters/each-log.ts";
 import { LostMajority, mayLoseMajority } from "./clusters/lost-majority.ts";
 import { DamagedStarts } from "./disk/damaged-starts.ts";
+import { FeatureLevels } from "./disk/feature-levels.ts";
 import { LogComparisons } from "./disk/log-comparisons.ts";
 import { PoisonedNodes } from "./disk/poisoned-nodes.ts";
 import { ReportedDamage } from "./disk/reported-damage.ts";
@@ -50,6 +51,7 @@ function checkersOfLog(plan: Plan, values: RecordValues): LogCheckers {
     new RetriedAppends(truth),
     new ClassicGroups(truth.groups),
     new Trims(truth, plan),
+    new FeatureLevels(truth),
     new Limits(truth),
     new ClientHistory(truth, values),
     // Outcomes: after the faults have stopped.

@@ -14,13 +14,26 @@ import {
 import { SLOT_POSITIONS } from "../../src/log/format/hard-state.ts";
 import { SECTOR_BYTES } from "../../src/log/format/sector.ts";
 import { SEGMENT_HEADER_BYTES } from "../../src/log/format/segment-header.ts";
+import { isArchiveFile } from "../checks/disk/archived-frames.ts";
 import { type ScannedEntry, scanStore } from "../checks/disk/scanned-store.ts";
 import type { PlaceOfRot } from "../world/sim-disk.ts";
 
-export type RotKind = "store" | "index" | "checkpoint" | "manifest" | "hard-state";
+export type RotKind =
+  | "store"
+  | "archive"
+  | "archive-table"
+  | "index"
+  | "checkpoint"
+  | "manifest"
+  | "hard-state";
 
 /** Files that a node may not survive without. */
-export const VITAL_KINDS: ReadonlySet<RotKind> = new Set(["store", "manifest", "hard-state"]);
+export const VITAL_KINDS: ReadonlySet<RotKind> = new Set([
+  "store",
+  "archive",
+  "manifest",
+  "hard-state",
+]);
 
 /**
  * Whether a node cannot start without this file. Of the checkpoints, only the one with which a
@@ -46,6 +59,8 @@ export function rotKindOf(file: string): RotKind | null {
   if (file === MANIFEST_FILE) return "manifest";
   if (file === HARD_STATE_FILE) return "hard-state";
   if (baseOfStore(file) !== null) return "store";
+  if (isArchiveFile(file)) return "archive";
+  if (file.endsWith(".table")) return "archive-table";
   return baseOfIndex(file) === null ? null : "index";
 }
 

@@ -243,7 +243,9 @@ export class SimComputer extends SimServer implements Computer {
     );
     this.clock = clock;
     const endpoint = network.plug(this.name, this.member);
-    this.#host = createNode(nodeOptionsOf(plan, this, this.#configuredMembers()), {
+    const options = nodeOptionsOf(plan, this, this.#configuredMembers());
+    const isUpgraded = timeline.now >= (plan.upgradeAtMs?.[this.place] ?? 0) * 1000;
+    this.#host = createNode(isUpgraded ? options : { ...options, featureLevelMax: 0 }, {
       packing: SIM_PACKING,
       clock,
       disk: this.disk,

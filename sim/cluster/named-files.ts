@@ -48,6 +48,15 @@ export function fileOf(which: NamedFile, names: readonly string[]): string | nul
       return stores[stores.length >> 1] ?? null;
     case "last-store":
       return stores.at(-1) ?? null;
+    case "archive":
+    case "archive-table": {
+      const files = names.filter((file) =>
+        file.endsWith(which === "archive" ? ".archive" : ".table"),
+      );
+      return files[files.length >> 1] ?? null;
+    }
+    case "archive-manifest":
+      return named("archive-0");
     case "index":
       return only(baseOfIndex)[0] ?? null;
     case "seal":

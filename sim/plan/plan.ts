@@ -133,6 +133,8 @@ const fileEnding = z.enum([
   ".checkpoint.tmp",
   ".store.tmp",
   ".topics.tmp",
+  ".archive",
+  ".table",
   "catalogue",
 ]);
 export type FileEnding = z.infer<typeof fileEnding>;
@@ -163,6 +165,7 @@ const FRAME_KINDS = [
   // Repairs of corrupt entries, and of lost files.
   "frame",
   "refill",
+  "transfer",
   "digest",
 ] as const;
 
@@ -194,6 +197,9 @@ const lostFile = z.strictObject({
     "first-store",
     "middle-store",
     "last-store",
+    "archive",
+    "archive-table",
+    "archive-manifest",
     "index",
     "seal",
     "checkpoint",
@@ -411,6 +417,8 @@ const mishap = z.discriminatedUnion("kind", [
       "records",
       "topic-records",
       "last-header",
+      "archive",
+      "archive-table",
       "index",
       "checkpoint",
       "manifest",
@@ -631,6 +639,8 @@ const planForm = z
     discovery: discovery.nullable().default(null),
     /** How far each node's wall clock is ahead, by place; 0 if absent. */
     wallAheadMs: z.array(z.int()).default([]),
+    /** By place: a node that starts before this time holds the feature level at 0. */
+    upgradeAtMs: z.array(count).optional(),
     /** How much too fast each node's monotonic clock runs, by place, in parts per million. */
     driftPpm: z.array(z.int().min(-100_000).max(100_000)).default([]),
     operations: z.array(operation),

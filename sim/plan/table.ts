@@ -18,6 +18,7 @@ export const WEIGHTS = {
   "spare-nodes":                [   15,   25,  25,   25,     25,       25,        0,       0,  25],
   "default-topic-only":         [   38,   30,  40,   50,     50,       60,       60,       0,  50],
   "topics":                     [  100,  100, 100,  100,    100,      100,      100,       0, 100],
+  "rolling-upgrade":            [    5,   10,   0,    0,      0,        0,        0,       0,   0],
   "state-machine":              [   50,   50,   0,    0,      0,        0,        0,       0,   0],
   "trial-starts":               [    6,   15,   0,   10,      0,        0,        0,       0,   0],
   "scrubbing":                  [   10,   20,  25,   25,      0,       25,        0,       0,   0],
@@ -107,6 +108,9 @@ export const WEIGHTS = {
   "snapshot-during-reads":      [  1.5,    4,   0,    0,      0,        0,        0,       0,   0],
   "busy-log":                   [  2.5,    5,   0,    0,      0,        0,        0,       0,   0],
   "slow-return":                [    2,    5,   0,    0,      0,        0,        0,       0,   0],
+  "archived-snapshot":          [   10,   20,   0,    0,      0,        0,        0,       0,   0],
+  "archive-repair":             [    8,   16,   0,    0,      0,        0,        0,       0,   0],
+  "old-directory":              [    4,   10,   0,    0,      0,        0,        0,       0,   0],
   "wide-topic":                 [    3,    6,   0,    0,      0,        0,        0,       0,   0],
 
   // Endings (rows/endings.ts). A plan has one at most.

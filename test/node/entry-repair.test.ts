@@ -70,8 +70,8 @@ class Member {
         return member.startsAfter as LogIndex;
       },
       get origin() {
- return { index: member.startsAfter as LogIndex };
-},
+        return { index: member.startsAfter as LogIndex };
+      },
       get lacksStart() {
         return member.lacksStart;
       },

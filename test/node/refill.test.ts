@@ -56,8 +56,8 @@ class Member {
         return member.start;
       },
       get origin() {
- return member.start;
-},
+        return member.start;
+      },
       get lacksStart() {
         return member.lacksStart;
       },

@@ -39,6 +39,7 @@ import {
   SEGMENT_HEADER_BYTES,
 } from "../../../src/log/format/segment-header.ts";
 import type { DiskView } from "../../world/disk-view.ts";
+import { isArchiveFile } from "./archived-frames.ts";
 import { type Framed, WatchedFile } from "./watched-file.ts";
 
 /** Is notified of changes to the entries of a disk. */
@@ -56,6 +57,8 @@ export interface DiskListener {
   destroyed?(head: EntryHead, frame: Uint8Array): void;
   /** The entries up to `base` are replaced by a checkpoint or by a snapshot. */
   trimmed?(base: LogPoint): void;
+  /** An archive file with these entries is gone. */
+  unarchived?(heads: readonly EntryHead[]): void;
   /** A file was removed with a durable entry, and no checkpoint replaces it. */
   vanished?(file: string, last: EntryHead): void;
   /** The newest intact checkpoint was removed, and an older one is left. */
@@ -130,6 +133,21 @@ export class DiskWatch {
     return this.#stores;
   }
 
+  get archive(): [file: string, watch: WatchedFile][] {
+    return [...this.#files].filter(([file]) => isArchiveFile(file));
+  }
+
+  /** The entries of which an archive file has a durable frame. */
+  get archivedIndexes(): Set<LogIndex> {
+    const indexes = new Set<LogIndex>();
+    for (const [file, { archived, frames }] of this.archive)
+      // A former store survives under one of its two names.
+      for (const { head, position, end } of archived)
+        if (frames.length > 0 || this.#view.survivesPowerLoss(file, position, end))
+          indexes.add(head.index);
+    return indexes;
+  }
+
   /** The places of the checkpoints that were written whole. */
   get checkpoints(): LogPoint[] {
     return [...this.#checkpoints.values()].flatMap(({ watch }) => watch.checkpoint?.at ?? []);
@@ -159,6 +177,7 @@ export class DiskWatch {
         const moved = this.#files.get(operation.from);
         // The cleaner replaces a store by a copy without the records that nobody can get.
         this.#tellReplaced(operation.to);
+        if (isArchiveFile(operation.to)) this.#tellReplaced(operation.from);
         const replaced = this.#files.get(operation.to);
         const durable = this.#certainIndex;
         this.#remove(operation.from);
@@ -170,13 +189,18 @@ export class DiskWatch {
         if (this.#isUnsettled) this.#settleBase();
         break;
       }
-      case "unlink":
+      case "unlink": {
+        const gone = isArchiveFile(operation.file) ? this.#files.get(operation.file) : undefined;
         this.#tellLeaving(operation.file);
         this.#tellOutlived(operation.file);
         this.#remove(operation.file);
         if (this.#isUnsettled) this.#settleBase();
         this.#advance();
+        if (gone !== undefined)
+          for (const each of this.#listeners)
+            each.unarchived?.(gone.archived.map(({ head }) => head));
         break;
+      }
       case "write-at":
         this.#write(operation.file, operation.position, operation.parts);
         break;

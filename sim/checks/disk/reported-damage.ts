@@ -17,7 +17,11 @@ import type { Computer, Stage } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 
 /** Events that only a damaged disk explains. */
-const COMPLAINTS: ReadonlySet<string> = new Set(["log-has-holes", "snapshot-broken"]);
+const COMPLAINTS: ReadonlySet<string> = new Set([
+  "log-has-holes",
+  "snapshot-broken",
+  "archive-damaged",
+]);
 
 const WRONG_NAME = /ENOENT|EEXIST/;
 

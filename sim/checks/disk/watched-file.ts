@@ -5,6 +5,7 @@ import { allocateInSlab } from "../../../src/base/encoding/slab.ts";
 import type { EntryHead, LogPoint } from "../../../src/base/entry.ts";
 import { type Checkpoint, decodeCheckpoint } from "../../../src/log/format/checkpoint.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../src/log/format/segment-header.ts";
+import { framesIn } from "./archived-frames.ts";
 
 /** The place of an entry in its file. */
 export interface Framed {
@@ -22,6 +23,7 @@ export class WatchedFile {
   before: LogPoint | null | undefined = undefined;
   /** Undefined until it is read. */
   #checkpoint: Checkpoint | null | undefined = undefined;
+  #archived: readonly Framed[] | null = null;
 
   /** Writes, and returns where the first byte changed; null if none did. */
   write(position: number, parts: readonly Uint8Array[]): number | null {
@@ -36,6 +38,7 @@ export class WatchedFile {
     const isInHeader = changedAt !== null && changedAt < SEGMENT_HEADER_BYTES;
     if (isInHeader || position < SEGMENT_HEADER_BYTES) this.before = undefined;
     this.#checkpoint = undefined;
+    this.#archived = null;
     return changedAt;
   }
 
@@ -49,6 +52,12 @@ export class WatchedFile {
     if (this.#checkpoint === undefined)
       this.#checkpoint = decodeCheckpoint(freeze(this.bytes.slice(0, this.length)));
     return this.#checkpoint;
+  }
+
+  /** All intact frames, in any order and with gaps. */
+  get archived(): readonly Framed[] {
+    this.#archived ??= framesIn(this.bytes.subarray(0, this.length));
+    return this.#archived;
   }
 
   #firstChange(position: number, part: Uint8Array): number | null {

@@ -3,8 +3,9 @@
 // record was trimmed, or how often the node has restarted since.
 
 import type { Answer, ClientRequest } from "../../../src/base/client-requests.ts";
-import { type EntryHead, FRAME_HEADER_BYTES, isEmptied } from "../../../src/base/entry.ts";
-import type { PartitionId, RequestId } from "../../../src/base/ids.ts";
+import { type EntryHead, FRAME_HEADER_BYTES, spanOf } from "../../../src/base/entry.ts";
+import { ARCHIVE_LEVEL } from "../../../src/base/features.ts";
+import type { RequestId } from "../../../src/base/ids.ts";
 import type { TopicSettings } from "../../../src/base/topics.ts";
 import {
   baseOfIndex,
@@ -23,8 +24,8 @@ import { Outcome } from "./outcome.ts";
 
 /** Space is freed in whole segments, and members may begin them at different entries. */
 const SEGMENTS_OF_SLACK = 3;
-/** The most that removed records may take of a sealed segment. */
-const DEAD_SHARE_MAX = 1 / 4;
+/** Small archive files are joined. */
+const FILES_A_SEGMENT = 3;
 /** The manual promises that a backup ends if its client reads nothing for a minute. */
 export const BACKUP_PATIENCE_MS = 60_000;
 /** After a larger step of a clock, log time may stand still and retention by age may pause. */
@@ -146,21 +147,28 @@ export class BoundedDisk extends Outcome {
     return violated("trim-applied", trimmed, `${name} keeps ${first.file}`, name);
   }
 
-  /** A sealed store has to shrink if partitions that take much of it keep none of those records. */
+  /** The log and the archive together follow the records that are kept, not the history. */
   #findDeadRecords({ name }: Computer): Finding | null {
-    return firstOf(this.truth.diskOf(name).stores.slice(0, -1), ({ file, watch }) => {
-      const byPartition = new Map<PartitionId, number>();
-      for (const { head } of watch.frames) {
-        if (head.partition === undefined || isEmptied(head)) continue;
-        const { id, offset, count } = head.partition;
-        const isDead = offset + count <= this.truth.topics.startOf(id);
-        byPartition.set(id, isDead ? (byPartition.get(id) ?? 0) + head.bodyLength : 0);
-      }
-      const dead = [...byPartition.values()].reduce((sum, bytes) => sum + bytes, 0);
-      if (dead <= DEAD_SHARE_MAX * watch.length) return null;
-      const first = `${dead} of the ${watch.length} bytes of ${file} are trimmed or deleted records`;
-      return violated("space-freed", first, `${name} keeps them`, name);
+    const { committed, topics } = this.truth;
+    const { stores, archive, noted } = this.truth.diskOf(name);
+    if ((noted?.featureLevel ?? 0) < ARCHIVE_LEVEL || this.truth.state.keptFrom === null)
+      return null;
+    const live = committed.heads.filter((head) => {
+      const span = spanOf(head);
+      if (span === null) return ["topic", "fence", "clock"].includes(head.kind);
+      return span.offset + span.count > topics.startOf(span.id);
     });
+    const files = [
+      ...stores.slice(0, -1).map(({ watch }) => watch),
+      ...archive.map(([, watch]) => watch),
+    ];
+    const bytes = bytesOf(files.flatMap(({ archived }) => archived.map(({ head }) => head)));
+    const { segmentBytesMax } = this.stage.plan.options;
+    const bytesMax = 2 * bytesOf(live) + SEGMENTS_OF_SLACK * segmentBytesMax;
+    if (bytes <= bytesMax && files.length <= (FILES_A_SEGMENT * bytesMax) / segmentBytesMax)
+      return null;
+    const first = `the cluster keeps ${bytesOf(live)} bytes of frames`;
+    return violated("space-freed", first, `${name} has ${bytes} in ${files.length} files`, name);
   }
 
   /** Finds an unfinished file, an outdated snapshot, or a cache of a store that is gone. */

@@ -48,20 +48,29 @@ export class Progress extends Outcome {
   }
 
   /** A full member may remove records for a trim that is lost afterwards. */
-  #findMissingRecords({ name, host }: Computer): Finding | null {
+  #findMissingRecords({ name, host, disk }: Computer): Finding | null {
     const { topics, topicAnswers, committed, state } = this.truth;
     const { startIndex = 1, startOffset = 0 } = host?.log() ?? {};
+    const archived = this.truth.diskOf(name).archivedIndexes;
+    const hasArchive = disk.files.some((file) => file.includes("archive"));
     // A trim names the first entry to keep, and passes records that the leader has compacted.
     const isGone: TopicAnswers["isReplaced"] = (partition, batch) =>
-      batch.index < partition.keptFrom && topicAnswers.isReplaced(partition, batch);
+      archived.has(batch.index) ||
+      ((hasArchive || batch.index < partition.keptFrom) &&
+        topicAnswers.isReplaced(partition, batch));
     const kept = topics.findKept(
       (startIndex - 1) as LogIndex,
       committed.lastIndex,
       () => 0 as Offset,
       isGone,
     );
-    if (kept === null && startOffset <= state.startOffset) return null;
-    const what = kept === null ? `offset ${state.startOffset}` : `entry ${kept.batch.index}`;
+    const missing =
+      kept?.batch ??
+      topics.default.batches.find(
+        ({ index, end }) => index < startIndex && end > state.startOffset && !archived.has(index),
+      );
+    if (missing === undefined) return null;
+    const what = `entry ${missing.index}`;
     const begins = `the log of ${name} begins at entry ${startIndex}, offset ${startOffset}`;
     return violated("records-held", `the cluster keeps ${what}`, begins, name);
   }

@@ -10,6 +10,7 @@ import { RouteBytes } from "../../../src/node/peers/wire/head.ts";
 import { encodeRaft } from "../../../src/node/peers/wire/raft-wire.ts";
 import { encodeRefill } from "../../../src/node/peers/wire/refill-wire.ts";
 import { encodeSnapshot } from "../../../src/node/peers/wire/snapshot-wire.ts";
+import { encodeTransfer } from "../../../src/node/peers/wire/transfer-wire.ts";
 import { decodeMessage, encodeHello, type PeerMessage } from "../../../src/node/peers/wire/wire.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
@@ -76,6 +77,8 @@ function encode(decoded: PeerMessage): Uint8Array[] {
     }
     case "snapshot":
       return encodeSnapshot(route, decoded.message);
+    case "transfer":
+      return encodeTransfer(route, decoded.message);
     case "digest":
       return encodeDigest(route, decoded.message);
     case "frame":

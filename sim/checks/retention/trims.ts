@@ -1,18 +1,19 @@
-// Checks that records are removed only for a reason: a disk drops only what a trim covers, and a
+// Checks that records are removed only for a reason: a disk drops only what a trim covers or its
+// archive has, also when it installs a snapshot. And a
 // trim was requested by a client or follows from a limit. A leader may announce a trim to members
 // with full disks before it is committed, and other members may get their logs from those.
 
 import type { ClientRequest } from "../../../src/base/client-requests.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { EntryHead, LogPoint } from "../../../src/base/entry.ts";
-import { NO_INDEX, type NodeId, type Offset, type PartitionId } from "../../../src/base/ids.ts";
+import { type LogIndex, NO_INDEX, type NodeId, type Offset } from "../../../src/base/ids.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { mayFoundAgain, type Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
-import { describePartition, type PartitionModel } from "../state/topic-model.ts";
+import { describePartition, type PartitionModel, type TopicBatch } from "../state/topic-model.ts";
 import { TopicRetention } from "./topic-retention.ts";
 
 export class Trims extends Checker {
@@ -24,6 +25,8 @@ export class Trims extends Checker {
   readonly #requested = new Map<number, number>();
   /** The highest index that a leader has announced as the first entry that topics need. */
   #announced = NO_INDEX;
+  /** Nodes whose archives may have gaps. They must be complete again in the end (progress.ts). */
+  readonly #damaged = new Set<Computer>();
 
   constructor(truth: GroundTruth, plan: Plan) {
     super();
@@ -35,11 +38,20 @@ export class Trims extends Checker {
     truth.listen((node) => ({
       wrote: (head) => this.#proposed(node, head),
       trimmed: (base) => this.#checkDropped(node, base),
+      unarchived: (heads) => this.#checkUnarchived(node, heads),
     }));
   }
 
   nodeStarted(): void {
     this.#retention.nodeStarted(this.stage.now);
+  }
+
+  bitsRotted(node: Computer): void {
+    this.#damaged.add(node);
+  }
+
+  diskTampered(node: Computer): void {
+    this.#damaged.add(node);
   }
 
   offered(_node: Computer, request: ClientRequest): void {
@@ -99,21 +111,36 @@ export class Trims extends Checker {
   }
 
   /** A disk drops the entries up to this point. No reader may need any of them. */
-  #checkDropped(node: Computer, { index, endOffset }: LogPoint): void {
-    const { state, topics, topicAnswers, committed } = this.#truth;
-    const drops = `${node.name} removes the entries up to ${index}, which end at offset ${endOffset}`;
-    if (endOffset > state.furthestStart)
-      this.fail("trim-agreed", node, `the log begins at offset ${state.furthestStart}`, drops);
-    const startOf = (id: PartitionId): Offset =>
-      (index < this.#announced ? (this.#requested.get(id) ?? 0) : 0) as Offset;
-    const kept = topics.findKept(
-      index,
-      committed.lastIndex,
-      startOf,
-      topicAnswers.isReplaced.bind(topicAnswers),
-    );
-    if (kept === null) return;
-    const first = `entry ${kept.batch.index} has records that ${describePartition(kept.in)} keeps`;
-    this.fail("trim-agreed", node, first, drops);
+  #checkDropped(node: Computer, { index }: LogPoint): void {
+    this.#checkNeedless(node, `the entries up to ${index}`, (each) => each <= index);
+  }
+
+  /** Frames after the start of the log are of a snapshot that was not installed. */
+  #checkUnarchived(node: Computer, heads: readonly EntryHead[]): void {
+    const logBegins = this.#truth.diskOf(node.name).stores[0]?.base ?? 0;
+    const indexes = new Set(heads.map(({ index }) => index));
+    this.#checkNeedless(node, "an archive file", (each) => each < logBegins && indexes.has(each));
+  }
+
+  #checkNeedless(node: Computer, what: string, isGone: (index: LogIndex) => boolean): void {
+    const { state, topics, topicAnswers } = this.#truth;
+    const disk = this.#truth.diskOf(node.name);
+    const mayHaveGaps = this.#damaged.has(node) || node.disk.hasLied || node.disk.hasMisread;
+    if (mayHaveGaps && node.disk.files.some((file) => file.includes("archive"))) return;
+    const archived = disk.archivedIndexes;
+    for (const partition of [topics.default, ...topics.partitions]) {
+      const { id, batches } = partition;
+      const start = id === 0 ? state.furthestStart : topics.startOf(id);
+      const isAnnounced = ({ index, end }: TopicBatch): boolean =>
+        id !== 0 && index < this.#announced && end <= (this.#requested.get(id) ?? 0);
+      const kept = batches.find((batch) => {
+        if (batch.end <= start || !isGone(batch.index) || archived.has(batch.index)) return false;
+        return !isAnnounced(batch) && !topicAnswers.isReplaced(partition, batch);
+      });
+      if (kept === undefined) continue;
+      const first = `entry ${kept.index} has records that ${describePartition(partition)} keeps`;
+      this.fail("trim-agreed", node, first, `${node.name} removes ${what}`);
+      return;
+    }
   }
 }

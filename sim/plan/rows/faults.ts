@@ -197,7 +197,7 @@ export const FAULTS = {
   "file-fault"(s) {
     const files =
       s.has("topics") && s.oneIn(2)
-        ? s.pick(".topics.tmp", ".store.tmp")
+        ? s.pick(".topics.tmp", ".archive", ".archive", ".table")
         : s.pick(".index", ".seal", ".checkpoint.tmp", "catalogue");
     const [node, error] = [s.node(), s.pick("full", "full", "read", "write", "sync")];
     const effect = { nth: s.prng.between(1, 4), of: "any", edge: "after", files } as const;
@@ -217,7 +217,16 @@ export const FAULTS = {
     s.send(0, { kind: "append", bytes: 1400, times: 10, everyMs: 40 });
   },
   "bit-rot"(s) {
-    const file = s.pick("store", "store", "index", "checkpoint", "manifest", "hard-state");
+    const file = s.pick(
+      "store",
+      "store",
+      "archive",
+      "archive-table",
+      "index",
+      "checkpoint",
+      "manifest",
+      "hard-state",
+    );
     maybeCrash(s, (node) => rot(node, file, s.pick(1, 1, 3, 20)));
   },
   "lost-write"(s) {
@@ -226,7 +235,16 @@ export const FAULTS = {
   },
   "lost-file"(s) {
     const stores = ["first-store", "first-store", "middle-store", "last-store"] as const;
-    const file = s.pick(...stores, "index", "seal", "checkpoint", "catalogue", "hard-state");
+    const file = s.pick(
+      ...stores,
+      "archive",
+      "archive-manifest",
+      "index",
+      "seal",
+      "checkpoint",
+      "catalogue",
+      "hard-state",
+    );
     const how = s.pick("delete", "delete", "empty", "halve");
     s.strike(0, { kind: "lose-file", node: s.node(), file, how, downMs: s.pick(20, 500) });
   },

@@ -97,6 +97,7 @@ export function impair(
     case "lost start":
       return [
         drop("refill", forMs, { to }),
+        drop("transfer", forMs, { to }),
         { kind: "lose-file", node, file: "first-store", downMs: 20 },
       ];
     case "slow":

@@ -3,6 +3,7 @@
 // fault follows it until all members have caught up.
 
 import { places, type Rows, type Script } from "../script.ts";
+import { ARCHIVE_SCENES } from "./archive.ts";
 import {
   backup,
   crash,
@@ -381,6 +382,7 @@ export const SCENES = {
       s.send(1200, { ...topicRead(s, s.node(), topic), partition: partitions - 1 });
     s.forMs = 1400;
   },
+  ...ARCHIVE_SCENES,
 } satisfies Rows;
 
 /** Large records in small segments, which a topic shares with `default` if the plan has topics. */

@@ -107,6 +107,17 @@ export const SETUPS = {
   /** A topic that is not trimmed keeps every segment, so most snapshots need a plan without any. */
   "default-topic-only": (s) => s.exclude("topics"),
   topics: (s) => s.claim("topics"),
+  /** The nodes restart in turn, and no longer hold the feature level back. */
+  "rolling-upgrade"(s) {
+    // A node that is not upgraded cannot join once the others have raised the level.
+    s.require(s.nodes.length === s.founders.length && s.settings.discovery == null);
+    s.exclude("member changes", "final changes", "second bootstrap", "several logs");
+    s.claim("upgrade", "random faults");
+    const upgradeAtMs = s.prng.shuffled(s.nodes).map((nth) => 900 + 300 * nth);
+    s.set({ upgradeAtMs });
+    for (const [node, atMs] of upgradeAtMs.entries())
+      s.strike(atMs, { kind: "stop", node, downMs: 20 });
+  },
   "state-machine": (s) => s.set({ hasMachine: true }),
   "trial-starts": (s) => s.set({ hasTrials: true }),
   scrubbing: (s) => s.tune({ scrubBytesPerSecond: s.pick(16_000, 60_000), scrubEveryMs: 400 }),

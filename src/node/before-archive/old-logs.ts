@@ -120,7 +120,11 @@ export class OldLogs {
   }
 
   /** Why a node that is no member cannot become one now; null if it can. */
-  hindranceOf(now: Instant, id: MemberId, links: Pick<Links, "reachOf" | "greetings">): ChangeStep | null {
+  hindranceOf(
+    now: Instant,
+    id: MemberId,
+    links: Pick<Links, "reachOf" | "greetings">,
+  ): ChangeStep | null {
     const topics = this.#replica.state.topics.all.filter((topic) => {
       return topic.settings.cleanup !== "delete" || this.#compactedUntil(topic) !== NO_INDEX;
     });

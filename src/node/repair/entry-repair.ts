@@ -37,7 +37,9 @@ export const SERVED_MAX = 4;
 
 /** What is needed of this node's replica and of its links. */
 type Here = Pick<Replica, "self" | "consult" | "stepLog" | "read"> & {
-  readonly log: Pick<LogView, "corruptEntries" | "lacksStart" | "startsAfter"> & { readonly origin: Pick<LogPoint, "index"> };
+  readonly log: Pick<LogView, "corruptEntries" | "lacksStart" | "startsAfter"> & {
+    readonly origin: Pick<LogPoint, "index">;
+  };
   readonly raft: Pick<Raft, "leader" | "termAt"> | null;
   readonly state: Pick<State, "startOffset" | "membership" | "isTrimmed"> & {
     readonly committed: Pick<LogPoint, "index">;
@@ -194,7 +196,9 @@ export class EntryRepair implements Duty {
       this.#give(to, request, "later");
     } else if (this.#served < SERVED_MAX) {
       this.#served++;
-      const from: ReadFrom = isArchived ? { kind: "kept", after: (index - 1) as LogIndex } : { kind: "index", index };
+      const from: ReadFrom = isArchived
+        ? { kind: "kept", after: (index - 1) as LogIndex }
+        : { kind: "index", index };
       this.#replica.read(now, { from, lastIndex: index, bytesMax: 1 }, (read) => {
         this.#served--;
         this.#serveRead(to, request, read);

@@ -1,0 +1,54 @@
+// Checks that a downgrade is either possible or refused: no disk gets a new format before every
+// member accepts it, or before its hard state makes an older release refuse the directory.
+
+import type { DiskOperation } from "../../../src/base/disk.ts";
+import type { EntryHead } from "../../../src/base/entry.ts";
+import { ARCHIVE_LEVEL } from "../../../src/base/features.ts";
+import { splitSections } from "../../../src/state/sections.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { Checker } from "../checker.ts";
+import type { GroundTruth } from "../ground-truth.ts";
+import { isArchiveFile } from "./archived-frames.ts";
+
+export class FeatureLevels extends Checker {
+  readonly #truth: GroundTruth;
+  /** Nodes that last started before their upgrade. */
+  readonly #old = new Set<Computer>();
+
+  constructor(truth: GroundTruth) {
+    super();
+    this.#truth = truth;
+    truth.listen((node) => ({
+      wrote: (head) => this.#wrote(node, head),
+      checkpointed: ({ state }, isInstall) => {
+        if (isInstall) this.#checkMarked(node, splitSections(state).featureLevel, "a snapshot");
+      },
+    }));
+  }
+
+  nodeStarted(node: Computer): void {
+    if (this.stage.now < (this.stage.plan.upgradeAtMs?.[node.place] ?? 0) * 1000)
+      this.#old.add(node);
+    else this.#old.delete(node);
+  }
+
+  operationSubmitted(node: Computer, operation: DiskOperation): void {
+    if (operation.kind === "rename" && isArchiveFile(operation.to))
+      this.#checkMarked(node, ARCHIVE_LEVEL, operation.to);
+  }
+
+  #wrote(node: Computer, { control, index }: EntryHead): void {
+    if (control?.kind !== "feature-level") return;
+    this.#checkMarked(node, control.level, `entry ${index}`);
+    for (const { name } of this.#old)
+      this.fail("level-agreed", node, `entry ${index} raises the level`, `${name} is not upgraded`);
+  }
+
+  #checkMarked(node: Computer, level: number, what: string): void {
+    const { featureLevel = 0 } = this.#truth.diskOf(node.name).noted ?? {};
+    // The disk of a node that is down is being read again, in any order.
+    if (featureLevel >= level || node.raft === null) return;
+    const first = `${node.name} writes ${what}, which needs feature level ${level}`;
+    this.fail("level-agreed", node, first, `its hard state has level ${featureLevel}`);
+  }
+}
