@@ -232,7 +232,7 @@ export class SimComputer extends SimServer implements Computer {
   /** Starts a node on what the disk holds. */
   start(): void {
     assert(this.#host === null, "a computer runs one node at a time", this.name);
-    const { network, observers, plan } = this.#parts;
+    const { network, observers, plan, timeline } = this.#parts;
     this.#parts.starts(this);
     this.#raft = undefined;
     const { prng, origin } = this.beginLife();

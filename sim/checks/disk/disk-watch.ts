@@ -140,8 +140,8 @@ export class DiskWatch {
   /** The entries of which an archive file has a durable frame. */
   get archivedIndexes(): Set<LogIndex> {
     const indexes = new Set<LogIndex>();
+    // A former store survives under one of its two names.
     for (const [file, { archived, frames }] of this.archive)
-      // A former store survives under one of its two names.
       for (const { head, position, end } of archived)
         if (frames.length > 0 || this.#view.survivesPowerLoss(file, position, end))
           indexes.add(head.index);
