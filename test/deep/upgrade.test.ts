@@ -21,7 +21,7 @@ const PADDING = ".".repeat(1000);
 const folder = useFolder();
 useProgram();
 const addresses = (await findFreePorts(3)).map((port) => `127.0.0.1:${port}`);
-const client = connect({ addresses, consistency: "leader", timeoutMs: 2 * MINUTE });
+const client = connect({ addresses, timeoutMs: 2 * MINUTE });
 afterAll(() => client.close());
 
 class Member {
