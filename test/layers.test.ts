@@ -30,7 +30,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The commands and the entries of the package, which may import every layer. */
-const TOP = ["cli", "exports", "src"];
+const TOP = ["cli", "exports", "testing", "src"];
 
 function layerOf(file: string): string {
   const [top = "", folder] = path.dirname(file).split(path.sep);

@@ -24,6 +24,7 @@ import type { NodeHost, Recorder } from "../node/ports.ts";
 import type { NodeOptions, Stopped } from "../node/protocol.ts";
 import type { Authorizer } from "../ports/authorizer.ts";
 import type { Disk } from "../ports/disk.ts";
+import type { Network } from "../ports/network.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { GossipControls } from "../service/admin-requests.ts";
 import type { BackupRequests } from "../service/backup-requests.ts";
@@ -53,6 +54,9 @@ export interface AssemblyParts {
   readonly measured: (disk: Disk) => Disk;
   /** Creates the recorder of every turn. Null for none. */
   readonly recorder: ((options: NodeOptions, seed: string) => Recorder) | null;
+  /** For tests: wraps the links to peers, and replaces options that have no setting. */
+  readonly network?: (links: Network) => Network;
+  readonly overrides?: Partial<NodeOptions>;
 }
 
 export class NodeAssembly {
@@ -78,7 +82,7 @@ export class NodeAssembly {
     const config = { ...given, limits };
     this.#dataDir = config.dataDir;
     this.#isCopy = isCopiedDirectory(config.dataDir);
-    const options = { ...nodeOptionsOf(config), isCopy: this.#isCopy };
+    const options = { ...nodeOptionsOf(config), isCopy: this.#isCopy, ...parts.overrides };
     const seed = randomBytes(16).toString("hex");
     this.#disk = new FileDisk({
       directory: config.dataDir,
@@ -113,7 +117,7 @@ export class NodeAssembly {
     this.host = createNode(options, {
       clock: this.clock,
       disk: parts.measured(this.#disk),
-      network: this.links,
+      network: parts.network?.(this.links) ?? this.links,
       clients: this.#service,
       telemetry: { notice: (notice) => this.#noticed(notice) },
       prng: new Prng(seed),

@@ -1,0 +1,66 @@
+// One run of a node in this process, from its start until it is killed. It is the node of
+// `cairn agent` on real files and sockets, with a switch that cuts it off from its peers.
+
+import { mkdir } from "node:fs/promises";
+
+import { chooseIndex } from "../adapters/disk/index-maps.ts";
+import type { AgentConfig } from "../agent/config/config.ts";
+import { NodeAssembly } from "../agent/node-assembly.ts";
+import type { Micros } from "../base/ids.ts";
+import type { Network } from "../ports/network.ts";
+import type { Telemetry } from "../ports/telemetry.ts";
+
+export async function startNode(
+  config: AgentConfig,
+  telemetry: Telemetry,
+  isIsolated: () => boolean,
+): Promise<NodeAssembly> {
+  await mkdir(config.dataDir, { recursive: true });
+  const node = new NodeAssembly(config, {
+    serverTls: null,
+    peerTls: null,
+    authorizer: { allows: () => true },
+    anonymousSubject: "loopback",
+    telemetry,
+    index: chooseIndex(config.index).maps,
+    machine: null,
+    watchers: [],
+    measured: (disk) => disk,
+    recorder: null,
+    network: (links) => withSwitch(links, isIsolated),
+    // No older cluster can claim this node, so it need not wait for one.
+    overrides: { foundingPatience: 0 as Micros },
+  });
+  try {
+    await node.listen();
+    node.host.start();
+    if (await node.untilServing()) return node;
+    const end = await node.stopped;
+    throw new Error(`${config.nodeName} did not start${"why" in end ? `: ${end.why}` : ""}`);
+  } catch (error) {
+    await killNode(node);
+    throw error;
+  }
+}
+
+/** The node gets no further turn: it neither hands over leadership nor closes its log. */
+export async function killNode(node: NodeAssembly): Promise<void> {
+  await node.release();
+  await node.closeDoors(0);
+}
+
+/** Frames vanish in both directions while the connections stay open, as behind a broken switch. */
+function withSwitch(network: Network, isCut: () => boolean): Network {
+  return {
+    dial: (...target) => network.dial(...target),
+    close: (link, why) => network.close(link, why),
+    send: (link, parts) => isCut() || network.send(link, parts),
+    attach: (inbox) =>
+      network.attach({
+        nextLinkId: () => inbox.nextLinkId(),
+        linkOpened: (...opened) => inbox.linkOpened(...opened),
+        linkClosed: (link, why) => inbox.linkClosed(link, why),
+        linkFrame: (link, frame) => isCut() || inbox.linkFrame(link, frame),
+      }),
+  };
+}
