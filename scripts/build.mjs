@@ -87,7 +87,8 @@ function isHolderAlive(lock) {
 function removeOrphans() {
   for (const entry of readdirSync(dist, { recursive: true })) {
     const stem = entry.replace(outputSuffix, "");
-    if (stem !== entry && !existsSync(path.join(root, `${stem}.ts`))) {
+    const isSource = (ending) => existsSync(path.join(root, stem + ending));
+    if (stem !== entry && !isSource(".ts") && !isSource(".tsx")) {
       rmSync(path.join(dist, entry), { force: true });
     }
   }

@@ -46,6 +46,7 @@ export function createProgram(program: Program): PlainCommand {
   addMembers(root);
   addStatus(root);
   addTop(root);
+  addConsole(root);
   addLeave(root);
   addRtt(root);
   addEvent(root);
@@ -394,6 +395,19 @@ function addTop(root: Command): void {
   )
     .notes("Example:\n  cairn top")
     .action(async (flags) => (await import("./top.ts")).runTop(flags));
+}
+
+function addConsole(root: Command): void {
+  withCluster(
+    root
+      .command("console")
+      .summary("see topics, records and groups in a browser")
+      .description("Serve a page on loopback that shows the cluster, with your access rights.")
+      .option("--port <number>", "the port to listen on (default: any free one)")
+      .option("--json", "print the address as JSON"),
+  )
+    .notes("Example:\n  cairn console")
+    .action(async (flags) => (await import("./console/command.ts")).runConsole(flags));
 }
 
 function addAdmin(root: Command): void {

@@ -9,16 +9,11 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { type Browser, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
+import { executablePath, isExcused } from "./chromium.ts";
+
 const repository = fileURLToPath(new URL("../../", import.meta.url));
 const folder = mkdtempSync(path.join(tmpdir(), "cairn-page-"));
 const file = path.join(folder, "run.html");
-const places = ["chromium", "chromium-browser", "google-chrome"];
-const executablePath =
-  places
-    .map((name) => spawnSync("which", [name], { encoding: "utf8" }).stdout.trim())
-    .find((place) => place !== "") ?? "";
-const isExcused = executablePath === "" && process.env["CAIRN_REQUIRE_ALL"] !== "1";
-if (isExcused) process.stderr.write("page.test.ts is not run: Chromium is not installed\n");
 
 /** It has no programs, so the browser runs it itself. */
 const PLAN = "scenarios/new-voter-outvotes-a-wrong-clock.json";

@@ -81,6 +81,7 @@ async function compile(root: string, folder: string): Promise<void> {
       outDir: "dist",
     },
     include: FOLDERS,
+    exclude: ["src/cli"],
   };
   writeFileSync(path.join(folder, "tsconfig.json"), JSON.stringify(options));
   const compiler = await findCompiler(root);

@@ -13,6 +13,7 @@ import { CommandError, describeError } from "../../console/exit.ts";
 import { onStopSignal, onTerminalClosed } from "../../console/signals.ts";
 import { Output, paint, printNote } from "../../console/terminal.ts";
 import { endOffsetOf, findTarget, withClient } from "../connect.ts";
+import { type ConsoleServer, serveConsole } from "../console/server.ts";
 import { programName, quoted } from "../hints.ts";
 import { writeProfile } from "../profile.ts";
 import { type DemoText, readText } from "./demo-text.ts";
@@ -60,6 +61,7 @@ async function runCluster(profileFile: string, mainFile: string, flags: DevFlags
     died: (_name, line) => printNote(`${line}; ${describeRest(cluster, flags.dir)}`),
   });
   process.on("exit", () => cluster.killAll());
+  let page: ConsoleServer | undefined;
   try {
     printNote(paint("dim", "starting three nodes...", process.stderr));
     const ready = await Promise.race([cluster.startAll(), stopRequested]);
@@ -68,7 +70,8 @@ async function runCluster(profileFile: string, mainFile: string, flags: DevFlags
     const endOffset = await Promise.race([endOffsetOf(cluster.profile()), stopRequested]);
     if (endOffset === null) return;
     const text = findText(mainFile);
-    const shown = { index: ready[0]?.index ?? "", endOffset, profileFile, text };
+    page = await serveConsole(findTarget({ profile: profileFile }), 0);
+    const shown = { url: page.url, index: ready[0]?.index ?? "", endOffset, profileFile, text };
     if (flags.json === true) await printJson(cluster, shown);
     else await printLines(cluster, shown);
     const request = path.join(folder, REQUEST_FILE);
@@ -81,6 +84,7 @@ async function runCluster(profileFile: string, mainFile: string, flags: DevFlags
     watch.close();
   } finally {
     printNote(paint("dim", "stopping...", process.stderr));
+    page?.close();
     await cluster.stopAll();
   }
 }
@@ -154,6 +158,8 @@ function findText(mainFile: string): DemoText {
 }
 
 interface Shown {
+  /** Of the console. */
+  readonly url: string;
   readonly index: string;
   readonly endOffset: number;
   readonly profileFile: string;
@@ -166,7 +172,7 @@ async function printJson(cluster: LocalCluster, shown: Shown): Promise<void> {
     return { name, address: cluster.addressOf(name), pid: cluster.pidOf(name) };
   });
   const output = new Output();
-  await output.line(JSON.stringify({ nodes, index, endOffset, profile }));
+  await output.line(JSON.stringify({ nodes, index, endOffset, profile, console: shown.url }));
   await output.flush();
 }
 
@@ -184,6 +190,7 @@ async function printLines(cluster: LocalCluster, shown: Shown): Promise<void> {
   const lines = [
     `${paint("green", "three nodes are up", process.stdout)}   ${nodes}`,
     `index: ${index}; profile: ${profile}; subjects: root, nobody; logs: .cairn/n1.log, ...`,
+    `console: ${shown.url}`,
     "",
     "Try in another terminal, in this folder, with this or any other file:",
     "",

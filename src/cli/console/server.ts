@@ -1,0 +1,80 @@
+// Serves the console on loopback. It acts with the user's certificate, so every call needs the token
+// from the printed address. Neither another site nor another user of the machine has that token, and
+// unlike a cookie the browser never sends it by itself.
+
+import { randomBytes, timingSafeEqual } from "node:crypto";
+import { createServer, type IncomingMessage } from "node:http";
+import { json } from "node:stream/consumers";
+
+import { listenOn } from "../../adapters/listening.ts";
+import type { ConnectOptions } from "../../client/client.ts";
+import { describeError } from "../../console/exit.ts";
+import { apiOf } from "./api.ts";
+import { Monitor } from "./monitor.ts";
+import { CONTENT_POLICY, type PageFile, pageFiles } from "./page.ts";
+import type { Api } from "./view/model.ts";
+
+const BODY_BYTES_MAX = 1024 * 1024;
+
+export interface ConsoleServer {
+  /** The address to open, with its token. */
+  readonly url: string;
+  close(): void;
+}
+
+interface Reply extends PageFile {
+  readonly status?: number;
+}
+
+/** `port` 0 takes any free one. */
+export async function serveConsole(cluster: ConnectOptions, port: number): Promise<ConsoleServer> {
+  const token = randomBytes(18).toString("base64url");
+  const files = pageFiles();
+  const server = createServer();
+  const bound = await listenOn(server, { host: "127.0.0.1", port });
+  const monitor = new Monitor(cluster);
+  const api = apiOf(monitor);
+  server.on("request", (request, response) => {
+    const send = ({ status = 200, type, content }: Reply): void => {
+      response.writeHead(status, {
+        "content-type": `${type}; charset=utf-8`,
+        "content-security-policy": CONTENT_POLICY,
+        "x-content-type-options": "nosniff",
+        "cache-control": "no-store",
+      });
+      response.end(content);
+    };
+    if (request.method !== "POST") send(files.get(request.url ?? "") ?? refusal(404, "Not found."));
+    else if (!hasToken(request, token)) send(refusal(403, "Open the address that Cairn printed."));
+    else answer(api, request).then(send, (error) => send(refusal(400, describeError(error))));
+  });
+  return {
+    url: `http://127.0.0.1:${bound}/#token=${token}`,
+    close() {
+      server.close();
+      server.closeAllConnections();
+      monitor.close();
+    },
+  };
+}
+
+function hasToken({ headers }: IncomingMessage, token: string): boolean {
+  const given = Buffer.from(headers.authorization ?? "");
+  const wanted = Buffer.from(`Bearer ${token}`);
+  return given.length === wanted.length && timingSafeEqual(given, wanted);
+}
+
+async function answer(api: Api, request: IncomingMessage): Promise<Reply> {
+  const name = request.url?.replace("/api/", "") as keyof Api;
+  if (!Object.hasOwn(api, name)) return refusal(404, "Not found.");
+  if (Number(request.headers["content-length"] ?? Infinity) > BODY_BYTES_MAX) {
+    return refusal(413, "The console takes at most 1 MiB. Use `cairn produce`.");
+  }
+  // The client library checks the arguments.
+  const result = await api[name]((await json(request)) as never);
+  return { type: "application/json", content: JSON.stringify(result ?? null) };
+}
+
+function refusal(status: number, content: string): Reply {
+  return { status, type: "text/plain", content };
+}

@@ -1,0 +1,61 @@
+// Calls the console's server, once or repeatedly.
+
+import { useEffect, useState } from "preact/hooks";
+
+import type { Api } from "./model.ts";
+
+type Request<Name extends keyof Api> = Parameters<Api[Name]>[0];
+type Answer<Name extends keyof Api> = Awaited<ReturnType<Api[Name]>>;
+
+export const REFRESH_MS = 1000;
+
+/** Moves the token from the address into this origin's storage, so that links do not give it away. */
+export function takeToken(): void {
+  const [, token] = /^#token=(.+)/.exec(location.hash) ?? [];
+  if (token === undefined) return;
+  localStorage.setItem("token", token);
+  history.replaceState(null, "", "#/");
+}
+
+export async function call<Name extends keyof Api>(
+  name: Name,
+  request: Request<Name>,
+): Promise<Answer<Name>> {
+  const headers = { authorization: `Bearer ${localStorage.getItem("token")}` };
+  const body = JSON.stringify(request);
+  const response = await fetch(`/api/${name}`, { method: "POST", headers, body }).catch(() => {
+    throw new Error(
+      "The console has stopped. Start it again, and open the address that it prints.",
+    );
+  });
+  if (!response.ok) throw new Error(await response.text());
+  return response.json();
+}
+
+export function pause(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
+/** The latest answer, and the error of the latest call if it has failed. */
+export function usePolled<Name extends keyof Api>(
+  name: Name,
+  request: Request<Name>,
+): [Answer<Name> | null, string] {
+  const [state, setState] = useState<[Answer<Name> | null, string]>([null, ""]);
+  useEffect(() => {
+    let isShown = true;
+    void (async () => {
+      for (; isShown; await pause(REFRESH_MS)) {
+        if (document.hidden) continue;
+        await call(name, request).then(
+          (answer) => isShown && setState([answer, ""]),
+          (error: Error) => isShown && setState(([last]) => [last, error.message]),
+        );
+      }
+    })();
+    return () => {
+      isShown = false;
+    };
+  }, [name, JSON.stringify(request)]);
+  return state;
+}
