@@ -1,9 +1,9 @@
-# Publishes the npm package, the image and the Helm chart of a tag such as v1.2.3.
+# Publishes the npm packages, the image and the Helm chart of a tag such as v1.2.3.
 #
 # The repository needs:
 #   variable IMAGE_REGISTRY    host and folder of the image, such as registry.example.com/cairn
 #   secrets REGISTRY_USER and REGISTRY_PASSWORD
-#   npm's trusted publishing for this workflow, so that no npm token is stored
+#   npm's trusted publishing for this workflow in both packages, so that no npm token is stored
 name: Release
 
 on:
@@ -34,6 +34,8 @@ jobs:
       - name: Name the repository
         run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: npm publish --provenance --access public --tag ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}
+      - run: node scripts/client-package.mjs client-package
+      - run: npm publish ./client-package --provenance --access public --tag ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}
 
   image:
     needs: package

@@ -86,35 +86,62 @@ export function readProfile(file: string): Profile {
   return { ...profile, ca: absolute(profile.ca), subjects: Object.fromEntries(subjects) };
 }
 
-/** PERF: loaded only when a profile is read, because it takes as long as all other modules. */
-function libraries() {
-  const require = createRequire(import.meta.url);
-  const { z } = require("zod") as typeof import("zod");
-  return { yaml: require("yaml") as typeof import("yaml"), z };
+function parseProfile(file: string): Profile {
+  const problems: string[] = [];
+  /** Without `keys`, it may have any. */
+  const mapping = (value: unknown, where: string, keys?: readonly string[]) => {
+    const isMapping = typeof value === "object" && value !== null && !Array.isArray(value);
+    if (!isMapping) problems.push(`${where}: expected lines of the form "name: value"`);
+    const found = (isMapping ? value : {}) as Readonly<Record<string, unknown>>;
+    const unknown = Object.keys(found).find((key) => keys?.includes(key) === false);
+    if (unknown !== undefined) problems.push(`${where}: ${unknown} is none of ${keys?.join(", ")}`);
+    return found;
+  };
+  const text = (value: unknown, where: string, what: string, isValid = value !== ""): string => {
+    if (typeof value !== "string" || !isValid) problems.push(`${where}: expected ${what}`);
+    return String(value);
+  };
+  const given = mapping(readYaml(file), "file", ["addresses", "ca", "subjects", "as"]);
+  const addresses = Object.entries(mapping(given["addresses"], "addresses")).map(
+    ([name, value]) => {
+      const hasPort = (splitHostPort(String(value), 0)?.port ?? 0) > 0;
+      return [name, text(value, `addresses.${name}`, "host:port", hasPort)] as const;
+    },
+  );
+  const ca = text(given["ca"], "ca", "a file name");
+  const subjects = Object.entries(mapping(given["subjects"], "subjects")).map(([name, value]) => {
+    const files = mapping(value, `subjects.${name}`, ["cert", "key"]);
+    const fileOf = (part: string) => text(files[part], `subjects.${name}.${part}`, "a file name");
+    return [name, { cert: fileOf("cert"), key: fileOf("key") }] as const;
+  });
+  const only = subjects.length === 1 ? subjects[0]?.[0] : undefined;
+  const as = text(given["as"] ?? only, "as", "the name of the default subject");
+  if (problems.length > 0) {
+    throw new CairnError(
+      "malformed",
+      problems.map((what) => `profile: ${what} (${file})`).join("\n"),
+    );
+  }
+  return {
+    addresses: Object.fromEntries(addresses),
+    ca,
+    subjects: Object.fromEntries(subjects),
+    as,
+  };
 }
 
-function parseProfile(file: string): Profile {
-  const { yaml, z } = libraries();
-  const address = z
-    .string()
-    .refine((value) => (splitHostPort(value, 0)?.port ?? 0) > 0, { error: "expected host:port" });
-  const schema = z.strictObject({
-    addresses: z.record(z.string(), address),
-    ca: z.string(),
-    subjects: z.record(z.string(), z.strictObject({ cert: z.string(), key: z.string() })),
-    as: z.string(),
-  });
-  let content: unknown;
+function readYaml(file: string): unknown {
+  // PERF: loaded only when a profile is read.
+  const require = createRequire(import.meta.url);
+  const yaml = require("yaml") as typeof import("yaml");
   try {
-    content = yaml.parse(readFileSync(file, "utf8"));
+    return yaml.parse(readFileSync(file, "utf8"));
   } catch (error) {
-    const why = error instanceof Error ? (error.message.split("\n")[0] ?? "") : String(error);
+    const line = error instanceof yaml.YAMLError ? error.linePos?.[0].line : undefined;
+    const why =
+      line === undefined
+        ? (error as Error).message
+        : `line ${line} is not valid YAML: indent with spaces, and give each name once`;
     throw new CairnError("malformed", `profile: cannot read ${file}: ${why}`);
   }
-  const parsed = schema.safeParse(content);
-  if (parsed.success) return parsed.data;
-  const lines = parsed.error.issues.map((issue) => {
-    return `profile: ${issue.path.join(".") || "file"}: ${issue.message} (${file})`;
-  });
-  throw new CairnError("malformed", lines.join("\n"));
 }
