@@ -21,7 +21,14 @@ const PADDING = ".".repeat(1000);
 const folder = useFolder();
 useProgram();
 const addresses = (await findFreePorts(3)).map((port) => `127.0.0.1:${port}`);
-const client = connect({ addresses, timeoutMs: 2 * MINUTE });
+const certs = path.join(folder, "certs");
+await cairn(["certs", "init", "--dir", certs]);
+await cairn(["certs", "client", "root", "--dir", certs]);
+for (const name of ["n0", "n1", "n2"])
+  await cairn(["certs", "node", name, "--dir", certs, "--host", "127.0.0.1"]);
+const pem = (name: string) => readFileSync(path.join(certs, `${name}.pem`));
+const credentials = { ca: pem("ca"), cert: pem("root-client"), key: pem("root-client-key") };
+const client = connect({ addresses, credentials, timeoutMs: 2 * MINUTE });
 afterAll(() => client.close());
 
 class Member {
@@ -44,7 +51,7 @@ class Member {
         ? [RELEASED, "agent"]
         : [mainFile, "agent", `--feature-level=${level}`]),
       ...[`--node-name=${this.name}`, `--data-dir=${this.directory}`, `--peers=${peers}`],
-      ...["--segment-bytes=65536", "--election-timeout-ms=2000"],
+      ...[`--certs-dir=${certs}`, "--segment-bytes=65536", "--election-timeout-ms=2000"],
     ];
     this.process = new Running(process.execPath, args, {});
     return this.process;
@@ -60,7 +67,16 @@ class Member {
   async lead(): Promise<void> {
     await until(async () => {
       await sleep(3000);
-      await cairn(["admin", "transfer", this.name, "--addr", addresses.join()]);
+      expect(this.process?.child.exitCode, this.process?.output).toBeNull();
+      await cairn([
+        "admin",
+        "transfer",
+        this.name,
+        "--certs-dir",
+        certs,
+        "--addr",
+        addresses.join(),
+      ]);
       return (await this.status())?.role === "leader";
     }, 2 * MINUTE);
   }
@@ -72,7 +88,7 @@ class Member {
   }
 
   async status() {
-    const own = connect({ addresses: [this.address] });
+    const own = connect({ addresses: [this.address], credentials });
     return await own
       .status()
       .catch(() => null)
@@ -119,7 +135,10 @@ async function consume(): Promise<void> {
 }
 
 async function expectEverythingOn(member: Member): Promise<void> {
-  await member.lead();
+  // Reads prefer a follower, so the member becomes the only one.
+  const [leader, other] = members.filter((each) => each !== member) as [Member, Member];
+  await leader.lead();
+  await other.stop();
   const read = async (topic: string) => {
     const records: [key: string, value: string][] = [];
     for await (const record of client.topic(topic).read()) {
@@ -134,6 +153,7 @@ async function expectEverythingOn(member: Member): Promise<void> {
   }
   const latest = [...new Map(await read("prices"))].filter(([, value]) => value !== "");
   expect(new Map(latest)).toEqual(prices);
+  other.start(FEATURE_LEVEL_MAX);
 }
 
 describe.skipIf(RELEASED === "")("a rolling upgrade", { timeout: 6 * MINUTE }, () => {
