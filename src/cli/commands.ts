@@ -182,7 +182,7 @@ writes back the same bytes. Retries append nothing twice.
 Example:
   cairn produce < access.log
   echo 'ann:paid' | cairn produce --topic orders --key-separator :`)
-    .action(async (flags) => (await import("./produce.ts")).runProduce(flags));
+    .action(async (flags) => (await import("./records/produce.ts")).runProduce(flags));
 }
 
 const RECORD_JSON = 'one object per record: {"offset":0,"time":"...","value":"..."}';
@@ -205,7 +205,7 @@ value that is not UTF-8 is written as "base64".
 
 Example:
   cairn consume --from 0 --count 100 | diff - access.log`)
-    .action(async (flags) => (await import("./consume.ts")).runConsume(flags));
+    .action(async (flags) => (await import("./records/consume.ts")).runConsume(flags));
 }
 
 function addTail(root: Command): void {
@@ -221,7 +221,7 @@ function addTail(root: Command): void {
       .option("--json", RECORD_JSON),
   )
     .notes("Example:\n  cairn tail -n 3 -f")
-    .action(async (flags) => (await import("./consume.ts")).runConsume(flags));
+    .action(async (flags) => (await import("./records/consume.ts")).runConsume(flags));
 }
 
 // ---- topics ----

@@ -5,8 +5,8 @@ import { type ConfirmFlags, confirm } from "../console/confirm.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
 import { grouped, paint, printResult } from "../console/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
-import { type Place, placeOf } from "./consume.ts";
 import type { OutputFlags } from "./hints.ts";
+import { type Place, placeOf } from "./records/consume.ts";
 
 export async function runGroupList(flags: OutputFlags): Promise<void> {
   const groups = await withClient(findTarget(flags), {}, (client) => client.listGroups());

@@ -3,7 +3,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { around, headersOf, type Line, LineSplitter } from "../../src/cli/lines.ts";
+import { around, headersOf, type Line, LineSplitter } from "../../src/cli/records/lines.ts";
 
 function split(chunks: readonly Uint8Array[], bytesMax = 1 << 20): Line[] {
   const splitter = new LineSplitter(bytesMax);

@@ -2,7 +2,7 @@
 
 import { bytesOf } from "../../client/appends/append-queue.ts";
 import type { ReadRecord } from "../../client/client.ts";
-import { APPEND_BYTES_MAX } from "../produce.ts";
+import { APPEND_BYTES_MAX } from "../records/produce.ts";
 
 const BATCH_RECORDS_MAX = 10_000;
 /** How long the first record of a batch waits for more. */

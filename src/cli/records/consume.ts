@@ -8,11 +8,11 @@ import {
   type ReadOptions,
   type ReadRecord,
   type TopicReadOptions,
-} from "../client/client.ts";
-import { CommandError, EXIT } from "../console/exit.ts";
-import { grouped, Output, Progress, printNote, Rate } from "../console/terminal.ts";
-import { findTarget, type Target, withClient } from "./connect.ts";
-import { type ClusterFlags, type PlaceFlags, placeFlagsOf } from "./hints.ts";
+} from "../../client/client.ts";
+import { CommandError, EXIT } from "../../console/exit.ts";
+import { grouped, Output, Progress, printNote, Rate } from "../../console/terminal.ts";
+import { findTarget, type Target, withClient } from "../connect.ts";
+import { type ClusterFlags, type PlaceFlags, placeFlagsOf } from "../hints.ts";
 import { around } from "./lines.ts";
 
 export interface ConsumeFlags extends ClusterFlags, PlaceFlags {

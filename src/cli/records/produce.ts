@@ -3,11 +3,11 @@
 import { isUtf8 } from "node:buffer";
 import { fstatSync } from "node:fs";
 
-import { type CairnClient, CairnError, type RecordToAppend } from "../client/client.ts";
-import { CommandError, describeError, EXIT } from "../console/exit.ts";
-import { grouped, Output, Progress, paint, printNote, Rate } from "../console/terminal.ts";
-import { describeCairnError, findTarget, type Target, withClient } from "./connect.ts";
-import { type ClusterFlags, hintOf, quoted } from "./hints.ts";
+import { type CairnClient, CairnError, type RecordToAppend } from "../../client/client.ts";
+import { CommandError, describeError, EXIT } from "../../console/exit.ts";
+import { grouped, Output, Progress, paint, printNote, Rate } from "../../console/terminal.ts";
+import { describeCairnError, findTarget, type Target, withClient } from "../connect.ts";
+import { type ClusterFlags, hintOf, quoted } from "../hints.ts";
 import { headersOf, type Line, LineSplitter, LineTooLong, OtherEncoding } from "./lines.ts";
 
 export interface ProduceFlags extends ClusterFlags {
