@@ -23,7 +23,7 @@ const EXIT_CODES =
   "Exit codes: 0 done, 1 failed, 64 wrong flags or configuration, 130 interrupted.";
 
 /** The commands that `cairn --help` explains. It only lists the others. */
-const EVERYDAY = ["agent", "dev", "produce", "consume", "members", "status", "admin", "backup"];
+const EVERYDAY = ["agent", "dev", "produce", "consume", "topics", "groups", "top", "status"];
 
 export function createProgram(program: Program): PlainCommand {
   const root = new Command("cairn")
@@ -87,7 +87,7 @@ const rare = (flags: string, what: string) => new Option(flags, what).hideHelp()
 /** The flags by which a client command finds and authenticates to its cluster. */
 function withCluster(command: Command): Command {
   return command
-    .option("--profile <FILE>", "addresses and certificates [nearest .cairn/profile.yaml]")
+    .option("--profile <FILE>", "addresses and certificates [.cairn/profile.yaml]")
     .option("--addr <LIST>", "addresses of members: host:port,host:port,...")
     .option("--as <SUBJECT>", "the client certificate to use [root]")
     .option("--certs-dir <DIR>", "has ca.pem, SUBJECT-client.pem and its key")
@@ -171,54 +171,80 @@ function addProduce(root: Command): void {
       .command("produce")
       .summary("append each line of standard input as a record")
       .description("Append each line of standard input as a record, exactly once.")
-      .option("--topic <NAME>", "append to this topic [the log itself]")
-      .option("--key-separator <TEXT>", "lines are KEY, this text and VALUE, such as `:`")
+      .option("-t, --topic <NAME>", "append to this topic [default]")
+      .option("-p, --partition <N>", "to this partition, from 0 [by key]")
+      .addOption(
+        new Option("-k, --key <TEXT>", "the key of all records").conflicts([
+          "keySeparator",
+          "fromJson",
+        ]),
+      )
+      .option("--key-separator <TEXT>", "lines are KEY, this text and VALUE: `:`, `\\t`")
+      .option(
+        "-H, --header <K=V>",
+        "a header of all records; may be repeated",
+        (one, all: string[] = []) => [...all, one],
+      )
+      .addOption(
+        new Option("--from-json", "lines are what `consume --json` writes").conflicts(
+          "keySeparator",
+        ),
+      )
       .option("--json", "print one JSON object at the end"),
   )
-    .notes(`A record is a line without its end, up to 1 MiB; empty lines count. A header
-keeps what is unusual, such as the line ends of Windows, so \`cairn consume\`
-writes back the same bytes. Retries append nothing twice.
+    .notes(`Unusual line ends are kept in a header, so \`cairn consume\` writes them back.
 
 Example:
-  cairn produce < access.log
   echo 'ann:paid' | cairn produce --topic orders --key-separator :`)
     .action(async (flags) => (await import("./records/produce.ts")).runProduce(flags));
 }
 
-const RECORD_JSON = 'one object per record: {"offset":0,"time":"...","value":"..."}';
+const withFormats = (command: Command) =>
+  command
+    .option("--key-separator <TEXT>", "write KEY, this text and VALUE")
+    .addOption(
+      new Option("--format <TEXT>", "as in kcat, such as '%t %p %o %T %k %h %s\\n'").conflicts(
+        "keySeparator",
+      ),
+    )
+    .addOption(
+      new Option("--json", "one object per record, with key and headers").conflicts([
+        "keySeparator",
+        "format",
+      ]),
+    );
 
 function addConsume(root: Command): void {
   withCluster(
-    root
-      .command("consume")
+    withFormats(root.command("consume"))
       .summary("write records to standard output")
       .description("Write records to standard output, one per line, up to the end of the log.")
-      .option("--topic <NAME>", "read this topic, all partitions at once [the log itself]")
-      .option("--partition <N>", "only this partition of the topic, from 0")
-      .option("--from <PLACE>", "an offset, a time, an age such as 10m, or `end` [begin]")
+      .option("-t, --topic <NAME>", "read this topic, all partitions at once [default]")
+      .option("-p, --partition <N>", "only this partition of the topic, from 0")
+      .option("--from <PLACE>", "an offset, a time, an age (10m) or `end` [begin]")
       .option("--count <N>", "stop after N records; wait until there are so many")
-      .option("--follow", "wait for new records until Ctrl-C")
-      .option("--json", RECORD_JSON),
+      .option("-f, --follow", "wait for new records until Ctrl-C")
+      .addOption(
+        new Option("-g, --group <NAME>", "follow as a member of this group, and commit").conflicts([
+          "from",
+          "partition",
+        ]),
+      ),
   )
-    .notes(`The output has the same bytes as the input of \`cairn produce\`. With --json, a
-value that is not UTF-8 is written as "base64".
-
-Example:
+    .notes(`Example:
   cairn consume --from 0 --count 100 | diff - access.log`)
     .action(async (flags) => (await import("./records/consume.ts")).runConsume(flags));
 }
 
 function addTail(root: Command): void {
   withCluster(
-    root
-      .command("tail")
+    withFormats(root.command("tail"))
       .summary("write the last records to standard output")
       .description("Write the last records to standard output, one per line.")
-      .option("--topic <NAME>", "of this topic, from each partition [the log itself]")
-      .option("--partition <N>", "only from this partition of the topic, from 0")
+      .option("-t, --topic <NAME>", "of this topic, from each partition [default]")
+      .option("-p, --partition <N>", "only from this partition of the topic, from 0")
       .option("-n, --last <N>", "how many records", "10")
-      .option("-f, --follow", "wait for new records until Ctrl-C")
-      .option("--json", RECORD_JSON),
+      .option("-f, --follow", "wait for new records until Ctrl-C"),
   )
     .notes("Example:\n  cairn tail -n 3 -f")
     .action(async (flags) => (await import("./records/consume.ts")).runConsume(flags));

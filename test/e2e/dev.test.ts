@@ -110,6 +110,29 @@ describe("an operator", () => {
   });
 });
 
+test("a group continues where it stopped, and its records can be appended again", async () => {
+  const script = `cairn() { '${process.execPath}' '${mainFile}' "$@"; }
+    cairn topics create dead --partitions 2 >&2
+    seq 3 | cairn produce -t dead -p 1 -k ann -H cause=late
+    cairn consume -t dead -g replay --count 2 >&2
+    cairn consume -t dead -g replay --count 1 --json | cairn produce -t dead -p 0 --from-json
+    cairn consume -t dead -p 0 --format '%k %h %s'
+    cairn topics delete dead --yes >&2`;
+  expect(await shell(script, options)).toMatchObject({ code: 0, stdout: "ann cause=late 3" });
+});
+
+test("both consoles act with the certificate of the profile", async () => {
+  const own = start(["console"], options);
+  await own.says(/token=/);
+  for (const { output } of [dev, own]) {
+    const [, origin, token] = /(http:\S+)#token=(\S+)/.exec(output) ?? [];
+    const request = { method: "POST", headers: { authorization: `Bearer ${token}` }, body: "{}" };
+    expect(await (await fetch(`${origin}api/members`, request)).json()).toHaveLength(3);
+  }
+  own.child.kill("SIGTERM");
+  expect((await own.ended).code).toBe(0);
+});
+
 describe("consume", () => {
   test("follows new records until Ctrl-C, with exit code 0", async () => {
     const follower = start(["consume", "--follow"], options);

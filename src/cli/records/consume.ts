@@ -1,28 +1,29 @@
 // `cairn consume` and `cairn tail`: write records to standard output, as text or JSON.
 
+import { DEFAULT_TOPIC } from "../../base/topics.ts";
 import {
   type CairnClient,
   CairnError,
+  type ConsumerGroup,
   type LogBounds,
   type LogRecord,
   type ReadOptions,
-  type ReadRecord,
   type TopicReadOptions,
 } from "../../client/client.ts";
 import { CommandError, EXIT } from "../../console/exit.ts";
 import { grouped, Output, Progress, printNote, Rate } from "../../console/terminal.ts";
 import { findTarget, type Target, withClient } from "../connect.ts";
 import { type ClusterFlags, type PlaceFlags, placeFlagsOf } from "../hints.ts";
-import { around } from "./lines.ts";
+import { type FormatFlags, type Formatter, formatterOf } from "./record-output.ts";
 
-export interface ConsumeFlags extends ClusterFlags, PlaceFlags {
+export interface ConsumeFlags extends ClusterFlags, PlaceFlags, FormatFlags {
   /** See `placeOf`. Absent: the first record. */
   readonly from?: string;
   /** The number of last records to read, instead of `from`. */
   readonly last?: string;
   readonly count?: string;
   readonly follow?: boolean;
-  readonly json?: boolean;
+  readonly group?: string;
 }
 
 const ANSWER_MS = 5_000;
@@ -34,6 +35,7 @@ export async function runConsume(flags: ConsumeFlags): Promise<void> {
   const place = placeOf(flags.from, Date.now());
   const count = flags.count === undefined ? null : wholeNumber("--count", flags.count);
   const { topic, partition } = placeFlagsOf(flags);
+  const format = formatterOf(flags);
   const target = findTarget(flags);
   await checkReachable(target);
   const interrupted = new AbortController();
@@ -42,19 +44,28 @@ export async function runConsume(flags: ConsumeFlags): Promise<void> {
   await withClient(target, {}, async (client) => {
     const { signal } = interrupted;
     try {
+      if (flags.group !== undefined) {
+        return await copyAsMember(
+          client.group(flags.group),
+          topic ?? DEFAULT_TOPIC,
+          count,
+          format,
+          signal,
+        );
+      }
       const follow = flags.follow === true;
       const wanted = { place, last, count, follow, partition };
       const span =
         topic === undefined
           ? await spanOf(client, wanted, signal)
           : await topicSpanOf(client, topic, wanted, signal);
-      await copy(span, flags.json === true, signal, follow);
+      await copy(span, format, signal, follow);
     } catch (error) {
       if (!signal.aborted) throw error;
     }
   });
   // Ctrl-C is the normal end of --follow. Otherwise the output is incomplete.
-  const isComplete = flags.follow === true && count === null;
+  const isComplete = (flags.follow === true || flags.group !== undefined) && count === null;
   if (interrupted.signal.aborted && !isComplete) process.exitCode = EXIT.interrupted;
 }
 
@@ -187,7 +198,7 @@ async function topicSpanOf(
 
 async function copy(
   { read, recordsFrom, from }: Span,
-  asJson: boolean,
+  format: Formatter,
   interrupted: AbortSignal,
   follow: boolean,
 ): Promise<void> {
@@ -209,13 +220,7 @@ async function copy(
       if (done === 0 && process.stdout.isTTY !== true) {
         progress = new Progress("reading", recordsFrom(record.offset));
       }
-      if (asJson) chunk.add(Buffer.from(`${jsonOf(record)}\n`));
-      else {
-        const [before, after] = around(record.headers ?? []);
-        chunk.add(before);
-        chunk.add(record.value);
-        chunk.add(after);
-      }
+      format(record, chunk);
       done++;
       if (chunk.bytes >= CHUNK_BYTES) await chunk.write();
       else chunk.writeSoon();
@@ -234,6 +239,36 @@ async function copy(
     progress?.stop();
   }
   await output.flush();
+}
+
+/** A batch is committed once it has been written. */
+async function copyAsMember(
+  group: ConsumerGroup,
+  topic: string,
+  count: number | null,
+  format: Formatter,
+  interrupted: AbortSignal,
+): Promise<void> {
+  if (count === 0) return;
+  const output = new Output();
+  const chunk = new Chunk(output);
+  const enough = new AbortController();
+  const signal = AbortSignal.any([interrupted, enough.signal]);
+  // With a count, no batch may end after the last record that is written.
+  const size = count === null ? {} : { batchRecordsMax: 1 };
+  let done = 0;
+  try {
+    for await (const { records } of group.consume([topic], { signal, ...size })) {
+      for (const record of records) format(record, chunk);
+      await chunk.write();
+      await output.flush();
+      output.closed.throwIfAborted();
+      done += records.length;
+      if (done === count) enough.abort();
+    }
+  } catch (error) {
+    if (!(error instanceof CairnError && error.code === "cancelled")) throw error;
+  }
 }
 
 /** Collects pieces for standard output. */
@@ -273,35 +308,5 @@ class Chunk {
       this.#isScheduled = false;
       this.write().catch(() => undefined);
     });
-  }
-}
-
-/** The latest time that a Date can represent. A compressed batch may claim a later one. */
-const DATE_MS_MAX = 8.64e15;
-
-/** The value as text, or as base64 if it is not UTF-8. */
-export function jsonOf(record: ReadRecord): string {
-  const { partition, offset, timestampMs, value, key, headers } = record;
-  const time = new Date(Math.min(timestampMs, DATE_MS_MAX)).toISOString();
-  const place = partition === undefined ? { offset } : { partition, offset };
-  const fields: Record<string, unknown> = { ...place, time, ...textOrBase64("value", value) };
-  if (key !== undefined) Object.assign(fields, textOrBase64("key", key));
-  if (headers !== undefined && headers.length > 0) {
-    fields["headers"] = headers.map((header) => ({
-      name: header.name,
-      ...textOrBase64("value", header.value),
-    }));
-  }
-  return JSON.stringify(fields);
-}
-
-const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-
-export function textOrBase64(name: string, bytes: Uint8Array): Record<string, string> {
-  try {
-    return { [name]: utf8.decode(bytes) };
-  } catch {
-    const encoded = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    return { [name === "value" ? "base64" : `${name}Base64`]: encoded.toString("base64") };
   }
 }

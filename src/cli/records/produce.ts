@@ -7,13 +7,11 @@ import { type CairnClient, CairnError, type RecordToAppend } from "../../client/
 import { CommandError, describeError, EXIT } from "../../console/exit.ts";
 import { grouped, Output, Progress, paint, printNote, Rate } from "../../console/terminal.ts";
 import { describeCairnError, findTarget, type Target, withClient } from "../connect.ts";
-import { type ClusterFlags, hintOf, quoted } from "../hints.ts";
-import { headersOf, type Line, LineSplitter, LineTooLong, OtherEncoding } from "./lines.ts";
+import { type ClusterFlags, hintOf, type PlaceFlags, placeFlagsOf, quoted } from "../hints.ts";
+import { type Line, LineSplitter, LineTooLong, OtherEncoding } from "./lines.ts";
+import { type InputFlags, type LineParser, parserOf } from "./record-input.ts";
 
-export interface ProduceFlags extends ClusterFlags {
-  readonly topic?: string;
-  /** Between the key and the value of each line; absent: lines have no keys. */
-  readonly keySeparator?: string;
+export interface ProduceFlags extends ClusterFlags, PlaceFlags, InputFlags {
   readonly json?: boolean;
 }
 
@@ -23,6 +21,12 @@ interface Span {
   readonly from: number;
   readonly endOffset: number;
   readonly records: number;
+}
+
+/** A record, and the number of its line. */
+interface Numbered {
+  readonly line: number;
+  readonly record: RecordToAppend;
 }
 
 /** The largest record that any cluster can be configured to accept. */
@@ -39,9 +43,6 @@ export const APPEND_BYTES_MAX = 512 * 1024;
 
 export async function runProduce(flags: ProduceFlags): Promise<void> {
   const target = findTarget(flags);
-  if (flags.keySeparator === "") {
-    throw new CommandError("--key-separator: needs a text, such as `:`", EXIT.usage);
-  }
   if (process.stdin.isTTY === true) {
     printNote(paint("dim", "type lines; end with Ctrl-D", process.stderr));
   }
@@ -65,7 +66,8 @@ class Appender {
   readonly #client: CairnClient;
   readonly #target: Target;
   readonly #topic: string | undefined;
-  readonly #separator: Buffer | null;
+  readonly #place: { readonly partition?: number };
+  readonly #parse: LineParser;
   /** The command that shows why nothing is appended. */
   readonly #statusHint: string;
   readonly #interrupted: AbortSignal;
@@ -76,6 +78,7 @@ class Appender {
   #hasOtherEncoding = false;
   #isWaiting = false;
   #hasExplained = false;
+  #lines = 0;
   #records = 0;
   /** What was appended, by partition; in the log itself all is in partition 0. */
   readonly #spans = new Map<number, Span>();
@@ -84,11 +87,12 @@ class Appender {
   #lost = 0;
 
   constructor(client: CairnClient, target: Target, flags: ProduceFlags, interrupted: AbortSignal) {
-    const { topic, keySeparator } = flags;
+    const { topic, partition } = placeFlagsOf(flags);
     this.#client = client;
     this.#target = target;
     this.#topic = topic;
-    this.#separator = keySeparator === undefined ? null : Buffer.from(keySeparator);
+    this.#place = partition === undefined ? {} : { partition };
+    this.#parse = parserOf(flags);
     this.#statusHint = hintOf("status", flags);
     this.#interrupted = interrupted;
     this.#progress = new Progress("producing", sizeOfInput());
@@ -142,24 +146,29 @@ class Appender {
     const at = lines.findIndex(({ bytes }) => !isUtf8(bytes));
     if (at < 0) return;
     this.#hasOtherEncoding = true;
-    const what = `line ${this.#records + at + 1} is not in UTF-8, and is appended as it is`;
+    const what = `line ${this.#lines + at + 1} is not in UTF-8, and is appended as it is`;
     printNote(`${what}; \`iconv -f windows-1252 -t utf-8\` converts old text of Windows`);
   }
 
   async #append(lines: readonly Line[]): Promise<void> {
-    const separator = this.#separator;
-    const at = separator === null ? -1 : lines.findIndex(({ bytes }) => !hasIn(bytes, separator));
-    if (at < 0) return this.#appendAll(lines);
-    await this.#appendAll(lines.slice(0, at));
-    const what = `line ${this.#records + 1} has no "${separator}" after a key`;
-    throw new CommandError(`${what}; all lines before it are in the log`);
+    const parsed: Numbered[] = [];
+    for (const each of lines) {
+      const [line, record] = [++this.#lines, this.#parse(each)];
+      if (typeof record === "string") {
+        await this.#appendAll(parsed);
+        const before = line === 1 ? "" : "; all lines before it are in the log";
+        throw new CommandError(`line ${line} ${record}${before}`);
+      }
+      if (record !== null) parsed.push({ line, record });
+    }
+    await this.#appendAll(parsed);
   }
 
-  async #appendAll(lines: readonly Line[]): Promise<void> {
+  async #appendAll(lines: readonly Numbered[]): Promise<void> {
     for (let from = 0; from < lines.length; ) {
       const count = countThatFits(lines, from);
       const batch = lines.slice(from, from + count);
-      const records = batch.map((line) => this.#recordOf(line));
+      const records = batch.map(({ record }) => record);
       this.#isWaiting = true;
       const waiting = setTimeout(() => void this.#explainWait(), ASK_AFTER_MS);
       try {
@@ -176,21 +185,11 @@ class Appender {
     }
   }
 
-  #recordOf(line: Line): RecordToAppend {
-    const headers = headersOf(line);
-    const separator = this.#separator;
-    if (separator === null) return { value: line.bytes, headers };
-    const bytes = bufferOf(line.bytes);
-    const at = bytes.indexOf(separator);
-    const value = bytes.subarray(at + separator.length);
-    return { key: bytes.subarray(0, at), value, headers };
-  }
-
   async #send(records: readonly RecordToAppend[]): Promise<void> {
     const appended =
       this.#topic === undefined
         ? [{ partition: 0, ...(await this.#client.append(records)) }]
-        : await this.#client.topic(this.#topic).append(records);
+        : await this.#client.topic(this.#topic).append(records, this.#place);
     for (const { partition, offset, count } of appended) {
       const { from = offset, records: before = 0 } = this.#spans.get(partition) ?? {};
       const span = { partition, from, endOffset: offset + count, records: before + count };
@@ -243,12 +242,12 @@ class Appender {
     return partitions.map(({ endOffset }) => endOffset);
   }
 
-  #describe(error: CairnError, batch: readonly Line[]): CommandError {
-    const line = this.#records + 1;
-    if (error.code === "record-too-large") {
-      const bytesMax = Number(error.facts["bytesMax"]);
-      const at = batch.findIndex(({ bytes }) => bytes.length > bytesMax);
-      const size = `line ${line + at} has ${batch[at]?.bytes.length} bytes`;
+  #describe(error: CairnError, batch: readonly Numbered[]): CommandError {
+    const [line = 0, last = 0] = [batch[0]?.line, batch.at(-1)?.line];
+    const bytesMax = Number(error.facts["bytesMax"]);
+    const large = batch.find(({ record }) => record.value.length > bytesMax);
+    if (error.code === "record-too-large" && large !== undefined && !error.isOutcomeUnknown) {
+      const size = `line ${large.line} has ${large.record.value.length} bytes`;
       const what = `${size}, the limit for a record is ${bytesMax}`;
       return new CommandError(`${what}; nothing from line ${line} on was appended`);
     }
@@ -256,12 +255,12 @@ class Appender {
     // Lines of a topic with several partitions are not lost in their order.
     this.#lost = this.#topic === undefined ? Number(error.facts["lost"] ?? 0) : 0;
     if (this.#lost > 0) {
-      const rest = "offset" in error.facts ? line + batch.length : line;
-      const again = `lines ${line - this.#lost} to ${line - 1}, and from line ${rest} on`;
+      const rest = "offset" in error.facts ? last + 1 : line;
+      const again = `the last ${this.#lost} records before line ${line}, and from line ${rest} on`;
       return new CommandError(`${described}. Append these again: ${again}`);
     }
     const fate = error.isOutcomeUnknown
-      ? `lines ${line} to ${line + batch.length - 1} may be in the log, later ones are not`
+      ? `lines ${line} to ${last} may be in the log, later ones are not`
       : `nothing from line ${line} on was appended`;
     return new CommandError(`${described}; ${fate}`);
   }
@@ -334,17 +333,13 @@ function checkReturns({ bytes }: Line): void {
   );
 }
 
-function bufferOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
-  return Buffer.from(buffer, byteOffset, length);
-}
-
-const hasIn = (bytes: Uint8Array, part: Buffer) => bufferOf(bytes).includes(part);
-
-function countThatFits(lines: readonly Line[], from: number): number {
+function countThatFits(lines: readonly Numbered[], from: number): number {
   let bytes = 0;
   let count = 0;
   for (let at = from; at < lines.length; at++) {
-    bytes += (lines[at]?.bytes.length ?? 0) + 64;
+    const { key = "", value, headers = [] } = (lines[at] as Numbered).record;
+    bytes += key.length + value.length + 64;
+    for (const header of headers) bytes += header.name.length + header.value.length;
     if (count > 0 && bytes > APPEND_BYTES_MAX) break;
     count++;
   }

@@ -11,7 +11,7 @@ import { storeFile } from "../../log/format/file-names.ts";
 import type { StoreVerdict } from "../../log/recovery/store-scan.ts";
 import { type LogFiles, withLogFiles } from "../../offline/log-files.ts";
 import { PartitionNames } from "../../offline/partition-names.ts";
-import { textOrBase64 } from "../records/consume.ts";
+import { textOrBase64 } from "../records/record-json.ts";
 
 export interface DumpFlags {
   readonly from?: string;

@@ -1,0 +1,49 @@
+// Makes a record of each line that `cairn produce` reads.
+
+import type { RecordToAppend } from "../../client/client.ts";
+import { CommandError, EXIT } from "../../console/exit.ts";
+import { separatorOf } from "./escapes.ts";
+import { headersOf, type Line } from "./lines.ts";
+import { recordOfJson } from "./record-json.ts";
+
+export interface InputFlags {
+  readonly key?: string;
+  readonly keySeparator?: string;
+  /** Each is NAME=VALUE. */
+  readonly header?: readonly string[];
+  readonly fromJson?: boolean;
+}
+
+/** Returns what is wrong with the line if it is no record, and null for a line to skip. */
+export type LineParser = (line: Line) => RecordToAppend | string | null;
+
+export function parserOf(flags: InputFlags): LineParser {
+  const parse = bareParserOf(flags);
+  const added = (flags.header ?? []).map((text) => {
+    const [, name, value = ""] = /^([^=]+)=(.*)$/s.exec(text) ?? [];
+    if (name !== undefined) return { name, value };
+    throw new CommandError(`--header: expected NAME=VALUE, got "${text}"`, EXIT.usage);
+  });
+  if (added.length === 0) return parse;
+  return (line) => {
+    const record = parse(line);
+    if (record === null || typeof record === "string") return record;
+    return { ...record, headers: [...(record.headers ?? []), ...added] };
+  };
+}
+
+/** An empty line is a record only where a line is nothing but a value. */
+function bareParserOf({ key, keySeparator, fromJson }: InputFlags): LineParser {
+  if (fromJson === true) return ({ bytes }) => (bytes.length === 0 ? null : recordOfJson(bytes));
+  if (key !== undefined) return (line) => ({ key, value: line.bytes, headers: headersOf(line) });
+  if (keySeparator === undefined)
+    return (line) => ({ value: line.bytes, headers: headersOf(line) });
+  const separator = separatorOf(keySeparator);
+  return (line) => {
+    const bytes = Buffer.from(line.bytes.buffer, line.bytes.byteOffset, line.bytes.length);
+    const at = bytes.indexOf(separator);
+    if (at < 0) return bytes.length === 0 ? null : `has no "${keySeparator}" after a key`;
+    const value = bytes.subarray(at + separator.length);
+    return { key: bytes.subarray(0, at), value, headers: headersOf(line) };
+  };
+}

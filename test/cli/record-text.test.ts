@@ -1,0 +1,66 @@
+// Records as `cairn produce` reads them and `cairn consume` writes them.
+
+import fc from "fast-check";
+import { expect, test } from "vitest";
+
+import { LineSplitter } from "../../src/cli/records/lines.ts";
+import { type InputFlags, parserOf } from "../../src/cli/records/record-input.ts";
+import { type FormatFlags, formatterOf } from "../../src/cli/records/record-output.ts";
+
+const parsed = (flags: InputFlags, text: string) =>
+  new LineSplitter(1e6).push(Buffer.from(text)).map(parserOf(flags));
+
+function written(flags: FormatFlags, records: unknown[]) {
+  const pieces: Uint8Array[] = [];
+  for (const record of records) {
+    const read = { offset: 7, timestampMs: 9, ...(record as object) };
+    formatterOf(flags)(read as never, { add: (piece) => pieces.push(piece) });
+  }
+  return Buffer.concat(pieces).toString();
+}
+
+test("JSON carries any key, value and headers there and back", () => {
+  const bytes = fc.oneof(fc.uint8Array(), fc.string()).map((each) => Buffer.from(each));
+  const headers = fc.array(fc.record({ name: fc.string(), value: bytes }));
+  const records = fc.record(
+    { key: bytes, value: bytes, headers },
+    { requiredKeys: ["value", "headers"] },
+  );
+  fc.assert(
+    fc.property(records, (record) => {
+      expect(parsed({ fromJson: true }, written({ json: true }, [record]))).toEqual([record]);
+    }),
+  );
+});
+
+test.each([
+  "{",
+  "null",
+  '{"value":1}',
+  '{"base64":"?"}',
+  '{"value":"","id":1}',
+  '{"value":"","key":1}',
+  '{"value":"","headers":{"a":"b"}}',
+])("%s is no record", (line) => {
+  expect(parsed({ fromJson: true }, `${line}\n`)).toEqual([expect.any(String)]);
+});
+
+test.each(["\\t", "\\x09", "\t"])(
+  "a file from Windows with the separator %j comes back",
+  (keySeparator) => {
+    const text = "\ufeffann\tpaid\tin full\r\n";
+    const [record, blank] = parsed({ keySeparator }, `${text}\r\n`);
+    expect([record, blank]).toMatchObject([{ key: Buffer.from("ann") }, null]);
+    expect(written({ keySeparator }, [record])).toBe(text);
+  },
+);
+
+test("a format shows the key and headers of the flags", () => {
+  const records = parsed({ key: "k", header: ["a=1=2", "b="] }, "v\n");
+  expect(written({ format: "%t/%p@%o %T %k %h %s%%\\n" }, records)).toBe(
+    "default/0@7 9 k a=1=2,b= v%\n",
+  );
+  for (const format of ["json", "%z", "%s%"])
+    expect(() => formatterOf({ format })).toThrow("--format");
+  expect(() => parserOf({ header: ["a"] })).toThrow("--header");
+});
