@@ -5,6 +5,9 @@ export type { FrozenBytes } from "../src/base/encoding/bytes.ts";
 export type { EntryHead } from "../src/base/entry.ts";
 export { decodeBatch } from "../src/base/record-batch.ts";
 export type { StateMachine } from "../src/state/state-machine.ts";
+export { type AppFault, type AppPlan, appPlans } from "./app/app-plan.ts";
+export { AppFailure, type AppReport, simulateApp } from "./app/simulate-app.ts";
+export type { App, AppTools } from "./app/supervisor.ts";
 export type { Call, Facts, History, Outcome, Question, SeenRecord } from "./clients/history.ts";
 export { originalOf, type RecordValues } from "./clients/sim-record.ts";
 export {

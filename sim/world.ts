@@ -113,6 +113,11 @@ export class World implements Stage {
     return this.#verdict;
   }
 
+  /** Ends the run before its plan does. */
+  finish(): void {
+    this.#verdict ??= { kind: "pass" };
+  }
+
   #begin(): void {
     const { healAtMs, calmAtMs = healAtMs } = this.plan;
     this.#hasBegun = true;

@@ -12,9 +12,9 @@ import { drawUnmixedPlan } from "./swarm.ts";
 
 // biome-ignore-start lint/suspicious/noTsIgnore: the published types compile without fast-check.
 /** @ts-ignore fast-check may not be installed. */
-type FastCheckModule = typeof import("fast-check");
+export type FastCheckModule = typeof import("fast-check");
 /** @ts-ignore fast-check may not be installed. */
-type Arbitrary<T> = import("fast-check").Arbitrary<T>;
+export type Arbitrary<T> = import("fast-check").Arbitrary<T>;
 // biome-ignore-end lint/suspicious/noTsIgnore: the published types compile without fast-check.
 
 /** The parts of fast-check that this needs. Pass the module itself. */

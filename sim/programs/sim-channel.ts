@@ -24,6 +24,12 @@ const RETRANSMIT_MICROS = 20_000;
 export interface Line {
   /** Messages wait until this instant. */
   cutUntil: number;
+  /** Hands an event of a connection to the process, which may be frozen or dead. */
+  receive?(task: () => void): void;
+}
+
+function atClient({ line }: ChannelParts, task: () => void): () => void {
+  return () => (line.receive === undefined ? task() : line.receive(task));
 }
 
 export interface ChannelParts {
@@ -51,7 +57,7 @@ class Connection {
   constructor(service: NodeService, parts: ChannelParts, broke: () => void) {
     this.service = service;
     this.#parts = parts;
-    this.#broke = broke;
+    this.#broke = atClient(parts, broke);
     service.whenEnded.add(this.#break);
   }
 
@@ -75,7 +81,10 @@ class Connection {
     const deliver = () => {
       for (const message of messages) message();
     };
-    loop.after(dueAt - now, to === "client" ? deliver : () => this.service.run(deliver));
+    loop.after(
+      dueAt - now,
+      to === "client" ? atClient(this.#parts, deliver) : () => this.service.run(deliver),
+    );
   }
 
   /** Requests that are on their way still arrive. After them the server cancels the open calls. */
@@ -118,7 +127,10 @@ export class SimChannel {
       const { context, line, loop } = this.#parts;
       const delay = context.path.drawDelay() ?? RETRANSMIT_MICROS;
       this.#change(State.CONNECTING);
-      loop.after(Math.max(delay, line.cutUntil - context.timeline.now), () => this.#connect());
+      loop.after(
+        Math.max(delay, line.cutUntil - context.timeline.now),
+        atClient(this.#parts, () => this.#connect()),
+      );
     }
     return before;
   }
@@ -146,9 +158,12 @@ export class SimChannel {
     const service = findService();
     if (service === null) {
       this.#change(State.TRANSIENT_FAILURE);
-      loop.after(RECONNECT_MICROS, () => this.#change(State.IDLE));
+      loop.after(
+        RECONNECT_MICROS,
+        atClient(this.#parts, () => this.#change(State.IDLE)),
+      );
     } else if (service.computer.isPaused) {
-      service.computer.whenAwake(() => loop.soon(() => this.#connect()));
+      service.computer.whenAwake(() => loop.soon(atClient(this.#parts, () => this.#connect())));
     } else {
       const connection = new Connection(service, this.#parts, () => {
         if (this.#connection === connection) this.#disconnect(State.IDLE);

@@ -111,3 +111,16 @@ test("the first commands of Getting started run", { timeout: 60_000 }, async () 
   expect(code).toBe(0);
   expect(stdout).toMatch(/home.*checkout/s);
 });
+
+test("the tests of the page on testing pass", async () => {
+  const text = readFileSync(path.join(repository, "docs/testing.md"), "utf8");
+  for (const [at, [, block = ""]] of [...text.matchAll(/```ts\n([\s\S]*?)```/g)].entries()) {
+    writeFileSync(path.join(folder, `${at}.test.ts`), block);
+  }
+  // As for an installed package.
+  const config = "export default { test: { server: { deps: { external: [/dist/] } } } };";
+  writeFileSync(path.join(folder, "vitest.config.mjs"), config);
+  const vitest = path.join(repository, "node_modules", ".bin", "vitest");
+  const { code, stderr } = await new Running(vitest, ["run"], { cwd: folder }).ended;
+  expect(code, stderr).toBe(0);
+});

@@ -1,0 +1,77 @@
+// A user's program in the simulator.
+
+import { spawnSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { readFile } from "node:fs/promises";
+import { setTimeout as sleep } from "node:timers/promises";
+import { expect, test } from "vitest";
+
+import { type App, type AppFault, simulateApp } from "../../sim/sim.ts";
+
+const CALM = { seed: "1", faults: [] };
+const only = (kind: AppFault["kind"]) => ({
+  seed: "1",
+  faults: [{ kind, atMs: 500, forMs: 3000, process: 0 }],
+});
+
+test("the example counts twice because of one fault, and passes once it is fixed", () => {
+  const run = (...args: string[]) =>
+    spawnSync(process.execPath, ["dist/examples/counts-twice.js", ...args], { encoding: "utf8" });
+  const { status, stdout } = run();
+  expect([status, stdout.match(/ s {2}/g)?.length]).toEqual([1, 1]);
+  expect(stdout).toContain("were counted as");
+  expect(run("--fixed").status).toBe(0);
+});
+
+test("time and randomness come from the seed, and are real again afterwards", async () => {
+  const app: App = async ({ log }) => {
+    await sleep(2000);
+    log(`${new Date().toISOString()} ${Math.random()} ${crypto.randomUUID()}`);
+  };
+  const before = [Date, setTimeout, process.nextTick, sleep];
+  const [one, same, other] = await Promise.all([1, 1, 2].map((seed) => simulateApp(seed, app)));
+  expect(same).toEqual(one);
+  expect(other?.story.at(-1)).not.toBe(one?.story.at(-1));
+  expect(one?.story.at(-1)).toContain("2030-01-01T00:00:03");
+  expect([Date, setTimeout, process.nextTick, sleep]).toEqual(before);
+});
+
+test.each(["pause", "cut-off", "no-answers", "leader-crash", "leader-isolated"] as const)(
+  "%s delays an append, which happens once",
+  async (kind) => {
+    await simulateApp(only(kind), async ({ connect, spawn }) => {
+      await spawn("producer", async () => {
+        const client = connect();
+        const began = Date.now();
+        await client.append([{ value: "x".repeat(900_000) }]);
+        await sleep(began + 501 - Date.now());
+        await client.append([{ value: "b" }]);
+        expect(Date.now() - began).toBeGreaterThan(550);
+        expect(await client.checkTail()).toBe(2);
+      });
+    });
+  },
+);
+
+test("a crashed process runs no further line, and starts again", async () => {
+  await simulateApp(only("crash"), async ({ spawn, crash }) => {
+    let lives = 0;
+    const finished: number[] = [];
+    await spawn("worker", async () => {
+      const life = ++lives;
+      await (life === 2 ? crash() : sleep(1000)).finally(() => finished.push(life));
+    });
+    expect(finished).toEqual([3]);
+  });
+});
+
+test.each<[string, App]>([
+  [
+    "not-deterministic",
+    async ({ connect }) => void (await connect().append([{ value: randomBytes(8) }])),
+  ],
+  ["never-ends", async () => void (await readFile("package.json"))],
+  ["threw", ({ spawn }) => spawn("worker", () => Promise.reject(new Error("wrong")))],
+])("a program is told: %s", async (code, app) => {
+  await expect(simulateApp(CALM, app, { limitMs: 5000 })).rejects.toMatchObject({ code });
+});
