@@ -38,7 +38,7 @@ export class TopicAuditor {
     this.#topics.list(this.computer, null, (answer) => {
       if (answer?.kind !== "topics") this.#later(() => this.begin());
       else {
-        this.#unread = answer.topics.flatMap(unreadIn);
+        this.#unread = answer.topics.filter(({ id }) => id !== 0).flatMap(unreadIn);
         this.#next();
       }
     });

@@ -43,7 +43,7 @@ export class TopicRoom {
 }
 
 function topicsIn(answer: Answer | null): readonly TopicInfo[] {
-  return answer?.kind === "topics" ? answer.topics : [];
+  return answer?.kind === "topics" ? answer.topics.filter(({ id }) => id !== 0) : [];
 }
 
 /**

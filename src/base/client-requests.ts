@@ -74,7 +74,7 @@ export type ClientRequest =
       readonly bytesMax: number;
       readonly wait: boolean;
     }
-  /** Reads committed topics from this node's log. Null: all of them, but not the default topic. */
+  /** Reads committed topics from this node's log. Null: all of them. */
   | {
       readonly kind: "read-topics";
       readonly requestId: RequestId;

@@ -243,7 +243,11 @@ export function controlDraft(control: Control, wall: WallMs): Draft {
 }
 
 /** The trim of a partition. That of partition 0 has no `keptFrom`: every header has its offset. */
-export function trimOf(id: PartitionId, startOffset: Offset, keptFrom: LogIndex): Control {
+export function trimOf(
+  id: PartitionId,
+  startOffset: Offset,
+  keptFrom: LogIndex,
+): Extract<Control, { kind: "trim" }> {
   if (id === DEFAULT_PARTITION) return { kind: "trim", startOffset };
   return { kind: "trim", startOffset, partition: { id, keptFrom } };
 }

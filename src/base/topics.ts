@@ -1,5 +1,5 @@
 // Topics as all layers see them: rules for names, settings with their defaults, and the changes
-// that entries of the log make. src/state/topics.ts applies them.
+// that entries of the log make. src/state/topic-state.ts applies them.
 
 import { decodeUtf8, encodeUtf8 } from "./encoding/utf8.ts";
 import { isCount } from "./ids.ts";

@@ -5,9 +5,9 @@
 //
 // The state at the cut says that b exists. Records before the base can be missing in the same way.
 
-import { type Control, type Entry, type LogPoint, pointAfter } from "../base/entry.ts";
+import { trimOf } from "../base/control.ts";
+import { type Control, type Entry, type LogPoint, partitionOf, pointAfter } from "../base/entry.ts";
 import type { LogIndex, Offset, PartitionId } from "../base/ids.ts";
-import { DEFAULT_TOPIC } from "../base/topics.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
 import type { Checkpoint } from "../log/format/checkpoint.ts";
 import type { BackupContent } from "../service/backup-files.ts";
@@ -90,8 +90,9 @@ export class PointInTime {
     // BackupCheck has read the same bytes.
     this.#state = State.restore(PRODUCERS_MAX, at, state) as State;
     this.#base = at;
-    for (const { partition, startOffset: endOffset } of trimsOfAll(this.#state)) {
-      this.#removed.set(partition.id, [{ startOffset: 0, endOffset, index: at.index }]);
+    for (const control of trimsOfAll(this.#state)) {
+      const { startOffset: endOffset } = control;
+      this.#removed.set(partitionOf({ control }), [{ startOffset: 0, endOffset, index: at.index }]);
     }
   }
 
@@ -116,12 +117,6 @@ export class PointInTime {
       throw new CommandError(`--until: the first record is of ${first}`, EXIT.usage);
     }
     const losses: Losses = { missing: [], compacted: [], trims: [] };
-    const { startOffset } = this.#state;
-    const endOffset = Math.min(this.#base.endOffset, final.startOffset) as Offset;
-    if (startOffset < endOffset) {
-      losses.missing.push({ topic: DEFAULT_TOPIC, partition: 0, startOffset, endOffset });
-      losses.trims.push({ kind: "trim", startOffset: endOffset });
-    }
     for (const { partitions, settings } of this.#state.topics.all) {
       for (const id of partitions)
         this.#addLosses(losses, id, settings.cleanup === "compact", final);
@@ -148,9 +143,8 @@ export class PointInTime {
     });
     const last = gone.at(-1);
     if (last !== undefined) {
-      const partition = { id, keptFrom: (last.index + 1) as LogIndex };
       losses.missing.push(gapOf(gone));
-      losses.trims.push({ kind: "trim", startOffset: last.endOffset as Offset, partition });
+      losses.trims.push(trimOf(id, last.endOffset as Offset, (last.index + 1) as LogIndex));
     }
     // An older backup may have a value whose tombstone was removed from the newer one.
     const isDoubtful = this.#exactIndex > 0 || later?.changedIndex !== then.changedIndex;

@@ -3,7 +3,7 @@
 
 import type { TopicInfo } from "../base/client-requests.ts";
 import type { Fault } from "../base/faults.ts";
-import type { Offset, PartitionId, WallMs } from "../base/ids.ts";
+import type { Offset, WallMs } from "../base/ids.ts";
 import type { NamedRequest, TopicRequest, TrimPartitionRequest } from "../base/rpc-messages.ts";
 import {
   DEFAULT_TOPIC,
@@ -82,22 +82,15 @@ export class TopicRequests {
     const names = name === "" ? null : [name];
     const answer = await this.#node.ask(caller, { kind: "read-topics", names });
     if (answer.kind !== "topics") return { kind: "fault", fault: faultOf(answer) };
-    const isWanted = name === "" || name === DEFAULT_TOPIC;
-    const all = isWanted ? [...this.#defaultTopic(), ...answer.topics] : answer.topics;
-    const topics = all.filter((topic) => this.#access.maySee(caller, topic.name));
+    // A topic that no entry has created is as old as the cluster.
+    const createdAt = (this.#node.status()?.founding?.at ?? 0) as WallMs;
+    const topics = answer.topics
+      .filter((topic) => this.#access.maySee(caller, topic.name))
+      .map((topic) => (topic.id === 0 ? { ...topic, createdAt } : topic));
     if (name !== "" && topics.length === 0) {
       return { kind: "fault", fault: { code: "unknown-topic", topic: name } };
     }
-    return { kind: "topics", topics: topics.sort((a, b) => (a.name < b.name ? -1 : 1)) };
-  }
-
-  #defaultTopic(): TopicInfo[] {
-    const status = this.#node.status();
-    if (status === null) return [];
-    const { startOffset, endOffset, founding } = status;
-    const createdAt = (founding?.at ?? 0) as WallMs;
-    const partitions = [{ id: 0 as PartitionId, startOffset, endOffset }];
-    return [{ name: DEFAULT_TOPIC, id: 0, partitions, settings: TOPIC_SETTINGS, createdAt }];
+    return { kind: "topics", topics };
   }
 
   #change(caller: Caller, change: TopicChange): Promise<Done | Faulted> {

@@ -12,13 +12,23 @@ import {
   writeU64,
 } from "../base/encoding/bytes.ts";
 import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
-import { isCount, type LogIndex, type Offset, type WallMs } from "../base/ids.ts";
+import type { LogPoint } from "../base/entry.ts";
+import {
+  DEFAULT_PARTITION,
+  isCount,
+  type LogIndex,
+  NO_INDEX,
+  type Offset,
+  type WallMs,
+} from "../base/ids.ts";
+import { DEFAULT_TOPIC, TOPIC_SETTINGS } from "../base/topics.ts";
 import type { Cursor } from "./cursors.ts";
 import { decodeGroups, encodeGroups, type GroupWithOffsets } from "./groups.ts";
-import { Horizons } from "./horizons.ts";
 import type { Producer } from "./producers.ts";
 import { encodeProducers, producersIn } from "./producers-checkpoint.ts";
 import { joinSections, type Sections, splitSections } from "./sections.ts";
+import { NEW_PARTITION } from "./topic.ts";
+import type { DecodedPage } from "./topic-pages.ts";
 import { decodeTopics, encodeTopics, type TopicsCheckpoint } from "./topics-checkpoint.ts";
 
 /** Written for a log that has never had a topic, so that releases before topics can read it. */
@@ -37,7 +47,6 @@ const TOPICS_HEAD_BYTES = 52;
 const CURSOR_BYTES = 34; // offset, ttlMs, timestamp, index, bytes of the name (u16), then the name
 export interface CheckpointState {
   readonly featureLevel: number;
-  readonly horizons: Horizons;
   readonly membership: Membership;
   readonly startOffset: Offset;
   /** The fencing token; empty if there is none. */
@@ -56,17 +65,15 @@ export interface CheckpointState {
 
 export function encodeCheckpoint(state: CheckpointState): FrozenBytes {
   const sections: Sections = {};
-  if (state.horizons.firstIndex > 0) sections.horizons = state.horizons.encode();
   return joinSections(state.featureLevel, sections, encodeCore(state));
 }
 
 /** Null if the version is unknown or the bytes are invalid. */
 export function decodeCheckpoint(bytes: FrozenBytes): CheckpointState | null {
-  const { featureLevel, sections, core } = splitSections(bytes);
+  const { featureLevel, core } = splitSections(bytes);
   const state = decodeCore(core);
-  const horizons = sections.horizons ? Horizons.decode(sections.horizons) : Horizons.NONE;
-  if (state === null || horizons === null) return null;
-  return { ...state, featureLevel, horizons };
+  if (state === null) return null;
+  return { ...state, featureLevel };
 }
 
 /** What a checkpoint has at every feature level. */
@@ -110,6 +117,20 @@ function encodeCursors(cursors: readonly Cursor[]): Uint8Array {
     return part;
   });
   return concat(parts);
+}
+
+/** The topic `default`, whose fields are in the head, as a page has any other topic. */
+export function defaultPage({ startOffset, fence }: CheckpointState, at: LogPoint): DecodedPage {
+  const topic = {
+    name: DEFAULT_TOPIC,
+    partitions: [DEFAULT_PARTITION],
+    settings: TOPIC_SETTINGS,
+    createdIndex: NO_INDEX,
+    createdAt: 0 as WallMs,
+    changedIndex: NO_INDEX,
+  };
+  const partition = { ...NEW_PARTITION, startOffset, endOffset: at.endOffset, fence };
+  return { topics: [topic], partitions: [[DEFAULT_PARTITION, partition]] };
 }
 
 /** Reads only the start offset; 0 if the checkpoint has none. */

@@ -1,13 +1,12 @@
-// The cursors of consumers: which offset each one reads next. The table depends only on the log,
-// including its uncommitted entries, and each commit can be undone. Cursors expire by log time,
-// which is equal on all nodes.
+// The cursors of consumers: which offset each one reads next. Cursors expire by log time, which is
+// equal on all nodes.
 
 import { assert } from "../base/assert.ts";
 import type { Control } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import type { LogIndex, Offset, WallMs } from "../base/ids.ts";
+import { type History, VersionedMap } from "./history.ts";
 
-/** Immutable, so that an undo can keep the previous one. */
 export interface Cursor {
   readonly name: string;
   /** The offset that the consumer reads next. */
@@ -22,25 +21,20 @@ export interface Cursor {
 
 export type CursorControl = Extract<Control, { kind: "cursor" }>;
 
-/** What is needed to undo a commit. */
-export interface CursorUndo {
-  readonly name: string;
-  readonly before: Cursor | null;
-  /** An expired cursor that was removed to make room. */
-  readonly removed: Cursor | null;
-}
-
 export class CursorTable {
   readonly #cursorsMax: number;
-  readonly #byName = new Map<string, Cursor>();
+  readonly #byName: VersionedMap<string, Cursor>;
 
-  constructor(cursorsMax: number) {
+  constructor(history: History, cursorsMax: number, cursors: readonly Cursor[]) {
     this.#cursorsMax = cursorsMax;
+    this.#byName = new VersionedMap(history);
+    for (const cursor of cursors) this.#byName.set(cursor.name, cursor);
   }
 
-  /** May return an expired cursor. */
-  get(name: string): Cursor | null {
-    return this.#byName.get(name) ?? null;
+  /** The cursors with these names after the entry at `index`, or all by name. Some may be expired. */
+  at(index: LogIndex, names: readonly string[] | null = null): Cursor[] {
+    if (names !== null) return names.flatMap((name) => this.#byName.get(name, index) ?? []);
+    return this.#byName.values(index).sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
   /**
@@ -64,58 +58,16 @@ export class CursorTable {
   }
 
   /** Applies a commit or deletion from the log. */
-  accept(control: CursorControl, index: LogIndex, timestamp: WallMs): CursorUndo {
-    const { name, offset, ttlMs } = control;
-    const before = this.#byName.get(name) ?? null;
-    let removed: Cursor | null = null;
-    if (offset === null) this.#byName.delete(name);
-    else {
-      if (before === null && this.#byName.size >= this.#cursorsMax) {
-        removed = this.#firstToExpire();
-        this.#byName.delete(removed.name);
-      }
-      this.#byName.set(name, { name, offset, ttlMs, timestamp, index });
-    }
-    return { name, before, removed };
+  accept({ name, offset, ttlMs }: CursorControl, index: LogIndex, timestamp: WallMs): void {
+    const isNew = offset !== null && this.#byName.get(name) === undefined;
+    if (isNew && this.#byName.size >= this.#cursorsMax)
+      this.#byName.delete(this.#firstToExpire().name);
+    this.#byName.set(name, offset === null ? undefined : { name, offset, ttlMs, timestamp, index });
   }
 
-  /**
-   * Log time is set back to `time`. Cursors with later timestamps get this one. Returns them as
-   * they were, for `replace`.
-   */
-  setBack(time: WallMs): readonly Cursor[] {
-    const ahead = [...this.#byName.values()].filter(({ timestamp }) => timestamp > time);
-    this.replace(ahead.map((cursor) => ({ ...cursor, timestamp: time })));
-    return ahead;
-  }
-
-  replace(cursors: readonly Cursor[]): void {
-    for (const cursor of cursors) this.#byName.set(cursor.name, cursor);
-  }
-
-  /** Undoes the latest commit that was not undone yet. */
-  undo({ name, before, removed }: CursorUndo): void {
-    if (before === null) this.#byName.delete(name);
-    else this.#byName.set(name, before);
-    if (removed !== null) this.#byName.set(removed.name, removed);
-  }
-
-  /** An independent copy of the table. */
-  copy(): CursorTable {
-    const copied = new CursorTable(this.#cursorsMax);
-    for (const cursor of this.#byName.values()) copied.#byName.set(cursor.name, cursor);
-    return copied;
-  }
-
-  /** All cursors by name, including expired ones. */
-  sorted(): Cursor[] {
-    return [...this.#byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
-  }
-
-  /** Restores the cursors of a checkpoint. */
-  restore(cursors: readonly Cursor[]): void {
-    this.#byName.clear();
-    for (const cursor of cursors) this.#byName.set(cursor.name, cursor);
+  /** Log time is set back to `timestamp`. Cursors with later timestamps get this one. */
+  setBack(timestamp: WallMs): void {
+    this.#byName.update((each) => (each.timestamp > timestamp ? { ...each, timestamp } : each));
   }
 
   /** Does not depend on the order in the map, which may differ between nodes. */

@@ -1,5 +1,4 @@
 // The consumer groups of the log: the last generation of each, and its committed offsets. The table
-// depends only on the log, including its uncommitted entries, and each change can be undone. It
 // decides which commits are valid, so no leader can accept one of a member that lost its partition.
 // Groups without members expire by log time, which is equal on all nodes.
 
@@ -18,6 +17,7 @@ import {
   readGeneration,
 } from "../base/groups.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
+import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
 
 /** A group without members is removed with its offsets when it was idle for this long. */
 export const GROUP_IDLE_MS = 7 * 24 * 3_600_000;
@@ -32,7 +32,6 @@ export interface GroupLimits {
   readonly offsetsMax?: number;
 }
 
-/** A group. It is immutable, so that an undo can keep the previous version. */
 export interface Group {
   readonly name: string;
   readonly generation: Generation;
@@ -51,77 +50,87 @@ export interface GroupWithOffsets extends Group {
 }
 
 interface Stored {
-  group: Group;
-  readonly offsets: Map<PartitionId, GroupOffset>;
-}
-
-/** What is needed to undo a change. */
-export interface GroupUndo {
-  /** The groups as they were, and the offsets that changed; null: there was none. */
-  readonly changed: readonly {
-    readonly name: string;
-    readonly before: Group | null;
-    readonly offsets: readonly (readonly [PartitionId, GroupOffset | null])[];
-  }[];
-  /** Groups that were deleted or have expired. */
-  readonly removed: readonly Stored[];
+  readonly group: Group;
+  readonly offsets: VersionedMap<PartitionId, GroupOffset>;
 }
 
 const NO_GENERATION: Generation = { number: 0, protocol: null, members: [] };
 
-/** A group as it is stored. Valid until the table changes. */
+/** A committed group. Valid until the next commit. */
 export interface GroupView {
   readonly group: Group;
-  readonly offsets: ReadonlyMap<PartitionId, { readonly offset: number }>;
+  readonly offsets: {
+    readonly size: number;
+    get(partition: PartitionId): GroupOffset | undefined;
+    keys(): Iterable<PartitionId>;
+  };
 }
 
 export class GroupTable {
+  readonly #history: History;
   readonly #groupsMax: number;
   readonly #offsetsMax: number;
-  readonly #byName = new Map<string, Stored>();
-  #offsetCount = 0;
+  readonly #byName: VersionedMap<string, Stored>;
+  readonly #offsetCount: Versioned<number>;
 
-  constructor(groupsMax: number = GROUPS_MAX, offsetsMax: number = GROUP_OFFSETS_MAX) {
-    this.#groupsMax = groupsMax;
-    this.#offsetsMax = offsetsMax;
+  /** `groups` are those of a checkpoint. */
+  constructor(
+    history: History,
+    limits: GroupLimits = {},
+    groups: readonly GroupWithOffsets[] = [],
+  ) {
+    this.#history = history;
+    this.#groupsMax = limits.groupsMax ?? GROUPS_MAX;
+    this.#offsetsMax = limits.offsetsMax ?? GROUP_OFFSETS_MAX;
+    this.#byName = new VersionedMap(history);
+    this.#offsetCount = new Versioned(history, 0);
+    for (const { offsets, ...group } of groups) this.#set(group, offsets);
   }
 
   get size(): number {
     return this.#byName.size;
   }
 
-  /** The last generation of a group, also of an expired one; 0 if it had none. */
+  /** The last generation of a group, committed or not, also of an expired one; 0 if it had none. */
   generationOf(name: string): number {
     return this.#byName.get(name)?.group.generation.number ?? 0;
   }
 
-  /** Groups with members: what a new leader continues with. */
+  /** Committed groups with members: what a new leader continues with. */
   inUse(): Group[] {
-    const groups = [...this.#byName.values()].map(({ group }) => group);
+    const groups = this.#byName.committedValues.map(({ group }) => group);
     return groups.filter(({ generation }) => generation.members.length > 0);
   }
 
-  /** The group; null if it does not exist or has expired. `now` is log time. */
+  /** The committed group; null if it does not exist or has expired. `now` is log time. */
   get(name: string, now: WallMs): GroupWithOffsets | null {
-    const stored = this.#live(name, now);
-    return stored === null ? null : withOffsets(stored);
+    const { committed } = this.#history;
+    const stored = this.#live(name, now, committed);
+    return stored === null ? null : withOffsets(stored, committed);
   }
 
-  /**
-   * The group before the latest changes: those of `undos`, the newest first. PERF: copies no other
-   * group, because reads of committed offsets need this.
-   */
-  getBefore(undos: Iterable<GroupUndo>, name: string, now: WallMs): GroupWithOffsets | null {
-    const scratch = new GroupTable();
-    const stored = this.#byName.get(name);
-    if (stored !== undefined) scratch.#insert(stored);
-    for (const { changed, removed } of undos) {
-      scratch.undo({
-        changed: changed.filter((each) => each.name === name),
-        removed: removed.filter(({ group }) => group.name === name),
-      });
-    }
-    return scratch.get(name, now);
+  /** The committed groups that have not expired, by name. */
+  all(now: WallMs): GroupWithOffsets[] {
+    return this.sorted(this.#history.committed).filter((group) => !isExpired(group, now));
+  }
+
+  /** The same groups, unsorted. PERF: copies no offsets. */
+  live(now: WallMs): readonly GroupView[] {
+    const live = this.#byName.committedValues.filter(({ group }) => !isExpired(group, now));
+    return live.map(({ group, offsets }) => ({
+      group,
+      offsets: {
+        size: offsets.committedSize,
+        get: (partition) => offsets.committed(partition),
+        keys: () => offsets.committedValues.map(({ partition }) => partition),
+      },
+    }));
+  }
+
+  /** All groups after the entry at `index` by name, including expired ones. */
+  sorted(index: LogIndex = LATEST): GroupWithOffsets[] {
+    const groups = this.#byName.values(index).map((stored) => withOffsets(stored, index));
+    return groups.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
   /** Returns why a change is refused, or null. `now` is log time. */
@@ -149,150 +158,79 @@ export class GroupTable {
     if (stored === null && this.#byName.size >= this.#groupsMax && this.#expired(now).length === 0)
       return { code: "overloaded", what: "consumer groups", retryAfterMs: 1000 };
     const committed = change.kind === "commit" ? change.offsets : [];
-    const room = this.#offsetsMax - this.#offsetCount;
+    const room = this.#offsetsMax - this.#offsetCount.latest;
     // PERF: offsets that replace others need no room, but they are only counted if room is scarce.
     if (committed.length <= room) return null;
-    const added = committed.filter(({ partition }) => stored?.offsets.has(partition) !== true);
+    const added = committed.filter(({ partition }) => stored?.offsets.get(partition) === undefined);
     if (added.length <= room) return null;
     return { code: "overloaded", what: "offsets of consumer groups", retryAfterMs: 1000 };
   }
 
   /** Applies an entry of the log. The leader's `check` accepted it before it was proposed. */
-  accept(change: GroupChange, index: LogIndex, timestamp: WallMs): GroupUndo {
+  accept(change: GroupChange, index: LogIndex, timestamp: WallMs): void {
     const name = change.group;
-    if (change.kind === "delete") return { changed: [], removed: this.#remove([name]) };
-    const live = this.#live(name, timestamp);
-    const removed = live === null ? this.#remove(this.#expired(timestamp)) : [];
-    const before = live?.group ?? null;
+    if (change.kind === "delete") {
+      this.#remove(name);
+      return;
+    }
+    const before = this.#live(name, timestamp)?.group;
+    if (before === undefined)
+      for (const { group } of this.#expired(timestamp)) this.#remove(group.name);
     const generation =
       change.kind === "generation" ? change.generation : (before?.generation ?? NO_GENERATION);
-    const group: Group = { name, generation, timestamp, index };
-    const stored = live ?? { group, offsets: new Map() };
-    stored.group = group;
-    this.#byName.set(name, stored);
-    const offsets = change.kind === "commit" ? this.#setOffsets(stored, change.offsets) : [];
-    return { changed: [{ name, before, offsets }], removed };
+    this.#set(
+      { name, generation, timestamp, index },
+      change.kind === "commit" ? change.offsets : [],
+    );
   }
 
   /** Removes the offsets of these partitions, whose topic was deleted, in all groups. */
-  forget(partitions: readonly PartitionId[]): GroupUndo {
-    const changed: GroupUndo["changed"][number][] = [];
-    for (const { group, offsets } of this.#byName.values()) {
-      const known = partitions.filter((partition) => offsets.has(partition));
-      if (known.length === 0) continue;
-      const before = known.map((id) => [id, offsets.get(id) ?? null] as const);
-      for (const partition of known) offsets.delete(partition);
-      this.#offsetCount -= known.length;
-      changed.push({ name: group.name, before: group, offsets: before });
-    }
-    return { changed, removed: [] };
-  }
-
-  /** Undoes the latest change that was not undone yet. */
-  undo({ changed, removed }: GroupUndo): void {
-    for (const { name, before, offsets } of changed) {
-      const stored = this.#byName.get(name);
-      assert(stored !== undefined, "a group that was changed exists", name);
-      if (before === null) {
-        this.#remove([name]);
-        continue;
-      }
-      stored.group = before;
-      for (const [partition, offset] of offsets) {
-        if (stored.offsets.delete(partition)) this.#offsetCount--;
-        if (offset === null) continue;
-        stored.offsets.set(partition, offset);
-        this.#offsetCount++;
-      }
-    }
-    for (const stored of removed) this.#insert(stored);
-  }
-
-  /**
-   * Log time is set back to `time`. Groups with later timestamps get this one. Returns them as they
-   * were, for `replace`.
-   */
-  setBack(time: WallMs): readonly Group[] {
-    const ahead = [...this.#byName.values()]
-      .map(({ group }) => group)
-      .filter(({ timestamp }) => timestamp > time);
-    this.replace(ahead.map((group) => ({ ...group, timestamp: time })));
-    return ahead;
-  }
-
-  replace(groups: readonly Group[]): void {
-    for (const group of groups) {
-      const stored = this.#byName.get(group.name);
-      if (stored !== undefined) stored.group = group;
+  forget(partitions: readonly PartitionId[]): void {
+    const gone = new Set(partitions);
+    for (const { offsets } of this.#byName.values()) {
+      const { size } = offsets;
+      // PERF: goes through the shorter list.
+      const ids =
+        size < gone.size ? offsets.values().map(({ partition }) => partition) : partitions;
+      for (const id of ids) if (gone.has(id)) offsets.delete(id);
+      this.#count(offsets.size - size);
     }
   }
 
-  /** An independent copy of the table. */
-  copy(): GroupTable {
-    const copied = new GroupTable(this.#groupsMax, this.#offsetsMax);
-    for (const stored of this.#byName.values()) copied.#insert(stored);
-    return copied;
-  }
-
-  /** All groups by name, including expired ones. */
-  sorted(): GroupWithOffsets[] {
-    const groups = [...this.#byName.values()].map(withOffsets);
-    return groups.sort((a, b) => (a.name < b.name ? -1 : 1));
-  }
-
-  /** The groups that have not expired. PERF: copies no offsets. */
-  live(now: WallMs): readonly GroupView[] {
-    return [...this.#byName.values()].filter(({ group }) => !isExpired(group, now));
-  }
-
-  /** Restores the groups of a checkpoint. */
-  restore(groups: readonly GroupWithOffsets[]): void {
-    this.#byName.clear();
-    this.#offsetCount = 0;
-    for (const { offsets, ...group } of groups) {
-      this.#insert({ group, offsets: new Map(offsets.map((each) => [each.partition, each])) });
-    }
-  }
-
-  #live(name: string, now: WallMs): Stored | null {
-    const stored = this.#byName.get(name);
-    return stored === undefined || isExpired(stored.group, now) ? null : stored;
-  }
-
-  #expired(now: WallMs): string[] {
-    const groups = [...this.#byName.values()].map(({ group }) => group);
-    return groups.filter((group) => isExpired(group, now)).map(({ name }) => name);
-  }
-
-  #remove(names: readonly string[]): Stored[] {
-    return names.map((name) => {
-      const stored = this.#byName.get(name);
-      assert(stored !== undefined, "a group that is removed exists", name);
-      this.#byName.delete(name);
-      this.#offsetCount -= stored.offsets.size;
-      return stored;
+  /** Log time is set back to `timestamp`. Groups with later timestamps get this one. */
+  setBack(timestamp: WallMs): void {
+    this.#byName.update((stored) => {
+      const { group, offsets } = stored;
+      return group.timestamp > timestamp ? { group: { ...group, timestamp }, offsets } : stored;
     });
   }
 
-  /** Copies the offsets: an undo may be applied to several copies of the table. */
-  #insert({ group, offsets }: Stored): void {
-    this.#byName.set(group.name, { group, offsets: new Map(offsets) });
-    this.#offsetCount += offsets.size;
+  #live(name: string, now: WallMs, index: LogIndex = LATEST): Stored | null {
+    const stored = this.#byName.get(name, index);
+    return stored === undefined || isExpired(stored.group, now) ? null : stored;
   }
 
-  /** Returns the offsets that they replace. */
-  #setOffsets(
-    { offsets }: Stored,
-    committed: readonly GroupOffset[],
-  ): (readonly [PartitionId, GroupOffset | null])[] {
-    const replaced = new Map<PartitionId, GroupOffset | null>();
-    for (const each of committed) {
-      const before = offsets.get(each.partition) ?? null;
-      if (!replaced.has(each.partition)) replaced.set(each.partition, before);
-      if (before === null) this.#offsetCount++;
-      offsets.set(each.partition, each);
-    }
-    return [...replaced];
+  #expired(now: WallMs): Stored[] {
+    return this.#byName.values().filter(({ group }) => isExpired(group, now));
+  }
+
+  #set(group: Group, committed: readonly GroupOffset[]): void {
+    const offsets = this.#byName.get(group.name)?.offsets ?? new VersionedMap(this.#history);
+    const { size } = offsets;
+    for (const each of committed) offsets.set(each.partition, each);
+    this.#count(offsets.size - size);
+    this.#byName.set(group.name, { group, offsets });
+  }
+
+  #remove(name: string): void {
+    const stored = this.#byName.get(name);
+    assert(stored !== undefined, "a group that is removed exists", name);
+    this.#byName.delete(name);
+    this.#count(-stored.offsets.size);
+  }
+
+  #count(more: number): void {
+    this.#offsetCount.set(this.#offsetCount.latest + more);
   }
 }
 
@@ -310,8 +248,8 @@ function faultOfCommit({ group, by, offsets }: GroupCommit, last: Generation): G
     : { code: "partition-not-owned", partition: foreign.partition };
 }
 
-function withOffsets({ group, offsets }: Stored): GroupWithOffsets {
-  return { offsets: [...offsets.values()].sort((a, b) => a.partition - b.partition), ...group };
+function withOffsets({ group, offsets }: Stored, index: LogIndex): GroupWithOffsets {
+  return { offsets: offsets.values(index).sort((a, b) => a.partition - b.partition), ...group };
 }
 
 /** A group with members never expires. `now` is log time. */

@@ -12,7 +12,7 @@ import {
 import type { Producer } from "./producers.ts";
 import type { AcceptedBatch } from "./recent-batches.ts";
 
-/** id, epoch (u32), nextSequence, lastTimestamp, batch count (u32), partition or 0 (u32). */
+/** id, epoch (u32), nextSequence, lastTimestamp, batch count (u32), partition (u32). */
 const PRODUCER_BYTES = 36;
 const BATCH_BYTES = 36; // sequence, count (u32), index, term, offset
 
@@ -32,7 +32,7 @@ function putProducers(view: DataView, from: number, producers: readonly Producer
     putU64(view, at + 12, producer.nextSequence);
     putU64(view, at + 20, producer.lastTimestamp);
     view.setUint32(at + 28, producer.batches.length);
-    view.setUint32(at + 32, producer.partition ?? 0);
+    view.setUint32(at + 32, producer.partition);
     at += PRODUCER_BYTES;
     for (const batch of producer.batches) {
       putU64(view, at, batch.sequence);
@@ -66,7 +66,7 @@ export function producersIn(
     const partition = view.getUint32(at + 32) as PartitionId;
     producers.push({
       id: getU64(view, at),
-      ...(partition === 0 ? {} : { partition }),
+      partition,
       epoch: view.getUint32(at + 8),
       nextSequence: getU64(view, at + 12),
       lastTimestamp: getU64(view, at + 20) as WallMs,

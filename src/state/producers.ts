@@ -1,17 +1,23 @@
 // The producers that append to the log: the epoch and next sequence of each, and where its last
-// batches are. This detects appends that are sent again. The table depends only on the log,
-// including its uncommitted entries, and each append can be undone. One table has the producers of
-// the default topic. Another has those of all other partitions, where a producer that appends to
-// several counts once for each.
+// batches are. This detects appends that are sent again. A producer that appends to several
+// partitions counts once for each.
 
 import { assert } from "../base/assert.ts";
-import { type EntryHead, type PartitionSpan, recordCount } from "../base/entry.ts";
+import {
+  type EntryHead,
+  type PartitionSpan,
+  partitionOf,
+  recordCount,
+  spanOf,
+} from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import type { LogIndex, PartitionId, WallMs } from "../base/ids.ts";
+import { type History, VersionedMap } from "./history.ts";
 import {
   type AcceptedBatch,
   type ProducerKey,
   producerKey,
+  RECENT_ENTRIES,
   RecentBatches,
   type StampedBatch,
 } from "./recent-batches.ts";
@@ -21,16 +27,14 @@ export const BATCHES_REMEMBERED = 8;
 
 /** If the table is full, a producer that was idle for this long in log time may be removed. */
 export const PRODUCER_IDLE_MS = 3_600_000;
-/** How many producers the log remembers. All members must have the same limit. */
+/** How many producers partition 0 remembers. All members must have the same limit. */
 export const PRODUCERS_MAX = 10_000;
-/** The same for topics, where each partition counts its own. */
+/** The same for all other partitions together. */
 export const TOPIC_PRODUCERS_MAX = 100_000;
 
-/** Immutable, so that an undo can keep the previous one. */
 export interface Producer {
   readonly id: number;
-  /** Absent in the default topic. */
-  readonly partition?: PartitionId;
+  readonly partition: PartitionId;
   readonly epoch: number;
   /** The number of records that it has appended in this epoch. */
   readonly nextSequence: number;
@@ -45,14 +49,6 @@ export type ProducerVerdict =
   | { readonly kind: "duplicate"; readonly batch: AcceptedBatch }
   | { readonly kind: "refused"; readonly fault: Fault; readonly dependsOn: LogIndex };
 
-/** What is needed to undo an append. */
-export interface ProducerUndo {
-  readonly key: ProducerKey;
-  readonly before: Producer | null;
-  /** An idle producer that was removed to make room. */
-  readonly removed: Producer | null;
-}
-
 export interface ProducerAppend {
   readonly producerId: number;
   readonly epoch: number;
@@ -64,11 +60,41 @@ export interface ProducerAppend {
 
 export class ProducerTable {
   readonly #producersMax: number;
-  readonly #byKey = new Map<ProducerKey, Producer>();
-  #recent = new RecentBatches();
+  readonly #byKey: VersionedMap<ProducerKey, Producer>;
+  readonly #recent: RecentBatches;
+  /** Once the table is full: its producers as they were at some time, the longest idle one last. */
+  #idle: Producer[] = [];
+  /** PERF: the same producer is looked up several times in a row, and a new key must be hashed. */
+  #last = { id: 0, partition: 0, key: "" };
 
-  constructor(producersMax: number) {
+  /** `producers` are those of a checkpoint. */
+  constructor(history: History, producersMax: number, producers: readonly Producer[]) {
     this.#producersMax = producersMax;
+    this.#byKey = new VersionedMap(history);
+    const recent: StampedBatch[] = [];
+    for (const producer of producers) {
+      const { epoch, batches } = producer;
+      const key = keyOf(producer);
+      for (const { sequence, count, index, term, offset } of batches) {
+        if (index <= history.end - RECENT_ENTRIES) continue;
+        recent.push({ sequence, count, index, term, offset, producer: key, epoch });
+      }
+      this.#byKey.set(key, { ...producer, batches: batches.slice(-BATCHES_REMEMBERED) });
+    }
+    this.#recent = new RecentBatches(recent);
+    history.onTruncate((fromIndex) => {
+      this.#recent.truncate(fromIndex);
+      this.#idle = [];
+    });
+  }
+
+  #keyOf(append: ProducerAppend): ProducerKey {
+    const { producerId: id } = append;
+    const partition = partitionOf(append);
+    if (id !== this.#last.id || partition !== this.#last.partition) {
+      this.#last = { id, partition, key: producerKey(id, partition) };
+    }
+    return this.#last.key;
   }
 
   get size(): number {
@@ -77,7 +103,7 @@ export class ProducerTable {
 
   /** Decides whether an append is new, repeated or refused. Changes nothing. */
   check(append: ProducerAppend): ProducerVerdict {
-    const known = this.#byKey.get(producerKey(append.producerId, append.partition?.id));
+    const known = this.#byKey.get(this.#keyOf(append));
     if (known === undefined) return this.#checkNewProducer(append);
     const dependsOn = lastBatch(known).index;
     if (append.epoch < known.epoch) {
@@ -119,7 +145,7 @@ export class ProducerTable {
   }
 
   /** Applies an entry of the log. The leader's `check` found it new before it was proposed. */
-  accept(head: EntryHead): ProducerUndo {
+  accept(head: EntryHead): void {
     const verdict = this.check(head);
     assert(
       verdict.kind === "new",
@@ -127,52 +153,28 @@ export class ProducerTable {
       head.index,
       head.sequence,
     );
-    const { producerId: id, partition, epoch, sequence, index, term } = head;
-    const key = producerKey(id, partition?.id);
-    const before = this.#byKey.get(key) ?? null;
-    let removed: Producer | null = null;
-    if (before === null && this.#byKey.size >= this.#producersMax) {
-      removed = this.#oldest();
-      this.#byKey.delete(keyOf(removed));
+    const { producerId: id, epoch, sequence, index, term, timestamp: lastTimestamp } = head;
+    const key = this.#keyOf(head);
+    const before = this.#byKey.get(key);
+    if (before === undefined && this.#byKey.size >= this.#producersMax) {
+      this.#byKey.delete(keyOf(this.#oldest()));
     }
-    const isSameEpoch = before !== null && before.epoch === epoch;
-    const { offset, count } = partition ?? head;
-    const batches = isSameEpoch ? before.batches.slice(1 - BATCHES_REMEMBERED) : [];
+    const { offset, count } = spanOf(head) ?? head;
+    const batches = before?.epoch === epoch ? before.batches.slice(1 - BATCHES_REMEMBERED) : [];
     const batch: StampedBatch = { sequence, count, index, term, offset, producer: key, epoch };
     batches.push(batch);
     this.#recent.push(batch);
-    const producer: Producer & { partition?: PartitionId } = {
-      id,
-      epoch,
-      nextSequence: sequence + count,
-      lastTimestamp: head.timestamp,
-      batches,
-    };
-    if (partition !== undefined) producer.partition = partition.id;
-    this.#byKey.set(key, producer);
-    return { key, before, removed };
+    const partition = partitionOf(head);
+    const nextSequence = sequence + count;
+    this.#byKey.set(key, { id, partition, epoch, nextSequence, lastTimestamp, batches });
   }
 
-  /**
-   * Log time is set back to `time`. Producers with later timestamps get this one. Returns them as
-   * they were, for `replace`.
-   */
-  setBack(time: WallMs): readonly Producer[] {
-    const ahead = [...this.#byKey.values()].filter(({ lastTimestamp }) => lastTimestamp > time);
-    this.replace(ahead.map((producer) => ({ ...producer, lastTimestamp: time })));
-    return ahead;
-  }
-
-  replace(producers: readonly Producer[]): void {
-    for (const producer of producers) this.#byKey.set(keyOf(producer), producer);
-  }
-
-  /** Undoes the latest append that was not undone yet. */
-  undo(undo: ProducerUndo): void {
-    this.#recent.pop();
-    if (undo.before === null) this.#byKey.delete(undo.key);
-    else this.#byKey.set(undo.key, undo.before);
-    if (undo.removed !== null) this.#byKey.set(keyOf(undo.removed), undo.removed);
+  /** Log time is set back to `time`. Producers with later timestamps get this one. */
+  setBack(time: WallMs): void {
+    this.#byKey.update((each) =>
+      each.lastTimestamp > time ? { ...each, lastTimestamp: time } : each,
+    );
+    this.#idle = [];
   }
 
   /** No append up to `kept` will be undone, and no checkpoint before it will be taken. */
@@ -180,22 +182,14 @@ export class ProducerTable {
     this.#recent.release(kept);
   }
 
-  /** An independent copy of the table. */
-  copy(): ProducerTable {
-    const copied = new ProducerTable(this.#producersMax);
-    for (const [key, producer] of this.#byKey) copied.#byKey.set(key, producer);
-    copied.#recent = this.#recent.copy();
-    return copied;
-  }
-
   /**
    * The producers for a checkpoint after the entry `end`, sorted by partition and id, with their
    * recent batches.
    */
   checkpointed(end: LogIndex): Producer[] {
-    const producers = [...this.#byKey.values()].sort((a, b) => {
-      return (a.partition ?? 0) - (b.partition ?? 0) || a.id - b.id;
-    });
+    const producers = this.#byKey
+      .values(end)
+      .sort((a, b) => a.partition - b.partition || a.id - b.id);
     const older = this.#recent.olderOf(producers, end);
     return producers.map((producer) => {
       const before = older.get(keyOf(producer));
@@ -204,29 +198,17 @@ export class ProducerTable {
     });
   }
 
-  /** Restores the producers of a checkpoint. Old releases stored 8 batches of each. */
-  restore(producers: readonly Producer[]): void {
-    this.#byKey.clear();
-    const recent: StampedBatch[] = [];
-    for (const producer of producers) {
-      const { epoch, batches } = producer;
-      const key = keyOf(producer);
-      for (const { sequence, count, index, term, offset } of batches)
-        recent.push({ sequence, count, index, term, offset, producer: key, epoch });
-      const last = batches.slice(-BATCHES_REMEMBERED);
-      this.#byKey.set(key, { ...producer, batches: last });
-    }
-    this.#recent = new RecentBatches(recent);
-  }
-
   /** The producer whose last batch is the oldest: the same one on all nodes. */
   #oldest(): Producer {
-    let oldest: Producer | null = null;
-    for (const producer of this.#byKey.values()) {
-      if (oldest === null || lastBatch(producer).index < lastBatch(oldest).index) oldest = producer;
+    assert(this.size > 0, "a full table has an oldest producer");
+    // PERF: a producer that has appended since the sorting is newer than all that have not.
+    for (;;) {
+      const oldest = this.#idle.at(-1);
+      if (oldest === undefined) {
+        this.#idle = this.#byKey.values().sort((a, b) => lastBatch(b).index - lastBatch(a).index);
+      } else if (this.#byKey.get(keyOf(oldest)) === oldest) return oldest;
+      else this.#idle.pop();
     }
-    assert(oldest !== null, "a full table has an oldest producer");
-    return oldest;
   }
 }
 

@@ -4,14 +4,11 @@
 
 import type { LogIndex, Offset, PartitionId, Term } from "../base/ids.ts";
 
-/**
- * The key of a producer: in the default topic its id, in another partition the partition and the
- * id.
- */
-export type ProducerKey = number | string;
+/** A producer has a sequence of its own in each partition. */
+export type ProducerKey = string;
 
-export function producerKey(id: number, partition: PartitionId | undefined): ProducerKey {
-  return partition === undefined ? id : `${partition}/${id}`;
+export function producerKey(id: number, partition: PartitionId): ProducerKey {
+  return `${partition}/${id}`;
 }
 
 /** A batch in the log. */
@@ -38,7 +35,7 @@ const CHECKPOINTED_MAX = 256;
 /** A producer with the batches that producers.ts remembers. */
 export interface KnownBatches {
   readonly id: number;
-  readonly partition?: PartitionId;
+  readonly partition: PartitionId;
   readonly epoch: number;
   readonly batches: readonly AcceptedBatch[];
 }
@@ -55,15 +52,8 @@ export class RecentBatches {
     this.#batches.push(batch);
   }
 
-  /** Undoes the last push. */
-  pop(): void {
-    this.#batches.pop();
-  }
-
-  copy(): RecentBatches {
-    const copied = new RecentBatches();
-    copied.#batches = this.#batches.slice();
-    return copied;
+  truncate(fromIndex: LogIndex): void {
+    this.#batches.length = this.#batches.findLastIndex(({ index }) => index < fromIndex) + 1;
   }
 
   /** No push up to `kept` will be undone, and no checkpoint before it will be taken. */

@@ -1,9 +1,8 @@
-// The state that results from the log: producers, consumers' cursors, topics, the membership, the
-// start offset, the fence, and what is committed.
+// The state that results from the log: topics, producers, cursors, consumer groups and members.
 //
 // It includes uncommitted entries. So a leader checks an append against everything that may still
-// be committed before it, and each check is done only once. If entries are truncated, their effects
-// are undone. The node reports what was appended, truncated and committed.
+// be committed before it, and each check is done only once. The node reports what was appended,
+// truncated and committed; history.ts undoes what was truncated.
 
 import { assert } from "../base/assert.ts";
 import { type Membership, NO_MEMBERS } from "../base/cluster-members.ts";
@@ -14,25 +13,32 @@ import {
   type EntryHead,
   LOG_START,
   type LogPoint,
+  partitionOf,
   pointAfter,
+  spanOf,
 } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
-import { ARCHIVE_LEVEL } from "../base/features.ts";
-import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
-import { type CheckpointState, decodeCheckpoint, encodeCheckpoint } from "./checkpoint.ts";
-import { type Cursor, CursorTable, type CursorUndo, isExpired } from "./cursors.ts";
-import type { GroupLimits } from "./groups.ts";
-import { Horizons } from "./horizons.ts";
 import {
-  type Producer,
-  type ProducerAppend,
-  ProducerTable,
-  type ProducerUndo,
-} from "./producers.ts";
+  DEFAULT_PARTITION,
+  type LogIndex,
+  type Offset,
+  type PartitionId,
+  type WallMs,
+} from "../base/ids.ts";
+import {
+  type CheckpointState,
+  decodeCheckpoint,
+  defaultPage,
+  encodeCheckpoint,
+} from "./checkpoint.ts";
+import { type Cursor, CursorTable, isExpired } from "./cursors.ts";
+import { type GroupLimits, GroupTable } from "./groups.ts";
+import { History, Versioned } from "./history.ts";
+import { type ProducerAppend, ProducerTable, TOPIC_PRODUCERS_MAX } from "./producers.ts";
 import type { AcceptedBatch } from "./recent-batches.ts";
-import { TopicState, type TopicStateUndo } from "./topic-state.ts";
-import type { TopicRefusal } from "./topics.ts";
-import { Versions } from "./versions.ts";
+import type { DecodedPage } from "./topic-pages.ts";
+import { type PartitionConditions, type TopicRefusal, TopicState } from "./topic-state.ts";
+import { decodePages } from "./topics-checkpoint.ts";
 
 /** The leader's decision about an append before it is proposed. */
 export type Admission =
@@ -45,26 +51,8 @@ export type Admission =
    */
   | { readonly kind: "refused"; readonly fault: Fault; readonly dependsOn: LogIndex };
 
-interface TailEntry {
-  readonly head: EntryHead;
-  readonly undo: ProducerUndo | null;
-  readonly cursorUndo: CursorUndo | null;
-  readonly clockUndo: ClockUndo | null;
-  readonly topicUndo: TopicStateUndo | null;
-}
-
-/** The cursors and producers that had later timestamps when log time was set back. */
-interface ClockUndo {
-  readonly cursors: readonly Cursor[];
-  readonly producers: readonly Producer[];
-}
-
 /** The conditions of an append. */
-export interface Conditions {
-  /** Append only if the log ends exactly here. Null: in any case. */
-  readonly expectedEndOffset: Offset | null;
-  /** Append only if the log is fenced with this token. Absent: in any case. */
-  readonly fencingToken?: string;
+export interface Conditions extends PartitionConditions {
   /** For a cursor: commit only if it is here now; null: if it does not exist. Absent: always. */
   readonly expectedCursor?: Offset | null;
 }
@@ -73,28 +61,27 @@ export interface Proposed extends ProducerAppend {
   readonly control?: Control;
 }
 
-/** The current fencing token and the index of its entry. */
-interface Fence {
-  readonly token: string;
-  readonly index: LogIndex;
-}
-
 /** The state after an entry. The user's state machine adds its part before it is encoded. */
 export type StateAt = Omit<CheckpointState, "machine"> & { readonly at: LogPoint };
 
 /** The number of cursors in a log. It must be equal on all nodes, which expire the same ones. */
 export const CURSORS_MAX = 10_000;
 
+interface Limits extends GroupLimits {
+  readonly producersMax: number;
+  readonly cursorsMax: number;
+}
+
 export class State {
-  #producers: ProducerTable;
-  readonly #memberships: Versions<Membership>;
-  readonly #levels: Versions<number>;
-  readonly #horizons: Versions<Horizons>;
-  readonly #starts: Versions<Offset>;
-  readonly #fences: Versions<Fence>;
-  #cursors: CursorTable;
-  /** All topics but the default one, and consumer groups. */
   readonly topics: TopicState;
+  readonly groups: GroupTable;
+  readonly #history: History;
+  /** Those of partition 0 and all others: the format gives each a limit and a list of its own. */
+  readonly #producers: readonly [ProducerTable, ProducerTable];
+  readonly #cursors: CursorTable;
+  readonly #membership: Versioned<Membership>;
+  readonly #membershipIndex: Versioned<LogIndex>;
+  readonly #level: Versioned<number>;
   #machine: FrozenBytes;
   /** Entries up to here are released: their effects cannot be undone or asked for. */
   #kept: LogPoint;
@@ -104,19 +91,32 @@ export class State {
    * The entries after `#kept`: first the committed ones, at which a checkpoint may be taken, then
    * the others.
    */
-  #tail: TailEntry[] = [];
+  readonly #tail: EntryHead[] = [];
   /** Released entries that are still at the front of `#tail`. */
   #released = 0;
 
-  private constructor(tables: Tables, at: LogPoint, from: CheckpointState) {
-    this.#producers = tables.producers;
-    this.#cursors = tables.cursors;
-    this.topics = tables.topics;
-    this.#memberships = new Versions(from.membership, at.index);
-    this.#levels = new Versions(from.featureLevel);
-    this.#horizons = new Versions(from.horizons);
-    this.#starts = new Versions(from.startOffset);
-    this.#fences = new Versions({ token: from.fence, index: at.index });
+  private constructor(
+    limits: Limits,
+    at: LogPoint,
+    from: CheckpointState,
+    pages: readonly DecodedPage[],
+  ) {
+    const history = new History(at.index);
+    this.#history = history;
+    this.groups = new GroupTable(history, limits, from.groups);
+    const nextPartition = from.topics?.nextPartition ?? 1;
+    this.topics = new TopicState(history, this.groups, nextPartition, [
+      defaultPage(from, at),
+      ...pages,
+    ]);
+    this.#producers = [
+      new ProducerTable(history, limits.producersMax, from.producers),
+      new ProducerTable(history, TOPIC_PRODUCERS_MAX, from.topics?.producers ?? []),
+    ];
+    this.#cursors = new CursorTable(history, limits.cursorsMax, from.cursors);
+    this.#membership = new Versioned(history, from.membership);
+    this.#membershipIndex = new Versioned(history, at.index);
+    this.#level = new Versioned(history, from.featureLevel);
     this.#machine = from.machine;
     this.#kept = at;
     this.#committed = at;
@@ -125,10 +125,9 @@ export class State {
 
   /** The state of an empty log. */
   static empty(producersMax: number, cursorsMax = CURSORS_MAX, groups: GroupLimits = {}): State {
-    return new State(tablesOf(producersMax, cursorsMax, groups), LOG_START, {
+    const nothing: CheckpointState = {
       membership: NO_MEMBERS,
       featureLevel: 0,
-      horizons: Horizons.NONE,
       startOffset: 0 as Offset,
       fence: "",
       producers: [],
@@ -136,7 +135,8 @@ export class State {
       topics: null,
       groups: [],
       machine: EMPTY_BYTES,
-    });
+    };
+    return new State({ ...groups, producersMax, cursorsMax }, LOG_START, nothing, []);
   }
 
   /** The state in a checkpoint at `at`. Null if the bytes are not valid. */
@@ -148,12 +148,9 @@ export class State {
     groups: GroupLimits = {},
   ): State | null {
     const checkpoint = decodeCheckpoint(bytes);
-    if (checkpoint === null) return null;
-    const tables = tablesOf(producersMax, cursorsMax, groups);
-    tables.producers.restore(checkpoint.producers);
-    tables.cursors.restore(checkpoint.cursors);
-    if (!tables.topics.maybeRestore(checkpoint)) return null;
-    return new State(tables, at, checkpoint);
+    const pages = checkpoint?.topics ? decodePages(checkpoint.topics) : [];
+    if (checkpoint === null || pages === null) return null;
+    return new State({ ...groups, producersMax, cursorsMax }, at, checkpoint, pages);
   }
 
   /**
@@ -175,12 +172,12 @@ export class State {
   }
 
   get producerCount(): number {
-    return this.#producers.size;
+    return this.#producers[0].size + this.#producers[1].size;
   }
 
   /** The last membership in the log, committed or not: it is in force when it is appended. */
   get membership(): Membership {
-    return this.#memberships.latest;
+    return this.#membership.latest;
   }
 
   /**
@@ -188,36 +185,31 @@ export class State {
    * from.
    */
   get membershipIndex(): LogIndex {
-    return this.#memberships.latestIndex;
+    return this.#membershipIndex.latest;
   }
 
   get committedMembership(): Membership {
-    return this.#memberships.at(this.#committed.index);
+    return this.#membership.committed;
   }
 
   /** The committed feature level. */
   get featureLevel(): number {
-    return this.#levels.at(this.#committed.index);
+    return this.#level.committed;
   }
 
   /** The level at the end of the log, which decides what the leader may append. */
   get latestFeatureLevel(): number {
-    return this.#levels.latest;
+    return this.#level.latest;
   }
 
-  /** The committed horizons of tombstones. */
-  get horizons(): Horizons {
-    return this.#horizons.at(this.#committed.index);
-  }
-
-  /** The first offset that was not trimmed. */
+  /** Where partition 0 begins. With `keptFromAt` it decides where the log may begin. */
   get startOffset(): Offset {
-    return this.#starts.at(this.#committed.index);
+    return this.startOffsetAt(this.#committed.index);
   }
 
-  /** The first offset that is not trimmed after the entry at `index`, committed or not. */
+  /** The same after the entry at `index`, committed or not. */
   startOffsetAt(index: LogIndex): Offset {
-    return this.#starts.at(index);
+    return this.topics.recordsAt(DEFAULT_PARTITION, index).startOffset;
   }
 
   /**
@@ -228,131 +220,103 @@ export class State {
    */
   keptFromAt(index: LogIndex): LogIndex | null {
     const isLast = index >= this.#end.index;
-    const keptFrom = isLast ? this.topics.lastKeptFrom : this.topics.keptFrom;
+    const keptFrom = this.topics.keptFromAt(isLast ? index : this.#committed.index);
     const { index: last } = this.#committed;
     return keptFrom === null ? null : (Math.min(keptFrom, last + 1) as LogIndex);
   }
 
   /** The committed cursors with these names, or all. Without expired ones. */
   committedCursors(names: readonly string[] | null): readonly Cursor[] {
-    const now = this.#committed.timestamp;
-    const cursors = this.#cursorsAt(this.#committed.index);
-    const found = names === null ? cursors.sorted() : names.map((name) => cursors.get(name));
-    return found.filter((cursor) => cursor !== null && !isExpired(cursor, now)) as Cursor[];
+    const { index, timestamp } = this.#committed;
+    return this.#cursors.at(index, names).filter((cursor) => !isExpired(cursor, timestamp));
   }
 
-  /** Whether an entry has no records that a reader can ask for, now or later. */
-  isTrimmed({ kind, offset, count, partition }: EntryHead): boolean {
-    if (partition !== undefined) return !this.topics.isKept(partition);
-    return kind === "records" && offset + count <= this.startOffset;
+  /** Whether an entry has records, but none that a reader can ask for, now or later. */
+  isTrimmed(head: EntryHead): boolean {
+    const span = spanOf(head);
+    return span !== null && !this.topics.isKept(span);
   }
 
   /** Decides whether an entry may be proposed now. Changes nothing. */
   admit(append: Proposed, conditions: Conditions): Admission {
+    const partition = partitionOf(append);
     if (append.producerId !== 0) {
-      const isOfTopic = append.partition !== undefined;
-      const verdict = isOfTopic ? this.topics.checkProducer(append) : this.#producers.check(append);
+      const verdict = this.#producersOf(partition).check(append);
       if (verdict.kind !== "new") return verdict;
     }
-    const { control } = append;
-    const now = Math.max(this.#end.timestamp, append.timestamp) as WallMs;
-    const partition = partitionOf(append);
     const refused =
-      partition === null
-        ? this.#checkChange(control, conditions, now)
-        : this.topics.check(partition, control, conditions, this.#committed);
-    if (refused !== null) return { kind: "refused", ...refused };
-    if (partition !== null) return { kind: "new" };
-    // Uncommitted records may be truncated and replaced, so only committed ones can be trimmed.
-    if (control?.kind === "trim" && control.startOffset > this.#committed.endOffset) {
-      const [startOffset, endOffset] = [this.startOffset, this.#committed.endOffset];
-      const offset = control.startOffset;
-      const fault: Fault = { code: "offset-out-of-range", offset, startOffset, endOffset };
-      return { kind: "refused", fault, dependsOn: this.#committed.index };
-    }
-    const { token, index } = this.#fences.latest;
-    const { fencingToken, expectedEndOffset } = conditions;
-    if (fencingToken !== undefined && fencingToken !== token) {
-      return { kind: "refused", fault: { code: "fenced-off" }, dependsOn: index };
-    }
-    if (expectedEndOffset !== null && expectedEndOffset !== this.#end.endOffset) {
-      const endOffset = this.#end.endOffset;
-      const fault: Fault = { code: "end-offset-mismatch", expected: expectedEndOffset, endOffset };
-      return { kind: "refused", fault, dependsOn: this.#end.index };
-    }
-    return { kind: "new" };
+      this.#checkChange(append, conditions) ??
+      this.topics.check(partition, append.control, conditions);
+    return refused === null ? { kind: "new" } : { kind: "refused", ...refused };
   }
 
   #checkChange(
-    control: Control | undefined,
+    { control, timestamp }: Proposed,
     { expectedCursor }: Conditions,
-    now: WallMs,
   ): TopicRefusal | null {
     if (control?.kind === "topic") return this.topics.checkTopic(control.change);
+    const now = Math.max(this.#end.timestamp, timestamp) as WallMs;
     let fault: Fault | null = null;
     if (control?.kind === "cursor") fault = this.#cursors.check(control, expectedCursor, now);
-    if (control?.kind === "group") fault = this.topics.checkGroup(control.change, now);
+    if (control?.kind === "group") fault = this.groups.check(control.change, now);
     // The reason may be an entry that deleted the cursor or group, or the log time.
     return fault === null ? null : { fault, dependsOn: this.#end.index };
+  }
+
+  #producersOf(partition: PartitionId): ProducerTable {
+    return this.#producers[partition === DEFAULT_PARTITION ? 0 : 1];
   }
 
   append(head: EntryHead): void {
     const broken = brokenLink(this.#end, head);
     assert(broken === null, "an appended entry follows the last one", head.index, broken);
-    const isOfDefault = head.producerId !== 0 && head.partition === undefined;
-    const undo = isOfDefault ? this.#producers.accept(head) : null;
-    const { control, index, timestamp } = head;
-    const cursorUndo =
-      control?.kind === "cursor" ? this.#cursors.accept(control, index, timestamp) : null;
-    const clockUndo = head.kind === "clock" ? this.#setBack(timestamp) : null;
-    const topicUndo = this.topics.append(head);
-    this.#tail.push({ head, undo, cursorUndo, clockUndo, topicUndo });
+    this.#history.begin(head.index);
+    if (head.producerId !== 0) this.#producersOf(partitionOf(head)).accept(head);
+    const span = spanOf(head);
+    if (head.control !== undefined) this.#apply(head.control, head);
+    else if (span !== null) this.topics.append(span, head.index);
+    else if (head.kind === "clock") {
+      for (const table of [...this.#producers, this.#cursors, this.groups])
+        table.setBack(head.timestamp);
+    }
+    this.#tail.push(head);
     this.#end = pointAfter(head);
-    if (partitionOf(head) !== null) return;
-    if (control?.kind === "fence") this.#fences.set(index, { token: control.token, index });
-    else if (control?.kind === "membership") this.#memberships.set(head.index, control.membership);
-    else if (control?.kind === "feature-level") this.#raiseLevel(index, control.level);
-    else if (control?.kind === "horizons") {
-      this.#horizons.set(index, this.#horizons.latest.with(index, control.horizons));
-    } else if (control?.kind === "trim") {
-      const startOffset = Math.max(this.#starts.latest, control.startOffset) as Offset;
-      this.#starts.set(head.index, startOffset);
-    }
   }
 
-  #raiseLevel(index: LogIndex, level: number): void {
-    const before = this.#levels.latest;
-    if (level > before) this.#levels.set(index, level);
-    if (before < ARCHIVE_LEVEL && level >= ARCHIVE_LEVEL) {
-      this.#horizons.set(index, Horizons.since(index));
+  #apply(control: Control, head: EntryHead): void {
+    const { index, timestamp } = head;
+    switch (control.kind) {
+      case "trim":
+        this.topics.trim(partitionOf(head), control, index);
+        break;
+      case "fence":
+        this.topics.fence(partitionOf(head), control.token, index);
+        break;
+      case "topic":
+        this.topics.change(control.change, head);
+        break;
+      case "group":
+        this.groups.accept(control.change, index, timestamp);
+        break;
+      case "cursor":
+        this.#cursors.accept(control, index, timestamp);
+        break;
+      case "membership":
+        this.#membership.set(control.membership);
+        this.#membershipIndex.set(index);
+        break;
+      case "feature-level":
+        this.#level.set(Math.max(this.#level.latest, control.level));
     }
-  }
-
-  #setBack(time: WallMs): ClockUndo {
-    const producers = this.#producers.setBack(time);
-    return { cursors: this.#cursors.setBack(time), producers };
   }
 
   /** The entries from `fromIndex` on were truncated. */
   truncate(fromIndex: LogIndex): void {
     assert(fromIndex > this.#committed.index, "a committed entry stays", fromIndex);
-    while (this.#end.index >= fromIndex) {
-      const dropped = this.#tail.pop();
-      assert(dropped !== undefined, "the tail reaches down to what is committed");
-      if (dropped.undo !== null) this.#producers.undo(dropped.undo);
-      if (dropped.cursorUndo !== null) this.#cursors.undo(dropped.cursorUndo);
-      if (dropped.topicUndo !== null) this.topics.undo(dropped.topicUndo);
-      this.#producers.replace(dropped.clockUndo?.producers ?? []);
-      this.#cursors.replace(dropped.clockUndo?.cursors ?? []);
-      const last = this.#tail.at(-1);
-      const live = this.#tail.length > this.#released;
-      this.#end = live && last !== undefined ? pointAfter(last.head) : this.#kept;
-    }
-    this.#memberships.truncate(fromIndex);
-    this.#levels.truncate(fromIndex);
-    this.#horizons.truncate(fromIndex);
-    this.#starts.truncate(fromIndex);
-    this.#fences.truncate(fromIndex);
+    if (fromIndex > this.#end.index) return;
+    this.#history.truncate(fromIndex);
+    this.#tail.length -= this.#end.index - fromIndex + 1;
+    this.#end = this.#pointAt((fromIndex - 1) as LogIndex);
   }
 
   /**
@@ -369,25 +333,21 @@ export class State {
       const before = this.#committed;
       const head = this.#headAfter(before.index);
       this.#committed = pointAfter(head);
-      this.topics.commit(head);
+      this.topics.beforeCommit(head);
+      this.#history.commit(head.index);
       each(head, before);
     }
   }
 
   /** No checkpoint before the committed entry at `index` is needed any more. */
   release(index: LogIndex): void {
-    const upTo = Math.min(index, this.#committed.index);
-    while (this.#kept.index < upTo) {
-      this.#kept = pointAfter(this.#headAfter(this.#kept.index));
-      this.#released++;
-    }
-    this.#producers.release(this.#kept.index);
-    this.topics.release(this.#kept.index);
-    this.#memberships.release(this.#kept.index);
-    this.#levels.release(this.#kept.index);
-    this.#horizons.release(this.#kept.index);
-    this.#starts.release(this.#kept.index);
-    this.#fences.release(this.#kept.index);
+    const upTo = Math.min(index, this.#committed.index) as LogIndex;
+    if (upTo <= this.#kept.index) return;
+    const kept = this.#pointAt(upTo);
+    this.#released += upTo - this.#kept.index;
+    this.#kept = kept;
+    this.#history.release(upTo);
+    for (const table of this.#producers) table.release(upTo);
     // PERF: removing released entries in bulk keeps the cost per commit constant.
     if (this.#released > 1024 || this.#released === this.#tail.length) {
       this.#tail.splice(0, this.#released);
@@ -403,42 +363,23 @@ export class State {
   }
 
   #stateAfter(index: LogIndex): StateAt {
-    const producers = this.#producers.copy();
-    const later = this.#tail.slice(this.#tail.length - (this.#end.index - index)).reverse();
-    for (const { undo, clockUndo } of later) {
-      if (undo !== null) producers.undo(undo);
-      producers.replace(clockUndo?.producers ?? []);
-    }
-    return {
-      at:
-        index === this.#kept.index
-          ? this.#kept
-          : pointAfter(this.#headAfter((index - 1) as LogIndex)),
-      membership: this.#memberships.at(index),
-      featureLevel: this.#levels.at(index),
-      horizons: this.#horizons.at(index),
-      startOffset: this.#starts.at(index),
-      fence: this.#fences.at(index).token,
-      producers: producers.checkpointed(index),
-      cursors: this.#cursorsAt(index).sorted(),
-      ...this.topics.at(index, later, this.#committed.index),
+    const { startOffset, fence } = this.topics.recordsAt(DEFAULT_PARTITION, index);
+    const topics = {
+      ...this.topics.checkpointed(index),
+      producers: this.#producers[1].checkpointed(index),
     };
-  }
-
-  /**
-   * The cursors after the entry at `index`. PERF: copies them only if later entries changed one.
-   */
-  #cursorsAt(index: LogIndex): CursorTable {
-    const from = this.#tail.length - (this.#end.index - index);
-    const changes = ({ cursorUndo, clockUndo }: TailEntry) => (cursorUndo ?? clockUndo) !== null;
-    if (!this.#tail.slice(from).some(changes)) return this.#cursors;
-    const cursors = this.#cursors.copy();
-    for (let at = this.#tail.length - 1; at >= from; at--) {
-      const { cursorUndo, clockUndo } = this.#tail[at] as TailEntry;
-      if (cursorUndo !== null) cursors.undo(cursorUndo);
-      cursors.replace(clockUndo?.cursors ?? []);
-    }
-    return cursors;
+    const groups = this.groups.sorted(index);
+    return {
+      at: this.#pointAt(index),
+      membership: this.#membership.at(index),
+      featureLevel: this.#level.at(index),
+      startOffset,
+      fence,
+      producers: this.#producers[0].checkpointed(index),
+      cursors: this.#cursors.at(index),
+      topics: topics.nextPartition === 1 && groups.length === 0 ? null : topics,
+      groups,
+    };
   }
 
   /** The committed state without the user's state machine. Equal logs give equal bytes. */
@@ -448,40 +389,23 @@ export class State {
 
   /** The same for all entries, committed or not: what the next append is checked against. */
   encodeLatest(): FrozenBytes {
-    const { index } = this.#end;
-    return encodeStateAt({ ...this.#stateAfter(index), ...this.topics.latest(index) }, EMPTY_BYTES);
+    return encodeStateAt(this.#stateAfter(this.#end.index), EMPTY_BYTES);
+  }
+
+  #pointAt(index: LogIndex): LogPoint {
+    if (index === this.#kept.index) return this.#kept;
+    return pointAfter(this.#headAfter((index - 1) as LogIndex));
   }
 
   /** The header of the entry after `index`, which is not before `#kept`. */
   #headAfter(index: LogIndex): EntryHead {
     const entry = this.#tail[this.#released + index - this.#kept.index];
     assert(entry !== undefined, "the tail reaches from what is kept to the end", index);
-    return entry.head;
+    return entry;
   }
 }
 
 /** The bytes of a checkpoint. `machine` is the state of the user's state machine, or empty. */
 export function encodeStateAt(state: StateAt, machine: FrozenBytes): FrozenBytes {
   return encodeCheckpoint({ ...state, machine });
-}
-
-/** The partition that an entry has records of, trims or fences; null for the default topic. */
-function partitionOf({ partition, control }: Proposed): PartitionId | null {
-  if (partition !== undefined) return partition.id;
-  if (control?.kind === "fence") return control.partition ?? null;
-  return control?.kind === "trim" ? (control.partition?.id ?? null) : null;
-}
-
-interface Tables {
-  readonly producers: ProducerTable;
-  readonly cursors: CursorTable;
-  readonly topics: TopicState;
-}
-
-function tablesOf(producersMax: number, cursorsMax: number, groups: GroupLimits): Tables {
-  return {
-    producers: new ProducerTable(producersMax),
-    cursors: new CursorTable(cursorsMax),
-    topics: new TopicState(groups),
-  };
 }

@@ -1,29 +1,34 @@
 // Topics and partitions in a checkpoint, as bytes. They are divided into pages by the numbers of
 // the partitions, so that a checkpoint encodes only the pages that have changed since the last one.
-// docs/formats.md has the layout.
+// Partition 0 is in the checkpoint's head, not in a page. docs/formats.md has the layout.
 
 import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
 import { FieldReader, FieldWriter } from "../base/encoding/varint.ts";
-import { isCount, type LogIndex, type Offset, type PartitionId, type WallMs } from "../base/ids.ts";
+import {
+  DEFAULT_PARTITION,
+  isCount,
+  type LogIndex,
+  type Offset,
+  type PartitionId,
+  type WallMs,
+} from "../base/ids.ts";
 import { faultOfTopicSettings, TOPIC_SETTINGS, type TopicSettings } from "../base/topics.ts";
-import { firstKept, type Partition, type Topic } from "./topic.ts";
+import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
+import { firstKept, NOTHING_KEPT, type Partition, type Topic } from "./topic.ts";
 
 /** Partition numbers of one page. */
-const PAGE_PARTITIONS = 1024;
+export const PAGE_PARTITIONS = 1024;
 
 export interface TopicPage {
   readonly number: number;
   readonly bytes: Uint8Array;
-  /** The lowest `keptFrom` of its partitions with records. */
-  readonly keptFrom: LogIndex;
-  readonly isEmpty: boolean;
 }
 
 /** The data that a page is encoded from. */
 export interface PageContent {
   /** The topic whose first partition this is. */
-  topicAt(first: PartitionId): Topic | undefined;
-  partitionAt(id: PartitionId): Partition | undefined;
+  topicAt(first: PartitionId, index: LogIndex): Topic | undefined;
+  partitionAt(id: PartitionId, index: LogIndex): Partition | undefined;
 }
 
 export interface DecodedPage {
@@ -31,17 +36,110 @@ export interface DecodedPage {
   readonly partitions: readonly (readonly [PartitionId, Partition])[];
 }
 
-export function pageOf(id: PartitionId): number {
-  return Math.floor(id / PAGE_PARTITIONS);
+interface Page {
+  readonly number: number;
+  /** The first entry that its partitions need. */
+  readonly keptFrom: LogIndex;
+  /** All versions of the page share it. The bytes are valid from the entry `changedIndex` on. */
+  readonly cache: { changedIndex: LogIndex; bytes: Uint8Array | null };
 }
 
-export function encodePage(number: number, content: PageContent): TopicPage {
+/** The pages that are not empty. A trim searches one page for the oldest record, not all partitions. */
+export class TopicPages {
+  readonly #history: History;
+  readonly #content: PageContent;
+  readonly #pages: VersionedMap<number, Page>;
+  readonly #keptFrom: Versioned<LogIndex>;
+
+  constructor(history: History, content: PageContent) {
+    this.#history = history;
+    this.#content = content;
+    this.#pages = new VersionedMap(history);
+    this.#keptFrom = new Versioned(history, NOTHING_KEPT);
+  }
+
+  /** The first entry that any page needs. */
+  keptFromAt(index: LogIndex): LogIndex {
+    return this.#keptFrom.at(index);
+  }
+
+  /** The pages after the entry at `index`, ascending. */
+  at(index: LogIndex): TopicPage[] {
+    const pages = this.#pages.values(index).sort((a, b) => a.number - b.number);
+    return pages.map(({ number, cache }) => {
+      const isSettled = cache.changedIndex <= Math.min(index, this.#history.committed);
+      if (!isSettled) return { number, bytes: encodePage(number, this.#content, index) };
+      cache.bytes ??= encodePage(number, this.#content, index);
+      return { number, bytes: cache.bytes };
+    });
+  }
+
+  topicChanged({ partitions }: Topic): void {
+    this.#touch(partitions[0] as PartitionId);
+  }
+
+  topicDeleted({ partitions }: Topic): void {
+    const pages = new Set(partitions.map((id) => this.#touch(id) as Page));
+    for (const page of pages) this.#search(page);
+  }
+
+  partitionChanged(id: PartitionId, before: Partition | undefined, after: Partition): void {
+    const page = this.#touch(id);
+    const keptFrom = firstKept(after);
+    if (page === null || keptFrom === page.keptFrom) return;
+    if (keptFrom < page.keptFrom) {
+      this.#pages.set(page.number, { ...page, keptFrom });
+      if (keptFrom < this.#keptFrom.latest) this.#keptFrom.set(keptFrom);
+    } else if (firstKept(before) === page.keptFrom) this.#search(page);
+  }
+
+  #touch(id: PartitionId): Page | null {
+    if (id === DEFAULT_PARTITION) return null;
+    const number = Math.floor(id / PAGE_PARTITIONS);
+    const changedIndex = this.#history.end;
+    let page = this.#pages.get(number);
+    if (page === undefined) {
+      page = { number, keptFrom: NOTHING_KEPT, cache: { changedIndex, bytes: null } };
+      this.#pages.set(number, page);
+    }
+    page.cache.changedIndex = changedIndex;
+    page.cache.bytes = null;
+    return page;
+  }
+
+  /** The page has lost records, which may have been its oldest or its last. */
+  #search(page: Page): void {
+    let keptFrom = NOTHING_KEPT;
+    let isEmpty = true;
+    const [first, end] = rangeOf(page.number);
+    // PERF: retention trims in ascending order, so the search from the end stops early.
+    for (let id = (end - 1) as PartitionId; id >= first; id--) {
+      const partition = this.#content.partitionAt(id, LATEST);
+      isEmpty &&= (partition ?? this.#content.topicAt(id, LATEST)) === undefined;
+      keptFrom = Math.min(keptFrom, firstKept(partition)) as LogIndex;
+      if (!isEmpty && keptFrom === page.keptFrom) return;
+    }
+    this.#pages.set(page.number, isEmpty ? undefined : { ...page, keptFrom });
+    if (page.keptFrom > this.#keptFrom.latest) return;
+    const lowest = this.#pages
+      .values()
+      .reduce((low: number, each) => Math.min(low, each.keptFrom), keptFrom);
+    this.#keptFrom.set(lowest as LogIndex);
+  }
+}
+
+/** The first partition of a page, and that of the next. */
+function rangeOf(number: number): readonly [PartitionId, number] {
+  return [Math.max(1, number * PAGE_PARTITIONS) as PartitionId, (number + 1) * PAGE_PARTITIONS];
+}
+
+export function encodePage(number: number, content: PageContent, index: LogIndex): Uint8Array {
   const topics: Topic[] = [];
   const partitions: (readonly [PartitionId, Partition])[] = [];
-  const end = (number + 1) * PAGE_PARTITIONS;
-  for (let id = (number * PAGE_PARTITIONS) as PartitionId; id < end; id++) {
-    const topic = content.topicAt(id);
-    const partition = content.partitionAt(id);
+  const [first, end] = rangeOf(number);
+  for (let id = first; id < end; id++) {
+    const topic = content.topicAt(id, index);
+    const partition = content.partitionAt(id, index);
     if (topic !== undefined) topics.push(topic);
     if (partition !== undefined) partitions.push([id, partition]);
   }
@@ -58,9 +156,7 @@ export function encodePage(number: number, content: PageContent): TopicPage {
     writer.varint(partition.fenceIndex);
     writer.view(encodeUtf8(partition.fence));
   }
-  const keptFrom = firstKept(partitions.map(([, partition]) => partition));
-  const isEmpty = topics.length + partitions.length === 0;
-  return { number, bytes: writer.written().slice(), keptFrom, isEmpty };
+  return writer.written().slice();
 }
 
 function putTopic(writer: FieldWriter, topic: Topic): void {

@@ -1,43 +1,28 @@
-// The part of the state about topics and consumer groups; state.ts has the part about the default
-// topic. It includes uncommitted entries. A second copy of the tables has only committed ones, for
-// readers.
+// The topics of the log: their settings, and where the records of each partition begin and end.
+// Readers get the committed topics. Appends and changes are checked against the latest ones.
 
+import { assert } from "../base/assert.ts";
 import type { PartitionInfo, TopicInfo, TopicPlace } from "../base/client-requests.ts";
-import type { Control, EntryHead, LogPoint } from "../base/entry.ts";
+import { type Control, type EntryHead, type PartitionSpan, partitionOf } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
-import type { Generation, GroupChange } from "../base/groups.ts";
 import {
+  DEFAULT_PARTITION,
   type LogIndex,
   NO_INDEX,
   type Offset,
   type PartitionId,
   type WallMs,
 } from "../base/ids.ts";
-import { DEFAULT_TOPIC, type TopicChange } from "../base/topics.ts";
-import {
-  type Group,
-  type GroupLimits,
-  GroupTable,
-  type GroupUndo,
-  type GroupView,
-  type GroupWithOffsets,
-} from "./groups.ts";
-import {
-  type Producer,
-  type ProducerAppend,
-  ProducerTable,
-  type ProducerUndo,
-  type ProducerVerdict,
-  TOPIC_PRODUCERS_MAX,
-} from "./producers.ts";
-import type { Partition, Topic } from "./topic.ts";
-import { type TopicRefusal, type TopicsSnapshot, TopicTable, type TopicUndo } from "./topics.ts";
-import { decodePages, type TopicsCheckpoint } from "./topics-checkpoint.ts";
+import { ALL_PARTITIONS_MAX, type TopicChange, type TopicSettings } from "../base/topics.ts";
+import type { Group, GroupTable, GroupView, GroupWithOffsets } from "./groups.ts";
+import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
+import { NEW_PARTITION, type Partition, type Topic } from "./topic.ts";
+import { type DecodedPage, TopicPages } from "./topic-pages.ts";
+import type { TopicsCheckpoint } from "./topics-checkpoint.ts";
 
 /** A partition that a client has named. */
 export interface FoundPartition extends PartitionInfo {
   readonly kind: "partition";
-  readonly id: PartitionId;
   /** Its number in the topic, from 0. */
   readonly ordinal: number;
   /** No entry before this one has a record that is not trimmed. */
@@ -56,348 +41,24 @@ export interface RecordFacts {
   readonly isKeyed?: boolean;
 }
 
-/** What is needed to undo an entry. */
-export interface TopicStateUndo {
-  readonly producer: ProducerUndo | null;
-  readonly topic: TopicUndo | null;
-  readonly group: GroupUndo | null;
-  /** What had later timestamps when log time was set back. */
-  readonly clock: {
-    readonly producers: readonly Producer[];
-    readonly groups: readonly Group[];
-  } | null;
-}
-
-/** An entry of the log with what undoes it here; null if it concerns no topic or group. */
-export interface UndoableEntry {
-  readonly head: EntryHead;
-  readonly topicUndo: TopicStateUndo | null;
-}
-
-/** What a checkpoint has of topics and groups. */
-export interface TopicStateAt {
-  /** Null for a log that has never had a topic or a consumer group. */
-  readonly topics: TopicsCheckpoint | null;
-  /** Sorted by name. */
-  readonly groups: readonly GroupWithOffsets[];
-}
-
-/** The conditions that a client sets for an append to a partition. */
+/** The conditions that a client sets for an append. */
 export interface PartitionConditions {
+  /** Append only if the partition ends exactly here. Null: in any case. */
   readonly expectedEndOffset: Offset | null;
+  /** Append only if the partition is fenced with this token. Absent: in any case. */
   readonly fencingToken?: string;
 }
 
-/** The number by which consumer groups know the partition of the default topic. */
-const DEFAULT_PARTITION = 0 as PartitionId;
-
-export class TopicState {
-  /** The state after the last entry. */
-  readonly #topics = new TopicTable();
-  readonly #groups: GroupTable;
-  readonly #producers = new ProducerTable(TOPIC_PRODUCERS_MAX);
-  /** The state after the last committed entry. */
-  readonly #committedTopics = new TopicTable();
-  readonly #committedGroups = new GroupTable();
-  /**
-   * Committed trims and deletions, and where the partitions began before them; for `startsAsOf`.
-   */
-  #trims: Trim[] = [];
-  #trimCount = 0;
-  #lastTrimIndex = NO_INDEX;
-  /** Where partitions began that were trimmed after the index of the last `startsAsOf`. */
-  #earlierStarts = new Map<PartitionId, Offset>();
-
-  constructor({ groupsMax, offsetsMax }: GroupLimits = {}) {
-    this.#groups = new GroupTable(groupsMax, offsetsMax);
-  }
-
-  /** False if the bytes of a checkpoint are not valid. */
-  maybeRestore({ topics, groups }: TopicStateAt): boolean {
-    if (topics === null) return true;
-    const pages = decodePages(topics);
-    if (pages === null) return false;
-    this.#topics.restore(topics.nextPartition, pages);
-    this.#committedTopics.restore(topics.nextPartition, pages);
-    this.#producers.restore(topics.producers);
-    this.#groups.restore(groups);
-    this.#committedGroups.restore(groups);
-    return true;
-  }
-
-  // ---- for readers: committed ----
-
-  /** The number of topics, without the default one. */
-  get count(): number {
-    return this.#committedTopics.count;
-  }
-
-  /** The topics with these names, or all. */
-  infos(names: readonly string[] | null): readonly TopicInfo[] {
-    return this.#committedTopics.infos(names);
-  }
-
-  /**
-   * No entry before this one has a record of a topic that a reader can ask for. Null: the log has
-   * never had a topic.
-   */
-  get keptFrom(): LogIndex | null {
-    return this.#committedTopics.isUsed ? this.#committedTopics.keptFrom : null;
-  }
-
-  /** The same with uncommitted entries. */
-  get lastKeptFrom(): LogIndex | null {
-    return this.#topics.isUsed ? this.#topics.keptFrom : null;
-  }
-
-  /** Whether a partition may have records in the entries up to `index` that no entry trims. */
-  needsEntriesUpTo(id: PartitionId, index: LogIndex): boolean {
-    const { startOffset, endOffset, keptFrom } = this.#topics.partition(id);
-    return startOffset < endOffset && keptFrom <= index;
-  }
-
-  /** Whether readers can still get these records of a topic. */
-  isKept(partition: NonNullable<EntryHead["partition"]>): boolean {
-    return this.#committedTopics.isKept(partition);
-  }
-
-  /** A partition with its committed records. */
-  committedPartition(place: TopicPlace): FoundPartition | TopicRefusal {
-    return partitionIn(this.#committedTopics, place);
-  }
-
-  /** The partitions of a topic by ordinal; none if it does not exist. */
-  partitionsOf(topic: string): readonly PartitionId[] {
-    if (topic === DEFAULT_TOPIC) return [DEFAULT_PARTITION];
-    return this.#committedTopics.get(topic)?.partitions ?? [];
-  }
-
-  /** The topic and ordinal of a partition; null if its topic was deleted. */
-  placeOf(id: PartitionId): { readonly topic: string; readonly partition: number } | null {
-    if (id === DEFAULT_PARTITION) return { topic: DEFAULT_TOPIC, partition: 0 };
-    return this.#committedTopics.placeOf(id);
-  }
-
-  /** Without the default one. */
-  get all(): readonly Topic[] {
-    return this.#committedTopics.all;
-  }
-
-  /** Topics whose records are removed by age or size. */
-  get limited(): readonly Topic[] {
-    return this.#committedTopics.limited;
-  }
-
-  /** Whether an entry that is not committed yet changes or deletes this committed topic. */
-  isChanging({ name, changedIndex }: Topic): boolean {
-    return this.#topics.get(name)?.changedIndex !== changedIndex;
-  }
-
-  /** Topics in which a record replaces earlier ones with the same key. */
-  get compacted(): readonly Topic[] {
-    return this.#committedTopics.compacted;
-  }
-
-  /** Where the committed records of a partition begin and end. */
-  committedRecords(id: PartitionId): Partition {
-    return this.#committedTopics.partition(id);
-  }
-
-  /** The index of the last committed entry that created, changed or deleted a topic. */
-  get topicsChangedIndex(): LogIndex {
-    return this.#committedTopics.changedIndex;
-  }
-
-  /**
-   * A consumer group with its offsets. Null: it does not exist, or has expired by log time `now`.
-   */
-  group(name: string, now: WallMs): GroupWithOffsets | null {
-    return this.#committedGroups.get(name, now);
-  }
-
-  /** All groups by name, without those that have expired by log time `now`. */
-  groups(now: WallMs): readonly GroupWithOffsets[] {
-    const groups = this.#committedGroups.sorted();
-    return groups.flatMap(({ name }) => this.#committedGroups.get(name, now) ?? []);
-  }
-
-  /** The same groups, unsorted and without copies of their offsets. */
-  groupViews(now: WallMs): readonly GroupView[] {
-    return this.#committedGroups.live(now);
-  }
-
-  /** The groups with members, for a new leader. */
-  groupsInUse(): readonly { readonly name: string; readonly generation: Generation }[] {
-    return this.#committedGroups.inUse();
-  }
-
-  /** The last generation of a group, committed or not; 0 if it had none. */
-  generationOf(group: string): number {
-    return this.#groups.generationOf(group);
-  }
-
-  // ---- for appends: with everything in the log ----
-
-  /** Whether the log has ever had a topic besides the default one, or a consumer group. */
-  get isUsed(): boolean {
-    return this.#topics.isUsed || this.#groups.size > 0;
-  }
-
-  /** Finds the partition for an append of such records, in the state after the last entry. */
-  lastPartition(place: TopicPlace, records: RecordFacts = {}): FoundPartition | TopicRefusal {
-    return partitionIn(this.#topics, place, records);
-  }
-
-  checkProducer(append: ProducerAppend): ProducerVerdict {
-    return this.#producers.check(append);
-  }
-
-  /** Why a change of a topic is refused; null if it is valid. */
-  checkTopic(change: TopicChange): TopicRefusal | null {
-    return this.#topics.check(change);
-  }
-
-  /** Why a change of a consumer group is refused; null if it is valid. `now` is log time. */
-  checkGroup(change: GroupChange, now: WallMs): Fault | null {
-    return this.#groups.check(change, now);
-  }
-
-  /** Why an append, a trim or a fence of a partition is refused; null if it is valid. */
-  check(
-    id: PartitionId,
-    control: Control | undefined,
-    { expectedEndOffset, fencingToken }: PartitionConditions,
-    committed: LogPoint,
-  ): TopicRefusal | null {
-    const { fence, fenceIndex, endOffset, changedIndex } = this.#topics.partition(id);
-    // A refusal also depends on the last change of the topics, which decides the partition that a
-    // hash selects.
-    const afterTopics = (index: LogIndex) => Math.max(index, this.#topics.changedIndex) as LogIndex;
-    if (control?.kind === "trim") {
-      const { startOffset, endOffset } = this.#committedTopics.partition(id);
-      const { startOffset: offset } = control;
-      const fault: Fault = { code: "offset-out-of-range", offset, startOffset, endOffset };
-      if (offset > endOffset) return { fault, dependsOn: afterTopics(committed.index) };
-    }
-    if (fencingToken !== undefined && fencingToken !== fence) {
-      return { fault: { code: "fenced-off" }, dependsOn: afterTopics(fenceIndex) };
-    }
-    if (expectedEndOffset === null || expectedEndOffset === endOffset) return null;
-    const fault: Fault = { code: "end-offset-mismatch", expected: expectedEndOffset, endOffset };
-    return { fault, dependsOn: afterTopics(changedIndex) };
-  }
-
-  /** Applies an entry. Returns null if it concerns no topic or group. */
-  append(head: EntryHead): TopicStateUndo | null {
-    const { partition, producerId, control, timestamp, kind } = head;
-    // PERF: nearly all entries of most logs end here.
-    if (kind === "records") return null;
-    const isIdempotent = partition !== undefined && producerId !== 0;
-    const producer = isIdempotent ? this.#producers.accept(head) : null;
-    const topic = this.#topics.apply(head);
-    const group = changeGroups(this.#groups, control, head, topic);
-    const clock =
-      kind === "clock"
-        ? { producers: this.#producers.setBack(timestamp), groups: this.#groups.setBack(timestamp) }
-        : null;
-    if (producer === null && topic === null && group === null && clock === null) return null;
-    return { producer, topic, group, clock };
-  }
-
-  /** Undoes the latest entry that was not undone yet. */
-  undo({ producer, topic, group, clock }: TopicStateUndo): void {
-    if (producer !== null) this.#producers.undo(producer);
-    if (topic !== null) this.#topics.undo(topic);
-    if (group !== null) this.#groups.undo(group);
-    this.#producers.replace(clock?.producers ?? []);
-    this.#groups.replace(clock?.groups ?? []);
-  }
-
-  commit(head: EntryHead): void {
-    if (head.kind === "records") return;
-    const topic = this.#committedTopics.apply(head);
-    const { index, control } = head;
-    const trimmed = trimsOf(index, control, topic);
-    this.#trimCount += trimmed.length;
-    for (const trim of trimmed) {
-      this.#trims.push(trim);
-      this.#lastTrimIndex = index;
-      const { id, startOffset } = trim;
-      if (!this.#earlierStarts.has(id)) this.#earlierStarts.set(id, startOffset);
-    }
-    changeGroups(this.#committedGroups, control, head, topic);
-    if (head.kind === "clock") this.#committedGroups.setBack(head.timestamp);
-  }
-
-  /** How many committed trims and deletions of partitions there were since the start. */
-  get trimCount(): number {
-    return this.#trimCount;
-  }
-
-  /** The index of the last committed trim or deletion of a partition since the start; 0 if none. */
-  get lastTrimIndex(): LogIndex {
-    return this.#lastTrimIndex;
-  }
-
-  /**
-   * Returns where the records of each partition began after the committed entry at `index`; null if
-   * the partition was deleted. The result stays valid until the next call, which must be for the
-   * same index or a later one.
-   */
-  startsAsOf(index: LogIndex): (partition: PartitionId) => Offset | null {
-    this.#trims = this.#trims.filter((trim) => trim.index > index);
-    const earlier = new Map<PartitionId, Offset>();
-    for (const { id, startOffset } of this.#trims) {
-      if (!earlier.has(id)) earlier.set(id, startOffset);
-    }
-    this.#earlierStarts = earlier;
-    return (partition) => earlier.get(partition) ?? this.#committedTopics.startOf(partition);
-  }
-
-  /** No entry up to `kept` will be undone, and no checkpoint before it will be taken. */
-  release(kept: LogIndex): void {
-    this.#producers.release(kept);
-  }
-
-  /**
-   * The state after the committed entry at `index`. `later` are all entries after it, the newest
-   * first. PERF: topics are not copied, because there may be a hundred thousand.
-   */
-  at(index: LogIndex, later: readonly UndoableEntry[], committed: LogIndex): TopicStateAt {
-    const producers = this.#producers.copy();
-    const topics: TopicUndo[] = [];
-    const groups = this.#committedGroups.copy();
-    for (const { head, topicUndo } of later) {
-      if (topicUndo === null) continue;
-      if (topicUndo.producer !== null) producers.undo(topicUndo.producer);
-      producers.replace(topicUndo.clock?.producers ?? []);
-      if (head.index > committed) continue;
-      if (topicUndo.topic !== null) topics.push(topicUndo.topic);
-      if (topicUndo.group !== null) groups.undo(topicUndo.group);
-      groups.replace(topicUndo.clock?.groups ?? []);
-    }
-    return stateAt(index, this.#committedTopics.snapshotBefore(topics), producers, groups);
-  }
-
-  /** The state after the last entry, committed or not: what the next append is checked against. */
-  latest(index: LogIndex): TopicStateAt {
-    return stateAt(index, this.#topics.snapshotBefore([]), this.#producers, this.#groups);
-  }
+export interface TopicRefusal {
+  readonly fault: Fault;
+  /** The entry that is the reason of the refusal. */
+  readonly dependsOn: LogIndex;
 }
 
-function stateAt(
-  index: LogIndex,
-  snapshot: TopicsSnapshot,
-  producers: ProducerTable,
-  groups: GroupTable,
-): TopicStateAt {
-  const sorted = groups.sorted();
-  if (snapshot.nextPartition === 1 && sorted.length === 0) return { topics: null, groups: [] };
-  // This is never NOTHING_KEPT, because the next entry may have records.
-  const first = Math.min(index + 1, ...snapshot.pages.map(({ keptFrom }) => keptFrom));
-  const stamped = producers.checkpointed(index);
-  const topics = { ...snapshot, keptFrom: first as LogIndex, producers: stamped };
-  return { topics, groups: sorted };
+/** The topic and ordinal of a partition. */
+export interface Place {
+  readonly topic: string;
+  readonly partition: number;
 }
 
 interface Trim {
@@ -407,61 +68,423 @@ interface Trim {
   readonly startOffset: Offset;
 }
 
-function trimsOf(
-  index: LogIndex,
-  control: Control | undefined,
-  undo: TopicUndo | null,
-): readonly Trim[] {
-  if (undo?.kind === "topic") {
-    return undo.removed.map(([id, { startOffset }]) => ({ index, id, startOffset }));
-  }
-  if (undo?.kind !== "partition" || control?.kind !== "trim") return [];
-  return [{ index, id: undo.id, startOffset: undo.before?.startOffset ?? (0 as Offset) }];
-}
+export class TopicState {
+  readonly #history: History;
+  readonly #groups: GroupTable;
+  /** By the name in lower case: names that differ only by case cannot exist at once. */
+  readonly #topics: VersionedMap<string, Topic>;
+  /** Subsets of `#topics`. */
+  readonly #limited: VersionedMap<string, Topic>;
+  readonly #compacted: VersionedMap<string, Topic>;
+  readonly #places: VersionedMap<PartitionId, Place>;
+  readonly #partitions: VersionedMap<PartitionId, Partition>;
+  readonly #pages: TopicPages;
+  /** Numbers are never used again, so that records of a deleted topic cannot come back. */
+  readonly #nextPartition: Versioned<number>;
+  /** The last entry since the start that created, configured or deleted a topic. */
+  readonly #changedIndex: Versioned<LogIndex>;
+  /** Committed trims and deletions after the index of the last `startsAsOf`. */
+  #trims: Trim[] = [];
+  /** Where their partitions began before them. */
+  #earlierStarts = new Map<PartitionId, Offset>();
+  #trimCount = 0;
+  #lastTrimIndex = NO_INDEX;
 
-/** Applies what an entry means for consumer groups; a deleted topic's offsets are forgotten. */
-function changeGroups(
-  groups: GroupTable,
-  control: Control | undefined,
-  { index, timestamp }: EntryHead,
-  topic: TopicUndo | null,
-): GroupUndo | null {
-  if (control?.kind === "group") return groups.accept(control.change, index, timestamp);
-  if (control?.kind !== "topic" || control.change.kind !== "delete") return null;
-  return groups.forget((topic?.kind === "topic" ? topic.before?.partitions : null) ?? []);
-}
+  /** `pages` are those of a checkpoint. */
+  constructor(
+    history: History,
+    groups: GroupTable,
+    nextPartition: number,
+    pages: readonly DecodedPage[],
+  ) {
+    this.#history = history;
+    this.#groups = groups;
+    this.#topics = new VersionedMap(history);
+    this.#limited = new VersionedMap(history);
+    this.#compacted = new VersionedMap(history);
+    this.#places = new VersionedMap(history);
+    this.#partitions = new VersionedMap(history);
+    this.#nextPartition = new Versioned(history, nextPartition);
+    this.#changedIndex = new Versioned(history, NO_INDEX);
+    this.#pages = new TopicPages(history, {
+      partitionAt: (id, index) => this.#partitions.get(id, index),
+      topicAt: (id, index) => {
+        const place = this.#places.get(id, index);
+        return place?.partition === 0 ? this.#named(place.topic, index) : undefined;
+      },
+    });
+    for (const { topics, partitions } of pages) {
+      for (const topic of topics) this.#setTopic(topic);
+      for (const [id, partition] of partitions) this.#setPartition(id, undefined, partition);
+    }
+  }
 
-function partitionIn(
-  topics: TopicTable,
-  { name, partition, hash = 0, id: topicId }: TopicPlace,
-  { recordBytes = 0, isKeyed = true }: RecordFacts = {},
-): FoundPartition | TopicRefusal {
-  const topic = topics.get(name);
-  if (topic === null) {
-    // A client that names the topic's id has used the topic before.
-    const code = topicId === undefined ? "unknown-topic" : "topic-deleted";
-    return { fault: { code, topic: name }, dependsOn: topics.changedIndex };
+  // ---- for readers: committed ----
+
+  get count(): number {
+    return this.#topics.committedSize;
   }
-  const { partitions, changedIndex: dependsOn } = topic;
-  if (topicId !== undefined && topicId !== topic.createdIndex) {
-    return { fault: { code: "topic-deleted", topic: name }, dependsOn };
+
+  /** Unsorted. */
+  get all(): readonly Topic[] {
+    return this.#topics.committedValues;
   }
-  const ordinal = partition ?? hash % partitions.length;
-  const id = partitions[ordinal];
-  if (id === undefined) {
-    const numbers = { partition: ordinal, partitions: partitions.length };
-    return { fault: { code: "unknown-partition", topic: name, ...numbers }, dependsOn };
+
+  /** Topics whose settings remove records by age or size. */
+  get limited(): readonly Topic[] {
+    return this.#limited.committedValues;
   }
-  const { startOffset, endOffset, keptFrom } = topics.partition(id);
-  const bytesMax = topic.settings.recordBytesMax ?? Number.POSITIVE_INFINITY;
-  if (recordBytes > bytesMax) {
-    return { fault: { code: "record-too-large", bytes: recordBytes, bytesMax }, dependsOn };
+
+  /** Topics in which a record replaces earlier ones with the same key. */
+  get compacted(): readonly Topic[] {
+    return this.#compacted.committedValues;
   }
-  const { cleanup } = topic.settings;
-  if (cleanup !== "delete" && !isKeyed) {
-    const what = `the topic ${name} keeps the latest record of each key, so each record needs a key`;
+
+  get(name: string): Topic | null {
+    return this.#named(name, this.#history.committed) ?? null;
+  }
+
+  /** The topics with these names, or all; sorted by name. */
+  infos(names: readonly string[] | null): readonly TopicInfo[] {
+    const topics = names?.flatMap((name) => this.get(name) ?? []) ?? [...this.all];
+    topics.sort((a, b) => (a.name < b.name ? -1 : 1));
+    return topics.map(({ name, partitions: ids, settings, createdIndex, createdAt }) => {
+      const partitions = ids.map((id) => {
+        const { startOffset, endOffset } = this.committedRecords(id);
+        return { id, startOffset, endOffset };
+      });
+      return { name, id: createdIndex, partitions, settings, createdAt };
+    });
+  }
+
+  /** The partitions of a topic by ordinal; none if it does not exist. */
+  partitionsOf(topic: string): readonly PartitionId[] {
+    return this.get(topic)?.partitions ?? [];
+  }
+
+  /** Null if the partition's topic was deleted. */
+  placeOf(id: PartitionId): Place | null {
+    return this.#places.committed(id) ?? null;
+  }
+
+  committedPartition(place: TopicPlace): FoundPartition | TopicRefusal {
+    return this.#find(place, {}, this.#history.committed);
+  }
+
+  committedRecords(id: PartitionId): Partition {
+    return this.#partitions.committed(id) ?? NEW_PARTITION;
+  }
+
+  /** Whether readers can get any of these records; false if their topic was deleted. */
+  isKept({ id, offset, count }: PartitionSpan): boolean {
+    const partition = this.#partitions.committed(id);
+    return partition !== undefined && offset + count > partition.startOffset;
+  }
+
+  get keptFrom(): LogIndex | null {
+    return this.keptFromAt(this.#history.committed);
+  }
+
+  /** The index of the last committed entry that created, changed or deleted a topic. */
+  get topicsChangedIndex(): LogIndex {
+    return this.#changedIndex.committed;
+  }
+
+  /** How many trims and deletions of partitions were committed since the start. */
+  get trimCount(): number {
+    return this.#trimCount;
+  }
+
+  /** The index of the last of them; 0 if there was none. */
+  get lastTrimIndex(): LogIndex {
+    return this.#lastTrimIndex;
+  }
+
+  /**
+   * Returns where the records of each partition began after the committed entry at `index`, which
+   * may be released; null if the partition was deleted. The result stays valid until the next call,
+   * which must be for the same index or a later one.
+   */
+  startsAsOf(index: LogIndex): (partition: PartitionId) => Offset | null {
+    this.#trims = this.#trims.filter((trim) => trim.index > index);
+    const earlier = new Map(this.#trims.toReversed().map((trim) => [trim.id, trim.startOffset]));
+    this.#earlierStarts = earlier;
+    return (id) => earlier.get(id) ?? this.#partitions.committed(id)?.startOffset ?? null;
+  }
+
+  // ---- the same as in state.groups ----
+
+  group(name: string, now: WallMs): GroupWithOffsets | null {
+    return this.#groups.get(name, now);
+  }
+
+  groups(now: WallMs): readonly GroupWithOffsets[] {
+    return this.#groups.all(now);
+  }
+
+  groupViews(now: WallMs): readonly GroupView[] {
+    return this.#groups.live(now);
+  }
+
+  groupsInUse(): readonly Group[] {
+    return this.#groups.inUse();
+  }
+
+  generationOf(group: string): number {
+    return this.#groups.generationOf(group);
+  }
+
+  // ---- as of any entry that was not released ----
+
+  recordsAt(id: PartitionId, index: LogIndex = LATEST): Partition {
+    return this.#partitions.get(id, index) ?? NEW_PARTITION;
+  }
+
+  /**
+   * No entry before this one has a record of a created topic that a reader can ask for. Null: no
+   * topic was ever created. The log finds the start of partition 0 by its offset.
+   */
+  keptFromAt(index: LogIndex): LogIndex | null {
+    return this.#nextPartition.at(index) > 1 ? this.#pages.keptFromAt(index) : null;
+  }
+
+  checkpointed(index: LogIndex): Omit<TopicsCheckpoint, "producers"> {
+    // This is never NOTHING_KEPT, because the next entry may have records.
+    const keptFrom = Math.min(index + 1, this.#pages.keptFromAt(index)) as LogIndex;
+    return { nextPartition: this.#nextPartition.at(index), pages: this.#pages.at(index), keptFrom };
+  }
+
+  // ---- for appends: with everything in the log ----
+
+  /** Whether the log has what releases without topics cannot read: a created topic or a group. */
+  get isUsed(): boolean {
+    return this.#nextPartition.latest > 1 || this.#groups.size > 0;
+  }
+
+  /** Whether a partition may have records in the entries up to `index` that no entry trims. */
+  needsEntriesUpTo(id: PartitionId, index: LogIndex): boolean {
+    const { startOffset, endOffset, keptFrom } = this.recordsAt(id);
+    return startOffset < endOffset && keptFrom <= index;
+  }
+
+  /** Whether an entry that is not committed yet changes or deletes this committed topic. */
+  isChanging({ name, changedIndex }: Topic): boolean {
+    return this.#named(name, LATEST)?.changedIndex !== changedIndex;
+  }
+
+  /** Finds the partition for an append of such records. */
+  lastPartition(place: TopicPlace, records: RecordFacts = {}): FoundPartition | TopicRefusal {
+    return this.#find(place, records, LATEST);
+  }
+
+  /** Why a change of a topic is refused; null if it is valid. */
+  checkTopic(change: TopicChange): TopicRefusal | null {
+    const { name } = change;
+    const known = this.#topics.get(name.toLowerCase());
+    const dependsOn = known?.changedIndex ?? this.#changedIndex.latest;
+    if (change.kind === "create") {
+      if (known === undefined) return this.#refuseTooMany(change.partitions);
+      return { fault: { code: "topic-exists", topic: name, existing: known.name }, dependsOn };
+    }
+    if (known?.name !== name) return { fault: { code: "unknown-topic", topic: name }, dependsOn };
+    if (known.partitions[0] === DEFAULT_PARTITION) {
+      const what = "it always exists, has one partition, and follows the settings of the nodes";
+      return { fault: { code: "invalid-topic", topic: name, what }, dependsOn };
+    }
+    if (change.kind === "delete" || change.partitions === null) return null;
+    const more = change.partitions - known.partitions.length;
+    if (more >= 0) return this.#refuseTooMany(more);
+    const what = `a topic never gets fewer partitions; ${name} has ${known.partitions.length}`;
     return { fault: { code: "malformed", what }, dependsOn };
   }
-  const rules = { isCompacted: cleanup === "compact", isGapless: cleanup === "delete" };
-  return { kind: "partition", id, ordinal, startOffset, endOffset, keptFrom, ...rules };
+
+  #refuseTooMany(more: number): TopicRefusal | null {
+    // The limit counts the partitions that were created.
+    const partitions = this.#places.size - 1 + more;
+    if (partitions <= ALL_PARTITIONS_MAX) return null;
+    const fault: Fault = {
+      code: "too-many-partitions",
+      partitions,
+      partitionsMax: ALL_PARTITIONS_MAX,
+    };
+    return { fault, dependsOn: this.#changedIndex.latest };
+  }
+
+  /** Why an append, a trim or a fence of a partition is refused; null if it is valid. */
+  check(
+    id: PartitionId,
+    control: Control | undefined,
+    { expectedEndOffset, fencingToken }: PartitionConditions,
+  ): TopicRefusal | null {
+    if (control?.kind === "trim") {
+      // Uncommitted records may be truncated and replaced, so only committed ones can be trimmed.
+      const { startOffset, endOffset } = this.committedRecords(id);
+      const { startOffset: offset } = control;
+      const fault: Fault = { code: "offset-out-of-range", offset, startOffset, endOffset };
+      if (offset > endOffset) return this.#refusal(fault, this.#history.committed);
+    }
+    const { fence, fenceIndex, endOffset, changedIndex } = this.recordsAt(id);
+    if (fencingToken !== undefined && fencingToken !== fence) {
+      return this.#refusal({ code: "fenced-off" }, fenceIndex);
+    }
+    if (expectedEndOffset === null || expectedEndOffset === endOffset) return null;
+    const fault: Fault = { code: "end-offset-mismatch", expected: expectedEndOffset, endOffset };
+    return this.#refusal(fault, changedIndex);
+  }
+
+  /** A refusal also depends on the last change of topics, which decides where a hash leads. */
+  #refusal(fault: Fault, index: LogIndex): TopicRefusal {
+    return { fault, dependsOn: Math.max(index, this.#changedIndex.latest) as LogIndex };
+  }
+
+  // ---- the effects of entries ----
+
+  append({ id, offset, count }: PartitionSpan, index: LogIndex): void {
+    const before = this.#partitions.get(id);
+    const { startOffset, endOffset, keptFrom, fence, fenceIndex } = before ?? NEW_PARTITION;
+    assert(offset === endOffset, "offsets in a partition have no gaps", offset, endOffset);
+    this.#setPartition(id, before, {
+      startOffset,
+      endOffset: (offset + count) as Offset,
+      keptFrom: startOffset === endOffset ? index : keptFrom,
+      fence,
+      fenceIndex,
+      changedIndex: index,
+    });
+  }
+
+  fence(id: PartitionId, fence: string, index: LogIndex): void {
+    const fenced = { ...this.recordsAt(id), fence, fenceIndex: index, changedIndex: index };
+    this.#setPartition(id, this.#partitions.get(id), fenced);
+  }
+
+  trim(id: PartitionId, trim: Extract<Control, { kind: "trim" }>, index: LogIndex): void {
+    const before = this.#partitions.get(id);
+    if (before === undefined) return;
+    this.#setPartition(id, before, {
+      ...before,
+      startOffset: Math.max(before.startOffset, trim.startOffset) as Offset,
+      keptFrom: Math.max(before.keptFrom, trim.partition?.keptFrom ?? NO_INDEX) as LogIndex,
+      changedIndex: index,
+    });
+  }
+
+  change(change: TopicChange, { index, timestamp }: EntryHead): void {
+    const before = this.#topics.get(change.name.toLowerCase());
+    this.#changedIndex.set(index);
+    if (change.kind === "delete") {
+      if (before !== undefined) this.#delete(before);
+      return;
+    }
+    assert(change.kind === "create" || before !== undefined, "a configured topic exists");
+    const partitions = [...(before?.partitions ?? [])];
+    let next = this.#nextPartition.latest;
+    while (partitions.length < (change.partitions ?? 0)) partitions.push(next++ as PartitionId);
+    this.#nextPartition.set(next);
+    const settings = { ...before?.settings, ...change.settings } as TopicSettings;
+    this.#setTopic({
+      name: change.name,
+      partitions,
+      settings,
+      createdIndex: before?.createdIndex ?? index,
+      createdAt: before?.createdAt ?? timestamp,
+      changedIndex: index,
+    });
+  }
+
+  /** Notes where the partitions begin that an entry trims or deletes, just before it is committed. */
+  beforeCommit(head: EntryHead): void {
+    const { index, control } = head;
+    if (control?.kind === "trim") this.#noteTrim(partitionOf(head), index);
+    if (control?.kind !== "topic" || control.change.kind !== "delete") return;
+    for (const id of this.partitionsOf(control.change.name)) this.#noteTrim(id, index);
+  }
+
+  #noteTrim(id: PartitionId, index: LogIndex): void {
+    const startOffset = this.#partitions.committed(id)?.startOffset;
+    if (startOffset === undefined) return;
+    this.#trims.push({ index, id, startOffset });
+    this.#trimCount++;
+    this.#lastTrimIndex = index;
+    if (!this.#earlierStarts.has(id)) this.#earlierStarts.set(id, startOffset);
+  }
+
+  #setTopic(topic: Topic): void {
+    const key = topic.name.toLowerCase();
+    const { cleanup, retentionMs, retentionBytes } = topic.settings;
+    const isLimited = cleanup !== "compact" && (retentionMs ?? retentionBytes) !== null;
+    this.#topics.set(key, topic);
+    this.#limited.set(key, isLimited ? topic : undefined);
+    this.#compacted.set(key, cleanup === "delete" ? undefined : topic);
+    for (const [partition, id] of topic.partitions.entries()) {
+      this.#places.set(id, { topic: topic.name, partition });
+    }
+    this.#pages.topicChanged(topic);
+  }
+
+  #delete(topic: Topic): void {
+    for (const topics of [this.#topics, this.#limited, this.#compacted]) {
+      topics.delete(topic.name.toLowerCase());
+    }
+    for (const id of topic.partitions) {
+      this.#places.delete(id);
+      this.#partitions.delete(id);
+    }
+    this.#pages.topicDeleted(topic);
+    this.#groups.forget(topic.partitions);
+  }
+
+  #setPartition(id: PartitionId, before: Partition | undefined, after: Partition): void {
+    this.#partitions.set(id, after);
+    this.#pages.partitionChanged(id, before, after);
+  }
+
+  #named(name: string, index: LogIndex): Topic | undefined {
+    const topic = this.#topics.get(name, index) ?? this.#topics.get(name.toLowerCase(), index);
+    return topic?.name === name ? topic : undefined;
+  }
+
+  #find(
+    { name, partition, hash = 0, id: topicId }: TopicPlace,
+    { recordBytes = 0, isKeyed = true }: RecordFacts,
+    index: LogIndex,
+  ): FoundPartition | TopicRefusal {
+    const topic = this.#named(name, index);
+    if (topic === undefined) {
+      // A client that names the topic's id has used the topic before.
+      const code = topicId === undefined ? "unknown-topic" : "topic-deleted";
+      return { fault: { code, topic: name }, dependsOn: this.#changedIndex.at(index) };
+    }
+    const { partitions, changedIndex: dependsOn } = topic;
+    if (topicId !== undefined && topicId !== topic.createdIndex) {
+      return { fault: { code: "topic-deleted", topic: name }, dependsOn };
+    }
+    const ordinal = partition ?? hash % partitions.length;
+    const id = partitions[ordinal];
+    if (id === undefined) {
+      const numbers = { partition: ordinal, partitions: partitions.length };
+      return { fault: { code: "unknown-partition", topic: name, ...numbers }, dependsOn };
+    }
+    const { cleanup, recordBytesMax: bytesMax } = topic.settings;
+    if (bytesMax !== null && recordBytes > bytesMax) {
+      return { fault: { code: "record-too-large", bytes: recordBytes, bytesMax }, dependsOn };
+    }
+    const isGapless = cleanup === "delete";
+    if (!isGapless && !isKeyed) {
+      const what = `the topic ${name} keeps the latest record of each key, so each record needs a key`;
+      return { fault: { code: "malformed", what }, dependsOn };
+    }
+    const { startOffset, endOffset, keptFrom } = this.recordsAt(id, index);
+    const isCompacted = cleanup === "compact";
+    return {
+      kind: "partition",
+      id,
+      ordinal,
+      startOffset,
+      endOffset,
+      keptFrom,
+      isCompacted,
+      isGapless,
+    };
+  }
 }

@@ -3,7 +3,6 @@
 import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
 import type { TopicSettings } from "../base/topics.ts";
 
-/** A topic. It is immutable, so that an undo can keep the previous version. */
 export interface Topic {
   readonly name: string;
   /** Sorted by their number in the topic. */
@@ -16,7 +15,7 @@ export interface Topic {
   readonly changedIndex: LogIndex;
 }
 
-/** A partition that has had records or a fence; others need no such object. It is immutable. */
+/** A partition that has had records or a fence; others need no such object. */
 export interface Partition {
   readonly startOffset: Offset;
   readonly endOffset: Offset;
@@ -41,11 +40,11 @@ export const NEW_PARTITION: Partition = {
 /** No record of a topic is kept, so every entry may be removed. */
 export const NOTHING_KEPT = Number.MAX_SAFE_INTEGER as LogIndex;
 
-/** The lowest `keptFrom` of partitions with records; NOTHING_KEPT if there are none. */
-export function firstKept(partitions: Iterable<Partition>): LogIndex {
-  let first = NOTHING_KEPT;
-  for (const { startOffset, endOffset, keptFrom } of partitions) {
-    if (startOffset < endOffset && keptFrom < first) first = keptFrom;
-  }
-  return first;
+/** The first entry that a partition needs; NOTHING_KEPT if it has no records. */
+export function firstKept({
+  startOffset,
+  endOffset,
+  keptFrom,
+}: Partition = NEW_PARTITION): LogIndex {
+  return startOffset < endOffset ? keptFrom : NOTHING_KEPT;
 }

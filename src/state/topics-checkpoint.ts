@@ -10,7 +10,7 @@ import { type DecodedPage, decodePage, type TopicPage } from "./topic-pages.ts";
 export interface TopicsCheckpoint {
   readonly nextPartition: number;
   /** Ascending by number. */
-  readonly pages: readonly Pick<TopicPage, "number" | "bytes">[];
+  readonly pages: readonly TopicPage[];
   /** No entry before this one has a record of a topic that is kept. */
   readonly keptFrom: LogIndex;
   /** Sorted by partition and id. */
@@ -38,7 +38,7 @@ export function encodeTopics(checkpoint: TopicsCheckpoint): Uint8Array {
 export function decodeTopics(bytes: Uint8Array, keptFrom: LogIndex): TopicsCheckpoint | null {
   if (bytes.length < HEAD_BYTES) return null;
   const view = viewOf(bytes);
-  const pages: TopicsCheckpoint["pages"][number][] = [];
+  const pages: TopicPage[] = [];
   let at = HEAD_BYTES;
   for (let left = view.getUint32(4); left > 0; left--) {
     const from = at + PAGE_HEAD_BYTES;

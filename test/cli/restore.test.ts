@@ -232,7 +232,7 @@ test("a backup of a node that had lost its oldest files reports what is missing,
   const made = backupOf(11);
   const directory = stand(made);
   const { endOffset } = pointAt(made.entries, 11);
-  const lost = `records at offsets 0 to ${endOffset - 1} are missing`;
+  const lost = `records at offsets 0 to ${endOffset - 1} in partition 0 of default are missing`;
   expect((await verifyBackup(directory)).check.missing).toContain(lost);
   await expect(runVerifyBackup(directory, {})).rejects.toThrow(lost);
   expect((await restore(directory, into, {})).check.missing).toContain(lost);

@@ -14,12 +14,13 @@ import type {
 import { GROUP_OPTIONS, Groups } from "../../src/groups/groups.ts";
 import type { GroupEvent } from "../../src/groups/protocol.ts";
 import { GroupTable } from "../../src/state/groups.ts";
+import { History } from "../../src/state/history.ts";
 
 export class Leader {
   /** In milliseconds. */
   now = 0;
   term = 1;
-  table = new GroupTable();
+  table = new GroupTable(new History());
   groups: Groups;
   readonly topics: Record<string, number[]> = { a: [1, 2, 3, 4] };
   readonly answers = new Map<number, GroupAnswer>();

@@ -4,13 +4,8 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { GroupChange, GroupMember, MemberProtocol } from "../../src/base/groups.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../../src/base/ids.ts";
-import {
-  decodeGroups,
-  encodeGroups,
-  GROUP_IDLE_MS,
-  GroupTable,
-  type GroupUndo,
-} from "../../src/state/groups.ts";
+import { decodeGroups, encodeGroups, GROUP_IDLE_MS, GroupTable } from "../../src/state/groups.ts";
+import { History } from "../../src/state/history.ts";
 
 const ids = (...partitions: number[]) => partitions as PartitionId[];
 
@@ -59,27 +54,33 @@ const deletes = (group = "g"): GroupChange => ({ kind: "delete", group });
 /** The table, and how it is changed as the log does it. */
 class Log {
   readonly table: GroupTable;
-  readonly undos: GroupUndo[] = [];
+  readonly history = new History();
   now = 0 as WallMs;
 
-  constructor(...limits: number[]) {
-    this.table = new GroupTable(...limits);
+  constructor(groupsMax = 100, offsetsMax = 100) {
+    this.table = new GroupTable(this.history, { groupsMax, offsetsMax });
+  }
+
+  /** Begins an entry. */
+  next(): GroupTable {
+    this.history.begin((this.history.end + 1) as LogIndex);
+    return this.table;
   }
 
   /** Null, or the code of the refusal. */
   append(change: GroupChange): string | null {
     const refusal = this.table.check(change, this.now);
     if (refusal !== null) return refusal.code;
-    this.undos.push(this.table.accept(change, (this.undos.length + 1) as LogIndex, this.now));
+    this.next().accept(change, this.history.end, this.now);
     return null;
   }
 
   truncate(): void {
-    this.table.undo(this.undos.pop() as GroupUndo);
+    this.history.truncate(this.history.end);
   }
 
   get offsets(): string | undefined {
-    const group = this.table.get("g", this.now);
+    const group = new GroupTable(new History(), {}, this.table.sorted()).get("g", this.now);
     return group?.offsets.map(({ partition, offset }) => `${partition}=${offset}`).join(" ");
   }
 }
@@ -145,21 +146,22 @@ describe("offsets", () => {
     const log = new Log();
     log.now = (5 * GROUP_IDLE_MS) as WallMs;
     log.append(commits(null, { 1: 5 }));
-    const before = log.table.setBack(100 as WallMs);
-    expect(log.table.get("g", (100 + GROUP_IDLE_MS) as WallMs)).toBeNull();
-    log.table.replace(before);
-    expect(log.table.get("g", (100 + GROUP_IDLE_MS) as WallMs)).not.toBeNull();
+    log.next().setBack(100 as WallMs);
+    log.now = (100 + GROUP_IDLE_MS) as WallMs;
+    expect(log.offsets).toBeUndefined();
+    log.truncate();
+    expect(log.offsets).toBe("1=5");
   });
 
   test("of a deleted topic are forgotten", () => {
     const log = new Log(10, 3);
     log.append(commits(null, { 1: 5, 2: 6, 3: 7 }));
     expect(log.append(commits(null, { 4: 5 }))).toBe("overloaded");
-    const undo = log.table.forget(ids(2, 3, 9));
+    log.next().forget(ids(2, 3, 9));
     expect(log.offsets).toBe("1=5");
     expect(log.append(commits(null, { 4: 5 }))).toBeNull();
     log.truncate();
-    log.table.undo(undo);
+    log.truncate();
     expect(log.offsets).toBe("1=5 2=6 3=7");
   });
 });
@@ -194,7 +196,7 @@ const step = fc.oneof(
     ),
 );
 
-test("a truncated log, a copy and a checkpoint have the groups of the entries that are left", () => {
+test("a truncated log and a checkpoint have the groups of the entries that are left", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       const log = new Log();
@@ -207,23 +209,15 @@ test("a truncated log, a copy and a checkpoint have the groups of the entries th
           states.pop();
           expect(log.table.sorted()).toEqual(states.at(-1));
         } else {
-          if ("forget" in each) log.undos.push(log.table.forget(ids(each.forget)));
+          if ("forget" in each) log.next().forget(ids(each.forget));
           else if (log.append(each) !== null) continue;
           states.push(log.table.sorted());
         }
       }
-      const copy = log.table.copy();
-      const now = 0 as WallMs;
-      for (let at = log.undos.length; at >= 0; at--) {
-        const [state = []] = states.slice(at);
-        expect(copy.sorted()).toEqual(state);
-        const later = log.undos.slice(at).reverse();
-        const found = state.find(({ name }) => name === "g") ?? null;
-        expect(log.table.getBefore(later, "g", now)).toEqual(found);
-        const restored = new GroupTable();
-        restored.restore(decodeGroups(encodeGroups(state)) ?? []);
+      for (const [index, state] of states.entries()) {
+        expect(log.table.sorted(index as LogIndex)).toEqual(state);
+        const restored = new GroupTable(new History(), {}, decodeGroups(encodeGroups(state)) ?? []);
         expect(restored.sorted()).toEqual(state);
-        if (at > 0) copy.undo(log.undos[at - 1] as GroupUndo);
       }
       expect(log.table.sorted()).toEqual(states.at(-1));
     }),

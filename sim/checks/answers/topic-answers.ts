@@ -279,9 +279,11 @@ export class TopicAnswers {
   #checkTopics(
     node: NodeId,
     { own, request }: TopicAsked,
-    { topics }: AnswerOf<"topics">,
+    answer: AnswerOf<"topics">,
     last: number,
   ): void {
+    // The model has the topics that entries create.
+    const topics = answer.topics.filter(({ id }) => id !== 0);
     const names = request.kind === "read-topics" ? request.names : null;
     const isTrue = this.#holds(own, last, (index) => {
       const all = this.#model.topicsAt(index);

@@ -23,7 +23,7 @@ interface Batch {
 
 interface Producer {
   readonly id: number;
-  readonly partition: number | undefined;
+  readonly partition: number;
   readonly epoch: number;
   readonly nextSequence: number;
   lastTimestamp: number;
@@ -281,7 +281,7 @@ function withBatch(before: Producer | undefined, head: EntryHead): Producer {
   const batches = before?.epoch === epoch ? before.batches : [];
   if (batches.push({ sequence, count, index, term, offset }) > BATCHES_MAX) batches.shift();
   const last = { nextSequence: sequence + count, lastTimestamp: head.timestamp };
-  return { id, partition: partition?.id, epoch, ...last, batches };
+  return { id, partition: partition?.id ?? 0, epoch, ...last, batches };
 }
 
 function byPlace(producers: Iterable<Producer>, end: number): Producer[] {
@@ -291,7 +291,7 @@ function byPlace(producers: Iterable<Producer>, end: number): Producer[] {
     });
     return { ...producer, batches };
   });
-  return recent.sort((a, b) => (a.partition ?? 0) - (b.partition ?? 0) || a.id - b.id);
+  return recent.sort((a, b) => a.partition - b.partition || a.id - b.id);
 }
 
 export function byName<Named>(all: ReadonlyMap<string, Named>): Named[] {

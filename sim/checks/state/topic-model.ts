@@ -1,5 +1,5 @@
 // Topics and their partitions as the committed entries describe them, at any index. It shares no
-// code with src/state/topics.ts, so that a bug there is not repeated here.
+// code with src/state/topic-state.ts, so that a bug there is not repeated here.
 
 import type { EntryHead } from "../../../src/base/entry.ts";
 import type { LogIndex, Offset, PartitionId } from "../../../src/base/ids.ts";

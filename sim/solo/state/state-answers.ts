@@ -21,7 +21,7 @@ export function compareAnswers(prng: Prng, state: State, committed: Tables, late
   demandSame("cursors", state.committedCursors(null), cursors);
   demandSame("named cursors", state.committedCursors([name]), named);
   demandSame("state", state, {
-    producerCount: latest.producers.size,
+    producerCount: latest.producers.size + latest.topicProducers.size,
     membership: latest.membership ?? NO_MEMBERS,
     committedMembership: committed.membership ?? NO_MEMBERS,
     startOffset: committed.startOffset,
@@ -53,7 +53,7 @@ function compareTopics(prng: Prng, { topics }: State, committed: Tables, latest:
   });
   const compacted = all.filter(({ settings }) => settings.cleanup.includes("compact"));
   const isUsed = latest.nextPartition > 1 || latest.groups.size > 0;
-  demandSame("topics", topics, { count: all.length, isUsed });
+  demandSame("topics", topics, { count: all.length + 1, isUsed });
   demandSame("limited", namesOf(topics.limited), namesOf(limited));
   demandSame("compacted", namesOf(topics.compacted), namesOf(compacted));
   for (const topic of [...topics.limited, ...topics.compacted]) {
@@ -67,7 +67,7 @@ function compareTopics(prng: Prng, { topics }: State, committed: Tables, latest:
   const infos = all.filter((topic) => names === null || topic.name === name);
   demandSame(
     "infos",
-    topics.infos(names),
+    topics.infos(names).filter(({ id }) => id !== 0),
     infos.map((topic) => infoOf(topic, committed)),
   );
   demandSame(
@@ -134,7 +134,6 @@ export function find(
 }
 
 function compareGroups(name: string, state: State, committed: Tables, latest: Tables): void {
-  const { topics } = state;
   const now = state.committed.timestamp;
   const live = byName(committed.groups).filter((group) => !hasExpired(group, now));
   const groups = live.map((group) => {
@@ -142,9 +141,13 @@ function compareGroups(name: string, state: State, committed: Tables, latest: Ta
     return { ...group, offsets };
   });
   const inUse = live.filter(({ generation }) => generation.members.length > 0);
-  const told = new Map(topics.groupsInUse().map((each) => [each.name, each.generation]));
-  demandSame("groups", topics.groups(now), groups);
-  demandSame("group", topics.group(name, now), groups.find((each) => each.name === name) ?? null);
+  const told = new Map(state.groups.inUse().map((each) => [each.name, each.generation]));
+  demandSame("groups", state.groups.all(now), groups);
+  demandSame(
+    "group",
+    state.groups.get(name, now),
+    groups.find((each) => each.name === name) ?? null,
+  );
   demandSame(
     "groupsInUse",
     byName(told),
@@ -152,7 +155,7 @@ function compareGroups(name: string, state: State, committed: Tables, latest: Ta
   );
   demandSame(
     "generationOf",
-    topics.generationOf(name),
+    state.groups.generationOf(name),
     latest.groups.get(name)?.generation.number ?? 0,
   );
 }

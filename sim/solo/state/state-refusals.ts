@@ -90,7 +90,8 @@ function ofTopic(change: TopicChange, tables: Tables): Reason | false {
     const names = ["default", ...tables.topics.keys()];
     const existing = names.find((name) => name.toLowerCase() === topic.toLowerCase());
     if (existing !== undefined) return { code: "topic-exists", topic, existing };
-  } else if (known === undefined) return { code: "unknown-topic", topic };
+  } else if (topic === "default") return { code: "invalid-topic", topic };
+  else if (known === undefined) return { code: "unknown-topic", topic };
   if (change.kind === "delete" || change.partitions === null) return false;
   const more = change.partitions - (known?.partitions.length ?? 0);
   if (more < 0) return { code: "malformed" };

@@ -202,7 +202,9 @@ export class StateRun {
       const { control } = head;
       const sizeBefore = tables.partitions.size;
       this.#committed.apply(head);
-      const isTrim = control?.kind === "trim" && tables.partitions.has(control.partition?.id ?? 0);
+      const isTrim =
+        control?.kind === "trim" &&
+        (!control.partition || tables.partitions.has(control.partition.id));
       const isLess = isTrim || tables.partitions.size < sizeBefore;
       demandSame("a new trim", topics.trimCount > trimCount, isLess);
       if (control?.kind === "topic")

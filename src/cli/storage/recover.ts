@@ -219,7 +219,7 @@ async function partFor(
   const { opened, end, startOffset: trimmedTo, directory } = chosen;
   const start = chosen.begin?.at ?? opened.base;
   const all = partsOf({ start, end, trimmedTo }, lacking);
-  if (lacking.length > 0 && chosen.topics.length > 0) {
+  if (lacking.length > 0 && chosen.topics.length > 1) {
     for (const [at, each] of all.entries()) all[at] = await withTopicRecords(chosen, each);
   }
   const [first, ...others] = all;

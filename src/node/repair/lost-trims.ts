@@ -14,6 +14,7 @@ import { controlDraft } from "../../base/control.ts";
 import type { Control, LogPoint } from "../../base/entry.ts";
 import {
   after,
+  DEFAULT_PARTITION,
   type Instant,
   type LogIndex,
   type MemberId,
@@ -146,12 +147,12 @@ export class LostTrims implements Duty {
     this.#trimNext(now, start, partitions);
   }
 
-  /** The partitions that may have records in the entries up to `index`. */
+  /** The created partitions that may have records in the entries up to `index`. */
   #partitionsBefore({ index }: LogPoint): PartitionId[] {
-    const { topics } = this.#replica.state;
-    if ((topics.lastKeptFrom ?? NO_TOPICS) > index) return [];
-    const ids = topics.infos(null).flatMap(({ partitions }) => partitions.map(({ id }) => id));
-    return ids.filter((id) => topics.needsEntriesUpTo(id, index));
+    const { topics, end } = this.#replica.state;
+    if ((topics.keptFromAt(end.index) ?? NO_TOPICS) > index) return [];
+    const ids = topics.all.flatMap(({ partitions }) => partitions);
+    return ids.filter((id) => id !== DEFAULT_PARTITION && topics.needsEntriesUpTo(id, index));
   }
 
   /** The state does not know which offsets an entry has, so the log is read for each partition. */

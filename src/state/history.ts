@@ -1,0 +1,246 @@
+// The tables of the state are maps that remember which entry changed what. So each can be read as
+// of the last entry, the last committed one or that of a checkpoint, and a truncation is undone
+// here for all of them. Values are immutable: a table only sets and deletes.
+//
+//        released         checkpoints         may be truncated
+//   ---------------|----------------------|--------------------|
+//                 kept                committed               end
+
+import { type LogIndex, NO_INDEX } from "../base/ids.ts";
+
+/** Reads a table as of the last entry, committed or not. */
+export const LATEST = Number.MAX_SAFE_INTEGER as LogIndex;
+
+/** The values of one key. Undefined: the key is absent. */
+interface Slot<Key, Value> {
+  readonly table: Table<Key, Value>;
+  readonly key: Key;
+  latest: Value | undefined;
+  committed: Value | undefined;
+  lastChange: Change<Key, Value> | null;
+}
+
+interface Table<Key, Value> {
+  readonly slots: Map<Key, Slot<Key, Value>>;
+  size: number;
+  committedSize: number;
+  /** Cached until the next commit of a change. */
+  committedValues: readonly Value[] | null;
+}
+
+interface Change<Key = unknown, Value = unknown> {
+  readonly index: LogIndex;
+  readonly slot: Slot<Key, Value>;
+  readonly before: Value | undefined;
+  readonly after: Value | undefined;
+  /** The previous change of the same key. */
+  earlier: Change<Key, Value> | null;
+}
+
+/** The changes of all tables, in the order of their entries. */
+export class History {
+  readonly #changes: Change[] = [];
+  /** How many of `#changes` are released, and how many are committed. */
+  #releasedCount = 0;
+  #committedCount = 0;
+  #kept: LogIndex;
+  #committed: LogIndex;
+  #end: LogIndex;
+  readonly #watchers: ((fromIndex: LogIndex) => void)[] = [];
+
+  /** What is set before the first `begin` is the committed state after the entry at `index`. */
+  constructor(index: LogIndex = NO_INDEX) {
+    this.#kept = this.#committed = this.#end = index;
+  }
+
+  get committed(): LogIndex {
+    return this.#committed;
+  }
+
+  get end(): LogIndex {
+    return this.#end;
+  }
+
+  /** The following changes belong to the entry at `index`. */
+  begin(index: LogIndex): void {
+    this.#end = index;
+  }
+
+  /** Only VersionedMap calls this. */
+  record(slot: Slot<unknown, unknown>, after: unknown): void {
+    const before = slot.latest;
+    setLatest(slot, after);
+    if (this.#end === this.#committed) setCommitted(slot, after);
+    else {
+      slot.lastChange = { index: this.#end, slot, before, after, earlier: slot.lastChange };
+      this.#changes.push(slot.lastChange);
+    }
+  }
+
+  /** For caches that are derived from uncommitted values. */
+  onTruncate(watcher: (fromIndex: LogIndex) => void): void {
+    this.#watchers.push(watcher);
+  }
+
+  /** Undoes the entries from `fromIndex` on. */
+  truncate(fromIndex: LogIndex): void {
+    while ((this.#changes.at(-1)?.index ?? NO_INDEX) >= fromIndex) {
+      const { slot, before, earlier } = this.#changes.pop() as Change;
+      setLatest(slot, before);
+      slot.lastChange = earlier;
+      if (earlier === null || earlier.index <= this.#kept) settle(slot);
+    }
+    this.#end = Math.min(this.#end, fromIndex - 1) as LogIndex;
+    for (const watcher of this.#watchers) watcher(fromIndex);
+  }
+
+  commit(index: LogIndex): void {
+    this.#committed = index;
+    for (; this.#committedCount < this.#changes.length; this.#committedCount++) {
+      const change = this.#changes[this.#committedCount] as Change;
+      if (change.index > index) break;
+      setCommitted(change.slot, change.after);
+    }
+  }
+
+  /** Forgets the values from before the committed entry at `index`. */
+  release(index: LogIndex): void {
+    this.#kept = index;
+    for (; this.#releasedCount < this.#committedCount; this.#releasedCount++) {
+      const change = this.#changes[this.#releasedCount] as Change;
+      if (change.index > index) break;
+      change.earlier = null;
+      if (change.slot.lastChange === change) settle(change.slot);
+    }
+    // PERF: removing changes in bulk keeps the cost per commit constant.
+    if (this.#releasedCount < Math.max(256, this.#changes.length / 2)) return;
+    this.#changes.splice(0, this.#releasedCount);
+    this.#committedCount -= this.#releasedCount;
+    this.#releasedCount = 0;
+  }
+}
+
+function setLatest(slot: Slot<unknown, unknown>, value: unknown): void {
+  slot.table.size += Number(value !== undefined) - Number(slot.latest !== undefined);
+  slot.latest = value;
+}
+
+function setCommitted(slot: Slot<unknown, unknown>, value: unknown): void {
+  slot.table.committedSize += Number(value !== undefined) - Number(slot.committed !== undefined);
+  slot.table.committedValues = null;
+  slot.committed = value;
+}
+
+/** The key has only one value left. */
+function settle(slot: Slot<unknown, unknown>): void {
+  slot.lastChange = null;
+  if (slot.latest === undefined) slot.table.slots.delete(slot.key);
+}
+
+/** A map that can be read as of any entry that was not released. Its order differs between nodes. */
+export class VersionedMap<Key, Value> {
+  readonly #history: History;
+  readonly #table: Table<Key, Value> = {
+    slots: new Map(),
+    size: 0,
+    committedSize: 0,
+    committedValues: null,
+  };
+
+  constructor(history: History) {
+    this.#history = history;
+  }
+
+  get size(): number {
+    return this.#table.size;
+  }
+
+  get committedSize(): number {
+    return this.#table.committedSize;
+  }
+
+  /** The same array until a change is committed. */
+  get committedValues(): readonly Value[] {
+    this.#table.committedValues ??= this.values(this.#history.committed);
+    return this.#table.committedValues;
+  }
+
+  /** The value after the entry at `index`. */
+  get(key: Key, index: LogIndex = LATEST): Value | undefined {
+    const slot = this.#table.slots.get(key);
+    return slot === undefined ? undefined : this.#valueAt(slot, index);
+  }
+
+  committed(key: Key): Value | undefined {
+    return this.#table.slots.get(key)?.committed;
+  }
+
+  values(index: LogIndex = LATEST): Value[] {
+    const values: Value[] = [];
+    for (const slot of this.#table.slots.values()) {
+      const value = this.#valueAt(slot, index);
+      if (value !== undefined) values.push(value);
+    }
+    return values;
+  }
+
+  /** Undefined deletes the key. */
+  set(key: Key, value: Value | undefined): void {
+    const table = this.#table;
+    let slot = table.slots.get(key);
+    if (slot?.latest === value) return;
+    if (slot === undefined) {
+      slot = { table, key, latest: undefined, committed: undefined, lastChange: null };
+      table.slots.set(key, slot);
+    }
+    this.#history.record(slot, value);
+  }
+
+  delete(key: Key): void {
+    this.set(key, undefined);
+  }
+
+  /** Replaces each value by what `change` returns for it. */
+  update(change: (value: Value) => Value): void {
+    for (const slot of this.#table.slots.values()) {
+      const value = slot.latest === undefined ? undefined : change(slot.latest);
+      if (value !== slot.latest) this.#history.record(slot, value);
+    }
+  }
+
+  #valueAt(slot: Slot<Key, Value>, index: LogIndex): Value | undefined {
+    // PERF: a busy key may have thousands of uncommitted changes.
+    if (index === this.#history.committed) return slot.committed;
+    let value = slot.latest;
+    for (let last = slot.lastChange; last !== null && last.index > index; last = last.earlier) {
+      value = last.before;
+    }
+    return value;
+  }
+}
+
+/** A single value with the same history. */
+export class Versioned<Value> {
+  readonly #map: VersionedMap<0, Value>;
+
+  constructor(history: History, value: Value) {
+    this.#map = new VersionedMap(history);
+    this.set(value);
+  }
+
+  get latest(): Value {
+    return this.at(LATEST);
+  }
+
+  get committed(): Value {
+    return this.#map.committed(0) as Value;
+  }
+
+  at(index: LogIndex): Value {
+    return this.#map.get(0, index) as Value;
+  }
+
+  set(value: Value): void {
+    this.#map.set(0, value);
+  }
+}
