@@ -75,7 +75,7 @@ function planFor(
   openUntilMs: number,
 ): Plan {
   if (source.kind === "playground")
-    return withActions(playground(source.seed, source.nodes), actions, openUntilMs);
+    return withActions(playground(source.seed, source.nodes, actions), actions, openUntilMs);
   const plan =
     source.kind === "plan" ? decodePlan(source.text) : drawSeed(source.seed, source.profile);
   return withActions(plan, actions);

@@ -2,6 +2,7 @@
 
 import { nameOf } from "../../src/base/cluster-members.ts";
 import type { Instant, NodeId } from "../../src/base/ids.ts";
+import { NEVER } from "../../src/base/ids.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
 import { describeMessage } from "../../src/raft/describe.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
@@ -54,6 +55,8 @@ export class TimelineRecorder implements Observer {
   readonly #requests: Request[] = [];
   readonly #linkCuts: LinkCut[] = [];
   readonly #raft = new Map<number, RaftStatus>();
+  /** Of the election timers, by place, on the clock of each node. */
+  readonly #deadlines: number[] = [];
   #run: ShownRun | null = null;
   #recordedCalls = 0;
 
@@ -82,7 +85,7 @@ export class TimelineRecorder implements Observer {
 
   nodeStarted(node: ShownNode): void {
     this.#state(node, { condition: "starting", leader: null });
-    this.#say(node, node.life === 1 ? 1 : 2, "starts, and reads what its disk has.");
+    this.#say(node, 1, "starts, and reads what its disk has.");
   }
 
   nodeCrashed(node: ShownNode, kind: CrashKind, loss: CrashLoss): void {
@@ -118,7 +121,7 @@ export class TimelineRecorder implements Observer {
   nodeResumed(node: ShownNode): void {
     const raft = this.#raft.get(node.place);
     this.#state(node, { condition: raft === undefined ? "starting" : conditionOf(raft) });
-    this.#say(node, 2, "goes on. Timeouts and messages of the meantime reach it at once.");
+    this.#say(node, 1, "goes on. Timeouts and messages of the meantime reach it at once.");
   }
 
   diskLost(node: ShownNode): void {
@@ -157,6 +160,14 @@ export class TimelineRecorder implements Observer {
     const condition = node.isPaused ? "paused" : conditionOf(raft);
     this.#state(node, { condition, term, leader, last, durable, commit, log, isVoter });
     for (const sentence of describeTurn(before, raft)) this.#say(node, sentence[0], sentence[1]);
+  }
+
+  afterTurn(node: Computer): void {
+    const deadline = node.host?.memory()?.raft.electionDeadline ?? NEVER;
+    if (node.host === null || deadline === this.#deadlines[node.place]) return;
+    this.#deadlines[node.place] = deadline;
+    const until = this.#now + deadline - node.host.status().at;
+    this.#state(node, { timer: deadline === NEVER ? null : [this.#now, until] });
   }
 
   /** By log matching, a node whose last entry has this term has a beginning of its leader's log. */
@@ -229,7 +240,13 @@ export class TimelineRecorder implements Observer {
       ({ pairs, until }) => until === null && pairs.join(" ").startsWith(key),
     );
     if (linkCut !== undefined) linkCut.until = this.#now;
-    this.#say(null, 2, `${from.join(", ")} and ${to.join(", ")} can reach each other again.`);
+    // Another cut may overlap this one.
+    const open = this.#linkCuts.flatMap(({ pairs, until }) =>
+      until === null ? pairs.map(String) : [],
+    );
+    const both = [...this.#pairs(from, to), ...this.#pairs(to, from)];
+    if (both.some((pair) => open.includes(String(pair)))) return;
+    this.#say(null, 1, `${from.join(", ")} and ${to.join(", ")} can reach each other again.`);
   }
 
   #pairs(from: readonly NodeId[], to: readonly NodeId[]): (readonly [number, number])[] {

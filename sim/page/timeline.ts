@@ -33,6 +33,8 @@ export interface NodeState {
   readonly log: number;
   /** Whether it is a voter of the members in force. */
   readonly isVoter: boolean;
+  /** When its election timer was set, and when it runs out. */
+  readonly timer?: readonly [from: number, until: number] | null;
   /** What its protocol says about it, instead of its role and term. */
   readonly label?: string;
 }
@@ -56,7 +58,7 @@ export interface Explanation {
   /** The node that it is about; null if it is about the whole cluster. */
   readonly node: number | null;
   readonly sentence: string;
-  /** 0: usual traffic. 1: something changed. 2: a fault or its end. 3: a new leader, or the end. */
+  /** 0: usual traffic. 1: something changed. 2: a fault. 3: a new leader, or the end. */
   readonly weight: 0 | 1 | 2 | 3;
 }
 

@@ -43,11 +43,15 @@ const OPERATOR = 201;
  * The plan for a cluster to play with. It is slow enough to watch: a message takes about
  * 25 ms, a sync 4.
  */
-export function playground(seed: string, nodes: number): PlanDraft {
+export function playground(seed: string, nodes: number, actions: readonly UserAction[]): PlanDraft {
+  // A spare node confuses a beginner, so three nodes have one only if a link refers to it.
+  const isOfSpare = (action: UserAction) =>
+    ("node" in action && action.node === nodes) || ("to" in action && action.to === nodes);
+  const hasSpare = nodes !== 3 || actions.some(isOfSpare);
   return {
     format: 1,
     seed,
-    nodes: Math.min(nodes + 1, 7),
+    nodes: hasSpare ? Math.min(nodes + 1, 7) : nodes,
     founders: nodes,
     options: { electionTimeoutMinMs: 300, electionTimeoutMaxMs: 600, heartbeatIntervalMs: 100 },
     network: { delayMinMicros: 20_000, delayMeanMicros: 5000 },

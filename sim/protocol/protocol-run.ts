@@ -66,6 +66,7 @@ export class ProtocolRun {
   readonly #mishaps: CommonMishaps;
   readonly #armed = new ArmedCrashes();
   readonly #random: () => number;
+  readonly #memory = new Map<unknown, unknown>();
   #asked = 0;
   #steps = 0;
   #isHealed = false;
@@ -129,7 +130,7 @@ export class ProtocolRun {
   view(): ProtocolView<Process> {
     const up = this.hosts.filter(({ process }) => process !== null);
     const processes = new Map(up.map(({ name, process }) => [name as string, process as Process]));
-    return { now: this.now / 1000, processes, calls: this.calls };
+    return { now: this.now / 1000, processes, calls: this.calls, memory: this.#memory };
   }
 
   describe({ process }: ProcessHost): string {
@@ -197,7 +198,7 @@ export class ProtocolRun {
   // ---- clients ----
 
   #ask(): void {
-    if (this.#isHealed) return;
+    if (this.#isHealed || this.#protocol.request === undefined) return;
     const id = this.#asked++;
     const { to, request } = this.#protocol.request(id, this.#random);
     const host = this.hosts.find(({ name }) => name === to);

@@ -71,6 +71,8 @@ export interface ProtocolView<P, Request = unknown, Answer = unknown> {
   readonly processes: ReadonlyMap<string, P>;
   /** In the order in which they were asked. */
   readonly calls: readonly ProtocolCall<Request, Answer>[];
+  /** For an invariant that needs history. Unlike a variable, it is empty when a run begins. */
+  readonly memory: Map<unknown, unknown>;
 }
 
 /** A protocol, its clients, and what it promises. */
@@ -84,8 +86,8 @@ export interface Protocol<
   readonly processes: number;
   /** Makes the process for one life. */
   process(name: string): P;
-  /** The next request of a client, and which process it asks. `nth` counts all requests from 0. */
-  request(nth: number, random: Random): { readonly to: string; readonly request: Request };
+  /** The `nth` request of the clients, from 0, and its process. Absent: there are no clients. */
+  request?(nth: number, random: Random): { readonly to: string; readonly request: Request };
   /** Called after every step: what is wrong, in a sentence; null if nothing is. */
   invariant(view: ProtocolView<P, Request, Answer>): string | null;
   /** Called 10 seconds after all faults have ended: what is still missing; null if nothing is. */

@@ -9,7 +9,10 @@ import type { Raft } from "../raft/raft.ts";
 /** Valid until the node's next turn. */
 export interface ReplicaMemory {
   readonly log: LogMemory;
-  readonly raft: Pick<Raft, "startIndex" | "termAt" | "isDiskStuck" | "status">;
+  readonly raft: Pick<
+    Raft,
+    "startIndex" | "termAt" | "isDiskStuck" | "electionDeadline" | "status"
+  >;
   /** Where the entries of the state end, and the committed ones. */
   readonly end: LogPoint;
   readonly committed: LogPoint;

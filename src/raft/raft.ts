@@ -167,6 +167,11 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     return this.#deadline;
   }
 
+  /** When the election timer runs out; NEVER on a leader. */
+  get electionDeadline(): Instant {
+    return this.#role.kind === "leader" ? NEVER : this.#role.deadline;
+  }
+
   #nextDeadline(): Instant {
     const { reads, transfers } = this.#server;
     const due = earlier(this.#role.deadline, transfers.current?.until ?? NEVER);

@@ -79,6 +79,7 @@ describe.skipIf(isExcused)("the simulator's page", () => {
     await page.locator("#speed").selectOption("5");
     const next = new RegExp(`^(?!${first})n\\d: leader`);
     await page.getByRole("button", { name: next }).waitFor();
+    expect(await page.locator("#guide").textContent()).toMatch(/^4 of 5/);
     await page.locator("#append").click();
     const address = await page.evaluate("location.hash");
     expect(address).toMatch(/do=\d+crash\d_\d+append/);

@@ -89,3 +89,19 @@ test("values that follow a torn one are not read, nor those of an earlier life b
   expect(values.get("key")).toBe(4);
   expect(end).toBe(first.length + second.length);
 });
+
+test("a protocol needs no clients, and its invariant remembers within one run only", () => {
+  let beginnings = 0;
+  const protocol: Protocol = {
+    processes: 2,
+    process: () => ({ step: () => [] }),
+    invariant({ memory }) {
+      if (memory.size === 0) beginnings++;
+      memory.set("seen", true);
+      return null;
+    },
+  };
+  for (const _ of [1, 2])
+    expect(runProtocol(protocol, plan)).toMatchObject({ verdict: "pass", calls: [] });
+  expect(beginnings).toBe(2);
+});

@@ -79,7 +79,11 @@ function choicesFor(timeline: Timeline, state: NodeState, node: number): Choice[
     if (to === node) return [];
     return [
       { label: `Cut link to ${name}`, hint: "Both ways", action: { kind: "cut", node, to } },
-      { label: `Nothing to ${name}`, hint: "One way", action: { kind: "cut-one-way", node, to } },
+      {
+        label: `Drop messages to ${name}`,
+        hint: "One way",
+        action: { kind: "cut-one-way", node, to },
+      },
     ];
   });
   const requests: Choice[] = [

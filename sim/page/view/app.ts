@@ -8,6 +8,7 @@ import { decodeAddress, encodeAddress, type PageState } from "./address.ts";
 import { ClusterView } from "./cluster.ts";
 import { byId, html, lastBefore, set, write } from "./dom.ts";
 import { EngineClient } from "./engine-client.ts";
+import { guideOf } from "./guide.ts";
 import { ExplanationsView, RequestsView } from "./lists.ts";
 import { LogsView } from "./logs.ts";
 import { describePage, fillBugs, fillSources } from "./menus.ts";
@@ -258,6 +259,8 @@ class App {
     this.#cluster.draw(at, states, this.#selected);
     for (const view of [this.#explanations, this.#requests]) view.draw(at);
     this.#logs.draw(states);
+    const done = this.#pageState.actions.filter(({ atMs }) => atMs * 1000 <= at);
+    write(byId("guide"), this.#isOpen ? guideOf(done, timeline.names, states) : "");
     this.#drawActions(timeline, states);
     this.#drawTime(timeline);
     this.#drawVerdict(timeline);

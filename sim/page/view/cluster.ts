@@ -17,19 +17,22 @@ const LOST_MICROS = 12_000;
 export const CONDITIONS: Readonly<Record<Condition, string>> = {
   absent: "not started",
   starting: "starting",
-  outside: "not a member",
+  outside: "not joined",
   follower: "follower",
   learner: "learner",
-  "pre-candidate": "asks for votes",
+  "pre-candidate": "pre-vote",
   candidate: "candidate",
   leader: "leader",
   up: "up",
   down: "down",
   paused: "frozen",
-  lost: "disk damaged",
+  lost: "bad disk",
 };
 
+const TIMED: readonly Condition[] = ["follower", "pre-candidate", "candidate"];
+
 interface NodeParts {
+  readonly timer: SVGCircleElement;
   readonly group: SVGGElement;
   readonly ring: SVGCircleElement;
   readonly role: SVGTextElement;
@@ -75,22 +78,24 @@ export class ClusterView {
   draw(at: number, states: readonly NodeState[], selected: number | null): void {
     const timeline = this.#timeline;
     if (timeline === null) return;
-    for (const [place, state] of states.entries()) this.#drawNode(place, state, place === selected);
+    for (const [place, state] of states.entries())
+      this.#drawNode(at, place, state, place === selected);
     this.#drawLinks(timeline, at);
     this.#drawMessages(timeline, at);
   }
 
   #makeNode(name: string, place: number): NodeParts {
     const ring = svg("circle", { r: RADIUS, class: "ring" });
+    const timer = svg("circle", { r: RADIUS + 6, class: "timer", pathLength: 1 });
     const role = svg("text", { y: 15, class: "role" });
-    const term = svg("text", { y: RADIUS + 18, class: "term" });
+    const term = svg("text", { y: RADIUS + 22, class: "term" });
     const label = svg("text", { y: 1, class: "name" }, name);
     const attributes = {
       tabindex: 0,
       role: "button",
       class: "node",
     };
-    const group = svg("g", attributes, ring, label, role, term);
+    const group = svg("g", attributes, ring, timer, label, role, term);
     group.addEventListener("click", () => this.#picked(place));
     group.addEventListener("keydown", (event) => {
       if (event.key !== "Enter" && event.key !== " ") return;
@@ -99,14 +104,14 @@ export class ClusterView {
       this.#picked(place);
     });
     this.#place(group, place);
-    return { group, ring, role, term };
+    return { group, ring, timer, role, term };
   }
 
   #place(group: SVGGElement, place: number): void {
     set(group, "transform", `translate(${this.#at(place).join(" ")})`);
   }
 
-  #drawNode(place: number, state: NodeState, isSelected: boolean): void {
+  #drawNode(at: number, place: number, state: NodeState, isSelected: boolean): void {
     const parts = this.#parts[place];
     if (parts === undefined) return;
     const { group, ring, role, term } = parts;
@@ -118,6 +123,9 @@ export class ClusterView {
     const more = state.label ?? `term ${state.term}`;
     set(group, "aria-label", `${name}: ${condition}, ${state.label ?? `${more}, ${log}`}`);
     set(ring, "stroke", colourOf(state.term));
+    const [from, until] = state.timer ?? [0, 0];
+    const left = TIMED.includes(state.condition) && at < until ? (until - at) / (until - from) : 0;
+    set(parts.timer, "stroke-dasharray", `${left.toFixed(3)} 1`);
     write(role, condition);
     write(term, more);
   }

@@ -8,6 +8,20 @@ import type { Bug } from "./engine-client.ts";
 type Scenarios = Readonly<Record<string, { readonly why?: readonly string[] }>>;
 const SCENARIOS: Scenarios = JSON.parse(byId("scenarios").textContent ?? "{}");
 
+/** The scenarios to begin with. */
+const TITLES: Readonly<Record<string, string>> = {
+  "stale-leader-cannot-commit": "The leader is cut off",
+  "partition-then-conflicting-tail": "Two logs disagree after a partition",
+  "duplicate-after-unknown-outcome": "A client retries an append",
+  "power-loss-of-the-whole-house": "All nodes lose power",
+  "torn-tail-after-power-loss": "Power fails during a write",
+  "vote-forgotten-by-power-loss": "Power fails during a vote",
+  "one-way-link-keeps-cluster-serving": "A link works one way only",
+  "full-leader-hands-over": "The leader's disk fills up",
+  "hung-disk-deposes-its-leader": "The leader's disk hangs",
+  "rotten-bodies-are-filled-by-peers": "Corrupt records are repaired",
+};
+
 const OPEN_FILE = "open";
 const FROM_SEED = "seed";
 
@@ -18,15 +32,18 @@ export function fillSources(choose: (source: RunSource) => void, askSeed: () => 
   menu.append(
     group("Play with", [
       ["3", "three nodes"],
-      ["5", "five nodes"],
+      ["5", "five nodes and a spare"],
     ]),
+    group("Scenarios", Object.entries(TITLES)),
     group("Watch", [
       [FROM_SEED, "a run drawn from a seed"],
       [OPEN_FILE, "a plan or recordings from files"],
     ]),
     group(
-      "Scenarios",
-      Object.keys(SCENARIOS).map((name) => [name, name.replaceAll("-", " ")]),
+      "More scenarios",
+      Object.keys(SCENARIOS)
+        .filter((name) => !(name in TITLES))
+        .map((name) => [name, name.replaceAll("-", " ")]),
     ),
   );
   menu.addEventListener("change", () => {

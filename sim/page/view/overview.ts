@@ -3,7 +3,9 @@
 import type { NodeState, Timeline } from "../timeline.ts";
 import { colourOf } from "./dom.ts";
 
-const LANE = 8;
+const LANE = 11;
+/** Room for the names of the lanes; page.css moves the slider by as much. */
+const NAMES_WIDTH = 28;
 
 /** Draws the time up to `until` on the canvas. `dpr` is the number of pixels for each CSS pixel. */
 export function drawOverview(canvas: HTMLCanvasElement, timeline: Timeline, until: number): void {
@@ -18,6 +20,10 @@ export function drawOverview(canvas: HTMLCanvasElement, timeline: Timeline, unti
   const style = getComputedStyle(canvas);
   const resolve = (colour: string) =>
     colour.startsWith("var(") ? style.getPropertyValue(colour.slice(4, -1)).trim() : colour;
+  context.fillStyle = resolve("var(--soft)");
+  for (const [place, name] of timeline.names.entries())
+    context.fillText(name, 0, place * (LANE + 2) + LANE - 2, NAMES_WIDTH - 4);
+  const xOf = (at: number) => NAMES_WIDTH + (at / until) * (width - NAMES_WIDTH);
   for (const [place, states] of timeline.states.entries())
     for (let nth = 0; nth < states.length; ) {
       const state = states[nth] as NodeState;
@@ -29,7 +35,7 @@ export function drawOverview(canvas: HTMLCanvasElement, timeline: Timeline, unti
         lookOf(states[nth] as NodeState).join() === `${colour},${part}`
       );
       const end = Math.min(until, states[nth]?.at ?? until);
-      const [from, to] = [(state.at / until) * width, (end / until) * width];
+      const [from, to] = [xOf(state.at), xOf(end)];
       context.fillStyle = resolve(colour);
       const thick = LANE * part;
       const top = place * (LANE + 2) + (LANE - thick) / 2;

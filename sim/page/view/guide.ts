@@ -1,0 +1,28 @@
+// The guided first minute: the next step follows from what the reader has done, and what is shown.
+
+import type { NodeState } from "../timeline.ts";
+import type { UserAction } from "../user-actions.ts";
+
+/** What to do next, after these actions. A reader who goes another way is left alone. */
+export function guideOf(
+  done: readonly UserAction[],
+  names: readonly string[],
+  states: readonly NodeState[],
+): string {
+  const leader = names[states.findIndex(({ condition }) => condition === "leader")];
+  const down = names[states.findIndex(({ condition }) => condition === "down")];
+  const path = done.map(({ kind }) => kind).join();
+  if (names.length < 3) return "";
+  if (path === "") {
+    return leader === undefined
+      ? "1 of 5. The arc around a node is its election timer. When it runs out, the node asks for votes."
+      : `2 of 5. ${leader} leads, and its messages reset the timers. Pick ${leader} and press Crash.`;
+  }
+  if (path === "crash" && down !== undefined) {
+    return leader === undefined
+      ? "3 of 5. Nothing resets the timers now. The remaining nodes are a majority, and elect a leader."
+      : `4 of 5. ${leader} commits records without ${down}. Pick ${down} and start it again.`;
+  }
+  if (path !== "crash,start") return "";
+  return "5 of 5. Watch its log catch up below. Then check all promises, or choose a bug under Break it.";
+}
