@@ -31,6 +31,9 @@ const EXPIRE_MICROS = 250_000;
 const MIB = 1024 * 1024;
 /** A stream with more responses on their way has to wait. */
 const UNSENT_MAX = 4;
+/** One service in this many lacks the calls for many partitions, as earlier releases do. */
+const OLD_EVERY = 4;
+const NEW_METHODS = ["/cairn.v1.Log/AppendBatches", "/cairn.v1.Log/Fetch"];
 
 const OPTIONS = {
   requestsMax: 1024,
@@ -61,6 +64,7 @@ export class NodeService {
   readonly #service: LogService;
   readonly #methods: ServedMethods;
   readonly #loop: EventLoop;
+  readonly #isOld: boolean;
   #isExpiring = false;
 
   /** `nth` counts the services of a run, from 1. */
@@ -87,6 +91,7 @@ export class NodeService {
     const unread = new UnreadAnswers(64 * MIB);
     this.#methods = { ...logV1Methods(service, unread, false), ...cairnV1Methods(service, unread) };
     this.#service = service;
+    this.#isOld = nth % OLD_EVERY === 0;
   }
 
   get isUp(): boolean {
@@ -125,7 +130,7 @@ export class NodeService {
     const timeout = limit === undefined ? null : millis(Number.parseInt(`${limit}`, 10));
     const caller = new Caller("root", undefined, timeout);
     call.on("cancelled", () => caller.leave());
-    const method = this.#methods[path];
+    const method = this.#isOld && NEW_METHODS.includes(path) ? undefined : this.#methods[path];
     if (refusal !== null) call.end(grpcStatusOf(refusal));
     else if (method === undefined)
       call.end({ code: Status.UNIMPLEMENTED, details: path, metadata: new Metadata() });

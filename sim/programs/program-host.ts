@@ -81,7 +81,11 @@ export class ProgramHost implements Observer {
         return new SimChannel({ context, loop, prng, line, findService }) as unknown as Client;
       };
       const addresses = context.computers.map(({ address }) => address);
-      return connect({ addresses, ...options }, Object.assign(new ProgramTime(), { dial }));
+      const endOfTick = () => new Promise<void>((resolve) => loop.soon(resolve));
+      return connect(
+        { addresses, ...options },
+        Object.assign(new ProgramTime(), { dial, endOfTick }),
+      );
     };
     for (const [name, program] of this.#programs) {
       running.add(name);

@@ -11,6 +11,8 @@ export interface ClientTime {
   readonly pause: Pause;
   /** Calls `act` after `ms`, unless the returned function is called before. */
   alarm?(ms: number, act: () => void): () => void;
+  /** Resolves, for all callers at once, when no other promise can settle without I/O. */
+  endOfTick?(): Promise<void>;
   /** Ends all pauses, also later ones, because the client was closed. */
   end?(): void;
   /** Makes the gRPC client for an address. Simulations have their own. */
@@ -32,6 +34,7 @@ export class ProgramTime implements ClientTime {
   #beats: NodeJS.Timeout | null = null;
   #unusedBeats = 0;
   readonly #pauses = new Set<() => void>();
+  #tick: Promise<void> | null = null;
   #isEnded = false;
 
   now(): number {
@@ -69,6 +72,16 @@ export class ProgramTime implements ClientTime {
     };
     wait(ms);
     return () => clearTimeout(timer);
+  }
+
+  endOfTick(): Promise<void> {
+    this.#tick ??= new Promise((resolve) => {
+      process.nextTick(() => {
+        this.#tick = null;
+        resolve();
+      });
+    });
+    return this.#tick;
   }
 
   end(): void {

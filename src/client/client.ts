@@ -257,7 +257,7 @@ export class CairnClient {
     this.#topics = new Topics({
       ...{ time, call, reads: this.#reads, waiting: totals, queueBytesMax: set.queueBytesMax },
       producerOf: (topic) => {
-        if (topic.name === DEFAULT_TOPIC) return this.#producer;
+        if (topic.name === DEFAULT_TOPIC && topic.partition === 0) return this.#producer;
         return new Producer(this.#routes, this.#options, time, totals, topic);
       },
     });

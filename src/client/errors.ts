@@ -3,7 +3,12 @@
 import { type ServiceError, status } from "@grpc/grpc-js";
 import type { FaultCode } from "../base/faults.ts";
 import { Malformed } from "../proto/fields.ts";
-import { type RpcStatus, rpcStatus, STATUS_DETAILS_TRAILER } from "../proto/rpc-status.ts";
+import {
+  type Failure,
+  type RpcStatus,
+  rpcStatus,
+  STATUS_DETAILS_TRAILER,
+} from "../proto/rpc-status.ts";
 
 /** The stable name of a failure: one of the server's, or of the client itself. */
 export type CairnErrorCode =
@@ -133,14 +138,11 @@ const FAULT_CODES: Readonly<Record<FaultCode, true>> = {
 export function errorOfCall(error: ServiceError, address: string): CairnError {
   const details = detailsOf(error);
   const info = details?.details.find((detail) => detail.kind === "error-info");
-  if (info?.domain === DOMAIN) {
-    const code = info.reason.toLowerCase().replaceAll("_", "-");
-    if (isFaultCode(code)) {
-      const retry = details?.details.find((detail) => detail.kind === "retry-info");
-      const retryAfterMs = retry?.retryDelayMs ?? 0;
-      const facts = info.metadata;
-      return new CairnError(code, messageOf(code, error.details, facts), { facts, retryAfterMs });
-    }
+  if (info?.domain === DOMAIN && codeOf(info.reason) !== null) {
+    const retry = details?.details.find((detail) => detail.kind === "retry-info");
+    const { reason, metadata: facts } = info;
+    const retryAfterMs = retry?.retryDelayMs ?? 0;
+    return errorOfFailure({ reason, message: error.details, facts, retryAfterMs });
   }
   const message = `${address}: ${error.details}`;
   const large = tooLarge(error);
@@ -152,6 +154,18 @@ export function errorOfCall(error: ServiceError, address: string): CairnError {
   if (error.code === status.CANCELLED) return new CairnError("cancelled", message);
   if (error.code === status.DEADLINE_EXCEEDED) return new CairnError("deadline-exceeded", message);
   return new CairnError("unreachable", message, { facts: { grpcStatus: String(error.code) } });
+}
+
+/** The error that a server has reported. A reason of a later release counts as no answer. */
+export function errorOfFailure({ reason, message, facts, retryAfterMs }: Failure): CairnError {
+  const code = codeOf(reason);
+  if (code === null) return new CairnError("unreachable", message);
+  return new CairnError(code, messageOf(code, message, facts), { facts, retryAfterMs });
+}
+
+/** Whether the server does not have the method that was called. */
+export function isUnimplemented(error: unknown): boolean {
+  return error instanceof CairnError && error.facts["grpcStatus"] === `${status.UNIMPLEMENTED}`;
 }
 
 /** gRPC and proxies refuse large requests before the server sees them. */
@@ -178,8 +192,9 @@ function detailsOf(error: ServiceError): RpcStatus | null {
   return read instanceof Malformed ? null : read;
 }
 
-function isFaultCode(code: string): code is FaultCode {
-  return Object.hasOwn(FAULT_CODES, code);
+function codeOf(reason: string): FaultCode | null {
+  const code = reason.toLowerCase().replaceAll("_", "-");
+  return Object.hasOwn(FAULT_CODES, code) ? (code as FaultCode) : null;
 }
 
 /** What to do after a failed attempt. */

@@ -50,6 +50,7 @@ export const LEADERS_METHODS: ReadonlySet<string> = new Set([
   "ProduceStream",
   "Append",
   "AppendStream",
+  "AppendBatches",
   "CheckTail",
   "CommitCursor",
   "DeleteCursor",

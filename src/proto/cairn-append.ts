@@ -8,15 +8,24 @@ import type { AppendRequest, TopicTarget } from "../base/rpc-messages.ts";
 import { DEFAULT_TOPIC } from "../base/topics.ts";
 import {
   bytesLength,
-  type Malformed,
+  Malformed,
   MessageReader,
   putBytes,
   putLength,
   putUint,
   uintLength,
 } from "./fields.ts";
-import { type Codec, message, text, uint, uint32 } from "./message.ts";
+import {
+  bytes as bytesField,
+  type Codec,
+  message,
+  repeated,
+  text,
+  uint,
+  uint32,
+} from "./message.ts";
 import { headersLength, putHeaders, readHeader } from "./record-headers.ts";
+import { FAILURE, type Failure } from "./rpc-status.ts";
 
 export interface AppendResponse {
   readonly offset: number;
@@ -217,6 +226,56 @@ export function decodeAppendResponse(bytes: Uint8Array): AppendResponse | Malfor
   }
   const place = partition === 0 ? {} : { partition };
   return reader.malformed ?? { offset, term, duplicate, ...place };
+}
+
+export const APPEND_BATCHES_MAX = 1024;
+
+/** Each of `appends` is an encoded AppendRequest. */
+export const appendBatchesRequest: Codec<{ readonly appends: readonly Uint8Array[] }> = message(
+  "AppendBatchesRequest",
+  { appends: repeated(bytesField(1), APPEND_BATCHES_MAX) },
+);
+
+type AppendResult = AppendResponse | Failure;
+
+const RESULTS = 0x0a;
+const RESULT_APPENDED = 0x0a;
+const RESULT_FAILURE = 0x12;
+const RESULT_FIELDS = [RESULT_APPENDED, RESULT_FAILURE];
+
+export function encodeAppendBatchesResponse(results: readonly AppendResult[]): Buffer {
+  let length = 0;
+  const fields = results.map((result) => {
+    const isFailure = "reason" in result;
+    const body = isFailure ? FAILURE.encode(result) : encodeAppendResponse(result);
+    length += bytesLength(bytesLength(body.length));
+    return { tag: isFailure ? RESULT_FAILURE : RESULT_APPENDED, body };
+  });
+  const bytes = Buffer.allocUnsafe(length);
+  let at = 0;
+  for (const { tag, body } of fields) {
+    at = putBytes(bytes, putLength(bytes, at, RESULTS, bytesLength(body.length)), tag, body);
+  }
+  return bytes;
+}
+
+/** It is malformed unless it has `count` results. */
+export function decodeAppendBatchesResponse(
+  bytes: Uint8Array,
+  count: number,
+): AppendResult[] | Malformed {
+  const reader = MessageReader.over("AppendBatchesResponse", bytes, [RESULTS]);
+  const results: AppendResult[] = [];
+  while (reader.next() !== 0) {
+    const fields = reader.message("AppendResult", RESULT_FIELDS);
+    const decode = fields.next() === RESULT_APPENDED ? decodeAppendResponse : FAILURE.decode;
+    const result = decode(fields.bytes());
+    if (result instanceof Malformed) return result;
+    results.push(result);
+    reader.close(fields);
+  }
+  if (results.length !== count) reader.refuse(`${results.length} results for ${count} batches`);
+  return reader.malformed ?? results;
 }
 
 export const checkTailResponse: Codec<{ readonly endOffset: number }> = message(

@@ -53,6 +53,7 @@ export const ACCESS: AccessTable = {
   "/log.v1.Log/GetServer": DESCRIBE,
   "/cairn.v1.Log/Append": PRODUCE,
   "/cairn.v1.Log/AppendStream": PRODUCE,
+  "/cairn.v1.Log/AppendBatches": PRODUCE,
   "/cairn.v1.Log/Read": CONSUME,
   "/cairn.v1.Log/ReadStream": CONSUME,
   "/cairn.v1.Log/CheckTail": DESCRIBE,
@@ -108,6 +109,7 @@ export const ACCESS: AccessTable = {
 const OF_TOPICS: ReadonlySet<string> = new Set([
   "/cairn.v1.Log/Append",
   "/cairn.v1.Log/AppendStream",
+  "/cairn.v1.Log/AppendBatches",
   "/cairn.v1.Log/Read",
   "/cairn.v1.Log/ReadStream",
   "/cairn.v1.Log/Fence",

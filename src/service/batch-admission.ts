@@ -34,6 +34,8 @@ const PRODUCER_ID_MAX = 2 ** 48 - 1;
 const EPOCH_MAX = 0xffff_ffff;
 
 export class BatchAdmission {
+  /** How much it has decompressed so far; a failure counts as a whole batch. */
+  unpackedBytes = 0;
   readonly #bounds: BatchBounds;
   readonly #packing: Packing;
 
@@ -63,6 +65,7 @@ export class BatchAdmission {
     if (request.records.length > 0) return malformed("records and gzip are both set");
     const { batchBytesMax } = this.#bounds;
     const body = this.#packing.unpack(gzip, batchBytesMax);
+    this.unpackedBytes += body?.length ?? batchBytesMax;
     if (body === null) {
       return malformed(`gzip: not a gzip stream of at most ${batchBytesMax} bytes`);
     }

@@ -32,7 +32,7 @@ import { type Faulted, faulted, NO_TIMEOUT, NodeRequests, type Tail } from "./no
 import { type ProduceSink, ProduceStream } from "./produce-stream.ts";
 import { CATCH_UP, Readiness } from "./readiness.ts";
 import { type ConsumedRecord, recordsInParts, recordsOf } from "./records.ts";
-import { appendPlaceOf, placeOf } from "./topic-places.ts";
+import { AppendPlaces, placeOf } from "./topic-places.ts";
 import { TopicRequests } from "./topic-requests.ts";
 
 export interface LogServiceOptions {
@@ -91,6 +91,12 @@ export interface LogServicePorts {
 /** How long the id of the node's cluster is cached. */
 const CLUSTER_CACHED: Micros = millis(100);
 
+const TOO_MUCH_TO_UNPACK: Fault = {
+  code: "overloaded",
+  what: "compressed batches of one call",
+  retryAfterMs: 0,
+};
+
 export class LogService implements Clients {
   readonly #options: LogServiceOptions;
   readonly #access: Access;
@@ -108,8 +114,7 @@ export class LogService implements Clients {
   readonly ownBackups: BackupRequests;
   readonly #readiness: Readiness;
   readonly #packing: Packing;
-  /** Counts appends without a key, which go to a topic's partitions in turn. */
-  #turn = 0;
+  readonly #places = new AppendPlaces();
   #cluster: string | null = null;
   #clusterUntil = 0 as Instant;
 
@@ -265,6 +270,29 @@ export class LogService implements Clients {
     return promise;
   }
 
+  /**
+   * Appends each batch as one entry; each succeeds or fails by itself. The node gets them together,
+   * so they share an fsync. A fault stands for a batch that could not be decoded.
+   */
+  async appendBatches(
+    caller: Caller,
+    requests: Iterable<AppendRequest | Fault>,
+  ): Promise<readonly (Appended | Faulted)[] | Faulted> {
+    const unpackedMax = this.#admission.unpackedBytes + this.#options.batchBytesMax;
+    const results = await this.#node.gather(requests, (request, respond) => {
+      if ("code" in request) return request;
+      if (this.#admission.unpackedBytes > unpackedMax) return TOO_MUCH_TO_UNPACK;
+      const fault = this.#access.refusal(caller, needFor(request.topic, "produce"));
+      if (fault === null) this.#appendBatch(null, request, respond);
+      return fault;
+    });
+    // Resolvers and proxies see only the status of the call.
+    const isMisrouted = results.every(
+      (one) => one.kind === "fault" && one.fault.code === "not-leader",
+    );
+    return isMisrouted && results[0]?.kind === "fault" ? results[0] : results;
+  }
+
   /** The linearizable end of a partition. */
   checkTail(caller: Caller, topic?: TopicTarget): Promise<Tail | Faulted> {
     const place = placeOf(topic);
@@ -416,7 +444,7 @@ export class LogService implements Clients {
   #appendBatch(caller: Caller | null, request: AppendRequest, respond: Respond): void {
     // Appends get their offsets in the order in which they arrive.
     this.#gathered.append();
-    const place = appendPlaceOf(request, this.#turn);
+    const place = this.#places.of(request);
     if (place !== null && "code" in place) {
       respond({ kind: "fault", requestId: this.#node.inFlight.nextId(), fault: place });
       return;
@@ -430,7 +458,6 @@ export class LogService implements Clients {
     const { fencingToken } = request;
     const expectedEndOffset = request.expectedEndOffset as Offset | null;
     const fence = fencingToken === null ? {} : { fencingToken };
-    if (place?.partition === null) this.#turn++;
     const topic = place === null ? {} : { topic: place, recordBytes, isKeyed };
     this.#node.append(caller, admitted.draft, { expectedEndOffset, ...fence, ...topic }, respond);
   }

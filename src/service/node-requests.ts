@@ -24,6 +24,7 @@ import { InFlight, type InFlightBounds, type Respond } from "./in-flight.ts";
 
 export type Done = { readonly kind: "done" };
 export type Faulted = { readonly kind: "fault"; readonly fault: Fault };
+type Appended = Extract<Answer, { kind: "appended" }>;
 export type Tail = Extract<Answer, { kind: "tail" }>;
 
 type Unnumbered<Request> = Request extends ClientRequest ? Omit<Request, "requestId"> : never;
@@ -108,6 +109,34 @@ export class NodeRequests {
     const requestId = this.inFlight.nextId();
     const request: ClientRequest = { kind: "append", requestId, draft, expectedEndOffset: null };
     this.inFlight.ask(request, after(this.#clock.now(), this.timeout), respond, draft.count);
+  }
+
+  /**
+   * The results of many appends, in their order, without a promise for each. `append` refuses with
+   * a fault, or returns null and has `respond` called.
+   */
+  gather<Request>(
+    requests: Iterable<Request>,
+    append: (request: Request, respond: Respond) => Fault | null,
+  ): Promise<(Appended | Faulted)[]> {
+    return new Promise((resolve) => {
+      const results: (Appended | Faulted)[] = [];
+      let count = 0;
+      // The loop counts as one, because an answer may come before it ends.
+      let open = 1;
+      for (const request of requests) {
+        const nth = count++;
+        const respond = (answer: Answer | Faulted) => {
+          results[nth] =
+            answer.kind === "appended" ? answer : { kind: "fault", fault: faultOf(answer) };
+          if (--open === 0) resolve(results);
+        };
+        open++;
+        const fault = append(request, respond);
+        if (fault !== null) respond({ kind: "fault", fault });
+      }
+      if (--open === 0) resolve(results);
+    });
   }
 
   /** Appends a control entry. */

@@ -19,23 +19,39 @@ export function placeOf(topic: TopicTarget | undefined): TopicPlace | Fault | nu
   return { code: "unknown-partition", topic: name, partition, partitions: 1 };
 }
 
-/**
- * The partition for an append. If the request names none, the key of its records selects it, or
- * `turn` if they have no key.
- */
-export function appendPlaceOf(request: AppendRequest, turn: number): TopicPlace | Fault | null {
-  const { topic, records, batch, gzip } = request;
-  if (topic === undefined || topic.name === DEFAULT_TOPIC) return placeOf(topic);
-  const { name, partition } = topic;
-  if (partition !== null) return { name, partition, ...idOf(topic) };
-  if (gzip !== null) return { code: "malformed", what: "partition: needed together with gzip" };
-  const key = batch?.firstKey ?? records[0]?.key;
-  if (!(batch?.hasOneKey ?? records.every((record) => isSameKey(record, key)))) {
-    const what = "partition: needed for records with different keys";
-    return { code: "malformed", what };
+/** Beyond this, the topic that came first loses its turn. Requests can name any topic. */
+const TURNS_MAX = 100_000;
+const NAME_LENGTH_MAX = 255;
+
+/** Chooses the partition of appends that name none. */
+export class AppendPlaces {
+  /** Counts the appends without a key, by topic. */
+  readonly #turns = new Map<string, number>();
+
+  of(request: AppendRequest): TopicPlace | Fault | null {
+    const { topic, records, batch, gzip } = request;
+    if (topic === undefined || topic.name === DEFAULT_TOPIC || topic.partition !== null)
+      return placeOf(topic);
+    if (gzip !== null) return { code: "malformed", what: "partition: needed together with gzip" };
+    const key = batch?.firstKey ?? records[0]?.key;
+    if (!(batch?.hasOneKey ?? records.every((record) => isSameKey(record, key)))) {
+      return { code: "malformed", what: "partition: needed for records with different keys" };
+    }
+    if (key !== undefined) return { ...topic, hash: murmur2(key) & 0x7fff_ffff };
+    // Sequences, end offsets and fences belong to one partition. A repeated request must reach the
+    // same one, also on another leader and after partitions were added.
+    const { producerId, expectedEndOffset, fencingToken } = request;
+    const isPinned = producerId !== 0 || expectedEndOffset !== null || fencingToken !== null;
+    return { ...topic, hash: isPinned ? 0 : this.#nextTurn(topic.name) };
   }
-  const hash = key === undefined ? turn : murmur2(key) & 0x7fff_ffff;
-  return { name, partition: null, hash, ...idOf(topic) };
+
+  #nextTurn(name: string): number {
+    const turns = this.#turns;
+    const turn = turns.get(name) ?? 0;
+    if (name.length <= NAME_LENGTH_MAX) turns.set(name, turn + 1);
+    if (turns.size > TURNS_MAX) turns.delete(turns.keys().next().value as string);
+    return turn;
+  }
 }
 
 function idOf({ id }: TopicTarget): { readonly id?: number } {

@@ -73,7 +73,7 @@ describe("an append to a topic", () => {
     expect(client.topic("orders")).toBe(orders);
   });
 
-  test("to many partitions does not send all batches at once", async () => {
+  test("to many partitions sends all batches in one call", async () => {
     const { node, orders } = await begin(300);
     const offer = node.offer.bind(node);
     const held: ClientRequest[] = [];
@@ -83,12 +83,8 @@ describe("an append to a topic", () => {
     };
     const records = Array.from({ length: 3000 }, (_, n) => ({ key: `${n}`, value: "v" }));
     const appended = orders.append(records);
-    for (let left = 300; left > 0; ) {
-      const wanted = Math.min(left, 128);
-      await until(() => held.length === wanted);
-      for (const request of held.splice(0)) offer(request);
-      left -= wanted;
-    }
+    await until(() => held.length === 300);
+    for (const request of held) offer(request);
     expect(await appended).toHaveLength(300);
   });
 

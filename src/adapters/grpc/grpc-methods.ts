@@ -8,12 +8,14 @@ import type {
   MembershipChange,
 } from "../../base/client-requests.ts";
 import type { Fault } from "../../base/faults.ts";
-import type { ReadResponse } from "../../base/rpc-messages.ts";
+import type { AppendRequest, ReadResponse } from "../../base/rpc-messages.ts";
 import { decodeAppendInPlace } from "../../proto/append-in-place.ts";
 import * as messages from "../../proto/cairn-admin.ts";
 import {
+  appendBatchesRequest,
   checkTailRequest,
   checkTailResponse,
+  encodeAppendBatchesResponse,
   encodeAppendResponse,
   targetOf,
 } from "../../proto/cairn-append.ts";
@@ -51,7 +53,7 @@ import type {
   UnaryRequest,
   WritableCall,
 } from "./grpc-gate.ts";
-import { grpcStatusOf } from "./grpc-status.ts";
+import { failureOf, grpcStatusOf } from "./grpc-status.ts";
 import { type Frame, frameOne, StreamWriter, writeFramed } from "./stream-writer.ts";
 
 /** Encodes responses without fields. */
@@ -133,6 +135,14 @@ export function cairnV1Methods(service: LogService, unread: UnreadAnswers): Serv
       decodeAppendInPlace,
       encodeAppendResponse,
     ),
+    "/cairn.v1.Log/AppendBatches": unary(
+      decodeAppendBatches,
+      (caller, requests) => service.appendBatches(caller, requests),
+      (results) =>
+        encodeAppendBatchesResponse(
+          results.map((one) => (isFaulted(one) ? failureOf(one.fault) : one)),
+        ),
+    ),
     "/cairn.v1.Log/Read": large(
       unread,
       decodeReadRequest,
@@ -152,6 +162,19 @@ export function cairnV1Methods(service: LogService, unread: UnreadAnswers): Serv
       checkTailResponse.encode,
     ),
   };
+}
+
+/** A malformed batch fails by itself. Each is decoded only when the service takes it. */
+function decodeAppendBatches(bytes: Buffer): Iterable<AppendRequest | Fault> | Malformed {
+  const request = appendBatchesRequest.decode(bytes);
+  return request instanceof Malformed ? request : decodeAppends(request.appends);
+}
+
+function* decodeAppends(appends: readonly Uint8Array[]): Iterable<AppendRequest | Fault> {
+  for (const bytes of appends) {
+    const request = decodeAppendInPlace(bytes);
+    yield request instanceof Malformed ? malformed(request) : request;
+  }
 }
 
 function frameRead(response: ReadResponse): FramedMessages {

@@ -4,7 +4,12 @@
 import { Metadata, type ServerInterceptingCallInterface, type StatusObject } from "@grpc/grpc-js";
 import type { Fault } from "../../base/faults.ts";
 import { Malformed } from "../../proto/fields.ts";
-import { rpcStatus, STATUS_DETAILS_TRAILER, type StatusDetail } from "../../proto/rpc-status.ts";
+import {
+  type Failure,
+  rpcStatus,
+  STATUS_DETAILS_TRAILER,
+  type StatusDetail,
+} from "../../proto/rpc-status.ts";
 import { ERROR_DOMAIN, GRPC, type StatusAnswer, statusOf } from "../../service/fault-status.ts";
 
 /** The leader's address, in answers of followers that refuse a call. */
@@ -26,6 +31,12 @@ export function grpcStatusOf(fault: Fault, requestId: string | null = null): Sta
     metadata.set(LEADER_TRAILER, leaderAddress);
   }
   return { code, details: message, metadata };
+}
+
+/** The same facts for one partition in a call for many. */
+export function failureOf(fault: Fault): Failure {
+  const { reason, message, facts, retryAfterMs } = statusOf(fault);
+  return { reason, message, facts, retryAfterMs: Math.ceil(retryAfterMs ?? 0) };
 }
 
 /** A status as it is passed to grpc-js. */

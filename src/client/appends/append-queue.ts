@@ -89,6 +89,10 @@ export class Batch {
     for (const append of appends) append.batch = this;
   }
 
+  get bytes(): number {
+    return this.appends.reduce((sum, append) => sum + append.bytes, 0);
+  }
+
   get conditions(): Conditions {
     return this.appends[0]?.conditions ?? NO_CONDITIONS;
   }

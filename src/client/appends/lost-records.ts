@@ -92,6 +92,8 @@ export class Acknowledged {
 
   /** The acknowledged records from `offset` on; null for none. */
   since(offset: number): Loss | null {
+    // PERF: it is called for each batch.
+    if (offset >= this.end) return null;
     const after = this.#runs.map((run) => Math.min(run.count, run.offset + run.count - offset));
     return this.lastOf(after.reduce((sum, count) => sum + Math.max(0, count), 0));
   }

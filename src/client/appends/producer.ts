@@ -9,11 +9,7 @@
 import { gzipSync } from "node:zlib";
 import { encodeBatch, type NewRecord } from "../../base/record-batch.ts";
 import type { TopicTarget } from "../../base/rpc-messages.ts";
-import {
-  type AppendResponse,
-  decodeAppendResponse,
-  encodeAppendRequest,
-} from "../../proto/cairn-append.ts";
+import { type AppendResponse, encodeAppendRequest } from "../../proto/cairn-append.ts";
 import { onAbort } from "../abort-signals.ts";
 import { callOptions, maybeCount, maybeText } from "../arguments.ts";
 import type { AppendResult } from "../calls.ts";
@@ -80,39 +76,11 @@ export interface ProducerCounts {
 /** What the producers of one client have in common. */
 export interface Totals extends WaitingBytes {
   readonly counts: { -readonly [Name in keyof ProducerCounts]: number };
-  readonly attempts: Attempts;
-}
-
-/** Batches that are sent at the same time, each to another partition. */
-const ATTEMPTS_MAX = 128;
-
-/**
- * Limits how many batches a client sends at once. Otherwise an append to a thousand partitions
- * would take longer than the time for one attempt, and all would be sent again and again.
- */
-class Attempts {
-  #count = 0;
-  readonly #waiting: (() => void)[] = [];
-
-  /** Null if the attempt may begin now. */
-  begin(): Promise<void> | null {
-    if (this.#count < ATTEMPTS_MAX) {
-      this.#count++;
-      return null;
-    }
-    return new Promise((resolve) => this.#waiting.push(resolve));
-  }
-
-  end(): void {
-    const next = this.#waiting.shift();
-    if (next === undefined) this.#count--;
-    else next();
-  }
 }
 
 export function noTotals(): Totals {
   const counts = { unknownOutcomes: 0, retries: 0, duplicates: 0, batches: 0, records: 0 };
-  return { bytes: 0, counts, attempts: new Attempts() };
+  return { bytes: 0, counts };
 }
 
 const PRODUCER_ID_END = 2 ** 48 - 1;
@@ -276,10 +244,10 @@ export class Producer {
   async #run(): Promise<void> {
     this.#running = true;
     try {
-      // Appends that are made together become one batch.
-      await Promise.resolve();
       while (this.#queue.first !== null) {
-        await this.#linger(this.#queue.first.madeAt);
+        if (this.#options.lingerMs > 0) await this.#linger(this.#queue.first.madeAt);
+        // Appends that are made together become one batch, and batches share a call.
+        await this.#time.endOfTick?.();
         if (this.#queue.first === null) continue;
         const { batchRecordsMax } = this.#options;
         await this.#deliver(this.#queue.takeBatch(this.#joinedBytesMax, batchRecordsMax));
@@ -335,13 +303,12 @@ export class Producer {
   }
 
   /** One invalid append must not fail the others of a batch. */
-  async #deliverHalves({ appends }: Batch): Promise<void> {
+  async #deliverHalves({ appends, bytes }: Batch): Promise<void> {
     const middle = appends.length >> 1;
     const halves = [new Batch(appends.slice(0, middle)), new Batch(appends.slice(middle))];
     let isWhole = true;
     for (const half of halves) isWhole = (await this.#deliver(half)) && isWhole;
     // No append was invalid: the server has a lower limit for a batch.
-    const bytes = appends.reduce((sum, append) => sum + append.bytes, 0);
     if (isWhole) this.#joinedBytesMax = Math.max(JOINED_BYTES_MIN, Math.ceil(bytes / 2));
   }
 
@@ -466,21 +433,20 @@ export class Producer {
   }
 
   async #attempt(route: Route, batch: Batch): Promise<AppendResponse | CairnError> {
-    const begins = this.#totals.attempts.begin();
-    if (begins !== null) await begins;
     try {
       await this.#routes.checked(this.#leftMs(batch), undefined);
       const channel = route.next();
-      const request = () => this.#requestOf(batch);
-      const leftMs = this.#leftMs(batch);
-      const response = await channel.append(request, decodeAppendResponse, leftMs);
+      const response = await channel.appends.send({
+        request: () => this.#requestOf(batch),
+        bytes: batch.bytes,
+        callBytesMax: this.#joinedBytesMax,
+        timeoutMs: this.#leftMs(batch),
+      });
       this.#routes.succeeded(channel);
       return response;
     } catch (error) {
       if (error instanceof CairnError) return error;
       throw error;
-    } finally {
-      this.#totals.attempts.end();
     }
   }
 

@@ -16,9 +16,11 @@ import {
 import { assert } from "../../base/assert.ts";
 import { certificatePem } from "../../base/encoding/pem.ts";
 import { CLUSTER_METADATA } from "../../base/rpc-messages.ts";
+import { type AppendResponse, decodeAppendResponse } from "../../proto/cairn-append.ts";
 import { Malformed } from "../../proto/fields.ts";
 import { EMPTY_MESSAGE, getServersResponse, type Server } from "../../proto/log-v1.ts";
 import { aborted, isAborted, onAbort, unlessAborted } from "../abort-signals.ts";
+import { type AppendAttempt, AppendCalls } from "../appends/append-calls.ts";
 import { type AppendCall, AppendStreams } from "../appends/append-stream.ts";
 import type { ClientTime } from "../client-time.ts";
 import { CairnError, errorOfCall } from "../errors.ts";
@@ -87,6 +89,7 @@ function hostOf(address: string): string {
 
 /** A harmless call, made only to learn why there is no connection. */
 const HEALTH_PATH = "/grpc.health.v1.Health/Check";
+const REASON_KEPT_MS = 250;
 const REASON_TIMEOUT_MS = 1_000;
 /** An open connection may end in order for this long before it is destroyed. */
 const CLOSE_TIMEOUT_MS = 1_000;
@@ -101,6 +104,9 @@ const asIs = (bytes: Buffer) => bytes;
 
 export class Channel {
   readonly address: string;
+  readonly appends: AppendCalls = new AppendCalls(this);
+  /** Paths that this server does not serve. A new connection may reach an upgraded one. */
+  readonly missingMethods = new Set<string>();
   readonly #source: CredentialsSource | null;
   #credentials: ClientCredentials | null = null;
   /** Null until there are usable credentials. */
@@ -118,6 +124,7 @@ export class Channel {
   readonly #appends: AppendStreams | null;
   /** The program has an OpenTelemetry SDK. */
   #isTraced = false;
+  #failure: { client: Client; reason: Promise<string | null>; until: number } | null = null;
   /** The authorities of both sides, once they were found to differ. */
   #authorities: string | null = null;
 
@@ -201,11 +208,8 @@ export class Channel {
   }
 
   /** The same for an append. Appends in a row share a stream. */
-  async append<Response>(
-    request: () => Buffer,
-    decode: (bytes: Buffer) => Response | Malformed,
-    timeoutMs: number,
-  ): Promise<Response> {
+  async appendOne({ request, timeoutMs }: AppendAttempt): Promise<AppendResponse> {
+    const decode = decodeAppendResponse;
     // With a span for each append, each has a call.
     const stream = this.#isReady && !this.#isTraced ? this.#appends?.next() : null;
     if (stream === null || stream === undefined) {
@@ -366,6 +370,7 @@ export class Channel {
   async #connected(deadline: number, signal?: AbortSignal): Promise<Client> {
     if (this.#isClosed) throw closed(UNSENT);
     if (this.#isReady) return this.#client as Client;
+    this.missingMethods.clear();
     this.#waiting++;
     this.#keepUnused?.();
     try {
@@ -409,8 +414,16 @@ export class Channel {
     }
   }
 
-  /** Why there is no connection; null when there is one now. */
-  async #reason(client: Client): Promise<string | null> {
+  /** Why there is no connection; null when there is one now. Asking costs a call, so it is shared. */
+  #reason(client: Client): Promise<string | null> {
+    const now = performance.now();
+    if (this.#failure?.client !== client || now >= this.#failure.until) {
+      this.#failure = { client, reason: this.#findReason(client), until: now + REASON_KEPT_MS };
+    }
+    return this.#failure.reason;
+  }
+
+  async #findReason(client: Client): Promise<string | null> {
     const reason = await reasonFrom(client);
     if (reason !== OTHER_AUTHORITY || this.#credentials === null) return reason;
     this.#authorities ??= await compareAuthorities(this.address, this.#credentials);

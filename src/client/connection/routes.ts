@@ -4,7 +4,7 @@
 import type { Server } from "../../proto/log-v1.ts";
 import { unlessAborted } from "../abort-signals.ts";
 import type { ClientTime } from "../client-time.ts";
-import { CairnError, unsent } from "../errors.ts";
+import { CairnError, isUnimplemented, unsent } from "../errors.ts";
 import { Channel, type ClusterCheck, type CredentialsSource, UNSENT } from "./channel.ts";
 import { ClusterIdentity } from "./cluster-identity.ts";
 
@@ -352,8 +352,6 @@ const REFUSALS: ReadonlySet<string> = new Set([
   "unauthenticated",
   "other-cluster",
 ]);
-/** gRPC's status for a method that the server does not have. */
-const UNIMPLEMENTED = "12";
 
 /** After the first answer, the others get as much time as that one took, within these limits. */
 const WAIT_MS_MIN = 300;
@@ -389,7 +387,7 @@ async function askAll(
           reject(error);
           return;
         }
-        const isRefusal = REFUSALS.has(error.code) || error.facts["grpcStatus"] === UNIMPLEMENTED;
+        const isRefusal = REFUSALS.has(error.code) || isUnimplemented(error);
         if (isRefusal) answered([]);
         else failure ??= error;
       }
