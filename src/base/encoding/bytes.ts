@@ -69,6 +69,11 @@ export function readU64(bytes: Uint8Array, at: number): number {
   return readU32(bytes, at) * TWO_32 + readU32(bytes, at + 4);
 }
 
+/** Reads a signed integer of 8 bytes, which writeU64 can write too. Rounded beyond 2^53. */
+export function readI64(bytes: Uint8Array, at: number): number {
+  return (readU32(bytes, at) | 0) * TWO_32 + readU32(bytes, at + 4);
+}
+
 /** Writes lower-case hex digits as half as many bytes. */
 export function putHex(bytes: Uint8Array, at: number, hex: string): void {
   for (let n = 0; 2 * n < hex.length; n++)

@@ -4,11 +4,12 @@
 declare const TextEncoder: new () => { encode(text: string): Uint8Array };
 declare const TextDecoder: new (
   encoding: "utf-8",
-  options: { readonly fatal: true; readonly ignoreBOM: true },
+  options: { readonly fatal: boolean; readonly ignoreBOM: true },
 ) => { decode(bytes: Uint8Array): string };
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const lossyDecoder = new TextDecoder("utf-8", { fatal: false, ignoreBOM: true });
 
 /** Unpaired surrogates become U+FFFD. */
 export function encodeUtf8(text: string): Uint8Array {
@@ -35,6 +36,11 @@ function maybeAscii(text: string): Uint8Array | null {
     bytes[at] = code;
   }
   return bytes;
+}
+
+/** Invalid bytes become U+FFFD. */
+export function decodeUtf8Lossy(bytes: Uint8Array): string {
+  return lossyDecoder.decode(bytes);
 }
 
 /** Null if the bytes are not valid UTF-8. */
