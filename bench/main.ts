@@ -51,6 +51,10 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     what: "many topics: memory, checkpoints, and three agents beside the default topic",
     load: async () => sized((await import("./topics.ts")).runTopicsBench),
   },
+  groups: {
+    what: "consumer groups at their limits: the CPU time of the leader's longest steps",
+    load: async () => sized((await import("./groups.ts")).runGroupsBench),
+  },
   sim: {
     what: "the simulator: simulated time and events per second, what seeds take, memory",
     load: async () => (await import("./sim-process.ts")).runSimBench,

@@ -23,7 +23,7 @@ export class GroupShare<P extends string | number> {
   #generation = 0;
   #version = -1;
   #since: number | null = null;
-  #givesUp: readonly P[] = [];
+  #givesUp: ReadonlySet<P> = new Set();
   readonly #working = new Set<P>();
 
   /** The generation and version of the last answer, for the next heartbeat and commit. */
@@ -41,7 +41,7 @@ export class GroupShare<P extends string | number> {
 
   /** The partitions that the next heartbeat gives up. */
   get released(): readonly P[] {
-    return this.#givesUp.filter((partition) => !this.#working.has(partition));
+    return [...this.#givesUp].filter((partition) => !this.#working.has(partition));
   }
 
   /** Takes an answer to a join or heartbeat. One of an earlier generation changes nothing. */
@@ -59,13 +59,13 @@ export class GroupShare<P extends string | number> {
     this.#generation = generation;
     this.#version = version;
     this.#since = since;
-    this.#givesUp = givesUp;
+    this.#givesUp = ending;
     return { begins, ends: givesUp.filter((each) => this.#working.has(each)), lost };
   }
 
   /** Whether the member works on a partition that others wait for. */
   isAsked(partition: P): boolean {
-    return this.#working.has(partition) && this.#givesUp.includes(partition);
+    return this.#working.has(partition) && this.#givesUp.has(partition);
   }
 
   /** The member has ended its work on a partition that it was asked to give up. */

@@ -193,8 +193,8 @@ function putMember(writer: FieldWriter, member: GroupMember, before?: GroupMembe
   }
 }
 
-function isSameList(a: readonly string[], b: readonly string[]): boolean {
-  return a.length === b.length && a.every((item, at) => item === b[at]);
+export function isSameList(a: readonly string[], b: readonly string[]): boolean {
+  return a === b || (a.length === b.length && a.every((item, at) => item === b[at]));
 }
 
 /** Null if the bytes are not a valid change. */

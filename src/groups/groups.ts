@@ -2,23 +2,12 @@
 // What must survive a change of leader is in the log: each generation is an entry, and offsets are
 // committed against the last one (src/state/groups.ts).
 
+import type { Fault } from "../base/faults.ts";
 import type { GroupAnswer, GroupDescription, GroupRequest } from "../base/group-requests.ts";
-import {
-  faultOfGroupName,
-  type Generation,
-  type GroupCommit,
-  type GroupFault,
-} from "../base/groups.ts";
-import {
-  earlier,
-  earliest,
-  type Instant,
-  isCount,
-  millis,
-  NEVER,
-  type RequestId,
-} from "../base/ids.ts";
+import { faultOfGroupName, type Generation, type GroupCommit } from "../base/groups.ts";
+import { after, type Instant, isCount, millis, NEVER, type RequestId } from "../base/ids.ts";
 import { type Machine, takeAll } from "../base/machine.ts";
+import { Deadlines } from "./deadlines.ts";
 import type { GroupHost, LedGroup } from "./host.ts";
 import { MemberAssignedGroup } from "./member-assigned.ts";
 import type { GroupEvent, GroupLog, GroupOptions, GroupOutput } from "./protocol.ts";
@@ -34,6 +23,15 @@ export const GROUP_OPTIONS: GroupOptions = {
 const TOPICS_MAX = 1000;
 /** How many versions one leader can use before those of the next leader begin. */
 const VERSIONS_PER_TERM = 0x10_0000;
+/**
+ * One alarm visits groups until they have this many members and partitions together. The others
+ * wait for a pause, in which the node does its other work.
+ */
+const STEP_WEIGHT_MAX = 10_000;
+/** What a group weighs besides these, mostly for the entry that it may propose. */
+const GROUP_WEIGHT = 50;
+const PAUSE = millis(1);
+const NOT_LEADER: Fault = { code: "not-leader", leader: null, address: null };
 
 export class Groups implements Machine<GroupEvent, GroupOutput> {
   readonly #log: GroupLog;
@@ -41,8 +39,10 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
   /** Null while another node leads. */
   #host: GroupHost | null = null;
   readonly #groups = new Map<string, LedGroup>();
-  /** Not later than the deadline of any group. PERF: heartbeats only move deadlines back. */
-  #deadline: Instant = NEVER;
+  /** Groups from the log that this leader has not loaded yet. */
+  readonly #inherited = new Map<string, Generation>();
+  #deadlines = new Deadlines();
+  #pausedUntil = 0 as Instant;
   readonly #changes: GroupOutput["changes"][number][] = [];
   readonly #answers: GroupOutput["answers"][number][] = [];
 
@@ -52,7 +52,8 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
   }
 
   get deadline(): Instant {
-    return this.#deadline;
+    const first = this.#inherited.size > 0 ? 0 : this.#deadlines.first;
+    return Math.max(first, this.#pausedUntil) as Instant;
   }
 
   takeOutput(): GroupOutput | null {
@@ -64,8 +65,11 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
    * Why a commit is refused before it is proposed; null if the log decides (GroupTable.check). A
    * member that commits is alive.
    */
-  checkCommit(now: Instant, { group, by }: GroupCommit): GroupFault | null {
-    if (by === null || this.#groups.get(group)?.touch(now, by.member) === true) return null;
+  checkCommit(now: Instant, { group, by }: GroupCommit): Fault | null {
+    if (by === null) return null;
+    // A leader knows its groups only once it has committed an entry of its term.
+    if (this.#host === null) return NOT_LEADER;
+    if (this.#find(now, group)?.touch(now, by.member) === true) return null;
     return { code: "unknown-member", member: by.member };
   }
 
@@ -92,7 +96,7 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
         this.#stepGroup(event.group, (group) => group.begun(now, event.generation));
         return;
       case "not-begun":
-        this.#stepGroup(event.group, (group) => group.notBegun(now, event.generation));
+        this.#stepGroup(event.group, (group) => group.notBegun(now, event.generation, event.fault));
         return;
       case "topics-changed":
         for (const name of this.#groups.keys()) {
@@ -117,28 +121,36 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
       },
     };
     this.#host = host;
-    for (const { name, generation } of groups) {
-      this.#groups.set(name, createGroup(now, name, host, generation));
-    }
-    this.#deadline = earliest(this.#groups.values(), (group) => group.deadline);
+    for (const { name, generation } of groups) this.#inherited.set(name, generation);
+    this.#deadlineCame(now);
+  }
+
+  /** Loads an inherited group. The sessions of its members begin then. */
+  #find(now: Instant, name: string): LedGroup | null {
+    const last = this.#inherited.get(name);
+    if (last === undefined || this.#host === null) return this.#groups.get(name) ?? null;
+    const group = createGroup(now, name, this.#host, last);
+    this.#inherited.delete(name);
+    this.#groups.set(name, group);
+    this.#deadlines.set(name, group.deadline);
+    return group;
   }
 
   #follow(): void {
-    const fault = { code: "not-leader", leader: null, address: null } as const;
     for (const group of this.#groups.values()) {
-      for (const id of group.waiting()) this.#answer(id, { kind: "refused", fault });
+      for (const id of group.waiting()) this.#answer(id, { kind: "refused", fault: NOT_LEADER });
     }
     this.#groups.clear();
     this.#host = null;
     this.#changes.length = 0;
-    this.#deadline = NEVER;
+    this.#inherited.clear();
+    this.#deadlines = new Deadlines();
   }
 
   #request(now: Instant, id: RequestId, request: GroupRequest): void {
     const host = this.#host;
     if (host === null) {
-      const fault = { code: "not-leader", leader: null, address: null } as const;
-      this.#answer(id, { kind: "refused", fault });
+      this.#answer(id, { kind: "refused", fault: NOT_LEADER });
       return;
     }
     const what = this.#faultOf(request);
@@ -148,7 +160,7 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
     }
     const { group, kind, member } = request;
     const isJoin = kind === "join" || kind === "classic-join";
-    if (isJoin && !this.#groups.has(group)) {
+    if (this.#find(now, group) === null && isJoin) {
       const protocol = kind === "join" ? null : { type: request.protocolType, name: "" };
       this.#groups.set(group, createGroup(now, group, host, { protocol }));
     }
@@ -186,15 +198,20 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
     if (group === undefined) return;
     step(group);
     if (group.isOver) this.#groups.delete(name);
-    else this.#deadline = earlier(this.#deadline, group.deadline);
+    this.#deadlines.set(name, group.isOver ? NEVER : group.deadline);
   }
 
   #deadlineCame(now: Instant): void {
-    this.#deadline = NEVER;
-    for (const [name, group] of this.#groups) {
-      if (group.deadline <= now) this.#stepGroup(name, (each) => each.deadlineCame(now));
-      else this.#deadline = earlier(this.#deadline, group.deadline);
+    const inherited = this.#inherited.keys();
+    for (let weight = 0; weight < STEP_WEIGHT_MAX; ) {
+      const name = this.#deadlines.findDue(now) ?? inherited.next().value;
+      if (name === undefined) return;
+      const group = this.#find(now, name) as LedGroup;
+      const before = group.weight;
+      this.#stepGroup(name, () => group.deadline <= now && group.deadlineCame(now));
+      weight += GROUP_WEIGHT + Math.max(before, group.weight);
     }
+    this.#pausedUntil = after(now, PAUSE);
   }
 
   #answer(id: RequestId, answer: GroupAnswer): void {

@@ -1,6 +1,7 @@
 // What a single group needs from the machine of all groups, and what both kinds of groups have in
 // common.
 
+import type { Fault } from "../base/faults.ts";
 import type { GroupAnswer, GroupDescription, GroupRequest } from "../base/group-requests.ts";
 import type { Generation } from "../base/groups.ts";
 import type { Instant, RequestId } from "../base/ids.ts";
@@ -21,10 +22,12 @@ export interface LedGroup {
   readonly deadline: Instant;
   /** The group has no members, and its entry in the log says so. */
   readonly isOver: boolean;
+  /** Grows with the work of one step: members, their topics and their partitions. */
+  readonly weight: number;
   handle(now: Instant, id: RequestId, request: GroupRequest): void;
   cancelled(now: Instant, id: RequestId): void;
   begun(now: Instant, generation: number): void;
-  notBegun(now: Instant, generation: number): void;
+  notBegun(now: Instant, generation: number, fault?: Fault): void;
   topicsChanged(now: Instant): void;
   deadlineCame(now: Instant): void;
   /** Whether this is a member. If so, it counts as alive from `now` on. */

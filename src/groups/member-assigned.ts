@@ -106,6 +106,10 @@ export class MemberAssignedGroup implements LedGroup {
     return isEmpty && this.#included.size === 0 && this.#state !== "beginning";
   }
 
+  get weight(): number {
+    return this.#members.size;
+  }
+
   handle(now: Instant, id: RequestId, request: GroupRequest): void {
     if (request.kind === "classic-join") this.#join(now, id, request);
     else if (request.kind === "leave") this.#leave(now, id, request);

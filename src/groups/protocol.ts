@@ -1,6 +1,7 @@
 // The interface of the machine of consumer groups: events and output. Types only. The requests of
 // members and their answers are in src/base/group-requests.ts.
 
+import type { Fault } from "../base/faults.ts";
 import type { GroupAnswer, GroupRequest } from "../base/group-requests.ts";
 import type { Generation, GroupChange } from "../base/groups.ts";
 import type { Micros, PartitionId, RequestId, Term } from "../base/ids.ts";
@@ -42,8 +43,13 @@ export type GroupEvent =
   | { readonly kind: "cancelled"; readonly id: RequestId; readonly group: string }
   /** The entry of a generation that this machine has proposed is committed. */
   | { readonly kind: "begun"; readonly group: string; readonly generation: number }
-  /** It could not be proposed now. */
-  | { readonly kind: "not-begun"; readonly group: string; readonly generation: number }
+  /** It could not be proposed now. New members are told of the `fault`, if it is known. */
+  | {
+      readonly kind: "not-begun";
+      readonly group: string;
+      readonly generation: number;
+      readonly fault?: Fault | undefined;
+    }
   /** Topics were created or deleted, or got more partitions. */
   | { readonly kind: "topics-changed" }
   | { readonly kind: "deadline" };

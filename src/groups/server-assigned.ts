@@ -4,6 +4,7 @@
 // the next generation, after the old one has released it or was removed.
 
 import { EMPTY_BYTES } from "../base/encoding/bytes.ts";
+import type { Fault } from "../base/faults.ts";
 import type {
   Assigned,
   GroupDescription,
@@ -14,7 +15,7 @@ import type {
   Timeouts,
 } from "../base/group-requests.ts";
 import type { Generation, GroupFault, GroupMember } from "../base/groups.ts";
-import { GROUP_MEMBERS_MAX } from "../base/groups.ts";
+import { GROUP_MEMBERS_MAX, isSameList } from "../base/groups.ts";
 import {
   after,
   earlier,
@@ -53,7 +54,7 @@ interface Proposal {
   readonly number: number;
   readonly members: ReadonlySet<Member>;
   /** What each of them wanted then. */
-  readonly topics: ReadonlyMap<Member, string>;
+  readonly topics: ReadonlyMap<Member, readonly string[]>;
   readonly owners: ReadonlyMap<PartitionId, Member>;
   /** Partitions that were released after this generation was proposed. */
   readonly released: Set<PartitionId>;
@@ -80,6 +81,8 @@ export class ServerAssignedGroup implements LedGroup {
   #leaving: RequestId[] = [];
   /** When to check whether another generation is needed. */
   #plansAt: Instant = NEVER;
+  /** Why the log has refused the last proposal. */
+  #refusal: Fault | null = null;
 
   /** `last` is the last generation in the log; null for a new group. */
   constructor(now: Instant, name: string, host: GroupHost, last: Generation | null) {
@@ -109,6 +112,12 @@ export class ServerAssignedGroup implements LedGroup {
     return isEmpty && this.#next === null && this.#leaving.length === 0;
   }
 
+  get weight(): number {
+    let weight = (this.#next ?? this.#last).owners.size;
+    for (const { topics } of this.#members.values()) weight += 1 + topics.length;
+    return weight;
+  }
+
   handle(now: Instant, id: RequestId, request: GroupRequest): void {
     if (request.kind === "join") this.#join(now, id, request);
     else if (request.kind === "heartbeat") this.#beat(now, id, request);
@@ -130,7 +139,9 @@ export class ServerAssignedGroup implements LedGroup {
     const member = known ?? this.#add(now, { ...request, id: request.member }, null);
     if (known === undefined && member.instance !== null) this.#replace(member);
     this.touch(now, member.id);
-    member.topics = request.topics;
+    // PERF: members with equal topics share one list.
+    const lists = new Set(topicsOf(this.#members.values()).values());
+    member.topics = [...lists].find((list) => isSameList(list, request.topics)) ?? request.topics;
     this.#changed(now);
     this.#host.answer(id, this.#assigned(member));
   }
@@ -176,6 +187,10 @@ export class ServerAssignedGroup implements LedGroup {
     }
     this.touch(now, member.id);
     this.#wake(member);
+    if (member.since === null && this.#refusal !== null) {
+      this.#refuse(id, this.#refusal);
+      return;
+    }
     const isCurrent = request.generation === this.#last.number;
     // The member may own again what it released in an earlier generation.
     const released = isCurrent ? request.released.filter((each) => member.givesUp.has(each)) : [];
@@ -260,7 +275,7 @@ export class ServerAssignedGroup implements LedGroup {
     if (member.heartbeat !== null) this.#refuse(member.heartbeat.id, fault);
   }
 
-  #refuse(id: RequestId, fault: GroupFault): void {
+  #refuse(id: RequestId, fault: Fault): void {
     this.#host.answer(id, { kind: "refused", fault });
   }
 
@@ -280,6 +295,7 @@ export class ServerAssignedGroup implements LedGroup {
    */
   #plan(now: Instant): void {
     this.#plansAt = NEVER;
+    this.#refusal = null;
     const ownerOf = (partition: PartitionId) =>
       this.#owners.get(partition) ?? this.#heirs.get(partition) ?? null;
     const partitionsOf = (topic: string) => this.#host.log.partitionsOf(topic);
@@ -300,7 +316,9 @@ export class ServerAssignedGroup implements LedGroup {
     // partitions.
     const isKnown = [...last.members].every((each) => this.#members.get(each.id) === each);
     // The next leader knows the topics of members only from the log.
-    const hasSameTopics = [...last.topics].every(([each, topics]) => each.topics.join() === topics);
+    const hasSameTopics = [...last.topics].every(([each, topics]) =>
+      isSameList(each.topics, topics),
+    );
     const isFirst = last.members.size === 0 && this.#members.size > 0;
     // A partition may return to the member that released it. Its owner is the same in both
     // generations, but nobody works on it, so a new generation is needed all the same.
@@ -354,8 +372,9 @@ export class ServerAssignedGroup implements LedGroup {
     for (const member of this.#members.values()) this.#wake(member);
   }
 
-  notBegun(now: Instant, generation: number): void {
+  notBegun(now: Instant, generation: number, fault?: Fault): void {
     if (this.#next?.number !== generation) return;
+    this.#refusal = fault ?? null;
     this.#leaving.push(...this.#next.leaving);
     this.#next = null;
     this.#plansAt = after(now, millis(RETRY_MS));
@@ -404,8 +423,8 @@ export class ServerAssignedGroup implements LedGroup {
   }
 }
 
-function topicsOf(members: Iterable<Member>): Map<Member, string> {
-  return new Map([...members].map((member) => [member, member.topics.join()]));
+function topicsOf(members: Iterable<Member>): Map<Member, readonly string[]> {
+  return new Map([...members].map((member) => [member, member.topics]));
 }
 
 function isSame(a: ReadonlyMap<PartitionId, Member>, b: ReadonlyMap<PartitionId, Member>): boolean {

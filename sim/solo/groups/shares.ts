@@ -13,7 +13,10 @@ export interface Share {
 
 type PartitionsOf = (topic: string) => readonly PartitionId[];
 
-/** Each wanted partition has one owner that wants it, and no chain of moves would help. */
+/**
+ * Each wanted partition has one owner that wants it. Each topic is divided evenly, and no chain of
+ * moves that keeps it so would make the totals more even.
+ */
 export function demandEven(shares: readonly Share[], partitionsOf: PartitionsOf): void {
   const wantedBy = new Map(
     shares.map((each) => [each, new Set(each.topics.flatMap(partitionsOf))]),
@@ -22,12 +25,22 @@ export function demandEven(shares: readonly Share[], partitionsOf: PartitionsOf)
   const wanted = new Set([...wantedBy.values()].flatMap((ids) => [...ids]));
   const owned = shares.flatMap(({ partitions }) => partitions);
   demandSame("owned partitions", owned.sort(), [...wanted].sort());
+  const countOf = ({ partitions }: Share, topic: string) =>
+    partitionsOf(topic).filter((id) => partitions.includes(id)).length;
+  /** The largest difference in a topic that both want. */
+  const leadOf = (from: Share, to: Share) =>
+    Math.max(0, ...to.topics.map((topic) => countOf(from, topic) - countOf(to, topic)));
   for (const rich of shares) {
+    demand(
+      shares.every((to) => leadOf(rich, to) < 2),
+      "each topic is divided evenly",
+      shares,
+    );
     demand(rich.partitions.every(wants(rich)), "a member wants what it has", rich);
     const reached = new Set([rich]);
     for (const from of reached) {
       demand(rich.partitions.length < from.partitions.length + 2, "shares are even", shares);
-      for (const to of shares) if (from.partitions.some(wants(to))) reached.add(to);
+      for (const to of shares) if (leadOf(from, to) > 0) reached.add(to);
     }
   }
 }
@@ -64,11 +77,15 @@ export function checkAssignment(prng: Prng): void {
     moved(assign(before, prng.shuffled(members))),
     [],
   );
+  // The others wait for these partitions, so their release must not move any more.
+  const released = new Map(
+    all.map((id) => [id, moved(before).includes(id) ? null : (after.get(id) ?? null)]),
+  );
+  const next = assign(released);
+  const again = all.filter((id) => released.get(id) !== null && released.get(id) !== next.get(id));
+  demandSame("partitions that move in a second round", again, []);
   if (!isUniform) return;
-  // Those that had the most can keep one more than the others.
-  const counts = members.map((each) => countIn(before, each).length).sort((a, b) => b - a);
-  const stay = counts.reduce((sum, count, at) => {
-    return sum + Math.min(count, Math.ceil((all.length - at) / members.length));
-  }, 0);
-  demandSame("partitions that stay", all.length - moved(before).length, stay);
+  const joined = assign(after, [...members, { id: "new", topics: names }]);
+  const needless = moved(joined).filter((id) => joined.get(id)?.id !== "new");
+  demand(needless.length < names.length, "a join moves little between the others", needless);
 }
