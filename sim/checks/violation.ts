@@ -74,6 +74,7 @@ export const PROPERTIES = {
   "group-fenced": "Only the owner of a partition in the group's last generation commits offsets.",
   "group-told": "Members and readers only learn what is committed about a consumer group.",
   "group-member-stays": "A member stays in its group as it joined, until it leaves or times out.",
+  "group-overlaps": "A consumer is told that it has lost a partition before another one gets it.",
   "group-repeats": "Work that a consumer has finished is not repeated after a clean handover.",
   "call-ends": "A call of the client library ends by its deadline.",
   "group-skips": "A consumer group processes all records of a partition, in their order.",

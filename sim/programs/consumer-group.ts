@@ -2,20 +2,23 @@
 //
 // - no record is skipped, and no offset is committed before its work is finished;
 // - finished work is not repeated after a clean handover;
-// - once the faults are over, all records are processed and all finished work is committed.
+// - `lost` is aborted before another process gets the partition, and no batch follows it;
+// - once the faults are over, all records are processed and all finished work is committed, even
+//   if a handler never returns.
 
 import { type CairnClient, CairnError, type GroupBatch } from "../../src/client/client.ts";
 import { type ProgramOf, program } from "../plan/programs.ts";
 import { type Environment, outcomeOf, sleep } from "./program-host.ts";
 import { maybeReport, repeat, report } from "./schedule.ts";
 import type { ServedRecords } from "./served-records.ts";
+import type { Line } from "./sim-channel.ts";
 
 type Planned = ProgramOf<"consumer">;
 
 /** Joins after healing, because all others may have ended. */
 const LAST = program.parse({ kind: "consumer", atMs: 0, forMs: 0, sessionMs: 2000 }) as Planned;
-/** The clocks of a plan run at most a tenth too fast. */
-const CLOCK_RATE_MAX = 1.1;
+/** The clocks of a plan run up to a tenth too fast, so a session may end after this part of it. */
+const SESSION_SHARE = 0.9;
 const POLL_MS = 150;
 const CLIENT = { attemptTimeoutMs: 500 };
 
@@ -35,6 +38,8 @@ export class ConsumerGroup {
   /** By partition: the last consumer to finish each offset, and the end of finished work. */
   readonly #finishers: Map<number, Member>[] = [];
   readonly #ends: number[] = [];
+  /** By partition: who got the last batch. */
+  readonly #holders: { readonly member: Member; readonly lost: AbortSignal }[] = [];
   /** Ends the loops of the members. */
   readonly #loops = new Set<AbortController>();
   #isDone = false;
@@ -82,14 +87,14 @@ export class ConsumerGroup {
 
   async #runProcess(environment: Environment, planned: Planned, name: string): Promise<void> {
     const { context, prng, stage } = environment;
-    const { ends, isStatic, sessionMs, workMs } = planned;
+    const { ends, isStatic, sessionMs, rebalanceMs } = planned;
     const line = { cutUntil: 0 };
     const client = environment.connect(CLIENT, line);
     const loop = new AbortController();
     // The successor of a static member takes over at once, also if the last commit has failed.
     const member = {
       name,
-      safeUntil: isStatic ? 0 : stage.now + (sessionMs * 1000) / CLOCK_RATE_MAX,
+      safeUntil: isStatic ? 0 : stage.now + Math.min(sessionMs, rebalanceMs) * 1000 * SESSION_SHARE,
     };
     this.#loops.add(loop);
     setTimeout(() => {
@@ -101,20 +106,22 @@ export class ConsumerGroup {
     const batches = client.group(this.#name).consume([this.#topic], {
       instance: isStatic ? name.replaceAll(" ", "-") : undefined,
       sessionTimeoutMs: sessionMs,
+      rebalanceTimeoutMs: rebalanceMs,
       batchRecordsMax: prng.pick([3, 20, 500]),
       signal: loop.signal,
     });
     let isRefused = false;
+    let isFirst = true;
+    // The library treats programs differently that never look at `lost`.
+    const watchesLost = prng.chance(3, 4);
     try {
       for await (const batch of batches) {
         this.#checkBatch(environment, batch);
-        if (!context.isClosing && planned.cutMs > 0 && line.cutUntil === 0) {
-          line.cutUntil = stage.now + planned.cutMs * 1000;
-          // The work ends before or after the member learns what it has missed.
-          await sleep(prng.below(2) * planned.cutMs);
-        }
-        if (!context.isClosing && workMs > 0) await sleep(prng.between(0, workMs));
+        if (watchesLost) this.#checkHolder(environment, member, batch);
+        if (!context.isClosing) await this.#work(environment, planned, isFirst ? line : null);
+        isFirst = false;
         if (loop.signal.aborted && ends !== "abort") break;
+        if (watchesLost && batch.lost.aborted) continue;
         this.#finish(environment, member, batch);
       }
     } catch (error) {
@@ -128,6 +135,28 @@ export class ConsumerGroup {
     this.#isDone ||= context.computers.some(({ isLost, isOutside }) => isLost || isOutside);
     await sleep(POLL_MS);
     if (!this.#isDone) await this.#runProcess(environment, planned, name);
+  }
+
+  /** The faults of a process strike in its first batch, which comes with its `line`. */
+  async #work({ prng, stage }: Environment, planned: Planned, line: Line | null): Promise<void> {
+    const { cutMs, hangMs, workMs } = planned;
+    if (line !== null) {
+      line.cutUntil = stage.now + cutMs * 1000;
+      // The work ends before or after the member learns what it has missed.
+      await sleep(prng.below(2) * cutMs + (hangMs ?? 0));
+      while (hangMs === null && !this.#isDone) await sleep(POLL_MS);
+    }
+    if (workMs > 0) await sleep(prng.between(0, workMs));
+  }
+
+  #checkHolder(environment: Environment, member: Member, { partition, lost }: GroupBatch): void {
+    const former = this.#holders[partition];
+    this.#holders[partition] = { member, lost };
+    const first = `${member.name} has got a batch of ${this.#topic}/${partition}`;
+    if (lost.aborted)
+      report(environment, "group-overlaps", first, "it had lost the partition before");
+    if (former === undefined || former.member === member || former.lost.aborted) return;
+    report(environment, "group-overlaps", first, `${former.member.name} still holds the partition`);
   }
 
   #checkBatch(environment: Environment, { partition, records }: GroupBatch): void {

@@ -77,6 +77,9 @@ export class GroupRequests {
   async #askAsMember(caller: Caller, request: GroupRequest, waitMs = 0): Promise<Answer | Faulted> {
     const fault = this.#refusal(caller, request.group);
     if (fault !== null) return { kind: "fault", fault };
+    // The answer renews the member's lease, so it must not come from a deposed leader.
+    const confirmed = await this.#node.ask(caller, { kind: "check-tail" });
+    if (confirmed.kind !== "tail") return confirmed;
     const timeout = (this.#node.timeout + millis(waitMs)) as Micros;
     return this.#node.ask(caller, { kind: "group-member", request }, timeout);
   }

@@ -4,16 +4,19 @@
 import { afterEach, describe, expect, test } from "vitest";
 import type { GroupRequest } from "../../src/base/group-requests.ts";
 import type { Offset, PartitionId } from "../../src/base/ids.ts";
-import type { ClientTime } from "../../src/client/client-time.ts";
 import { CairnError, type CairnErrorCode } from "../../src/client/errors.ts";
 import {
   type ConsumeOptions,
   consumeGroup,
   type GroupBatch,
-  type GroupCalls,
-  type GroupPartition,
-  type OwnedPartitions,
 } from "../../src/client/groups/group-consumer.ts";
+import type {
+  GroupCalls,
+  GroupPartition,
+  GroupReader,
+  MemberClock,
+  OwnedPartitions,
+} from "../../src/client/groups/member-ports.ts";
 import type { ReadRecord } from "../../src/client/reads/reader.ts";
 import { Leader } from "../groups/machine.ts";
 
@@ -55,13 +58,22 @@ class Server {
     });
   }
 
-  get time(): ClientTime {
+  get time(): MemberClock {
     const now = () => this.leader.now;
     const pause = async (ms: number) => {
       const end = now() + ms;
       await this.until(() => (now() >= end ? true : undefined));
     };
-    return { now, pause };
+    const alarm = (ms: number, act: () => void) => {
+      const end = now() + ms;
+      const rings = () => {
+        if (now() >= end) act();
+        return now() >= end;
+      };
+      this.#waiting.add(rings);
+      return () => this.#waiting.delete(rings);
+    };
+    return { now, pause, alarm };
   }
 }
 
@@ -70,6 +82,7 @@ class Calls implements GroupCalls {
   isCut = false;
   refusal: CairnErrorCode | null = null;
   isTrimmed = false;
+  readonly warnings: string[] = [];
   readonly #server: Server;
 
   constructor(server: Server) {
@@ -111,18 +124,37 @@ class Calls implements GroupCalls {
     if (code !== null) throw new CairnError(code as CairnErrorCode, "refused");
   }
 
-  async committed(_group: string, { id }: GroupPartition) {
-    return committedIn(this.#server).get(id) ?? null;
+  async committed() {
+    return committedIn(this.#server);
   }
 
-  async *read(_place: GroupPartition, from: number | null, signal: AbortSignal) {
-    if (this.isTrimmed) throw new CairnError("offset-out-of-range", "trimmed");
-    for (let offset = from ?? 0; offset < RECORDS; offset += 2) {
-      yield [offset, offset + 1].map((each): ReadRecord => {
-        return { offset: each, timestampMs: 0, value: new Uint8Array() };
-      });
-    }
-    await this.#server.until(() => undefined, signal);
+  warn(code: string): void {
+    this.warnings.push(code);
+  }
+
+  /** Has read all records ahead. */
+  open(onReady: () => void): GroupReader<ReadRecord> {
+    const next = new Map<number, number>();
+    return {
+      add: ({ id, from }) => {
+        next.set(id, from ?? 0);
+        onReady();
+      },
+      remove: (id) => next.delete(id),
+      close: () => next.clear(),
+      poll: () => {
+        const [id, from = 0] = [...next].find(([, offset]) => offset < RECORDS) ?? [];
+        if (id === undefined) return null;
+        if (this.isTrimmed) return { id, error: new CairnError("offset-out-of-range", "trimmed") };
+        next.delete(id);
+        next.set(id, from + 2);
+        const value = new Uint8Array();
+        return {
+          id,
+          records: [from, from + 1].map((offset) => ({ offset, timestampMs: 0, value })),
+        };
+      },
+    };
   }
 }
 
@@ -226,8 +258,8 @@ describe("a consumer", () => {
     void other.work(() => server.time.pause(10)).catch(() => undefined);
     await server.until(isFinished(server));
     expect(new Set(other.seen).size).toBe(everything.length);
+    expect(lost).toMatchObject({ aborted: true });
     one.calls.isCut = false;
-    await server.until(() => (lost?.aborted === true ? true : undefined));
     await server.until(() => {
       return server.leader.table.inUse()[0]?.generation.members.length === 2 ? true : undefined;
     });
@@ -263,9 +295,55 @@ describe("a consumer", () => {
     };
     void one.work(block).catch(() => undefined);
     await server.until(isFinished(server));
-    // It may have worked on until it noticed that it was removed.
     const again = everything.filter((each) => /\/(8|9|1.)$/.test(each));
-    expect(one.seen.toSorted()).toEqual([...everything, ...again].toSorted());
+    expect(one.seen.toSorted()).toEqual(["0/0", "0/1", ...again].toSorted());
+  });
+
+  test("that stops in a lost batch gets the batch again", async () => {
+    const server = start();
+    const one = consumer(server, { rebalanceTimeoutMs: 1000 });
+    const stall = async ({ lost }: GroupBatch) => {
+      if (one.seen.length === 2) await server.until(() => lost.aborted || undefined);
+    };
+    void one.work(stall).catch(() => undefined);
+    await server.until(isFinished(server));
+    expect(one.seen.toSorted()).toEqual(["0/0", "0/1", ...everything].toSorted());
+    expect(one.calls.warnings).toEqual(["CAIRN_PARTITIONS_LOST"]);
+  });
+
+  test("that has blocked the event loop for a session gets nothing that it had read ahead", async () => {
+    const server = start();
+    const one = consumer(server, { sessionTimeoutMs: 1000 });
+    const block = async () => {
+      one.calls.isCut = true;
+      server.leader.pass(1500);
+    };
+    void one.work(block).catch(() => undefined);
+    await server.time.pause(5000);
+    expect(one.seen).toEqual(["0/0", "0/1"]);
+  });
+
+  test.each([undefined, "static"])("whose handler hangs owns nothing (%s)", async (instance) => {
+    const server = start();
+    const [one, other] = [
+      consumer(server, { rebalanceTimeoutMs: 1000, instance }),
+      consumer(server),
+    ];
+    void one.work(() => new Promise(() => undefined));
+    void other.work().catch(() => undefined);
+    await server.until(isFinished(server));
+    expect(one.seen).toHaveLength(2);
+    expect(other.seen.toSorted()).toEqual(everything.toSorted());
+  });
+
+  test("warns while it cannot join, and goes on once it can", async () => {
+    const server = start();
+    const one = consumer(server);
+    one.calls.refusal = "overloaded";
+    void one.work().catch(() => undefined);
+    expect(await server.until(() => one.calls.warnings[0])).toBe("CAIRN_GROUP_STALLED");
+    one.calls.refusal = null;
+    await server.until(isFinished(server));
   });
 
   test("fails if the server refuses it", async () => {

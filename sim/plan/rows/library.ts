@@ -46,11 +46,16 @@ function addProducers(s: Script, topic: number | null): void {
     });
 }
 
-/** Two consumers hand over cleanly, or one is cut off and the other one may be killed. */
+/** Two consumers hand over cleanly, or one is cut off or hangs and the other one may be killed. */
 function addConsumers(s: Script, topic: number | null): void {
   const clean = [0, 1].map(() => ({ sessionMs: 4000, ends: s.pick("abort", "break") }));
+  const hangs = { rebalanceMs: 1000, hangMs: s.pick(1500, null) };
   const rough = [
-    { sessionMs: 1000, forMs: s.forMs, cutMs: s.prng.between(500, 2000) },
+    {
+      sessionMs: 1000,
+      forMs: s.forMs,
+      ...(s.oneIn(3) ? hangs : { cutMs: s.prng.between(500, 2500) }),
+    },
     { sessionMs: 1000, ends: s.pick("abort", "kill"), isStatic: s.oneIn(2) },
   ];
   for (const ways of s.pick(clean, rough))

@@ -1,43 +1,28 @@
-// A consumer group as programs use it, and the calls of its members (proto/cairn/v1/groups.proto).
+// A consumer group as programs use it: to consume, to describe it, and to set its offsets.
 
-import type { CommittedOffset, TopicPartition } from "../../base/rpc-messages.ts";
+import type { TopicPartition } from "../../base/rpc-messages.ts";
 import { DEFAULT_TOPIC } from "../../base/topics.ts";
 import {
   commitOffsetsRequest,
   deleteGroupRequest,
-  heartbeatRequest,
-  joinGroupRequest,
-  leaveGroupRequest,
   listGroupsRequest,
   listGroupsResponse,
-  type MembershipResponse,
-  membershipResponse,
 } from "../../proto/cairn-groups.ts";
 import { callOptions, maybeCount, maybeText, oneOf, text, texts } from "../arguments.ts";
-import { type Call, callOf, listTopicsCall, readBatchCall } from "../calls.ts";
-import type { ClientTime } from "../client-time.ts";
-import type { Routes } from "../connection/routes.ts";
-import { CairnError, type LogBounds } from "../errors.ts";
+import { callOf, listTopicsCall, readBatchCall } from "../calls.ts";
+import { CairnError } from "../errors.ts";
 import { leavable } from "../leavable.ts";
-import { type LogRecord, type ReaderOptions, readRecords } from "../reads/reader.ts";
+import type { LogRecord } from "../reads/reader.ts";
+import { type ConsumeOptions, consumeGroup, type GroupBatch } from "./group-consumer.ts";
 import {
-  type ConsumeOptions,
-  consumeGroup,
-  type GroupBatch,
-  type GroupCalls,
-  type GroupMemberId,
-  type GroupPartition,
-  type OwnedPartitions,
-} from "./group-consumer.ts";
-
-/** What the calls need of the client. */
-export interface GroupClient {
-  readonly routes: Routes;
-  readonly time: ClientTime;
-  /** The parts of a reader's options that concern the whole client. */
-  readonly reader: Pick<ReaderOptions, "timeoutMs" | "stallMs" | "time" | "beyondEnd">;
-  call<Result>(call: Call<Result>): Promise<Result>;
-}
+  GROUPS,
+  type GroupClient,
+  LEADER,
+  memberClock,
+  nothing,
+  offsetsOf,
+  RemoteGroup,
+} from "./remote-group.ts";
 
 /** Processes that share the partitions of topics. */
 export class ConsumerGroup {
@@ -72,7 +57,8 @@ export class ConsumerGroup {
       const calls = new RemoteGroup(this.#client, this.name, ifTrimmed);
       const wanted = texts("consume: topics", topics);
       void this.#warnOfMissing(wanted, signal);
-      return consumeGroup(calls, this.#client.time, this.name, wanted, { ...given, signal });
+      const clock = memberClock(this.#client.time);
+      return consumeGroup(calls, clock, this.name, wanted, { ...given, signal });
     });
   }
 
@@ -243,114 +229,4 @@ export async function describeGroups(
     });
     return { name: group, members: plain, positions: sorted };
   });
-}
-
-/** What a group has committed; nothing if it does not exist. */
-async function offsetsOf(
-  client: Pick<GroupClient, "call">,
-  name: string,
-  signal?: AbortSignal,
-): Promise<readonly CommittedOffset[]> {
-  const request = listGroupsRequest.encode({ name, consistency: "linearizable" });
-  const rest = { signal, ...LEADER, isRead: true } as const;
-  const call = callOf(`${GROUPS}/ListGroups`, request, listGroupsResponse.decode, rest);
-  const { groups } = await client.call(call).catch((error) => {
-    if (error instanceof CairnError && error.code === "group-not-found") return { groups: [] };
-    throw error;
-  });
-  return groups.flatMap(({ offsets }) => offsets);
-}
-
-const GROUPS = "/cairn.v1.Groups";
-const LEADER = { leader: true, isRepeatable: true } as const;
-const nothing = (): undefined => undefined;
-
-class RemoteGroup implements GroupCalls<LogRecord> {
-  readonly #client: GroupClient;
-  readonly #group: string;
-  readonly #ifTrimmed: ReaderOptions["ifTrimmed"];
-  /** The offsets that were asked for in this turn of the event loop. */
-  #offsets: Promise<ReadonlyMap<number, number>> | null = null;
-
-  constructor(client: GroupClient, group: string, ifTrimmed: ReaderOptions["ifTrimmed"]) {
-    this.#client = client;
-    this.#group = group;
-    this.#ifTrimmed = ifTrimmed;
-  }
-
-  async join(call: Parameters<GroupCalls["join"]>[0], signal: AbortSignal) {
-    const request = joinGroupRequest.encode(wireOf(call));
-    const rest = { signal, ...LEADER };
-    const path = `${GROUPS}/JoinGroup`;
-    return owned(await this.#client.call(callOf(path, request, membershipResponse.decode, rest)));
-  }
-
-  async heartbeat(call: Parameters<GroupCalls["heartbeat"]>[0], signal: AbortSignal) {
-    const released = call.released.map(placeOf);
-    const request = heartbeatRequest.encode({ ...wireOf(call), released });
-    const rest = { signal, ...LEADER };
-    const plain = callOf(`${GROUPS}/Heartbeat`, request, membershipResponse.decode, rest);
-    const attempt: typeof plain.attempt = (channel, timeoutMs, until) =>
-      plain.attempt(channel, timeoutMs + call.waitMs, until);
-    return owned(await this.#client.call({ ...plain, attempt }));
-  }
-
-  leave(call: GroupMemberId, signal: AbortSignal): Promise<void> {
-    const request = leaveGroupRequest.encode(wireOf(call));
-    const rest = { signal, ...LEADER };
-    return this.#client.call(callOf(`${GROUPS}/LeaveGroup`, request, nothing, rest));
-  }
-
-  commit(call: Parameters<GroupCalls["commit"]>[0], signal: AbortSignal): Promise<void> {
-    const offsets = [...call.offsets].map(([id, offset]) => {
-      return { partition: placeOf(id), offset, metadata: "" };
-    });
-    const request = commitOffsetsRequest.encode({ ...call, offsets });
-    const rest = { signal, ...LEADER };
-    return this.#client.call(callOf(`${GROUPS}/CommitOffsets`, request, nothing, rest));
-  }
-
-  async committed(group: string, { id }: GroupPartition): Promise<number | null> {
-    // A member asks for all its partitions at once.
-    this.#offsets ??= Promise.resolve().then(() => {
-      this.#offsets = null;
-      return this.#committed(group);
-    });
-    return (await this.#offsets).get(id) ?? null;
-  }
-
-  async #committed(group: string): Promise<ReadonlyMap<number, number>> {
-    const offsets = await offsetsOf(this.#client, group);
-    return new Map(offsets.map(({ partition, offset }) => [partition?.id ?? 0, offset]));
-  }
-
-  async *read({ topic, partition }: GroupPartition, from: number | null, signal: AbortSignal) {
-    const { routes, reader } = this.#client;
-    const target = topic === DEFAULT_TOPIC ? undefined : { name: topic, partition };
-    const bounds = async (left?: AbortSignal): Promise<LogBounds> => {
-      const call = readBatchCall({ kind: "latest" }, "linearizable", left, target);
-      const { startOffset, endOffset } = await this.#client.call(call);
-      return { startOffset, endOffset };
-    };
-    const place = target === undefined ? {} : { topic: target };
-    const leftOut = (first: number, next: number) => {
-      const records = first === next - 1 ? `record ${first}` : `records ${first} to ${next - 1}`;
-      const what = `the group ${this.#group} has missed ${records} of ${topic}/${partition}`;
-      const why = "they were deleted before the group read them";
-      process.emitWarning(`cairnlog: ${what}: ${why}`, { code: "CAIRN_RECORDS_MISSED" });
-    };
-    const ifTrimmed = this.#ifTrimmed;
-    const options: ReaderOptions = { ...reader, ...place, bounds, ifTrimmed, leftOut };
-    yield* readRecords(routes, options, from, null, signal);
-  }
-}
-
-const placeOf = (id: number) => ({ id, topic: "", partition: 0 });
-
-function wireOf<Given extends GroupMemberId>(given: Given): Given & { readonly instance: string } {
-  return { ...given, instance: given.instance ?? "" };
-}
-
-function owned({ givesUp, ...rest }: MembershipResponse): OwnedPartitions {
-  return { ...rest, givesUp: givesUp.map(({ id }) => id) };
 }

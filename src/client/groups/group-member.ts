@@ -1,0 +1,256 @@
+// The work of one member of a consumer group: reads the partitions that its session owns, lends
+// batches to the program, and commits its progress. A partition is given up only after its batch has
+// come back and is committed.
+
+import type { ShareChange } from "../../base/group-share.ts";
+import { COMMIT_OFFSETS_MAX } from "../../base/groups.ts";
+import { aborted, isAborted, onAbort, unlessAborted, within } from "../abort-signals.ts";
+import { CairnError } from "../errors.ts";
+import type { ReadRecord } from "../reads/reader.ts";
+import { GroupSession, type MemberTerms, TIMEOUT_MS_MIN } from "./group-session.ts";
+import type { GroupCalls, GroupPartition, GroupReader, MemberClock } from "./member-ports.ts";
+
+/** Records that the program works on. */
+export interface LentBatch<Item> {
+  readonly place: GroupPartition;
+  readonly records: readonly Item[];
+  readonly lost: AbortSignal;
+  /** Commits that the records before this offset are finished. */
+  advance(next: number): void;
+  /** The program does no more work on the batch. */
+  release(): void;
+}
+
+/** The work on one partition. */
+interface Work {
+  readonly place: GroupPartition;
+  readonly over: AbortController;
+  /** The offset after the last record that the program has finished; null if there was none. */
+  done: number | null;
+  /** What the server has stored, as far as this member knows. */
+  committed: number | null;
+}
+
+/** A commit is refused with these when the member's partitions have changed. */
+const OUTDATED: ReadonlySet<string> = new Set([
+  "old-generation",
+  "partition-not-owned",
+  "unknown-member",
+]);
+const OUTDATED_PAUSE_MS = 50;
+/** How long the last commit and leaving the group may take. */
+const FAREWELL_MS = 5_000;
+
+export class GroupMember<Item extends ReadRecord> {
+  readonly #calls: GroupCalls<Item>;
+  readonly #clock: MemberClock;
+  readonly #batchTimeoutMs: number;
+  readonly #session: GroupSession;
+  readonly #reader: GroupReader<Item>;
+  /** By the partition's id. */
+  readonly #work = new Map<number, Work>();
+  /** Partitions of which the program has a batch, each with the function that cancels its timeout. */
+  readonly #lent = new Map<Work, () => void>();
+  /** Partitions that others wait for. They are not read any more. */
+  readonly #ending = new Set<Work>();
+  /** Owned partitions with progress to commit. */
+  readonly #uncommitted = new Set<Work>();
+  /** Partitions that were lost before their commit, by id; see `#resume`. */
+  readonly #abandoned = new Map<number, Work>();
+  /** Commits that are under way. */
+  #commits: Promise<void> | null = null;
+  readonly #over = new AbortController();
+  #failure: unknown = null;
+  #wake: () => void = () => undefined;
+
+  constructor(calls: GroupCalls<Item>, clock: MemberClock, terms: MemberTerms) {
+    this.#calls = calls;
+    this.#clock = clock;
+    this.#batchTimeoutMs = Math.max(terms.rebalanceTimeoutMs, TIMEOUT_MS_MIN);
+    this.#reader = calls.open(() => this.#wake());
+    this.#session = new GroupSession(calls, clock, terms, {
+      assigned: (change, places) => this.#assigned(change, places),
+      suspended: (why) => {
+        if (this.#work.size > 0)
+          calls.warn("CAIRN_PARTITIONS_LOST", `has lost its partitions: ${why}`);
+        this.#dropAll();
+        this.#wake();
+      },
+      failed: (error) => {
+        this.#failure ??= error;
+        this.#dropAll();
+        this.#wake();
+      },
+    });
+  }
+
+  /** Waits for the next batch. The partitions take turns. */
+  async take(recordsMax: number, signal: AbortSignal | undefined): Promise<LentBatch<Item>> {
+    // A program that never awaits anything else would keep the heartbeats from running.
+    if (this.#session.isOverdue) await this.#clock.pause(1);
+    for (;;) {
+      if (this.#failure !== null) throw this.#failure;
+      if (signal !== undefined && isAborted(signal)) throw aborted(signal);
+      this.#session.checkLease();
+      // Only a program that asks for work gets partitions again.
+      this.#session.resume();
+      const polled = this.#reader.poll(recordsMax);
+      if (polled === null) {
+        const woken = new Promise<void>((wake) => {
+          this.#wake = wake;
+        });
+        await unlessAborted(woken, signal);
+      } else if ("records" in polled) {
+        return this.#lend(this.#work.get(polled.id) as Work, polled.records);
+      } else if (polled.error.code !== "topic-deleted" && polled.error.code !== "unknown-topic") {
+        // The server takes the partitions of a deleted topic away, so the loop goes on.
+        throw polled.error;
+      }
+    }
+  }
+
+  /** Commits finished work, and releases the partitions at once for the other members. */
+  async leave(): Promise<void> {
+    for (const cancelTimeout of this.#lent.values()) cancelTimeout();
+    await within(FAREWELL_MS, undefined, async (late) => {
+      onAbort(late, () => this.#over.abort());
+      await this.#commits;
+      if (this.#uncommitted.size > 0) {
+        const what = "has left without its last commit, so some records will be delivered again";
+        this.#calls.warn("CAIRN_PARTITIONS_LOST", what);
+      }
+      this.#over.abort();
+      this.#dropAll();
+      this.#reader.close();
+      await this.#session.end(late);
+    });
+  }
+
+  #lend(work: Work, records: readonly Item[]): LentBatch<Item> {
+    const { place, over } = work;
+    const cancelTimeout = this.#clock.alarm(this.#batchTimeoutMs, () => {
+      const limit = `rebalanceTimeoutMs (${this.#batchTimeoutMs})`;
+      const why = `a batch of ${place.topic}/${place.partition} has taken longer than ${limit}`;
+      this.#session.withdraw(why, this.#over.signal);
+    });
+    this.#lent.set(work, cancelTimeout);
+    const release = () => {
+      cancelTimeout();
+      this.#lent.delete(work);
+      this.#maybeEnd(work);
+    };
+    const advance = (next: number) => this.#advance(work, next);
+    return { place, records, lost: over.signal, advance, release };
+  }
+
+  // ---- partitions ----
+
+  #assigned({ begins, ends, lost }: ShareChange<number>, places: readonly GroupPartition[]): void {
+    if (this.#failure !== null) return;
+    const workOf = (ids: readonly number[]) => ids.flatMap((id) => this.#work.get(id) ?? []);
+    for (const work of workOf(lost)) this.#drop(work);
+    const added = new Set(begins);
+    for (const place of places.filter(({ id }) => added.has(id))) {
+      this.#work.set(place.id, { place, over: new AbortController(), done: null, committed: null });
+    }
+    if (added.size > 0) void this.#begin(workOf(begins));
+    for (const work of workOf(ends)) {
+      this.#reader.remove(work.place.id);
+      this.#ending.add(work);
+      this.#maybeEnd(work);
+    }
+  }
+
+  async #begin(added: readonly Work[]): Promise<void> {
+    const owned = () => added.filter(({ over }) => !over.signal.aborted);
+    while (owned().length > 0) {
+      try {
+        const offsets = await this.#calls.committed(this.#session.id.group, this.#over.signal);
+        for (const work of owned()) this.#resume(work, offsets.get(work.place.id) ?? null);
+        return;
+      } catch (error) {
+        if (owned().length > 0) await this.#session.mayRetry("read its offsets", error);
+      }
+    }
+  }
+
+  /**
+   * Begins to read a partition. A program whose batches take longer than a timeout loses its
+   * partitions before it can commit. If it gets one back and nobody has committed since, it continues
+   * after its finished work: otherwise it would get the same batch again and again.
+   */
+  #resume(work: Work, committed: number | null): void {
+    const former = this.#abandoned.get(work.place.id);
+    this.#abandoned.delete(work.place.id);
+    work.committed = committed;
+    work.done = committed;
+    if (former?.committed === committed) this.#advance(work, former.done);
+    this.#reader.add({ ...work.place, from: work.done });
+  }
+
+  /**
+   * Gives up a partition that others wait for, once all finished work on it is committed. If the
+   * server has changed its mind meanwhile, its next answer begins the partition again.
+   */
+  #maybeEnd(work: Work): void {
+    if (!this.#ending.has(work)) return;
+    if (this.#lent.has(work) || this.#uncommitted.has(work)) return;
+    this.#drop(work);
+    this.#session.release(work.place.id);
+  }
+
+  #drop(work: Work): void {
+    const { id } = work.place;
+    this.#work.delete(id);
+    this.#ending.delete(work);
+    this.#reader.remove(id);
+    if (this.#uncommitted.delete(work)) this.#abandoned.set(id, work);
+    work.over.abort();
+  }
+
+  #dropAll(): void {
+    for (const work of this.#work.values()) this.#drop(work);
+  }
+
+  // ---- commits ----
+
+  #advance(work: Work, next: number | null): void {
+    work.done = next;
+    if (work.over.signal.aborted) this.#abandoned.set(work.place.id, work);
+    else this.#uncommitted.add(work);
+    this.#commits ??= this.#commit();
+  }
+
+  /** One commit at a time, each with everything that was finished meanwhile. */
+  async #commit(): Promise<void> {
+    // The caller must store this promise before the last line clears it, also if nothing is open.
+    await Promise.resolve();
+    const { signal } = this.#over;
+    while (this.#uncommitted.size > 0 && !isAborted(signal)) {
+      const open = [...this.#uncommitted].slice(0, COMMIT_OFFSETS_MAX);
+      const offsets = new Map(open.map(({ place, done }) => [place.id, done ?? 0]));
+      const { id, share } = this.#session;
+      try {
+        await this.#calls.commit({ ...id, generation: share.generation, offsets }, signal);
+        for (const work of open) this.#committed(work, offsets.get(work.place.id) ?? null);
+      } catch (error) {
+        if (!isAborted(signal)) await this.#commitFailed(error);
+      }
+    }
+    this.#commits = null;
+  }
+
+  #committed(work: Work, offset: number | null): void {
+    work.committed = offset;
+    // Further progress goes to the end of the queue.
+    if (this.#uncommitted.delete(work) && work.done !== offset) this.#uncommitted.add(work);
+    this.#maybeEnd(work);
+  }
+
+  async #commitFailed(error: unknown): Promise<void> {
+    if (error instanceof CairnError && OUTDATED.has(error.code)) {
+      // The heartbeat that is under way learns what this member still owns.
+      await this.#clock.pause(OUTDATED_PAUSE_MS);
+    } else await this.#session.mayRetry("commit", error);
+  }
+}

@@ -1,0 +1,212 @@
+// The ports of a group's member in a real process: the calls of proto/cairn/v1/groups.proto, process
+// warnings, and the system's clock.
+
+import type { CommittedOffset } from "../../base/rpc-messages.ts";
+import { DEFAULT_TOPIC } from "../../base/topics.ts";
+import {
+  commitOffsetsRequest,
+  heartbeatRequest,
+  joinGroupRequest,
+  leaveGroupRequest,
+  listGroupsRequest,
+  listGroupsResponse,
+  type MembershipResponse,
+  membershipResponse,
+} from "../../proto/cairn-groups.ts";
+import { type Call, callOf, readBatchCall } from "../calls.ts";
+import { type ClientTime, TIMER_MS_MAX } from "../client-time.ts";
+import type { Routes } from "../connection/routes.ts";
+import { CairnError, type LogBounds, remedyOf } from "../errors.ts";
+import { type LogRecord, type ReaderOptions, readRecords } from "../reads/reader.ts";
+import type {
+  GroupCalls,
+  GroupMemberId,
+  GroupPartition,
+  GroupReader,
+  MemberClock,
+  OwnedPartitions,
+} from "./member-ports.ts";
+
+/** What the calls need of the client. */
+export interface GroupClient {
+  readonly routes: Routes;
+  readonly time: ClientTime;
+  /** The parts of a reader's options that concern the whole client. */
+  readonly reader: Pick<ReaderOptions, "timeoutMs" | "stallMs" | "time" | "beyondEnd">;
+  call<Result>(call: Call<Result>): Promise<Result>;
+}
+
+/** What a group has committed; nothing if it does not exist. */
+export async function offsetsOf(
+  client: Pick<GroupClient, "call">,
+  name: string,
+  signal?: AbortSignal,
+): Promise<readonly CommittedOffset[]> {
+  const request = listGroupsRequest.encode({ name, consistency: "linearizable" });
+  const rest = { signal, ...LEADER, isRead: true } as const;
+  const call = callOf(`${GROUPS}/ListGroups`, request, listGroupsResponse.decode, rest);
+  const { groups } = await client.call(call).catch((error) => {
+    if (error instanceof CairnError && error.code === "group-not-found") return { groups: [] };
+    throw error;
+  });
+  return groups.flatMap(({ offsets }) => offsets);
+}
+
+export const GROUPS = "/cairn.v1.Groups";
+export const LEADER = { leader: true, isRepeatable: true } as const;
+export const nothing = (): undefined => undefined;
+/** A member repeats a kind of warning at most this often. */
+const WARNING_PAUSE_MS = 60_000;
+
+export class RemoteGroup implements GroupCalls<LogRecord> {
+  readonly #client: GroupClient;
+  readonly #group: string;
+  readonly #ifTrimmed: ReaderOptions["ifTrimmed"];
+  /** By the warning's code. */
+  readonly #quietUntil = new Map<string, number>();
+
+  constructor(client: GroupClient, group: string, ifTrimmed: ReaderOptions["ifTrimmed"]) {
+    this.#client = client;
+    this.#group = group;
+    this.#ifTrimmed = ifTrimmed;
+  }
+
+  async join(call: Parameters<GroupCalls["join"]>[0], signal: AbortSignal) {
+    const request = joinGroupRequest.encode(wireOf(call));
+    const rest = { signal, ...LEADER };
+    const path = `${GROUPS}/JoinGroup`;
+    return owned(await this.#client.call(callOf(path, request, membershipResponse.decode, rest)));
+  }
+
+  async heartbeat(call: Parameters<GroupCalls["heartbeat"]>[0], signal: AbortSignal) {
+    const released = call.released.map(placeOf);
+    let { waitMs } = call;
+    const attempt: Call<MembershipResponse>["attempt"] = (channel, timeoutMs, until) => {
+      const request = heartbeatRequest.encode({ ...wireOf(call), released, waitMs });
+      const ms = timeoutMs + waitMs;
+      // A retry does not wait: the member's lease is running out.
+      waitMs = 0;
+      return channel.call(`${GROUPS}/Heartbeat`, request, membershipResponse.decode, ms, until);
+    };
+    return owned(await this.#client.call({ signal, ...LEADER, attempt }));
+  }
+
+  leave(call: GroupMemberId, signal: AbortSignal): Promise<void> {
+    const request = leaveGroupRequest.encode(wireOf(call));
+    const rest = { signal, ...LEADER };
+    return this.#client.call(callOf(`${GROUPS}/LeaveGroup`, request, nothing, rest));
+  }
+
+  commit(call: Parameters<GroupCalls["commit"]>[0], signal: AbortSignal): Promise<void> {
+    const offsets = [...call.offsets].map(([id, offset]) => {
+      return { partition: placeOf(id), offset, metadata: "" };
+    });
+    const request = commitOffsetsRequest.encode({ ...call, offsets });
+    const rest = { signal, ...LEADER };
+    return this.#client.call(callOf(`${GROUPS}/CommitOffsets`, request, nothing, rest));
+  }
+
+  async committed(group: string, signal: AbortSignal): Promise<ReadonlyMap<number, number>> {
+    const offsets = await offsetsOf(this.#client, group, signal);
+    return new Map(offsets.map(({ partition, offset }) => [partition?.id ?? 0, offset]));
+  }
+
+  warn(code: string, what: string): void {
+    const now = performance.now();
+    if (now < (this.#quietUntil.get(code) ?? 0)) return;
+    this.#quietUntil.set(code, now + WARNING_PAUSE_MS);
+    process.emitWarning(`cairnlog: a member of the group ${this.#group} ${what}`, { code });
+  }
+
+  open(onReady: () => void): GroupReader<LogRecord> {
+    const ends = new Map<number, AbortController>();
+    const ready = new Map<number, { got: LogRecord[] | CairnError; taken(): void }>();
+    const run = async (place: GroupPartition, first: number | null, signal: AbortSignal) => {
+      const offer = (got: LogRecord[] | CairnError) =>
+        new Promise<void>((taken) => {
+          if (signal.aborted) taken();
+          else ready.set(place.id, { got, taken });
+          onReady();
+        });
+      for (let from = first; !signal.aborted; ) {
+        try {
+          for await (const records of this.#read(place, from, signal)) {
+            if (records.length === 0) continue;
+            from = (records.at(-1)?.offset ?? 0) + 1;
+            await offer([...records]);
+          }
+        } catch (error) {
+          if (signal.aborted || remedyOf(error as CairnError) === "give-up")
+            return offer(error as CairnError);
+          await this.#client.time.pause(500);
+        }
+      }
+    };
+    const remove = (id: number) => {
+      ends.get(id)?.abort();
+      ready.get(id)?.taken();
+      ready.delete(id);
+    };
+    return {
+      add: (place) => {
+        const end = new AbortController();
+        ends.set(place.id, end);
+        void run(place, place.from, end.signal);
+      },
+      remove,
+      poll: (recordsMax) => {
+        for (const [id, { got, taken }] of ready) {
+          ready.delete(id);
+          if (!Array.isArray(got)) return { id, error: got };
+          const records = got.splice(0, recordsMax);
+          if (got.length > 0) ready.set(id, { got, taken });
+          else taken();
+          return { id, records };
+        }
+        return null;
+      },
+      close: () => [...ends.keys()].forEach(remove),
+    };
+  }
+
+  async *#read({ topic, partition }: GroupPartition, from: number | null, signal: AbortSignal) {
+    const { routes, reader } = this.#client;
+    const target = topic === DEFAULT_TOPIC ? undefined : { name: topic, partition };
+    const bounds = async (left?: AbortSignal): Promise<LogBounds> => {
+      const call = readBatchCall({ kind: "latest" }, "linearizable", left, target);
+      const { startOffset, endOffset } = await this.#client.call(call);
+      return { startOffset, endOffset };
+    };
+    const place = target === undefined ? {} : { topic: target };
+    const leftOut = (first: number, next: number) => {
+      const records = first === next - 1 ? `record ${first}` : `records ${first} to ${next - 1}`;
+      const what = `the group ${this.#group} has missed ${records} of ${topic}/${partition}`;
+      const why = "they were deleted before the group read them";
+      process.emitWarning(`cairnlog: ${what}: ${why}`, { code: "CAIRN_RECORDS_MISSED" });
+    };
+    const ifTrimmed = this.#ifTrimmed;
+    const options: ReaderOptions = { ...reader, ...place, bounds, ifTrimmed, leftOut };
+    yield* readRecords(routes, options, from, null, signal);
+  }
+}
+
+const placeOf = (id: number) => ({ id, topic: "", partition: 0 });
+
+function wireOf<Given extends GroupMemberId>(given: Given): Given & { readonly instance: string } {
+  return { ...given, instance: given.instance ?? "" };
+}
+
+function owned({ givesUp, ...rest }: MembershipResponse): OwnedPartitions {
+  return { ...rest, givesUp: givesUp.map(({ id }) => id) };
+}
+
+export function memberClock(time: ClientTime): MemberClock {
+  return {
+    now: () => performance.now(),
+    pause: (ms) => time.pause(ms),
+    alarm: (ms, act) => {
+      const timer = setTimeout(act, Math.min(ms, TIMER_MS_MAX)).unref();
+      return () => clearTimeout(timer);
+    },
+  };
+}
