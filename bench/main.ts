@@ -52,7 +52,7 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     load: async () => sized((await import("./topics.ts")).runTopicsBench),
   },
   groups: {
-    what: "consumer groups at their limits: the CPU time of the leader's longest steps",
+    what: "consumer groups at their limits: the leader's longest steps",
     load: async () => sized((await import("./groups.ts")).runGroupsBench),
   },
   sim: {
