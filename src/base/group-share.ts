@@ -21,7 +21,7 @@ export interface ShareChange<P> {
 
 export class GroupShare<P extends string | number> {
   #generation = 0;
-  #version = -1;
+  #version = 0;
   #since: number | null = null;
   #givesUp: ReadonlySet<P> = new Set();
   readonly #working = new Set<P>();
