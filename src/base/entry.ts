@@ -112,6 +112,8 @@ export interface SegmentDigest {
 
 /** EntryHead.codec of a body that is a gzip stream. */
 export const GZIP_CODEC = 1;
+/** EntryHead.codec of a body that is a Kafka batch without its prefix (kafka-batch.ts). */
+export const KAFKA_CODEC = 2;
 
 /**
  * The header of an entry. Neighbours fit together, which is checked when an entry is appended,
@@ -122,7 +124,7 @@ export const GZIP_CODEC = 1;
  */
 export interface EntryHead {
   readonly kind: EntryKind;
-  /** The compression of the body: 0 none, 1 gzip. */
+  /** The encoding of the body: 0 plain, 1 gzip, 2 a Kafka batch. */
   readonly codec: number;
   /** A node that does not know the kind must stop, not skip the entry. */
   readonly critical: boolean;
@@ -196,6 +198,8 @@ export interface Draft {
   readonly partition?: PartitionSpan;
   /** A trim that goes no further than one in the log, so it makes no room. */
   readonly isRepeated?: boolean;
+  /** The feature level that the body needs. Absent: 0. */
+  readonly featureLevel?: number;
   /** The proposer's wall clock. */
   readonly timestamp: WallMs;
   readonly bodyCrc: number;

@@ -11,10 +11,48 @@ import type { WallMs } from "./ids.ts";
 export interface RecordHeader {
   readonly name: string;
   readonly value: Uint8Array;
+  /** The value is null, not just empty. */
+  readonly isNull?: boolean;
+}
+
+/** What a record has in Kafka besides its bytes. Both need feature level 1. */
+export interface RecordExtras {
+  /**
+   * Only for an empty value. True: it is null, and deletes its key in a compacted topic. False: it
+   * is data, and stays. Absent: it is empty, but deletes its key.
+   */
+  readonly isNull?: boolean;
+  /** The time that its producer gave it, in milliseconds since 1970. */
+  readonly createdMs?: number;
+}
+
+/** Kafka's format doubles the difference of two times, which must stay a safe integer. */
+export const CREATED_MS_MAX: number = 2 ** 52 - 1;
+
+/** Whether the record deletes its key in a compacted topic. */
+export function isTombstone({ value, isNull }: RecordView): boolean {
+  return value.length === 0 && isNull !== false;
+}
+
+/** The time of a record in a batch of the time `batchMs`. */
+export function timeOf({ createdMs, timestampDelta }: RecordView, batchMs: number): number {
+  return createdMs ?? batchMs + timestampDelta;
+}
+
+/** Adds the extras to `record`, without those that are absent. */
+export function withExtras<Target extends object>(
+  record: Target,
+  isNull: boolean | undefined,
+  createdMs: number | undefined,
+): Target & RecordExtras {
+  const all: Target & { isNull?: boolean; createdMs?: number } = record;
+  if (createdMs !== undefined) all.createdMs = createdMs;
+  if (isNull !== undefined) all.isNull = isNull;
+  return all;
 }
 
 /** A record to append. Its bytes are copied into the batch. */
-export interface NewRecord {
+export interface NewRecord extends RecordExtras {
   readonly value: Uint8Array;
   readonly key?: Uint8Array;
   readonly headers?: readonly RecordHeader[];
@@ -25,7 +63,7 @@ export interface NewRecord {
 }
 
 /** A record of a batch. Its bytes are views of the body. */
-export interface RecordView {
+export interface RecordView extends RecordExtras {
   /** The record's offset minus the entry's. */
   readonly offsetDelta: number;
   readonly timestampDelta: number;
@@ -40,6 +78,9 @@ export interface ProducerStamp {
   readonly sequence: number;
 }
 
+/** Producers from this id on are Kafka's, and follow its rules. Cairn's clients draw lower ids. */
+export const KAFKA_PRODUCER_MIN: number = 2 ** 48;
+
 const NO_PRODUCER: ProducerStamp = { producerId: 0, epoch: 0, sequence: 0 };
 
 const TABLE_FIELD = 0x0a; // RecordBatch.records = 1, length-delimited
@@ -49,6 +90,9 @@ const TIMESTAMP_DELTA_FIELD = 0x10; // RecordEntry.timestamp_delta = 2
 const KEY_FIELD = 0x1a; // RecordEntry.key = 3
 const LENGTH_FIELD = 0x20; // RecordEntry.length = 4
 const HEADERS_FIELD = 0x32; // RecordEntry.headers = 6
+const NULL_FIELD = 0x38; // RecordEntry.is_null = 7
+const CREATED_FIELD = 0x40; // RecordEntry.created_ms = 8
+const HEADER_NULL_FIELD = 0x18;
 const HEADER_NAME_FIELD = 0x0a;
 const HEADER_VALUE_FIELD = 0x12;
 
@@ -120,16 +164,16 @@ export function draftOfBytes(
 
 /** A batch with some records of another one, at the same offsets. */
 export function withRecords(views: readonly RecordView[]): Uint8Array {
-  return encodeBatch(views.map(({ key, ...rest }) => (key === null ? rest : { key, ...rest })));
+  return encodeBatch(views);
 }
 
 /** Encodes a batch after `room` zero bytes, in one allocation. */
-export function encodeBatch(records: readonly NewRecord[], room = 0): Uint8Array {
+export function encodeBatch(records: readonly (NewRecord | RecordView)[], room = 0): Uint8Array {
   let valuesLength = 0;
   let tableLength = 0;
   // PERF: `entries()` would allocate a pair for each record.
   for (let ordinal = 0; ordinal < records.length; ordinal++) {
-    const record = records[ordinal] as NewRecord;
+    const record = records[ordinal] as NewRecord | RecordView;
     valuesLength += record.value.length;
     const length = rowLength(record, ordinal);
     tableLength += 1 + varintLength(length) + length;
@@ -138,7 +182,7 @@ export function encodeBatch(records: readonly NewRecord[], room = 0): Uint8Array
   const bytes = new Uint8Array(total);
   let at = room;
   for (let ordinal = 0; ordinal < records.length; ordinal++) {
-    const record = records[ordinal] as NewRecord;
+    const record = records[ordinal] as NewRecord | RecordView;
     bytes[at++] = TABLE_FIELD;
     at = putVarint(bytes, at, rowLength(record, ordinal));
     at = putRow(bytes, at, record, ordinal);
@@ -153,13 +197,13 @@ export function encodeBatch(records: readonly NewRecord[], room = 0): Uint8Array
   return bytes;
 }
 
-function rowLength(record: NewRecord, ordinal: number): number {
+function rowLength(record: NewRecord | RecordView, ordinal: number): number {
   let length = 0;
   const offsetDelta = record.offsetDelta ?? ordinal;
   if (offsetDelta > 0) length += 1 + varintLength(offsetDelta);
   const delta = record.timestampDelta ?? 0;
   if (delta > 0) length += 1 + varintLength(delta);
-  if (record.key !== undefined) {
+  if (record.key) {
     length += 1 + varintLength(record.key.length) + record.key.length;
   }
   if (record.value.length > 0) length += 1 + varintLength(record.value.length);
@@ -167,39 +211,54 @@ function rowLength(record: NewRecord, ordinal: number): number {
     const inner = headerLength(header);
     length += 1 + varintLength(inner) + inner;
   }
+  if (record.isNull !== undefined) length += 2;
+  if (record.createdMs !== undefined) length += 1 + varintLength(record.createdMs);
   return length;
 }
 
-function putRow(bytes: Uint8Array, from: number, record: NewRecord, ordinal: number): number {
+function putRow(
+  bytes: Uint8Array,
+  from: number,
+  record: NewRecord | RecordView,
+  ordinal: number,
+): number {
   let at = from;
   const offsetDelta = record.offsetDelta ?? ordinal;
-  if (offsetDelta > 0) {
-    bytes[at++] = OFFSET_DELTA_FIELD;
-    at = putVarint(bytes, at, offsetDelta);
-  }
+  if (offsetDelta > 0) at = putNumber(bytes, at, OFFSET_DELTA_FIELD, offsetDelta);
   const delta = record.timestampDelta ?? 0;
-  if (delta > 0) {
-    bytes[at++] = TIMESTAMP_DELTA_FIELD;
-    at = putVarint(bytes, at, delta);
-  }
-  if (record.key !== undefined) at = putBytes(bytes, at, KEY_FIELD, record.key);
-  if (record.value.length > 0) {
-    bytes[at++] = LENGTH_FIELD;
-    at = putVarint(bytes, at, record.value.length);
-  }
+  if (delta > 0) at = putNumber(bytes, at, TIMESTAMP_DELTA_FIELD, delta);
+  if (record.key) at = putBytes(bytes, at, KEY_FIELD, record.key);
+  if (record.value.length > 0) at = putNumber(bytes, at, LENGTH_FIELD, record.value.length);
   for (const header of record.headers ?? NO_HEADERS) {
     bytes[at++] = HEADERS_FIELD;
     at = putVarint(bytes, at, headerLength(header));
     at = putBytes(bytes, at, HEADER_NAME_FIELD, encodeUtf8(header.name));
     at = putBytes(bytes, at, HEADER_VALUE_FIELD, header.value);
+    if (header.isNull === true) at = putNumber(bytes, at, HEADER_NULL_FIELD, 1);
   }
+  if (record.isNull !== undefined) at = putNumber(bytes, at, NULL_FIELD, Number(record.isNull));
+  if (record.createdMs !== undefined) at = putNumber(bytes, at, CREATED_FIELD, record.createdMs);
   return at;
+}
+
+/** Writes a field, even if it is 0. */
+export function putNumber(bytes: Uint8Array, at: number, tag: number, value: number): number {
+  bytes[at] = tag;
+  return putVarint(bytes, at + 1, value);
 }
 
 function headerLength(header: RecordHeader): number {
   const name = utf8Length(header.name);
   const value = header.value.length;
-  return 1 + varintLength(name) + name + 1 + varintLength(value) + value;
+  return (
+    1 +
+    varintLength(name) +
+    name +
+    1 +
+    varintLength(value) +
+    value +
+    (header.isNull === true ? 2 : 0)
+  );
 }
 
 function putBytes(bytes: Uint8Array, from: number, tag: number, part: Uint8Array): number {
@@ -233,6 +292,8 @@ export function decodeBatch(body: Uint8Array): RecordView[] | null {
     let length = 0;
     let key: Uint8Array | null = null;
     let headers: RecordHeader[] | null = null;
+    let isNull: boolean | undefined;
+    let createdMs: number | undefined;
     // PERF: a reader for each row would cost as much as reading it.
     while (reader.at < end) {
       const field = reader.varint();
@@ -240,6 +301,8 @@ export function decodeBatch(body: Uint8Array): RecordView[] | null {
       else if (field === LENGTH_FIELD) length = reader.varint();
       else if (field === TIMESTAMP_DELTA_FIELD) timestampDelta = reader.varint();
       else if (field === KEY_FIELD) key = reader.view();
+      else if (field === CREATED_FIELD) createdMs = reader.varint();
+      else if (field === NULL_FIELD) isNull = reader.varint() !== 0;
       else if (field === HEADERS_FIELD) {
         const header = readHeader(reader.nested());
         if (header === null) return null;
@@ -252,7 +315,8 @@ export function decodeBatch(body: Uint8Array): RecordView[] | null {
     if (isCut || offsetDelta <= before) return null;
     before = offsetDelta;
     const value = values.subarray(at, at + length);
-    records.push({ offsetDelta, timestampDelta, key, headers: headers ?? NO_HEADERS, value });
+    const record = { offsetDelta, timestampDelta, key, headers: headers ?? NO_HEADERS, value };
+    records.push(withExtras(record, isNull, createdMs));
     at += length;
   }
   return records.length > 0 && at === values.length ? records : null;
@@ -274,12 +338,15 @@ function valuesOf(body: Uint8Array): Uint8Array | null {
 
 function readHeader(reader: FieldReader): RecordHeader | null {
   let name: string | null = "";
+  let isNull = false;
   let value = reader.bytes.subarray(0, 0);
   while (!reader.done) {
     const tag = reader.varint();
     if (tag === HEADER_NAME_FIELD) name = decodeUtf8(reader.view());
     else if (tag === HEADER_VALUE_FIELD) value = reader.view();
+    else if (tag === HEADER_NULL_FIELD) isNull = reader.varint() !== 0;
     else reader.skip(tag);
   }
-  return reader.ok && name !== null ? { name, value } : null;
+  if (!reader.ok || name === null) return null;
+  return isNull ? { name, value, isNull } : { name, value };
 }

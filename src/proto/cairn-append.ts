@@ -3,7 +3,7 @@
 
 import { encodeUtf8 } from "../base/encoding/utf8.ts";
 import { putVarint, varintLength } from "../base/encoding/varint.ts";
-import type { NewRecord, RecordHeader } from "../base/record-batch.ts";
+import { type NewRecord, putNumber, type RecordHeader, withExtras } from "../base/record-batch.ts";
 import type { AppendRequest, TopicTarget } from "../base/rpc-messages.ts";
 import { DEFAULT_TOPIC } from "../base/topics.ts";
 import {
@@ -60,7 +60,9 @@ const APPEND_FIELDS = [
 const RECORD_VALUE = 0x0a;
 const RECORD_KEY = 0x12;
 const RECORD_HEADERS = 0x1a;
-const RECORD_FIELDS = [RECORD_VALUE, RECORD_KEY, RECORD_HEADERS];
+const RECORD_CREATED = 0x20;
+const RECORD_NULL = 0x28;
+const RECORD_FIELDS = [RECORD_VALUE, RECORD_KEY, RECORD_HEADERS, RECORD_CREATED, RECORD_NULL];
 export const RECORD_TAGS = {
   record: APPEND_RECORDS,
   value: RECORD_VALUE,
@@ -121,6 +123,8 @@ export function encodeAppendRequest(request: AppendRequest): Buffer {
 function recordLength(record: NewRecord): number {
   let length = record.value.length === 0 ? 0 : bytesLength(record.value.length);
   if (record.key !== undefined) length += bytesLength(record.key.length);
+  if (record.createdMs !== undefined) length += 1 + varintLength(record.createdMs);
+  if (record.isNull !== undefined) length += 2;
   return record.headers === undefined ? length : length + headersLength(record.headers);
 }
 
@@ -128,7 +132,11 @@ function putRecord(bytes: Uint8Array, from: number, record: NewRecord): number {
   let at = from;
   if (record.value.length > 0) at = putBytes(bytes, at, RECORD_VALUE, record.value);
   if (record.key !== undefined) at = putBytes(bytes, at, RECORD_KEY, record.key);
-  return record.headers === undefined ? at : putHeaders(bytes, at, RECORD_HEADERS, record.headers);
+  if (record.headers !== undefined) at = putHeaders(bytes, at, RECORD_HEADERS, record.headers);
+  if (record.createdMs !== undefined) at = putNumber(bytes, at, RECORD_CREATED, record.createdMs);
+  return record.isNull === undefined
+    ? at
+    : putNumber(bytes, at, RECORD_NULL, Number(record.isNull));
 }
 
 /** The records are views of `bytes`. The service refuses a request without records. */
@@ -185,10 +193,14 @@ function readRecord(reader: MessageReader): NewRecord {
   const fields = reader.message("Record", RECORD_FIELDS);
   let value = NO_BYTES;
   let key: Uint8Array | null = null;
+  let isNull: boolean | undefined;
+  let createdMs: number | undefined;
   let headers: RecordHeader[] | null = null;
   for (let tag = fields.next(); tag !== 0; tag = fields.next()) {
     if (tag === RECORD_VALUE) value = fields.bytes();
     else if (tag === RECORD_KEY) key = fields.bytes();
+    else if (tag === RECORD_CREATED) createdMs = fields.uint();
+    else if (tag === RECORD_NULL) isNull = fields.bool();
     else {
       headers ??= [];
       headers.push(readHeader(fields));
@@ -196,8 +208,13 @@ function readRecord(reader: MessageReader): NewRecord {
     }
   }
   reader.close(fields);
-  if (key === null && headers === null) return { value };
-  return { value, ...(key === null ? {} : { key }), ...(headers === null ? {} : { headers }) };
+  if (key === null && headers === null) return withExtras({ value }, isNull, createdMs);
+  const record = {
+    value,
+    ...(key === null ? {} : { key }),
+    ...(headers === null ? {} : { headers }),
+  };
+  return withExtras(record, isNull, createdMs);
 }
 
 export function encodeAppendResponse(response: AppendResponse): Buffer {

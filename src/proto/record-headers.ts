@@ -2,11 +2,12 @@
 
 import { encodeUtf8, utf8Length } from "../base/encoding/utf8.ts";
 import type { RecordHeader } from "../base/record-batch.ts";
-import { bytesLength, type MessageReader, putBytes, putLength } from "./fields.ts";
+import { bytesLength, type MessageReader, putBytes, putLength, putUint } from "./fields.ts";
 
 export const HEADER_NAME = 0x0a;
 export const HEADER_VALUE = 0x12;
-const HEADER_FIELDS = [HEADER_NAME, HEADER_VALUE];
+const HEADER_NULL = 0x18;
+const HEADER_FIELDS = [HEADER_NAME, HEADER_VALUE, HEADER_NULL];
 const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 /** Bytes of all headers, each as a field with a one-byte tag. */
@@ -17,7 +18,11 @@ export function headersLength(headers: readonly RecordHeader[]): number {
 }
 
 function headerLength(header: RecordHeader): number {
-  return bytesLength(utf8Length(header.name)) + bytesLength(header.value.length);
+  return (
+    bytesLength(utf8Length(header.name)) +
+    bytesLength(header.value.length) +
+    (header.isNull ? 2 : 0)
+  );
 }
 
 /** Returns the position after the headers. */
@@ -32,6 +37,7 @@ export function putHeaders(
     at = putLength(into, at, tag, headerLength(header));
     at = putBytes(into, at, HEADER_NAME, encodeUtf8(header.name));
     at = putBytes(into, at, HEADER_VALUE, header.value);
+    if (header.isNull) at = putUint(into, at, HEADER_NULL, 1);
   }
   return at;
 }
@@ -40,11 +46,13 @@ export function putHeaders(
 export function readHeader(reader: MessageReader): RecordHeader {
   const fields = reader.message("Header", HEADER_FIELDS);
   let name = "";
+  let isNull = false;
   let value = NO_BYTES;
   for (let tag = fields.next(); tag !== 0; tag = fields.next()) {
     if (tag === HEADER_NAME) name = fields.string();
+    else if (tag === HEADER_NULL) isNull = fields.bool();
     else value = fields.bytes();
   }
   reader.close(fields);
-  return { name, value };
+  return isNull ? { name, value, isNull } : { name, value };
 }

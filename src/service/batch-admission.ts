@@ -5,9 +5,11 @@
 import { crc32c } from "../base/encoding/crc32c.ts";
 import { type Draft, FRAME_HEADER_BYTES, GZIP_CODEC } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
+import { KAFKA_LEVEL } from "../base/features.ts";
 import { isCount, type WallMs } from "../base/ids.ts";
 import {
   type BatchFacts,
+  CREATED_MS_MAX,
   decodeBatch,
   draftOfBytes,
   encodeBatch,
@@ -52,7 +54,7 @@ export class BatchAdmission {
     const fault = this.#checkProducer(request, facts.count) ?? this.#checkSizes(facts);
     if (fault !== null) return fault;
     const bytes = batch?.bytes ?? encodeBatch(records, FRAME_HEADER_BYTES);
-    return { draft: draftOfBytes(bytes, facts.count, wall, request), facts };
+    return admitted(draftOfBytes(bytes, facts.count, wall, request), facts, records);
   }
 
   /** Null if a record with only this value may be appended. */
@@ -92,7 +94,7 @@ export class BatchAdmission {
       sequence,
       bytes,
     };
-    return { draft, facts };
+    return admitted(draft, facts, records);
   }
 
   #checkProducer({ producerId, epoch, sequence }: AppendRequest, count: number): Fault | null {
@@ -113,6 +115,30 @@ export class BatchAdmission {
       return malformed(`a batch of ${total} bytes is too large, the most is ${batchBytesMax}`);
     return null;
   }
+}
+
+/** Checks null values and own times, which older releases would lose in compaction. */
+function admitted(
+  draft: Draft,
+  facts: BatchFacts,
+  records: readonly (NewRecord | RecordView)[],
+): AdmittedBatch | Fault {
+  let hasExtras = false;
+  for (const record of records) {
+    const { isNull, createdMs, headers } = record;
+    if (isNull === undefined && createdMs === undefined && !headers?.some((each) => each.isNull))
+      continue;
+    hasExtras = true;
+    if (isNullWithBytes(record) || headers?.some(isNullWithBytes))
+      return malformed("is_null: the value must be empty");
+    if ((createdMs ?? 0) > CREATED_MS_MAX)
+      return malformed("created_ms: expected milliseconds since 1970, below 2^52");
+  }
+  return { draft: hasExtras ? { ...draft, featureLevel: KAFKA_LEVEL } : draft, facts };
+}
+
+function isNullWithBytes({ isNull, value }: Pick<NewRecord, "isNull" | "value">): boolean {
+  return isNull === true && value.length > 0;
 }
 
 /** The server assigns offsets without gaps. */

@@ -2,12 +2,14 @@
 // of them. log-service.ts checks access and passes the requests to the node.
 
 import type { Answer, RecordBounds, TopicPlace } from "../base/client-requests.ts";
-import { bodyOf, type Entry } from "../base/entry.ts";
+import type { Entry } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import { millis, type Offset, type WallMs } from "../base/ids.ts";
-import type { ReadBatch, ReadFrom, ReadRequest, ReadResponse } from "../base/rpc-messages.ts";
+import type { ReadFrom, ReadRequest, ReadResponse } from "../base/rpc-messages.ts";
+import type { Packing } from "../ports/packing.ts";
 import type { Caller } from "./caller.ts";
 import { type Faulted, faultOf, type NodeRequests, OPENING } from "./node-requests.ts";
+import { batchesOf } from "./records.ts";
 import { placeOf } from "./topic-places.ts";
 
 export interface Batches extends ReadResponse {
@@ -34,8 +36,10 @@ export interface BatchReadsOptions {
 export class BatchReads {
   readonly #options: BatchReadsOptions;
   readonly #node: NodeRequests;
+  readonly #packing: Packing;
 
-  constructor(options: BatchReadsOptions, node: NodeRequests) {
+  constructor(options: BatchReadsOptions, node: NodeRequests, packing: Packing) {
+    this.#packing = packing;
     this.#options = options;
     this.#node = node;
   }
@@ -55,7 +59,7 @@ export class BatchReads {
     const time = timeOf(request.from);
     const what = { ...topic, ...time, from: from as Offset, bytesMax, wait };
     const answer = await this.#node.fetch(caller, what, wait ? millis(waitMs) : undefined);
-    if (answer.kind === "fetched") return this.#batches(answer);
+    if (answer.kind === "fetched") return this.#batches(answer, bytesMax);
     const fault = faultOf(answer);
     // No batch has this time or a later one, so the read begins at the end.
     const isAtEnd = isByTime && fault.code === "offset-out-of-range";
@@ -83,9 +87,11 @@ export class BatchReads {
       const answer = await this.#node.fetch(caller, what);
       if (answer.kind !== "fetched") return faultOf(answer);
       time = {};
-      const last = answer.entries.at(-1);
-      if (last !== undefined) from = endOf(last);
-      const stalled = sink.write(this.#batches(answer));
+      const batches = this.#batches(answer, bytesMax);
+      if (batches.kind === "fault") return batches.fault;
+      const last = batches.batches.at(-1);
+      if (last !== undefined) from = last.offset + last.count;
+      const stalled = sink.write(batches);
       if (stalled !== null) await stalled;
     }
     return { code: "cancelled" };
@@ -115,9 +121,11 @@ export class BatchReads {
     return bytesMax === 0 ? fetchBytesMax : Math.min(bytesMax, readBytesMax);
   }
 
-  #batches({ entries, endOffset, startOffset }: Fetched): Batches {
+  #batches({ entries, endOffset, startOffset }: Fetched, bytesMax: number): Batches | Faulted {
+    const batches = batchesOf(entries, this.#packing, bytesMax);
+    if (!Array.isArray(batches)) return { kind: "fault", fault: batches };
     const start = startOffset ?? this.#node.status()?.startOffset ?? 0;
-    return { kind: "batches", batches: entries.map(batchOf), startOffset: start, endOffset };
+    return { kind: "batches", batches, startOffset: start, endOffset };
   }
 
   #nothing({ startOffset, endOffset }: RecordBounds): Batches {
@@ -158,10 +166,4 @@ export function offsetOf(from: ReadFrom, { startOffset, endOffset }: RecordBound
     case "last":
       return Math.max(startOffset, endOffset - from.count);
   }
-}
-
-function batchOf(entry: Entry): ReadBatch {
-  const { timestamp, codec } = entry;
-  const { offset, count } = entry.partition ?? entry;
-  return { offset, count, timestampMs: timestamp, codec, body: bodyOf(entry) };
 }

@@ -131,7 +131,7 @@ export class LogService implements Clients {
     const node = new NodeRequests(options, clock, this.#access, requestTimeout);
     this.#node = node;
     this.#gathered = new GatheredRecords(node, clock, beforeTurn, options.batchBytesMax);
-    this.#batchReads = new BatchReads(options, node);
+    this.#batchReads = new BatchReads(options, node, packing);
     this.cursors = new CursorRequests(node, this.#access);
     this.topics = new TopicRequests(node, this.#access);
     this.groups = new GroupRequests(node, this.#access);

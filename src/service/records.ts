@@ -1,15 +1,16 @@
 // The records of committed entries, as clients read them.
 
-import { bodyOf, type Entry, GZIP_CODEC } from "../base/entry.ts";
+import { type Entry, spanOf } from "../base/entry.ts";
+import { cairnBatchOf, recordsIn } from "../base/entry-records.ts";
 import type { Fault } from "../base/faults.ts";
-import { decodeBatch, type RecordHeader } from "../base/record-batch.ts";
-import { FRAME_BODY_BYTES_MAX } from "../log/format/frame.ts";
+import { type RecordExtras, type RecordHeader, timeOf, withExtras } from "../base/record-batch.ts";
+import type { ReadBatch } from "../base/rpc-messages.ts";
 import type { Packing } from "../ports/packing.ts";
 
 /** All bytes are views of the entry's frame, or of its decompressed body. */
-export interface ConsumedRecord {
+export interface ConsumedRecord extends RecordExtras {
   readonly offset: number;
-  /** By the log's time, in milliseconds since 1970. */
+  /** `createdMs`, or else the log's time, in milliseconds since 1970. */
   readonly timestampMs: number;
   readonly value: Uint8Array;
   readonly key?: Uint8Array;
@@ -18,24 +19,20 @@ export interface ConsumedRecord {
 
 /** The records of `entry` at offset `from` and after, or a fault if its body cannot be read. */
 export function recordsOf(entry: Entry, from: number, packing: Packing): ConsumedRecord[] | Fault {
-  if (entry.codec > GZIP_CODEC)
-    return unreadable(entry, `compressed with the unknown codec ${entry.codec}`);
-  const isCompressed = entry.codec === GZIP_CODEC;
-  // The raw length of what compaction has left is not known.
-  const bytesMax = entry.isCompacted === true ? FRAME_BODY_BYTES_MAX : entry.rawLength;
-  const body = isCompressed ? packing.unpack(bodyOf(entry), bytesMax) : bodyOf(entry);
-  if (body === null)
-    return unreadable(entry, "its body is not a gzip stream of the recorded length");
-  const views = decodeBatch(body);
-  if (views === null) return unreadable(entry, "its body is not a record batch");
+  const views = recordsIn(entry, packing);
+  if (views === null) return unreadable(entry);
   const records: ConsumedRecord[] = [];
-  const first = entry.partition?.offset ?? entry.offset;
-  for (const { offsetDelta, timestampDelta, value, key, headers } of views) {
-    const offset = first + offsetDelta;
+  const first = (spanOf(entry) ?? entry).offset;
+  for (const view of views) {
+    const { value, key, headers } = view;
+    const offset = first + view.offsetDelta;
     if (offset < from) continue;
-    const timestampMs = entry.timestamp + timestampDelta;
-    if (key === null && headers.length === 0) records.push({ offset, timestampMs, value });
-    else records.push({ offset, timestampMs, value, ...(key === null ? {} : { key }), headers });
+    const plain = { offset, timestampMs: timeOf(view, entry.timestamp), value };
+    const record =
+      key === null && headers.length === 0
+        ? plain
+        : { ...plain, ...(key === null ? {} : { key }), headers };
+    records.push(withExtras(record, view.isNull, view.createdMs));
   }
   return records;
 }
@@ -74,6 +71,28 @@ export function* recordsInParts(
   if (part.length > 0) yield part;
 }
 
-function unreadable(entry: Entry, what: string): Fault {
+/**
+ * The first of `entries` as batches, at least one. Converted batches are not compressed, so they end
+ * once conversion has added `growthMax` bytes.
+ */
+export function batchesOf(
+  entries: readonly Entry[],
+  packing: Packing,
+  growthMax: number,
+): ReadBatch[] | Fault {
+  const batches: ReadBatch[] = [];
+  let growth = 0;
+  for (const entry of entries) {
+    const batch = cairnBatchOf(entry, packing);
+    if (batch === null) return batches.length > 0 ? batches : unreadable(entry);
+    growth += batch.body.length - entry.bodyLength;
+    if (growth > growthMax && batches.length > 0) break;
+    batches.push(batch);
+  }
+  return batches;
+}
+
+function unreadable(entry: Entry): Fault {
+  const what = `its body is not a record batch of codec ${entry.codec}`;
   return { code: "damaged", file: `entry ${entry.index}`, position: 0, what };
 }

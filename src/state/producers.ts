@@ -12,6 +12,7 @@ import {
 } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import type { LogIndex, PartitionId, WallMs } from "../base/ids.ts";
+import { KAFKA_PRODUCER_MIN } from "../base/record-batch.ts";
 import { type History, VersionedMap } from "./history.ts";
 import {
   type AcceptedBatch,
@@ -27,6 +28,10 @@ export const BATCHES_REMEMBERED = 8;
 
 /** If the table is full, a producer that was idle for this long in log time may be removed. */
 export const PRODUCER_IDLE_MS = 3_600_000;
+/** The same for one of Kafka's, which stops retrying earlier and can continue after its removal. */
+export const KAFKA_PRODUCER_IDLE_MS = 300_000;
+/** The sequences of Kafka's producers wrap to 0 here. */
+const KAFKA_SEQUENCES = 2 ** 31;
 /** How many producers partition 0 remembers. All members must have the same limit. */
 export const PRODUCERS_MAX = 10_000;
 /** The same for all other partitions together. */
@@ -58,6 +63,8 @@ export interface ProducerAppend {
   readonly timestamp: WallMs;
 }
 
+type IsDeleted = (partition: PartitionId) => boolean;
+
 export class ProducerTable {
   readonly #producersMax: number;
   readonly #byKey: VersionedMap<ProducerKey, Producer>;
@@ -76,7 +83,7 @@ export class ProducerTable {
       const { epoch, batches } = producer;
       const key = keyOf(producer);
       for (const { sequence, count, index, term, offset } of batches) {
-        if (index <= history.end - RECENT_ENTRIES) continue;
+        if (index <= history.end - RECENT_ENTRIES || isKafka(producer.id)) continue;
         recent.push({ sequence, count, index, term, offset, producer: key, epoch });
       }
       this.#byKey.set(key, { ...producer, batches: batches.slice(-BATCHES_REMEMBERED) });
@@ -101,10 +108,13 @@ export class ProducerTable {
     return this.#byKey.size;
   }
 
-  /** Decides whether an append is new, repeated or refused. Changes nothing. */
-  check(append: ProducerAppend): ProducerVerdict {
+  /**
+   * Decides whether an append is new, repeated or refused. Changes nothing. `isDeleted` tells which
+   * partitions are gone; it is null for an entry that the leader has admitted.
+   */
+  check(append: ProducerAppend, isDeleted: IsDeleted | null): ProducerVerdict {
     const known = this.#byKey.get(this.#keyOf(append));
-    if (known === undefined) return this.#checkNewProducer(append);
+    if (known === undefined) return this.#checkNewProducer(append, isDeleted);
     const dependsOn = lastBatch(known).index;
     if (append.epoch < known.epoch) {
       const fault: Fault = {
@@ -116,7 +126,12 @@ export class ProducerTable {
     }
     const expected = append.epoch > known.epoch ? 0 : known.nextSequence;
     if (append.sequence === expected) return { kind: "new" };
-    if (append.sequence > expected) return refuseGap(expected, append.sequence, dependsOn);
+    const isBeforeWrap =
+      isKafka(known.id) &&
+      append.epoch === known.epoch &&
+      append.sequence - expected > KAFKA_SEQUENCES / 2;
+    if (append.sequence > expected && !isBeforeWrap)
+      return refuseGap(expected, append.sequence, dependsOn);
     return this.#checkRepeated(known, append);
   }
 
@@ -131,22 +146,36 @@ export class ProducerTable {
       return { kind: "refused", fault, dependsOn: lastBatch(known).index };
     }
     if (batch.count === count) return { kind: "duplicate", batch };
+    if (isKafka(known.id)) return refuseGap(known.nextSequence, sequence, lastBatch(known).index);
     const what = `sequence ${sequence} was used for ${batch.count} records before`;
     return { kind: "refused", fault: { code: "malformed", what }, dependsOn: batch.index };
   }
 
-  #checkNewProducer(append: ProducerAppend): ProducerVerdict {
-    if (append.sequence !== 0) return refuseGap(0, append.sequence, 0 as LogIndex);
+  /**
+   * Kafka lets an unknown producer start at any sequence. Then a second batch can overtake a first
+   * one that was refused. So it may do that here only if there is a reason why it is unknown: a
+   * full table has removed it, or its topic was deleted and created again.
+   */
+  #mayContinue(id: number, isDeleted: IsDeleted | null): boolean {
+    if (!isKafka(id)) return false;
+    if (isDeleted === null || this.size >= this.#producersMax) return true;
+    return this.#byKey.values().some((each) => each.id === id && isDeleted(each.partition));
+  }
+
+  #checkNewProducer(append: ProducerAppend, isDeleted: IsDeleted | null): ProducerVerdict {
+    const isGap = append.sequence !== 0 && !this.#mayContinue(append.producerId, isDeleted);
+    if (isGap) return refuseGap(0, append.sequence, 0 as LogIndex);
     if (this.#byKey.size < this.#producersMax) return { kind: "new" };
     const oldest = this.#oldest();
-    if (oldest.lastTimestamp + PRODUCER_IDLE_MS <= append.timestamp) return { kind: "new" };
+    const idleMs = isKafka(oldest.id) ? KAFKA_PRODUCER_IDLE_MS : PRODUCER_IDLE_MS;
+    if (oldest.lastTimestamp + idleMs <= append.timestamp) return { kind: "new" };
     const fault: Fault = { code: "overloaded", what: "producers", retryAfterMs: 1000 };
     return { kind: "refused", fault, dependsOn: 0 as LogIndex };
   }
 
   /** Applies an entry of the log. The leader's `check` found it new before it was proposed. */
   accept(head: EntryHead): void {
-    const verdict = this.check(head);
+    const verdict = this.check(head, null);
     assert(
       verdict.kind === "new",
       "a batch in the log is new to its producer",
@@ -163,9 +192,10 @@ export class ProducerTable {
     const batches = before?.epoch === epoch ? before.batches.slice(1 - BATCHES_REMEMBERED) : [];
     const batch: StampedBatch = { sequence, count, index, term, offset, producer: key, epoch };
     batches.push(batch);
-    this.#recent.push(batch);
+    // Kafka's producers have at most five batches in flight.
+    if (!isKafka(id)) this.#recent.push(batch);
     const partition = partitionOf(head);
-    const nextSequence = sequence + count;
+    const nextSequence = isKafka(id) ? (sequence + count) % KAFKA_SEQUENCES : sequence + count;
     this.#byKey.set(key, { id, partition, epoch, nextSequence, lastTimestamp, batches });
   }
 
@@ -210,6 +240,10 @@ export class ProducerTable {
       else this.#idle.pop();
     }
   }
+}
+
+function isKafka(producerId: number): boolean {
+  return producerId >= KAFKA_PRODUCER_MIN;
 }
 
 function keyOf({ id, partition }: Producer): ProducerKey {

@@ -82,6 +82,7 @@ export class State {
   readonly #membership: Versioned<Membership>;
   readonly #membershipIndex: Versioned<LogIndex>;
   readonly #level: Versioned<number>;
+  readonly #isDeleted = (id: PartitionId): boolean => this.topics.placeOf(id) === null;
   #machine: FrozenBytes;
   /** Entries up to here are released: their effects cannot be undone or asked for. */
   #kept: LogPoint;
@@ -241,7 +242,7 @@ export class State {
   admit(append: Proposed, conditions: Conditions): Admission {
     const partition = partitionOf(append);
     if (append.producerId !== 0) {
-      const verdict = this.#producersOf(partition).check(append);
+      const verdict = this.#producersOf(partition).check(append, this.#isDeleted);
       if (verdict.kind !== "new") return verdict;
     }
     const refused =

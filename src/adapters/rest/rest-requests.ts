@@ -1,7 +1,8 @@
 // Parses the requests of the REST endpoints, and encodes records as JSON.
 
 import type { Fault } from "../../base/faults.ts";
-import type { NewRecord, RecordHeader } from "../../base/record-batch.ts";
+import { isCount } from "../../base/ids.ts";
+import { type NewRecord, type RecordHeader, withExtras } from "../../base/record-batch.ts";
 import { APPEND_RECORDS_MAX } from "../../proto/cairn-append.ts";
 import type { ConsumedRecord } from "../../service/records.ts";
 
@@ -123,7 +124,7 @@ export function recordsQueryOf(
 /**
  * Fields of a record in a request. The log assigns the offset and the time, so these are ignored.
  */
-const RECORD_FIELDS = ["value", "key", "headers", "offset", "timestampMs"];
+const RECORD_FIELDS = ["value", "key", "headers", "isNull", "createdMs", "offset", "timestampMs"];
 
 /** `{"record":{"value":"<base64>"}}`, optionally with a key and headers. */
 export function produceBodyOf(body: Buffer): NewRecord | Fault {
@@ -140,7 +141,12 @@ export function produceBodyOf(body: Buffer): NewRecord | Fault {
   if (key !== null && isFault(key)) return key;
   const headers = headersOf(record["headers"] ?? []);
   if (isFault(headers)) return headers;
-  return { value, ...(key === null ? {} : { key }), headers };
+  const [isNull, createdMs] = [record["isNull"] ?? undefined, record["createdMs"] ?? undefined];
+  if (isNull !== undefined && typeof isNull !== "boolean")
+    return malformed("record.isNull: expected true or false");
+  if (createdMs !== undefined && !isCount(createdMs))
+    return malformed("record.createdMs: expected milliseconds since 1970");
+  return withExtras({ value, ...(key === null ? {} : { key }), headers }, isNull, createdMs);
 }
 
 function headersOf(list: unknown): readonly RecordHeader[] | Fault {
@@ -151,7 +157,11 @@ function headersOf(list: unknown): readonly RecordHeader[] | Fault {
     if (!isObject(header) || typeof header["name"] !== "string") return malformed(what);
     const value = bytesOf("record.headers.value", header["value"] ?? "");
     if (isFault(value)) return value;
-    headers.push({ name: header["name"], value });
+    headers.push({
+      name: header["name"],
+      value,
+      ...(header["isNull"] === true && { isNull: true }),
+    });
   }
   return headers;
 }
@@ -201,7 +211,7 @@ function isBase64(text: string): boolean {
 }
 
 export function jsonOfRecord(record: ConsumedRecord): string {
-  const { offset, timestampMs, value, key, headers } = record;
+  const { offset, timestampMs, value, key, headers, isNull, createdMs } = record;
   const base64 = (bytes: Uint8Array) =>
     Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
   const more = {
@@ -210,5 +220,5 @@ export function jsonOfRecord(record: ConsumedRecord): string {
       ? {}
       : { headers: headers.map((header) => ({ ...header, value: base64(header.value) })) }),
   };
-  return JSON.stringify({ value: base64(value), offset, timestampMs, ...more });
+  return JSON.stringify({ value: base64(value), offset, timestampMs, ...more, isNull, createdMs });
 }

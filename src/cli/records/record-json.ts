@@ -1,5 +1,7 @@
 // A record as one line of JSON, which `consume --json` writes and `produce --from-json` reads.
 
+import { isCount } from "../../base/ids.ts";
+import { withExtras } from "../../base/record-batch.ts";
 import type { ReadRecord, RecordToAppend } from "../../client/client.ts";
 
 /** The latest time that a Date can represent. A compressed batch may claim a later one. */
@@ -16,9 +18,10 @@ export function jsonOf(record: ReadRecord): string {
     fields["headers"] = headers.map((header) => ({
       name: header.name,
       ...textOrBase64("value", header.value),
+      isNull: header.isNull,
     }));
   }
-  return JSON.stringify(fields);
+  return JSON.stringify(withExtras(fields, record.isNull, record.createdMs));
 }
 
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -35,7 +38,18 @@ export function textOrBase64(name: string, bytes: Uint8Array): Record<string, st
 type Fields = Readonly<Record<string, unknown>>;
 
 /** The log gives a record a new place and time. Any other field would be lost, so it is refused. */
-const KNOWN = ["partition", "offset", "time", "value", "base64", "key", "keyBase64", "headers"];
+const KNOWN = [
+  "partition",
+  "offset",
+  "time",
+  "value",
+  "base64",
+  "key",
+  "keyBase64",
+  "headers",
+  "isNull",
+  "createdMs",
+];
 
 /** Returns what is wrong with the line if it is no record. */
 export function recordOfJson(line: Uint8Array): RecordToAppend | string {
@@ -45,6 +59,8 @@ export function recordOfJson(line: Uint8Array): RecordToAppend | string {
   } catch {
     return "is not JSON in UTF-8";
   }
+  if (fields["value"] === null && fields["base64"] == null)
+    fields = { ...fields, value: "", isNull: true };
   const value = bytesIn(fields, "value", "base64");
   if (value === null) return 'needs a text as "value", or bytes as "base64"';
   const unknown = Object.keys(fields).find((name) => !KNOWN.includes(name));
@@ -54,11 +70,15 @@ export function recordOfJson(line: Uint8Array): RecordToAppend | string {
     const [name, content] = [header["name"], bytesIn(header, "value", "base64")];
     if (typeof name !== "string" || content === null)
       return 'has a header without "name" or "value"';
-    headers.push({ name, value: content });
+    headers.push({ name, value: content, ...(header["isNull"] === true && { isNull: true }) });
   }
-  if ((fields["key"] ?? fields["keyBase64"]) == null) return { value, headers };
+  const { isNull, createdMs } = fields;
+  if (isNull !== undefined && typeof isNull !== "boolean") return 'needs true or false as "isNull"';
+  if (createdMs !== undefined && !isCount(createdMs)) return 'needs a whole number as "createdMs"';
+  const record = withExtras({ value, headers }, isNull, createdMs);
+  if ((fields["key"] ?? fields["keyBase64"]) == null) return record;
   const key = bytesIn(fields, "key", "keyBase64");
-  return key === null ? 'needs a text as "key", or bytes as "keyBase64"' : { key, value, headers };
+  return key === null ? 'needs a text as "key", or bytes as "keyBase64"' : { key, ...record };
 }
 
 function bytesIn(fields: Fields, textName: string, base64Name: string): Uint8Array | null {

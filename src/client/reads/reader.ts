@@ -4,7 +4,12 @@
 
 import { gunzipSync } from "node:zlib";
 import type { ClientReadableStream, ServiceError } from "@grpc/grpc-js";
-import type { RecordHeader } from "../../base/record-batch.ts";
+import {
+  type RecordExtras,
+  type RecordHeader,
+  timeOf,
+  withExtras,
+} from "../../base/record-batch.ts";
 import type { ReadBatch, TopicTarget } from "../../base/rpc-messages.ts";
 import { decodeReadResponse, encodeReadRequest, recordsOfBatch } from "../../proto/cairn-read.ts";
 import { Malformed } from "../../proto/fields.ts";
@@ -38,9 +43,9 @@ export interface ReaderOptions {
 }
 
 /** A record in the log. Its bytes are views of a larger buffer, which they keep in memory. */
-export interface ReadRecord {
+export interface ReadRecord extends RecordExtras {
   readonly offset: number;
-  /** By the log's time, in milliseconds since 1970. It never decreases from batch to batch. */
+  /** In milliseconds since 1970: `createdMs`, or else the log's time, which never decreases. */
   readonly timestampMs: number;
   readonly value: Uint8Array;
   readonly key?: Uint8Array;
@@ -64,6 +69,8 @@ class ReceivedRecord implements LogRecord {
   readonly value: Uint8Array;
   declare readonly key?: Uint8Array;
   declare readonly headers?: readonly RecordHeader[];
+  declare readonly isNull?: boolean;
+  declare readonly createdMs?: number;
   declare readonly partition?: number;
 
   constructor(offset: number, timestampMs: number, value: Uint8Array) {
@@ -360,15 +367,16 @@ class Arrivals {
     for (const batch of response.batches) {
       const views = recordsOfBatch(batch.codec === 0 ? batch : decompress(batch));
       if (views instanceof Malformed) return views;
-      for (const { offsetDelta, timestampDelta, value, key, headers } of views) {
-        const [offset, at] = [batch.offset + offsetDelta, batch.timestampMs + timestampDelta];
+      for (const view of views) {
+        const { offsetDelta, value, key, headers } = view;
+        const [offset, at] = [batch.offset + offsetDelta, timeOf(view, batch.timestampMs)];
         // A batch may begin with records that are trimmed.
         if (offset < response.startOffset) continue;
         const record: Received = new ReceivedRecord(offset, at, value);
         if (key !== null) record.key = key;
         if (headers.length > 0) record.headers = headers;
         if (partition !== null) record.partition = partition;
-        this.#records.push(record);
+        this.#records.push(withExtras(record, view.isNull, view.createdMs));
       }
     }
     return null;

@@ -35,6 +35,7 @@ import {
   type EntryKind,
   FRAME_HEADER_BYTES,
   isEmptied,
+  KAFKA_CODEC,
   type PartitionSpan,
   recordCount,
 } from "../../base/entry.ts";
@@ -50,7 +51,6 @@ export const FRAME_ALIGNMENT = 8;
 export const FRAME_BODY_BYTES_MAX = 256 * 1024 * 1024;
 
 const CODEC_MASK = 0x07;
-const CODEC_GZIP = 1;
 const FLAG_COMPACTED = 0x40;
 const FLAG_CRITICAL = 0x80;
 const FLAGS_KNOWN = CODEC_MASK | FLAG_COMPACTED | FLAG_CRITICAL;
@@ -156,7 +156,7 @@ function kindCode(kind: EntryKind): number {
 function checkSealable(head: EntryHead, bodyRoom: number): void {
   assert(head.bodyLength === bodyRoom, "body does not fill its frame", head.bodyLength, bodyRoom);
   assert(head.bodyLength <= FRAME_BODY_BYTES_MAX, "body is too long", head.bodyLength);
-  assert(head.codec === 0 || head.codec === CODEC_GZIP, "codec is unknown", head.codec);
+  assert(head.codec >= 0 && head.codec <= KAFKA_CODEC, "codec is unknown", head.codec);
   assert(head.codec !== 0 || head.rawLength === head.bodyLength, "plain body, other raw length");
   assert(head.bodyLength > 0 || head.bodyCrc === 0, "an empty body has checksum 0");
   assert(isUnsigned32(head.bodyCrc), "bodyCrc is not 32 bits", head.bodyCrc);
@@ -306,7 +306,7 @@ function checkedHead(
   const isCompacted = (flags & FLAG_COMPACTED) !== 0;
   if (isCompacted && kind !== "topic-records") return unsupported("compacted batch");
   const codec = flags & CODEC_MASK;
-  if (kind !== undefined && codec > CODEC_GZIP) return unsupported(`codec ${codec}`);
+  if (kind !== undefined && codec > KAFKA_CODEC) return unsupported(`codec ${codec}`);
   if (code === 0) return malformed("kind is 0");
   const hasPartition = view.getUint32(at + 76) !== 0 || getU64(view, at + 88) !== 0;
   if ((flags & ~FLAGS_KNOWN) !== 0 || (hasPartition && kind !== "topic-records")) {

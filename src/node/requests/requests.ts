@@ -2,7 +2,7 @@
 
 import { unreachable } from "../../base/assert.ts";
 import type { Answer, ClientRequest } from "../../base/client-requests.ts";
-import type { Control } from "../../base/entry.ts";
+import type { Draft } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import {
   after,
@@ -169,18 +169,17 @@ export class Requests implements Duty {
 
   #append(now: Instant, request: AppendRequest): void {
     const { appends, standing } = this.#parts;
-    const { control } = request.draft;
-    const fault =
-      standing.notServing() ?? (control === undefined ? null : this.#refusalOf(now, control));
+    const fault = standing.notServing() ?? this.#refusalOf(now, request.draft);
     if (fault !== null) appends.refuse(request.requestId, fault);
     else appends.request(now, request, this.#notLeader);
   }
 
-  /** Why the leader refuses a change of topics or consumer groups before the log is asked. */
-  #refusalOf(now: Instant, control: Control): Fault | null {
+  /** Why the leader refuses a newer format, or a change of topics or groups, before the log is asked. */
+  #refusalOf(now: Instant, { control, featureLevel }: Draft): Fault | null {
     const { standing, replica, groups } = this.#parts;
-    const isOfTopics = control.kind === "topic" || control.kind === "group";
-    if (!isOfTopics || replica.raft?.role !== "leader") return null;
+    if (replica.raft?.role !== "leader") return null;
+    if (featureLevel !== undefined) return standing.featureFault(featureLevel);
+    if (control?.kind !== "topic" && control?.kind !== "group") return null;
     // Older releases refuse a log with topics. So the first topic is refused until every member has
     // reported that it can read one.
     const nodes = replica.state.topics.isUsed ? [] : standing.withoutTopics();
