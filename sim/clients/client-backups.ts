@@ -71,7 +71,7 @@ export class ClientBackups {
       }
       const { backup } = answer;
       const owner = { clusterId: CLUSTER_ID, instanceId: backup.instanceId };
-      const writer = new BackupWriter(owner, backup.base, STORE_BYTES);
+      const writer = new BackupWriter(owner, backup, STORE_BYTES);
       const rest = {
         backupId,
         life: reply.life,
@@ -151,6 +151,7 @@ function incrementOf({ computer, life, backup, parts }: UnderWay): BackupFacts {
 function readBack({ computer, life, backup, owner, pieces }: UnderWay): BackupFacts {
   const { cut, startOffset } = backup;
   const heads: EntryHead[] = [];
+  const frames: EntryHead[] = [];
   let base: Checkpoint | null = null;
   let damage: string | null = null;
   const reader = new BackupReader(owner);
@@ -164,13 +165,27 @@ function readBack({ computer, life, backup, owner, pieces }: UnderWay): BackupFa
       const content = reader.read(piece.file.name, freeze(concat(parts)));
       parts = [];
       if (content.kind === "checkpoint") base = content.checkpoint;
-      else heads.push(...content.entries);
+      else if (content.kind === "frames") frames.push(...content.entries);
+      else if (content.kind === "entries") heads.push(...content.entries);
     }
+    if (reader.lacksFrames) damage = "its last frames are missing";
   } catch (error) {
     if (!(error instanceof BackupDamage)) throw error;
     damage = error.message;
   }
   const node = computer.name;
   const endOffset = cut.endOffset;
-  return { kind: "backup", node, life, cut, startOffset, endOffset, base, heads, damage };
+  const archived = backup.summary === undefined ? {} : { frames };
+  return {
+    kind: "backup",
+    node,
+    life,
+    cut,
+    startOffset,
+    endOffset,
+    base,
+    heads,
+    damage,
+    ...archived,
+  };
 }

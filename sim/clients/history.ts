@@ -160,6 +160,8 @@ export interface BackupFacts {
   readonly base: Checkpoint | null;
   /** An incremental backup has no base, and only the entries after this one. */
   readonly skippedTo?: number;
+  /** The archived frames before the base; absent if the node has no archive. */
+  readonly frames?: readonly EntryHead[];
   readonly heads: readonly EntryHead[];
   /** Why the backup cannot be read; null if it can. */
   readonly damage: string | null;

@@ -45,7 +45,8 @@ export class BackupBucket {
     if (bytes !== null) return decodeCluster(`${this.name}/${CLUSTER_KEY}`, bytes);
     // It is the oldest object, so a lifecycle rule deletes it first.
     const newest = (await this.backups()).at(-1);
-    return newest === undefined ? null : this.read(newest.key);
+    const backup = newest === undefined ? null : await this.read(newest.key);
+    return backup === null ? null : { ...backup, version: 1 };
   }
 
   /** Throws a CommandError if the path has another cluster's backups. False if it has no owner. */

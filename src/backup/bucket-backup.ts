@@ -5,18 +5,26 @@
 // Committed entries are the same on all members, and the names of objects contain a checksum. So
 // backups of different members continue each other, and two at once write the same files.
 //
-// Only the records of topics change later: members remove them from their entries. A compacted
-// entry may have lost the deletion of a key that an earlier segment in the bucket still has. So if
-// the node sends one, the backup reads the log again from the first segment with records of topics.
-// Segments end where they did before, so that only those that have changed are uploaded.
+// A node with an archive sends its checkpoint, the live frames that the bucket lacks, and the entries
+// after the checkpoint. It sends all frames if the earlier ones cannot be continued (continuedPart).
+//
+// A node without one may be of a release that removes tombstones from its log without a trace. So
+// its segments are continued only up to the first record of a topic. They end where they did before,
+// so that only those that have changed are uploaded.
 
 import { createHash } from "node:crypto";
 import type { StoredObject } from "../adapters/object-store.ts";
-import { concat, freeze } from "../base/encoding/bytes.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../base/entry.ts";
-import type { LogIndex } from "../base/ids.ts";
+import { concat, type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
+import { type Entry, isSamePoint, LOG_START, type LogPoint, pointAfter } from "../base/entry.ts";
+import { type LogIndex, NO_INDEX } from "../base/ids.ts";
 import type { BackupHead } from "../base/rpc-messages.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
+import {
+  type ArchiveSummary,
+  decodeSummary,
+  encodeSummary,
+  joined,
+} from "../log/archive/summary.ts";
 import { decodeCheckpoint } from "../log/format/checkpoint.ts";
 import { storeFile } from "../log/format/file-names.ts";
 import { paddedLength } from "../log/format/frame.ts";
@@ -25,14 +33,19 @@ import {
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
 } from "../log/format/segment-header.ts";
+import type { ArchivedFile } from "../offline/backup-archive.ts";
 import {
   BACKUP_STORE_BYTES,
   BackupDamage,
   BackupReader,
+  framesIn,
   hasTopicRecords,
   type KnownBackup,
+  lastPurged,
   makesCompacted,
   NOTHING_KNOWN,
+  rangeOfFrames,
+  versionOf,
 } from "../service/backup-files.ts";
 import type { BackupMessage } from "../service/backup-requests.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";
@@ -43,13 +56,14 @@ import {
   type BucketBackup,
   type BucketFile,
   backupKey,
+  baseOf,
   encodeObject,
   FILES_PREFIX,
+  NO_INSTANCE,
   UNFINISHED_KEY,
 } from "./bucket-manifest.ts";
+import { contentOf } from "./bucket-source.ts";
 
-/** Segments in the bucket belong to no particular member. */
-export const NO_INSTANCE = "0".repeat(32);
 const UPLOADS_MAX = 2;
 /**
  * The progress of a backup is stored after this many files, or after an eighth of all if that is
@@ -86,16 +100,14 @@ export interface TakenBackup {
 export async function takeBackup(options: BucketBackupOptions): Promise<TakenBackup> {
   const run = new BackupRun(options, await options.bucket.files());
   await run.begin();
-  // Each failed attempt must get further than the last one: to read the log again is no progress.
+  // Each failed attempt must get further than the last one.
   for (let failedAt = 0; ; ) {
-    const before = run.lastIndex;
     try {
-      const taken = await run.attempt();
-      if (taken !== null) return taken;
+      return await run.attempt();
     } catch (error) {
-      const isFurther = run.lastIndex > Math.max(before, failedAt);
+      const isFurther = run.receivedIndex > failedAt;
       if (!isFurther || !options.mayContinue(error)) throw error;
-      failedAt = run.lastIndex;
+      failedAt = run.receivedIndex;
     }
   }
 }
@@ -104,6 +116,8 @@ export async function takeBackup(options: BucketBackupOptions): Promise<TakenBac
 type FileFacts = Required<Pick<BucketFile, "isFull" | "hasTopics" | "compacts">> & {
   readonly end: LogPoint;
 };
+
+const ARCHIVED = { isFull: true, hasTopics: true, compacts: true };
 
 class BackupRun {
   readonly #options: BucketBackupOptions;
@@ -119,8 +133,10 @@ class BackupRun {
   readonly #kept = new Set<string>();
   /** The node must have the log up to this entry. */
   #lastIndexMin = 0;
-  /** The files up to this entry are not from the current stream. */
-  #knownIndex = 0;
+  /** The end of the last segment or file with frames that a node has sent. */
+  receivedIndex = 0;
+  /** The summary of the frames among the files; null without an archive. */
+  #summary: ArchiveSummary | null = null;
   /** The entries that were received after the last file, and the size of their segment. */
   #entries: Entry[] = [];
   #entriesBytes = SEGMENT_HEADER_BYTES;
@@ -132,10 +148,6 @@ class BackupRun {
   constructor(options: BucketBackupOptions, stored: Map<string, StoredObject>) {
     this.#options = options;
     this.#stored = stored;
-  }
-
-  get lastIndex(): number {
-    return this.#files.at(-1)?.end.index ?? 0;
   }
 
   /** Finds the backup to continue: the newest, or one that was interrupted after it. */
@@ -152,19 +164,26 @@ class BackupRun {
     }
     this.#files = this.#usable(complete);
     const further = isRecent ? this.#usable(unfinished) : [];
-    if ((further.at(-1)?.end.index ?? 0) > this.lastIndex) this.#files = further;
-    this.#lastIndexMin = this.lastIndex;
+    if (lastIndexOf(further) > lastIndexOf(this.#files)) this.#files = further;
+    this.#lastIndexMin = lastIndexOf(this.#files);
     for (const { object, end, isFull } of complete?.files ?? []) {
       this.#kept.add(object);
       if (isFull) this.#ends.add(end.index);
     }
-    // Earlier releases did not say what a file has, and may have missed a deletion.
-    this.#goBackTo(({ hasTopics }) => hasTopics === undefined);
+    if (versionOf(this.#files) === 1) return;
+    const summary = await contentOf(bucket, this.#files[0]).catch((error: unknown) => {
+      if (error instanceof CommandError) return null;
+      throw error;
+    });
+    this.#summary = summary === null ? null : decodeSummary(summary);
+    if (this.#summary === null) this.#files = [];
   }
 
-  /** Leaves out the first such file and all after it, so that they are read again. */
-  #goBackTo(isFirst: (file: BucketFile) => boolean): void {
-    const first = this.#files.findIndex(isFirst);
+  /** Leaves out the files that a new stream cannot continue. */
+  #goBack(): void {
+    const first = this.#files.findIndex((file) => {
+      return !file.isFull || (this.#summary === null ? file.hasTopics !== false : isSegment(file));
+    });
     if (first === -1) return;
     for (const { end } of this.#files.splice(first)) this.#ends.add(end.index);
     this.#noted = Math.min(this.#noted, first);
@@ -184,23 +203,23 @@ class BackupRun {
     return isUsable ? files : [];
   }
 
-  /** Null if earlier segments must be read again, which needs a new stream. */
-  async attempt(): Promise<TakenBackup | null> {
+  async attempt(): Promise<TakenBackup> {
     const { bucket, open, now, random, received } = this.#options;
     this.#timeMs = now();
     this.#head = null;
-    this.#knownIndex = this.lastIndex;
+    this.#goBack();
     this.#takeEntries();
     let parts: Uint8Array[] = [];
+    let summary: ArchivedFile | null = null;
     for await (const message of open(this.#known())) {
       if (message.kind === "head") await this.#began(message.head);
       else if (message.kind === "bytes") {
         parts.push(message.bytes);
         if (this.#head !== null) await received?.(message.bytes.length, this.#head);
       } else if (message.kind === "file") {
-        const { name } = message.file;
-        if (name.endsWith(".checkpoint")) await this.#takeBase(name, concat(parts));
-        else if (!(await this.#takeSegment(name, concat(parts)))) return null;
+        const file = { name: message.file.name, bytes: freeze(concat(parts)) };
+        if (file.name.endsWith(".summary")) summary = file;
+        else await this.#take(file, summary);
         parts = [];
       }
     }
@@ -216,6 +235,19 @@ class BackupRun {
     return { key, backup, ...this.#written };
   }
 
+  /** `summary` is the first file of the stream if the node has an archive. */
+  async #take({ name, bytes }: ArchivedFile, summary: ArchivedFile | null): Promise<void> {
+    // This member has not archived anything yet, unlike the last one.
+    if (summary === null && this.#summary !== null) [this.#files, this.#summary] = [[], null];
+    try {
+      if (name.endsWith(".checkpoint")) await this.#takeBase(name, bytes, summary);
+      else if (name.endsWith(".frames")) await this.#takeFrames(name, bytes);
+      else await this.#takeSegment(name, bytes);
+    } catch (error) {
+      throw error instanceof BackupDamage ? new CommandError(error.message) : error;
+    }
+  }
+
   /** Stores the progress of this backup. If it is interrupted, the next one continues there. */
   async #note(): Promise<void> {
     await Promise.all(this.#uploads);
@@ -226,10 +258,12 @@ class BackupRun {
   }
 
   #known(): KnownBackup {
-    const [first] = this.#files;
-    if (first === undefined) return NOTHING_KNOWN;
-    const baseIndex = isSegment(first) ? 0 : first.end.index;
-    return { baseIndex: baseIndex as LogIndex, lastIndex: this.lastIndex as LogIndex };
+    const files = this.#files;
+    const lastIndex = lastIndexOf(files);
+    if (this.#summary === null)
+      return { baseIndex: (baseOf({ files })?.index ?? 0) as LogIndex, lastIndex };
+    const framesBytes = files.slice(2).reduce((sum, { bytes }) => sum + bytes, 0);
+    return { ...NOTHING_KNOWN, framesIndex: lastIndex, framesBytes };
   }
 
   async #began(head: BackupHead): Promise<void> {
@@ -240,7 +274,7 @@ class BackupRun {
     this.#head = head;
     const { founding, clusterId, lastIndex, node } = head;
     await this.#options.bucket.claim({ version: 1, founding, clusterId });
-    const stored = Math.max(this.lastIndex, this.#lastIndexMin);
+    const stored = Math.max(lastIndexOf(this.#files), this.#summary?.asOf ?? 0, this.#lastIndexMin);
     if (lastIndex >= stored) return;
     throw new CommandError(
       `${this.#options.bucket.name} has the log up to entry ${stored}, but ${node} only up to ${lastIndex}`,
@@ -251,35 +285,61 @@ class BackupRun {
    * The node has trimmed its log, which now begins after this checkpoint. Earlier segments are left
    * out. If the node trimmed segments that the bucket does not have, no segment remains.
    */
-  async #takeBase(name: string, bytes: Uint8Array): Promise<void> {
+  async #takeBase(name: string, bytes: Uint8Array, summary: ArchivedFile | null): Promise<void> {
     const checkpoint = decodeCheckpoint(freeze(bytes));
     if (checkpoint === null) throw new CommandError(`${name}: it cannot be read`);
     const { at, state } = checkpoint;
     const compacts = State.restore(PRODUCERS_MAX, at, state)?.topics.compacted.length !== 0;
     const facts = { end: at, isFull: true, hasTopics: false, compacts };
     const later = this.#files.filter((file) => isSegment(file) && file.end.index > at.index);
-    this.#files = [await this.#upload(name, bytes, facts), ...later];
+    const base = await this.#upload(name, bytes, facts);
+    if (summary === null) this.#files = [base, ...later];
+    else await this.#takeSummary(summary, base);
     this.#noted = Math.min(this.#noted, this.#files.length);
   }
 
-  /** False if it was not taken, because earlier segments must be read again. */
-  async #takeSegment(name: string, bytes: Uint8Array): Promise<boolean> {
-    const { segmentBytes = BACKUP_STORE_BYTES } = this.#options;
-    const entries = this.#entriesIn(name, bytes);
-    const mayBeStale = ({ hasTopics, end }: BucketFile) => {
-      return hasTopics === true && end.index <= this.#knownIndex;
-    };
-    if (entries.some(isCompacted) && this.#files.some(mayBeStale)) {
-      this.#goBackTo(mayBeStale);
-      return false;
+  /** Keeps the earlier frames between the node's origin and its base, if it continues them. */
+  async #takeSummary({ name, bytes }: ArchivedFile, base: BucketFile): Promise<void> {
+    const theirs = decodeSummary(bytes);
+    if (theirs === null) throw new CommandError(`${name}: it cannot be read`);
+    const own = this.#headNow().framesIndex > 0 ? this.#summary : null;
+    const summary = own === null ? theirs : joined(own, theirs);
+    const end = base.end as LogPoint;
+    if (summary.origin.index > end.index) {
+      throw new CommandError("the member's checkpoint is older than the last backup: try again");
     }
-    for (const entry of entries) {
+    const frames = (own === null ? [] : this.#files).flatMap((file) => {
+      const range = rangeOfFrames(file.name);
+      const isNeeded =
+        range !== null &&
+        Math.max(range.after, summary.origin.index) < Math.min(range.last, end.index);
+      return isNeeded ? { ...file, end } : [];
+    });
+    const first = await this.#upload(name, encodeSummary(summary), { ...ARCHIVED, end });
+    [this.#files, this.#summary] = [[first, base, ...frames], summary];
+  }
+
+  async #takeFrames(name: string, bytes: FrozenBytes): Promise<void> {
+    const { segmentBytes = BACKUP_STORE_BYTES } = this.#options;
+    const summary = this.#summary;
+    const after = Math.max(lastIndexOf(this.#files), summary?.origin.index ?? 0);
+    if (summary === null || (rangeOfFrames(name)?.after ?? 0) > after) {
+      throw new CommandError(`${name}: it does not follow entry ${after}`);
+    }
+    framesIn(name, bytes);
+    // A backup that continued before a removed tombstone would have to take all frames.
+    const isFull = bytes.length >= segmentBytes || lastPurged(summary) > after;
+    await this.#add(await this.#upload(name, bytes, { ...ARCHIVED, end: this.#end, isFull }));
+  }
+
+  async #takeSegment(name: string, bytes: Uint8Array): Promise<void> {
+    const { segmentBytes = BACKUP_STORE_BYTES } = this.#options;
+    for (const entry of this.#entriesIn(name, bytes)) {
       this.#entries.push(entry);
       this.#entriesBytes += paddedLength(entry.frame.length);
       const isFull = this.#entriesBytes >= segmentBytes || this.#ends.has(entry.index);
       if (isFull) await this.#endSegment(true);
     }
-    return true;
   }
 
   /** Verifies a segment that the node has sent. */
@@ -288,14 +348,10 @@ class BackupRun {
     const decoded = decodeSegmentHeader(bytes);
     const last = this.#entries.at(-1);
     const before = last === undefined ? this.#end : pointAfter(last);
-    const isNext = decoded.kind === "header" && isSame(decoded.header.before, before);
+    const isNext = decoded.kind === "header" && isSamePoint(decoded.header.before, before);
     if (!isNext) throw new CommandError(`${name}: it does not follow entry ${before.index}`);
-    try {
-      const content = new BackupReader({ clusterId, instanceId }, before).read(name, freeze(bytes));
-      return content.kind === "entries" ? content.entries : [];
-    } catch (error) {
-      throw error instanceof BackupDamage ? new CommandError(error.message) : error;
-    }
+    const content = new BackupReader({ clusterId, instanceId }, before).read(name, freeze(bytes));
+    return content.kind === "entries" ? content.entries : [];
   }
 
   /** The position after the last file. */
@@ -325,12 +381,16 @@ class BackupRun {
     }
     const file = await this.#upload(storeFile((before.index + 1) as LogIndex), bytes, {
       end: pointAfter(last),
-      // Otherwise each later backup would get the compacted entry, and read the log again.
-      isFull: isFull || entries.some(isCompacted),
+      isFull,
       hasTopics: entries.some(hasTopicRecords),
       compacts: entries.some(makesCompacted),
     });
+    await this.#add(file);
+  }
+
+  async #add(file: BucketFile): Promise<void> {
     const length = this.#files.push(file);
+    this.receivedIndex = lastIndexOf(this.#files);
     if (length - this.#noted >= Math.max(NOTED_FILES_MIN, length / 8)) await this.#note();
   }
 
@@ -365,8 +425,7 @@ class BackupRun {
     if (end.index !== lastIndex) {
       throw new CommandError(`${nodeName} sent its log up to entry ${end.index} of ${lastIndex}`);
     }
-    const [first] = files;
-    const begins = first === undefined || isSegment(first) ? 0 : first.end.endOffset;
+    const begins = (this.#summary?.origin ?? baseOf({ files }))?.endOffset ?? 0;
     if (begins <= startOffset) return;
     const what = `${nodeName} has lost the records at offsets ${startOffset} to ${begins - 1}`;
     throw new CommandError(`${what}; back up another member instead`);
@@ -380,7 +439,7 @@ class BackupRun {
   #manifest(): BucketBackup {
     const { founding, clusterId, node, address, term, hasMachine, startOffset } = this.#headNow();
     return {
-      version: 1,
+      version: versionOf(this.#files),
       cairn: this.#options.version,
       time: new Date(this.#timeMs).toISOString(),
       ...{ founding, clusterId, nodeName: node, address, term, hasMachine, startOffset },
@@ -391,13 +450,11 @@ class BackupRun {
 }
 
 const isSegment = ({ name }: BucketFile) => name.endsWith(".store");
-const isCompacted = (entry: Entry) => entry.isCompacted === true;
 
-function isSame(one: BucketFile["end"], other: BucketFile["end"]): boolean {
-  return (
-    one.index === other.index &&
-    one.term === other.term &&
-    one.endOffset === other.endOffset &&
-    one.timestamp === other.timestamp
-  );
+/** The files have what a backup needs of the entries up to this one. */
+function lastIndexOf(files: readonly BucketFile[]): LogIndex {
+  const last = files.at(-1);
+  if (last === undefined || (versionOf(files) > 1 && last.name.endsWith(".checkpoint")))
+    return NO_INDEX;
+  return rangeOfFrames(last.name)?.last ?? (last.end.index as LogIndex);
 }

@@ -13,13 +13,16 @@ import { crc32c } from "../base/encoding/crc32c.ts";
 import { encodeUtf8 } from "../base/encoding/utf8.ts";
 import { CommandError } from "../console/exit.ts";
 import { hexOfCrc } from "../offline/backup-manifest.ts";
+import { BACKUP_FILE_NAME } from "../service/backup-files.ts";
 import { type BackupKey, type BackupKeys, macOf } from "./backup-keys.ts";
 
 export const CLUSTER_KEY = "cluster.json";
 export const UNFINISHED_KEY = "unfinished.json";
 export const BACKUPS_PREFIX = "backups/";
 export const FILES_PREFIX = "files/";
-const VERSION = 1;
+/** Segments in the bucket belong to no particular member. */
+export const NO_INSTANCE = "0".repeat(32);
+const VERSION = 2;
 
 const count = z.int().min(0);
 const id = z.string().regex(/^[0-9a-f]{32}$/);
@@ -30,14 +33,14 @@ const point = z.object({ index: count, term: count, endOffset: count, timestamp:
 
 const file = z.object({
   /** As in a backup directory. */
-  name: z.string().regex(/^[0-9]{20}\.(checkpoint|store)$/),
+  name: z.string().regex(BACKUP_FILE_NAME),
   object: z.string().startsWith(FILES_PREFIX),
   /** The size of the object as it is stored. */
   bytes: count,
   sha256: z.string().regex(/^[0-9a-f]{64}$/),
   /** The id of the key that encrypts it; null for none. */
   keyId: key.nullable(),
-  /** The position after its last entry. */
+  /** The position after its last entry. For archived frames it is that of the base. */
   end: point,
   /** A later backup continues after it. The last segment of a backup is usually not full. */
   isFull: z.boolean(),
@@ -48,7 +51,7 @@ const file = z.object({
 });
 
 const backup = z.object({
-  version: z.literal(VERSION),
+  version: z.literal([1, VERSION]),
   /** Version of the build that made the backup. */
   cairn: z.string(),
   /** When it began, by the clock of the machine that made it. */
@@ -71,7 +74,7 @@ export type BucketBackup = z.infer<typeof backup>;
 export type BucketFile = BucketBackup["files"][number];
 export type BucketPoint = z.infer<typeof point>;
 
-const cluster = z.object({ version: z.literal(VERSION), founding: id, clusterId: id });
+const cluster = z.object({ version: z.literal(1), founding: id, clusterId: id });
 export type BucketCluster = z.infer<typeof cluster>;
 
 const sealed = z.object({
@@ -148,6 +151,11 @@ export function splitBackupAddress(address: string): { base: string; key: string
   const [, base = address, key = null] =
     /^(.+)\/(backups\/\d{8}T[^/]+\.json):?$/.exec(address) ?? [];
   return { base, key };
+}
+
+/** The position of its base checkpoint; null without one. */
+export function baseOf({ files }: Pick<BucketBackup, "files">): BucketPoint | null {
+  return files.find(({ name }) => name.endsWith(".checkpoint"))?.end ?? null;
 }
 
 /** The ids of the keys that a restore needs. */

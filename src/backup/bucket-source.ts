@@ -22,16 +22,18 @@ import {
   encodeBackupManifest,
   hexOfCrc,
 } from "../offline/backup-manifest.ts";
+import { versionOf } from "../service/backup-files.ts";
 import type { BackupBucket } from "./backup-bucket.ts";
 import { decrypted } from "./backup-keys.ts";
-import { NO_INSTANCE } from "./bucket-backup.ts";
-import type { BucketBackup, BucketFile } from "./bucket-manifest.ts";
+import { type BucketBackup, type BucketFile, baseOf, NO_INSTANCE } from "./bucket-manifest.ts";
 
 export interface ChosenBackup extends BucketBackup {
   /** The address of the last backup before the wanted time. */
   readonly older?: string;
   /** The entries up to this one are from that backup. */
   readonly olderIndex?: number;
+  /** That backup, if the entries after it are archived: the restore must combine the two. */
+  readonly earlier?: BucketBackup;
 }
 
 export async function namedBackup(bucket: BackupBucket, key: string): Promise<BucketBackup> {
@@ -89,13 +91,14 @@ async function isReadable(bucket: BackupBucket, { files }: BucketBackup): Promis
   });
 }
 
-/** The newer backup alone if there are entries between the two. */
+/** The newer backup alone if there are entries between the two, and it has no archive. */
 function joined(older: BucketBackup, newer: BucketBackup): ChosenBackup {
   const olderIndex = older.end.index;
   const rest = newer.files.filter(({ end }) => end.index > olderIndex);
   const hasGap = rest.some(({ name }) => name.endsWith(".checkpoint"));
   // Releases without this field may have missed a tombstone, which the newer backup corrects.
   const isStale = older.files.some(({ hasTopics }) => hasTopics === undefined);
+  if (hasGap && !isStale && newer.version > 1) return { ...newer, earlier: older };
   return hasGap || isStale ? newer : { ...newer, files: [...older.files, ...rest], olderIndex };
 }
 
@@ -117,7 +120,7 @@ async function* filesOf(
     next.catch(() => undefined);
     const before = backup.files[nth - 1];
     const { name, bytes } =
-      before !== undefined
+      before !== undefined && file.name.endsWith(".store")
         ? segmentAfter(before.end as LogPoint, file.name, content)
         : { name: file.name, bytes: content };
     const sha256 = createHash("sha256").update(bytes).digest("hex");
@@ -128,7 +131,7 @@ async function* filesOf(
   yield { name: BACKUP_MANIFEST_FILE, bytes: freeze(Buffer.from(text)) };
 }
 
-async function contentOf(bucket: BackupBucket, file?: BucketFile): Promise<FrozenBytes> {
+export async function contentOf(bucket: BackupBucket, file?: BucketFile): Promise<FrozenBytes> {
   if (file === undefined) return freeze(new Uint8Array(0));
   const { name, object, bytes, sha256, keyId } = file;
   const named = `${bucket.name}/${object}`;
@@ -177,10 +180,9 @@ function segmentAfter(at: LogPoint, name: string, bytes: FrozenBytes): ArchivedF
 
 function manifestOf(backup: BucketBackup, files: BackedUpFile[]): BackupManifest {
   const { cairn, time, clusterId, nodeName, address, term, hasMachine, startOffset, end } = backup;
-  const [first] = backup.files;
-  const baseIndex = first?.name.endsWith(".checkpoint") === true ? first.end.index : 0;
+  const baseIndex = baseOf(backup)?.index ?? 0;
   return {
-    version: 1,
+    version: versionOf(backup.files),
     ...{ cairn, time, clusterId, nodeName, instanceId: NO_INSTANCE, address, term, hasMachine },
     ...{ baseIndex, lastIndex: end.index, lastTerm: end.term },
     ...{ startOffset, endOffset: end.endOffset, files },

@@ -2,8 +2,9 @@
 // that the leader sends only the rest. The node keeps its own identity, term and vote: this is the
 // log that the leader would have sent, from another place.
 //
-// If a topic is compacted, the node loads only the entries before the first record of a topic. The
-// members may have removed the deletion of a key since the backup. Then the leader cannot send it.
+// The members may have removed a tombstone since the backup. With an archive they notice that, and
+// replace the node's frames. Without one, if a topic is compacted, the node loads only the entries
+// before the first record of a topic.
 
 import { randomBytes } from "node:crypto";
 import { open, readdir } from "node:fs/promises";
@@ -26,8 +27,9 @@ import { hardStateUpTo } from "../log/format/hard-state.ts";
 import { SEGMENT_HEADER_BYTES } from "../log/format/segment-header.ts";
 import { BackupCheck } from "../offline/backup-check.ts";
 import { BACKUP_MANIFEST_FILE, decodeBackupManifest } from "../offline/backup-manifest.ts";
+import { LogCopy } from "../offline/log-copy.ts";
 import { OfflineLog, offlineOptions } from "../offline/offline-log.ts";
-import { type BackupContent, hasTopicRecords } from "../service/backup-files.ts";
+import { hasTopicRecords } from "../service/backup-files.ts";
 import type { BackupBucket } from "./backup-bucket.ts";
 import type { BucketBackup } from "./bucket-manifest.ts";
 import { bucketSource, chosenBackup } from "./bucket-source.ts";
@@ -97,8 +99,10 @@ async function fill(
   bucket: BackupBucket,
   backup: BucketBackup,
 ): Promise<LogPoint> {
-  const mayCompact = backup.files.some(({ compacts }) => compacts !== false);
+  const mayCompact =
+    backup.version === 1 && backup.files.some(({ compacts }) => compacts !== false);
   const check = new BackupCheck(null);
+  const copy = new LogCopy(log);
   let hasEntries = false;
   for await (const { name, bytes } of bucketSource(bucket, backup).files) {
     if (name === BACKUP_MANIFEST_FILE) {
@@ -111,23 +115,15 @@ async function fill(
       const entries = content.entries.slice(0, content.entries.findIndex(hasTopicRecords));
       const last = entries.at(-1);
       if (last === undefined) return before;
-      await write(log, { kind: "entries", entries }, check);
+      await copy.take({ kind: "entries", entries });
       return pointAfter(last);
     }
     hasEntries = content.kind === "entries";
-    await write(log, content, check);
+    await copy.take(content);
   }
   // Without it the next start would read the whole log. A user's machine is not part of it.
   if (hasEntries && !backup.hasMachine) {
     log.checkpoint({ at: check.point, state: check.state.encodeCommitted() });
   }
   return check.point;
-}
-
-async function write(log: OfflineLog, content: BackupContent, check: BackupCheck): Promise<void> {
-  if (content.kind === "checkpoint") {
-    await log.install(content.checkpoint, check.state.committedMembership);
-  } else {
-    await log.write({ hardState: null, truncateFrom: null, entries: content.entries });
-  }
 }

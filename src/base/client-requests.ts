@@ -248,6 +248,8 @@ export interface BackupBegun {
   readonly hasMachine: boolean;
   /** An estimate of the total size, usually too high. */
   readonly bytes: number;
+  /** The encoded summary of the node's archive; absent if it has none. */
+  readonly summary?: Uint8Array;
 }
 
 /** Parts of a backup that are not read. */
@@ -256,6 +258,8 @@ export interface BackupSkips {
   readonly base: boolean;
   /** All entries before this one. */
   readonly entriesBefore: LogIndex;
+  /** The archived frames up to this entry. */
+  readonly framesTo?: LogIndex;
 }
 
 export interface BackupBase {
@@ -267,6 +271,8 @@ export interface BackupBase {
 export type BackupPart =
   /** The next bytes of the base checkpoint's state. */
   | { readonly kind: "state"; readonly bytes: FrozenBytes }
+  /** The next live frames before the base: all that there are up to `through`. */
+  | { readonly kind: "frames"; readonly entries: readonly Entry[]; readonly through: LogIndex }
   /** The next entries after the base. */
   | { readonly kind: "entries"; readonly entries: readonly Entry[] }
   /** The backup is complete, and its files are released. */

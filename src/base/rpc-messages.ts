@@ -207,6 +207,8 @@ export interface BackupHead {
   readonly hasMachine: boolean;
   /** The cluster's identity; empty if the log has none yet, and from an older server. */
   readonly founding: string;
+  /** The archived frames up to this index are left out, because the client has them; else 0. */
+  readonly framesIndex: number;
 }
 
 export interface BackupFile {

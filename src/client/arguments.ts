@@ -139,8 +139,12 @@ export function flag(place: string, value: unknown, usual: boolean): boolean {
 
 export function knownBackup(known: KnownBackup | null | undefined): KnownBackup {
   if (known === undefined || known === null) return { baseIndex: 0, lastIndex: 0 };
-  const baseIndex = count("backup: known: baseIndex", known.baseIndex);
-  return { baseIndex, lastIndex: count("backup: known: lastIndex", known.lastIndex) };
+  return {
+    baseIndex: count("backup: known: baseIndex", known.baseIndex),
+    lastIndex: count("backup: known: lastIndex", known.lastIndex),
+    framesIndex: count("backup: known: framesIndex", known.framesIndex ?? 0),
+    framesBytes: count("backup: known: framesBytes", known.framesBytes ?? 0),
+  };
 }
 
 export function producerPosition(given: ProducerPosition): ProducerPosition {

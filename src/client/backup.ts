@@ -3,12 +3,19 @@
 
 import { crc32c } from "../base/encoding/crc32c.ts";
 import type { BackupFile, BackupHead } from "../base/rpc-messages.ts";
-import { type BackupRequest, backupRequest, backupResponse } from "../proto/cairn-admin.ts";
+import { backupRequest, backupResponse } from "../proto/cairn-admin.ts";
 import type { Channel } from "./connection/channel.ts";
 import { CairnError } from "./errors.ts";
 
-/** What an earlier backup has: its base and its last entry, by index; 0 for none. */
-export type KnownBackup = BackupRequest;
+/** What an earlier backup has; 0 for none. */
+export interface KnownBackup {
+  /** Its base and its last entry. A server with an archive ignores them. */
+  readonly baseIndex: number;
+  readonly lastIndex: number;
+  /** Where its archived frames end, and their size. */
+  readonly framesIndex?: number;
+  readonly framesBytes?: number;
+}
 
 /** One head, and then for each file its bytes in order, followed by its name. */
 export type BackupEvent =
@@ -24,7 +31,8 @@ export async function* readBackup(
   known: KnownBackup,
 ): AsyncGenerator<BackupEvent, void, undefined> {
   const path = "/cairn.v1.Admin/Backup";
-  const call = await channel.stream(path, backupRequest.encode(known), connectMs, signal);
+  const request = { framesIndex: 0, framesBytes: 0, ...known, version: 2 };
+  const call = await channel.stream(path, backupRequest.encode(request), connectMs, signal);
   const check = new BackupCheck(channel.address);
   for await (const message of channel.messages(call, backupResponse.decode, signal)) {
     if (message.kind === "end") {

@@ -22,7 +22,7 @@ import {
   type BackupManifest,
   hexOfCrc,
 } from "./backup-manifest.ts";
-import { outstanding, type TopicTrim, trimsOfAll } from "./base-records.ts";
+import { FrameRuns, outstanding, type TopicTrim, trimsOfAll } from "./base-records.ts";
 
 export class BackupCheck {
   readonly #reader: BackupReader;
@@ -30,6 +30,7 @@ export class BackupCheck {
   #state = State.empty(PRODUCERS_MAX);
   #base: LogPoint = LOG_START;
   #baseTrims: readonly TopicTrim[] = [];
+  readonly #runs = new FrameRuns();
   #entries = 0;
   #bytes = 0;
 
@@ -60,6 +61,11 @@ export class BackupCheck {
     return this.#state;
   }
 
+  /** They remove the records before the base that the backup lacks. */
+  get baseTrims(): readonly TopicTrim[] {
+    return this.#baseTrims;
+  }
+
   /** Checks the next file; throws a CommandError that names the wrong byte. */
   file(name: string, bytes: FrozenBytes): BackupContent {
     const content = this.#read(name, bytes);
@@ -70,7 +76,11 @@ export class BackupCheck {
       this.#state = restored;
       this.#base = at;
       this.#baseTrims = trimsOfAll(restored);
-    } else {
+    } else if (content.kind === "frames") {
+      this.#runs.add(content.entries);
+      this.#entries += content.entries.length;
+      if (!this.#reader.lacksFrames) this.#baseTrims = this.#runs.trims(this.#state);
+    } else if (content.kind === "entries") {
       for (const entry of content.entries) {
         this.#state.append(entry);
         this.#state.commit(entry.index, () => undefined);
@@ -102,6 +112,7 @@ export class BackupCheck {
     for (const [what, claimed, found] of claims) {
       if (claimed !== found) throw contradicted(`${what} ${claimed}, but the files have ${found}`);
     }
+    if (this.#reader.lacksFrames) throw contradicted("nothing of the last archived frames");
     for (const [nth, claimed] of files.entries()) {
       const found = this.#files[nth];
       for (const part of ["name", "bytes", "crc32c", "sha256"] as const) {

@@ -1,22 +1,22 @@
 // backup.json: what a backup contains. It is written last, so a backup without it is incomplete.
-// This file has its format, version 1 (docs/formats.md), with a checksum of its own; the other
+// This file has its format (docs/formats.md), with a checksum of its own; the other
 // files are read by src/service/backup-files.ts.
 
 import { z } from "zod";
-
 import { crc32c } from "../base/encoding/crc32c.ts";
 import { encodeUtf8 } from "../base/encoding/utf8.ts";
 import { CommandError } from "../console/exit.ts";
+import { BACKUP_FILE_NAME } from "../service/backup-files.ts";
 
 export const BACKUP_MANIFEST_FILE = "backup.json";
-const VERSION = 1;
+const VERSION = 2;
 
 const count = z.int().min(0);
 const id = z.string().regex(/^[0-9a-f]{32}$/);
 const crc = z.string().regex(/^[0-9a-f]{8}$/);
 
 const backup = z.object({
-  version: z.literal(VERSION),
+  version: z.literal([1, VERSION]),
   /** Version of the build that made the backup. */
   cairn: z.string(),
   /** When it was made, by the clock of the machine that made it. */
@@ -40,7 +40,7 @@ const backup = z.object({
   /** In the order in which they must be read. */
   files: z.array(
     z.object({
-      name: z.string().regex(/^[0-9]{20}\.(checkpoint|store)$/),
+      name: z.string().regex(BACKUP_FILE_NAME),
       bytes: count,
       crc32c: crc,
       sha256: z.string().regex(/^[0-9a-f]{64}$/),

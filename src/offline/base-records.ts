@@ -1,9 +1,9 @@
-// The records of topics that lie before the base checkpoint of a log. Later entries normally trim
-// them. If they do not, files were lost, and a new cluster must trim them or readers would wait.
+// The records that lie before the base checkpoint of a log. The archive has them, or later entries
+// trim them. Otherwise files were lost, and a new cluster must trim them or readers would wait.
 
 import { trimOf } from "../base/control.ts";
-import { type Control, partitionOf } from "../base/entry.ts";
-import type { LogIndex } from "../base/ids.ts";
+import { type Control, type EntryHead, partitionOf, spanOf } from "../base/entry.ts";
+import type { LogIndex, Offset, PartitionId } from "../base/ids.ts";
 import type { State } from "../state/state.ts";
 
 export type TopicTrim = Extract<Control, { kind: "trim" }>;
@@ -16,6 +16,38 @@ export function trimsOfAll({ topics, committed }: State): TopicTrim[] {
     const { startOffset, endOffset } = topics.committedRecords(id);
     return startOffset === endOffset ? [] : trimOf(id, endOffset, keptFrom);
   });
+}
+
+/** Finds the records that the archived frames before a base lack. */
+export class FrameRuns {
+  /** The last records of each partition that have no gap, and the entry of the first one. */
+  readonly #runs = new Map<PartitionId, { offset: Offset; end: number; index: LogIndex }>();
+
+  add(heads: readonly EntryHead[]): void {
+    for (const head of heads) {
+      const span = spanOf(head);
+      if (span === null) continue;
+      const { id, offset, count } = span;
+      const run = this.#runs.get(id);
+      if (run?.end === offset) run.end += count;
+      else this.#runs.set(id, { offset, end: offset + count, index: head.index });
+    }
+  }
+
+  /** Trims up to the last missing record. Gaps are normal in a topic that may have been compacted. */
+  trims(base: State): TopicTrim[] {
+    const gapless = base.topics.all.filter(({ settings, createdIndex, changedIndex }) => {
+      return settings.cleanup === "delete" && createdIndex === changedIndex;
+    });
+    const ids = new Set(gapless.flatMap(({ partitions }) => partitions));
+    const trims = trimsOfAll(base).flatMap((control) => {
+      const id = partitionOf({ control });
+      const run = this.#runs.get(id);
+      if (!ids.has(id)) return [];
+      return run?.end === control.startOffset ? trimOf(id, run.offset, run.index) : control;
+    });
+    return outstanding(trims, base);
+  }
 }
 
 /** Those that still remove records in a later state. */

@@ -27,8 +27,9 @@ import {
   type Refounding,
   refoundingEntries,
 } from "../node/membership/restored-cluster.ts";
-import { PRODUCERS_MAX } from "../state/producers.ts";
-import { State } from "../state/state.ts";
+import type { BackupContent } from "../service/backup-files.ts";
+import { decodeCheckpoint } from "../state/checkpoint.ts";
+import { LogCopy } from "./log-copy.ts";
 import { fillDirectory } from "./new-directory.ts";
 import { OfflineLog, offlineOptions } from "./offline-log.ts";
 
@@ -80,6 +81,7 @@ async function write<Filled extends { readonly end: NewEnd }>(
 /** The new log while it is being written. */
 export class NewLog {
   readonly #log: OfflineLog;
+  readonly #copy: LogCopy;
   readonly #identity: Identity;
   #point: LogPoint = LOG_START;
   /** The founding of the cluster to which the log belonged. */
@@ -87,16 +89,17 @@ export class NewLog {
 
   constructor(log: OfflineLog, identity: Identity) {
     this.#log = log;
+    this.#copy = new LogCopy(log);
     this.#identity = identity;
   }
 
-  /** The checkpoint with which the log begins; must come first. */
-  async base(base: Checkpoint): Promise<void> {
-    const membership = State.restore(PRODUCERS_MAX, base.at, base.state)?.committedMembership;
-    if (membership === undefined) throw new Error("the base checkpoint cannot be read");
-    await this.#log.install(base, membership);
-    this.#point = base.at;
-    this.#former = membership.founding;
+  /** Takes the next part of the old log, in the order of a backup. */
+  async take(content: BackupContent): Promise<void> {
+    if (content.kind === "entries") return this.append(content.entries);
+    await this.#copy.take(content);
+    if (content.kind !== "checkpoint") return;
+    this.#point = content.checkpoint.at;
+    this.#former = decodeCheckpoint(content.checkpoint.state)?.membership.founding;
   }
 
   /** Appends the next entries unchanged. */
@@ -105,7 +108,7 @@ export class NewLog {
     if (last === undefined) return;
     // A term must be durable before an entry of it; these entries have the old cluster's terms.
     const hardState = { term: last.term, votedFor: null };
-    await this.#log.write({ hardState, truncateFrom: null, entries });
+    await this.#copy.take({ kind: "entries", entries }, hardState);
     this.#point = pointAfter(last);
     this.#former = foundingAfter(entries, this.#former);
   }

@@ -5,8 +5,9 @@
 import type { Membership } from "../base/cluster-members.ts";
 import { freeze } from "../base/encoding/bytes.ts";
 import { crc32c } from "../base/encoding/crc32c.ts";
-import type { Entry, EntryHead, LogWrite } from "../base/entry.ts";
+import type { Entry, EntryHead, LogPoint, LogWrite } from "../base/entry.ts";
 import type { Instant, LogIndex, WriteId } from "../base/ids.ts";
+import type { ArchiveSummary, IndexRange, StartOf } from "../log/archive/summary.ts";
 import type { Checkpoint } from "../log/format/checkpoint.ts";
 import { Log } from "../log/log.ts";
 import type {
@@ -19,6 +20,7 @@ import type {
   LogRead,
   LogReceived,
   OpenRefusal,
+  ReadFrom,
 } from "../log/protocol.ts";
 import { describeRefusal } from "../node/node-status.ts";
 import type { Disk } from "../ports/disk.ts";
@@ -47,6 +49,17 @@ export class OfflineLogError extends Error {
     super(what);
     this.refusal = refusal;
   }
+}
+
+export interface KeptFrames {
+  readonly entries: readonly Entry[];
+  readonly through: LogIndex;
+}
+
+export interface ArchiveBase {
+  readonly at: LogPoint;
+  readonly summary: ArchiveSummary;
+  readonly startOf: StartOf;
 }
 
 type Waiting = (output: LogOutput) => boolean;
@@ -88,8 +101,51 @@ export class OfflineLog {
 
   /** The entries from `from` to `last`: as many as fit into READ_BYTES_MAX, at least one. */
   async entries(from: LogIndex, last: LogIndex): Promise<readonly Entry[]> {
+    return (await this.#read({ kind: "index", index: from }, last)).entries;
+  }
+
+  /** Some of the frames in a range that an archive keeps; the next ones come after `through`. */
+  async frames({ after, last }: IndexRange, startOf?: StartOf): Promise<KeptFrames> {
+    const { entries, through = last } = await this.#read({ kind: "kept", after, startOf }, last);
+    return { entries, through };
+  }
+
+  /** The ranges of the archive that are known to be lost or corrupt. */
+  get archiveGaps(): readonly IndexRange[] {
+    return this.#log.archiveGaps;
+  }
+
+  /** What belongs to `base()` if the log has an archive; otherwise null. */
+  async archive(): Promise<ArchiveBase | null> {
+    const named = await this.#baseRead((readId) => ({ kind: "read-base", readId }));
+    return named.kind === "base" && named.frames !== undefined
+      ? { ...named.frames, at: named.base.at }
+      : null;
+  }
+
+  /** Returns the index after which the log wants frames; null if it has all up to `at`. */
+  beginFrames(summary: ArchiveSummary, at: LogPoint): Promise<LogIndex | null> {
+    const target = { kind: "snapshot", at } as const;
+    return this.#wanted((readId) => ({ kind: "begin-frames", readId, summary, target }));
+  }
+
+  /** Returns the same. */
+  addFrames(
+    after: LogIndex,
+    through: LogIndex,
+    entries: readonly Entry[],
+  ): Promise<LogIndex | null> {
+    return this.#wanted((readId) => ({ kind: "frames", readId, after, through, entries }));
+  }
+
+  async #wanted(event: (readId: number) => LogEvent): Promise<LogIndex | null> {
+    const answer = await this.#baseRead(event);
+    if (answer.kind !== "frames") throw failed("writing the archive", answer);
+    return answer.wanted?.after ?? null;
+  }
+
+  async #read(place: ReadFrom, last: LogIndex): Promise<Extract<LogRead, { kind: "entries" }>> {
     const readId = ++this.#ids;
-    const place = { kind: "index", index: from } as const;
     let read: LogRead | undefined;
     await this.#until(
       { kind: "read", readId, from: place, lastIndex: last, bytesMax: READ_BYTES_MAX },
@@ -98,8 +154,9 @@ export class OfflineLog {
         return read !== undefined;
       },
     );
-    if (read === undefined || read.kind === "failed") throw failed(`reading entry ${from}`, read);
-    return read.entries;
+    if (read === undefined || read.kind === "failed")
+      throw failed(`reading up to entry ${last}`, read);
+    return read;
   }
 
   /** The checkpoint with which the log begins; null if it begins with its first entry. */

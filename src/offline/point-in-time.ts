@@ -4,32 +4,37 @@
 //   base | a | b (emptied) | c |  cut  | trim of b |
 //
 // The state at the cut says that b exists. Records before the base can be missing in the same way.
+// If the cut is before the base, among archived frames, rewind.ts takes over.
 
 import { trimOf } from "../base/control.ts";
-import { type Control, type Entry, type LogPoint, partitionOf, pointAfter } from "../base/entry.ts";
+import {
+  type Entry,
+  isEmptied,
+  LOG_START,
+  type LogPoint,
+  partitionOf,
+  pointAfter,
+  spanOf,
+} from "../base/entry.ts";
 import type { LogIndex, Offset, PartitionId } from "../base/ids.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
+import type { ArchiveSummary } from "../log/archive/summary.ts";
 import type { Checkpoint } from "../log/format/checkpoint.ts";
 import type { BackupContent } from "../service/backup-files.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";
 import { State } from "../state/state.ts";
-import { trimsOfAll } from "./base-records.ts";
+import type { BackupCheck } from "./backup-check.ts";
+import { type Gap, type Losses, noLosses } from "./losses.ts";
+import { Rewind } from "./rewind.ts";
 
-/** The offsets from the first to the last record that a partition lacks. */
-export interface Gap {
-  readonly topic: string;
-  readonly partition: number;
-  readonly startOffset: number;
-  readonly endOffset: number;
-}
+export type TakeContent = (content: BackupContent) => Promise<void>;
 
-export interface Losses {
-  /** Trimmed or deleted after the cut. */
-  readonly missing: Gap[];
-  /** Compacted, either before or after the cut: the log does not say when. */
-  readonly compacted: Gap[];
-  /** They let the partitions begin after `missing`, since readers would wait for those records. */
-  readonly trims: Control[];
+/** What a backup that ended before the cut contributes. */
+export interface OlderBackup {
+  /** The entries up to this one are from it; 0 if none are. */
+  readonly index: number;
+  /** Reads it, if the newer backup has archived the entries after it. Returns its last state. */
+  readonly read?: (take: TakeContent) => Promise<State>;
 }
 
 /** Adjacent records of a partition that were removed, wholly or in part. */
@@ -42,7 +47,10 @@ interface Removed {
 
 export class PointInTime {
   readonly #untilMs: number;
-  readonly #exactIndex: number;
+  readonly #older: OlderBackup;
+  readonly #write: TakeContent;
+  #summary: ArchiveSummary | null = null;
+  #rewind: Rewind | null = null;
   readonly #removed = new Map<PartitionId, Removed[]>();
   #state = State.empty(PRODUCERS_MAX);
   #base = this.#state.committed;
@@ -51,25 +59,30 @@ export class PointInTime {
   /** The first records after the cut. */
   #firstLater: Entry | null = null;
 
-  /** The entries up to `exactIndex` are from a backup that ended before the cut; 0 if none are. */
-  constructor(untilMs: number, exactIndex: number) {
+  /** `write` gets what lies before the cut. */
+  constructor(untilMs: number, older: OlderBackup, write: TakeContent) {
     this.#untilMs = untilMs;
-    this.#exactIndex = exactIndex;
+    this.#older = older;
+    this.#write = write;
   }
 
   /** After the last entry before the cut. */
   get point(): LogPoint {
-    return this.#state.committed;
+    return this.#rewind?.point ?? this.#state.committed;
   }
 
-  /** Returns the part of the next file that lies before the cut. */
-  take(content: BackupContent): BackupContent {
-    if (content.kind === "checkpoint") {
-      this.#begin(content.checkpoint);
-      return content;
-    }
+  async take(content: BackupContent): Promise<void> {
+    if (content.kind === "summary") this.#summary = content.summary;
+    else if (content.kind === "checkpoint") await this.#begin(content.checkpoint);
+    else if (this.#rewind !== null) {
+      if (content.kind === "frames") await this.#writeFrames(this.#rewind.take(content.entries));
+    } else
+      await this.#write(content.kind === "frames" ? content : this.#beforeCut(content.entries));
+  }
+
+  #beforeCut(all: readonly Entry[]): BackupContent {
     const entries: Entry[] = [];
-    for (const entry of content.entries) {
+    for (const entry of all) {
       const hasRecords = entry.kind === "records" || entry.kind === "topic-records";
       this.#isOver ||= pointAfter(entry).timestamp > this.#untilMs;
       if (!this.#isOver) {
@@ -82,41 +95,81 @@ export class PointInTime {
     return { kind: "entries", entries };
   }
 
-  #begin({ at, state }: Checkpoint): void {
-    if (at.timestamp > this.#untilMs) {
-      const what = `the backup begins with the log of ${new Date(at.timestamp).toISOString()}`;
+  async #begin(checkpoint: Checkpoint): Promise<void> {
+    const { at, state } = checkpoint;
+    const summary = this.#summary;
+    const first = (summary?.origin ?? at).timestamp;
+    if (first > this.#untilMs && this.#older.read === undefined) {
+      const what = `the backup begins with the log of ${new Date(first).toISOString()}`;
       throw new CommandError(`--until: ${what}; an older backup may have more`, EXIT.usage);
     }
     // BackupCheck has read the same bytes.
     this.#state = State.restore(PRODUCERS_MAX, at, state) as State;
     this.#base = at;
-    for (const control of trimsOfAll(this.#state)) {
-      const { startOffset: endOffset } = control;
-      this.#removed.set(partitionOf({ control }), [{ startOffset: 0, endOffset, index: at.index }]);
-    }
+    this.#hasRecords = summary !== null;
+    if (summary !== null && at.timestamp > this.#untilMs)
+      return this.#beginRewind(summary, checkpoint);
+    if (summary !== null) await this.#write({ kind: "summary", summary });
+    await this.#write({ kind: "checkpoint", checkpoint });
+  }
+
+  /** All records of the older backup become archived frames. */
+  async #beginRewind(newer: ArchiveSummary, checkpoint: Checkpoint): Promise<void> {
+    const summary = { ...newer, origin: LOG_START, asOf: checkpoint.at.index, marks: [] };
+    await this.#write({ kind: "summary", summary });
+    await this.#write({ kind: "checkpoint", checkpoint });
+    const earlier = await this.#older.read?.(async (content) => {
+      if ("entries" in content)
+        await this.#writeFrames(
+          content.entries.filter((entry) => spanOf(entry) !== null && !isEmptied(entry)),
+        );
+    });
+    const origin = earlier === undefined ? newer.origin : LOG_START;
+    this.#rewind = new Rewind(
+      this.#untilMs,
+      origin,
+      earlier ?? State.empty(PRODUCERS_MAX),
+      this.#state,
+    );
+  }
+
+  async #writeFrames(entries: readonly Entry[]): Promise<void> {
+    const through = entries.at(-1)?.index;
+    if (through !== undefined) await this.#write({ kind: "frames", entries, through });
   }
 
   #apply(entry: Entry): void {
     const { index, partition, isCompacted } = entry;
     this.#state.append(entry);
     this.#state.commit(index, () => undefined);
-    if (partition === undefined || isCompacted !== true || index <= this.#exactIndex) return;
+    if (partition === undefined || isCompacted !== true || index <= this.#older.index) return;
     const { id, offset, count } = partition;
     const runs = this.#removed.get(id) ?? [];
     this.#removed.set(id, runs);
     const last = runs.at(-1);
     const end = { endOffset: offset + count, index };
-    if (last?.endOffset === offset && last.index > this.#base.index) Object.assign(last, end);
+    if (last?.endOffset === offset) Object.assign(last, end);
     else runs.push({ startOffset: offset, ...end });
   }
 
-  /** `final` is the state at the end of the backup. Throws if the cut is before all its records. */
-  end(final: State): Losses {
+  /** The whole backup was checked. Throws if the cut is before all its records. */
+  async end({ state: final, baseTrims }: BackupCheck): Promise<Losses> {
+    const losses = noLosses();
+    if (this.#rewind !== null) {
+      await this.#write({ kind: "checkpoint", checkpoint: this.#rewind.end(losses) });
+      await this.#write({ kind: "frames", entries: [], through: this.#base.index });
+      return losses;
+    }
     if (!this.#hasRecords && this.#firstLater !== null) {
       const first = new Date(pointAfter(this.#firstLater).timestamp).toISOString();
       throw new CommandError(`--until: the first record is of ${first}`, EXIT.usage);
     }
-    const losses: Losses = { missing: [], compacted: [], trims: [] };
+    for (const control of baseTrims) {
+      const id = partitionOf({ control });
+      const index = (control.partition?.keptFrom ?? 1) - 1;
+      const first = { startOffset: 0, endOffset: control.startOffset, index };
+      this.#removed.set(id, [first, ...(this.#removed.get(id) ?? [])]);
+    }
     for (const { partitions, settings } of this.#state.topics.all) {
       for (const id of partitions)
         this.#addLosses(losses, id, settings.cleanup === "compact", final);
@@ -147,7 +200,7 @@ export class PointInTime {
       losses.trims.push(trimOf(id, last.endOffset as Offset, (last.index + 1) as LogIndex));
     }
     // An older backup may have a value whose tombstone was removed from the newer one.
-    const isDoubtful = this.#exactIndex > 0 || later?.changedIndex !== then.changedIndex;
+    const isDoubtful = this.#older.index > 0 || later?.changedIndex !== then.changedIndex;
     const rest = runs.slice(gone.length);
     if (isDoubtful && rest.length > 0) losses.compacted.push(gapOf(rest));
   }

@@ -100,11 +100,11 @@ export class PartCopy {
     const base = this.#source.begin === null ? await log.base() : trimmedTo(this.#source.begin);
     if (base !== null) this.#state = stateOf(base);
     const isFromStart = firstIndex === this.#begin + 1;
-    if (isFromStart && base !== null) await to.base(base);
+    if (isFromStart && base !== null) await to.take({ kind: "checkpoint", checkpoint: base });
     if (!isFromStart) {
       await this.#walk((this.#begin + 1) as LogIndex, (firstIndex - 1) as LogIndex, null);
       const made = this.#baseBefore();
-      await to.base(made);
+      await to.take({ kind: "checkpoint", checkpoint: made });
       this.#state = stateOf(made);
     }
     const trims = trimsOfAll(this.#state);

@@ -330,11 +330,19 @@ export const trimResponse: Codec<{ readonly startOffset: number }> = message("Tr
 export interface BackupRequest {
   readonly baseIndex: number;
   readonly lastIndex: number;
+  /** Where its archived frames end, and their size. */
+  readonly framesIndex: number;
+  readonly framesBytes: number;
+  /** The newest format of backups that the client reads. Clients of version 1 send 0. */
+  readonly version: number;
 }
 
 export const backupRequest: Codec<BackupRequest> = message("BackupRequest", {
   baseIndex: uint(1),
   lastIndex: uint(2),
+  framesIndex: uint(3),
+  framesBytes: uint(4),
+  version: uint(5),
 });
 
 export type BackupResponse = OneOf<{
@@ -358,6 +366,7 @@ const BACKUP_HEAD = message<BackupHead>("BackupHead", {
   bytes: uint(11),
   hasMachine: bool(12),
   founding: text(13),
+  framesIndex: uint(14),
 });
 
 const BACKUP_FILE = message<BackupFile>("BackupFile", {

@@ -1,11 +1,14 @@
 // Writes and reads the files of a backup: the base checkpoint, if there is one, and the entries
 // after it in segment files of about the same size. src/offline/backup-manifest.ts lists them.
+// A backup of a node with an archive also has its summary, and the live frames before the base:
+//
+//   900.summary  900.checkpoint  1-400.frames  401-900.frames  901.store  950.store
 //
 // They have the format of a data directory (docs/formats.md) without markers and preallocated
 // space: a segment file begins with its header, each frame begins at a multiple of 8, and the last
 // one ends the file.
 
-import type { BackupBase, BackupPart } from "../base/client-requests.ts";
+import type { BackupBase, BackupBegun, BackupPart } from "../base/client-requests.ts";
 import { type FrozenBytes, viewOf } from "../base/encoding/bytes.ts";
 import { crc32c } from "../base/encoding/crc32c.ts";
 import {
@@ -19,6 +22,7 @@ import {
 } from "../base/entry.ts";
 import type { LogIndex } from "../base/ids.ts";
 import type { BackupFile } from "../base/rpc-messages.ts";
+import { type ArchiveSummary, decodeSummary, type IndexRange } from "../log/archive/summary.ts";
 import {
   type Checkpoint,
   decodeCheckpoint,
@@ -34,6 +38,22 @@ import {
 
 /** A segment file ends with the entry that makes it this large. */
 export const BACKUP_STORE_BYTES = 16 * 1024 * 1024;
+
+export const BACKUP_FILE_NAME = /^\d{20}(\.(summary|checkpoint|store)|-\d{20}\.frames)$/;
+
+const digits = (index: number) => String(index).padStart(20, "0");
+
+/** The range of a file with frames; null for other files. */
+export function rangeOfFrames(name: string): IndexRange | null {
+  const [, first, last] = /^(\d{20})-(\d{20})\.frames$/.exec(name) ?? [];
+  if (first === undefined) return null;
+  return { after: (Number(first) - 1) as LogIndex, last: Number(last) as LogIndex };
+}
+
+/** Backups without an archive keep version 1, which every release can restore. */
+export function versionOf(files: readonly { readonly name: string }[]): 1 | 2 {
+  return files[0]?.name.endsWith(".summary") === true ? 2 : 1;
+}
 
 /** The node whose log it is. */
 export interface BackupOwner {
@@ -54,9 +74,29 @@ export interface KnownBackup {
   readonly baseIndex: LogIndex;
   /** The last entry that is not needed again; 0 for none. */
   readonly lastIndex: LogIndex;
+  /** Where its archived frames end, and their size. A node with an archive uses only these. */
+  readonly framesIndex?: LogIndex;
+  readonly framesBytes?: number;
+  /** The newest format that the client reads; absent: all. */
+  readonly version?: number;
 }
 
 export const NOTHING_KNOWN: KnownBackup = { baseIndex: 0 as LogIndex, lastIndex: 0 as LogIndex };
+
+/** The last entry from which a tombstone was removed; 0 if there is none. */
+export function lastPurged({ marks }: ArchiveSummary): number {
+  return marks.reduce((last, { purgedTo }) => Math.max(last, purgedTo), 0);
+}
+
+/** The part of an earlier backup that this one continues. The node sends everything else. */
+export function continuedPart({ summary, bytes }: BackupBegun, known: KnownBackup): KnownBackup {
+  const { baseIndex, lastIndex, framesIndex = 0 as LogIndex, framesBytes = 0 } = known;
+  if (summary === undefined) return { baseIndex, lastIndex };
+  // The earlier frames may have a value whose tombstone has come and gone since.
+  const missesTombstone = lastPurged(decodeSummary(summary) as ArchiveSummary) > framesIndex;
+  const isMostlyDead = framesBytes > 2 * bytes;
+  return missesTombstone || isMostlyDead ? NOTHING_KNOWN : { ...NOTHING_KNOWN, framesIndex };
+}
 
 /** Whether the entry has records of a topic, which members may remove from it later. */
 export function hasTopicRecords(entry: EntryHead): boolean {
@@ -78,6 +118,8 @@ export class BackupWriter {
   readonly #after: LogIndex;
   /** The position after the last entry. */
   #point: LogPoint;
+  /** The end of the last complete file with frames. */
+  #framesIndex = 0;
   #pieces: BackupPiece[] = [];
   #name: string | null = null;
   #length = 0;
@@ -86,7 +128,7 @@ export class BackupWriter {
   /** With `known`, files are written only for what comes after an earlier backup. */
   constructor(
     owner: BackupOwner,
-    base: BackupBase | null,
+    { base, summary }: Pick<BackupBegun, "base" | "summary">,
     storeBytes = BACKUP_STORE_BYTES,
     known: KnownBackup = NOTHING_KNOWN,
   ) {
@@ -95,6 +137,12 @@ export class BackupWriter {
     this.#storeBytes = storeBytes;
     this.#after = known.lastIndex;
     this.#point = base?.at ?? LOG_START;
+    if (summary !== undefined) {
+      const { origin } = decodeSummary(summary) as ArchiveSummary;
+      this.#framesIndex = Math.max(origin.index, known.framesIndex ?? 0);
+      this.#begin(`${digits(this.#point.index)}.summary`, summary);
+      this.#close();
+    }
     if (base !== null && base.at.index > known.baseIndex) {
       this.#begin(checkpointFile(base.at.index), encodeCheckpointHeader(base));
     }
@@ -103,6 +151,7 @@ export class BackupWriter {
   /** Frames are not copied. */
   take(part: BackupPart): readonly BackupPiece[] {
     if (part.kind === "state") this.#put(part.bytes);
+    else if (part.kind === "frames") this.#addFrames(part.entries, part.through);
     else if (part.kind === "entries") for (const entry of part.entries) this.#append(entry);
     else this.#close();
     const pieces = this.#pieces;
@@ -120,19 +169,36 @@ export class BackupWriter {
     if (this.#name === null) {
       this.#begin(store, encodeSegmentHeader({ before: this.#point, ...this.#owner }));
     }
-    const { frame } = entry;
-    this.#put(frame);
-    const padding = paddedLength(frame.length) - frame.length;
-    if (padding > 0) this.#put(new Uint8Array(padding));
+    this.#putFrame(entry);
     this.#point = pointAfter(entry);
     if (this.#length >= this.#storeBytes) this.#close();
   }
 
+  /** A file ends at the same frame on every member, and gets its name only then. */
+  #addFrames(entries: readonly Entry[], through: LogIndex): void {
+    this.#close();
+    for (const entry of entries) {
+      this.#putFrame(entry);
+      if (this.#length >= this.#storeBytes) this.#closeFrames(entry.index);
+    }
+    if (through === this.#point.index && through > this.#framesIndex) this.#closeFrames(through);
+  }
+
+  #closeFrames(last: LogIndex): void {
+    this.#name = `${digits(this.#framesIndex + 1)}-${digits(last)}.frames`;
+    this.#framesIndex = last;
+    this.#close();
+  }
+
   #begin(name: string, header: Uint8Array): void {
     this.#name = name;
-    this.#length = 0;
-    this.#crc = 0;
     this.#put(header);
+  }
+
+  #putFrame({ frame }: Entry): void {
+    this.#put(frame);
+    const padding = paddedLength(frame.length) - frame.length;
+    if (padding > 0) this.#put(new Uint8Array(padding));
   }
 
   #put(bytes: Uint8Array): void {
@@ -146,11 +212,16 @@ export class BackupWriter {
     const file = { name: this.#name, length: this.#length, crc: this.#crc };
     this.#pieces.push({ kind: "file", file });
     this.#name = null;
+    this.#length = 0;
+    this.#crc = 0;
   }
 }
 
 /** The content of a file. */
 export type BackupContent =
+  | { readonly kind: "summary"; readonly summary: ArchiveSummary }
+  /** Entries before the base, ascending, with gaps. The next ones come after `through`. */
+  | { readonly kind: "frames"; readonly entries: readonly Entry[]; readonly through: LogIndex }
   | { readonly kind: "checkpoint"; readonly checkpoint: Checkpoint }
   | { readonly kind: "entries"; readonly entries: readonly Entry[] };
 
@@ -164,6 +235,9 @@ export class BackupReader {
   #owner: BackupOwner | null;
   #point: LogPoint;
   #hasAny = false;
+  #baseIndex = 0;
+  /** How far the frames before the base were read; null in a backup without any. */
+  #framesIndex: LogIndex | null = null;
 
   /**
    * Without an `owner`, the first segment file says whose log it is. `after` is the end of the
@@ -184,18 +258,31 @@ export class BackupReader {
     return this.#point;
   }
 
+  /** Whether frames before the base must follow. */
+  get lacksFrames(): boolean {
+    return this.#framesIndex !== null && this.#framesIndex < this.#baseIndex;
+  }
+
   /**
    * Verifies all checksums and that the entries follow those before; throws BackupDamage. The
    * result consists of views of `bytes`.
    */
   read(name: string, bytes: FrozenBytes): BackupContent {
     const isFirst = !this.#hasAny;
+    if (isFirst && name.endsWith(".summary")) {
+      const summary = decodeSummary(bytes);
+      if (summary === null) throw damage(name, 0, "it cannot be read");
+      this.#framesIndex = summary.origin.index;
+      return { kind: "summary", summary };
+    }
     this.#hasAny = true;
     const checkpoint = isFirst ? decodeCheckpoint(bytes) : null;
     if (checkpoint !== null && name === checkpointFile(checkpoint.at.index)) {
       this.#point = checkpoint.at;
+      this.#baseIndex = checkpoint.at.index;
       return { kind: "checkpoint", checkpoint };
     }
+    if (this.lacksFrames) return this.#frames(name, bytes, this.#framesIndex as LogIndex);
     const expected = storeFile((this.#point.index + 1) as LogIndex);
     if (name !== expected) {
       const what = isFirst
@@ -225,26 +312,63 @@ export class BackupReader {
     if (!isSame) throw damage(name, 16, `it does not follow entry ${index}`);
   }
 
-  #entries(name: string, bytes: FrozenBytes): Entry[] {
-    const view = viewOf(bytes);
-    const entries: Entry[] = [];
-    let at = SEGMENT_HEADER_BYTES;
-    while (at < bytes.length) {
-      const decoded = decodeFrame(bytes, at, FRAME_LIMITS, view);
-      if (decoded.kind === "incomplete") throw damage(name, at, "the file ends inside a frame");
-      if (decoded.kind !== "entry") throw damage(name, at, decoded.what);
-      const { entry } = decoded;
-      const broken = entry.kind === "marker" ? "a marker" : brokenLink(this.#point, entry);
-      if (broken !== null) throw damage(name, at, `entry ${entry.index}: ${broken}`);
-      this.#point = pointAfter(entry);
-      entries.push(entry);
-      const end = at + decoded.length;
-      at += paddedLength(decoded.length);
-      if (!isZero(bytes, end, at)) throw damage(name, end, "a frame is not followed by zeros");
+  /** A file of an earlier backup may begin before the origin, or end after the base. */
+  #frames(name: string, bytes: FrozenBytes, after: LogIndex): BackupContent {
+    const range = rangeOfFrames(name);
+    if (range === null || range.after > after || range.last <= after) {
+      throw new BackupDamage(`${name}: out of order; expected the frames after entry ${after}`);
     }
-    if (entries.length === 0) throw damage(name, at, "it holds no entry");
+    const through = Math.min(range.last, this.#baseIndex) as LogIndex;
+    const entries = framesIn(name, bytes).filter(({ index }) => index > after && index <= through);
+    this.#framesIndex = through;
+    return { kind: "frames", entries, through };
+  }
+
+  #entries(name: string, bytes: FrozenBytes): Entry[] {
+    const entries = decodeFrames(name, bytes, SEGMENT_HEADER_BYTES, (entry) => {
+      const broken = brokenLink(this.#point, entry);
+      if (broken === null) this.#point = pointAfter(entry);
+      return broken;
+    });
+    if (entries.length === 0) throw damage(name, SEGMENT_HEADER_BYTES, "it holds no entry");
     return entries;
   }
+}
+
+/** Verifies a file with frames; throws BackupDamage. */
+export function framesIn(name: string, bytes: FrozenBytes): Entry[] {
+  const range = rangeOfFrames(name);
+  if (range === null) throw damage(name, 0, "it does not belong to a backup");
+  let before = range.after;
+  return decodeFrames(name, bytes, 0, ({ index }) => {
+    if (index <= before || index > range.last) return "out of order";
+    before = index;
+    return null;
+  });
+}
+
+/** `faultOf` says why an entry cannot be the next one. */
+function decodeFrames(
+  name: string,
+  bytes: FrozenBytes,
+  from: number,
+  faultOf: (entry: Entry) => string | null,
+): Entry[] {
+  const view = viewOf(bytes);
+  const entries: Entry[] = [];
+  for (let at = from; at < bytes.length; ) {
+    const decoded = decodeFrame(bytes, at, FRAME_LIMITS, view);
+    if (decoded.kind === "incomplete") throw damage(name, at, "the file ends inside a frame");
+    if (decoded.kind !== "entry") throw damage(name, at, decoded.what);
+    const { entry } = decoded;
+    const fault = entry.kind === "marker" ? "a marker" : faultOf(entry);
+    if (fault !== null) throw damage(name, at, `entry ${entry.index}: ${fault}`);
+    entries.push(entry);
+    const end = at + decoded.length;
+    at += paddedLength(decoded.length);
+    if (!isZero(bytes, end, at)) throw damage(name, end, "a frame is not followed by zeros");
+  }
+  return entries;
 }
 
 function isZero(bytes: Uint8Array, from: number, end: number): boolean {

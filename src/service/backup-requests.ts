@@ -13,6 +13,7 @@ import {
   BACKUP_STORE_BYTES,
   type BackupPiece,
   BackupWriter,
+  continuedPart,
   type KnownBackup,
   NOTHING_KNOWN,
 } from "./backup-files.ts";
@@ -21,6 +22,12 @@ import { faultOf, type NodeRequests } from "./node-requests.ts";
 
 /** The size of one request to the node, and approximately of one message. */
 export const BACKUP_PART_BYTES = 256 * 1024;
+
+/** Such a client would store the checkpoint without the records before it. */
+const OLD_CLIENT: Fault = {
+  code: "malformed",
+  what: "this member has an archive, which needs version 2 of backups: upgrade the client",
+};
 
 /** One head, then for each file its bytes followed by its name, and an end. */
 export type BackupMessage =
@@ -71,7 +78,8 @@ export class BackupRequests {
     if (begun.kind !== "backup-begun") return faultOf(begun);
     const { requestId: backupId, backup } = begun;
     try {
-      return await this.#send(caller, sink, backupId, backup, known);
+      if (backup.summary !== undefined && (known.version ?? 2) < 2) return OLD_CLIENT;
+      return await this.#send(caller, sink, backupId, backup, continuedPart(backup, known));
     } finally {
       this.#node.release(backupId);
     }
@@ -84,10 +92,10 @@ export class BackupRequests {
     backup: BackupBegun,
     known: KnownBackup,
   ): Promise<Fault | null> {
-    const head = headOf(backup, this.#node.status());
+    const head = headOf(backup, known, this.#node.status());
     if (head === null) return { code: "not-serving", state: "stopping" };
     await sink.write({ kind: "head", head });
-    const writer = new BackupWriter(head, backup.base, this.#storeBytes, known);
+    const writer = new BackupWriter(head, backup, this.#storeBytes, known);
     const skips = skipsOf(backup, known);
     let files = 0;
     for (let isDone = false; !isDone; ) {
@@ -118,13 +126,20 @@ export class BackupRequests {
  * The last known entry is read once more, because it contains the position that the next one
  * follows.
  */
-function skipsOf({ base }: BackupBegun, { baseIndex, lastIndex }: KnownBackup) {
+function skipsOf({ base }: BackupBegun, { baseIndex, lastIndex, framesIndex }: KnownBackup) {
+  if (framesIndex !== undefined) {
+    return { skips: { base: false, entriesBefore: lastIndex, framesTo: framesIndex } };
+  }
   if (lastIndex === 0) return {};
   const isBaseKnown = base !== null && base.at.index <= baseIndex;
   return { skips: { base: isBaseKnown, entriesBefore: lastIndex } };
 }
 
-function headOf(backup: BackupBegun, status: NodeStatus | null): BackupHead | null {
+function headOf(
+  backup: BackupBegun,
+  known: KnownBackup,
+  status: NodeStatus | null,
+): BackupHead | null {
   if (status === null) return null;
   const { base, cut, startOffset, term, instanceId, hasMachine, bytes } = backup;
   const { name: node, clusterId, members } = status;
@@ -143,6 +158,7 @@ function headOf(backup: BackupBegun, status: NodeStatus | null): BackupHead | nu
     hasMachine,
     bytes,
     founding: status.founding?.id ?? "",
+    framesIndex: known.framesIndex ?? 0,
   };
 }
 

@@ -17,7 +17,7 @@ import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
 import { firstKept, NOTHING_KEPT, type Partition, type Topic } from "./topic.ts";
 
 /** Partition numbers of one page. */
-export const PAGE_PARTITIONS = 1024;
+const PAGE_PARTITIONS = 1024;
 
 export interface TopicPage {
   readonly number: number;
@@ -133,7 +133,23 @@ function rangeOf(number: number): readonly [PartitionId, number] {
   return [Math.max(1, number * PAGE_PARTITIONS) as PartitionId, (number + 1) * PAGE_PARTITIONS];
 }
 
-export function encodePage(number: number, content: PageContent, index: LogIndex): Uint8Array {
+/** The pages of a state that no log has produced. `partitions` has all those of the topics. */
+export function pagesOf(
+  topics: readonly Topic[],
+  partitions: ReadonlyMap<PartitionId, Partition>,
+): TopicPage[] {
+  const firsts = new Map(topics.map((topic) => [topic.partitions[0], topic]));
+  const content: PageContent = {
+    topicAt: (id) => firsts.get(id),
+    partitionAt: (id) => partitions.get(id),
+  };
+  const ids = [...partitions.keys()].filter((id) => id !== DEFAULT_PARTITION);
+  return [...new Set(ids.map((id) => Math.floor(id / PAGE_PARTITIONS)))]
+    .sort((a, b) => a - b)
+    .map((number) => ({ number, bytes: encodePage(number, content, LATEST) }));
+}
+
+function encodePage(number: number, content: PageContent, index: LogIndex): Uint8Array {
   const topics: Topic[] = [];
   const partitions: (readonly [PartitionId, Partition])[] = [];
   const [first, end] = rangeOf(number);

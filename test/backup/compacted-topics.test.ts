@@ -177,8 +177,8 @@ describe("a deletion that comes and goes", () => {
     const kept = first.backup.files.filter(({ object }) => objects.has(object));
     expect(files).toBe(backup.files.length - kept.length);
     // The segments before the first record of a topic are not read again.
-    expect(streams).toHaveLength(2);
-    expect(streams[1]).toBeGreaterThan(10);
+    expect(streams).toHaveLength(1);
+    expect(streams[0]).toBeGreaterThan(10);
   });
 
   test("while a backup is interrupted is not missed", async () => {
@@ -208,21 +208,6 @@ describe("a deletion that comes and goes", () => {
     expect((await take()).files).toBe(0);
     expect(await restoredKeys()).toEqual({ fig: "1", pear: "5" });
   });
-});
-
-// The number of records decides how full the last segment is.
-test.each([3, 4, 5, 6])("one backup reads again after a compaction: %i", async (puts) => {
-  begin();
-  while ((await take()).backup.files.at(-1)?.isFull !== true) fill(1);
-  // These entries fill a segment of the node, but not one of the backup once they are compacted.
-  for (let n = 0; n < puts; n++) put("pear", "x".repeat(1500));
-  put("pear", "3");
-  // The node also writes the digests that it has refused, one at a time.
-  node.wait(5000);
-  await take();
-  expect(streams).toHaveLength(2);
-  expect((await take()).files).toBe(0);
-  expect(streams).toHaveLength(1);
 });
 
 test("a backup gives up if it is broken off each time that it reads the log again", async () => {

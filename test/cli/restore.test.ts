@@ -58,7 +58,7 @@ function backupOf(baseIndex: number, more: Partial<BackupManifest> = {}): Made {
   const bytes = encodeStateAt(state.stateAt(baseIndex as LogIndex), EMPTY_BYTES);
   const at = pointAt(entries, baseIndex);
   const base = baseIndex === 0 ? null : { at, stateBytes: bytes.length, stateCrc: crc32c(bytes) };
-  const writer = new BackupWriter(OWNER, base, 1500);
+  const writer = new BackupWriter(OWNER, { base }, 1500);
   const check = new BackupCheck(OWNER);
   const files = new Map<string, Uint8Array>();
   let parts: Uint8Array[] = [];
@@ -301,10 +301,10 @@ describe("a backup is refused, and nothing is created,", () => {
 
   test("if it is of a newer release", async () => {
     const { files, ...rest } = backupOf(0);
-    const newer = { ...rest.manifest, version: 2 } as unknown as BackupManifest;
+    const newer = { ...rest.manifest, version: 3 } as unknown as BackupManifest;
     const text = Buffer.from(encodeBackupManifest(newer));
     const directory = stand({ ...rest, files: new Map(files).set("backup.json", text) });
-    expect(await refused(directory)).toContain("a backup of version 2, this build reads 1");
+    expect(await refused(directory)).toContain("a backup of version 3, this build reads 2");
   });
 
   test("if it is not a backup, or the target exists", async () => {

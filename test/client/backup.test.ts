@@ -14,6 +14,7 @@ const HEAD: BackupResponse = {
     ...{ node: "n1", address: "h:1", clusterId: "c", instanceId: "i", term: 3, baseIndex: 0 },
     ...{ lastIndex: 9, lastTerm: 3, startOffset: 0, endOffset: 7, hasMachine: false, bytes: 10 },
     founding: "",
+    framesIndex: 0,
   },
 };
 const END: BackupResponse = { kind: "end", end: { files: 2 } };

@@ -277,6 +277,7 @@ const heads = fc.record({
   instanceId: texts,
   term: offsets,
   baseIndex: offsets,
+  framesIndex: offsets,
   lastIndex: offsets,
   lastTerm: offsets,
   startOffset: offsets,

@@ -36,7 +36,7 @@ function filesOf(
   perPart: number,
   storeBytes = 600,
 ) {
-  const writer = new BackupWriter(OWNER, baseOf(at), storeBytes);
+  const writer = new BackupWriter(OWNER, { base: baseOf(at) }, storeBytes);
   const entries: Entry[] = [];
   let last = at ?? LOG_START;
   for (const length of bodies) {

@@ -2,9 +2,16 @@
 // acknowledged before it began, its base state matches the entries before it, and no backup was
 // refused without a reason.
 
-import { type EntryHead, LOG_START, type LogPoint, pointAfter } from "../../../src/base/entry.ts";
+import {
+  type EntryHead,
+  LOG_START,
+  type LogPoint,
+  pointAfter,
+  spanOf,
+} from "../../../src/base/entry.ts";
 import type { FaultCode } from "../../../src/base/faults.ts";
 import type { LogIndex, NodeId } from "../../../src/base/ids.ts";
+import { makesCompacted } from "../../../src/service/backup-files.ts";
 import { State } from "../../../src/state/state.ts";
 import type { BackupFacts, Call } from "../../clients/history.ts";
 import { isSameHead, printOf } from "../raft/lineage.ts";
@@ -88,7 +95,10 @@ function missing(call: Call, { endOffset }: BackupFacts, calls: readonly Call[])
  * The state in the backup must be the one that the entries produce. Returns which records that
  * state offers although they are before the base; null if there are none.
  */
-function restore({ node, base, heads, cut }: BackupFacts, context: BackupContext): string | null {
+function restore(
+  { node, base, heads, cut, frames }: BackupFacts,
+  context: BackupContext,
+): string | null {
   const { producersMax } = context;
   const state =
     base === null ? State.empty(producersMax) : State.restore(producersMax, base.at, base.state);
@@ -97,11 +107,36 @@ function restore({ node, base, heads, cut }: BackupFacts, context: BackupContext
   state.commit(cut.index, () => undefined);
   context.applied(node, cut.index, state.encodeCommitted());
   const { index, endOffset } = base?.at ?? LOG_START;
+  if (frames !== undefined) return lackingFrame(frames, context.committed, index, state);
   if (state.startOffset < endOffset)
     return `it keeps the records from offset ${state.startOffset}, and has those from ${endOffset}`;
   const { keptFrom } = state.topics;
   if (keptFrom === null || keptFrom > index) return null;
   return `it keeps records of topics from entry ${keptFrom}, and begins after entry ${index}`;
+}
+
+/** The frames are committed ones, and include all up to `baseIndex` that readers of `state` need. */
+function lackingFrame(
+  frames: readonly EntryHead[],
+  committed: readonly EntryHead[],
+  baseIndex: LogIndex,
+  state: State,
+): string | null {
+  const wrong = frames.find((head) => !isSameHead(committed[head.index - 1] as EntryHead, head));
+  if (wrong !== undefined) return `it has the frame ${printOf(wrong)}, which is not committed`;
+  const indexes = new Set(frames.map(({ index }) => index));
+  const compacted = new Set(
+    committed
+      .filter(makesCompacted)
+      .map(({ control }) => (control?.kind === "topic" ? control.change.name : "")),
+  );
+  const lacking = committed.slice(0, baseIndex).find((head) => {
+    const span = spanOf(head);
+    if (span === null || indexes.has(head.index) || state.isTrimmed(head)) return false;
+    const isLast = span.offset + span.count === state.topics.committedRecords(span.id).endOffset;
+    return isLast || !compacted.has(state.topics.placeOf(span.id)?.topic ?? "");
+  });
+  return lacking === undefined ? null : `it lacks the records of ${printOf(lacking)}`;
 }
 
 function pointOf(committed: readonly EntryHead[], index: LogIndex): LogPoint | null {

@@ -27,6 +27,7 @@ import {
   encodeBackupManifest,
 } from "../../offline/backup-manifest.ts";
 import { filesAndBytes, mebibytes } from "../../offline/log-files.ts";
+import { versionOf } from "../../service/backup-files.ts";
 import { findTarget, type Target, withClient } from "../connect.ts";
 import type { ClusterFlags } from "../hints.ts";
 import { type BucketFlags, backUpTo, printTaken, withBucket } from "./bucket.ts";
@@ -186,7 +187,7 @@ function manifestOf(head: BackupHead, check: BackupCheck, version: string): Back
   const { node: nodeName, clusterId, instanceId, address, term, hasMachine } = head;
   const { baseIndex, lastIndex, lastTerm, startOffset, endOffset } = head;
   return {
-    version: 1,
+    version: versionOf(check.files),
     cairn: version,
     time: new Date().toISOString(),
     ...{ clusterId, nodeName, instanceId, address, term, hasMachine },

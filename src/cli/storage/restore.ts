@@ -26,10 +26,10 @@ import {
   decodeBackupManifest,
 } from "../../offline/backup-manifest.ts";
 import { describeOffsets, filesAndBytes, mebibytes } from "../../offline/log-files.ts";
+import { type Gap, type Losses, noLosses } from "../../offline/losses.ts";
 import { makeCluster, type NewEnd, type NewLog } from "../../offline/new-cluster.ts";
 import { freeDirectory, hasLogEntries } from "../../offline/new-directory.ts";
-import { type Gap, PointInTime } from "../../offline/point-in-time.ts";
-import type { BackupContent } from "../../service/backup-files.ts";
+import { type OlderBackup, PointInTime, type TakeContent } from "../../offline/point-in-time.ts";
 import { startHint } from "../hints.ts";
 import { type BucketFlags, withBucket } from "./bucket.ts";
 
@@ -81,7 +81,7 @@ function withSource<Result>(
   from: string,
   flags: BucketFlags,
   untilMs: number | null,
-  use: (source: BackupSource, olderIndex?: number) => Promise<Result>,
+  use: (source: BackupSource, older?: OlderBackup) => Promise<Result>,
 ): Promise<Result> {
   if (!isBucketAddress(from)) return sourceOf(from).then(use);
   const { base, key } = splitBackupAddress(from);
@@ -96,7 +96,13 @@ function withSource<Result>(
     if (bucket.keys !== null && keyIds.some((id) => id !== bucket.keys?.first.id)) {
       printNote(`this backup needs the keys ${keyIds.join(", ")}; ${bucket.keys.describe()}`);
     }
-    return use(bucketSource(bucket, backup), backup.olderIndex).catch((error: unknown) => {
+    const { olderIndex: index = 0, earlier } = backup;
+    const reader = (of: BackupSource) => async (take: TakeContent) => {
+      return (await readAll(of, "restored", take)).check.state;
+    };
+    const older =
+      earlier === undefined ? { index } : { index, read: reader(bucketSource(bucket, earlier)) };
+    return use(bucketSource(bucket, backup), older).catch((error: unknown) => {
       if (!(error instanceof CommandError) || backup.older === undefined) throw error;
       const hint = `the last backup before that time is ${backup.older}`;
       throw new CommandError([...error.lines, hint], error.exitCode);
@@ -116,15 +122,12 @@ export async function runRestore(
   await printRestored(await restore(from, directory, flags), flags);
 }
 
-export interface Restored extends VerifiedBackup {
+export interface Restored extends VerifiedBackup, Omit<Losses, "trims"> {
   readonly into: string;
   readonly identity: Identity;
   readonly end: NewEnd;
   /** After the last restored entry. */
   readonly point: LogPoint;
-  /** See Losses. */
-  readonly missing: readonly Gap[];
-  readonly compacted: readonly Gap[];
 }
 
 /** Throws a CommandError that says what is wrong with the backup. Then nothing is created. */
@@ -136,17 +139,16 @@ export async function restore(
   checkAddress(flags.address);
   const into = await freeDirectory(directory, directory, "log");
   const untilMs = untilOf(flags.until);
-  return withSource(from, flags, untilMs, (source, olderIndex = 0) => {
-    const cut = untilMs === null ? null : new PointInTime(untilMs, olderIndex);
-    return fromSource(source, into, flags, cut);
-  });
+  return withSource(from, flags, untilMs, (source, older = { index: 0 }) =>
+    fromSource(source, into, flags, older),
+  );
 }
 
 async function fromSource(
   source: BackupSource,
   into: string,
   flags: RestoreFlags,
-  cut: PointInTime | null,
+  older: OlderBackup,
 ): Promise<Restored> {
   // In a tar stream the name comes last, but the directory needs it first.
   const nodeName = (flags.nodeName ?? source.manifest?.nodeName ?? null) as NodeId | null;
@@ -158,24 +160,24 @@ async function fromSource(
   const clusterId = randomBytes(16).toString("hex");
   const identity: Identity = { clusterId, nodeName, instanceId: randomBytes(16).toString("hex") };
   return makeCluster(into, identity, async (log) => {
-    return { ...(await fill(log, cut, source, identity, flags)), into, identity };
+    return { ...(await fill(log, older, source, identity, flags)), into, identity };
   });
 }
 
 async function fill(
   log: NewLog,
-  cut: PointInTime | null,
+  older: OlderBackup,
   source: BackupSource,
   identity: Identity,
   flags: RestoreFlags,
 ): Promise<Omit<Restored, "into" | "identity">> {
-  const whole = await readAll(source, "restored", (content) => {
-    const kept = cut?.take(content) ?? content;
-    return kept.kind === "checkpoint" ? log.base(kept.checkpoint) : log.append(kept.entries);
-  });
+  const untilMs = untilOf(flags.until);
+  const cut = untilMs === null ? null : new PointInTime(untilMs, older, (kept) => log.take(kept));
+  const whole = await readAll(source, "restored", (content) => (cut ?? log).take(content));
   const { manifest, check } = whole;
   const { point } = cut ?? check;
-  const { missing = [], compacted = [], trims = check.trims } = cut?.end(check.state) ?? {};
+  const { trims, ...losses } = (await cut?.end(check)) ?? { ...noLosses(), trims: check.trims };
+  const { missing } = losses;
   if (missing.length > 0 && flags.allowMissing !== true) {
     throw new CommandError([
       "--until: records of that time are missing; they were removed before the backup was taken:",
@@ -199,22 +201,41 @@ async function fill(
   const isWhole = point.index === at.index;
   const isKnown = isWhole && !manifest.hasMachine && at.index > manifest.baseIndex;
   const checkpoint = isKnown ? { at, state: check.state.encodeCommitted() } : null;
-  return { ...whole, end: { term, address, record, checkpoint }, point, missing, compacted };
+  return { ...whole, end: { term, address, record, checkpoint }, point, ...losses };
 }
 
 function describeGap({ topic, partition, startOffset, endOffset }: Gap): string {
-  return `  topic ${topic}, partition ${partition}: ${describeOffsets(startOffset, endOffset)}`;
+  const offsets =
+    endOffset === Infinity
+      ? `any from offset ${startOffset}`
+      : describeOffsets(startOffset, endOffset);
+  return `  topic ${topic}, partition ${partition}: ${offsets}`;
 }
 
-function warnOf(gaps: readonly Gap[], what: string): void {
-  if (gaps.length > 0) printNote([`warning: ${what}:`, ...gaps.map(describeGap)].join("\n"));
+function warnOf(losses: Omit<Losses, "trims">): void {
+  const warn = (what: string, lines: readonly string[]) => {
+    if (lines.length > 0) printNote([`warning: ${what}:`, ...lines].join("\n"));
+  };
+  const { missing, doubtful, compacted, rewound, reconfigured } = losses;
+  const indented = (name: string) => `  ${name}`;
+  warn(
+    "these records are missing, and their partitions begin after them",
+    missing.map(describeGap),
+  );
+  warn(
+    "these records are in no backup, and may be from before that time",
+    doubtful.map(describeGap),
+  );
+  warn("compaction may have removed values or tombstones of that time", compacted.map(describeGap));
+  warn("these consumers are restored to an earlier position", rewound.map(indented));
+  warn("these topics have the settings of a later time", reconfigured.map(indented));
 }
 
 /** Reads every file in order, then the manifest. Awaits `each` before it reads the next file. */
 async function readAll(
   source: BackupSource,
   label: string,
-  each: (content: BackupContent) => Promise<void>,
+  each: TakeContent,
 ): Promise<VerifiedBackup> {
   const check = new BackupCheck(null);
   const progress = new Progress(label, source.bytes);
@@ -246,7 +267,7 @@ function checkAddress(address: string | undefined): void {
 }
 
 async function printRestored(
-  { into, identity, manifest, check, end, point, missing, compacted }: Restored,
+  { into, identity, manifest, check, end, point, ...losses }: Restored,
   flags: RestoreFlags,
 ): Promise<void> {
   const { nodeName } = identity;
@@ -254,16 +275,15 @@ async function printRestored(
   const { index, endOffset, timestamp } = point;
   const isWhole = index === check.point.index;
   const time = isWhole ? manifest.time : new Date(timestamp).toISOString();
-  const count = grouped(isWhole ? entries : index - manifest.baseIndex);
+  const count = isWhole ? `all ${grouped(entries)}` : "the";
   const facts = { directory: into, ...end.record, entries, bytes, address: end.address };
   if (check.missing !== null) printNote(`warning: ${check.missing}; all others are here`);
-  warnOf(missing, "these records are missing, and their partitions begin after them");
-  warnOf(compacted, "compaction may have removed values or tombstones of that time");
+  warnOf(losses);
   if (isWhole && (untilOf(flags.until) ?? 0) > Math.max(Date.parse(time), timestamp)) {
     printNote(`warning: the backup is of ${time}; records from then to ${flags.until} are missing`);
   }
-  await printResult(flags, { ...facts, missing, compacted }, [
-    `${into} is a cluster of one: all ${count} entries up to ${grouped(index)}, ` +
+  await printResult(flags, { ...facts, ...losses }, [
+    `${into} is a cluster of one: ${count} entries up to ${grouped(index)}, ` +
       `offset ${grouped(endOffset)}, as of ${time}, verified.`,
     ...startHint(nodeName, end.address, into),
   ]);

@@ -6,8 +6,10 @@
 //   2. the log is pinned from its first entry on, so that base and entries belong together
 //   3. each request gets the next part, and the pin moves on to the entries after it
 //
+// With an archive the base is the newest checkpoint, and the live frames before it follow its state.
+//
 // A trim that is committed meanwhile applies to all readers at once, but this member keeps the
-// files until the backup has them. It removes no records from its entries either (cleaning.ts).
+// files until the backup has them. It merges no archive files either.
 
 import type { BackupBase, BackupPart, ClientRequest } from "../../base/client-requests.ts";
 import { instanceOf } from "../../base/cluster-members.ts";
@@ -25,6 +27,7 @@ import {
   type RequestId,
   type Term,
 } from "../../base/ids.ts";
+import { type ArchiveSummary, encodeSummary, type StartOf } from "../../log/archive/summary.ts";
 import { checkpointFile } from "../../log/format/file-names.ts";
 import type { LogBase, LogOutput, LogRead } from "../../log/protocol.ts";
 import { mayDrop, NO_TOPICS, type Trimmed } from "../../log/retention/trimmed.ts";
@@ -44,8 +47,10 @@ export const DISK_FULL =
   "the member's disk is full, and had no room for the files that the backup needs";
 export const LOG_REPLACED = "the member fell behind, and its log was replaced by a snapshot";
 export const ENTRY_REPAIRED = "a corrupt entry was repaired, and its copy may lack records";
+const ARCHIVE_CHANGED = "records were removed from the member's archive";
 const TRIMMED_AHEAD = "the log was trimmed by an entry that the backup does not include";
 
+type FoundBase = Extract<LogBase, { kind: "base" }>;
 type ReadBackup = Extract<ClientRequest, { kind: "read-backup" }>;
 
 /** What a backup needs of this node's replica. */
@@ -56,9 +61,9 @@ export type BackupSource = Pick<
 
 interface Session {
   readonly id: RequestId;
-  readonly cut: LogPoint;
+  cut: LogPoint;
   /** What is trimmed at `cut`. The backup needs all other records. */
-  readonly trimmed: Trimmed;
+  trimmed: Trimmed;
   readonly endsAt: Instant;
   /**
    * The checkpoint at the start of the log; null until the log has named it, and if the log begins
@@ -68,6 +73,8 @@ interface Session {
   /** Bytes of the base's state that were read, and their checksum. */
   position: number;
   crc: number;
+  /** The frames up to `after` were read. Null without an archive. */
+  frames: { after: LogIndex; readonly startOf: StartOf; readonly summary: ArchiveSummary } | null;
   /** The next entry to read. */
   next: LogIndex;
   /** The request to answer; null while the client has not asked for more. */
@@ -123,14 +130,10 @@ export class Backups implements Duty {
       this.#refuse(id, fault);
       return;
     }
-    const { committed: cut, startOffset } = this.#replica.state;
-    const trimmed = {
-      offset: startOffset,
-      keptFrom: this.#replica.state.topics.keptFrom ?? NO_TOPICS,
-    };
+    const { cut, trimmed } = this.#committed();
     const next = (this.#replica.log.startsAfter + 1) as LogIndex;
     const endsAt = after(now, BACKUP_TIME_MAX);
-    const place = { base: null, position: 0, crc: 0, next, asked: id };
+    const place = { base: null, frames: null, position: 0, crc: 0, next, asked: id };
     const session: Session = { id, cut, trimmed, endsAt, ...place, deadline: NEVER };
     this.#session = session;
     this.#touch(now, session);
@@ -139,11 +142,17 @@ export class Backups implements Duty {
     this.#output.notice("info", "backup-began", { lastIndex: cut.index, lastTerm: cut.term });
   }
 
+  #committed(): Pick<Session, "cut" | "trimmed"> {
+    const { committed: cut, startOffset } = this.#replica.state;
+    const keptFrom = this.#replica.state.topics.keptFrom ?? NO_TOPICS;
+    return { cut, trimmed: { offset: startOffset, keptFrom } };
+  }
+
   #hasReadBase(now: Instant, session: Session, asked: RequestId, read: LogBase): void {
     if (this.#session !== session || session.asked !== asked) return;
     if (read.kind === "failed") this.#end(read.fault, "its base cannot be read");
     else if (read.kind === "part") this.#answerState(now, session, read.bytes);
-    else this.#answerBegun(now, session, read.kind === "base" ? read.base : null);
+    else this.#answerBegun(now, session, read.kind === "base" ? read : null);
   }
 
   read(now: Instant, { requestId, backupId, bytesMax, skips }: ReadBackup): void {
@@ -154,9 +163,11 @@ export class Backups implements Duty {
     }
     session.asked = requestId;
     this.#touch(now, session);
+    const { frames } = session;
     if (skips !== undefined) {
       if (skips.base) session.position = session.base?.stateBytes ?? 0;
       session.next = Math.max(session.next, skips.entriesBefore) as LogIndex;
+      if (frames !== null) frames.after = Math.max(frames.after, skips.framesTo ?? 0) as LogIndex;
     }
     const { base, position, next, cut } = session;
     if (base !== null && position < base.stateBytes) {
@@ -164,6 +175,11 @@ export class Backups implements Duty {
       const place = { index: base.at.index, position, length };
       this.#replica.readBasePart(now, place, (read, then) => {
         this.#hasReadBase(then, session, requestId, read);
+      });
+    } else if (base !== null && frames !== null && frames.after < base.at.index) {
+      const from = { kind: "kept", after: frames.after, startOf: frames.startOf } as const;
+      this.#replica.read(now, { from, lastIndex: base.at.index, bytesMax }, (read, then) => {
+        this.#hasRead(then, session, requestId, read);
       });
     } else if (next <= cut.index) {
       const from = { kind: "index", index: next } as const;
@@ -182,14 +198,22 @@ export class Backups implements Duty {
       this.#end(read.fault, "its entries cannot be read");
       return;
     }
-    const last = read.entries.at(-1);
+    const { entries, through } = read;
+    if (session.frames !== null && through !== undefined) {
+      session.frames.after = through;
+      // A full disk may free files in spite of the pin.
+      if (this.#replica.log.summary !== session.frames.summary) this.giveUp(ARCHIVE_CHANGED);
+      else this.#answer(now, session, { kind: "frames", entries, through });
+      return;
+    }
+    const last = entries.at(-1);
     if (last === undefined || last.index > session.cut.index) {
       this.#end({ code: "backup-ended", what: LOG_REPLACED }, LOG_REPLACED);
       return;
     }
     session.next = (last.index + 1) as LogIndex;
     this.#pin(session.next);
-    this.#answer(now, session, { kind: "entries", entries: read.entries });
+    this.#answer(now, session, { kind: "entries", entries });
   }
 
   /** The client has cancelled the request that began the backup, or the last one. */
@@ -218,11 +242,14 @@ export class Backups implements Duty {
 
   // ---- the backup under way ----
 
-  #answerBegun(now: Instant, session: Session, base: BackupBase | null): void {
+  #answerBegun(now: Instant, session: Session, found: FoundBase | null): void {
+    const base = found?.base ?? null;
+    const summary = found === null ? null : this.#beginFrames(session, found);
     const { id, cut, trimmed } = session;
     // A snapshot, or a trim that was announced to a full disk, can be ahead of the committed
     // entries. The backup would lack records that its own state still offers.
-    if (base !== null && !mayDrop(trimmed, base.at)) {
+    const isAhead = summary !== null && summary.asOf > cut.index;
+    if (isAhead || (base !== null && !mayDrop(trimmed, summary?.origin ?? base.at))) {
       this.#end({ code: "not-serving", state: "mending" }, TRIMMED_AHEAD);
       return;
     }
@@ -234,8 +261,20 @@ export class Backups implements Duty {
     const term = Math.max(raft?.term ?? 0, cut.term) as Term;
     const instanceId = self === null ? "" : instanceOf(self);
     const bytes = this.#replica.log.status().storeBytes + (base?.stateBytes ?? 0);
-    const backup = { base, cut, startOffset, term, instanceId, hasMachine, bytes };
+    const archive = summary === null ? {} : { summary: encodeSummary(summary) };
+    const backup = { base, cut, startOffset, term, instanceId, hasMachine, bytes, ...archive };
     this.#output.answer({ kind: "backup-begun", requestId: id, backup });
+  }
+
+  /** Returns the summary of the frames that the backup gets; null without an archive. */
+  #beginFrames(session: Session, { base, frames }: FoundBase): ArchiveSummary | null {
+    if (frames === undefined) return null;
+    const { summary } = frames;
+    // The checkpoint may have been taken after the backup began.
+    Object.assign(session, this.#committed());
+    session.frames = { ...frames, after: summary.origin.index };
+    session.next = (base.at.index + 1) as LogIndex;
+    return { ...summary, asOf: Math.max(summary.asOf, base.at.index) as LogIndex };
   }
 
   #answerState(now: Instant, session: Session, bytes: BackupBytes): void {

@@ -1,0 +1,71 @@
+// Writes the contents of a backup, or of another directory, into an empty log. The base checkpoint is
+// installed only after the archived frames before it, as when a member receives a snapshot.
+
+import type { Entry, LogWrite } from "../base/entry.ts";
+import { type LogIndex, NO_INDEX } from "../base/ids.ts";
+import type { ArchiveSummary } from "../log/archive/summary.ts";
+import type { Checkpoint } from "../log/format/checkpoint.ts";
+import type { BackupContent } from "../service/backup-files.ts";
+import { decodeCheckpoint } from "../state/checkpoint.ts";
+import type { OfflineLog } from "./offline-log.ts";
+
+export class LogCopy {
+  readonly #log: OfflineLog;
+  #summary: ArchiveSummary | null = null;
+  /** It waits for its frames. Until then another one with the same index may replace it. */
+  #base: Checkpoint | null = null;
+  /** The log wants the frames after this index; null if it wants none. */
+  #after: LogIndex | null = null;
+
+  constructor(log: OfflineLog) {
+    this.#log = log;
+  }
+
+  /** `hardState` is written before entries. */
+  async take(content: BackupContent, hardState: LogWrite["hardState"] = null): Promise<void> {
+    if (content.kind === "summary") this.#summary = content.summary;
+    else if (content.kind === "checkpoint") await this.#begin(content.checkpoint);
+    else if (content.kind === "frames") await this.#add(content.entries, content.through);
+    else {
+      const { entries } = content;
+      const levels = entries.flatMap(({ control }) =>
+        control?.kind === "feature-level" ? control.level : [],
+      );
+      await this.#raise(Math.max(0, ...levels));
+      await this.#log.write({ hardState, truncateFrom: null, entries });
+    }
+  }
+
+  async #begin(base: Checkpoint): Promise<void> {
+    const summary = this.#summary;
+    const isReplaced = this.#base !== null;
+    this.#base = base;
+    if (isReplaced) return;
+    await this.#raise(stateOf(base).featureLevel);
+    if (summary !== null) this.#after = await this.#log.beginFrames(summary, base.at);
+    await this.#add([], summary?.origin.index ?? NO_INDEX);
+  }
+
+  async #add(entries: readonly Entry[], through: LogIndex): Promise<void> {
+    const after = this.#after;
+    if (after !== null && through > after) {
+      const wanted = entries.filter(({ index }) => index > after);
+      this.#after = await this.#log.addFrames(after, through, wanted);
+    }
+    if (this.#after !== null || this.#base === null) return;
+    await this.#log.install(this.#base, stateOf(this.#base).membership);
+    this.#base = null;
+  }
+
+  /** Releases that cannot read the directory must refuse it. */
+  async #raise(featureLevel: number): Promise<void> {
+    if (featureLevel === 0) return;
+    await this.#log.write({ hardState: null, featureLevel, truncateFrom: null, entries: [] });
+  }
+}
+
+function stateOf({ state }: Checkpoint) {
+  const decoded = decodeCheckpoint(state);
+  if (decoded === null) throw new Error("the base checkpoint cannot be read");
+  return decoded;
+}
