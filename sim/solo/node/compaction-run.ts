@@ -27,9 +27,9 @@ const PATIENCE_MS = 100;
 const LONGEST_WAIT_MS = 1440 * PATIENCE_MS;
 const RECORDS_MIN = 8;
 const KEYS = 6;
-/** In some runs: room for three keys. */
+/** In some runs: room for a few keys. */
 const KEYS_BYTES_MAX = 200;
-/** Keys that differ only at their end, which is beyond the first piece of their text. */
+/** Keys that differ only at their end. */
 const LONG_KEY_BYTES = 4097;
 
 /** A record that the log still has. */

@@ -11,17 +11,15 @@ import { decodeBatch, type RecordView, withRecords } from "../../base/record-bat
 import { FRAME_BODY_BYTES_MAX } from "../../log/format/frame.ts";
 import type { Compaction, Remains } from "../../log/protocol.ts";
 import type { Packing } from "../../ports/packing.ts";
+import { KeyOffsets } from "./key-offsets.ts";
 
-/** About how much memory a key takes besides its bytes. */
-const KEY_BYTES = 64;
 /** Replaced records are remembered by the block of this many offsets that they are in. */
 const BLOCK_RECORDS = 1024;
-/** Longer argument lists may not fit on the stack. */
-const CHARS_AT_ONCE = 4096;
+/** About how much memory a block takes. */
+const BLOCK_BYTES = 64;
 
 /** What is known of one partition. */
 interface Latest {
-  readonly offsets: Map<string, Offset>;
   /** Records that delete a key may be removed if their entries are before this one. */
   readonly deletionsBefore: LogIndex;
   /** Records before this offset were not read: any of them may be replaced. */
@@ -31,6 +29,7 @@ interface Latest {
   /** The first entry with records of each block. */
   readonly entries: Map<number, LogIndex>;
   end: Offset;
+  keys: number;
   /** The number of records that delete a key. */
   deletions: number;
   /** The first record without a key, which nothing replaces; null if there is none. */
@@ -41,7 +40,10 @@ export class LatestRecords implements Compaction {
   readonly #partitions = new Map<PartitionId, Latest>();
   readonly #packing: Packing | null;
   readonly #blockOf: (offset: Offset) => number;
-  #bytes = 0;
+  readonly #offsets = new KeyOffsets();
+  /** Computed once for all partitions. */
+  #lowest: ReadonlyMap<PartitionId, Offset> | null = null;
+  #blocks = 0;
 
   constructor(packing: Packing | null, blockRecords: number = BLOCK_RECORDS) {
     this.#blockOf = (offset) => Math.floor(offset / blockRecords);
@@ -50,12 +52,12 @@ export class LatestRecords implements Compaction {
 
   /** About how much memory this takes. */
   get bytes(): number {
-    return this.#bytes;
+    return this.#offsets.bytes + this.#blocks * BLOCK_BYTES;
   }
 
   /** The number of keys in a partition. */
   keysOf(id: PartitionId): number {
-    return this.#partitions.get(id)?.offsets.size ?? 0;
+    return this.#partitions.get(id)?.keys ?? 0;
   }
 
   /** The number of records of a partition that delete a key. */
@@ -67,20 +69,20 @@ export class LatestRecords implements Compaction {
   firstOf(id: PartitionId): { readonly offset: Offset; readonly index: LogIndex } | null {
     const latest = this.#partitions.get(id);
     if (latest === undefined) return null;
-    let first: number = latest.firstPlain ?? Number.POSITIVE_INFINITY;
-    for (const offset of latest.offsets.values()) if (offset < first) first = offset;
+    this.#lowest ??= this.#offsets.lowest();
+    const first = Math.min(latest.firstPlain ?? Infinity, this.#lowest.get(id) ?? Infinity);
     const index = latest.entries.get(this.#blockOf(first as Offset));
     return index === undefined ? null : { offset: first as Offset, index };
   }
 
   begin(id: PartitionId, from: Offset, deletionsBefore: LogIndex): void {
     this.#partitions.set(id, {
-      offsets: new Map(),
       deletionsBefore,
       from,
       replaced: new Set(),
       entries: new Map(),
       end: from,
+      keys: 0,
       deletions: 0,
       firstPlain: null,
     });
@@ -94,20 +96,22 @@ export class LatestRecords implements Compaction {
     const records = recordsIn(entry, bodyOf(entry), this.#packing);
     if (records === null) return false;
     const blockOf = this.#blockOf;
+    this.#lowest = null;
     for (const { offsetDelta, key, value } of records) {
       const offset = (partition.offset + offsetDelta) as Offset;
       latest.end = (offset + 1) as Offset;
-      if (!latest.entries.has(blockOf(offset))) latest.entries.set(blockOf(offset), entry.index);
+      if (!latest.entries.has(blockOf(offset))) {
+        latest.entries.set(blockOf(offset), entry.index);
+        this.#blocks++;
+      }
       if (key === null) {
         latest.firstPlain ??= offset;
         continue;
       }
       if (value.length === 0) latest.deletions++;
-      const text = textOf(key);
-      const before = latest.offsets.get(text);
-      if (before === undefined) this.#bytes += KEY_BYTES + key.length;
+      const before = this.#offsets.swap(partition.id, key, offset);
+      if (before === null) latest.keys++;
       else latest.replaced.add(blockOf(before));
-      latest.offsets.set(text, offset);
       const isDue = value.length === 0 && entry.index < latest.deletionsBefore;
       if (isDue) latest.replaced.add(blockOf(offset));
     }
@@ -135,27 +139,18 @@ export class LatestRecords implements Compaction {
     if (partition === undefined || latest === undefined) return "all";
     const records = recordsIn(head, body, this.#packing);
     if (records === null) return "all";
-    const kept = records.filter((record) => {
-      const offset = (partition.offset + record.offsetDelta) as Offset;
-      return isKept(latest, offset, index, record);
+    const kept = records.filter(({ offsetDelta, key, value }) => {
+      const offset = partition.offset + offsetDelta;
+      const last = key === null ? null : this.#offsets.get(partition.id, key);
+      if (last === null || offset > last) return true;
+      if (offset < last) return false;
+      return value.length > 0 || index >= latest.deletionsBefore || offset + 1 === latest.end;
     });
     if (kept.length === records.length) return "all";
     if (kept.length === 0) return "none";
     const batch = withRecords(kept);
     return head.codec === 0 || this.#packing === null ? batch : this.#packing.pack(batch);
   }
-}
-
-function isKept(
-  { offsets, deletionsBefore, end }: Latest,
-  offset: Offset,
-  index: LogIndex,
-  { key, value }: RecordView,
-): boolean {
-  const last = key === null ? undefined : offsets.get(textOf(key));
-  if (last === undefined || offset > last) return true;
-  if (offset < last) return false;
-  return value.length > 0 || index >= deletionsBefore || offset + 1 === end;
 }
 
 function recordsIn(
@@ -166,14 +161,4 @@ function recordsIn(
   if (codec === 0) return decodeBatch(body);
   const plain = codec === GZIP_CODEC ? (packing?.unpack(body, FRAME_BODY_BYTES_MAX) ?? null) : null;
   return plain === null ? null : decodeBatch(plain);
-}
-
-/** One character for each byte, so that different keys have different texts. */
-function textOf(key: Uint8Array): string {
-  if (key.length <= CHARS_AT_ONCE) return String.fromCharCode.apply(null, key as never);
-  let text = "";
-  for (let at = 0; at < key.length; at += CHARS_AT_ONCE) {
-    text += String.fromCharCode.apply(null, key.subarray(at, at + CHARS_AT_ONCE) as never);
-  }
-  return text;
 }
