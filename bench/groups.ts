@@ -16,7 +16,7 @@ import type {
 import { TOPIC_SETTINGS } from "../src/base/topics.ts";
 import { assignPartitions } from "../src/groups/assignment.ts";
 import { Groups } from "../src/groups/groups.ts";
-import { groupsAnswer } from "../src/node/requests/consumer-groups.ts";
+import { groupsAnswer } from "../src/node/requests/group-reads.ts";
 import { topicMetrics } from "../src/node/topic-metrics.ts";
 import { GROUPS_MAX } from "../src/state/groups.ts";
 import { encodeStateAt, State } from "../src/state/state.ts";
@@ -117,7 +117,9 @@ function measureGroups(count: number): Row[] {
     "longest alarm while all load, plan and expire": longestAlarm(),
     "a topic changes": msOf(() => leader.step(60e6 as Instant, { kind: "topics-changed" })),
     "metrics are collected": medianMsOf(() => topicMetrics(state)),
-    "a page of the list": medianMsOf(() => groupsAnswer(1 as RequestId, state, null)),
+    "a page of the list": medianMsOf(() =>
+      groupsAnswer(state, { kind: "read-groups", requestId: 1 as RequestId, names: null }),
+    ),
     "a checkpoint after all have changed": msOf(checkpoint),
     "the next checkpoint": msOf(checkpoint),
     "their topic is deleted": msOf(() =>

@@ -35,7 +35,7 @@ const UNSENT_MAX = 4;
 const OLD_EVERY = 4;
 const NEW_METHODS = ["/cairn.v1.Log/AppendBatches", "/cairn.v1.Log/Fetch"];
 
-const OPTIONS = {
+export const SERVICE_OPTIONS = {
   requestsMax: 1024,
   appendBytesMax: 64 * MIB,
   proposedBytesMax: 64 * MIB,
@@ -74,7 +74,7 @@ export class NodeService {
     this.#host = host;
     this.#loop = loop;
     const service = new LogService(
-      { ...OPTIONS, recordBytesMax, batchBytesMax },
+      { ...SERVICE_OPTIONS, recordBytesMax, batchBytesMax },
       {
         authorizer: { allows: () => true },
         clock: { now: () => stage.now, wall: () => computer.wall },

@@ -91,6 +91,14 @@ export type ClientRequest =
       readonly kind: "read-groups";
       readonly requestId: RequestId;
       readonly names: readonly string[] | null;
+      /** The `next` of the previous answer. */
+      readonly from?: string;
+    }
+  /** Looks up committed partitions in this node's log. */
+  | {
+      readonly kind: "read-partitions";
+      readonly requestId: RequestId;
+      readonly partitions: readonly (PartitionId | TopicPlace)[];
     }
   /** Reads committed cursors from this node's log. Null: all of them. */
   | {
@@ -222,6 +230,14 @@ export type Answer =
       readonly kind: "groups";
       readonly requestId: RequestId;
       readonly groups: readonly GroupInfo[];
+      /** A long list comes in pages, sorted by name. The next one begins with this group. */
+      readonly next?: string;
+    }
+  | {
+      readonly kind: "partitions";
+      readonly requestId: RequestId;
+      /** In the order of the request. */
+      readonly partitions: readonly ((PartitionPlace & PartitionInfo) | Fault)[];
     }
   | { readonly kind: "tail"; readonly requestId: RequestId; readonly endOffset: Offset }
   | {
@@ -324,6 +340,8 @@ export interface GroupInfo {
     readonly topics: readonly string[];
     readonly partitions: readonly PartitionPlace[];
   }[];
+  /** The topics that its lag counts, sorted. */
+  readonly topics: readonly string[];
   /** What the group reads next. */
   readonly offsets: readonly (PartitionPlace & {
     readonly offset: Offset;

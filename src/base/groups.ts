@@ -4,12 +4,17 @@
 // The bytes of a change, in the varints and length-delimited fields of protobuf:
 //
 //   version = 1, kind, group, then
-//   generation:  number, isAssignedByMembers, [type, name], count, members
-//   commit:      isStandalone, [generation, member], count, { partition, offset, metadata }
-//   delete:      nothing
+//   generation:      number, layout, [type, name], count, members, [former type, count, topics]
+//   commit:          isStandalone, [generation, member], offsets
+//   delete:          nothing
+//   delete-offsets:  count, partitions
 //
-//   member:      id, isStatic, [instance], sessionTimeoutMs, rebalanceTimeoutMs, since,
-//                hasTopicsOfTheOneBefore, [count, topics], count, { partition - the one before }
+//   member:   id, isStatic, [instance], sessionTimeoutMs, rebalanceTimeoutMs, since,
+//             hasTopicsOfTheOneBefore, [count, topics], count, { partition - the one before },
+//             [clientId, host, count, { name, metadata }, isAssigned, [assignment]]
+//   offsets:  count [+ 2^24], { partition, offset, metadata, [leaderEpoch + 1] }
+//
+// Layouts above 1, leader epochs and delete-offsets need feature level 1.
 
 import { assert } from "./assert.ts";
 import { type FrozenBytes, freeze } from "./encoding/bytes.ts";
@@ -26,6 +31,8 @@ export const OFFSET_METADATA_BYTES_MAX = 4096;
 export const COMMIT_OFFSETS_MAX = 10_000;
 /** The largest commit in the log. */
 export const COMMIT_BYTES_MAX = 1 << 20;
+/** The protocol type of groups that consume topics. */
+export const CONSUMER_TYPE = "consumer";
 
 /** The members of a group, and what they own, until the next generation begins. */
 export interface Generation {
@@ -35,6 +42,8 @@ export interface Generation {
   readonly protocol: MemberProtocol | null;
   /** If a member assigns partitions, it is the first one. */
   readonly members: readonly GroupMember[];
+  /** Only without members: the protocol type and the topics of the last ones. */
+  readonly former?: { readonly type: string; readonly topics: readonly string[] };
 }
 
 /** How the members of a group assign partitions among themselves, as in Kafka's JoinGroup. */
@@ -56,10 +65,29 @@ export interface GroupMember {
   readonly rebalanceTimeoutMs: number;
   /** The first generation that the member belongs to. It has belonged to all later ones. */
   readonly since: number;
-  /** The topics that it wants; empty if members assign partitions. */
+  /** The topics that it wants. */
   readonly topics: readonly string[];
-  /** What it owns, ascending; empty if members assign partitions. */
+  /** What it owns, ascending. If members assign partitions, this is only for descriptions. */
   readonly partitions: readonly PartitionId[];
+  /** If members assign partitions. */
+  readonly classic?: ClassicDetails;
+}
+
+/** One way to assign partitions that a member knows. */
+export interface ProtocolOffer {
+  readonly name: string;
+  /** For the member that assigns: the topics that this one wants, and more. */
+  readonly metadata: FrozenBytes;
+}
+
+/** What a new leader needs to serve a member of Kafka's classic protocol without a rebalance. */
+export interface ClassicDetails {
+  readonly clientId: string;
+  readonly host: string;
+  /** The preferred one first. */
+  readonly protocols: readonly ProtocolOffer[];
+  /** Null until the first member has assigned the partitions. */
+  readonly assignment: FrozenBytes | null;
 }
 
 export interface GroupOffset {
@@ -69,6 +97,8 @@ export interface GroupOffset {
   readonly offset: Offset;
   /** Any text of the client. */
   readonly metadata: string;
+  /** From Kafka's clients: the term of the last record that was read. */
+  readonly leaderEpoch?: number;
 }
 
 /** Offsets that a member commits, or that somebody commits for a group without members. */
@@ -85,6 +115,11 @@ export type GroupChange =
   /** A generation begins: members of earlier ones own nothing any more. */
   | { readonly kind: "generation"; readonly group: string; readonly generation: Generation }
   | GroupCommit
+  | {
+      readonly kind: "delete-offsets";
+      readonly group: string;
+      readonly partitions: readonly PartitionId[];
+    }
   /** The group and its offsets are removed. It must have no members. */
   | { readonly kind: "delete"; readonly group: string };
 
@@ -132,7 +167,10 @@ export function faultOfOffsets(offsets: readonly GroupOffset[]): string | null {
 }
 
 const VERSION = 1;
-const KINDS = ["generation", "commit", "delete"] as const;
+const KINDS = ["generation", "commit", "delete", "delete-offsets"] as const;
+const LAYOUTS = ["assigned", "classic", "detailed", "former"] as const;
+/** Added to the count of offsets that have leader epochs. */
+const WITH_EPOCHS = 2 ** 24;
 
 export function encodeGroupChange(change: GroupChange): FrozenBytes {
   assert(faultOfGroupName(change.group) === null, "a group has a name", change.group);
@@ -142,6 +180,10 @@ export function encodeGroupChange(change: GroupChange): FrozenBytes {
   writer.view(encodeUtf8(change.group));
   if (change.kind === "generation") putGeneration(writer, change.generation);
   else if (change.kind === "commit") putCommit(writer, change);
+  else if (change.kind === "delete-offsets") {
+    writer.varint(change.partitions.length);
+    for (const partition of change.partitions) writer.varint(partition);
+  }
   return freeze(writer.written());
 }
 
@@ -151,25 +193,40 @@ function putCommit(writer: FieldWriter, { by, offsets }: GroupCommit): void {
     writer.varint(by.generation);
     writer.view(encodeUtf8(by.member));
   }
-  writer.varint(offsets.length);
-  for (const { partition, offset, metadata } of offsets) {
+  putOffsets(writer, offsets);
+}
+
+/** Checkpoints contain the same bytes. */
+export function putOffsets(writer: FieldWriter, offsets: readonly GroupOffset[]): void {
+  const hasEpochs = offsets.some(({ leaderEpoch }) => leaderEpoch !== undefined);
+  writer.varint(offsets.length + (hasEpochs ? WITH_EPOCHS : 0));
+  for (const { partition, offset, metadata, leaderEpoch = -1 } of offsets) {
     writer.varint(partition);
     writer.varint(offset);
-    writer.view(encodeUtf8(metadata));
+    // PERF: most offsets have no metadata.
+    if (metadata === "") writer.varint(0);
+    else writer.view(encodeUtf8(metadata));
+    if (hasEpochs) writer.varint(leaderEpoch + 1);
   }
 }
 
 /** Encodes one generation. Checkpoints contain the same bytes. */
 export function putGeneration(writer: FieldWriter, generation: Generation): void {
-  const { number, protocol, members } = generation;
+  const { number, protocol, members, former } = generation;
   writer.varint(number);
-  writer.varint(protocol === null ? 0 : 1);
+  const plain = protocol === null ? "assigned" : "classic";
+  const layout = members[0]?.classic === undefined ? plain : "detailed";
+  writer.varint(LAYOUTS.indexOf(former === undefined ? layout : "former"));
   if (protocol !== null) {
     writer.view(encodeUtf8(protocol.type));
     writer.view(encodeUtf8(protocol.name));
   }
   writer.varint(members.length);
   for (const [at, member] of members.entries()) putMember(writer, member, members[at - 1]);
+  if (former === undefined) return;
+  writer.view(encodeUtf8(former.type));
+  writer.varint(former.topics.length);
+  for (const topic of former.topics) writer.view(encodeUtf8(topic));
 }
 
 function putMember(writer: FieldWriter, member: GroupMember, before?: GroupMember): void {
@@ -191,6 +248,22 @@ function putMember(writer: FieldWriter, member: GroupMember, before?: GroupMembe
     writer.varint(partition - last);
     last = partition;
   }
+  if (member.classic !== undefined) putDetails(writer, member.classic);
+}
+
+function putDetails(
+  writer: FieldWriter,
+  { clientId, host, protocols, assignment }: ClassicDetails,
+): void {
+  writer.view(encodeUtf8(clientId));
+  writer.view(encodeUtf8(host));
+  writer.varint(protocols.length);
+  for (const { name, metadata } of protocols) {
+    writer.view(encodeUtf8(name));
+    writer.view(metadata);
+  }
+  writer.varint(assignment === null ? 0 : 1);
+  if (assignment !== null) writer.view(assignment);
 }
 
 export function isSameList(a: readonly string[], b: readonly string[]): boolean {
@@ -215,6 +288,10 @@ function readChange(
 ): GroupChange | null {
   if (kind === "delete") return { kind, group };
   if (kind === "commit") return readCommit(reader, group);
+  if (kind === "delete-offsets") {
+    const partitions = readList(reader, reader.end, () => reader.varint() as PartitionId);
+    return partitions === null ? null : { kind, group, partitions };
+  }
   const generation = readGeneration(reader);
   return generation === null ? null : { kind, group, generation };
 }
@@ -224,30 +301,69 @@ function readCommit(reader: FieldReader, group: string): GroupCommit | null {
   const generation = isStandalone ? 0 : reader.varint();
   const member = isStandalone ? "" : readName(reader);
   if (member === null) return null;
-  const offsets = readList(reader, COMMIT_OFFSETS_MAX, () => {
+  const offsets = readOffsets(reader);
+  if (offsets === null || faultOfOffsets(offsets) !== null) return null;
+  return { kind: "commit", group, by: isStandalone ? null : { generation, member }, offsets };
+}
+
+export function readOffsets(reader: FieldReader): GroupOffset[] | null {
+  const count = reader.varint();
+  const offsets: GroupOffset[] = [];
+  while (offsets.length < count % WITH_EPOCHS && reader.ok) {
     const partition = reader.varint() as PartitionId;
     const offset = reader.varint() as Offset;
     const metadata = decodeUtf8(reader.view());
-    return metadata === null ? null : { partition, offset, metadata };
-  });
-  if (offsets === null || faultOfOffsets(offsets) !== null) return null;
-  return { kind: "commit", group, by: isStandalone ? null : { generation, member }, offsets };
+    const leaderEpoch = count < WITH_EPOCHS ? -1 : reader.varint() - 1;
+    if (metadata === null) return null;
+    offsets.push(
+      leaderEpoch < 0
+        ? { partition, offset, metadata }
+        : { partition, offset, metadata, leaderEpoch },
+    );
+  }
+  return reader.ok ? offsets : null;
 }
 
 /** Null, or a reader that is not ok, if the bytes are invalid. */
 export function readGeneration(reader: FieldReader): Generation | null {
   const number = reader.varint();
-  const isAssignedByMembers = readFlag(reader);
+  const layout = LAYOUTS[reader.varint()];
+  const isAssignedByMembers = layout === "classic" || layout === "detailed";
   const type = isAssignedByMembers ? readName(reader) : "";
   const name = isAssignedByMembers ? readName(reader) : "";
   let topics: readonly string[] = [];
   const members = readList(reader, GROUP_MEMBERS_MAX, () => {
     const member = readMember(reader, topics);
     topics = member?.topics ?? [];
-    return member;
+    if (member === null || layout !== "detailed") return member;
+    const classic = readDetails(reader);
+    return classic === null ? null : { ...member, classic };
   });
-  if (members === null || type === null || name === null) return null;
-  return { number, protocol: isAssignedByMembers ? { type, name } : null, members };
+  if (layout === undefined || members === null || type === null || name === null) return null;
+  const generation = { number, protocol: isAssignedByMembers ? { type, name } : null, members };
+  if (layout !== "former") return generation;
+  const former = readFormer(reader);
+  return former === undefined ? null : { ...generation, former };
+}
+
+function readFormer(reader: FieldReader): Generation["former"] {
+  const type = readName(reader);
+  const topics = readList(reader, reader.end, () => readName(reader));
+  return type === null || topics === null ? undefined : { type, topics };
+}
+
+function readDetails(reader: FieldReader): ClassicDetails | null {
+  // The state outlives the buffer of the entry.
+  const copied = () => freeze(new Uint8Array(reader.view()));
+  const clientId = decodeUtf8(reader.view());
+  const host = decodeUtf8(reader.view());
+  const protocols = readList(reader, reader.end, () => {
+    const name = readName(reader);
+    return name === null ? null : { name, metadata: copied() };
+  });
+  const assignment = readFlag(reader) ? copied() : null;
+  if (clientId === null || host === null || protocols === null) return null;
+  return { clientId, host, protocols, assignment };
 }
 
 /** `topicsBefore` are those of the member before. */

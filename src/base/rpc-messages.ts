@@ -131,6 +131,11 @@ export interface CommittedOffset {
   readonly metadata: string;
 }
 
+export interface ListGroupsRequest extends NamedRequest {
+  /** Where a page begins; null for all pages at once. */
+  readonly from: string | null;
+}
+
 export interface CommitOffsetsRequest {
   readonly group: string;
   /** Empty: any client may commit, for a group without members. */

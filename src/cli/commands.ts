@@ -311,6 +311,7 @@ function addGroups(root: Command): void {
   add("reset <NAME>", reset, "reset billing --topic orders --to 1h")
     .option("--topic <NAME>", "the topic")
     .option("--to <PLACE>", "begin, end, an offset, a time, or how long ago, such as 1h", "begin")
+    .option("--create", "create the group if it does not exist")
     .option("--yes", "do not ask")
     .action(async (name, flags) => (await module()).runGroupReset(name, flags));
   add("delete <NAME>", "Delete a group without members, and its offsets.", "delete billing")

@@ -1,6 +1,7 @@
 // `cairn groups`: lists, describes, resets and deletes consumer groups.
 
 import type { GroupDescription, GroupPosition } from "../client/client.ts";
+import { CairnError } from "../client/errors.ts";
 import { type ConfirmFlags, confirm } from "../console/confirm.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
 import { grouped, paint, printResult } from "../console/terminal.ts";
@@ -23,6 +24,7 @@ export interface ResetFlags extends OutputFlags, ConfirmFlags {
   readonly topic?: string;
   /** As `cairn consume --from`. */
   readonly to?: string;
+  readonly create?: boolean;
 }
 
 export async function runGroupReset(name: string, flags: ResetFlags): Promise<void> {
@@ -33,10 +35,17 @@ export async function runGroupReset(name: string, flags: ResetFlags): Promise<vo
   await confirm(`Reset ${what}?`, `this sets ${what}`, flags);
   const to = place === "begin" ? "earliest" : place === "end" ? "latest" : place;
   const group = await withClient(findTarget(flags), {}, async (client) => {
+    if (flags.create !== true) await client.group(name).describe().catch(suggestCreate);
     await client.group(name).reset(topic, to);
     return client.group(name).describe();
   });
   await printResult(flags, group, drawGroup(group));
+}
+
+function suggestCreate(error: unknown): never {
+  if (!(error instanceof CairnError) || error.code !== "group-not-found") throw error;
+  const message = `${error.message}; to create it, add --create`;
+  throw new CairnError(error.code, message, { facts: error.facts });
 }
 
 export async function runGroupDelete(name: string, flags: OutputFlags & ConfirmFlags) {

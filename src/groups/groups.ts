@@ -176,6 +176,7 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
       group,
       ...(member === "" ? [] : [member]),
       ...(instance === null ? [] : [instance]),
+      ...(kind === "join" ? request.topics : []),
     ];
     const fault = names.map(faultOfGroupName).find((each) => each !== null);
     if (fault !== undefined) return fault;

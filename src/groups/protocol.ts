@@ -24,6 +24,8 @@ export interface GroupLog {
   partitionsOf(topic: string): readonly PartitionId[];
   /** The number of the last generation of a group; 0 if it had none. */
   generationOf(group: string): number;
+  /** Whether its topic is gone. Clients are not told of such a partition, so they cannot release it. */
+  isDeleted?(partition: PartitionId): boolean;
 }
 
 export type GroupEvent =

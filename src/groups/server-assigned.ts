@@ -194,6 +194,7 @@ export class ServerAssignedGroup implements LedGroup {
     const isCurrent = request.generation === this.#last.number;
     // The member may own again what it released in an earlier generation.
     const released = isCurrent ? request.released.filter((each) => member.givesUp.has(each)) : [];
+    for (const each of member.givesUp) if (this.#host.log.isDeleted?.(each)) released.push(each);
     if (released.length > 0) this.#release(now, member, released);
     const hasNews = !isCurrent || request.version !== member.version;
     if (hasNews || request.waitMs <= 0) this.#host.answer(id, this.#assigned(member));

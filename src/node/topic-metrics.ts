@@ -2,6 +2,7 @@
 
 import type { GroupView } from "../state/groups.ts";
 import type { State } from "../state/state.ts";
+import { topicsOf } from "./requests/group-reads.ts";
 
 export interface TopicMetrics {
   /** Without the default topic; none if there are more than TOPICS_MAX. */
@@ -42,7 +43,7 @@ export function topicMetrics(state: State): TopicMetrics {
 
 /** Groups with members come first. One that does not fit into the limits is left out whole. */
 function groupMetrics(state: State): Omit<TopicMetrics, "topics"> {
-  const all = state.topics.groupViews(state.committed.timestamp);
+  const all = state.groups.live(state.committed.timestamp);
   const isIdle = ({ group }: GroupView) => group.generation.members.length === 0;
   const groups: TopicMetrics["groups"][number][] = [];
   let seriesLeft = GROUP_SERIES_MAX;
@@ -50,29 +51,28 @@ function groupMetrics(state: State): Omit<TopicMetrics, "topics"> {
   for (const view of [...all.filter((each) => !isIdle(each)), ...all.filter(isIdle)]) {
     if (seriesLeft === 0) break;
     const { members } = view.group.generation;
-    const owned = members.reduce((sum, { partitions }) => sum + partitions.length, 0);
-    const partitions = Math.max(owned, view.offsets.size);
-    if (partitions > partitionsLeft) continue;
-    partitionsLeft -= partitions;
-    const behind = behindOf(state, view);
-    if (1 + behind.size > seriesLeft) continue;
-    seriesLeft -= 1 + behind.size;
+    if (view.offsetCount > partitionsLeft) continue;
+    const topics = topicsOf(state, view);
+    const partitions = topics.reduce(
+      (sum, name) => sum + state.topics.partitionsOf(name).length,
+      0,
+    );
+    const fits = partitions <= partitionsLeft && 1 + topics.length <= seriesLeft;
+    // Finding the topics of a group that is left out was work, too.
+    partitionsLeft -= fits ? partitions : view.offsetCount + topics.length;
+    if (!fits) continue;
+    seriesLeft -= 1 + topics.length;
+    const behind = new Map(topics.map((topic) => [topic, behindOf(state, view, topic)]));
     groups.push({ name: view.group.name, members: members.length, behind });
   }
   return { groups, groupsOmitted: all.length - groups.length };
 }
 
-function behindOf(state: State, { group, offsets }: GroupView): Map<string, number> {
-  const { topics, committed } = state;
-  const defaultTopic = { startOffset: state.startOffset, endOffset: committed.endOffset };
-  const owned = group.generation.members.flatMap(({ partitions }) => partitions);
-  const behind = new Map<string, number>();
-  for (const id of new Set([...owned, ...offsets.keys()])) {
-    const topic = topics.placeOf(id)?.topic;
-    if (topic === undefined) continue;
-    const { startOffset, endOffset } = id === 0 ? defaultTopic : topics.committedRecords(id);
-    const records = Math.max(0, endOffset - Math.max(offsets.get(id)?.offset ?? 0, startOffset));
-    behind.set(topic, (behind.get(topic) ?? 0) + records);
+function behindOf({ topics }: State, view: GroupView, topic: string): number {
+  let behind = 0;
+  for (const id of topics.partitionsOf(topic)) {
+    const { startOffset, endOffset } = topics.committedRecords(id);
+    behind += Math.max(0, endOffset - Math.max(view.offsetOf(id) ?? 0, startOffset));
   }
   return behind;
 }

@@ -6,7 +6,7 @@ import type {
   HeartbeatRequest,
   JoinGroupRequest,
   LeaveGroupRequest,
-  NamedRequest,
+  ListGroupsRequest,
   TopicPartition,
 } from "../base/rpc-messages.ts";
 import { NAMED_REQUEST } from "./cairn-read.ts";
@@ -93,7 +93,10 @@ export const deleteGroupRequest: Codec<{ readonly group: string }> = message("De
   group: text(1),
 });
 
-export const listGroupsRequest: Codec<NamedRequest> = message("ListGroupsRequest", NAMED_REQUEST);
+export const listGroupsRequest: Codec<ListGroupsRequest> = message("ListGroupsRequest", {
+  ...NAMED_REQUEST,
+  from: optional(text(3)),
+});
 
 export interface GroupMemberInfo {
   readonly id: string;
@@ -115,6 +118,7 @@ export interface GroupDescription {
   readonly members: readonly GroupMemberInfo[];
   readonly offsets: readonly CommittedOffset[];
   readonly changedMs: number;
+  readonly topics: readonly string[];
 }
 
 const GROUP: MessageCodec<GroupDescription> = message("Group", {
@@ -123,9 +127,10 @@ const GROUP: MessageCodec<GroupDescription> = message("Group", {
   members: repeated(nested(3, GROUP_MEMBER)),
   offsets: repeated(nested(4, GROUP_OFFSET)),
   changedMs: uint(5),
+  topics: repeated(text(6)),
 });
 
-export const listGroupsResponse: Codec<{ readonly groups: readonly GroupDescription[] }> = message(
-  "ListGroupsResponse",
-  { groups: repeated(nested(1, GROUP)) },
-);
+export const listGroupsResponse: Codec<{
+  readonly groups: readonly GroupDescription[];
+  readonly next: string;
+}> = message("ListGroupsResponse", { groups: repeated(nested(1, GROUP)), next: text(2) });

@@ -146,6 +146,10 @@ const TOPICS = "topic/";
 /** Prefix of the objects that are consumer groups: `group/NAME`. */
 const GROUPS = "group/";
 
+export function cursorNeed(name: string): Need {
+  return { object: `${CURSORS}${name}`, action: "consume" };
+}
+
 /** The right to be a member of a consumer group, and to change its offsets. */
 export function groupNeed(name: string): Need {
   return { object: `${GROUPS}${name}`, action: "consume" };
@@ -233,6 +237,16 @@ export class Access {
   refusalOfTopic(caller: Caller, topic: string): Fault | null {
     if (topic === DEFAULT_TOPIC) return this.refusal(caller, DESCRIBE);
     return this.maySee(caller, topic) ? null : this.refusal(caller, topicNeed(topic, "consume"));
+  }
+
+  /**
+   * Null if the client may consume a topic that its request concerns but does not name. The fault
+   * names the topic only if the client may see it; the audit log always does.
+   */
+  refusalOfUnnamed(caller: Caller, topic: string): Fault | null {
+    const fault = this.refusal(caller, topicNeed(topic, "consume"));
+    if (fault?.code !== "permission-denied" || this.maySee(caller, topic)) return fault;
+    return { ...fault, object: `${TOPICS}(hidden)` };
   }
 
   /** The same without a fault, and without a record in the audit log. */

@@ -14,7 +14,7 @@ import type {
   NamedRequest,
   TopicTarget,
 } from "../base/rpc-messages.ts";
-import { type Access, needFor } from "./access.ts";
+import { type Access, cursorNeed, needFor } from "./access.ts";
 import type { Caller } from "./caller.ts";
 import {
   type AppendConditions,
@@ -49,7 +49,11 @@ export class CursorRequests {
     return this.#move(caller, { kind: "cursor", name, offset: null, ttlMs: 0 }, at);
   }
 
-  async fetch(caller: Caller, request: NamedRequest): Promise<Fetched | Faulted> {
+  fetch(caller: Caller, request: NamedRequest): Promise<Fetched | Faulted> {
+    return this.#node.confirmed(caller, () => this.#fetch(caller, request));
+  }
+
+  async #fetch(caller: Caller, request: NamedRequest): Promise<Fetched | Faulted> {
     const { name, consistency } = request;
     const fault = this.#refusal(caller, name) ?? (await this.#node.freshen(caller, consistency));
     if (fault !== null) return { kind: "fault", fault };
@@ -68,7 +72,7 @@ export class CursorRequests {
     const answer = await this.#node.ask(caller, { kind: "read-cursors", names: null });
     if (answer.kind !== "cursors") return { kind: "fault", fault: faultOf(answer) };
     const begins = answer.cursors.filter(({ name }) => name.startsWith(prefix));
-    const cursors = begins.filter(({ name }) => this.#refusal(caller, name) === null);
+    const cursors = begins.filter(({ name }) => this.#access.allows(caller, cursorNeed(name)));
     return { kind: "cursors", cursors };
   }
 
@@ -106,6 +110,6 @@ export class CursorRequests {
       const what = `name: must have 1 to ${CURSOR_NAME_BYTES_MAX} bytes`;
       return { code: "malformed", what };
     }
-    return this.#access.refusal(caller, { object: `cursor/${name}`, action: "consume" });
+    return this.#access.refusal(caller, cursorNeed(name));
   }
 }

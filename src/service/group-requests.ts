@@ -2,7 +2,7 @@
 // the right to consume as the group, and to consume each topic. log-service.ts passes the requests
 // to the node.
 
-import type { Answer, GroupInfo, PartitionPlace } from "../base/client-requests.ts";
+import type { Answer, GroupInfo, PartitionPlace, TopicPlace } from "../base/client-requests.ts";
 import type { Fault } from "../base/faults.ts";
 import type { GroupRequest } from "../base/group-requests.ts";
 import { faultOfGroupName, faultOfOffsets, type GroupOffset } from "../base/groups.ts";
@@ -12,10 +12,9 @@ import type {
   HeartbeatRequest,
   JoinGroupRequest,
   LeaveGroupRequest,
-  NamedRequest,
-  TopicPartition,
+  ListGroupsRequest,
 } from "../base/rpc-messages.ts";
-import { DEFAULT_TOPIC } from "../base/topics.ts";
+import { faultOfTopicName } from "../base/topics.ts";
 import { type Access, groupNeed, topicNeed } from "./access.ts";
 import type { Caller } from "./caller.ts";
 import { type Done, doneIf, type Faulted, faultOf, type NodeRequests } from "./node-requests.ts";
@@ -30,7 +29,12 @@ export interface Membership {
   readonly givesUp: readonly PartitionPlace[];
 }
 
-type Groups = { readonly kind: "groups"; readonly groups: readonly GroupInfo[] };
+type Groups = {
+  readonly kind: "groups";
+  readonly groups: readonly GroupInfo[];
+  readonly next: string;
+};
+type Found = Extract<Answer, { kind: "partitions" }>["partitions"];
 
 export class GroupRequests {
   readonly #node: NodeRequests;
@@ -44,6 +48,8 @@ export class GroupRequests {
   async join(caller: Caller, request: JoinGroupRequest): Promise<Membership | Faulted> {
     const { instance, topics } = request;
     for (const topic of topics) {
+      const what = faultOfTopicName(topic);
+      if (what !== null) return { kind: "fault", fault: { code: "invalid-topic", topic, what } };
       const fault = this.#access.refusal(caller, topicNeed(topic, "consume"));
       if (fault !== null) return { kind: "fault", fault };
     }
@@ -70,16 +76,17 @@ export class GroupRequests {
     }
     const { generation, since, version, givesUp } = answer.answer;
     const { places: partitions } = answer;
-    const given = partitions.filter(({ id }) => givesUp.includes(id));
+    const fault = this.#refusalOfPlaces(caller, partitions);
+    if (fault !== null) return { kind: "fault", fault };
+    const asked = new Set(givesUp);
+    const given = partitions.filter(({ id }) => asked.has(id));
     return { kind: "membership", generation, since, version, partitions, givesUp: given };
   }
 
   async #askAsMember(caller: Caller, request: GroupRequest, waitMs = 0): Promise<Answer | Faulted> {
-    const fault = this.#refusal(caller, request.group);
-    if (fault !== null) return { kind: "fault", fault };
     // The answer renews the member's lease, so it must not come from a deposed leader.
-    const confirmed = await this.#node.ask(caller, { kind: "check-tail" });
-    if (confirmed.kind !== "tail") return confirmed;
+    const fault = this.#refusal(caller, request.group) ?? (await this.confirmLeader(caller));
+    if (fault !== null) return { kind: "fault", fault };
     const timeout = (this.#node.timeout + millis(waitMs)) as Micros;
     return this.#node.ask(caller, { kind: "group-member", request }, timeout);
   }
@@ -88,12 +95,12 @@ export class GroupRequests {
     const { group, member, generation } = request;
     const fault = this.#refusal(caller, group);
     if (fault !== null) return { kind: "fault", fault };
-    const offsets: GroupOffset[] = [];
-    for (const { partition, offset, metadata } of request.offsets) {
-      const found = await this.#partition(caller, partition);
-      if (typeof found !== "number") return { kind: "fault", fault: found };
-      offsets.push({ partition: found, offset: offset as Offset, metadata });
+    let offsets = await this.#checkedOffsets(caller, request);
+    if ("code" in offsets && offsets.code !== "permission-denied" && offsets.code !== "malformed") {
+      // This member may not have the partition or the records yet.
+      offsets = (await this.confirmLeader(caller)) ?? (await this.#checkedOffsets(caller, request));
     }
+    if ("code" in offsets) return { kind: "fault", fault: offsets };
     const what = faultOfOffsets(offsets);
     if (what !== null) return { kind: "fault", fault: { code: "malformed", what } };
     const by = member === "" ? null : { generation, member };
@@ -103,50 +110,124 @@ export class GroupRequests {
     });
   }
 
-  /** The id of a partition, which must exist if it is named by its topic. */
-  async #partition(caller: Caller, named: TopicPartition | null): Promise<PartitionId | Fault> {
-    if (named === null) return { code: "malformed", what: "partition: missing" };
-    const { id, topic, partition } = named;
-    if (topic === "") return id as PartitionId;
-    const refused = this.#access.refusal(caller, topicNeed(topic, "consume"));
-    if (refused !== null) return refused;
-    const partitions = await this.#partitionsOf(caller, topic);
-    if (!Array.isArray(partitions)) return partitions as Fault;
-    const found = partitions[partition];
-    if (found !== undefined) return found;
-    return { code: "unknown-partition", topic, partition, partitions: partitions.length };
+  /** Each partition must exist, be open to the client, and have reached the offset. */
+  async #checkedOffsets(
+    caller: Caller,
+    request: CommitOffsetsRequest,
+  ): Promise<GroupOffset[] | Fault> {
+    const named: (PartitionId | TopicPlace)[] = [];
+    for (const { partition: place } of request.offsets) {
+      if (place === null) return { code: "malformed", what: "partition: missing" };
+      const { id, topic: name, partition } = place;
+      const refused = name === "" ? null : this.#access.refusal(caller, topicNeed(name, "consume"));
+      if (refused !== null) return refused;
+      named.push(name === "" ? (id as PartitionId) : { name, partition });
+    }
+    const found = await this.findPartitions(caller, named);
+    return "code" in found ? found : this.#offsetsIn(caller, request, found);
   }
 
-  async #partitionsOf(caller: Caller, topic: string): Promise<readonly PartitionId[] | Fault> {
-    if (topic === DEFAULT_TOPIC) return [0 as PartitionId];
-    const answer = await this.#node.ask(caller, { kind: "read-topics", names: [topic] });
-    if (answer.kind !== "topics") return faultOf(answer);
-    const ids = answer.topics[0]?.partitions.map(({ id }) => id);
-    return ids ?? { code: "unknown-topic", topic };
+  #offsetsIn(caller: Caller, request: CommitOffsetsRequest, found: Found): GroupOffset[] | Fault {
+    const offsets: GroupOffset[] = [];
+    for (const [at, { partition, offset, metadata }] of request.offsets.entries()) {
+      const place = found[at] as Found[number];
+      if ("code" in place) {
+        // A member goes on with its other partitions when a topic is deleted.
+        const isLost = request.member !== "" && partition?.topic === "";
+        return isLost
+          ? { code: "partition-not-owned", partition: partition.id as PartitionId }
+          : place;
+      }
+      const { id, topic, startOffset, endOffset } = place;
+      const refused = this.#access.refusalOfUnnamed(caller, topic);
+      if (refused !== null) return refused;
+      // An offset before the start is valid: retention may overtake a reader.
+      if (offset > endOffset)
+        return { code: "offset-out-of-range", offset, startOffset, endOffset };
+      offsets.push({ partition: id, offset: offset as Offset, metadata });
+    }
+    return offsets;
   }
 
-  delete(caller: Caller, group: string): Promise<Done | Faulted> {
-    const fault = this.#refusal(caller, group);
-    if (fault !== null) return Promise.resolve({ kind: "fault", fault });
+  /** Checks no rights. */
+  async findPartitions(
+    caller: Caller,
+    partitions: readonly (PartitionId | TopicPlace)[],
+  ): Promise<Found | Fault> {
+    const answer = await this.#node.ask(caller, { kind: "read-partitions", partitions });
+    return answer.kind === "partitions" ? answer.partitions : faultOf(answer);
+  }
+
+  /** Null if a majority still follows this node, and it has everything that is committed. */
+  async confirmLeader(caller: Caller): Promise<Fault | null> {
+    const answer = await this.#node.ask(caller, { kind: "check-tail" });
+    return answer.kind === "tail" ? null : faultOf(answer);
+  }
+
+  /** Deleting offsets needs the same rights as setting them. */
+  async delete(caller: Caller, group: string): Promise<Done | Faulted> {
+    const refused = this.#refusal(caller, group) ?? (await this.confirmLeader(caller));
+    if (refused !== null) return { kind: "fault", fault: refused };
+    const answer = await this.#node.ask(caller, { kind: "read-groups", names: [group] });
+    const fault =
+      answer.kind === "groups"
+        ? this.#refusalOfPlaces(caller, answer.groups[0]?.offsets ?? [])
+        : faultOf(answer);
+    if (fault !== null) return { kind: "fault", fault };
     return this.#node.change(caller, { kind: "group", change: { kind: "delete", group } });
   }
 
-  /** The groups that the client may use, by name. */
-  async list(caller: Caller, request: NamedRequest): Promise<Groups | Faulted> {
-    const { name, consistency } = request;
+  /** The groups that the client may use, by name, with the topics that it may see. */
+  list(caller: Caller, request: ListGroupsRequest): Promise<Groups | Faulted> {
+    return this.#node.confirmed(caller, () => this.#list(caller, request));
+  }
+
+  async #list(caller: Caller, request: ListGroupsRequest): Promise<Groups | Faulted> {
+    const { name, consistency, from } = request;
     const refused = name === "" ? null : this.#refusal(caller, name);
     const fault = refused ?? (await this.#node.freshen(caller, consistency));
     if (fault !== null) return { kind: "fault", fault };
     const names = name === "" ? null : [name];
-    const answer = await this.#node.ask(caller, { kind: "read-groups", names });
-    if (answer.kind !== "groups") return { kind: "fault", fault: faultOf(answer) };
-    if (name !== "" && answer.groups.length === 0) {
+    const groups: GroupInfo[] = [];
+    let next: string | undefined = from ?? "";
+    do {
+      const answer: Answer = await this.#node.ask(caller, {
+        kind: "read-groups",
+        names,
+        from: next,
+      });
+      if (answer.kind !== "groups") return { kind: "fault", fault: faultOf(answer) };
+      groups.push(...answer.groups.flatMap((group) => this.#visiblePart(caller, group) ?? []));
+      next = answer.next;
+    } while (next !== undefined && (from === null || groups.length === 0));
+    if (name !== "" && groups.length === 0) {
       return { kind: "fault", fault: { code: "group-not-found", group: name } };
     }
-    const groups = answer.groups.filter((group) => {
-      return this.#access.allows(caller, groupNeed(group.name));
+    // The client may not be allowed to see the next group, so it gets the lowest possible name.
+    return { kind: "groups", groups, next: next === undefined ? "" : `${groups.at(-1)?.name}\0` };
+  }
+
+  #visiblePart(caller: Caller, group: GroupInfo): GroupInfo | null {
+    if (!this.#access.allows(caller, groupNeed(group.name))) return null;
+    const known = new Map<string, boolean>();
+    const maySee = (topic: string) => {
+      if (!known.has(topic)) known.set(topic, this.#access.maySee(caller, topic));
+      return known.get(topic);
+    };
+    const members = group.members.map((member) => {
+      const partitions = member.partitions.filter(({ topic }) => maySee(topic));
+      return { ...member, topics: member.topics.filter(maySee), partitions };
     });
-    return { kind: "groups", groups };
+    const offsets = group.offsets.filter(({ topic }) => maySee(topic));
+    return { ...group, members, topics: group.topics.filter(maySee), offsets };
+  }
+
+  #refusalOfPlaces(caller: Caller, places: readonly PartitionPlace[]): Fault | null {
+    for (const topic of new Set(places.map((place) => place.topic))) {
+      const fault = this.#access.refusalOfUnnamed(caller, topic);
+      if (fault !== null) return fault;
+    }
+    return null;
   }
 
   #refusal(caller: Caller, group: string): Fault | null {

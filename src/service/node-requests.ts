@@ -43,6 +43,14 @@ export const NO_TIMEOUT: Micros = Number.POSITIVE_INFINITY as Micros;
 const TAIL_TIMEOUT_MAX: Micros = millis(600_000);
 /** The node has not opened its log yet. */
 export const OPENING: Fault = { code: "not-serving", state: "opening" };
+/** The faults that say that something does not exist. */
+const ABSENT: ReadonlySet<Fault["code"]> = new Set([
+  "unknown-topic",
+  "unknown-partition",
+  "topic-deleted",
+  "cursor-not-found",
+  "group-not-found",
+]);
 
 export class NodeRequests {
   readonly inFlight: InFlight;
@@ -160,7 +168,11 @@ export class NodeRequests {
   }
 
   /** Without `timeout`, a fetch that waits at the end of the log has none. */
-  async fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Answer> {
+  fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Answer | Faulted> {
+    return this.confirmed(caller, () => this.#fetch(caller, request, timeout));
+  }
+
+  async #fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Answer> {
     const requestId = this.inFlight.nextId();
     const usual = request.wait ? NO_TIMEOUT : this.timeout;
     const until = after(this.#clock.now(), timeout ?? usual);
@@ -175,6 +187,12 @@ export class NodeRequests {
 
   /** Where the records of a partition begin and end on this member. */
   async bounds(caller: Caller, place: TopicPlace): Promise<PartitionInfo | Fault> {
+    const found = await this.#bounds(caller, place);
+    if (!("code" in found && ABSENT.has(found.code))) return found;
+    return (await this.freshen(caller, "linearizable")) ?? this.#bounds(caller, place);
+  }
+
+  async #bounds(caller: Caller, place: TopicPlace): Promise<PartitionInfo | Fault> {
     const { name, partition, id } = place;
     const answer = await this.ask(caller, { kind: "read-topics", names: [name] });
     if (answer.kind !== "topics") return faulted(answer).fault;
@@ -185,6 +203,20 @@ export class NodeRequests {
     const partitions = topic.partitions.length;
     const fault: Fault = { code: "unknown-partition", topic: name, partition: number, partitions };
     return topic.partitions[number] ?? fault;
+  }
+
+  /**
+   * A member that is behind, or has just started, may not know yet what exists. So if `read` finds
+   * nothing, this member catches up and reads again.
+   */
+  async confirmed<Result extends { readonly kind: string; readonly fault?: Fault }>(
+    caller: Caller,
+    read: () => Promise<Result>,
+  ): Promise<Result | Faulted> {
+    const first = await read();
+    if (first.fault === undefined || !ABSENT.has(first.fault.code)) return first;
+    const fault = await this.freshen(caller, "linearizable");
+    return fault === null ? read() : { kind: "fault", fault };
   }
 
   /** Null once this member has everything that `consistency` demands; else why it cannot. */
@@ -230,7 +262,7 @@ export function traceAppend(
 }
 
 /** Why a request failed that has no answer of this kind. */
-export function faulted(answer: Answer): Faulted {
+export function faulted(answer: Answer | Faulted): Faulted {
   assert(answer.kind === "fault", "the node answers what it was asked", answer.kind);
   return answer;
 }

@@ -71,7 +71,11 @@ export class TopicRequests {
   }
 
   /** The topics that the client may use, by name. */
-  async list(caller: Caller, request: NamedRequest): Promise<Topics | Faulted> {
+  list(caller: Caller, request: NamedRequest): Promise<Topics | Faulted> {
+    return this.#node.confirmed(caller, () => this.#list(caller, request));
+  }
+
+  async #list(caller: Caller, request: NamedRequest): Promise<Topics | Faulted> {
     const { name, consistency } = request;
     const fault = await this.#node.freshen(caller, consistency);
     if (fault !== null) return { kind: "fault", fault };
@@ -93,11 +97,15 @@ export class TopicRequests {
     return { kind: "topics", topics };
   }
 
-  #change(caller: Caller, change: TopicChange): Promise<Done | Faulted> {
+  async #change(caller: Caller, change: TopicChange): Promise<Done | Faulted> {
     const fault =
       this.#access.refusalOfAct(caller, topicNeed(change.name, "admin")) ?? faultOfChange(change);
-    if (fault !== null) return Promise.resolve({ kind: "fault", fault });
-    return this.#node.change(caller, { kind: "topic", change });
+    if (fault !== null) return { kind: "fault", fault };
+    const result = await this.#node.change(caller, { kind: "topic", change });
+    if (result.kind !== "fault" || result.fault.code !== "topic-exists") return result;
+    // The other topic may differ by case, and so have other rules.
+    if (this.#access.maySee(caller, result.fault.existing)) return result;
+    return { kind: "fault", fault: { ...result.fault, existing: change.name } };
   }
 }
 

@@ -3,7 +3,7 @@
 // Groups without members expire by log time, which is equal on all nodes.
 
 import { assert } from "../base/assert.ts";
-import { type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
+import { concat, type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
 import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
 import { FieldReader, FieldWriter } from "../base/encoding/varint.ts";
 import type { Fault } from "../base/faults.ts";
@@ -14,7 +14,9 @@ import {
   type GroupFault,
   type GroupOffset,
   putGeneration,
+  putOffsets,
   readGeneration,
+  readOffsets,
 } from "../base/groups.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
 import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
@@ -49,21 +51,38 @@ export interface GroupWithOffsets extends Group {
   readonly offsets: readonly GroupOffset[];
 }
 
+/** Each change of a group or its offsets makes a new one. */
 interface Stored {
   readonly group: Group;
   readonly offsets: VersionedMap<PartitionId, GroupOffset>;
+  /** PERF: a checkpoint copies and encodes only the groups that have changed. */
+  copy?: GroupWithOffsets;
 }
 
 const NO_GENERATION: Generation = { number: 0, protocol: null, members: [] };
 
 /** A committed group. Valid until the next commit. */
-export interface GroupView {
+export class GroupView {
   readonly group: Group;
-  readonly offsets: {
-    readonly size: number;
-    get(partition: PartitionId): GroupOffset | undefined;
-    keys(): Iterable<PartitionId>;
-  };
+  readonly #offsets: Stored["offsets"];
+
+  constructor({ group, offsets }: Stored) {
+    this.group = group;
+    this.#offsets = offsets;
+  }
+
+  get offsetCount(): number {
+    return this.#offsets.committedSize;
+  }
+
+  /** Unsorted. */
+  get offsets(): readonly GroupOffset[] {
+    return this.#offsets.committedValues;
+  }
+
+  offsetOf(partition: PartitionId): Offset | null {
+    return this.#offsets.committed(partition)?.offset ?? null;
+  }
 }
 
 export class GroupTable {
@@ -117,14 +136,17 @@ export class GroupTable {
   /** The same groups, unsorted. PERF: copies no offsets. */
   live(now: WallMs): readonly GroupView[] {
     const live = this.#byName.committedValues.filter(({ group }) => !isExpired(group, now));
-    return live.map(({ group, offsets }) => ({
-      group,
-      offsets: {
-        size: offsets.committedSize,
-        get: (partition) => offsets.committed(partition),
-        keys: () => offsets.committedValues.map(({ partition }) => partition),
-      },
-    }));
+    return live.map((stored) => new GroupView(stored));
+  }
+
+  view(name: string, now: WallMs): GroupView | null {
+    const stored = this.#live(name, now, this.#history.committed);
+    return stored === null ? null : new GroupView(stored);
+  }
+
+  /** Of the committed groups, including expired ones; sorted. */
+  names(): string[] {
+    return this.#byName.committedValues.map(({ group }) => group.name).sort();
   }
 
   /** All groups after the entry at `index` by name, including expired ones. */
@@ -139,6 +161,13 @@ export class GroupTable {
     return this.#faultOf(change, stored) ?? this.#faultOfRoom(change, stored, now);
   }
 
+  /** Why there is no room for a group of this name; null if there is, or if it exists. */
+  checkRoom(name: string, now: WallMs): Fault | null {
+    if (this.#byName.size < this.#groupsMax || this.#byName.get(name) !== undefined) return null;
+    if (this.#expired(now).length > 0) return null;
+    return { code: "overloaded", what: "consumer groups", retryAfterMs: 1000 };
+  }
+
   #faultOf(change: GroupChange, stored: Stored | null): GroupFault | null {
     const generation = stored?.group.generation ?? NO_GENERATION;
     if (change.kind === "commit") return faultOfCommit(change, generation);
@@ -150,13 +179,13 @@ export class GroupTable {
       return { code: "old-generation", generation: number, current: generation.number };
     }
     if (stored === null) return { code: "group-not-found", group: change.group };
+    if (change.kind === "delete-offsets") return null;
     return generation.members.length > 0 ? { code: "group-in-use", group: change.group } : null;
   }
 
   #faultOfRoom(change: GroupChange, stored: Stored | null, now: WallMs): Fault | null {
-    if (change.kind === "delete") return null;
-    if (stored === null && this.#byName.size >= this.#groupsMax && this.#expired(now).length === 0)
-      return { code: "overloaded", what: "consumer groups", retryAfterMs: 1000 };
+    const full = this.checkRoom(change.group, now);
+    if (full !== null) return full;
     const committed = change.kind === "commit" ? change.offsets : [];
     const room = this.#offsetsMax - this.#offsetCount.latest;
     // PERF: offsets that replace others need no room, but they are only counted if room is scarce.
@@ -173,6 +202,11 @@ export class GroupTable {
       this.#remove(name);
       return;
     }
+    if (change.kind === "delete-offsets") {
+      const stored = this.#byName.get(name);
+      if (stored !== undefined) this.#deleteOffsets(stored, change.partitions);
+      return;
+    }
     const before = this.#live(name, timestamp)?.group;
     if (before === undefined)
       for (const { group } of this.#expired(timestamp)) this.#remove(group.name);
@@ -187,14 +221,29 @@ export class GroupTable {
   /** Removes the offsets of these partitions, whose topic was deleted, in all groups. */
   forget(partitions: readonly PartitionId[]): void {
     const gone = new Set(partitions);
-    for (const { offsets } of this.#byName.values()) {
-      const { size } = offsets;
+    for (const stored of this.#byName.values()) {
+      const { offsets } = stored;
       // PERF: goes through the shorter list.
       const ids =
-        size < gone.size ? offsets.values().map(({ partition }) => partition) : partitions;
-      for (const id of ids) if (gone.has(id)) offsets.delete(id);
-      this.#count(offsets.size - size);
+        offsets.size < gone.size ? offsets.values().map(({ partition }) => partition) : partitions;
+      this.#deleteOffsets(
+        stored,
+        ids.filter((id) => gone.has(id)),
+      );
     }
+  }
+
+  #deleteOffsets({ group, offsets }: Stored, partitions: readonly PartitionId[]): void {
+    const known = new Set(partitions.filter((id) => offsets.get(id) !== undefined));
+    if (known.size === 0) return;
+    // PERF: most groups have one topic, and a new table is a single change.
+    const isAll = known.size === offsets.size;
+    if (!isAll) for (const id of known) offsets.delete(id);
+    this.#count(-known.size);
+    this.#byName.set(group.name, {
+      group,
+      offsets: isAll ? new VersionedMap(this.#history) : offsets,
+    });
   }
 
   /** Log time is set back to `timestamp`. Groups with later timestamps get this one. */
@@ -248,8 +297,13 @@ function faultOfCommit({ group, by, offsets }: GroupCommit, last: Generation): G
     : { code: "partition-not-owned", partition: foreign.partition };
 }
 
-function withOffsets({ group, offsets }: Stored, index: LogIndex): GroupWithOffsets {
-  return { offsets: offsets.values(index).sort((a, b) => a.partition - b.partition), ...group };
+function withOffsets(stored: Stored, index: LogIndex): GroupWithOffsets {
+  const { group, offsets } = stored;
+  stored.copy ??= {
+    offsets: offsets.values(index).sort((a, b) => a.partition - b.partition),
+    ...group,
+  };
+  return stored.copy;
 }
 
 /** A group with members never expires. `now` is log time. */
@@ -257,23 +311,26 @@ function isExpired({ generation, timestamp }: Group, now: WallMs): boolean {
   return generation.members.length === 0 && timestamp + GROUP_IDLE_MS <= now;
 }
 
+const encoded = new WeakMap<GroupWithOffsets, Uint8Array>();
+
 /** The part of a checkpoint with all groups, sorted by name. */
 export function encodeGroups(groups: readonly GroupWithOffsets[]): FrozenBytes {
   const writer = new FieldWriter();
   writer.varint(groups.length);
-  for (const { name, generation, timestamp, index, offsets } of groups) {
-    writer.view(encodeUtf8(name));
-    putGeneration(writer, generation);
-    writer.varint(timestamp);
-    writer.varint(index);
-    writer.varint(offsets.length);
-    for (const { partition, offset, metadata } of offsets) {
-      writer.varint(partition);
-      writer.varint(offset);
-      writer.view(encodeUtf8(metadata));
-    }
-  }
-  return freeze(writer.written());
+  const parts = groups.map((group) => encoded.get(group) ?? encodeGroup(group));
+  return freeze(concat([writer.written(), ...parts]));
+}
+
+function encodeGroup(group: GroupWithOffsets): Uint8Array {
+  const writer = new FieldWriter();
+  writer.view(encodeUtf8(group.name));
+  putGeneration(writer, group.generation);
+  writer.varint(group.timestamp);
+  writer.varint(group.index);
+  putOffsets(writer, group.offsets);
+  const bytes = writer.written();
+  encoded.set(group, bytes);
+  return bytes;
 }
 
 /** Null if the bytes are invalid. */
@@ -290,16 +347,4 @@ export function decodeGroups(bytes: Uint8Array): GroupWithOffsets[] | null {
     groups.push({ name, generation, timestamp, index, offsets });
   }
   return reader.ok && reader.at === reader.end ? groups : null;
-}
-
-function readOffsets(reader: FieldReader): GroupOffset[] | null {
-  const offsets: GroupOffset[] = [];
-  for (let left = reader.varint(); left > 0 && reader.ok; left--) {
-    const partition = reader.varint() as PartitionId;
-    const offset = reader.varint() as Offset;
-    const metadata = decodeUtf8(reader.view());
-    if (metadata === null) return null;
-    offsets.push({ partition, offset, metadata });
-  }
-  return offsets;
 }

@@ -11,10 +11,9 @@ import {
   NO_INDEX,
   type Offset,
   type PartitionId,
-  type WallMs,
 } from "../base/ids.ts";
 import { ALL_PARTITIONS_MAX, type TopicChange, type TopicSettings } from "../base/topics.ts";
-import type { Group, GroupTable, GroupView, GroupWithOffsets } from "./groups.ts";
+import type { GroupTable } from "./groups.ts";
 import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
 import { NEW_PARTITION, type Partition, type Topic } from "./topic.ts";
 import { type DecodedPage, TopicPages } from "./topic-pages.ts";
@@ -210,28 +209,6 @@ export class TopicState {
     const earlier = new Map(this.#trims.toReversed().map((trim) => [trim.id, trim.startOffset]));
     this.#earlierStarts = earlier;
     return (id) => earlier.get(id) ?? this.#partitions.committed(id)?.startOffset ?? null;
-  }
-
-  // ---- the same as in state.groups ----
-
-  group(name: string, now: WallMs): GroupWithOffsets | null {
-    return this.#groups.get(name, now);
-  }
-
-  groups(now: WallMs): readonly GroupWithOffsets[] {
-    return this.#groups.all(now);
-  }
-
-  groupViews(now: WallMs): readonly GroupView[] {
-    return this.#groups.live(now);
-  }
-
-  groupsInUse(): readonly Group[] {
-    return this.#groups.inUse();
-  }
-
-  generationOf(group: string): number {
-    return this.#groups.generationOf(group);
   }
 
   // ---- as of any entry that was not released ----

@@ -34,6 +34,7 @@ const ANSWER_KINDS: Readonly<Record<Request["kind"], Answer["kind"]>> = {
   "read-topics": "topics",
   "group-member": "group-member",
   "read-groups": "groups",
+  "read-partitions": "partitions",
   "read-cursors": "cursors",
   "check-tail": "tail",
   "change-membership": "done",
@@ -176,6 +177,7 @@ function timeLimitOf(request: Request, electionTimeoutMaxMs: number): number | n
   switch (request.kind) {
     case "read-topics":
     case "read-groups":
+    case "read-partitions":
     case "read-cursors":
       return 0;
     case "check-tail":

@@ -248,5 +248,7 @@ function isSettled(raft: RaftStatus | null): boolean {
 
 function isPlainRead(request: ClientRequest): boolean {
   const { kind } = request;
-  return kind === "fetch" ? !request.wait : kind === "read-topics" || kind === "read-groups";
+  return kind === "fetch"
+    ? !request.wait
+    : kind === "read-topics" || kind === "read-groups" || kind === "read-partitions";
 }

@@ -140,6 +140,11 @@ export class GroupModel {
       versions.push({ index, value: null });
       return;
     }
+    if (change.kind === "delete-offsets") {
+      const kept = [...(last?.offsets ?? [])].filter(([id]) => !change.partitions.includes(id));
+      if (last !== null) versions.push({ index, value: { ...last, offsets: new Map(kept) } });
+      return;
+    }
     if (before === null) this.#createdAt = timestamp;
     let { generation = NO_GENERATION } = before ?? {};
     let offsets = before?.offsets ?? new Map<PartitionId, number>();

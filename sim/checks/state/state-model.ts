@@ -260,6 +260,10 @@ export class StateModel {
       return;
     }
     const known = this.#groups.get(name);
+    if (change.kind === "delete-offsets") {
+      for (const id of change.partitions) known?.offsets.delete(id);
+      return;
+    }
     // Expired groups are removed when a group is created.
     if (known === undefined || hasExpired(known, timestamp)) {
       for (const each of this.#groups.values()) {

@@ -367,7 +367,10 @@ function groupMethods({ groups }: LogService): ServedMethods {
       groupMessages.listGroupsRequest.decode,
       (caller, request) => groups.list(caller, request),
       (answer) =>
-        groupMessages.listGroupsResponse.encode({ groups: answer.groups.map(groupMessageOf) }),
+        groupMessages.listGroupsResponse.encode({
+          groups: answer.groups.map(groupMessageOf),
+          next: answer.next,
+        }),
     ),
   };
 }

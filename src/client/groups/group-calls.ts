@@ -1,16 +1,16 @@
 // A consumer group as programs use it: to consume, to describe it, and to set its offsets.
 
-import type { TopicPartition } from "../../base/rpc-messages.ts";
 import { DEFAULT_TOPIC } from "../../base/topics.ts";
 import {
   commitOffsetsRequest,
   deleteGroupRequest,
+  type GroupDescription as ListedGroup,
   listGroupsRequest,
   listGroupsResponse,
 } from "../../proto/cairn-groups.ts";
 import { callOptions, maybeCount, maybeText, oneOf, text, texts } from "../arguments.ts";
 import { callOf, listTopicsCall, readBatchCall } from "../calls.ts";
-import { CairnError } from "../errors.ts";
+import { beyondEnd, CairnError, type LogBounds } from "../errors.ts";
 import { leavable } from "../leavable.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import { type ConsumeOptions, consumeGroup, type GroupBatch } from "./group-consumer.ts";
@@ -97,11 +97,17 @@ export class ConsumerGroup {
     const { signal } = callOptions("reset", options);
     const name = text("reset: topic", topic);
     const place = typeof to === "number" ? maybeCount("reset: to", to) : to;
+    if (typeof to !== "number" && !(to instanceof Date))
+      oneOf("reset: to", ["earliest", "latest"], to);
     const { topics } = await this.#client.call(listTopicsCall(name, signal));
     const partitions = topics[0]?.partitions ?? [];
     const offsets = await Promise.all(
       partitions.map(async ({ startOffset, endOffset }, partition) => {
         let offset = typeof place === "number" ? place : startOffset;
+        if (offset < startOffset || offset > endOffset) {
+          const why = `${name}/${partition} begins at ${startOffset} and ends at ${endOffset}`;
+          throw beyondEnd(offset, { startOffset, endOffset }, `cannot reset to ${offset}: ${why}`);
+        }
         if (place === "latest") offset = endOffset;
         else if (place instanceof Date) {
           const from = { kind: "timestamp", timestampMs: place.getTime() } as const;
@@ -194,7 +200,7 @@ export interface GroupDescription {
     readonly instance: string;
     readonly topics: readonly string[];
   }[];
-  /** All partitions that the group has committed offsets of, or that its members own. */
+  /** All partitions of the group's topics. */
   readonly positions: readonly GroupPosition[];
 }
 
@@ -204,29 +210,47 @@ export async function describeGroups(
   name: string,
   signal?: AbortSignal,
 ): Promise<readonly GroupDescription[]> {
-  const request = listGroupsRequest.encode({ name, consistency: "linearizable" });
-  const rest = { signal, ...LEADER, isRead: true } as const;
-  const list = callOf(`${GROUPS}/ListGroups`, request, listGroupsResponse.decode, rest);
-  const { groups } = await client.call(list);
+  const groups: ListedGroup[] = [];
+  let from = "";
+  do {
+    const request = listGroupsRequest.encode({ name, consistency: "linearizable", from });
+    const rest = { signal, ...LEADER, isRead: true } as const;
+    const page = await client.call(
+      callOf(`${GROUPS}/ListGroups`, request, listGroupsResponse.decode, rest),
+    );
+    groups.push(...page.groups);
+    from = page.next;
+  } while (from !== "");
   const { topics } = await client.call(listTopicsCall("", signal));
   const bounds = new Map(topics.map((topic) => [topic.name, topic.partitions]));
-  return groups.map(({ name: group, members, offsets }) => {
-    const positions = new Map<number, GroupPosition>();
-    const add = ({ id, topic, partition }: TopicPartition, more: Partial<GroupPosition>) => {
-      const { startOffset = 0, endOffset = 0 } = bounds.get(topic)?.[partition] ?? {};
-      const known = positions.get(id) ?? { topic, partition, offset: null, member: null };
-      positions.set(id, { ...known, startOffset, endOffset, ...more });
-    };
-    for (const { partition, offset } of offsets) if (partition !== null) add(partition, { offset });
-    for (const { id: member, partitions } of members) {
-      for (const partition of partitions) add(partition, { member });
-    }
-    const sorted = [...positions.values()].sort((a, b) => {
-      return a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1;
-    });
-    const plain = members.map(({ id, instance, topics: wanted }) => {
-      return { id, instance, topics: wanted };
-    });
-    return { name: group, members: plain, positions: sorted };
-  });
+  return groups.map((group) => ({
+    name: group.name,
+    members: group.members.map(({ id, instance, topics }) => ({ id, instance, topics })),
+    positions: positionsOf(group, bounds),
+  }));
+}
+
+function positionsOf(
+  { topics, members, offsets }: ListedGroup,
+  bounds: ReadonlyMap<string, readonly LogBounds[]>,
+): GroupPosition[] {
+  const keyOf = (place: { topic: string; partition: number } | null) =>
+    `${place?.topic}/${place?.partition}`;
+  const next = new Map(offsets.map(({ partition, offset }) => [keyOf(partition), offset]));
+  const owners = new Map(
+    members.flatMap(({ id, partitions }) => partitions.map((place) => [keyOf(place), id] as const)),
+  );
+  // Older servers do not send `topics`.
+  const names = new Set([
+    ...topics,
+    ...members.flatMap((member) => member.topics),
+    ...offsets.map(({ partition }) => partition?.topic ?? ""),
+  ]);
+  return [...names].sort().flatMap((topic) =>
+    (bounds.get(topic) ?? []).map(({ startOffset, endOffset }, partition) => {
+      const key = keyOf({ topic, partition });
+      const [offset, member] = [next.get(key) ?? null, owners.get(key) ?? null];
+      return { topic, partition, offset, member, startOffset, endOffset };
+    }),
+  );
 }

@@ -42,7 +42,7 @@ export async function offsetsOf(
   name: string,
   signal?: AbortSignal,
 ): Promise<readonly CommittedOffset[]> {
-  const request = listGroupsRequest.encode({ name, consistency: "linearizable" });
+  const request = listGroupsRequest.encode({ name, consistency: "linearizable", from: null });
   const rest = { signal, ...LEADER, isRead: true } as const;
   const call = callOf(`${GROUPS}/ListGroups`, request, listGroupsResponse.decode, rest);
   const { groups } = await client.call(call).catch((error) => {

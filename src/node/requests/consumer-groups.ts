@@ -1,19 +1,18 @@
 // Consumer groups at this node. While it leads, the machine of src/groups decides who owns which
 // partition, and each of its generations becomes an entry of the log.
 
-import type { Answer, GroupInfo, PartitionPlace } from "../../base/client-requests.ts";
 import { controlDraft } from "../../base/control.ts";
 import type { Fault } from "../../base/faults.ts";
+import { KAFKA_LEVEL } from "../../base/features.ts";
 import type { GroupAnswer, GroupRequest } from "../../base/group-requests.ts";
-import type { GroupCommit } from "../../base/groups.ts";
-import type { Instant, LogIndex, NodeId, PartitionId, RequestId, Term } from "../../base/ids.ts";
+import { CONSUMER_TYPE, type Generation, type GroupCommit } from "../../base/groups.ts";
+import type { Instant, LogIndex, NodeId, RequestId, Term } from "../../base/ids.ts";
 import { Groups } from "../../groups/groups.ts";
 import type { GroupOutput } from "../../groups/protocol.ts";
-import type { GroupWithOffsets } from "../../state/groups.ts";
-import type { TopicState } from "../../state/topic-state.ts";
 import type { Clocks } from "../duties/clocks.ts";
 import type { AnswerOutput } from "../output.ts";
 import type { Replica } from "../replica.ts";
+import { placesOf } from "./group-reads.ts";
 
 /** What the groups need to know about the other members of the cluster. */
 export interface GroupPeers {
@@ -41,7 +40,8 @@ export class ConsumerGroups {
     this.#peers = peers;
     this.#machine = new Groups({
       partitionsOf: (topic) => replica.state.topics.partitionsOf(topic),
-      generationOf: (group) => replica.state.topics.generationOf(group),
+      generationOf: (group) => replica.state.groups.generationOf(group),
+      isDeleted: (partition) => replica.state.topics.placeOf(partition) === null,
     });
   }
 
@@ -62,15 +62,23 @@ export class ConsumerGroups {
 
   /** A request of a member. This node leads. */
   request(now: Instant, id: RequestId, request: GroupRequest): void {
-    const isFirst = !this.#replica.state.topics.isUsed;
-    const nodes = isFirst ? this.#peers.withoutTopics().join(", ") : "";
     this.#waiting.set(id, request.group);
-    if (nodes !== "") {
-      this.#answer(id, { kind: "refused", fault: { code: "topics-unsupported", nodes } });
+    const fault = this.#refusalOfMember(request);
+    if (fault !== null) {
+      this.#answer(id, { kind: "refused", fault });
       return;
     }
     this.#follow(now);
     this.#machine.step(now, { kind: "request", id, request });
+  }
+
+  #refusalOfMember({ kind, group }: GroupRequest): Fault | null {
+    const { topics, groups, end } = this.#replica.state;
+    const nodes = topics.isUsed ? "" : this.#peers.withoutTopics().join(", ");
+    if (nodes !== "") return { code: "topics-unsupported", nodes };
+    return kind === "join" || kind === "classic-join"
+      ? groups.checkRoom(group, end.timestamp)
+      : null;
   }
 
   /** Why a commit of a member is refused before it is proposed; null if the log decides. */
@@ -106,7 +114,7 @@ export class ConsumerGroups {
     const { topicsChangedIndex } = state.topics;
     if (term !== this.#ledTerm) {
       this.#ledTerm = term;
-      const groups = term === null ? [] : state.topics.groupsInUse();
+      const groups = term === null ? [] : state.groups.inUse();
       this.#machine.step(now, term === null ? { kind: "follow" } : { kind: "lead", term, groups });
     } else if (topicsChangedIndex !== this.#topicsChangedIndex && isLeader) {
       this.#machine.step(now, { kind: "topics-changed" });
@@ -114,10 +122,14 @@ export class ConsumerGroups {
     this.#topicsChangedIndex = topicsChangedIndex;
   }
 
-  #propose(now: Instant, change: GroupOutput["changes"][number]): void {
-    const { group, generation } = change;
-    const step = (at: Instant, kind: "begun" | "not-begun") =>
-      this.#machine.step(at, { kind, group, generation: generation.number });
+  #propose(now: Instant, { group, generation }: GroupOutput["changes"][number]): void {
+    const change = {
+      kind: "generation",
+      group,
+      generation: this.#withFormer(group, generation),
+    } as const;
+    const step = (at: Instant, kind: "begun" | "not-begun", fault?: Fault) =>
+      this.#machine.step(at, { kind, group, generation: generation.number, fault });
     const replica = this.#replica;
     replica.settleEvents();
     // A group without members expires some time after this entry, so the entry needs the present
@@ -128,13 +140,26 @@ export class ConsumerGroups {
     const time = this.#clocks.stamp(now, made, end.timestamp, isAlone, replica.logTimeSince);
     const draft = controlDraft({ kind: "group", change }, time);
     const isLeader = replica.raft?.role === "leader";
-    const isNew = replica.state.admit(draft, { expectedEndOffset: null }).kind === "new";
-    if (!isLeader || !isNew) step(now, "not-begun");
+    const admission = replica.state.admit(draft, { expectedEndOffset: null });
+    if (admission.kind === "refused") step(now, "not-begun", admission.fault);
+    else if (!isLeader) step(now, "not-begun");
     else {
       replica.propose(now, draft, ({ kind }, then) => {
         step(then, kind === "committed" ? "begun" : "not-begun");
       });
     }
+  }
+
+  /** A group whose last member has gone keeps its topics, so that its lag still counts them. */
+  #withFormer(name: string, generation: Generation): Generation {
+    const { groups, committed, featureLevel } = this.#replica.state;
+    const last = groups.view(name, committed.timestamp)?.group.generation;
+    if (generation.members.length > 0 || last === undefined || featureLevel < KAFKA_LEVEL)
+      return generation;
+    // Kafka's tools take a topic away from a classic group by deleting its offsets.
+    const wanted = last.protocol === null ? last.members.flatMap(({ topics }) => topics) : [];
+    const former = { type: last.protocol?.type ?? CONSUMER_TYPE, topics: [...new Set(wanted)] };
+    return { ...generation, former };
   }
 
   #answer(requestId: RequestId, answer: GroupAnswer): void {
@@ -146,47 +171,10 @@ export class ConsumerGroups {
       this.#output.answer({ kind: "fault", requestId, fault: known });
       return;
     }
-    const { topics } = this.#replica.state;
-    const partitions = answer.kind === "assigned" ? answer.partitions : [];
-    const places = partitions.flatMap((id) => placeOf(topics, id) ?? []);
+    const places = placesOf(
+      this.#replica.state,
+      answer.kind === "assigned" ? answer.partitions : [],
+    );
     this.#output.answer({ kind: "group-member", requestId, answer, places });
   }
-}
-
-/** The committed groups with these names, or all, as clients see them. */
-export function groupsAnswer(
-  requestId: RequestId,
-  { topics, committed }: Replica["state"],
-  names: readonly string[] | null,
-): Answer {
-  const { timestamp: now } = committed;
-  const found =
-    names === null ? topics.groups(now) : names.flatMap((name) => topics.group(name, now) ?? []);
-  return { kind: "groups", requestId, groups: found.map((group) => infoOf(topics, group)) };
-}
-
-function infoOf(topics: TopicState, { name, generation, offsets, timestamp }: GroupWithOffsets) {
-  const members = generation.members.map(({ id, instance, topics: wanted, partitions }) => {
-    const places = partitions.flatMap((partition) => placeOf(topics, partition) ?? []);
-    return { id, instance, topics: wanted, partitions: places };
-  });
-  const committed = offsets.flatMap(({ partition, offset, metadata }) => {
-    const place = placeOf(topics, partition);
-    return place === null ? [] : [{ ...place, offset, metadata }];
-  });
-  const info: GroupInfo = {
-    name,
-    generation: generation.number,
-    protocol: generation.protocol,
-    members,
-    offsets: committed,
-    timestamp,
-  };
-  return info;
-}
-
-/** Null if the topic was deleted. */
-function placeOf(topics: TopicState, id: PartitionId): PartitionPlace | null {
-  const place = topics.placeOf(id);
-  return place === null ? null : { id, ...place };
 }

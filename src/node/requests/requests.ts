@@ -20,8 +20,9 @@ import type { Replica } from "../replica.ts";
 import type { AppendRequest, Appends } from "./appends.ts";
 import { type Backups, ENTRY_REPAIRED } from "./backups.ts";
 import { hasCompactedEntry } from "./compacted-entries.ts";
-import { type ConsumerGroups, groupsAnswer } from "./consumer-groups.ts";
+import type { ConsumerGroups } from "./consumer-groups.ts";
 import type { Fetches } from "./fetches.ts";
+import { groupsAnswer, partitionsAnswer } from "./group-reads.ts";
 import type { ReadIndexRequest, Reads } from "./reads.ts";
 
 /**
@@ -92,7 +93,8 @@ export class Requests implements Duty {
         this.#memberRequest(now, request);
         return;
       case "read-groups":
-        this.#readGroups(request.requestId, request.names);
+      case "read-partitions":
+        this.#readForGroups(request);
         return;
       case "read-topics":
         this.#readTopics(request.requestId, request.names);
@@ -212,11 +214,14 @@ export class Requests implements Duty {
     else this.#parts.groups.request(now, requestId, request);
   }
 
-  #readGroups(requestId: RequestId, names: readonly string[] | null): void {
+  #readForGroups(
+    request: Extract<ClientRequest, { kind: "read-groups" | "read-partitions" }>,
+  ): void {
     const { standing, replica, output } = this.#parts;
     const fault = standing.notReading();
-    if (fault !== null) this.#refuse(requestId, fault);
-    else output.answer(groupsAnswer(requestId, replica.state, names));
+    if (fault !== null) this.#refuse(request.requestId, fault);
+    else if (request.kind === "read-groups") output.answer(groupsAnswer(replica.state, request));
+    else output.answer(partitionsAnswer(replica.state, request));
   }
 
   #readTopics(requestId: RequestId, names: readonly string[] | null): void {

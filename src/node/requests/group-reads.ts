@@ -1,0 +1,107 @@
+// What clients and metrics read about consumer groups and their partitions. Any member answers, from
+// its committed state.
+
+import type {
+  Answer,
+  ClientRequest,
+  GroupInfo,
+  PartitionPlace,
+} from "../../base/client-requests.ts";
+import type { PartitionId } from "../../base/ids.ts";
+import type { GroupView } from "../../state/groups.ts";
+import type { State } from "../../state/state.ts";
+
+/** A page of the list ends once its groups weigh this much. */
+const PAGE_WEIGHT = 10_000;
+
+export function groupsAnswer(
+  state: State,
+  { requestId, names, from = "" }: Extract<ClientRequest, { kind: "read-groups" }>,
+): Answer {
+  const groups: GroupInfo[] = [];
+  let weight = 0;
+  for (const name of names ?? state.groups.names().filter((each) => each >= from)) {
+    if (names === null && weight >= PAGE_WEIGHT)
+      return { kind: "groups", requestId, groups, next: name };
+    const view = state.groups.view(name, state.committed.timestamp);
+    if (view === null) continue;
+    const info = infoOf(state, view);
+    groups.push(info);
+    weight += info.offsets.reduce(
+      (sum, { metadata }) => sum + metadata.length / 64,
+      weightOf(view),
+    );
+  }
+  return { kind: "groups", requestId, groups };
+}
+
+export function partitionsAnswer(
+  { topics }: State,
+  request: Extract<ClientRequest, { kind: "read-partitions" }>,
+): Answer {
+  const partitions = request.partitions.map((named) => {
+    if (typeof named === "number") {
+      const place = topics.placeOf(named);
+      if (place === null)
+        return { code: "unknown-partition", topic: "", partition: named, partitions: 0 } as const;
+      const { startOffset, endOffset } = topics.committedRecords(named);
+      return { id: named, ...place, startOffset, endOffset };
+    }
+    const found = topics.committedPartition(named);
+    if ("fault" in found) return found.fault;
+    const { id, ordinal, startOffset, endOffset } = found;
+    return { id, topic: named.name, partition: ordinal, startOffset, endOffset };
+  });
+  return { kind: "partitions", requestId: request.requestId, partitions };
+}
+
+/** About the number of items in a description of the group. */
+export function weightOf({ group, offsets }: GroupView): number {
+  let weight = 1 + offsets.length;
+  for (const { topics, partitions } of group.generation.members)
+    weight += 1 + topics.length + partitions.length;
+  return weight;
+}
+
+/** The topics that a group's members want, or wanted last, and those in which it has offsets. */
+export function topicsOf({ topics }: State, { group, offsets }: GroupView): string[] {
+  const { members, former } = group.generation;
+  const names = new Set(former?.topics);
+  for (const list of new Set(members.map((member) => member.topics)))
+    for (const name of list) names.add(name);
+  for (const { partition } of offsets) names.add(topics.placeOf(partition)?.topic ?? "");
+  return [...names].filter((name) => topics.partitionsOf(name).length > 0).sort();
+}
+
+/** Without those of deleted topics. */
+export function placesOf({ topics }: State, ids: readonly PartitionId[]): PartitionPlace[] {
+  const places: PartitionPlace[] = [];
+  for (const id of ids) {
+    const place = topics.placeOf(id);
+    if (place !== null) places.push({ id, topic: place.topic, partition: place.partition });
+  }
+  return places;
+}
+
+function infoOf(state: State, view: GroupView): GroupInfo {
+  const { name, generation, timestamp } = view.group;
+  const members = generation.members.map(({ id, instance, topics, partitions }) => {
+    return { id, instance, topics, partitions: placesOf(state, partitions) };
+  });
+  const offsets: GroupInfo["offsets"][number][] = [];
+  for (const stored of view.offsets) {
+    const place = state.topics.placeOf(stored.partition);
+    if (place !== null) offsets.push(Object.assign({ id: stored.partition }, stored, place));
+  }
+  offsets.sort((a, b) => a.id - b.id);
+  const { number, protocol } = generation;
+  return {
+    name,
+    generation: number,
+    protocol,
+    members,
+    topics: topicsOf(state, view),
+    offsets,
+    timestamp,
+  };
+}

@@ -1,0 +1,40 @@
+// The service in front of a real node in virtual time, with access rules.
+
+import { SIM_PACKING } from "../../sim/clients/sim-packing.ts";
+import { SERVICE_OPTIONS } from "../../sim/programs/node-service.ts";
+import { KAFKA_LEVEL } from "../../src/base/features.ts";
+import type { WallMs } from "../../src/base/ids.ts";
+import { after, millis } from "../../src/base/ids.ts";
+import { LogService } from "../../src/service/log-service.ts";
+import { runAlone } from "../node/lone-node.ts";
+
+/** "root" may do anything, and any other subject may consume the objects of `allowed`. */
+export function loneService(
+  allowed: readonly string[] = [],
+  featureLevelMax: number = KAFKA_LEVEL,
+) {
+  const { host, answers, timeline } = runAlone({ options: { featureLevelMax } });
+  const allows = (subject: string, object: string, action: string) =>
+    subject === "root" || (action === "consume" && allowed.includes(object));
+  const clock = { now: () => timeline.now, wall: () => Date.UTC(2030, 0) as WallMs };
+  const service = new LogService(
+    { ...SERVICE_OPTIONS, recordBytesMax: 1000, batchBytesMax: 10_000 },
+    { authorizer: { allows }, clock, packing: SIM_PACKING, telemetry: { notice: () => undefined } },
+  );
+  service.attach(host);
+  /** Lets time pass until `work` is done. */
+  const run = async <Result>(work: Result | Promise<Result>): Promise<Result> => {
+    let isDone = false;
+    const result = Promise.resolve(work).finally(() => {
+      isDone = true;
+    });
+    while (!isDone) {
+      timeline.advanceTo(after(timeline.now, millis(10)));
+      for (const answer of answers.splice(0)) service.answer(answer);
+      service.expire();
+      await new Promise(setImmediate);
+    }
+    return result;
+  };
+  return { service, host, run };
+}
