@@ -57,8 +57,9 @@ export class ServedRecords implements Observer {
     const partition = this.#partition(topic?.name ?? DEFAULT_TOPIC, topic?.partition ?? 0);
     const bounds = answer.kind === "fault" ? answer.fault : answer;
     const told = "startOffset" in bounds ? bounds.startOffset : 0;
-    const start = topic === undefined ? node.host?.status().startOffset : told;
-    partition.startOffset = Math.max(partition.startOffset, start ?? 0);
+    // A full node drops records before their trim is committed, so it may tell a later start.
+    const committed = topic === undefined ? node.host?.status().startOffset : 0;
+    partition.startOffset = Math.max(partition.startOffset, told ?? 0, committed ?? 0);
     if (answer.kind !== "fetched") return;
     let next: number = from;
     const skipTo = (end: number) => {

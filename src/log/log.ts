@@ -57,7 +57,7 @@ import { Reader, type ReadRequest } from "./reads/reader.ts";
 import { ResidentTail } from "./reads/resident-tail.ts";
 import { type OpenDirectory, openDirectory, openedOf } from "./recovery/opening.ts";
 import { Refused } from "./recovery/refusal.ts";
-import { CorruptEntries, type CorruptEntry, isFrameOf } from "./repair/corrupt-entries.ts";
+import { CorruptEntries, type CorruptEntry, isFrameOf, keepSubstitute } from "./repair/corrupt-entries.ts";
 import { Refill, type RefilledStart, type RefillParts } from "./repair/refill.ts";
 import { Scrub } from "./repair/scrub.ts";
 import { replaceFile } from "./replace-file.ts";
@@ -544,6 +544,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
     const scanning = { identity, chunkBytes: options.sizes?.scanChunkBytes };
     const scrub = new Scrub({ ...scanning, runner, segments, corruptEntries, damaged, differs });
     const changed = {
+      damaged,
       moved: (segment: Segment) => forgetCopied(segment, resident, reader),
       copied: () => maintenance.cachesChanged(),
     };
@@ -850,7 +851,9 @@ function restore(
   const corrupt = corruptEntries.at(event.index);
   if (corrupt === null) return;
   const { head, segment } = corrupt;
-  if (isFrameOf(head, event.frame)) maintenance.handle(event);
+  const fits = isFrameOf(head, event.frame);
+  if (!fits && !segment.isReleased) keepSubstitute(corrupt, event.frame);
+  if (fits) maintenance.handle(event);
   else if (segment.isReleased) cleaner.restore(event);
   // There is no room for the copy, and a new segment would take what is left for trims.
   else if (space.isFull) return;

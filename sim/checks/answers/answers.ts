@@ -313,7 +313,7 @@ export class Answers extends Checker {
     if (now === null || endOffset === null || from >= endOffset) return;
     // A node may have trimmed more than it knew, before a restart or with a snapshot. It does not
     // need records that no node has to keep.
-    if (from < this.#state.furthestStart) return;
+    if (Math.max(from + 1, fault.startOffset) <= this.#state.furthestStart) return;
     const first = `the log has the records from ${this.#state.startOffset}, ${node} those to ${now.endOffset}`;
     const says = `${node} says that offset ${from} is out of range (its log: ${fault.startOffset} to ${fault.endOffset})`;
     this.#found("trimmed-read", node, first, says);

@@ -289,6 +289,12 @@ export class Reader {
     }
   }
 
+  #substituteOf(index: LogIndex): Answer {
+    const entry = this.#parts.corruptEntries.at(index)?.substitute;
+    if (entry === undefined) return { kind: "failed", fault: BEING_RESTORED };
+    return { kind: "entries", entries: [entry] };
+  }
+
   /** Null if the log has changed meanwhile. */
   *#tryPartition(request: PartitionRequest, watch: Watch): Flow<Answer | null> {
     const entries = yield* whileUnchanged(this.#partitions.read(request), watch);
@@ -333,7 +339,7 @@ export class Reader {
       return { kind: "entries", entries: resident.slice(first, last, bytesMax) };
     }
     const firstCorrupt = this.#parts.corruptEntries.firstFrom(first);
-    if (firstCorrupt === first) return { kind: "failed", fault: BEING_RESTORED };
+    if (firstCorrupt === first) return this.#substituteOf(first);
     const segment = segments.of(first);
     const lastResident = resident.firstIndex - 1;
     const lastOnDisk = Math.min(

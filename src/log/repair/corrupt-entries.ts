@@ -9,7 +9,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { equalBytes, type FrozenBytes } from "../../base/encoding/bytes.ts";
-import { type EntryHead, FRAME_HEADER_BYTES } from "../../base/entry.ts";
+import { type Entry, type EntryHead, FRAME_HEADER_BYTES } from "../../base/entry.ts";
 import type { LogIndex, Position } from "../../base/ids.ts";
 import { DiskError, type Flow, perform, readAt } from "../flow.ts";
 import { decodeFrame, FRAME_LIMITS } from "../format/frame.ts";
@@ -26,6 +26,11 @@ export interface CorruptEntry {
   readonly head: EntryHead;
   readonly segment: Segment;
   readonly position: Position;
+  /**
+   * A peer's version of another length, which reads return until the segment is copied. The copy
+   * waits for a checkpoint, and that waits until a user's state machine has read this entry.
+   */
+  substitute?: Entry;
 }
 
 export class CorruptEntries {
@@ -161,6 +166,12 @@ export function isVersionOf(head: EntryHead, frame: FrozenBytes): boolean {
   if (entry.isCompacted !== true && head.isCompacted !== true) return false;
   const isSame = FIELDS.every((field) => entry[field] === head[field] || COMPACTED.has(field));
   return isSame && entry.partition?.id === head.partition?.id;
+}
+
+/** Keeps a frame that `isVersionOf` has accepted. */
+export function keepSubstitute(corrupt: CorruptEntry, frame: FrozenBytes): void {
+  const decoded = decodeFrame(frame, 0, FRAME_LIMITS);
+  if (decoded.kind === "entry") corrupt.substitute = decoded.entry;
 }
 
 /** Compaction changes these fields. */

@@ -10,6 +10,7 @@
 // Only segments that a checkpoint covers are copied: their entries are committed, and are not
 // applied again from this disk.
 
+import type { Fault } from "../../base/faults.ts";
 import { assert } from "../../base/assert.ts";
 import {
   concat,
@@ -74,6 +75,7 @@ export interface CleanerParts {
   /** Locked while files of segments or checkpoints are removed or renamed. */
   readonly mutex: Mutex;
   readonly catalogue: Catalogue;
+  readonly damaged: (segment: Segment, fault: Fault) => void;
   /** Called when the entries of a segment have moved to other positions. */
   readonly moved: (segment: Segment) => void;
   /**
@@ -196,6 +198,10 @@ export class Cleaner {
     let copy: Copy | null = null;
     try {
       copy = yield* copyOf(old, file, request, this.#parts);
+      // No reader meets damage among removed records, and it would keep their space from being freed.
+      const damage = { file: old.store, position: 0 as Position, what: "it cannot be copied" };
+      if (copy === null && this.#parts.segments.has(old))
+        this.#parts.damaged(old, { code: "damaged", ...damage });
     } catch (thrown) {
       // It is no error if a trim has removed the old store, or if a full disk has no room for a
       // copy.
@@ -300,7 +306,7 @@ interface Copy {
 
 /**
  * Writes the entries of a segment into `file`, without the records that are not needed, and syncs
- * it. Null if the segment is damaged, which readers and scrubs report, or if it was misread.
+ * it. Null if the segment is damaged, or if it was misread.
  */
 function* copyOf(
   old: Segment,

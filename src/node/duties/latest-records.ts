@@ -99,6 +99,8 @@ export class LatestRecords implements Compaction {
     this.#lowest = null;
     for (const { offsetDelta, key, value } of records) {
       const offset = (partition.offset + offsetDelta) as Offset;
+      // The first batch may begin with trimmed records.
+      if (offset < latest.from) continue;
       latest.end = (offset + 1) as Offset;
       if (!latest.entries.has(blockOf(offset))) {
         latest.entries.set(blockOf(offset), entry.index);

@@ -144,9 +144,11 @@ export class EntryRepair implements Duty {
     this.#next = after(now, this.#patience);
     this.#asked = null;
     const { self, state, raft } = this.#replica;
-    const wanted = corruptEntries.find(({ head }) => {
+    const missing = corruptEntries.filter(({ head }) => {
       return head.index <= state.committed.index && !this.#trimmed.has(head.index);
     });
+    // The repair of an entry with a substitute may wait until later entries can be read.
+    const wanted = missing.find(({ substitute }) => substitute === undefined) ?? missing[0];
     const leader = raft?.leader ?? null;
     const others = state.membership.members.map(({ id }) => id).filter((id) => id !== leader);
     const peers = (leader === null ? others : [leader, ...others]).filter((id) => {
