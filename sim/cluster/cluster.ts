@@ -22,7 +22,7 @@ import type { Timeline } from "../world/timeline.ts";
 import type { SimComputer } from "./computer.ts";
 import { DiskDamage } from "./disk-damage.ts";
 import { type LeftDisk, proveNoQuorum } from "./excuse.ts";
-import { logIn } from "./node-files.ts";
+import { furthestIndexOn, logIn } from "./node-files.ts";
 import { Quorums, takesPart } from "./quorums.ts";
 import { Replacements } from "./replacements.ts";
 
@@ -254,9 +254,13 @@ export class SimCluster {
     const left = this.#ours.filter(({ isLost, isOutside }) => !isLost && !isOutside);
     // While all nodes are there, a trim must free any number of full disks.
     const spareBytes = left.length === this.#ours.length ? Infinity : reserveBytesOf(options);
-    const disks = left.flatMap(({ disk, isRolledBack }): LeftDisk[] => {
+    const disks = left.flatMap(({ disk, isRolledBack: isCopy, replacedAtIndex }): LeftDisk[] => {
       const log = logIn(disk.writtenImage(), options.producersMax);
       const hasRoomFor = (bytes: number) => bytes <= spareBytes || disk.hasRoomFor(bytes);
+      // A copy with all entries, new ones among them, has caught up, whatever its node says.
+      const isRolledBack =
+        isCopy &&
+        (log?.end.index ?? 0) < Math.max(replacedAtIndex + 1, furthestIndexOn(this.#ours));
       const isDamaged = disk.isDamaged || disk.hasWrongNames;
       return log === null ? [] : [{ ...log, isDamaged, isRolledBack, hasRoomFor }];
     });

@@ -97,6 +97,8 @@ export class SimComputer extends SimServer implements Computer {
   /** Its disk is a copy of another node's disk. */
   isCopy = false;
   isRolledBack = false;
+  /** The end of the longest log on any disk when this one was replaced. */
+  replacedAtIndex = 0;
   isGossipCut = false;
   /** The entries of a backup that the node may load while its log is empty; null for none. */
   backup: readonly Entry[] | null = null;
@@ -333,6 +335,7 @@ export class SimComputer extends SimServer implements Computer {
 
   #noticed(notice: Notice): void {
     this.#parts.digest.mixText(notice.what);
+    // As the agent does, which then stops treating the directory as a copy.
     if (notice.what === "copy-caught-up") this.isRolledBack = false;
     if (notice.what === "founded-twice") {
       this.#isDisputed = true;

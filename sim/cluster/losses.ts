@@ -3,6 +3,7 @@
 // failed assertion, or a record that no client wrote.
 
 import type { LogIndex, NodeId } from "../../src/base/ids.ts";
+import type { RaftMessage } from "../../src/raft/protocol.ts";
 import type { Computer, Observer, Stage, Violation } from "../observe/observer.ts";
 import { describeSilentLoss, type SilentLoss } from "./silent-loss.ts";
 
@@ -54,6 +55,8 @@ export class Losses implements Observer {
   readonly #shortened = new Map<NodeId, { readonly life: number; readonly from: LogIndex }>();
   /** Computers that have run on a disk with less than it had confirmed. */
   readonly #forgetful = new Set<Computer>();
+  /** Leaders whose entries such a computer has refused. */
+  readonly #refused = new Set<NodeId | null>();
   #emptied = 0;
   #hasForked = false;
 
@@ -100,7 +103,8 @@ export class Losses implements Observer {
   /** True if lost data explains the violation, which is then noted. */
   maybeExplain({ property, facts, node }: Omit<Violation, "at">): boolean {
     if (property === "recovered-log" && this.#lacksOnlyLostEntries(node)) return true;
-    if (property === "peers-make-sense" && this.#isTrueReport(facts[0] ?? "")) return true;
+    // A leader is right to complain of a follower whose disk has lost what it acknowledged.
+    if (property === "peers-make-sense" && this.#refused.has(node)) return true;
     const isCaused = [...this.#kinds].some((kind) => CAUSES[kind].includes(property));
     if (!isCaused && (!this.#hasForked || SURVIVE_FORKS.includes(property))) return false;
     this.#hasForked ||= FORKS.includes(property);
@@ -130,11 +134,9 @@ export class Losses implements Observer {
     return node.raft.lastIndex >= lost.from - 1;
   }
 
-  /** A leader is right to complain of a follower whose disk has lost what it acknowledged. */
-  #isTrueReport(complaint: string): boolean {
-    return [...this.#forgetful].some(({ member }) =>
-      new RegExp(`\\b${member}/\\w+ has lost entries`).test(complaint),
-    );
+  frameTaken({ name }: Computer, from: NodeId, message: RaftMessage | null): void {
+    if (message?.kind !== "append-reply" || message.conflict === null) return;
+    if ([...this.#forgetful].some((node) => node.name === from)) this.#refused.add(name);
   }
 
   #note(kind: LossKind, what: string): void {

@@ -106,3 +106,11 @@ export function logIn(image: DiskImage, producersMax: number): DiskLog | null {
   const self = memberId(nodeName, instanceId);
   return { self, entries, end: tail.at(-1) ?? base, membership, hasLostEnd };
 }
+
+/** The end of the longest log on the disks of these computers. */
+export function furthestIndexOn(
+  computers: readonly { readonly disk: { writtenImage(): DiskImage } }[],
+): number {
+  const logs = computers.map(({ disk }) => logIn(disk.writtenImage(), Number.MAX_SAFE_INTEGER));
+  return Math.max(0, ...logs.map((log) => log?.end.index ?? 0));
+}

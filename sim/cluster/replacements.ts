@@ -12,6 +12,7 @@ import type { DiskImage } from "../world/disk-view.ts";
 import type { Timeline } from "../world/timeline.ts";
 import type { SimComputer } from "./computer.ts";
 import type { DiskDamage } from "./disk-damage.ts";
+import { furthestIndexOn } from "./node-files.ts";
 import type { Quorums } from "./quorums.ts";
 import { backupOf, restoredDisk } from "./restored-disk.ts";
 
@@ -188,6 +189,7 @@ export class Replacements {
     const isOlder = planned.kind !== "wipe";
     const returns = planned.kind === "rollback" || planned.returns;
     computer.isRolledBack = planned.kind === "rollback";
+    computer.replacedAtIndex = furthestIndexOn(this.#parts.computers);
     const image = isOlder ? (this.#images.get(planned) ?? NOTHING) : NOTHING;
     computer.replaceDisk(image, isOlder ? planned.ageMs : null);
     computer.backup = this.#backups.get(planned) ?? null;

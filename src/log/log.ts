@@ -57,7 +57,12 @@ import { Reader, type ReadRequest } from "./reads/reader.ts";
 import { ResidentTail } from "./reads/resident-tail.ts";
 import { type OpenDirectory, openDirectory, openedOf } from "./recovery/opening.ts";
 import { Refused } from "./recovery/refusal.ts";
-import { CorruptEntries, type CorruptEntry, isFrameOf, keepSubstitute } from "./repair/corrupt-entries.ts";
+import {
+  CorruptEntries,
+  type CorruptEntry,
+  isFrameOf,
+  keepSubstitute,
+} from "./repair/corrupt-entries.ts";
 import { Refill, type RefilledStart, type RefillParts } from "./repair/refill.ts";
 import { Scrub } from "./repair/scrub.ts";
 import { replaceFile } from "./replace-file.ts";
@@ -388,6 +393,11 @@ export class Log implements Machine<LogEvent, LogOutput> {
    */
   get cleanedTo(): LogIndex {
     return this.#opened?.cleaner.cleanedTo ?? NO_INDEX;
+  }
+
+  /** Whether the last pass of `clean` skipped a segment, as it does on a full disk. */
+  get isCleaningUnfinished(): boolean {
+    return this.#opened?.cleaner.isUnfinished ?? false;
   }
 
   /** Bytes of records that `clean` has freed since the start. */

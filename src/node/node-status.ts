@@ -192,9 +192,13 @@ export const MACHINE_LOST =
   "the log was trimmed, and its checkpoint has no state of this program's machine: start with the " +
   "directory of a node that ran with the machine, or with an empty one in such a cluster";
 
-export function describeDivergence(leader: string): string {
+export function describeDivergence(leader: string, contradiction?: string): string {
+  const what =
+    contradiction === undefined
+      ? "lacks entries that this node knows as committed"
+      : `sent an entry that contradicts this node's entries (expected: ${contradiction})`;
   return (
-    `the leader ${leader} lacks entries that this node knows as committed, so other members have ` +
+    `the leader ${leader} ${what}, so other members have ` +
     "lost data or were rolled back. This node keeps them and stops. Save its records with `cairn " +
     "log dump`, or make a new cluster of it with `cairn recover`; to give them up, start it with " +
     "an empty directory"

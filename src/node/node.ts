@@ -216,6 +216,10 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
     for (const duty of this.#duties.wake()) duty.onControlEntry?.(head, before);
   }
 
+  diverged(raft: Raft, contradiction: string): void {
+    this.#parts?.peers.diverged(raft.leader, raft.term, contradiction);
+  }
+
   afterOutput(output: RaftOutput, hasCommitted: boolean): void {
     const now = this.#now;
     if (hasCommitted) {

@@ -216,7 +216,7 @@ export type StopReason =
   | "log-damaged"
   /** Committed entries have valid checksums, but differ from those of a majority. */
   | "log-differs"
-  /** The leader lacks entries that this node knows as committed. */
+  /** The leader lacks entries that this node knows as committed, or contradicts its entries. */
   | "log-diverged"
   /** The data directory belongs to another node or cluster. */
   | "wrong-directory"

@@ -52,6 +52,7 @@ import type {
   Verdict,
 } from "../raft/protocol.ts";
 import { Raft } from "../raft/raft.ts";
+import { Contradiction } from "../state/contradiction.ts";
 import { State } from "../state/state.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import type { ReplicaMemory } from "./memory.ts";
@@ -101,6 +102,8 @@ export interface ReplicaListener {
   afterOutput(output: RaftOutput, hasCommitted: boolean): void;
   checkpointTaken(): void;
   snapshotInstalled(): void;
+  /** An entry from the leader contradicts the state. */
+  diverged(raft: Raft, contradiction: string): void;
   /** The cluster that the leader named in its hello; null when it named none. */
   foundingOf(leader: MemberId): Founding | null;
 }
@@ -229,7 +232,15 @@ export class Replica implements Storage {
     }
     this.#listener.beforeOutput(raft, output);
     const { index } = this.#state.committed;
-    this.#performWrite(output);
+    try {
+      this.#performWrite(output);
+    } catch (thrown) {
+      if (!(thrown instanceof Contradiction)) throw thrown;
+      // Raft has accepted an entry that must never be written or acknowledged.
+      this.#raft = null;
+      this.#listener.diverged(raft, thrown.message);
+      return true;
+    }
     if (output.commitIndex > this.#state.committed.index) this.#commit(output.commitIndex);
     // Readers wait for new records, whether they come with entries or with a snapshot.
     const hasCommitted = this.#state.committed.index > index;

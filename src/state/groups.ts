@@ -2,7 +2,7 @@
 // decides which commits are valid, so no leader can accept one of a member that lost its partition.
 // Groups without members expire by log time, which is equal on all nodes.
 
-import { assert } from "../base/assert.ts";
+import { assertFits } from "./contradiction.ts";
 import { concat, type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
 import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
 import { FieldReader, FieldWriter } from "../base/encoding/varint.ts";
@@ -273,7 +273,7 @@ export class GroupTable {
 
   #remove(name: string): void {
     const stored = this.#byName.get(name);
-    assert(stored !== undefined, "a group that is removed exists", name);
+    assertFits(stored !== undefined, "a group that is removed exists", name);
     this.#byName.delete(name);
     this.#count(-stored.offsets.size);
   }

@@ -3,6 +3,7 @@
 // partitions counts once for each.
 
 import { assert } from "../base/assert.ts";
+import { assertFits } from "./contradiction.ts";
 import {
   type EntryHead,
   type PartitionSpan,
@@ -176,7 +177,7 @@ export class ProducerTable {
   /** Applies an entry of the log. The leader's `check` found it new before it was proposed. */
   accept(head: EntryHead): void {
     const verdict = this.check(head, null);
-    assert(
+    assertFits(
       verdict.kind === "new",
       "a batch in the log is new to its producer",
       head.index,

@@ -31,6 +31,7 @@ import {
   defaultPage,
   encodeCheckpoint,
 } from "./checkpoint.ts";
+import { assertFits } from "./contradiction.ts";
 import { type Cursor, CursorTable, isExpired } from "./cursors.ts";
 import { type GroupLimits, GroupTable } from "./groups.ts";
 import { History, Versioned } from "./history.ts";
@@ -270,7 +271,7 @@ export class State {
 
   append(head: EntryHead): void {
     const broken = brokenLink(this.#end, head);
-    assert(broken === null, "an appended entry follows the last one", head.index, broken);
+    assertFits(broken === null, "an appended entry follows the last one", head.index, broken);
     this.#history.begin(head.index);
     if (head.producerId !== 0) this.#producersOf(partitionOf(head)).accept(head);
     const span = spanOf(head);

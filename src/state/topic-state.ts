@@ -1,7 +1,7 @@
 // The topics of the log: their settings, and where the records of each partition begin and end.
 // Readers get the committed topics. Appends and changes are checked against the latest ones.
 
-import { assert } from "../base/assert.ts";
+import { assertFits } from "./contradiction.ts";
 import type { PartitionInfo, TopicInfo, TopicPlace } from "../base/client-requests.ts";
 import { type Control, type EntryHead, type PartitionSpan, partitionOf } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
@@ -319,7 +319,7 @@ export class TopicState {
   append({ id, offset, count }: PartitionSpan, index: LogIndex): void {
     const before = this.#partitions.get(id);
     const { startOffset, endOffset, keptFrom, fence, fenceIndex } = before ?? NEW_PARTITION;
-    assert(offset === endOffset, "offsets in a partition have no gaps", offset, endOffset);
+    assertFits(offset === endOffset, "offsets in a partition have no gaps", offset, endOffset);
     this.#setPartition(id, before, {
       startOffset,
       endOffset: (offset + count) as Offset,
@@ -353,7 +353,7 @@ export class TopicState {
       if (before !== undefined) this.#delete(before);
       return;
     }
-    assert(change.kind === "create" || before !== undefined, "a configured topic exists");
+    assertFits(change.kind === "create" || before !== undefined, "a configured topic exists");
     const partitions = [...(before?.partitions ?? [])];
     let next = this.#nextPartition.latest;
     while (partitions.length < (change.partitions ?? 0)) partitions.push(next++ as PartitionId);

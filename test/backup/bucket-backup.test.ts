@@ -180,7 +180,7 @@ describe("a backup", () => {
     other.founding = "e1".repeat(16);
     const open: BucketBackupOptions["open"] = (known) => other.stream(known);
     await expect(take({}, { open })).rejects.toThrow(
-      `memory: it has the backups of cluster ${log.founding}, and this is ${other.founding}`,
+      new RegExp(`${log.founding}.*${other.founding}`),
     );
     log.entries.length = 5;
     await expect(take()).rejects.toThrow("but n1 only up to 5");

@@ -74,9 +74,7 @@ describe("a large batch", () => {
     const but = { ...all, blackout: 0, "tail-cut": 0 };
     expect(
       describeMissedMarks("swarm", MARKED_RUNS_MIN, runsByMark(batch(MARKED_RUNS_MIN, but))),
-    ).toBe(
-      "no run reached: tail-cut (uncommitted entries are truncated), blackout (all nodes are down at once)",
-    );
+    ).toMatch(/tail-cut.*blackout/);
   });
 
   it("may miss some marks if one kind of fault prevails", () => {

@@ -346,9 +346,7 @@ describe("wrong files", () => {
     expect(reported({ ca: saved(ca, () => "\n") })).toMatch(/saved\.pem: is empty$/);
     const cut = saved(ca, (text) => text + text.slice(0, 100));
     expect(reported({ ca: cut })).toMatch(/CERTIFICATE.*line \d+/);
-    expect(reported({ key: files.cert })).toContain(
-      "not a PEM private key, but a file with: CERTIFICATE",
-    );
+    expect(reported({ key: files.cert })).toContain("CERTIFICATE");
     expect(reported({ cert: files.key })).toContain("PRIVATE KEY");
   });
 

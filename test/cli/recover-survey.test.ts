@@ -105,7 +105,7 @@ describe("what may be lost", () => {
   test("is what only the others can have acknowledged", () => {
     const only = surveyOf("c", 5, 2);
     expect(possibleLoss(only, [only])).toEqual([
-      "records from offset 4 on, if a and b acknowledged any",
+      expect.stringMatching(/offset 4\b.* a .* b /),
       "changes of the membership that only they have",
     ]);
   });

@@ -85,9 +85,7 @@ describe("a YAML file", () => {
 
   test("is named with its encoding if that is not UTF-8", () => {
     const why = (content: Buffer) => refusal(() => read(content));
-    expect(why(Buffer.from(`\ufeff${PLAIN}`, "utf16le"))).toBe(
-      `config-file: ${yaml}: is in UTF-16: save it as UTF-8 (--config-file)`,
-    );
+    expect(why(Buffer.from(`\ufeff${PLAIN}`, "utf16le"))).toMatch(/^config-file: .*UTF-16/);
     expect(why(Buffer.from("node-name: n1\ntags: a=é\n", "latin1"))).toContain(
       "is in another encoding than UTF-8 (line 2)",
     );

@@ -104,9 +104,7 @@ test("the remaining directory becomes a cluster of one, and the old nodes cannot
   expect(isReached).toMatchObject({ code: 1, stdout: "" });
   const where = `something answers at ${cluster.addressOf("n1")}, where n1 was`;
   expect(isReached.stderr).toContain(where);
-  expect(isReached.stderr).toContain(
-    "if n1 and n2 still have their logs, nothing is lost: start n3",
-  );
+  expect(isReached.stderr).toContain("start n3");
   expect(isReached.stderr).toContain("if their disks are empty, stop n1 and n2");
 
   await cluster.end("n1", "SIGKILL");

@@ -199,6 +199,7 @@ describe("the cleaner", () => {
     clean(driver).run();
     expect(driver.poisoned).toBeNull();
     expect([...driver.disk.killImage().keys()]).toEqual(files);
+    expect(driver.log.isCleaningUnfinished).toBe(true);
     driver.disk.room = 1_000_000;
     for (let n = 0; n < 2; n++) clean(driver).run();
     checkEntries(driver, false);
@@ -264,8 +265,8 @@ describe("the cleaner", () => {
     expect(driver.log.freedBytes).toBeGreaterThan(0);
   });
 
-  test("leaves a damaged segment as it is", () => {
-    const driver = reopened(written().disk.killImage(), SMALL);
+  test("leaves a damaged segment as it is, and lists its corrupt entry", () => {
+    const driver = reopened(written().disk.killImage(), { ...SMALL, mayRepairOnline: () => true });
     const image = driver.disk.killImage();
     const file = [...image.keys()].find((name) => baseOfStore(name) !== null) as string;
     const bytes = (image.get(file) as Uint8Array).slice();
@@ -276,5 +277,6 @@ describe("the cleaner", () => {
     clean(driver).run();
     expect(driver.disk.killImage().get(file)).toEqual(bytes);
     expect(driver.log.freedBytes).toBeGreaterThan(0);
+    expect(driver.log.corruptEntries).toMatchObject([{ head: { index: live.index } }]);
   });
 });

@@ -231,6 +231,14 @@ describe("compaction", () => {
     expect(sizes.size).toBeGreaterThan(2);
   });
 
+  test("does not take a trimmed record for the first one to keep", () => {
+    const records = ["a", null, "b", "b"].map((key) => ({ key, value: "1" }));
+    const latest = new LatestRecords(null);
+    latest.begin(1 as PartitionId, 2 as Offset, 0 as LogIndex);
+    latest.add(entriesOf([{ partition: 1, records, isPacked: false }])[0] as Entry);
+    expect(latest.firstOf(1 as PartitionId)?.offset).toBe(3);
+  });
+
   test("leaves a batch alone that it cannot read", () => {
     const [entry] = entriesOf([
       { partition: 1, records: [{ key: "a", value: "1" }], isPacked: true },
@@ -341,6 +349,13 @@ describe("a corrupt entry of a compacted topic", () => {
       ["an earlier segment, with entries after the checkpoint", 2, 2],
     ])("is restored without further appends: %s", (_, index, checkpointAt) => {
       expectRestored(repair(rottenAt(index, checkpointAt), index), index);
+    });
+
+    test("can be read before the checkpoint, which may wait for a state machine", () => {
+      const driver = rottenAt(59, 59);
+      fill(driver, 59);
+      expect(driver.run().allEntries()[58]?.frame).toEqual(emptied(59));
+      expect(driver.log.corruptEntries).toHaveLength(1);
     });
 
     test("ends the last segment once, however often the frame comes", () => {

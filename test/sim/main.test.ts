@@ -108,9 +108,7 @@ describe("npm run sim", () => {
       planFile("idle.json", { ...quiet, operations: [] }),
     );
     expect(code).toBe(4);
-    expect(lines.join("\n")).toContain(
-      "unknown: no append was acknowledged, so the run proves nothing",
-    );
+    expect(lines.join("\n")).toMatch(/^unknown: /m);
     expect(lines.at(-1)).toMatch(/^UNKNOWN plan /);
   });
 

@@ -153,7 +153,8 @@ export class LogRun {
     else if (what < 28) this.#write(this.#model.entries, {});
     else if (what < 29) this.#restart(prng.pick(["close", "close", "power"] as const));
     else if (what < 31) this.#readCorrupt();
-    else this.#peer.help();
+    // A crash may undo a snapshot, and the model then forgets the trims that the peer has used.
+    else if (!this.#writes.isInstalling) this.#peer.help();
   }
 
   #readCorrupt(): void {

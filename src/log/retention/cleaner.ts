@@ -10,7 +10,6 @@
 // Only segments that a checkpoint covers are copied: their entries are committed, and are not
 // applied again from this disk.
 
-import type { Fault } from "../../base/faults.ts";
 import { assert } from "../../base/assert.ts";
 import {
   concat,
@@ -28,6 +27,7 @@ import {
   type LogPoint,
   pointAfter,
 } from "../../base/entry.ts";
+import type { Fault } from "../../base/faults.ts";
 import type { LogIndex, Offset, Position } from "../../base/ids.ts";
 import type { Checkpoints } from "../checkpoints.ts";
 import { isFull } from "../disk-space.ts";
@@ -100,6 +100,8 @@ export class Cleaner {
   #cleanedTo = 0 as LogIndex;
   /** Whether this pass had to skip a segment. */
   #hasSkipped = false;
+  /** Whether the last pass had to. */
+  isUnfinished = false;
   /** Held while a segment is copied. */
   readonly #copying = new Mutex();
 
@@ -184,6 +186,7 @@ export class Cleaner {
 
   #endPass(): void {
     this.#cleanedTo = (this.#hasSkipped ? 0 : this.#nextBase - 1) as LogIndex;
+    this.isUnfinished = this.#hasSkipped;
     this.#hasSkipped = false;
     this.#nextBase = 1 as LogIndex;
     this.#passes++;

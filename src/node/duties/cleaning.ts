@@ -197,6 +197,7 @@ export class Cleaning implements Duty {
     } else if (cleanPasses > this.#passesBefore) {
       this.#compacting.finish(now, this.#replica.log.cleanedTo);
       this.#keepMissedTrims();
+      this.#hasTrims ||= this.#replica.log.isCleaningUnfinished;
       this.#passesBefore = null;
       this.#rest(now);
     } else if (this.#replica.log.isCleaning) this.#pause(now);

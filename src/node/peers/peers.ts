@@ -141,12 +141,18 @@ export class Peers implements Duty {
     const before = raft?.dropped;
     this.#replica.consult(now, event);
     if (raft === null || raft.dropped === before) return;
-    const { duties, lifecycle, output } = this.#context;
-    duties.wake();
+    this.#context.duties.wake();
     this.#links.dropped(now, from, raft.lastDropped ?? "for no reason");
-    if (!raft.hasDiverged || lifecycle.ending !== null) return;
-    const why = describeDivergence(nameOf(from));
-    output.notice("error", "log-diverged", { leader: nameOf(from), term: raft.term, why });
+    if (raft.hasDiverged) this.diverged(from, raft.term);
+  }
+
+  /** Stops the node, because its log and the leader's have different histories. */
+  diverged(from: MemberId | null, term: number, contradiction?: string): void {
+    const { lifecycle, output } = this.#context;
+    if (lifecycle.ending !== null) return;
+    const leader = from === null ? "of an earlier term" : nameOf(from);
+    const why = describeDivergence(leader, contradiction);
+    output.notice("error", "log-diverged", { leader, term, why });
     lifecycle.end({ kind: "failed", reason: "log-diverged", why });
   }
 
