@@ -11,25 +11,14 @@ import { build } from "./build.mjs";
 const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
 const output = path.join(root, "dist/sim/page/page.html");
 const SOURCES = ["src", "sim", "scenarios", "test/mutants", "scripts/page.mjs"];
-/** Bugs that a run of a default seed shows within seconds, and that are easy to understand. */
-const BUGS = [
-  "ack-before-fsync",
-  "vote-before-fsync",
-  "quorum-half",
-  "vote-for-anyone",
-  "old-term-commit",
-  "duplicate-sequence-accepted",
-  "uncommitted-read",
-  "read-before-own-commit",
-];
 
 /** Makes the page if a source is newer. Needs the sources, the dev dependencies, and dist/. */
 export async function buildPage() {
   if (existsSync(output) && newest(SOURCES) <= statSync(output).mtimeMs) return output;
   const { rolldown } = await import("rolldown");
-  const { applies, mutantNamed } = await load("dist/test/mutants/catalogue.js");
+  const { applies, MUTANTS } = await load("dist/test/mutants/catalogue.js");
   const { mutate } = await load("dist/test/mutants/mutant.js");
-  const chosen = BUGS.filter(applies).map(mutantNamed);
+  const chosen = MUTANTS.filter(({ name, isOnPage }) => isOnPage && applies(name));
   const [app, engine, ...broken] = await Promise.all([
     bundle(rolldown, "sim/page/view/app.ts", null),
     bundle(rolldown, "sim/page/worker.ts", null),

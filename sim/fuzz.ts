@@ -39,10 +39,11 @@ interface Options {
   readonly heap: number;
   readonly from?: number;
   readonly ledger: string;
-  readonly canary: string;
+  readonly canary?: string;
   readonly junit?: string;
 }
 
+const DEFAULT_CANARY = "duplicate-sequence-accepted";
 /** The canary is known to fail within the first seeds. */
 const CANARY_SEEDS_MAX = 10;
 /** After this many dead workers in a row the seeds are not the reason. */
@@ -67,7 +68,7 @@ function makeCommand(): Command {
     .option("--heap <mb>", "for one process", parseCount, 1024)
     .option("--from <seed>", "number of the first fresh seed (default: after the last)", parseWhole)
     .option("--ledger <file>", "which seeds were run", ".cairn/fuzz/ledger.ndjson")
-    .option("--canary <mutant>", "what has to fail first", "duplicate-sequence-accepted")
+    .option("--canary <mutant>", `what has to fail first (default: ${DEFAULT_CANARY})`)
     .option("--junit <file>", "write JUnit's XML, one test for each seed")
     .addHelpText("after", `\n${EXITS}`);
 }
@@ -75,8 +76,10 @@ function makeCommand(): Command {
 const EXITS = "Exit: 0 pass, 1 some seed failed, 4 nothing was shown, 64 usage, 130 interrupted";
 
 async function fuzz(options: Options, print: Print): Promise<number> {
-  const { findMutant } = await importMutants();
-  const canary = findMutant(options.canary, print);
+  const { applies, findMutant, MUTANTS } = await importMutants();
+  // Another canary stands in while the default one is stale.
+  const usable = [DEFAULT_CANARY, ...MUTANTS.map(({ name }) => name)].find(applies);
+  const canary = findMutant(options.canary ?? usable ?? DEFAULT_CANARY, print);
   if (canary === null) return EXIT_USAGE;
   const interrupted = new AbortController();
   const interrupt = () => interrupted.abort();
@@ -102,7 +105,7 @@ async function fuzzUntil(
   const ledger = openLedger(options, build);
   const tally = new FuzzResults();
   const progress = new ProgressLine();
-  progress.show(`the canary ${options.canary} is made, and has to fail`);
+  progress.show(`the canary ${mutant.name} is made, and has to fail`);
   const canary = await tryCanary(mutant, options, signal);
   progress.clear();
   print(`canary   ${canary.text}`);

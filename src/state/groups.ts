@@ -2,7 +2,6 @@
 // decides which commits are valid, so no leader can accept one of a member that lost its partition.
 // Groups without members expire by log time, which is equal on all nodes.
 
-import { assertFits } from "./contradiction.ts";
 import { concat, type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
 import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
 import { FieldReader, FieldWriter } from "../base/encoding/varint.ts";
@@ -19,6 +18,7 @@ import {
   readOffsets,
 } from "../base/groups.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
+import { assertFits } from "./contradiction.ts";
 import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
 
 /** A group without members is removed with its offsets when it was idle for this long. */

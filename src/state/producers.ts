@@ -3,7 +3,6 @@
 // partitions counts once for each.
 
 import { assert } from "../base/assert.ts";
-import { assertFits } from "./contradiction.ts";
 import {
   type EntryHead,
   type PartitionSpan,
@@ -14,6 +13,7 @@ import {
 import type { Fault } from "../base/faults.ts";
 import type { LogIndex, PartitionId, WallMs } from "../base/ids.ts";
 import { KAFKA_PRODUCER_MIN } from "../base/record-batch.ts";
+import { assertFits } from "./contradiction.ts";
 import { type History, VersionedMap } from "./history.ts";
 import {
   type AcceptedBatch,

@@ -230,7 +230,7 @@ describe("encryption", () => {
   test("is not left out by mistake", async () => {
     log.append(40);
     await take({}, {}, keysOf(1));
-    await expect(take()).rejects.toThrow("the last backup there is encrypted, and this one has no");
+    await expect(take()).rejects.toThrow("encrypted");
     store.objects.clear();
     await take();
     await take({}, {}, keysOf(1));

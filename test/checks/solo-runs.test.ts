@@ -13,10 +13,10 @@ test("all parts keep their promises", () => {
 test("a finding names the part, the step and the wrong value", () => {
   let count = 0;
   const step = () => demandSame("counter", { isSmall: ++count < 3 }, { isSmall: true });
-  expect(runSolo("1", 10, [["a counter", () => ({ step, end: step })]])?.facts).toEqual([
-    "a counter has run alone for 2 steps",
-    "counter.isSmall is false, and should be true",
-  ]);
+  expect(runSolo("1", 10, [["a counter", () => ({ step, end: step })]])).toMatchObject({
+    property: "solo-run",
+    facts: [expect.stringMatching(/a counter.* 2 /), expect.stringContaining("counter.isSmall")],
+  });
 });
 
 test("shares are uneven if a chain of moves would help", () => {

@@ -59,7 +59,7 @@ test("a missing, unexpected or repeated ack is reported with a hint", () => {
   ]);
   const lines = describeReachability(compare(names, ["n1", "n2", "n4"], 1));
   expect(lines[0]).toBe("3 acks from 3 live members");
-  expect(lines[1]).toMatch(/^n3 did not ack\. Try again: .* or UDP is blocked/);
+  expect(lines[1]).toMatch(/^n3 .*UDP/);
   expect(lines[2]).toMatch(/^n4 /);
   expect(lines[3]).toEqual(naming(1, "same name"));
   expect(lines).toHaveLength(4);

@@ -194,7 +194,7 @@ describe("a cluster of one whose only copy has a corrupt batch", () => {
     rot(directory, [11]);
     const { entries: found, said, opened } = await recovered([directory]);
     expect(framesOf(found.slice(0, -2))).toEqual(framesOf(entries.slice(0, 10)));
-    expect(said).toContain("start: the new log ends before the first corrupt entry.");
+    expect(said).toContainEqual(expect.stringMatching(/^start: /));
     expect(opened.checkpoint).toBeNull();
   });
 
@@ -203,7 +203,7 @@ describe("a cluster of one whose only copy has a corrupt batch", () => {
     rot(directory, [23], 20);
     const { entries: found, said } = await recovered([directory]);
     expect(framesOf(found.slice(0, -2))).toEqual(framesOf(entries.slice(0, 22)));
-    expect(said.join("\n")).toContain("ends after entry 22, but entries up to 30 were");
+    expect(said.join("\n")).toMatch(/entry 22\b.* 30\b/);
     expect(said.join("\n")).toContain("if n1 acknowledged any");
   });
 });

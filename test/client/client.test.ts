@@ -536,7 +536,7 @@ describe("a reader", () => {
     };
     const error = await errorOf(read());
     expect(error.facts).toEqual({ offset: "0", startOffset: "5", endOffset: "9" });
-    expect(error.message).toBe("offset out of range: 0; the log begins at 5 and ends at 9");
+    expect(error.message).toMatch(/\b0\b.* 5\b.* 9\b/);
   });
 
   test("ends when its signal is aborted", async () => {

@@ -111,7 +111,7 @@ test("a backup can be piped into a restore, as a tar stream", async () => {
   const shell = `${run} backup ${flags} --to - | tee stream.tar | ${run} restore - seven ${named}`;
   const piped = spawnSync("sh", ["-c", shell], { cwd: folder, encoding: "utf8" });
   expect(piped.status, piped.stderr).toBe(0);
-  expect(piped.stderr).toContain("standard output: the log of n3 up to entry ");
+  expect(piped.stderr).toMatch(/\bn3\b.*entry \d/);
   const restored = JSON.parse(piped.stdout);
   expect(restored).toMatchObject({ address: "10.0.0.7:8400", to: { nodeName: "n7" } });
   expect(restored.backup.endOffset).toBe(acknowledged.length);

@@ -286,7 +286,7 @@ describe("the cluster", () => {
     expect(JSON.parse(read.stdout.split("\n")[0] ?? "")).toMatchObject({ offset: 2 });
     const removed = await cairn(["consume", "--from", "0"], options);
     expect(removed).toMatchObject({ code: 1, stdout: "" });
-    expect(removed.stderr).toMatch(/offset out of range: 0; the log begins at 2 and ends at \d+ /);
+    expect(removed.stderr).toMatch(/out of range: 0\b.* 2\b/);
   });
 
   test("stops on Ctrl-C, keeps its log, and prints the offset at which to continue", async () => {

@@ -10,15 +10,18 @@ import { type Edit, isStale } from "./mutant.ts";
 import type { Kill } from "./seed-runner.ts";
 import { SeedRunnerProcess } from "./seed-runner-process.ts";
 
+/** A number, or the path of a plan file. */
+type Seed = number | string;
+
 /** One seed, and the bugs that it is tried on unless they are killed already. */
 export interface Attempt {
-  readonly seed: number;
+  readonly seed: Seed;
   readonly names: readonly string[];
 }
 
 export interface HuntResult {
   /** The seed that killed each bug. Stale and surviving bugs are absent. */
-  readonly kills: ReadonlyMap<string, number>;
+  readonly kills: ReadonlyMap<string, Seed>;
   /** Whether a seed failed without any bug. */
   readonly hasAlarm: boolean;
 }
@@ -38,11 +41,11 @@ export async function hunt(
   for (const { name, file } of edits.filter(isStale)) printRow(name, `STALE in ${file}`);
   const applied = edits.filter((edit) => !isStale(edit));
   const left = new Set(applied.map(({ name }) => name));
-  const kills = new Map<string, number>();
-  const withoutBugs = new Map<number, Kill | null>();
+  const kills = new Map<string, Seed>();
+  const withoutBugs = new Map<Seed, Kill | null>();
   const runner = new SeedRunnerProcess(await buildSwitched(applied), profile);
 
-  const search = async (seed: number, names: readonly string[]): Promise<void> => {
+  const search = async (seed: Seed, names: readonly string[]): Promise<void> => {
     const [name] = names;
     if (name === undefined) return;
     const kill = await runner.run(String(seed), names);

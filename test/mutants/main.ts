@@ -4,8 +4,9 @@ import { writeFileSync } from "node:fs";
 import { Command } from "commander";
 
 import { parseCount, printLine, runCommand } from "../../sim/commands/command-line.ts";
-import { CANARIES_FILE, MUTANTS, SEEDS_MAX } from "./catalogue.ts";
-import { hunt, select, sweep } from "./hunt.ts";
+import { drawSeed } from "../../sim/plan/swarm.ts";
+import { CANARIES_FILE, MUTANTS, mutantNamed, SEEDS_MAX } from "./catalogue.ts";
+import { type Attempt, hunt, select, sweep } from "./hunt.ts";
 import { isStale } from "./mutant.ts";
 
 interface Options {
@@ -16,13 +17,15 @@ interface Options {
 
 async function checkCanaries({ only, seeds, record }: Options): Promise<number> {
   const canaries = select(MUTANTS, only);
-  const known = canaries.map(({ name, knownSeed }) => ({ seed: knownSeed, names: [name] }));
-  const attempts = [...known, ...sweep(canaries, 1, seeds)];
+  const known = canaries.flatMap(({ name, knownSeed, scenario }) =>
+    [knownSeed, ...(scenario ? [scenario] : [])].map((seed) => ({ seed, names: [name] })),
+  );
+  const attempts = [...known, ...sweep(canaries, 1, seeds)].map(withoutPageBugs);
   const { kills, hasAlarm } = await hunt(canaries, attempts, "swarm", printLine);
   if (record) {
     const updated = MUTANTS.map((old) => ({
       ...old,
-      knownSeed: kills.get(old.name) ?? old.knownSeed,
+      knownSeed: Number(kills.get(old.name)) || old.knownSeed,
     }));
     writeFileSync(CANARIES_FILE, `${JSON.stringify(updated, null, 2)}\n`);
   }
@@ -30,6 +33,12 @@ async function checkCanaries({ only, seeds, record }: Options): Promise<number> 
   const survived = canaries.length - kills.size - stale;
   printLine(`canaries: ${kills.size} killed, ${survived} survived, ${stale} stale`);
   return survived + stale > 0 || hasAlarm ? 1 : 0;
+}
+
+/** Leaves out the bugs of the page if a browser cannot run the seed. */
+function withoutPageBugs({ seed, names }: Attempt): Attempt {
+  const { programs = [] } = drawSeed(String(seed), "swarm");
+  return { seed, names: names.filter((name) => !(programs.length && mutantNamed(name).isOnPage)) };
 }
 
 const command = new Command("npm run mutants --")

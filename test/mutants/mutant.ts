@@ -18,6 +18,10 @@ export interface Mutant extends Edit {
   readonly breaks: string;
   /** Where the bug was seen: a public report or a paper. */
   readonly source?: string;
+  /** The page offers it. A browser cannot run programs, so its known seed has none. */
+  readonly isOnPage?: boolean;
+  /** A plan file that is tried after the known seed, for a bug that few seeds find. */
+  readonly scenario?: string;
   /** The seed to try first. `npm run mutants -- --record` updates it. */
   readonly knownSeed: number;
 }

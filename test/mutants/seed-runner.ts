@@ -1,9 +1,11 @@
 // The program of the process that runs seeds on an edited build (seed-runner-process.ts).
 
+import { readFileSync } from "node:fs";
 import type { Profile } from "../../sim/plan/profiles.ts";
 import type { VerdictName } from "../../sim/run.ts";
 
 export interface Request {
+  /** Or the path of a plan file. */
   readonly seed: string;
   readonly profile: Profile;
   /** The edits to switch on, in a build with switches (switches.ts). */
@@ -32,10 +34,13 @@ function switchOn(names: readonly string[]): void {
 switchOn([]);
 const { runPlanAsync } = await import("../../sim/run-async.ts");
 const { drawSeed } = await import("../../sim/plan/swarm.ts");
+const { decodePlan } = await import("../../sim/plan/plan.ts");
 
 process.on("message", async ({ seed, profile, on }: Request) => {
   switchOn(on);
-  const { verdict, violation } = await runPlanAsync(drawSeed(seed, profile));
+  const isFile = seed.endsWith(".json");
+  const plan = isFile ? decodePlan(readFileSync(seed, "utf8")) : drawSeed(seed, profile);
+  const { verdict, violation } = await runPlanAsync(plan);
   process.send?.({ kill: violation && { ...violation, seed, verdict } } satisfies Reply);
 });
 process.on("disconnect", () => process.exit());

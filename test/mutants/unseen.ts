@@ -43,7 +43,7 @@ async function measure(options: Options, print: Print): Promise<number> {
   const edits = select(options.file.flatMap(readEdits), only);
   const { kills, hasAlarm } = await hunt(edits, sweep(edits, from, seeds), profile, print);
   for (const step of [...STEPS.filter((each) => each < seeds), seeds]) {
-    const found = [...kills.values()].filter((seed) => seed < from + step).length;
+    const found = [...kills.values()].filter((seed) => Number(seed) < from + step).length;
     const percent = Math.round((100 * found) / edits.length);
     print(`within ${String(step).padStart(5)} seeds: ${found} of ${edits.length} (${percent} %)`);
   }

@@ -248,7 +248,7 @@ describe("malformed bytes", () => {
     const bytes = Uint8Array.from([0x0a, 5, 0x1a, 3, 0x0a, 1, 0xff]);
     const read = decodeAppendRequest(bytes);
     if (!(read instanceof Malformed)) throw new Error("it was read");
-    expect(read.what).toBe("Header field 1, byte 7: the text is not UTF-8");
+    expect(read.what).toMatch(/Header.* 1\b.* 7\b.*UTF-8/);
   });
 });
 

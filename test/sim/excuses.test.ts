@@ -1,11 +1,12 @@
 // What the simulator does not excuse.
 
+import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { describeExcusedRuns } from "../../sim/checks/non-vacuity.ts";
 import { Losses } from "../../sim/cluster/losses.ts";
 import { explainsStop } from "../../sim/cluster/supervisor.ts";
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
-import { planOf } from "../../sim/plan/plan.ts";
+import { decodePlan, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
 import { World } from "../../sim/world.ts";
 import { assert } from "../../src/base/assert.ts";
@@ -58,6 +59,15 @@ test("an assertion that fails in a node's turn fails the run, whatever was lost"
   const failing: Observer = { operationSubmitted: ({ life }) => assert(life === 1, "one life") };
   const report = runPlan(planOf({ ...PLAN, mishaps, bounded: false }), [failing]);
   expect(report).toMatchObject({ verdict: "crash", violation: { node: "n0" } });
+});
+
+test("an entry of a forked history stops its follower, and fails no assertion", () => {
+  const text = readFileSync(new URL("plans/forked-history.json", import.meta.url), "utf8");
+  const stops: object[] = [];
+  const report = runPlan(decodePlan(text), [{ nodeStopped: (_, how) => void stops.push(how) }]);
+  expect(report.verdict).toBe("pass");
+  const why = expect.stringContaining("contradicts");
+  expect(stops).toContainEqual({ kind: "failed", reason: "log-diverged", why });
 });
 
 test("healing leaves a node with a damaged disk running", () => {

@@ -1,0 +1,73 @@
+// The simulator's programs report a client library that breaks a promise. Each case distorts one
+// method of the real library, in a cluster without faults.
+
+import { afterEach, expect, test, vi } from "vitest";
+import { planOf } from "../../sim/plan/plan.ts";
+import { sleep } from "../../sim/programs/program-host.ts";
+import { runPlanAsync } from "../../sim/run-async.ts";
+import { CairnClient, type GroupBatch, type LogRecord } from "../../src/client/client.ts";
+import { ConsumerGroup } from "../../src/client/groups/group-calls.ts";
+
+const { append, read } = CairnClient.prototype;
+const { consume } = ConsumerGroup.prototype;
+
+const PLAN = planOf({
+  format: 1,
+  seed: "programs",
+  nodes: 1,
+  operations: [{ kind: "append", client: 0, atMs: 500 }],
+  programs: [
+    { kind: "producer", atMs: 600, times: 5, everyMs: 10, timeoutMs: 1000 },
+    { kind: "reader", atMs: 800, forMs: 200 },
+    { kind: "consumer", atMs: 800, forMs: 800, sessionMs: 5000 },
+  ],
+  mishaps: [],
+  healAtMs: 1800,
+});
+
+function distortReads(distort: (record: LogRecord) => LogRecord[]): void {
+  vi.spyOn(CairnClient.prototype, "read").mockImplementation(async function* (
+    this: CairnClient,
+    options,
+  ) {
+    for await (const record of read.call(this, options)) yield* distort(record);
+  });
+}
+
+function distortBatches(distort: (batch: GroupBatch) => GroupBatch[]): void {
+  async function* distorted(this: ConsumerGroup, ...args: Parameters<typeof consume>) {
+    for await (const batch of consume.apply(this, args)) yield* distort(batch);
+  }
+  vi.spyOn(ConsumerGroup.prototype, "consume").mockImplementation(distorted as typeof consume);
+}
+
+const BUGS: Record<string, () => unknown> = {
+  "poll-skip": () => distortReads((record) => (record.offset === 1 ? [] : [record])),
+  "nonmonotonic-poll": () => distortReads((record) => [record, record]),
+  "inconsistent-offsets": () =>
+    distortReads((record) => [Object.create(record, { offset: { value: record.offset + 1 } })]),
+  "group-skips": () => distortBatches(() => []),
+  "group-repeats": () => distortBatches((batch) => [batch, batch]),
+  "group-overlaps": () =>
+    distortBatches((batch) => [Object.create(batch, { lost: { value: AbortSignal.abort() } })]),
+  "lost-write": () =>
+    vi.spyOn(CairnClient.prototype, "append").mockResolvedValue({ offset: 0, count: 1 } as never),
+  "call-ends": () =>
+    vi.spyOn(CairnClient.prototype, "append").mockImplementation(function (
+      this: CairnClient,
+      ...args
+    ) {
+      return sleep(1200).then(() => append.apply(this, args));
+    }),
+};
+
+afterEach(() => void vi.restoreAllMocks());
+
+test("the real library passes", async () => {
+  expect((await runPlanAsync(PLAN)).verdict).toBe("pass");
+});
+
+test.each(Object.entries(BUGS))("%s", async (property, addBug) => {
+  addBug();
+  expect((await runPlanAsync(PLAN)).violation?.property).toBe(property);
+});
