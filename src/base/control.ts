@@ -10,20 +10,13 @@
 //   group:   see groups.ts
 //   digest:  u8 version = 1, u64 firstIndex, u64 lastIndex, u32 digest
 //   feature-level: u8 version = 1, u8 level
-//   horizons: u8 version = 1, then for each partition u32 partition, u64 index
 
 import { assert } from "./assert.ts";
 import { decodeMembership, encodeMembership } from "./cluster-members.ts";
-import { concat, type FrozenBytes, freeze, getU64, putU64, viewOf } from "./encoding/bytes.ts";
+import { type FrozenBytes, freeze, getU64, putU64, viewOf } from "./encoding/bytes.ts";
 import { crc32c } from "./encoding/crc32c.ts";
 import { decodeUtf8, encodeUtf8 } from "./encoding/utf8.ts";
-import {
-  type Control,
-  type Draft,
-  type EntryKind,
-  FRAME_HEADER_BYTES,
-  type Horizon,
-} from "./entry.ts";
+import { type Control, type Draft, type EntryKind, FRAME_HEADER_BYTES } from "./entry.ts";
 import { decodeGroupChange, encodeGroupChange } from "./groups.ts";
 import {
   DEFAULT_PARTITION,
@@ -39,7 +32,6 @@ import { decodeTopicChange, encodeTopicChange } from "./topics.ts";
 export const CURSOR_NAME_BYTES_MAX = 255;
 const CURSOR_HEAD_BYTES = 18;
 const DIGEST_BYTES = 21;
-const HORIZON_BYTES = 12;
 const TRIM_BYTES = 9;
 const PARTITION_TRIM_BYTES = 21;
 
@@ -68,33 +60,9 @@ export function decodeControl(kind: EntryKind, body: Uint8Array): Control | null
     }
     case "feature-level":
       return body.length === 2 && body[0] === 1 ? { kind, level: body[1] as number } : "malformed";
-    case "horizons": {
-      const horizons = body[0] === 1 ? decodeHorizons(body.subarray(1)) : null;
-      return horizons === null ? "malformed" : { kind, horizons };
-    }
     default:
       return null;
   }
-}
-
-export function decodeHorizons(bytes: Uint8Array): Horizon[] | null {
-  if (bytes.length % HORIZON_BYTES !== 0) return null;
-  const view = viewOf(bytes);
-  const horizons: Horizon[] = [];
-  for (let at = 0; at < bytes.length; at += HORIZON_BYTES) {
-    horizons.push([view.getUint32(at) as PartitionId, getU64(view, at + 4) as LogIndex]);
-  }
-  return horizons.every(([, index]) => isCount(index)) ? horizons : null;
-}
-
-export function encodeHorizons(horizons: readonly Horizon[]): Uint8Array {
-  const bytes = new Uint8Array(horizons.length * HORIZON_BYTES);
-  const view = viewOf(bytes);
-  for (const [nth, [partition, index]] of horizons.entries()) {
-    view.setUint32(nth * HORIZON_BYTES, partition);
-    putU64(view, nth * HORIZON_BYTES + 4, index);
-  }
-  return bytes;
 }
 
 function decodeTrim(body: Uint8Array): Control | null {
@@ -184,8 +152,6 @@ export function encodeControl(control: Control): FrozenBytes {
     }
     case "feature-level":
       return freeze(Uint8Array.of(1, control.level));
-    case "horizons":
-      return freeze(concat([Uint8Array.of(1), encodeHorizons(control.horizons)]));
     case "group":
       return encodeGroupChange(control.change);
     case "topic": {

@@ -28,8 +28,6 @@ export type EntryKind =
   | "compact"
   /** Raises the cluster's feature level (features.ts). */
   | "feature-level"
-  /** Lets members remove old tombstones. */
-  | "horizons"
   | "command"
   | "digest"
   /** The cluster was created by `cairn recover`; the body is JSON for people. */
@@ -80,11 +78,7 @@ export type Control =
   | { readonly kind: "topic"; readonly change: TopicChange }
   | { readonly kind: "group"; readonly change: GroupChange }
   | { readonly kind: "feature-level"; readonly level: number }
-  | { readonly kind: "horizons"; readonly horizons: readonly Horizon[] }
   | ({ readonly kind: "digest" } & SegmentDigest);
-
-/** The partition's tombstones in entries up to the index may be removed. */
-export type Horizon = readonly [PartitionId, LogIndex];
 
 /** Which partition is trimmed. */
 export interface PartitionTrim {

@@ -75,7 +75,6 @@ export const KIND_CODES: Readonly<Record<Exclude<EntryKind, "unknown">, number>>
   group: 16,
   // Not 9, which releases without levels reserve for it and would ignore.
   "feature-level": 17,
-  horizons: 18,
   marker: 127,
 };
 

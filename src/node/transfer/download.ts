@@ -21,7 +21,7 @@ import {
   type Micros,
   NEVER,
 } from "../../base/ids.ts";
-import type { IndexRange } from "../../log/archive/summary.ts";
+import type { ArchiveSummary, IndexRange } from "../../log/archive/summary.ts";
 import type { FramesTarget, LogBase } from "../../log/protocol.ts";
 import type { TransferMessage } from "../peers/wire/transfer-wire.ts";
 import type { Replica } from "../replica.ts";
@@ -39,7 +39,7 @@ export interface DownloadOptions {
   readonly opening: Extract<TransferMessage["kind"], `open-${string}`>;
   readonly range: IndexRange;
   /** Called when the offer arrives. */
-  readonly target: () => FramesTarget;
+  readonly target: (offered: ArchiveSummary) => FramesTarget;
   readonly timeout: Micros;
 }
 
@@ -110,7 +110,11 @@ export class Download {
     if (this.#phase === "opening" && summary !== undefined) {
       this.#phase = "beginning";
       this.#upload = upload;
-      const event = { kind: "begin-frames", summary, target: this.options.target() } as const;
+      const event = {
+        kind: "begin-frames",
+        summary,
+        target: this.options.target(summary),
+      } as const;
       this.#replica.receiveFrames(now, event, (answer) => this.#written(answer));
     }
     if (upload !== this.#upload) return;

@@ -14,7 +14,7 @@ import {
   NO_INDEX,
 } from "../../base/ids.ts";
 import type { Prng } from "../../base/prng.ts";
-import type { IndexRange } from "../../log/archive/summary.ts";
+import type { ArchiveSummary, IndexRange } from "../../log/archive/summary.ts";
 import type { Checkpoint } from "../../log/format/checkpoint.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
@@ -137,8 +137,13 @@ export class Downloads implements Duty {
       return;
     }
     const opening = this.#isStartOfLog(range) ? "open-start" : "open-repair";
-    const target = () =>
-      ({ kind: "repair", range, commitIndex: replica.checkpoints.stableIndex }) as const;
+    const target = ({ asOf }: ArchiveSummary) => {
+      // The peer lacks records because of entries up to `asOf`. They must count here after a crash.
+      const { checkpoints } = replica;
+      if (checkpoints.index < asOf && asOf <= checkpoints.stableIndex) checkpoints.take();
+      const commitIndex = replica.log.memory()?.checkpoints.at(-1) ?? NO_INDEX;
+      return { kind: "repair", range, commitIndex } as const;
+    };
     this.#begin(now, { from, opening, range, target }, (then, isDone) => {
       if (!isDone) this.#retryLater(then);
     });

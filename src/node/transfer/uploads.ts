@@ -162,7 +162,7 @@ export class Uploads implements Duty {
       output.notice("warn", "archive-not-sent", { peer: upload.to, why: read.fault.code });
       // This node may have to repair its own archive, which it cannot while that is pinned.
       this.#pins.interrupt(now);
-    } else if (replica.log.summary !== upload.summary) this.#pins.interrupt(now);
+    } else if (!isStillTrue(upload.summary, replica.log.summary)) this.#pins.interrupt(now);
     else {
       const { entries, through: last = upload.sent } = read;
       this.#reply(upload, { kind: "part", last, entries });
@@ -188,4 +188,14 @@ export class Uploads implements Duty {
   ): void {
     this.#send(to, { ...ids, after: sent, last: sent, ...own });
   }
+}
+
+/** Whether the archive has neither lost nor regained records since it was offered. */
+function isStillTrue(offered: ArchiveSummary, now: ArchiveSummary): boolean {
+  if (now.asOf > offered.asOf || now.origin.index > offered.origin.index) return false;
+  const marks = new Map(offered.marks.map((mark) => [mark.id, mark]));
+  return now.marks.every((mark) => {
+    const { purgedTo = 0, cleanTo = 0 } = marks.get(mark.id) ?? {};
+    return mark.purgedTo <= purgedTo && mark.cleanTo >= cleanTo;
+  });
 }
