@@ -128,7 +128,7 @@ class Calls implements GroupCalls {
     return committedIn(this.#server);
   }
 
-  warn(code: string): void {
+  emitWarning(code: string): void {
     this.warnings.push(code);
   }
 

@@ -72,7 +72,7 @@ export class GroupMember<Item extends ReadRecord> {
       assigned: (change, places) => this.#assigned(change, places),
       suspended: (why) => {
         if (this.#work.size > 0)
-          calls.warn("CAIRN_PARTITIONS_LOST", `has lost its partitions: ${why}`);
+          calls.emitWarning("CAIRN_PARTITIONS_LOST", `has lost its partitions: ${why}`);
         this.#dropAll();
         this.#wake();
       },
@@ -117,7 +117,7 @@ export class GroupMember<Item extends ReadRecord> {
       await this.#commits;
       if (this.#uncommitted.size > 0) {
         const what = "has left without its last commit, so some records will be delivered again";
-        this.#calls.warn("CAIRN_PARTITIONS_LOST", what);
+        this.#calls.emitWarning("CAIRN_PARTITIONS_LOST", what);
       }
       this.#over.abort();
       this.#dropAll();

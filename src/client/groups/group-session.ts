@@ -126,7 +126,7 @@ export class GroupSession {
       return false;
     }
     const cause = `${error.code}: ${error.message}`;
-    this.#calls.warn("CAIRN_GROUP_STALLED", `cannot ${what}, and keeps trying (${cause})`);
+    this.#calls.emitWarning("CAIRN_GROUP_STALLED", `cannot ${what}, and keeps trying (${cause})`);
     await this.#clock.pause(PAUSE_MS);
     return true;
   }

@@ -67,7 +67,7 @@ export interface GroupCalls<Item extends ReadRecord = ReadRecord> {
   /** Opens the reader of all partitions. It calls `onReady` when `poll` may have something. */
   open(onReady: () => void): GroupReader<Item>;
   /** Tells the operator of something that does not end the loop. */
-  warn(code: "CAIRN_GROUP_STALLED" | "CAIRN_PARTITIONS_LOST", what: string): void;
+  emitWarning(code: "CAIRN_GROUP_STALLED" | "CAIRN_PARTITIONS_LOST", what: string): void;
 }
 
 export interface GroupReader<Item> {

@@ -111,7 +111,7 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
     return new Map(offsets.map(({ partition, offset }) => [partition?.id ?? 0, offset]));
   }
 
-  warn(code: string, what: string): void {
+  emitWarning(code: string, what: string): void {
     const now = performance.now();
     if (now < (this.#quietUntil.get(code) ?? 0)) return;
     this.#quietUntil.set(code, now + WARNING_PAUSE_MS);
