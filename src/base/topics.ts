@@ -82,9 +82,41 @@ export function faultOfTopicSettings(settings: Partial<TopicSettings>): string |
   for (const [name, least] of Object.entries(LEAST) as [keyof typeof LEAST, number][]) {
     const value = settings[name];
     if (value === undefined || (value === null && MAY_BE_NULL.has(name))) continue;
-    if (!isCount(value) || value < least) return `${name}: a whole number from ${least} on`;
+    if (isCount(value) && value >= least) continue;
+    return `${name}: a whole number from ${least} on, or -1 for unlimited`;
   }
   return null;
+}
+
+/** A time or size from this on is unlimited. A time that cannot be null has this value then. */
+export const UNLIMITED: number = Number.MAX_SAFE_INTEGER;
+
+/** Reads -1 and huge numbers, such as 2^63-1 or Infinity, as unlimited. */
+export function withUnlimited(settings: Partial<TopicSettings>): Partial<TopicSettings> {
+  const entries = Object.entries(settings).map(([name, value]) => {
+    const isUnlimited = typeof value === "number" && (value === -1 || value >= UNLIMITED);
+    if (!isUnlimited) return [name, value];
+    return [name, MAY_BE_NULL.has(name) ? null : UNLIMITED];
+  });
+  return Object.fromEntries(entries);
+}
+
+/** The settings that have no effect, each with its remedy. `recordBytesMax` is the node's limit. */
+export function warningsOfSettings(settings: TopicSettings, recordBytesMax: number): string[] {
+  const { cleanup, retentionMs, retentionBytes, compactAfterMs, tombstoneMs } = settings;
+  const warnings: string[] = [];
+  if (cleanup === "compact" && (retentionMs ?? retentionBytes) !== null) {
+    warnings.push("retention has no effect with cleanup compact: set cleanup to compact,delete");
+  }
+  if (cleanup === "delete" && (compactAfterMs > 0 || tombstoneMs !== TOPIC_SETTINGS.tombstoneMs)) {
+    warnings.push("compaction times have no effect with cleanup delete: set cleanup to compact");
+  }
+  if ((settings.recordBytesMax ?? 0) > recordBytesMax) {
+    warnings.push(
+      `the nodes limit records to ${recordBytesMax} bytes: raise record-bytes-max on every node`,
+    );
+  }
+  return warnings;
 }
 
 const CLEANUPS: ReadonlySet<string> = new Set<Cleanup>(["delete", "compact", "compact,delete"]);

@@ -25,21 +25,27 @@ const TIME_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as c
 const SIZES = { "": 1, K: 1024, M: 1024 ** 2, G: 1024 ** 3, T: 1024 ** 4 } as const;
 const UNLIMITED = "unlimited";
 
-/** Milliseconds; null for "unlimited". */
+/** Kafka's users write -1 or 2^63-1. */
+function isUnlimited(text: string, amount: number): boolean {
+  return text === UNLIMITED || text === "-1" || amount >= Number.MAX_SAFE_INTEGER;
+}
+
+/** Milliseconds; null for "unlimited". A small number needs a unit, because a wrong guess deletes records. */
 export function timeOf(flag: string, text: string): number | null {
-  if (text === UNLIMITED) return null;
-  const [, amount, unit] = /^(\d{1,9})(ms|[smhd])$/.exec(text) ?? [];
-  if (amount !== undefined) return Number(amount) * TIME_MS[unit as keyof typeof TIME_MS];
-  const known = `a time such as 7d, 12h, 30m or 90s, or \`${UNLIMITED}\``;
+  const [, amount, unit] = /^(\d+(?:\.\d+)?)(ms|[smhd])?$/.exec(text) ?? [];
+  const ms = Math.round(Number(amount) * TIME_MS[(unit ?? "ms") as keyof typeof TIME_MS]);
+  if (isUnlimited(text, ms)) return null;
+  if (unit !== undefined || ms >= TIME_MS.d) return ms;
+  const known = `a time such as 7d, 12h, 30m, 90s or 500ms, or \`${UNLIMITED}\``;
   throw new CommandError(`${flag}: expected ${known}, got "${text}"`, EXIT.usage);
 }
 
 /** Bytes; null for "unlimited". */
 export function sizeOf(flag: string, text: string): number | null {
-  if (text === UNLIMITED) return null;
-  const [, amount, unit] = /^(\d{1,12})([KMGT]?)(?:i?B)?$/i.exec(text) ?? [];
+  const [, amount, unit] = /^(\d+)([KMGT]?)(?:i?B)?$/i.exec(text) ?? [];
   const bytes = Number(amount) * SIZES[(unit ?? "").toUpperCase() as keyof typeof SIZES];
-  if (amount !== undefined && Number.isSafeInteger(bytes)) return bytes;
+  if (isUnlimited(text, bytes)) return null;
+  if (amount !== undefined) return bytes;
   const known = `a number of bytes such as 10G, 500M or 4096, or \`${UNLIMITED}\``;
   throw new CommandError(`${flag}: expected ${known}, got "${text}"`, EXIT.usage);
 }
@@ -47,11 +53,7 @@ export function sizeOf(flag: string, text: string): number | null {
 /** The settings that the flags name. */
 export function settingsOf(flags: SettingFlags): Partial<TopicSettings> {
   const { retention, retentionBytes, cleanup, recordBytesMax, compactAfter, tombstones } = flags;
-  const limited = (flag: string, text: string) => {
-    const ms = timeOf(flag, text);
-    if (ms !== null) return ms;
-    throw new CommandError(`${flag}: needs a time, such as 1h`, EXIT.usage);
-  };
+  const limited = (flag: string, text: string) => timeOf(flag, text) ?? Number.MAX_SAFE_INTEGER;
   return {
     ...(retention === undefined ? {} : { retentionMs: timeOf("--retention", retention) }),
     ...(retentionBytes === undefined

@@ -50,6 +50,7 @@ import {
 import { decodeReadResponse, encodeReadRequest } from "../proto/cairn-read.ts";
 import {
   configureTopicRequest,
+  configureTopicResponse,
   createTopicRequest,
   deleteTopicRequest,
   listTopicsRequest,
@@ -273,16 +274,22 @@ const TOPICS = "/cairn.v1.Topics";
 /** Creating, configuring and deleting one topic keeps the order of the calls. */
 const changesOf = (name: string) => `topic/${name}`;
 
-export function createTopicCall(request: TopicRequest, signal: Signal): Call<undefined> {
+export function createTopicCall(
+  request: TopicRequest,
+  signal: Signal,
+): Call<{ readonly warnings: readonly string[] }> {
   const bytes = createTopicRequest.encode(request);
   const rest = { signal, leader: true, isRepeatable: true, changes: changesOf(request.name) };
-  return callOf(`${TOPICS}/CreateTopic`, bytes, nothing, rest);
+  return callOf(`${TOPICS}/CreateTopic`, bytes, configureTopicResponse.decode, rest);
 }
 
-export function configureTopicCall(request: TopicRequest, signal: Signal): Call<undefined> {
+export function configureTopicCall(
+  request: TopicRequest,
+  signal: Signal,
+): Call<{ readonly warnings: readonly string[] }> {
   const bytes = configureTopicRequest.encode(request);
   const rest = { signal, leader: true, isRepeatable: true, changes: changesOf(request.name) };
-  return callOf(`${TOPICS}/ConfigureTopic`, bytes, nothing, rest);
+  return callOf(`${TOPICS}/ConfigureTopic`, bytes, configureTopicResponse.decode, rest);
 }
 
 /** Not repeatable: another topic may have been created under the name since. */

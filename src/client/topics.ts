@@ -2,7 +2,12 @@
 // one of them. topic-appends.ts and topic-reads.ts join the partitions.
 
 import type { TopicTarget } from "../base/rpc-messages.ts";
-import { faultOfTopicSettings, TOPIC_SETTINGS, type TopicSettings } from "../base/topics.ts";
+import {
+  faultOfTopicSettings,
+  TOPIC_SETTINGS,
+  type TopicSettings,
+  withUnlimited,
+} from "../base/topics.ts";
 import type { TopicDescription } from "../proto/cairn-topics.ts";
 import { onAbort, unlessAborted } from "./abort-signals.ts";
 import { appendOptions } from "./appends/producer.ts";
@@ -331,7 +336,7 @@ export class Topics {
   async create(name: string, options: TopicOptions): Promise<void> {
     const { signal, ...request } = topicRequest("createTopic", name, options);
     try {
-      await this.#ports.call(createTopicCall(request, signal));
+      warn(name, await this.#ports.call(createTopicCall(request, signal)));
     } catch (error) {
       // An attempt that got no answer may have created it.
       const isOurs = error instanceof CairnError && error.isOutcomeUnknown;
@@ -347,7 +352,7 @@ export class Topics {
 
   async configure(name: string, options: TopicOptions): Promise<void> {
     const { signal, ...request } = topicRequest("configureTopic", name, options);
-    await this.#ports.call(configureTopicCall(request, signal));
+    warn(name, await this.#ports.call(configureTopicCall(request, signal)));
   }
 
   async delete(name: string, options: Abortable): Promise<void> {
@@ -372,9 +377,15 @@ export class Topics {
   }
 }
 
+function warn(topic: string, { warnings }: { readonly warnings: readonly string[] }): void {
+  for (const what of warnings) {
+    process.emitWarning(`cairnlog: topic ${topic}: ${what}`, { code: "CAIRN_TOPIC_SETTING" });
+  }
+}
+
 function topicRequest(call: string, name: string, options: TopicOptions) {
   const { signal, partitions, settings } = callOptions(call, options);
-  const given = settings ?? {};
+  const given = withUnlimited(settings ?? {});
   const unknown = Object.keys(given).find((key) => !Object.hasOwn(TOPIC_SETTINGS, key));
   const known = Object.keys(TOPIC_SETTINGS).join(", ");
   const wrong =

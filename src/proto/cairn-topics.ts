@@ -37,13 +37,24 @@ interface WireSettings {
 }
 
 const SETTINGS = message<WireSettings>("TopicSettings", {
-  retentionMs: optional(uint(1)),
-  retentionBytes: optional(uint(2)),
+  retentionMs: limit(1),
+  retentionBytes: limit(2),
   cleanup: single(3, 0, readCleanup, (cleanup) => cleanup),
-  recordBytesMax: optional(uint(4)),
-  compactAfterMs: optional(uint(5)),
-  tombstoneMs: optional(uint(6)),
+  recordBytesMax: limit(4),
+  compactAfterMs: limit(5),
+  tombstoneMs: limit(6),
 });
+
+function limit(number: number): Field<number | null> {
+  return optional(
+    single(
+      number,
+      0,
+      (reader) => reader.clampedUint(),
+      (value) => value,
+    ),
+  );
+}
 
 function readCleanup(reader: MessageReader): number {
   const cleanup = reader.uint();
@@ -94,6 +105,12 @@ export const createTopicRequest: Codec<TopicRequest> = message("CreateTopicReque
 export const configureTopicRequest: Codec<TopicRequest> = message(
   "ConfigureTopicRequest",
   TOPIC_REQUEST,
+);
+
+/** Also the answer to CreateTopic. */
+export const configureTopicResponse: Codec<{ readonly warnings: readonly string[] }> = message(
+  "ConfigureTopicResponse",
+  { warnings: repeated(text(1)) },
 );
 
 export const deleteTopicRequest: Codec<{ readonly name: string }> = message("DeleteTopicRequest", {

@@ -61,6 +61,17 @@ export class MessageReader {
     return value;
   }
 
+  /** Any uint64, and so also -1. Those above 2^53-1 become that number. */
+  clampedUint(): number {
+    const { bytes, at } = this.#fields;
+    this.bool();
+    const digits = bytes.subarray(at, this.#fields.at);
+    return Math.min(
+      digits.reduceRight((value, byte) => value * 128 + (byte & 127), 0),
+      Number.MAX_SAFE_INTEGER,
+    );
+  }
+
   uint32(): number {
     const value = this.uint();
     return value <= UINT32_MAX ? value : this.#fail("the number is above 4294967295");

@@ -170,7 +170,7 @@ const table: Table = {
   }),
   "record-too-large": ({ bytes, bytesMax }) => ({
     code: GRPC.invalidArgument,
-    message: `record of ${bytes} bytes is too large, the most is ${bytesMax}`,
+    message: `record of ${bytes} bytes is too large, the most is ${bytesMax} (record-bytes-max)`,
   }),
   malformed: ({ what }) => ({ code: GRPC.invalidArgument, message: `malformed request: ${what}` }),
   "permission-denied": ({ subject, action, object }) => ({

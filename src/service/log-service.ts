@@ -133,7 +133,7 @@ export class LogService implements Clients {
     this.#gathered = new GatheredRecords(node, clock, beforeTurn, options.batchBytesMax);
     this.#batchReads = new BatchReads(options, node, packing);
     this.cursors = new CursorRequests(node, this.#access);
-    this.topics = new TopicRequests(node, this.#access);
+    this.topics = new TopicRequests(node, this.#access, options.recordBytesMax);
     this.groups = new GroupRequests(node, this.#access);
     this.admin = new AdminRequests(node, this.#access, indexKind);
     this.backups = new BackupRequests(node, this.#access, requestTimeout);

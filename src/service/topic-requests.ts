@@ -6,12 +6,13 @@ import type { Fault } from "../base/faults.ts";
 import type { Offset, WallMs } from "../base/ids.ts";
 import type { NamedRequest, TopicRequest, TrimPartitionRequest } from "../base/rpc-messages.ts";
 import {
-  DEFAULT_TOPIC,
   faultOfTopicName,
   faultOfTopicSettings,
   PARTITIONS_MAX,
   TOPIC_SETTINGS,
   type TopicChange,
+  warningsOfSettings,
+  withUnlimited,
 } from "../base/topics.ts";
 import { type Access, topicNeed } from "./access.ts";
 import type { Caller } from "./caller.ts";
@@ -19,32 +20,48 @@ import { type Done, type Faulted, faultOf, type NodeRequests } from "./node-requ
 import { placeOf } from "./topic-places.ts";
 
 type Trimmed = { readonly kind: "trimmed"; readonly startOffset: number };
+type Configured = Done & { readonly warnings: readonly string[] };
 type Topics = { readonly kind: "topics"; readonly topics: readonly TopicInfo[] };
+
+const KEYS_MOVE =
+  "keys now go to other partitions, so compaction keeps their old values in the former ones: " +
+  "copy the records to a new topic, or append tombstones to the former partitions";
 
 export class TopicRequests {
   readonly #node: NodeRequests;
   readonly #access: Access;
+  readonly #recordBytesMax: number;
 
-  constructor(node: NodeRequests, access: Access) {
+  constructor(node: NodeRequests, access: Access, recordBytesMax: number) {
+    this.#recordBytesMax = recordBytesMax;
     this.#node = node;
     this.#access = access;
   }
 
-  create(caller: Caller, request: TopicRequest): Promise<Done | Faulted> {
+  async create(caller: Caller, request: TopicRequest): Promise<Configured | Faulted> {
     const { name, partitions } = request;
-    const settings = { ...TOPIC_SETTINGS, ...request.settings };
+    const settings = { ...TOPIC_SETTINGS, ...withUnlimited(request.settings) };
     const change = { kind: "create", name, partitions: partitions || 1, settings } as const;
-    return this.#change(caller, change);
+    const done = await this.#change(caller, change);
+    if (done.kind === "fault") return done;
+    return { ...done, warnings: warningsOfSettings(settings, this.#recordBytesMax) };
   }
 
-  configure(caller: Caller, request: TopicRequest): Promise<Done | Faulted> {
-    const { name, partitions, settings } = request;
-    return this.#change(caller, {
-      kind: "configure",
-      name,
-      partitions: partitions === 0 ? null : partitions,
-      settings,
-    });
+  async configure(caller: Caller, request: TopicRequest): Promise<Configured | Faulted> {
+    const { name, partitions } = request;
+    const settings = withUnlimited(request.settings);
+    const change = { kind: "configure", name, partitions: partitions || null, settings } as const;
+    const listed = await this.#node.ask(caller, { kind: "read-topics", names: [name] });
+    const done = await this.#change(caller, change);
+    if (done.kind === "fault") return done;
+    const [before] = listed.kind === "topics" ? listed.topics : [];
+    const after = { ...(before?.settings ?? TOPIC_SETTINGS), ...settings };
+    const warnings = warningsOfSettings(after, this.#recordBytesMax);
+    const movesKeys =
+      before?.partitions.some(({ endOffset }) => endOffset > 0) &&
+      partitions > before.partitions.length;
+    if (movesKeys && after.cleanup !== "delete") warnings.push(KEYS_MOVE);
+    return { ...done, warnings };
   }
 
   delete(caller: Caller, name: string): Promise<Done | Faulted> {
@@ -114,10 +131,6 @@ function faultOfChange(change: TopicChange): Fault | null {
   const { name } = change;
   const what = faultOfTopicName(name);
   if (what !== null) return { code: "invalid-topic", topic: name, what };
-  if (name === DEFAULT_TOPIC && change.kind !== "create") {
-    const why = "the settings of the nodes are those of the topic default, and it always exists";
-    return { code: "invalid-topic", topic: name, what: why };
-  }
   if (change.kind === "delete") return null;
   const { partitions, settings } = change;
   if (partitions !== null && partitions > PARTITIONS_MAX) {

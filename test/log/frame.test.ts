@@ -53,13 +53,23 @@ const unsigned32 = fc.integer({ min: 0, max: 0xffff_ffff });
 const kinds = fc.constantFrom(
   // Bodies that are decoded where frames are read have rules of their own: test/base.
   ...(Object.keys(KIND_CODES) as Exclude<EntryHead["kind"], "unknown">[]).filter(
-    (kind) => !["membership", "trim", "cursor", "fence", "digest", "topic", "group"].includes(kind),
+    (kind) =>
+      ![
+        "membership",
+        "trim",
+        "cursor",
+        "fence",
+        "digest",
+        "topic",
+        "group",
+        "feature-level",
+      ].includes(kind),
   ),
 );
 const sealed = fc
   .record({
     kind: kinds,
-    codec: fc.constantFrom(0, 1),
+    codec: fc.constantFrom(0, 1, 2),
     critical: fc.boolean(),
     index: whole,
     term: whole,
@@ -111,7 +121,7 @@ describe("a sealed frame", () => {
       { count: -1 },
       { epoch: 2 ** 32 },
       { sequence: 0.5 },
-      { codec: 2 },
+      { codec: 3 },
       { kind: "unknown" },
       { kind: "topic-records" },
       { partition: { id: 1, offset: 0, count: 1 } } as Partial<EntryHead>,
@@ -222,12 +232,12 @@ describe("a frame of a newer version", () => {
 
   test("with an unknown codec or a compacted batch is unsupported", () => {
     const codec = resealed((frame) => {
-      frame[2] = 0x82;
+      frame[2] = 0x83;
     });
     const compacted = resealed((frame) => {
       frame[2] = 0xc0;
     });
-    expect(decodeHead(codec, 0, FRAME_LIMITS)).toMatchObject({ what: "codec 2" });
+    expect(decodeHead(codec, 0, FRAME_LIMITS)).toMatchObject({ what: "codec 3" });
     expect(decodeHead(compacted, 0, FRAME_LIMITS)).toMatchObject({ what: "compacted batch" });
   });
 

@@ -304,12 +304,12 @@ function topicMethods({ topics }: LogService): ServedMethods {
     "/cairn.v1.Topics/CreateTopic": unary(
       topicMessages.createTopicRequest.decode,
       (caller, request) => topics.create(caller, request),
-      done,
+      topicMessages.configureTopicResponse.encode,
     ),
     "/cairn.v1.Topics/ConfigureTopic": unary(
       topicMessages.configureTopicRequest.decode,
       (caller, request) => topics.configure(caller, request),
-      done,
+      topicMessages.configureTopicResponse.encode,
     ),
     "/cairn.v1.Topics/DeleteTopic": unary(
       topicMessages.deleteTopicRequest.decode,

@@ -16,9 +16,10 @@ export class HttpRefusal {
     [code, reason]: readonly [code: number, reason: string],
     message: string,
     headers: Readonly<Record<string, string>> = {},
+    facts: HttpError["facts"] = {},
   ) {
     this.status = status;
-    this.error = { code, reason, message, facts: {} };
+    this.error = { code, reason, message, facts };
     this.headers = headers;
   }
 }

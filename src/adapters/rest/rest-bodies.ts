@@ -10,6 +10,8 @@ import { HttpRefusal, MALFORMED, TOO_LARGE, UNIMPLEMENTED } from "./rest-answers
 export interface BodyLimits {
   /** The largest body, also after it was unpacked. */
   readonly bodyBytesMax: number;
+  /** The limit of records that `bodyBytesMax` follows from. */
+  readonly recordBytesMax?: number;
   /** The most bytes of all bodies that are being read. */
   readonly bodiesBytesMax: number;
 }
@@ -18,13 +20,16 @@ const unpack = promisify(gunzip);
 
 export class BodyReader {
   readonly #limits: BodyLimits;
-  /** The setting that limits one body. */
-  readonly #setting: string;
+  /** The setting that limits one body, with its value. */
+  readonly #setting: readonly [name: string, bytes: number];
   #bytes = 0;
 
-  constructor({ bodyBytesMax, bodiesBytesMax }: BodyLimits) {
+  constructor({ bodyBytesMax, bodiesBytesMax, recordBytesMax = bodyBytesMax }: BodyLimits) {
     this.#limits = { bodyBytesMax: Math.min(bodyBytesMax, bodiesBytesMax), bodiesBytesMax };
-    this.#setting = bodiesBytesMax < bodyBytesMax ? "rest-body-bytes" : "record-bytes-max";
+    this.#setting =
+      bodiesBytesMax < bodyBytesMax
+        ? ["rest-body-bytes", bodiesBytesMax]
+        : ["record-bytes-max", recordBytesMax];
   }
 
   async read(
@@ -84,9 +89,9 @@ export class BodyReader {
   }
 
   #tooLarge(what: string): HttpRefusal {
-    const { bodyBytesMax } = this.#limits;
-    const message = `the body ${what}, the most is ${bodyBytesMax} (setting: ${this.#setting})`;
-    return new HttpRefusal(413, TOO_LARGE, message);
+    const [name, bytesMax] = this.#setting;
+    const message = `the body ${what}, and ${name} is ${bytesMax}`;
+    return new HttpRefusal(413, TOO_LARGE, message, {}, { bytesMax: `${bytesMax}` });
   }
 }
 

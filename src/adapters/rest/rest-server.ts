@@ -334,7 +334,7 @@ export class RestServer {
     // A record never changes, but its topic can be replaced, and compaction can put a later record
     // in its place.
     const { cluster } = this.#service;
-    const log = topic === undefined ? cluster : `${cluster}/${topic.id ?? 0}`;
+    const log = topic?.id ? `${cluster}/${topic.id}/${topic.partition ?? 0}` : cluster;
     const tag = cluster === null ? null : `"${log}/${answer.record.offset}"`;
     if (tag !== null) response.setHeader("etag", tag);
     const status = preconditionOf(request, tag);

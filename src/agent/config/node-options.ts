@@ -129,6 +129,7 @@ export function restBoundsOf({ limits, recordBytesMax }: AgentConfig): RestBound
   return {
     // A record in base64 with the surrounding JSON.
     bodyBytesMax: Math.ceil(recordBytesMax / 3) * 4 + 4 * KIB,
+    recordBytesMax,
     bodiesBytesMax: limits["rest-body-bytes"],
     connectionsMax: limits["rest-connections"],
     handshakeMsMax: limits["handshake-ms"],
