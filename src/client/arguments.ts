@@ -3,7 +3,13 @@
 
 import { types } from "node:util";
 import { splitHostPort } from "../base/address.ts";
-import type { NewRecord, RecordHeader } from "../base/record-batch.ts";
+import { isCount } from "../base/ids.ts";
+import {
+  CREATED_MS_MAX,
+  type NewRecord,
+  type RecordExtras,
+  type RecordHeader,
+} from "../base/record-batch.ts";
 import type { AdminChange } from "../proto/cairn-admin.ts";
 import type { KnownBackup } from "./backup.ts";
 import type { ProducerPosition, ReadCursorOptions } from "./calls.ts";
@@ -14,10 +20,15 @@ import type { GossipQuery } from "./gossip-events.ts";
 import type { ProfileOptions } from "./profile.ts";
 
 /** A record to append; text is sent as UTF-8. */
-export interface RecordToAppend {
-  readonly value: Uint8Array | string;
+export interface RecordToAppend extends RecordExtras {
+  /** Null is short for an empty value with `isNull: true`. */
+  readonly value: Uint8Array | string | null;
   readonly key?: Uint8Array | string;
-  readonly headers?: readonly { readonly name: string; readonly value: Uint8Array | string }[];
+  readonly headers?: readonly {
+    readonly name: string;
+    readonly value: Uint8Array | string | null;
+    readonly isNull?: boolean;
+  }[];
 }
 
 /** Throws for wrong records before they are joined with other appends. */
@@ -28,9 +39,9 @@ export function recordsOf(call: string, records: readonly RecordToAppend[]): New
   for (let at = 0; at < all.length; at++) {
     const record: RecordToAppend = records[at];
     // PERF: valid records need no text that names their place.
-    const { value, key, headers } = record ?? {};
+    const { value, key, headers, isNull, createdMs } = record ?? {};
     const isPlain = value instanceof Uint8Array && value.length > 0;
-    const isAlone = key === undefined && headers === undefined;
+    const isAlone = (key ?? headers ?? isNull ?? createdMs) === undefined;
     all[at] = isPlain && isAlone ? { value } : recordOf(`${call}: record ${at}`, record);
   }
   return all;
@@ -40,13 +51,17 @@ function recordOf(place: string, record: RecordToAppend): NewRecord {
   if (typeof record !== "object" || record === null) throw wrong(place, "{ value }", record);
   const key = record.key ?? undefined;
   const headers = record.headers ?? undefined;
-  const value = bytesOf(`${place}: value`, record.value);
-  if (key === undefined && headers === undefined) return { value };
+  const value = nullableOf(`${place}: value`, record);
+  const createdMs = record.createdMs ?? undefined;
+  if (createdMs !== undefined && !(isCount(createdMs) && createdMs <= CREATED_MS_MAX)) {
+    throw wrong(`${place}: createdMs`, "whole milliseconds since 1970", createdMs);
+  }
   if (headers !== undefined && !Array.isArray(headers)) {
     throw wrong(`${place}: headers`, "a list of { name, value }", headers);
   }
   return {
-    value,
+    ...value,
+    ...(createdMs === undefined ? {} : { createdMs }),
     ...(key === undefined ? {} : { key: bytesOf(`${place}: key`, key) }),
     ...(headers === undefined
       ? {}
@@ -58,7 +73,20 @@ function headerOf(place: string, header: { name: string; value: unknown }): Reco
   if (typeof header !== "object" || header === null) {
     throw wrong(place, "{ name, value }", header);
   }
-  return { name: text(place, header.name), value: bytesOf(place, header.value) };
+  return { name: text(place, header.name), ...nullableOf(place, header) };
+}
+
+function nullableOf(
+  place: string,
+  given: { value: unknown; isNull?: unknown },
+): Pick<NewRecord, "value" | "isNull"> {
+  if (given.value === null) return { value: new Uint8Array(0), isNull: true };
+  const value = bytesOf(place, given.value);
+  const { isNull } = given;
+  // `isNull` only qualifies an empty value, so a program may replace the value of a record it read.
+  if (isNull === undefined || value.length > 0) return { value };
+  if (typeof isNull !== "boolean") throw wrong(`${place}: isNull`, "true or false", isNull);
+  return { value, isNull };
 }
 
 /** Views other than Uint8Array are taken as their bytes in memory. */

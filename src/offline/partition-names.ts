@@ -2,7 +2,8 @@
 // order in which topics are created; the newest checkpoint knows the topics that exist.
 
 import type { EntryHead } from "../base/entry.ts";
-import type { PartitionId } from "../base/ids.ts";
+import { DEFAULT_PARTITION, type PartitionId } from "../base/ids.ts";
+import { DEFAULT_TOPIC } from "../base/topics.ts";
 import { decodeCheckpoint } from "../log/format/checkpoint.ts";
 import { indexOfCheckpoint } from "../log/format/file-names.ts";
 import { decodeCheckpoint as decodeState } from "../state/checkpoint.ts";
@@ -16,7 +17,9 @@ export interface PartitionName {
 }
 
 export class PartitionNames {
-  readonly #names = new Map<PartitionId, PartitionName>();
+  readonly #names = new Map<PartitionId, PartitionName>([
+    [DEFAULT_PARTITION, { topic: DEFAULT_TOPIC, partition: 0 }],
+  ]);
   /** The number of partitions of each topic that an entry created. */
   readonly #counts = new Map<string, number>();
   /** The number of the next partition; null if the log's first entries are missing. */

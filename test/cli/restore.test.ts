@@ -155,7 +155,10 @@ describe.each([0, 11])("a backup of the entries after %i", (baseIndex) => {
     expect(opened).toMatchObject({ cleanStop: true, startIndex: baseIndex + 1 });
     expect(opened.hardState).toEqual({ term: 8, votedFor: null });
     expect(opened.checkpoint?.at).toEqual(pointAt(backup.entries, 40));
-    const read = await log.entries((baseIndex + 1) as LogIndex, 42 as LogIndex);
+    const all = await log.entries((baseIndex + 1) as LogIndex, opened.end.index);
+    // The records before the base are missing, so they are trimmed.
+    const read = all.filter(({ kind }) => kind !== "trim");
+    expect(all.length - read.length).toBe(baseIndex === 0 ? 0 : 1);
     const frames = (list: readonly Entry[]) =>
       list.map(({ frame }) => Buffer.from(frame).toString("hex"));
     expect(frames(read.slice(0, -2))).toEqual(frames(backup.entries.slice(baseIndex)));
@@ -201,7 +204,7 @@ describe("with a time limit", () => {
 
   test("a backup becomes a log that ends there", async () => {
     const backup = backupOf(11);
-    const { point } = await restore(stand(backup), into, { until: timeOf(24) });
+    const { point } = await restore(stand(backup), into, { until: timeOf(24), allowMissing: true });
     expect(point).toEqual(pointAt(backup.entries, 25));
   });
 

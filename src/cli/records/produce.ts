@@ -245,9 +245,9 @@ class Appender {
   #describe(error: CairnError, batch: readonly Numbered[]): CommandError {
     const [line = 0, last = 0] = [batch[0]?.line, batch.at(-1)?.line];
     const bytesMax = Number(error.facts["bytesMax"]);
-    const large = batch.find(({ record }) => record.value.length > bytesMax);
+    const large = batch.find(({ record }) => (record.value?.length ?? 0) > bytesMax);
     if (error.code === "record-too-large" && large !== undefined && !error.isOutcomeUnknown) {
-      const size = `line ${large.line} has ${large.record.value.length} bytes`;
+      const size = `line ${large.line} has ${large.record.value?.length ?? 0} bytes`;
       const what = `${size}, the limit for a record is ${bytesMax}`;
       return new CommandError(`${what}; nothing from line ${line} on was appended`);
     }
@@ -338,8 +338,8 @@ function countThatFits(lines: readonly Numbered[], from: number): number {
   let count = 0;
   for (let at = from; at < lines.length; at++) {
     const { key = "", value, headers = [] } = (lines[at] as Numbered).record;
-    bytes += key.length + value.length + 64;
-    for (const header of headers) bytes += header.name.length + header.value.length;
+    bytes += key.length + (value?.length ?? 0) + 64;
+    for (const header of headers) bytes += header.name.length + (header.value?.length ?? 0);
     if (count > 0 && bytes > APPEND_BYTES_MAX) break;
     count++;
   }

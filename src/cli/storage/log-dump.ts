@@ -2,9 +2,10 @@
 // body is printed by its header. Where a segment cannot be read any further, the command stops with
 // an error.
 
-import type { EntryHead } from "../../base/entry.ts";
+import { GZIP_PACKING } from "../../adapters/gzip-packing.ts";
+import { type EntryHead, spanOf } from "../../base/entry.ts";
+import { recordsOfBody } from "../../base/entry-records.ts";
 import type { LogIndex, Position } from "../../base/ids.ts";
-import { decodeBatch } from "../../base/record-batch.ts";
 import { CommandError, EXIT } from "../../console/exit.ts";
 import { Output } from "../../console/terminal.ts";
 import { storeFile } from "../../log/format/file-names.ts";
@@ -111,15 +112,17 @@ class Dump {
   async #print(base: LogIndex, { head, position, isCorrupt }: Found): Promise<void> {
     this.#left--;
     const { values, json } = this.#flags;
-    const hasRecords = head.kind === "records" || head.kind === "topic-records";
-    const isBatch = values === true && !isCorrupt && hasRecords && head.codec === 0;
+    const span = spanOf(head);
+    const isBatch = values === true && !isCorrupt && span !== null;
     const place = this.#placeOf(head);
     const body = isBatch ? await this.#files.body(base, position, head) : null;
-    const records = body === null ? null : (decodeBatch(body) ?? []);
+    const records = body === null ? null : (recordsOfBody(head, body, GZIP_PACKING) ?? []);
     if (json === true) {
-      const shown = records?.map(({ key, value }) => ({
+      const shown = records?.map(({ key, value, isNull, createdMs }) => ({
         ...(key === null ? {} : textOrBase64("key", key)),
         ...textOrBase64("value", value),
+        isNull,
+        createdMs,
       }));
       const facts = {
         ...factsOf(head, position),
@@ -132,9 +135,9 @@ class Dump {
     }
     const corrupt = isCorrupt ? "  corrupt body" : "";
     await this.#output.line(`${lineOf(head, position, place.text)}${corrupt}`);
-    for (const [at, { value }] of (records ?? []).entries()) {
+    for (const { offsetDelta, value } of records ?? []) {
       await this.#output.line(
-        `    ${(head.partition ?? head).offset + at}  ${JSON.stringify(textOrBase64("value", value))}`,
+        `    ${(span ?? head).offset + offsetDelta}  ${JSON.stringify(textOrBase64("value", value))}`,
       );
     }
   }

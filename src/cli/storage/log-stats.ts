@@ -7,6 +7,7 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
+  spanOf,
 } from "../../base/entry.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import { CommandError } from "../../console/exit.ts";
@@ -175,19 +176,18 @@ class Counts {
     if (head.timestamp > 0) this.#firstTimed ??= head;
     if (this.#last?.term !== head.term) this.#terms++;
     this.#last = head;
-    this.#records += head.count;
     const bytes = FRAME_HEADER_BYTES + head.bodyLength;
     this.#bytes += bytes;
     this.#unpacked += FRAME_HEADER_BYTES + head.rawLength;
     const kind = this.#kinds.get(head.kind) ?? { entries: 0, bytes: 0 };
     this.#kinds.set(head.kind, { entries: kind.entries + 1, bytes: kind.bytes + bytes });
-    const { count } = head.partition ?? head;
-    if (head.kind === "records" || head.partition !== undefined) {
+    const span = spanOf(head);
+    if (span !== null) {
+      const { id, count } = span;
+      this.#records += count;
       const size = 2 ** Math.ceil(Math.log2(Math.max(1, count)));
       this.#batches.set(size, (this.#batches.get(size) ?? 0) + 1);
-    }
-    if (head.partition !== undefined) {
-      const topic = this.#names.get(head.partition.id)?.topic ?? "(deleted)";
+      const topic = this.#names.get(id)?.topic ?? "(deleted)";
       const before = this.#topics.get(topic) ?? { entries: 0, bytes: 0, records: 0 };
       this.#topics.set(topic, {
         entries: before.entries + 1,
@@ -230,7 +230,7 @@ function linesOf(stats: Stats): string[] {
     ["entries", `${stats.firstIndex} to ${stats.lastIndex}, ${stats.terms} terms`],
     [
       "records",
-      `${grouped(stats.records)}, from offset ${stats.firstOffset} to before ${stats.endOffset}`,
+      `${grouped(stats.records)}; in default from offset ${stats.firstOffset} to before ${stats.endOffset}`,
     ],
     ["time", `${stats.firstTime ?? "-"} to ${stats.lastTime ?? "-"}`],
     ["frames", `${mebibytes(stats.frameBytes)}, ${mebibytes(stats.unpackedBytes)} unpacked`],

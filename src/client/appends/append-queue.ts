@@ -138,8 +138,8 @@ export class Batch {
 /** The approximate size of records in a request. */
 export function bytesOf(records: readonly NewRecord[]): number {
   let bytes = 0;
-  for (const { value, key, headers } of records) {
-    bytes += value.length + (key?.length ?? 0) + 16;
+  for (const { value, key, headers, createdMs } of records) {
+    bytes += value.length + (key?.length ?? 0) + (createdMs === undefined ? 16 : 26);
     if (headers === undefined) continue;
     for (const header of headers) bytes += header.name.length + header.value.length + 8;
   }
