@@ -42,9 +42,10 @@ export class MachineWatch<M extends StateMachine> implements Observer {
     checkStateMachine(machine);
     this.#living.set(name, machine);
     return {
-      apply: (head, body) => {
+      topics: machine.topics,
+      apply: (head, body, place) => {
         this.#hasChanged = true;
-        checkNothing(machine.apply(head, body));
+        checkNothing(machine.apply(head, body, place));
       },
       snapshot: () => machine.snapshot(),
       restore: (snapshot) => {

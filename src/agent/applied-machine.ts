@@ -2,33 +2,37 @@
 // the snapshots.
 
 import { concat, type FrozenBytes, getU64, putU64, viewOf } from "../base/encoding/bytes.ts";
-import type { EntryHead } from "../base/entry.ts";
+import { type EntryHead, partitionOf } from "../base/entry.ts";
+import { DEFAULT_PARTITION } from "../base/ids.ts";
 import {
   checkBytes,
   checkNothing,
   checkStateMachine,
   type StateMachine,
 } from "../state/state-machine.ts";
+import type { Place } from "../state/topic-state.ts";
 
 const OFFSET_BYTES = 8;
 
 export class AppliedMachine implements StateMachine {
+  readonly topics: readonly string[] | undefined;
   readonly #machine: StateMachine;
   #endOffset = 0;
 
   constructor(machine: StateMachine) {
     checkStateMachine(machine);
     this.#machine = machine;
+    this.topics = machine.topics;
   }
 
-  /** The offset after the last record that the machine has applied. */
+  /** The offset after the last record of `default` that the machine has applied. */
   get endOffset(): number {
     return this.#endOffset;
   }
 
-  apply(head: EntryHead, body: FrozenBytes): void {
-    checkNothing(this.#machine.apply(head, body));
-    this.#endOffset = head.offset + head.count;
+  apply(head: EntryHead, body: FrozenBytes, place?: Place): void {
+    checkNothing(this.#machine.apply(head, body, place));
+    if (partitionOf(head) === DEFAULT_PARTITION) this.#endOffset = head.offset + head.count;
   }
 
   /** The offset, big-endian, and then the machine's own snapshot. */

@@ -149,6 +149,10 @@ export class NodeAssembly {
     return this.#disk.indexKind;
   }
 
+  catchUp(): Promise<boolean> {
+    return this.#service.catchUp();
+  }
+
   /** See src/service/readiness.ts. */
   get isReady(): boolean {
     return this.#service.isReady;

@@ -429,6 +429,11 @@ export interface NodeStatus {
   readonly startOffset: Offset;
   /** The end of the committed records, exclusive. */
   readonly endOffset: Offset;
+  /** Committed records of all topics that exist: those ever appended, and those trimmed since. */
+  readonly recordsAppended: number;
+  readonly recordsTrimmed: number;
+  /** The last entry that the user's state machine has applied; without one, `commitIndex`. */
+  readonly appliedIndex: LogIndex;
   readonly members: readonly MemberInfo[];
   /** The index of the entry with the membership; 0 before the cluster is founded. */
   readonly membershipIndex: LogIndex;

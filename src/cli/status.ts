@@ -64,10 +64,19 @@ const COLUMNS = [
   "level",
 ] as const;
 
+/** The offsets of all partitions added up. Older servers report only those of `default`. */
+export function totalsOf(status: ServerStatus): { startOffset: number; endOffset: number } {
+  return {
+    startOffset: status.recordsTrimmed || status.startOffset,
+    endOffset: status.recordsAppended || status.endOffset,
+  };
+}
+
 function cellsOf({ address, status }: Answer): string[] {
   if (status instanceof CairnError)
     return [address, status.code, ...Array(COLUMNS.length - 2).fill("-")];
-  const { name, state, role, term, startOffset, endOffset, commitIndex, durableIndex } = status;
+  const { name, state, role, term, commitIndex, durableIndex } = status;
+  const { startOffset, endOffset } = totalsOf(status);
   const log = `${startOffset}..${endOffset}`;
   const cells = [name, state, role, `${term}`, log, `${commitIndex}`, `${durableIndex}`];
   const index = status.disk?.index || "-";

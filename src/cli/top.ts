@@ -9,6 +9,7 @@ import { CommandError, EXIT } from "../console/exit.ts";
 import { Output } from "../console/terminal.ts";
 import { describeCairnError, findTarget, type Target } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
+import { totalsOf } from "./status.ts";
 import { drawTop, type Top, type TopMember } from "./top-view.ts";
 
 const LOOK_EVERY_MS = 1_000;
@@ -154,7 +155,8 @@ class Sampler {
   }
 
   #memberOf(address: string, status: ServerStatus, ms: number): TopMember {
-    const { name, state, role, term, startOffset, endOffset, lastIndex, durableIndex } = status;
+    const { name, state, role, term, lastIndex, durableIndex } = status;
+    const { startOffset, endOffset } = totalsOf(status);
     const now = { endOffset, atMs: performance.now() };
     const before = this.#before.get(address) ?? now;
     this.#before.set(address, now);

@@ -42,6 +42,7 @@ export {
 } from "../client/client.ts";
 export type { Stopped, StopReason } from "../node/protocol.ts";
 export type { StateMachine } from "../state/state-machine.ts";
+export type { Place } from "../state/topic-state.ts";
 
 /** The contents of PEM files that belong together. */
 export interface NodePems {
@@ -220,12 +221,15 @@ export class EmbeddedNode {
         ? new CairnError("cancelled", "aborted")
         : new CairnError("deadline-exceeded", `not up to date within ${timeoutMs} ms`);
     await within(timeoutMs, given, async (signal) => {
-      const end = await orAborted(this.client.checkTail({ signal }), signal, reason);
-      while (this.appliedEndOffset < end) {
+      const pause = async () => {
         if (this.#isEnding) throw new CairnError("closed", "the node was stopped");
         if (signal.aborted) throw reason();
         await sleep(LOOK_MS);
-      }
+      };
+      while (this.#isEnding || !(await orAborted(this.#assembly.catchUp(), signal, reason)))
+        await pause();
+      const { commitIndex } = this.status();
+      while (this.status().appliedIndex < commitIndex) await pause();
     });
   }
 

@@ -13,11 +13,13 @@ import { addressNow, membersOf, unfoundedMembers } from "./membership/members.ts
 import type { Links } from "./peers/links.ts";
 import type { Stopped, StopReason } from "./protocol.ts";
 import type { DigestCounts } from "./repair/digests.ts";
+import type { Applier } from "./replica/applier.ts";
 import type { Replica } from "./replica.ts";
 
 /** The parts of a node that its status is read from. */
 export interface StatusParts extends NodeContext {
   readonly links: Links | null;
+  readonly machine: { readonly applier: Applier } | null;
   readonly digests: DigestCounts;
 }
 
@@ -40,6 +42,8 @@ export function nodeStatus(parts: StatusParts, now: Instant): NodeStatus {
     durableIndex: raft?.durableIndex ?? NO_INDEX,
     startOffset,
     endOffset: committed.endOffset,
+    ...replica.state.topics.totals,
+    appliedIndex: parts.machine?.applier.appliedIndex ?? committed.index,
     members: memberInfos(parts, raft),
     membershipIndex,
     featureLevel: replica.state.featureLevel,

@@ -213,6 +213,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
   }
 
   controlEntryCommitted(head: EntryHead, before: LogPoint): void {
+    if (head.kind === "topic") this.#machine?.onTopicsChanged();
     for (const duty of this.#duties.wake()) duty.onControlEntry?.(head, before);
   }
 
@@ -345,7 +346,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
   status(now: Instant): NodeStatus {
     const { links = null, comparison } = this.#parts ?? {};
     const digests = comparison?.counts ?? { checked: 0, unchecked: 0 };
-    return nodeStatus({ ...this.#context, links, digests }, now);
+    return nodeStatus({ ...this.#context, links, digests, machine: this.#machine }, now);
   }
 
   raftStatus(): RaftStatus | null {

@@ -134,6 +134,9 @@ export interface AdminStatus {
   readonly startOffset: number;
   /** The end of the committed records, exclusive. */
   readonly endOffset: number;
+  /** Committed records of all topics that exist: those ever appended, and those trimmed since. */
+  readonly recordsAppended: number;
+  readonly recordsTrimmed: number;
   /** All members, including this one. */
   readonly members: readonly AdminMember[];
   /** All members that gossip knows; empty if this member does not gossip. */
@@ -160,6 +163,8 @@ export const statusResponse: Codec<AdminStatus> = message("StatusResponse", {
   founding: text(15),
   featureLevel: uint(20),
   featureLevelMax: uint(21),
+  recordsAppended: uint(22),
+  recordsTrimmed: uint(23),
 });
 
 /** One change of the members. */

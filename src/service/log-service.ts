@@ -139,7 +139,7 @@ export class LogService implements Clients {
     this.backups = new BackupRequests(node, this.#access, requestTimeout);
     this.ownBackups = new BackupRequests(node, { refusal: () => null }, requestTimeout);
     const status = () => node.status();
-    this.#readiness = new Readiness({ status, catchUp: () => this.#catchUp() });
+    this.#readiness = new Readiness({ status, catchUp: () => this.catchUp() });
   }
 
   /** Sets the node. It is created after the service, because it needs the service's `answer`. */
@@ -414,7 +414,8 @@ export class LogService implements Clients {
     return answer.kind === "fault" ? answer.fault : null;
   }
 
-  async #catchUp(): Promise<boolean> {
+  /** Resolves with true once this node has everything that was committed at the call. */
+  async catchUp(): Promise<boolean> {
     const request = { kind: "check-tail", within: CATCH_UP } as const;
     return (await this.#node.ask(null, request, CATCH_UP)).kind !== "fault";
   }

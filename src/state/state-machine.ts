@@ -4,6 +4,8 @@
 
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { EntryHead } from "../base/entry.ts";
+import { faultOfTopicName } from "../base/topics.ts";
+import type { Place } from "./topic-state.ts";
 
 /**
  * Must be deterministic: equal logs must give equal states on every node. Use no clock, random
@@ -12,11 +14,17 @@ import type { EntryHead } from "../base/entry.ts";
  */
 export interface StateMachine {
   /**
+   * The topics whose records it gets, in the order of the log. They need not exist yet. Absent:
+   * only `default`. With this list, no body is compressed.
+   */
+  readonly topics?: readonly string[] | undefined;
+  /**
    * Applies a committed entry. `body` is the encoded batch, which src/base/record-batch.ts decodes.
    * It may be kept, but not changed. `head.timestamp` is the current time, in log time. It goes
-   * back only if clocks were wrong and log time was set back.
+   * back only if clocks were wrong and log time was set back. `head.offset` counts in the partition
+   * `place`, which only a machine with `topics` is given.
    */
-  apply(head: EntryHead, body: FrozenBytes): void;
+  apply(head: EntryHead, body: FrozenBytes, place?: Place): void;
   /** The whole state. The machine must not change the bytes afterwards. */
   snapshot(): Uint8Array;
   /** Replaces the state by one that `snapshot` returned. */
@@ -28,6 +36,11 @@ export function checkStateMachine(machine: StateMachine): void {
   for (const method of ["apply", "snapshot", "restore"] as const) {
     if (typeof machine?.[method] === "function") continue;
     throw new Error(`the state machine has no method ${method}`);
+  }
+  const { topics = [] } = machine;
+  const isName = (name: unknown) => typeof name === "string" && faultOfTopicName(name) === null;
+  if (!Array.isArray(topics) || !topics.every(isName)) {
+    throw new Error("the topics of a state machine must be a list of topic names");
   }
 }
 

@@ -2,7 +2,13 @@
 // Readers get the committed topics. Appends and changes are checked against the latest ones.
 
 import type { PartitionInfo, TopicInfo, TopicPlace } from "../base/client-requests.ts";
-import { type Control, type EntryHead, type PartitionSpan, partitionOf } from "../base/entry.ts";
+import {
+  type Control,
+  type EntryHead,
+  type PartitionSpan,
+  partitionOf,
+  recordCount,
+} from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import {
   DEFAULT_PARTITION,
@@ -86,6 +92,8 @@ export class TopicState {
   #trims: Trim[] = [];
   /** Where their partitions began before them. */
   #earlierStarts = new Map<PartitionId, Offset>();
+  /** The sums of the committed end offsets and start offsets of all partitions. */
+  readonly totals = { recordsAppended: 0, recordsTrimmed: 0 };
   #trimCount = 0;
   #lastTrimIndex = NO_INDEX;
 
@@ -114,7 +122,10 @@ export class TopicState {
     });
     for (const { topics, partitions } of pages) {
       for (const topic of topics) this.#setTopic(topic);
-      for (const [id, partition] of partitions) this.#setPartition(id, undefined, partition);
+      for (const [id, partition] of partitions) {
+        this.#setPartition(id, undefined, partition);
+        this.#addToTotals(id, 1);
+      }
     }
   }
 
@@ -369,12 +380,27 @@ export class TopicState {
     });
   }
 
-  /** Notes where the partitions begin that an entry trims or deletes, just before it is committed. */
+  /** Counts an entry just before it is committed, and notes where the partitions that it trims begin. */
   beforeCommit(head: EntryHead): void {
     const { index, control } = head;
-    if (control?.kind === "trim") this.#noteTrim(partitionOf(head), index);
+    this.totals.recordsAppended += recordCount(head);
+    if (control?.kind === "trim") {
+      const id = partitionOf(head);
+      this.totals.recordsTrimmed +=
+        this.recordsAt(id, index).startOffset - this.committedRecords(id).startOffset;
+      this.#noteTrim(id, index);
+    }
     if (control?.kind !== "topic" || control.change.kind !== "delete") return;
-    for (const id of this.partitionsOf(control.change.name)) this.#noteTrim(id, index);
+    for (const id of this.partitionsOf(control.change.name)) {
+      this.#addToTotals(id, -1);
+      this.#noteTrim(id, index);
+    }
+  }
+
+  #addToTotals(id: PartitionId, sign: 1 | -1): void {
+    const { startOffset, endOffset } = this.committedRecords(id);
+    this.totals.recordsAppended += sign * endOffset;
+    this.totals.recordsTrimmed += sign * startOffset;
   }
 
   #noteTrim(id: PartitionId, index: LogIndex): void {

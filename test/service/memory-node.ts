@@ -288,6 +288,8 @@ export class MemoryNode implements NodeHost {
       membershipIndex: 1 as LogIndex,
       featureLevel: 0,
       featureLevelMax: 0,
+      ...this.#state.topics.totals,
+      appliedIndex: this.#state.committed.index,
       disk: {
         room: "plenty",
         segments: 1,

@@ -34,6 +34,15 @@ export function compareAnswers(prng: Prng, state: State, committed: Tables, late
     const announced = keptFrom === null ? null : Math.min(keptFrom, committed.index + 1);
     demandSame("keptFromAt", state.keptFromAt(index), announced);
   }
+  const { startOffset } = committed;
+  const all = [
+    { startOffset, endOffset: state.committed.endOffset },
+    ...committed.partitions.values(),
+  ];
+  demandSame("totals", state.topics.totals, {
+    recordsAppended: all.reduce((sum, each) => sum + each.endOffset, 0),
+    recordsTrimmed: all.reduce((sum, each) => sum + each.startOffset, 0),
+  });
   compareTopics(prng, state, committed, latest);
   compareGroups(name, state, committed, latest);
 }

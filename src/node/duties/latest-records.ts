@@ -1,14 +1,14 @@
 // The latest record of each key in some partitions, up to one entry of the log. From this the log
 // knows which records are replaced, and removes them (src/log/retention/cleaner.ts).
 //
-// A record without a value deletes its key. Such a record is removed, too, once no node or reader
+// A tombstone deletes its key. Such a record is removed, too, once no node or reader
 // needs it (compaction.ts). The last record of a partition always stays, so that a reader finds
 // where the partition ends.
 
-import { bodyOf, type Entry, type EntryHead, GZIP_CODEC } from "../../base/entry.ts";
+import type { Entry, EntryHead } from "../../base/entry.ts";
+import { bodyWith, recordsIn, recordsOfBody } from "../../base/entry-records.ts";
 import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
-import { decodeBatch, type RecordView, withRecords } from "../../base/record-batch.ts";
-import { FRAME_BODY_BYTES_MAX } from "../../log/format/frame.ts";
+import { isTombstone } from "../../base/record-batch.ts";
 import type { Compaction, Remains } from "../../log/protocol.ts";
 import type { Packing } from "../../ports/packing.ts";
 import { KeyOffsets } from "./key-offsets.ts";
@@ -93,11 +93,12 @@ export class LatestRecords implements Compaction {
     const { partition } = entry;
     const latest = partition === undefined ? undefined : this.#partitions.get(partition.id);
     if (partition === undefined || latest === undefined) return false;
-    const records = recordsIn(entry, bodyOf(entry), this.#packing);
+    const records = recordsIn(entry, this.#packing);
     if (records === null) return false;
     const blockOf = this.#blockOf;
     this.#lowest = null;
-    for (const { offsetDelta, key, value } of records) {
+    for (const record of records) {
+      const { offsetDelta, key } = record;
       const offset = (partition.offset + offsetDelta) as Offset;
       // The first batch may begin with trimmed records.
       if (offset < latest.from) continue;
@@ -110,11 +111,11 @@ export class LatestRecords implements Compaction {
         latest.firstPlain ??= offset;
         continue;
       }
-      if (value.length === 0) latest.deletions++;
+      if (isTombstone(record)) latest.deletions++;
       const before = this.#offsets.swap(partition.id, key, offset);
       if (before === null) latest.keys++;
       else latest.replaced.add(blockOf(before));
-      const isDue = value.length === 0 && entry.index < latest.deletionsBefore;
+      const isDue = isTombstone(record) && entry.index < latest.deletionsBefore;
       if (isDue) latest.replaced.add(blockOf(offset));
     }
     return true;
@@ -139,28 +140,18 @@ export class LatestRecords implements Compaction {
     const { partition, index } = head;
     const latest = partition === undefined ? undefined : this.#partitions.get(partition.id);
     if (partition === undefined || latest === undefined) return "all";
-    const records = recordsIn(head, body, this.#packing);
+    const records = recordsOfBody(head, body, this.#packing);
     if (records === null) return "all";
-    const kept = records.filter(({ offsetDelta, key, value }) => {
+    const kept = records.filter((record) => {
+      const { offsetDelta, key } = record;
       const offset = partition.offset + offsetDelta;
       const last = key === null ? null : this.#offsets.get(partition.id, key);
       if (last === null || offset > last) return true;
       if (offset < last) return false;
-      return value.length > 0 || index >= latest.deletionsBefore || offset + 1 === latest.end;
+      return !isTombstone(record) || index >= latest.deletionsBefore || offset + 1 === latest.end;
     });
     if (kept.length === records.length) return "all";
     if (kept.length === 0) return "none";
-    const batch = withRecords(kept);
-    return head.codec === 0 || this.#packing === null ? batch : this.#packing.pack(batch);
+    return bodyWith(head, body, kept, this.#packing) ?? "all";
   }
-}
-
-function recordsIn(
-  { codec }: EntryHead,
-  body: Uint8Array,
-  packing: Packing | null,
-): RecordView[] | null {
-  if (codec === 0) return decodeBatch(body);
-  const plain = codec === GZIP_CODEC ? (packing?.unpack(body, FRAME_BODY_BYTES_MAX) ?? null) : null;
-  return plain === null ? null : decodeBatch(plain);
 }

@@ -3,11 +3,24 @@
 
 import { assert } from "../../base/assert.ts";
 import { concat, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
-import { bodyOf } from "../../base/entry.ts";
-import { after, type Instant, type LogIndex, millis, NEVER, NO_INDEX } from "../../base/ids.ts";
+import { bodyOf, type Entry, KAFKA_CODEC, type PartitionSpan, spanOf } from "../../base/entry.ts";
+import { recordsIn } from "../../base/entry-records.ts";
+import {
+  after,
+  DEFAULT_PARTITION,
+  type Instant,
+  type LogIndex,
+  millis,
+  NEVER,
+  NO_INDEX,
+  type PartitionId,
+} from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
+import { withRecords } from "../../base/record-batch.ts";
 import type { LogOpened, LogRead } from "../../log/protocol.ts";
+import type { Packing } from "../../ports/packing.ts";
 import { checkBytes, checkNothing, type StateMachine } from "../../state/state-machine.ts";
+import type { Place, TopicState } from "../../state/topic-state.ts";
 import type { ReadPlace } from "../replica.ts";
 
 /** Frame bytes applied in one turn, so that a turn does not take too long. */
@@ -28,6 +41,9 @@ export class Applier {
   readonly #machine: StateMachine;
   readonly #failed: MachineFailed;
   readonly #bytesMax: number;
+  readonly #packing: Packing | null;
+  /** The partitions that the machine gets. Deleted ones stay, because it may be behind. */
+  readonly #places = new Map<PartitionId, Place | undefined>();
   #appliedIndex: LogIndex = NO_INDEX;
   #isReading = false;
   #isStopped = false;
@@ -36,10 +52,25 @@ export class Applier {
   /** The read under way is older than the snapshot that replaced the machine. */
   #skipping = false;
 
-  constructor(machine: StateMachine, failed: MachineFailed, sizes: LogSizes = {}) {
+  constructor(
+    machine: StateMachine,
+    failed: MachineFailed,
+    sizes: LogSizes = {},
+    packing: Packing | null = null,
+  ) {
+    this.#packing = packing;
+    if (machine.topics === undefined) this.#places.set(DEFAULT_PARTITION, undefined);
     this.#bytesMax = sizes.applyBytesMax ?? APPLY_BYTES_MAX;
     this.#failed = failed;
     this.#machine = machine;
+  }
+
+  /** Call it with a new state, and after each committed change of a topic. */
+  learnPartitions(topics: TopicState): void {
+    for (const topic of this.#machine.topics ?? []) {
+      for (const [partition, id] of topics.partitionsOf(topic).entries())
+        this.#places.set(id, { topic, partition });
+    }
   }
 
   /** The last applied entry; control entries count as applied. */
@@ -86,12 +117,31 @@ export class Applier {
     }
     for (const entry of read.entries) {
       assert(entry.index === this.#appliedIndex + 1, "entries are applied in order", entry.index);
-      const isApplied =
-        entry.kind !== "records" ||
-        this.#call("apply", () => this.#machine.apply(entry, bodyOf(entry)));
-      if (!isApplied) return;
+      const span = spanOf(entry);
+      const isWanted = span !== null && this.#places.has(span.id);
+      if (isWanted && !this.#call("apply", () => this.#give(entry, span))) return;
       this.#appliedIndex = entry.index;
     }
+  }
+
+  #give(entry: Entry, { id, offset, count }: PartitionSpan): unknown {
+    const place = this.#places.get(id);
+    if (place === undefined && entry.codec !== KAFKA_CODEC)
+      return this.#machine.apply(entry, bodyOf(entry));
+    // The machines of other members have seen these records, so this one would differ.
+    if (entry.isCompacted === true) {
+      throw new Error(
+        `records of ${place?.topic} at offset ${offset} were removed before it got them`,
+      );
+    }
+    let body = bodyOf(entry);
+    if (entry.codec !== 0) {
+      const records = recordsIn(entry, this.#packing);
+      if (records === null) throw new Error(`the records of entry ${entry.index} cannot be read`);
+      body = freeze(withRecords(records));
+    }
+    const plain = { codec: 0, bodyLength: body.length, rawLength: body.length };
+    return this.#machine.apply({ ...entry, ...plain, offset, count }, body, place);
   }
 
   /**

@@ -15,7 +15,10 @@ export class UserMachine {
   readonly #replica: Replica;
   readonly #output: OutputDraft;
 
-  constructor(machine: StateMachine, { options, replica, output, lifecycle }: NodeContext) {
+  constructor(
+    machine: StateMachine,
+    { options, replica, output, lifecycle, packing }: NodeContext,
+  ) {
     this.#replica = replica;
     this.#output = output;
     // The machine misses an entry from here on, so the node stops.
@@ -25,15 +28,21 @@ export class UserMachine {
       output.notice("error", "machine-failed", { why });
       lifecycle.end({ kind: "failed", reason: "machine-failed", why, thrown: error });
     };
-    this.applier = new Applier(machine, failed, options.logSizes);
+    this.applier = new Applier(machine, failed, options.logSizes, packing);
   }
 
   /** False if the log was trimmed and no checkpoint has the machine's state. */
   maybeBegin(opened: LogOpened): boolean {
+    this.onTopicsChanged();
     return this.applier.maybeBegin(opened, this.#replica.state.takeMachine());
   }
 
+  onTopicsChanged(): void {
+    this.applier.learnPartitions(this.#replica.state.topics);
+  }
+
   onSnapshot(): void {
+    this.onTopicsChanged();
     const { state } = this.#replica;
     const { index } = state.committed;
     if (this.applier.maybeRestore(index, state.takeMachine())) return;
