@@ -51,6 +51,8 @@ export type TopicChange =
       readonly name: string;
       readonly partitions: number;
       readonly settings: TopicSettings;
+      /** As in Kafka, the name may differ from that of another topic only by case. */
+      readonly isCaseSensitive?: true;
     }
   | {
       readonly kind: "configure";
@@ -153,7 +155,7 @@ export function decodeTopicChange(bytes: Uint8Array): TopicChange | null {
 
 function changeOf(json: unknown): TopicChange | null {
   if (typeof json !== "object" || json === null) return null;
-  const { kind, name, partitions, settings } = json as Record<string, unknown>;
+  const { kind, name, partitions, settings, isCaseSensitive } = json as Record<string, unknown>;
   if (typeof name !== "string" || faultOfTopicName(name) !== null) return null;
   if (kind === "delete") return { kind, name };
   const known = settingsOf(settings);
@@ -163,7 +165,8 @@ function changeOf(json: unknown): TopicChange | null {
     return { kind, name, partitions, settings: known };
   }
   if (kind !== "create" || !isPartitionCount(partitions)) return null;
-  return { kind, name, partitions, settings: { ...TOPIC_SETTINGS, ...known } };
+  const exact = isCaseSensitive === true ? ({ isCaseSensitive } as const) : {};
+  return { kind, name, partitions, settings: { ...TOPIC_SETTINGS, ...known }, ...exact };
 }
 
 export function isPartitionCount(value: unknown): value is number {

@@ -69,7 +69,8 @@ export interface CreateNodeOptions {
    */
   readonly tls?: { readonly server: NodePems; readonly peer: NodePems };
   /**
-   * Receives every committed record. Create a new one for each node. If it throws, the node stops
+   * Receives the committed records of its `topics`, or else of `default`.
+   * Create a new one for each node. If it throws, the node stops
    * as "failed", and the exception is an uncaught exception of the process. If it throws while its
    * last checkpoint is restored, `createNode` rejects.
    */

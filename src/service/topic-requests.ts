@@ -38,10 +38,19 @@ export class TopicRequests {
     this.#access = access;
   }
 
-  async create(caller: Caller, request: TopicRequest): Promise<Configured | Faulted> {
-    const { name, partitions } = request;
+  async create(
+    caller: Caller,
+    request: TopicRequest & { readonly isCaseSensitive?: true },
+  ): Promise<Configured | Faulted> {
+    const { name, partitions, isCaseSensitive } = request;
     const settings = { ...TOPIC_SETTINGS, ...withUnlimited(request.settings) };
-    const change = { kind: "create", name, partitions: partitions || 1, settings } as const;
+    const change = {
+      kind: "create",
+      name,
+      partitions: partitions || 1,
+      settings,
+      ...(isCaseSensitive && { isCaseSensitive }),
+    } as const;
     const done = await this.#change(caller, change);
     if (done.kind === "fault") return done;
     return { ...done, warnings: warningsOfSettings(settings, this.#recordBytesMax) };

@@ -256,7 +256,8 @@ export class State {
     { control, timestamp }: Proposed,
     { expectedCursor }: Conditions,
   ): TopicRefusal | null {
-    if (control?.kind === "topic") return this.topics.checkTopic(control.change);
+    if (control?.kind === "topic")
+      return this.topics.checkTopic(control.change, this.#level.latest);
     const now = Math.max(this.#end.timestamp, timestamp) as WallMs;
     let fault: Fault | null = null;
     if (control?.kind === "cursor") fault = this.#cursors.check(control, expectedCursor, now);

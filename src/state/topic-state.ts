@@ -10,6 +10,7 @@ import {
   recordCount,
 } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
+import { KAFKA_LEVEL } from "../base/features.ts";
 import {
   DEFAULT_PARTITION,
   type LogIndex,
@@ -76,8 +77,9 @@ interface Trim {
 export class TopicState {
   readonly #history: History;
   readonly #groups: GroupTable;
-  /** By the name in lower case: names that differ only by case cannot exist at once. */
   readonly #topics: VersionedMap<string, Topic>;
+  /** The names with capital letters, by their lower case. */
+  readonly #spellings: VersionedMap<string, readonly string[]>;
   /** Subsets of `#topics`. */
   readonly #limited: VersionedMap<string, Topic>;
   readonly #compacted: VersionedMap<string, Topic>;
@@ -107,6 +109,7 @@ export class TopicState {
     this.#history = history;
     this.#groups = groups;
     this.#topics = new VersionedMap(history);
+    this.#spellings = new VersionedMap(history);
     this.#limited = new VersionedMap(history);
     this.#compacted = new VersionedMap(history);
     this.#places = new VersionedMap(history);
@@ -117,7 +120,7 @@ export class TopicState {
       partitionAt: (id, index) => this.#partitions.get(id, index),
       topicAt: (id, index) => {
         const place = this.#places.get(id, index);
-        return place?.partition === 0 ? this.#named(place.topic, index) : undefined;
+        return place?.partition === 0 ? this.#topics.get(place.topic, index) : undefined;
       },
     });
     for (const { topics, partitions } of pages) {
@@ -151,7 +154,7 @@ export class TopicState {
   }
 
   get(name: string): Topic | null {
-    return this.#named(name, this.#history.committed) ?? null;
+    return this.#topics.get(name, this.#history.committed) ?? null;
   }
 
   /** The topics with these names, or all; sorted by name. */
@@ -257,7 +260,7 @@ export class TopicState {
 
   /** Whether an entry that is not committed yet changes or deletes this committed topic. */
   isChanging({ name, changedIndex }: Topic): boolean {
-    return this.#named(name, LATEST)?.changedIndex !== changedIndex;
+    return this.#topics.get(name, LATEST)?.changedIndex !== changedIndex;
   }
 
   /** Finds the partition for an append of such records. */
@@ -266,15 +269,21 @@ export class TopicState {
   }
 
   /** Why a change of a topic is refused; null if it is valid. */
-  checkTopic(change: TopicChange): TopicRefusal | null {
+  checkTopic(change: TopicChange, featureLevel = 0): TopicRefusal | null {
     const { name } = change;
-    const known = this.#topics.get(name.toLowerCase());
+    const known = this.#topics.get(name);
     const dependsOn = known?.changedIndex ?? this.#changedIndex.latest;
     if (change.kind === "create") {
-      if (known === undefined) return this.#refuseTooMany(change.partitions);
-      return { fault: { code: "topic-exists", topic: name, existing: known.name }, dependsOn };
+      // Older releases would take names that differ only by case for one topic.
+      const isExact = change.isCaseSensitive === true && featureLevel >= KAFKA_LEVEL;
+      const lower = name.toLowerCase();
+      const other =
+        known ?? (isExact ? undefined : this.#topics.get(this.#spellings.get(lower)?.[0] ?? lower));
+      if (other === undefined) return this.#refuseTooMany(change.partitions);
+      const fault: Fault = { code: "topic-exists", topic: name, existing: other.name };
+      return { fault, dependsOn: other.changedIndex };
     }
-    if (known?.name !== name) return { fault: { code: "unknown-topic", topic: name }, dependsOn };
+    if (known === undefined) return { fault: { code: "unknown-topic", topic: name }, dependsOn };
     if (known.partitions[0] === DEFAULT_PARTITION) {
       const what = "it always exists, has one partition, and follows the settings of the nodes";
       return { fault: { code: "invalid-topic", topic: name, what }, dependsOn };
@@ -358,7 +367,7 @@ export class TopicState {
   }
 
   change(change: TopicChange, { index, timestamp }: EntryHead): void {
-    const before = this.#topics.get(change.name.toLowerCase());
+    const before = this.#topics.get(change.name);
     this.#changedIndex.set(index);
     if (change.kind === "delete") {
       if (before !== undefined) this.#delete(before);
@@ -413,7 +422,8 @@ export class TopicState {
   }
 
   #setTopic(topic: Topic): void {
-    const key = topic.name.toLowerCase();
+    const { name: key } = topic;
+    this.#spell(key, true);
     const { cleanup, retentionMs, retentionBytes } = topic.settings;
     const isLimited = cleanup !== "compact" && (retentionMs ?? retentionBytes) !== null;
     this.#topics.set(key, topic);
@@ -427,8 +437,9 @@ export class TopicState {
 
   #delete(topic: Topic): void {
     for (const topics of [this.#topics, this.#limited, this.#compacted]) {
-      topics.delete(topic.name.toLowerCase());
+      topics.delete(topic.name);
     }
+    this.#spell(topic.name, false);
     for (const id of topic.partitions) {
       this.#places.delete(id);
       this.#partitions.delete(id);
@@ -442,9 +453,12 @@ export class TopicState {
     this.#pages.partitionChanged(id, before, after);
   }
 
-  #named(name: string, index: LogIndex): Topic | undefined {
-    const topic = this.#topics.get(name, index) ?? this.#topics.get(name.toLowerCase(), index);
-    return topic?.name === name ? topic : undefined;
+  #spell(name: string, exists: boolean): void {
+    const lower = name.toLowerCase();
+    if (lower === name) return;
+    const names = this.#spellings.get(lower)?.filter((other) => other !== name) ?? [];
+    if (exists) names.push(name);
+    this.#spellings.set(lower, names.length > 0 ? names : undefined);
   }
 
   #find(
@@ -452,7 +466,7 @@ export class TopicState {
     { recordBytes = 0, isKeyed = true }: RecordFacts,
     index: LogIndex,
   ): FoundPartition | TopicRefusal {
-    const topic = this.#named(name, index);
+    const topic = this.#topics.get(name, index);
     if (topic === undefined) {
       // A client that names the topic's id has used the topic before.
       const code = topicId === undefined ? "unknown-topic" : "topic-deleted";

@@ -33,7 +33,7 @@ test.each([
   () => timeOf("--retention", "1y"),
   () => sizeOf("--retention-bytes", "many"),
   () => settingsOf({ cleanup: "shred" }),
-  () => settingsOf({ tombstones: "unlimited" }),
+  () => settingsOf({ tombstones: "7" }),
   () => placeFlagsOf({ partition: "1" }),
   () => placeFlagsOf({ topic: "orders", partition: "-1" }),
 ])("a wrong flag is refused: %s", (call) => {

@@ -288,8 +288,9 @@ export class MemoryNode implements NodeHost {
       membershipIndex: 1 as LogIndex,
       featureLevel: 0,
       featureLevelMax: 0,
-      ...this.#state.topics.totals,
-      appliedIndex: this.#state.committed.index,
+      recordsAppended: 0,
+      recordsTrimmed: 0,
+      appliedIndex: 0 as LogIndex,
       disk: {
         room: "plenty",
         segments: 1,

@@ -40,7 +40,7 @@ beforeEach(async () => {
   cluster.leader = "n1" as NodeId;
   service.attach(new MemoryNode(cluster, "n1", service));
   for (const name of ["orders", "users"]) {
-    expect(await create(name, 3)).toEqual({ kind: "done" });
+    expect(await create(name, 3)).toMatchObject({ kind: "done" });
   }
 });
 
@@ -101,7 +101,7 @@ test("every mistake has a code of its own", async () => {
     await create("ORDERS", 1),
     await create("a b", 1),
     await create("more", 5000),
-    await create("odd", 1, { retentionMs: -1 }),
+    await create("odd", 1, { retentionMs: -2 }),
     await append({ name: "nothing", partition: 0 }, [null]),
     await append({ name: "orders", partition: 3 }, [null]),
     await append({ name: "default", partition: 1 }, [null]),

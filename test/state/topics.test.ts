@@ -262,3 +262,69 @@ describe("a checkpoint", () => {
     expect(state.encodeCommitted()[3]).toBe(3);
   });
 });
+
+test("names may differ only by case if that is asked for, from feature level 1 on", () => {
+  const state = State.empty(10);
+  const twin = { kind: "create", name: "Orders", partitions: 1, settings: TOPIC_SETTINGS } as const;
+  const admit = (change: TopicChange) =>
+    state.admit(control({ kind: "topic", change }), ANYWHERE).kind;
+  create(state, "orders");
+  expect(admit({ ...twin, isCaseSensitive: true })).toBe("refused");
+  propose(state, control({ kind: "feature-level", level: 1 }));
+  expect([admit(twin), admit({ ...twin, isCaseSensitive: true })]).toEqual(["refused", "new"]);
+  change(state, twin);
+  state.commit(state.end.index, ignore);
+  const { topics } = State.restore(10, state.end, state.encodeCommitted()) as State;
+  expect([topics.partitionsOf("orders"), topics.partitionsOf("Orders")]).toEqual([[1], [2]]);
+});
+
+describe("a producer of Kafka", () => {
+  const producerId = 2 ** 50;
+  function send(state: State, name: string, more: Partial<Draft>): string {
+    const draft = records(state, name, 0, { producerId, ...more });
+    const admission = state.admit(draft, ANYWHERE);
+    if (admission.kind === "new") propose(state, draft);
+    state.commit(state.end.index, ignore);
+    return admission.kind === "refused" ? admission.fault.code : admission.kind;
+  }
+
+  test("wraps its sequence, and repeats are found on both sides", () => {
+    const state = State.empty(10);
+    create(state, "t");
+    const last = { sequence: 2 ** 31 - 2, count: 5 };
+    const sent = [
+      { count: last.sequence },
+      last,
+      { sequence: 3 },
+      last,
+      { sequence: 3 },
+      { sequence: 5 },
+    ];
+    expect(sent.map((each) => send(state, "t", each)).join()).toBe(
+      "new,new,new,duplicate,duplicate,sequence-gap",
+    );
+  });
+
+  test("cannot overtake its first batch, but continues in a topic that was created again", () => {
+    const state = State.empty(10);
+    create(state, "t");
+    expect([1, 0].map((sequence) => send(state, "t", { sequence }))).toEqual([
+      "sequence-gap",
+      "new",
+    ]);
+    change(state, { kind: "delete", name: "t" });
+    create(state, "t");
+    state.commit(state.end.index, ignore);
+    expect(send(state, "t", { sequence: 1 })).toBe("new");
+  });
+
+  test("leaves a full table after five idle minutes, and can continue afterwards", () => {
+    const state = State.empty(1);
+    const at = (minutes: number) => (minutes * 60_000) as WallMs;
+    expect(send(state, "default", {})).toBe("new");
+    expect(send(state, "default", { producerId: 7, timestamp: at(4) })).toBe("overloaded");
+    expect(send(state, "default", { producerId: 7, timestamp: at(5) })).toBe("new");
+    expect(send(state, "default", { sequence: 1, timestamp: at(64) })).toBe("overloaded");
+    expect(send(state, "default", { sequence: 1, timestamp: at(65) })).toBe("new");
+  });
+});

@@ -1,0 +1,165 @@
+// Records are the same whichever API wrote them and whichever reads them, also after compaction.
+
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { GZIP_PACKING as gzip } from "../../src/adapters/gzip-packing.ts";
+import { draftIn } from "../../src/base/control.ts";
+import { concat } from "../../src/base/encoding/bytes.ts";
+import { bodyOf, type Draft, type Entry, headOf, LOG_START } from "../../src/base/entry.ts";
+import { cairnBatchOf, kafkaBatchOf, kafkaDraft, recordsIn } from "../../src/base/entry-records.ts";
+import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
+import {
+  checkKafkaBatch,
+  encodeKafkaBody,
+  KAFKA_HEAD_BYTES,
+  type KafkaRecord,
+  kafkaPrefix,
+  readKafkaHead,
+  readKafkaRecords,
+} from "../../src/base/kafka-batch.ts";
+import { decodeBatch, draftOf, type RecordView } from "../../src/base/record-batch.ts";
+import {
+  compactedFrame,
+  decodeFrame,
+  FRAME_LIMITS,
+  sealFrame,
+} from "../../src/log/format/frame.ts";
+import { LatestRecords } from "../../src/node/duties/latest-records.ts";
+import { batchesOf } from "../../src/service/records.ts";
+
+const NOW = 1_800_000_000_000 as WallMs;
+const ID = 1 as PartitionId;
+const BYTES_MAX = 2 ** 21;
+
+function entryIn(frame: Uint8Array): Entry {
+  const decoded = decodeFrame(frame, 0, FRAME_LIMITS);
+  if (decoded.kind !== "entry") throw new Error(decoded.kind);
+  return decoded.entry;
+}
+
+function stored(draft: Draft): Entry {
+  const head = headOf(
+    draftIn(draft, ID, 0 as Offset, 0 as LogIndex),
+    1 as LogIndex,
+    1 as Term,
+    LOG_START,
+  );
+  return entryIn(sealFrame(head, draft.bytes));
+}
+
+/** Null if the batch is refused. */
+function produced(body: Uint8Array): Entry | null {
+  const checked = checkKafkaBatch(concat([kafkaPrefix(body, 0, 0), body]), gzip, BYTES_MAX);
+  return "refusal" in checked ? null : stored(kafkaDraft(checked, NOW));
+}
+
+function bodyFor(records: readonly KafkaRecord[], isPacked: boolean): Uint8Array {
+  const body = encodeKafkaBody(records, NOW, { compression: Number(isPacked) });
+  return isPacked
+    ? concat([body.subarray(0, KAFKA_HEAD_BYTES), gzip.pack(body.subarray(KAFKA_HEAD_BYTES))])
+    : body;
+}
+
+/** What a mirror stores: it reads and appends through Cairn's API. */
+function mirrored(entry: Entry): Entry {
+  const views = decodeBatch(cairnBatchOf(entry, gzip)?.body as Uint8Array) as RecordView[];
+  return stored(
+    draftOf(
+      views.map(({ key, ...rest }) => ({ ...rest, ...(key && { key }), timestampDelta: 0 })),
+      NOW,
+    ),
+  );
+}
+
+function consumed(entry: Entry, isCompacted = false): KafkaRecord[] | null {
+  const [prefix, body] = kafkaBatchOf(entry, gzip, isCompacted) as [Uint8Array, Uint8Array];
+  expect([...prefix]).toEqual([...kafkaPrefix(body, 0, 1)]);
+  expect(readKafkaHead(body).lastOffsetDelta + 1).toBe(entry.partition?.count);
+  return structuredClone(readKafkaRecords(body, NOW, gzip, BYTES_MAX));
+}
+
+const bytes = fc.option(fc.uint8Array({ maxLength: 2, max: 1 }), { freq: 4 });
+const headers = fc.array(fc.record({ name: fc.string({ unit: "grapheme" }), value: bytes }), {
+  maxLength: 2,
+});
+const batches = fc
+  .array(fc.record({ key: bytes, value: bytes, headers, timestampDelta: fc.integer() }), {
+    minLength: 1,
+  })
+  .map((all) => all.map((record, offsetDelta) => ({ ...record, offsetDelta })));
+
+test("records keep their nulls, headers and times from Kafka's format to Cairn's and back", () => {
+  fc.assert(
+    fc.property(batches, fc.boolean(), (records, isPacked) => {
+      const entry = produced(bodyFor(records, isPacked)) as Entry;
+      expect(consumed(entry)).toEqual(records);
+      expect(consumed(mirrored(entry), true)).toEqual(records);
+    }),
+  );
+});
+
+test("compaction keeps the last record of a key unless it is null, in both formats", () => {
+  fc.assert(
+    fc.property(batches, fc.boolean(), (records, isPacked) => {
+      const kept = records.filter(({ key, value }, at) => {
+        const last = records.findLastIndex((other) => other.key?.join() === key?.join());
+        return key === null || at === records.length - 1 || (at === last && value !== null);
+      });
+      const original = produced(bodyFor(records, isPacked)) as Entry;
+      for (const entry of [original, mirrored(original)]) {
+        const latest = new LatestRecords(gzip);
+        latest.begin(ID, 0 as Offset, 2 as LogIndex);
+        expect(latest.add(entry)).toBe(true);
+        const remains = latest.remainsOf(entry, bodyOf(entry));
+        const after =
+          remains === "all"
+            ? entry
+            : entryIn(compactedFrame(entry.frame, 0, remains as Uint8Array));
+        expect(consumed(after, true)).toEqual(kept);
+        expect(recordsIn(after, gzip)).toHaveLength(kept.length);
+      }
+    }),
+  );
+});
+
+test("an unmarked empty value is null for Kafka only where it deletes its key", () => {
+  const entry = stored(draftOf([{ key: Uint8Array.of(1), value: new Uint8Array(0) }], NOW));
+  expect([false, true].map((each) => consumed(entry, each)?.[0]?.value)).toEqual([
+    new Uint8Array(0),
+    null,
+  ]);
+});
+
+test("a mutated batch is refused, or readers of both APIs can read it", () => {
+  let accepted = 0;
+  fc.assert(
+    fc.property(
+      batches,
+      fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 3 }),
+      (records, changes) => {
+        const body = bodyFor(records, false);
+        for (const [at, byte] of changes) body[at % body.length] = byte;
+        const entry = produced(body);
+        if (entry === null) return;
+        accepted++;
+        expect(consumed(mirrored(entry))).toHaveLength(entry.partition?.count ?? 0);
+      },
+    ),
+    { numRuns: 3000 },
+  );
+  expect(accepted).toBeGreaterThan(100);
+});
+
+test("an answer ends before decompressed batches exceed its size", () => {
+  const record = {
+    offsetDelta: 0,
+    timestampDelta: 0,
+    key: null,
+    headers: [],
+    value: new Uint8Array(400_000),
+  };
+  const entries = Array(500).fill(produced(bodyFor([record], true)));
+  expect([1, 1_000_000].map((most) => (batchesOf(entries, gzip, most) as []).length)).toEqual([
+    1, 2,
+  ]);
+});
