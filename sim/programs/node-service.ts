@@ -85,7 +85,10 @@ export class NodeService {
     const offer = (request: ClientRequest) => {
       const requestId = (request.requestId + nth * REQUEST_IDS) as RequestId;
       this.#expireLater();
-      return this.isUp && computer.offer({ ...request, requestId });
+      const kept = request.kind === "fetch-partitions" ? request.continues : undefined;
+      const session =
+        kept === undefined ? {} : { continues: (kept + nth * REQUEST_IDS) as RequestId };
+      return this.isUp && computer.offer({ ...request, requestId, ...session });
     };
     service.attach({ offer, status: () => host.status() } as NodeHost);
     const unread = new UnreadAnswers(64 * MIB);
@@ -191,7 +194,9 @@ class ServedCall extends EventEmitter {
     return metadata;
   }
 
-  /** No stream is ever paused: the library has one append in flight on each. */
+  /** The library sends too little for a pause to matter. */
+  pause(): void {}
+
   resume(): void {}
 
   getPeer(): string {

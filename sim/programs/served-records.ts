@@ -6,6 +6,7 @@ import { recordCount } from "../../src/base/entry.ts";
 import type { RequestId } from "../../src/base/ids.ts";
 import { DEFAULT_TOPIC } from "../../src/base/topics.ts";
 import type { ReadRecord } from "../../src/client/client.ts";
+import { byPartition } from "../checks/answers/fetch-parts.ts";
 import type { Finding } from "../checks/violation.ts";
 import type { RecordId } from "../clients/history.ts";
 import { recordsIn } from "../clients/sim-packing.ts";
@@ -41,7 +42,8 @@ export class ServedRecords implements Observer {
   answered(node: Computer, answer: Answer): void {
     const request = this.#requests.get(answer.requestId);
     this.#requests.delete(answer.requestId);
-    if (request?.kind === "fetch") this.#fetched(node, request, answer);
+    for (const [one, part] of request === undefined ? [] : byPartition(request, answer))
+      if (one.kind === "fetch") this.#fetched(node, one, part);
     if (request?.kind !== "append" || answer.kind !== "appended") return;
     const { control, bytes, codec } = request.draft;
     if (control !== undefined) return;

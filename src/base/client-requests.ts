@@ -33,6 +33,32 @@ export interface TopicPlace {
 /** What a request means that names no topic. */
 export const DEFAULT_PLACE: TopicPlace = { name: DEFAULT_TOPIC, partition: 0 };
 
+/** What a fetch reads of one partition. */
+export interface FetchPart {
+  readonly topic: TopicPlace;
+  /** The part fails if `topic` names another partition than this one by now. */
+  readonly partition?: PartitionId;
+  /** It begins with the entry that contains this offset. */
+  readonly from: Offset;
+  /** Instead of `from`: it begins with the first entry of this log time or later. */
+  readonly notBefore?: WallMs;
+  readonly bytesMax: number;
+  /** Whether it waits at the end of the partition; otherwise `from` is out of range there. */
+  readonly wait: boolean;
+}
+
+/** Entries with records of one partition, and its committed bounds on this node. */
+export interface PartitionEntries extends RecordBounds {
+  /** The first may begin before the requested offset. */
+  readonly entries: readonly Entry[];
+}
+
+export interface FetchedPart {
+  /** The place of the part in the request. */
+  readonly nth: number;
+  readonly result: PartitionEntries | Fault;
+}
+
 export type ClientRequest =
   /**
    * Appends one entry: a batch of records, or a control entry that clients may append. With a
@@ -59,21 +85,25 @@ export type ClientRequest =
       readonly expectedCursor?: Offset | null;
     }
   /**
-   * Reads committed entries with records from this node's log, beginning with the entry that
-   * contains the offset `from`. At the end of the log it waits if `wait` is set; otherwise `from`
-   * is out of range.
+   * Reads committed entries with records from this node's log. It is answered as soon as one part
+   * has entries or a fault.
    */
   | {
-      readonly kind: "fetch";
+      readonly kind: "fetch-partitions";
       readonly requestId: RequestId;
-      /** Absent: the default topic. */
-      readonly topic?: TopicPlace;
-      readonly from: Offset;
-      /** Skip entries before this log time. The first one is found through the index. */
-      readonly notBefore?: WallMs;
+      readonly parts: readonly FetchPart[];
+      /** For all parts. The first entry of the answer may be larger. */
       readonly bytesMax: number;
-      readonly wait: boolean;
+      /** The node goes on watching the parts after the answer, until it is continued or cancelled. */
+      readonly isKept?: boolean;
+      /** A kept fetch. Parts that are the same object in the same place cost nothing again. */
+      readonly continues?: RequestId;
     }
+  /** The short form for one part, whose fault is the answer. Without `topic`: the default one. */
+  | ({ readonly kind: "fetch"; readonly requestId: RequestId; readonly topic?: TopicPlace } & Omit<
+      FetchPart,
+      "topic"
+    >)
   /** Reads committed topics from this node's log. Null: all of them. */
   | {
       readonly kind: "read-topics";
@@ -200,15 +230,12 @@ export type Answer =
       readonly durableAt: Instant | null;
     }
   | {
-      readonly kind: "fetched";
+      readonly kind: "fetched-partitions";
       readonly requestId: RequestId;
-      /** At least one entry, all with records. The first may begin before `from`. */
-      readonly entries: readonly Entry[];
-      /** The end of the committed records on this node, exclusive. */
-      readonly endOffset: Offset;
-      /** Where the partition begins; absent for the default topic, whose start is in the status. */
-      readonly startOffset?: Offset;
+      /** Without parts that wait. Parts that found no room have no entries; a kept fetch omits them. */
+      readonly parts: readonly FetchedPart[];
     }
+  | ({ readonly kind: "fetched"; readonly requestId: RequestId } & PartitionEntries)
   | {
       readonly kind: "cursors";
       readonly requestId: RequestId;

@@ -188,6 +188,27 @@ export interface ReadResponse {
   readonly endOffset: number;
 }
 
+/** A partition that a Fetch stream reads. */
+export interface Subscription {
+  /** The client chooses it, and results carry it. */
+  readonly id: number;
+  readonly topic: string;
+  readonly partition: number;
+  /** 0 for any topic of this name. */
+  readonly topicId: number;
+  readonly offset: number;
+  /** Exclusive; null for no end. */
+  readonly endOffset: number | null;
+}
+
+export interface FetchRequest {
+  readonly add: readonly Subscription[];
+  readonly remove: readonly { readonly id: number }[];
+  readonly consistency: Consistency;
+  /** How many more bytes of responses the client has room for. */
+  readonly creditBytes: number;
+}
+
 /** The source of a backup, and its end. */
 export interface BackupHead {
   /** The server's name. */

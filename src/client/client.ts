@@ -83,7 +83,7 @@ import { ConsumerGroup, describeGroups, type GroupDescription } from "./groups/g
 import { flattened, leavable } from "./leavable.ts";
 import { OrderedCalls } from "./ordered-calls.ts";
 import { fromProfile, type ProfileOptions } from "./profile.ts";
-import { LogReads, type ReadOptions, readPlan, warnBeyondEnd } from "./reads/log-reads.ts";
+import { LogReads, type ReadOptions, readPlan } from "./reads/log-reads.ts";
 import type { LogRecord } from "./reads/reader.ts";
 import { type Topic, type TopicOptions, Topics } from "./topics.ts";
 
@@ -320,39 +320,35 @@ export class CairnClient {
    * stop, leave the loop or abort the signal.
    */
   read(options: ReadOptions = {}): AsyncGenerator<LogRecord, void, undefined> {
-    return flattened(leavable(options, "read", (signal) => this.#read({ ...options, signal })));
+    return flattened(leavable(options, "read", (signal) => this.#read(options, signal)));
   }
 
-  async *#read(options: ReadOptions): AsyncGenerator<readonly LogRecord[], void, undefined> {
-    const { signal = null } = options;
+  async *#read(
+    options: ReadOptions,
+    signal: AbortSignal,
+  ): AsyncGenerator<readonly LogRecord[], void, undefined> {
     const plan = readPlan(options);
-    let left = plan.limit;
-    if (left <= 0) return;
-    const end = plan.follow ? null : await this.checkTail(signal === null ? {} : { signal });
-    let last: readonly LogRecord[] | null = null;
-    for await (const received of this.#reads.blocks(plan, end, signal)) {
-      const records = received.length > left ? received.slice(0, left) : received;
-      const next = (records.at(-1)?.offset ?? 0) + 1;
-      this.#knownEnd = Math.max(this.#knownEnd, next);
-      left -= records.length;
-      if (left <= 0 || next === end) {
-        last = records;
-        break;
-      }
+    if (plan.limit <= 0) return;
+    const end = plan.follow ? null : await this.checkTail({ signal });
+    const read = {
+      id: 0,
+      topic: DEFAULT_TOPIC,
+      partition: 0,
+      from: plan.from,
+      end,
+      isLabelled: false,
+    };
+    for await (const records of this.#reads.blocks(plan, [read], signal)) {
+      this.#knownEnd = Math.max(this.#knownEnd, (records.at(-1)?.offset ?? 0) + 1);
       yield records;
     }
-    // The stream has ended: a program may never ask for more than these records.
-    if (last !== null) yield last;
   }
 
   /** The consumer group `name`: processes that share the partitions of topics. */
   group(name: string): ConsumerGroup {
-    const { timeoutMs, attemptTimeoutMs } = this.#options;
-    const time = this.#time;
     return new ConsumerGroup(name, {
-      routes: this.#routes,
-      time,
-      reader: { timeoutMs, stallMs: attemptTimeoutMs, time, beyondEnd: warnBeyondEnd },
+      time: this.#time,
+      reads: this.#reads,
       call: (call) => this.#call(call),
     });
   }

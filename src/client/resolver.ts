@@ -75,6 +75,7 @@ export const READS: ReadonlySet<string> = new Set([
   "ConsumeStream",
   "Read",
   "ReadStream",
+  "Fetch",
   "FetchCursor",
   "ListCursors",
   "ListTopics",

@@ -1,5 +1,5 @@
 // Topics for programs: creates, configures, lists and deletes them, and appends to and reads from
-// one of them. topic-appends.ts and topic-reads.ts join the partitions.
+// one of them. topic-appends.ts and log-reads.ts join the partitions.
 
 import type { TopicTarget } from "../base/rpc-messages.ts";
 import {
@@ -9,7 +9,7 @@ import {
   withUnlimited,
 } from "../base/topics.ts";
 import type { TopicDescription } from "../proto/cairn-topics.ts";
-import { onAbort, unlessAborted } from "./abort-signals.ts";
+import { unlessAborted } from "./abort-signals.ts";
 import { appendOptions } from "./appends/producer.ts";
 import {
   type TopicAppendOptions,
@@ -41,9 +41,8 @@ import {
 } from "./calls.ts";
 import { CairnError, callSite, errorFor } from "./errors.ts";
 import { flattened, leavable } from "./leavable.ts";
-import { type LogReads, type ReadOptions, type ReadPlan, readPlan } from "./reads/log-reads.ts";
+import { type Discovery, type LogReads, type ReadOptions, readPlan } from "./reads/log-reads.ts";
 import type { LogRecord } from "./reads/reader.ts";
-import { MergedBlocks } from "./reads/topic-reads.ts";
 
 interface Abortable {
   /** Aborting it makes the call reject with "cancelled". */
@@ -85,9 +84,6 @@ export interface TopicPorts extends Omit<TopicAppendPorts, "describe"> {
 
 /** How often a read that follows all partitions looks for new ones. */
 const NEW_PARTITIONS_MS = 5_000;
-/** Bytes that are read ahead of the program, of all partitions together and of each. */
-const AHEAD_BYTES_MAX = 4 * 1024 * 1024;
-const AHEAD_BYTES_EACH = { min: 64 * 1024, max: 1024 * 1024 };
 
 /** One topic. Get it with `client.topic(name)`. */
 export class Topic {
@@ -156,65 +152,36 @@ export class Topic {
   ): AsyncGenerator<readonly TopicRecord[], void, undefined> {
     const { from, ...rest } = options;
     const plan = readPlan(Array.isArray(from) ? rest : { ...rest, from: from as never });
-    let left = plan.limit;
-    if (left <= 0) return;
-    const merged = new MergedBlocks();
-    const over = new AbortController();
-    const end = () => {
-      over.abort();
-      merged.close();
-    };
-    const settled = onAbort(signal, () => over.abort());
-    if (signal.aborted) over.abort();
-    try {
-      await this.#begin(merged, options, plan, over.signal);
-      for await (const received of merged.blocks()) {
-        const records = received.length > left ? received.slice(0, left) : received;
-        left -= records.length;
-        // The program may never ask for more than these records.
-        if (left <= 0) end();
-        yield records as readonly TopicRecord[];
-        if (left <= 0) return;
-      }
-    } finally {
-      settled();
-      end();
-    }
-  }
-
-  async #begin(
-    merged: MergedBlocks,
-    { partition: given, from }: TopicReadOptions,
-    plan: ReadPlan,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { id, partitions } = await this.#topics.describe(this.name, { signal });
-    const only = maybeCount("read: partition", given);
+    if (plan.limit <= 0) return;
+    const { name: topic } = this;
+    const { id: topicId, partitions } = await this.#topics.describe(topic, { signal });
+    const only = maybeCount("read: partition", options.partition);
     const starts = startsOf(from, only, partitions.length);
-    const each = AHEAD_BYTES_MAX / (only === undefined ? partitions.length : 1);
-    const { min, max } = AHEAD_BYTES_EACH;
-    const aheadBytes = Math.max(min, Math.min(max, Math.floor(each)));
-    const add = (partition: number, start: number | null, end: number | null) => {
-      const topic = { ...this.#target(partition), ...(id === 0 ? {} : { id }) };
-      const own = { ...plan, from: start };
-      merged.add(this.#ports.reads.blocks(own, end, signal, { topic, aheadBytes }));
-    };
-    const wanted = only === undefined ? [...partitions.keys()] : [only];
-    for (const partition of wanted) {
+    const whole = (partition: number) => ({ id: partition, topic, topicId, partition, from: null });
+    const reads = (only === undefined ? [...partitions.keys()] : [only]).map((partition) => {
       const bounds = partitions[partition];
-      if (bounds === undefined) throw unknownPartition(this.name, partition, partitions.length);
-      add(partition, starts(partition), plan.follow ? null : bounds.endOffset);
-    }
-    if (!plan.follow || only !== undefined) return;
-    const found = (partition: number) => add(partition, null, null);
-    void this.#watch(id, partitions.length, found, signal);
+      if (bounds === undefined) throw unknownPartition(topic, partition, partitions.length);
+      return {
+        ...whole(partition),
+        from: starts(partition),
+        end: plan.follow ? null : bounds.endOffset,
+      };
+    });
+    const discover: Discovery = (add, over) => {
+      if (!plan.follow || only !== undefined) return;
+      void this.#watch(topicId, partitions.length, (partition) => add(whole(partition)), over);
+    };
+    yield* this.#ports.reads.blocks(plan, reads, signal, discover) as AsyncGenerator<
+      TopicRecord[],
+      void
+    >;
   }
 
   /** Also reads partitions that are added later, from their first record. */
   async #watch(
     id: number,
     partitions: number,
-    found: (partition: number) => void,
+    found: (partition: number) => Promise<void>,
     signal: AbortSignal,
   ): Promise<void> {
     let known = partitions;
@@ -223,7 +190,7 @@ export class Topic {
         await unlessAborted(this.#ports.time.pause(NEW_PARTITIONS_MS), signal);
         const now = await this.#topics.describe(this.name, { signal });
         if (now.id !== id) return;
-        while (known < now.partitions.length) found(known++);
+        for (; known < now.partitions.length; known++) await found(known);
       } catch (error) {
         // If the topic is gone or the client was closed, the reads of the partitions fail, too.
         if (!(error instanceof CairnError) || error.code === "closed") return;

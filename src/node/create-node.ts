@@ -251,6 +251,7 @@ const CONTROL_BYTES_MAX = 1024;
 
 const READS: ReadonlySet<ClientRequest["kind"]> = new Set([
   "fetch",
+  "fetch-partitions",
   "check-tail",
   "read-cursors",
   "begin-backup",

@@ -212,6 +212,10 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
     this.#followLeadership(raft);
   }
 
+  entryCommitted(head: EntryHead): void {
+    this.#parts?.requests.entryCommitted(head);
+  }
+
   controlEntryCommitted(head: EntryHead, before: LogPoint): void {
     if (head.kind === "topic") this.#machine?.onTopicsChanged();
     for (const duty of this.#duties.wake()) duty.onControlEntry?.(head, before);
@@ -409,7 +413,8 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
 function isOfRecords(event: NodeEvent): boolean {
   if (event.kind !== "request") return event.kind === "disk-done" || event.kind === "link-frame";
   const { request } = event;
-  return request.kind === "fetch" || (request.kind === "append" && isRecords(request.draft.kind));
+  if (request.kind === "append") return isRecords(request.draft.kind);
+  return request.kind === "fetch" || request.kind === "fetch-partitions";
 }
 
 function isRecords(kind: EntryKind): boolean {

@@ -11,7 +11,6 @@
 // Before step 4 another leader may replace the entry. Then step 2 truncates both log and state.
 
 import { assert } from "../base/assert.ts";
-import type { TopicPlace } from "../base/client-requests.ts";
 import { type Membership, memberId, NO_MEMBERS } from "../base/cluster-members.ts";
 import {
   type Draft,
@@ -23,7 +22,6 @@ import {
   type LogPoint,
   type Snapshot,
 } from "../base/entry.ts";
-import type { Fault } from "../base/faults.ts";
 import type { Founding } from "../base/founding.ts";
 import {
   after,
@@ -33,7 +31,6 @@ import {
   type MemberId,
   NEVER,
   NO_INDEX,
-  type Offset,
   type Term,
   type WriteId,
 } from "../base/ids.ts";
@@ -54,7 +51,6 @@ import type {
 import { Raft } from "../raft/raft.ts";
 import { Contradiction } from "../state/contradiction.ts";
 import { State } from "../state/state.ts";
-import type { FoundPartition } from "../state/topic-state.ts";
 import type { ReplicaMemory } from "./memory.ts";
 import type { NodeOptions } from "./protocol.ts";
 import { hasOtherVoters } from "./repair/repairable.ts";
@@ -82,20 +78,10 @@ type FramesEvent =
 /** Which part of the base checkpoint's state to read. */
 export type BasePlace = Omit<Extract<LogEvent, { kind: "read-base-part" }>, "kind" | "readId">;
 
-/** What clients may read here: committed records that were not trimmed. */
-export interface Readable {
-  readonly commitIndex: LogIndex;
-  readonly startOffset: Offset;
-  readonly endOffset: Offset;
-}
-
-/** The same of a topic's partition. */
-export type ReadablePartition = Readable &
-  Pick<FoundPartition, "id" | "keptFrom" | "isCompacted" | "isGapless">;
-
 export interface ReplicaListener {
   /** Raft's output was taken. */
   beforeOutput(raft: Raft, output: RaftOutput): void;
+  entryCommitted(head: EntryHead): void;
   /** Called in order for each committed entry without records. `before` is the point before it. */
   controlEntryCommitted(head: EntryHead, before: LogPoint): void;
   /** The writes and commits of Raft's output are performed; the rest is for the listener. */
@@ -321,6 +307,7 @@ export class Replica implements Storage {
   }
 
   readonly #committed = (head: EntryHead, before: LogPoint): void => {
+    this.#listener.entryCommitted(head);
     // PERF: nearly all entries end here.
     if (head.kind === "records") return;
     this.trims.changed();
@@ -595,25 +582,6 @@ export class Replica implements Storage {
    */
   durableAt(index: LogIndex): Instant | null {
     return this.#syncTimes.durableAt(index);
-  }
-
-  get startsAfter(): LogIndex {
-    return this.#log.startsAfter;
-  }
-
-  get readable(): Readable {
-    const { committed, startOffset } = this.#state;
-    return { commitIndex: committed.index, startOffset, endOffset: committed.endOffset };
-  }
-
-  /** What clients may read of a topic here; or why there is nothing. */
-  readablePartition(topic: TopicPlace): ReadablePartition | Fault {
-    const { committed } = this.#state;
-    const found = this.#state.topics.committedPartition(topic);
-    if ("fault" in found) return found.fault;
-    const { id, startOffset, endOffset, keptFrom, isCompacted, isGapless } = found;
-    const { index: commitIndex } = committed;
-    return { id, startOffset, endOffset, keptFrom, isCompacted, isGapless, commitIndex };
   }
 
   /**

@@ -160,22 +160,30 @@ function readFlag(reader: MessageReader, kind: "earliest" | "latest"): ReadFrom 
 
 /** Leaves `room` bytes free in front of the message. */
 export function encodeReadResponse(response: ReadResponse, room = 0): Buffer {
+  const bytes = Buffer.allocUnsafe(room + readResponseLength(response));
+  putReadResponse(bytes, room, response);
+  return bytes;
+}
+
+export function readResponseLength({ batches, startOffset, endOffset }: ReadResponse): number {
+  let length = uintLength(startOffset) + uintLength(endOffset);
+  for (const batch of batches) length += bytesLength(batchLength(batch));
+  return length;
+}
+
+/** Returns the position after the message. */
+export function putReadResponse(bytes: Uint8Array, from: number, response: ReadResponse): number {
   const { batches, startOffset, endOffset } = response;
-  const lengths = batches.map(batchLength);
-  let length = room + uintLength(startOffset) + uintLength(endOffset);
-  for (const inner of lengths) length += bytesLength(inner);
-  const bytes = Buffer.allocUnsafe(length);
-  let at = room;
-  for (const [ordinal, batch] of batches.entries()) {
-    at = putLength(bytes, at, BATCHES, lengths[ordinal] ?? 0);
+  let at = from;
+  for (const batch of batches) {
+    at = putLength(bytes, at, BATCHES, batchLength(batch));
     at = putUint(bytes, at, BATCH_OFFSET, batch.offset);
     at = putUint(bytes, at, BATCH_COUNT, batch.count);
     at = putUint(bytes, at, BATCH_TIMESTAMP, batch.timestampMs);
     at = putBytes(bytes, at, batch.codec === 0 ? BATCH_RECORDS : BATCH_GZIP, batch.body);
   }
   at = putUint(bytes, at, START_OFFSET, startOffset);
-  putUint(bytes, at, RESPONSE_END_OFFSET, endOffset);
-  return bytes;
+  return putUint(bytes, at, RESPONSE_END_OFFSET, endOffset);
 }
 
 function batchLength({ offset, count, timestampMs, body }: ReadBatch): number {

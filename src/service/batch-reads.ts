@@ -1,7 +1,7 @@
 // Reads of whole batches: where they begin, how fresh they must be, how long they wait, and streams
 // of them. log-service.ts checks access and passes the requests to the node.
 
-import type { Answer, RecordBounds, TopicPlace } from "../base/client-requests.ts";
+import type { PartitionEntries, RecordBounds, TopicPlace } from "../base/client-requests.ts";
 import type { Entry } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import { millis, type Offset, type WallMs } from "../base/ids.ts";
@@ -59,7 +59,7 @@ export class BatchReads {
     const time = timeOf(request.from);
     const what = { ...topic, ...time, from: from as Offset, bytesMax, wait };
     const answer = await this.#node.fetch(caller, what, wait ? millis(waitMs) : undefined);
-    if (answer.kind === "fetched") return this.#batches(answer, bytesMax);
+    if (answer.kind === "fetched") return this.batchesOf(answer, bytesMax);
     const fault = faultOf(answer);
     // No batch has this time or a later one, so the read begins at the end.
     const isAtEnd = isByTime && fault.code === "offset-out-of-range";
@@ -87,7 +87,7 @@ export class BatchReads {
       const answer = await this.#node.fetch(caller, what);
       if (answer.kind !== "fetched") return faultOf(answer);
       time = {};
-      const batches = this.#batches(answer, bytesMax);
+      const batches = this.batchesOf(answer, bytesMax);
       if (batches.kind === "fault") return batches.fault;
       const last = batches.batches.at(-1);
       if (last !== undefined) from = last.offset + last.count;
@@ -121,11 +121,13 @@ export class BatchReads {
     return bytesMax === 0 ? fetchBytesMax : Math.min(bytesMax, readBytesMax);
   }
 
-  #batches({ entries, endOffset, startOffset }: Fetched, bytesMax: number): Batches | Faulted {
+  batchesOf(
+    { entries, endOffset, startOffset }: PartitionEntries,
+    bytesMax: number,
+  ): Batches | Faulted {
     const batches = batchesOf(entries, this.#packing, bytesMax);
     if (!Array.isArray(batches)) return { kind: "fault", fault: batches };
-    const start = startOffset ?? this.#node.status()?.startOffset ?? 0;
-    return { kind: "batches", batches, startOffset: start, endOffset };
+    return { kind: "batches", batches, startOffset, endOffset };
   }
 
   #nothing({ startOffset, endOffset }: RecordBounds): Batches {
@@ -141,8 +143,6 @@ interface Begun {
   readonly topic: { readonly topic?: TopicPlace };
   readonly bounds: RecordBounds;
 }
-
-type Fetched = Extract<Answer, { kind: "fetched" }>;
 
 /** The offset after the records of an entry. */
 export function endOf({ offset, count, partition }: Entry): number {

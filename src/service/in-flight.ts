@@ -13,7 +13,7 @@ import type { Instant, RequestId } from "../base/ids.ts";
 import type { NodeHost } from "../node/ports.ts";
 
 export interface InFlightBounds {
-  /** Requests without an answer, including reads that wait at the end of the log. */
+  /** Requests without an answer. As many more may wait for records. */
   readonly requestsMax: number;
   /** Bytes of the appends without an answer. */
   readonly appendBytesMax: number;
@@ -43,6 +43,8 @@ export class InFlight {
   #closing = false;
   #nextId = 1;
   #size = 0;
+  /** How many of them only wait. They have their own limit, so that they keep no work out. */
+  #idle = 0;
   #appendBytes = 0;
   /** Appends that the node does not have yet, in their order. */
   readonly #queued = new Map<RequestId, Waiting>();
@@ -66,7 +68,7 @@ export class InFlight {
 
   /** How many more requests it accepts. */
   get room(): number {
-    return this.#bounds.requestsMax - this.#size;
+    return this.#bounds.requestsMax - (this.#size - this.#idle);
   }
 
   nextId(): RequestId {
@@ -86,6 +88,7 @@ export class InFlight {
     }
     const waiting: Waiting = { request, deadline, count, respond };
     this.#size += count;
+    if (isIdle(request)) this.#idle++;
     this.#waiting.set(requestId, waiting);
     this.#appendBytes += bytesOf(request);
     if (this.#mustQueue(request)) this.#queued.set(requestId, waiting);
@@ -124,7 +127,8 @@ export class InFlight {
   #refusal(request: ClientRequest, count: number): Fault | null {
     if (this.#host === null) return { code: "not-serving", state: "opening" };
     if (this.#closing) return { code: "not-serving", state: "stopping" };
-    const { appendBytesMax } = this.#bounds;
+    const { appendBytesMax, requestsMax } = this.#bounds;
+    if (isIdle(request)) return this.#idle < requestsMax ? null : overloaded("waiting reads");
     if (this.room < count) return overloaded("requests in flight");
     const bytes = bytesOf(request);
     if (bytes > 0 && this.#appendBytes + bytes > appendBytesMax && this.#appendBytes > 0) {
@@ -179,7 +183,7 @@ export class InFlight {
   close(): void {
     this.#closing = true;
     for (const [requestId, { request }] of this.#waiting) {
-      if (request.kind === "fetch" && request.wait) {
+      if (isIdle(request)) {
         this.cancel(requestId, { code: "not-serving", state: "stopping" });
       }
     }
@@ -190,6 +194,7 @@ export class InFlight {
     if (waiting === undefined) return undefined;
     this.#waiting.delete(requestId);
     this.#size -= waiting.count;
+    if (isIdle(waiting.request)) this.#idle--;
     this.#uncancelled.delete(requestId);
     const bytes = bytesOf(waiting.request);
     this.#appendBytes -= bytes;
@@ -204,4 +209,9 @@ function overloaded(what: string): Fault {
 
 function bytesOf(request: ClientRequest): number {
   return request.kind === "append" ? request.draft.bytes.length : 0;
+}
+
+/** Whether a request may wait at the end of the log. */
+function isIdle(request: ClientRequest): boolean {
+  return request.kind === "fetch-partitions" || (request.kind === "fetch" && request.wait);
 }

@@ -6,6 +6,7 @@ import type {
   MemberInfo,
   MembershipChange,
   NodeStatus,
+  PartitionEntries,
   TopicPlace,
 } from "../base/client-requests.ts";
 import type { Fault } from "../base/faults.ts";
@@ -25,6 +26,7 @@ import { BatchAdmission } from "./batch-admission.ts";
 import { type Batches, BatchReads, type BatchSink, endOf } from "./batch-reads.ts";
 import type { Caller } from "./caller.ts";
 import { CursorRequests } from "./cursor-requests.ts";
+import { type FetchSink, FetchStream, type FetchStreams } from "./fetch-stream.ts";
 import { type BeforeTurn, GatheredRecords } from "./gathered-records.ts";
 import { GroupRequests } from "./group-requests.ts";
 import type { Respond } from "./in-flight.ts";
@@ -40,7 +42,7 @@ export interface LogServiceOptions {
   readonly recordBytesMax: number;
   /** The largest body of a batch. */
   readonly batchBytesMax: number;
-  /** Requests without an answer, including reads that wait at the end of the log. */
+  /** Requests without an answer. As many more may wait for records. */
   readonly requestsMax: number;
   /** Bytes of appends without an answer. */
   readonly appendBytesMax: number;
@@ -103,6 +105,7 @@ export class LogService implements Clients {
   readonly #clock: Pick<Clock, "now" | "wall">;
   readonly #node: NodeRequests;
   readonly #batchReads: BatchReads;
+  readonly #streams: FetchStreams;
   readonly #admission: BatchAdmission;
   readonly #gathered: GatheredRecords;
   readonly cursors: CursorRequests;
@@ -132,6 +135,18 @@ export class LogService implements Clients {
     this.#node = node;
     this.#gathered = new GatheredRecords(node, clock, beforeTurn, options.batchBytesMax);
     this.#batchReads = new BatchReads(options, node, packing);
+    const responseOf = (found: PartitionEntries) => {
+      const response = this.#batchReads.batchesOf(found, options.fetchBytesMax);
+      return response.kind === "fault" ? response.fault : response;
+    };
+    this.#streams = {
+      node,
+      access: this.#access,
+      bytesMax: options.fetchBytesMax,
+      responseOf,
+      open: new Set(),
+      subscriptions: 0,
+    };
     this.cursors = new CursorRequests(node, this.#access);
     this.topics = new TopicRequests(node, this.#access, options.recordBytesMax);
     this.groups = new GroupRequests(node, this.#access);
@@ -195,6 +210,7 @@ export class LogService implements Clients {
   close(): void {
     this.#gathered.append();
     this.#node.inFlight.close();
+    for (const stream of this.#streams.open) stream.end({ code: "not-serving", state: "stopping" });
   }
 
   /**
@@ -319,6 +335,11 @@ export class LogService implements Clients {
     return this.#batchReads.stream(caller, request, sink);
   }
 
+  /** Opens a stream that reads many partitions. Access is checked for each of them. */
+  fetchStream(caller: Caller, sink: FetchSink): FetchStream {
+    return new FetchStream(this.#streams, caller, sink);
+  }
+
   /**
    * Reads one committed record of this node's log; the next one if compaction has removed the
    * record at `offset`.
@@ -334,7 +355,7 @@ export class LogService implements Clients {
       const fetched = await this.#node.fetch(caller, request);
       if (fetched.kind !== "fetched") return faulted(fetched);
       answer = fetched;
-      const first = Math.max(offset, answer.startOffset ?? 0);
+      const first = Math.max(offset, answer.startOffset);
       for (const entry of answer.entries) {
         const records = recordsOf(entry, first, this.#packing);
         if (!Array.isArray(records)) return { kind: "fault", fault: records };
@@ -345,9 +366,7 @@ export class LogService implements Clients {
       if (last?.isCompacted !== true) break;
       from = endOf(last) as Offset;
     }
-    const { endOffset } = answer;
-    const known = answer.startOffset ?? this.#node.status()?.startOffset;
-    const startOffset = known ?? (0 as Offset);
+    const { startOffset, endOffset } = answer;
     const fault: Fault = { code: "offset-out-of-range", offset, startOffset, endOffset };
     return { kind: "fault", fault };
   }
@@ -386,7 +405,7 @@ export class LogService implements Clients {
       const request = { from: from as Offset, bytesMax: fetchBytesMax, wait: limit === null };
       const answer = await this.#node.fetch(caller, { ...request, ...topicPlace });
       if (answer.kind !== "fetched") return faulted(answer).fault;
-      const first = Math.max(from, answer.startOffset ?? 0);
+      const first = Math.max(from, answer.startOffset);
       for (const records of recordsInParts(answer.entries, first, this.#packing)) {
         if (!Array.isArray(records)) return records;
         if (caller.isGone || left === 0) break;

@@ -21,7 +21,8 @@ export function placeOf(topic: TopicTarget | undefined): TopicPlace | Fault | nu
 
 /** Beyond this, the topic that came first loses its turn. Requests can name any topic. */
 const TURNS_MAX = 100_000;
-const NAME_LENGTH_MAX = 255;
+/** No topic has a longer name. */
+export const NAME_LENGTH_MAX = 255;
 
 /** Chooses the partition of appends that name none. */
 export class AppendPlaces {

@@ -400,7 +400,11 @@ test("offsets that compaction has emptied do not shift the position", async () =
   await source.client.createTopic("prices", { settings: { cleanup: "compact" } });
   for (const key of "abbc") await put("prices", key);
   const read = source.cluster.read.bind(source.cluster);
-  source.cluster.read = (from, _bytesMax, id) => read(from === 1 ? 2 : from, 1, id);
+  source.cluster.read = (from) =>
+    read(
+      "offset" in from && from.offset === 1 ? { ...from, offset: 2 as typeof from.offset } : from,
+      1,
+    );
   await runTopics("prices");
   await source.client.configureTopic("prices", { settings: { cleanup: "delete" } });
   await put("prices", "d");

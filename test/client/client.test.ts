@@ -515,7 +515,7 @@ describe("a reader", () => {
     await client.append(values("a", "b"));
     const { node } = stalled;
     const offer = node.offer.bind(node);
-    node.offer = (request) => request.kind === "fetch" || offer(request);
+    node.offer = (request) => request.kind === "fetch-partitions" || offer(request);
     expect(await readAll(client)).toEqual(["0a", "1b"]);
     expect(await readAll(client)).toEqual(["0a", "1b"]);
   });

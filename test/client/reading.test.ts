@@ -23,9 +23,9 @@ describe("a reader", () => {
     await client.append([{ value: "a" }, { value: "b" }]);
     for (let i = 0; i < 4; i++) expect(await readAll(client)).toEqual(["0a", "1b"]);
     const fetches = ({ node }: TestServer) =>
-      node.offered.filter(({ kind }) => kind === "fetch").length;
+      node.offered.filter(({ kind }) => kind === "fetch-partitions").length;
     expect(fetches(leader)).toBe(0);
-    for (const follower of followers) expect(fetches(follower)).toBeGreaterThan(1);
+    for (const follower of followers) expect(fetches(follower)).toBeGreaterThan(0);
     await Promise.all(followers.map((follower) => follower.kill()));
     expect(await readAll(client)).toEqual(["0a", "1b"]);
     expect(fetches(leader)).toBeGreaterThan(0);

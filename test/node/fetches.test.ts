@@ -5,16 +5,18 @@ import { beforeEach, expect, test } from "vitest";
 import type { Entry } from "../../src/base/entry.ts";
 import type { Instant, LogIndex, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
 import { OutputDraft } from "../../src/node/output.ts";
-import type { ReadablePartition } from "../../src/node/replica.ts";
 import { Fetches } from "../../src/node/requests/fetches.ts";
+import type { FoundPartition } from "../../src/state/topic-state.ts";
 import { Asked } from "./asked.ts";
 
 const NOW = 0 as Instant;
+const kind = "fetch" as const;
 const requestId = 7 as RequestId;
 const entry = (offset: number, count: number, timestamp: number) =>
   ({ kind: count === 0 ? "noop" : "records", offset, count, timestamp }) as unknown as Entry;
 const found = (...entries: Entry[]) => ({ kind: "entries" as const, entries });
 const fetch = (notBefore: number, wait: boolean) => ({
+  kind,
   requestId,
   from: 0 as Offset,
   notBefore: notBefore as WallMs,
@@ -23,19 +25,22 @@ const fetch = (notBefore: number, wait: boolean) => ({
 });
 
 /** The topics of this log, by name. */
-const topics = new Map<string, ReadablePartition>();
+const topics = new Map<string, FoundPartition>();
 const unknown = (topic: string) => ({ code: "unknown-topic", topic }) as const;
 
 let log: Asked;
-let readable: { commitIndex: LogIndex; startOffset: Offset; endOffset: Offset };
 let output: OutputDraft;
 let fetches: Fetches;
 let isBehind = false;
 const answers = () => output.take()?.answers ?? [];
 
 function holds(endOffset: number, startOffset = 0): void {
-  const [start, end] = [startOffset as Offset, endOffset as Offset];
-  readable = { commitIndex: 100 as LogIndex, startOffset: start, endOffset: end };
+  topics.set("default", { id: 0, startOffset, endOffset } as FoundPartition);
+}
+
+function commit(): void {
+  fetches.wakeAll();
+  fetches.advanced(NOW);
 }
 
 beforeEach(() => {
@@ -46,11 +51,14 @@ beforeEach(() => {
   holds(9);
   const source = {
     read: log.read,
-    get readable() {
-      return readable;
+    state: {
+      committed: { index: 100 as LogIndex },
+      topics: {
+        committedPartition: ({ name }: { name: string }) =>
+          topics.get(name) ?? { fault: unknown(name), dependsOn: 0 as LogIndex },
+      },
     },
-    readablePartition: ({ name }: { name: string }) => topics.get(name) ?? unknown(name),
-    startsAfter: 20 as LogIndex,
+    log: { startsAfter: 20 as LogIndex },
     get isBehind() {
       return isBehind;
     },
@@ -62,7 +70,7 @@ test("a fetch by time goes on behind the records of other topics", () => {
   fetches.request(NOW, fetch(50, false));
   const other = { ...entry(5, 0, 45), partition: { id: 1, offset: 0, count: 2 } } as Entry;
   log.giveRead(found(entry(4, 1, 40), other));
-  expect(log.reads).toMatchObject([{ from: { kind: "offset", offset: 5 } }]);
+  expect(log.reads).toMatchObject([{ from: { partition: 0, offset: 5 } }]);
 });
 
 test("a fetch by time that finds nothing is at the end, or waits there and continues", () => {
@@ -74,13 +82,13 @@ test("a fetch by time that finds nothing is at the end, or waits there and conti
   log.giveRead(found());
   expect(answers()).toEqual([]);
   holds(10);
-  fetches.advanced(NOW);
-  expect(log.reads).toMatchObject([{ from: { kind: "offset", offset: 9 } }]);
+  commit();
+  expect(log.reads).toMatchObject([{ from: { partition: 0, offset: 9 } }]);
   log.giveRead(found(entry(9, 1, 40)));
   expect(answers()).toEqual([]);
   holds(11);
-  fetches.advanced(NOW);
-  expect(log.reads).toMatchObject([{ from: { kind: "offset", offset: 10 } }]);
+  commit();
+  expect(log.reads).toMatchObject([{ from: { partition: 0, offset: 10 } }]);
   log.giveRead(found(entry(10, 1, 50)));
   expect(answers()).toMatchObject([{ entries: [{ offset: 10 }] }]);
 });
@@ -96,7 +104,7 @@ test("entries that were committed during the search are searched, too", () => {
   fetches.request(NOW, fetch(50, false));
   holds(12);
   log.giveRead(found());
-  expect(log.reads).toMatchObject([{ from: { kind: "offset", offset: 9 } }]);
+  expect(log.reads).toMatchObject([{ from: { partition: 0, offset: 9 } }]);
 });
 
 test("a fetch of records that this node has removed early is for another node", () => {
@@ -106,8 +114,15 @@ test("a fetch of records that this node has removed early is for another node", 
     [20, "not-serving"],
   ] as const) {
     const orders = { id: 3, keptFrom, commitIndex: 100, startOffset: 0, endOffset: 6 };
-    topics.set("orders", orders as unknown as ReadablePartition);
-    fetches.request(NOW, { requestId, from: 1 as Offset, bytesMax: 1000, wait: false, topic });
+    topics.set("orders", orders as unknown as FoundPartition);
+    fetches.request(NOW, {
+      kind,
+      requestId,
+      from: 1 as Offset,
+      bytesMax: 1000,
+      wait: false,
+      topic,
+    });
     log.giveRead(found());
     expect(answers()).toMatchObject([{ fault: { code } }]);
   }
@@ -115,28 +130,28 @@ test("a fetch of records that this node has removed early is for another node", 
 
 test("a fetch that waits for a record of a topic learns that it was trimmed", () => {
   const orders = { id: 3, keptFrom: 12, commitIndex: 100, startOffset: 0, endOffset: 6 };
-  topics.set("orders", orders as unknown as ReadablePartition);
+  topics.set("orders", orders as unknown as FoundPartition);
   const topic = { name: "orders", partition: 0 };
   const entry = { kind: "topic-records", timestamp: 1, partition: { id: 3, offset: 9, count: 1 } };
   for (const [startOffset, keptFrom, code] of [
     [9, 30, "offset-out-of-range"],
     [0, 12, "not-serving"],
   ] as const) {
-    topics.set("orders", orders as unknown as ReadablePartition);
-    fetches.request(NOW, { requestId, from: 6 as Offset, bytesMax: 1000, wait: true, topic });
+    topics.set("orders", orders as unknown as FoundPartition);
+    fetches.request(NOW, { kind, requestId, from: 6 as Offset, bytesMax: 1000, wait: true, topic });
     const now = { ...orders, startOffset, keptFrom, endOffset: 10 };
-    topics.set("orders", now as unknown as ReadablePartition);
-    fetches.advanced(NOW);
-    log.giveRead(found(entry as unknown as Entry));
+    topics.set("orders", now as unknown as FoundPartition);
+    commit();
+    if (startOffset === 0) log.giveRead(found(entry as unknown as Entry));
     expect(answers()).toMatchObject([{ fault: { code } }]);
   }
   // Compaction leaves gaps, also in topics that are trimmed by age.
   for (const changes of [{ startOffset: 9, isCompacted: true }, { keptFrom: 30 }]) {
-    topics.set("orders", orders as unknown as ReadablePartition);
-    fetches.request(NOW, { requestId, from: 6 as Offset, bytesMax: 1000, wait: true, topic });
+    topics.set("orders", orders as unknown as FoundPartition);
+    fetches.request(NOW, { kind, requestId, from: 6 as Offset, bytesMax: 1000, wait: true, topic });
     const compacted = { ...orders, endOffset: 10, ...changes };
-    topics.set("orders", compacted as unknown as ReadablePartition);
-    fetches.advanced(NOW);
+    topics.set("orders", compacted as unknown as FoundPartition);
+    commit();
     log.giveRead(found(entry as unknown as Entry));
     expect(answers()).toMatchObject([{ entries: [{ partition: { offset: 9 } }] }]);
   }
@@ -148,10 +163,10 @@ test.each([true, false])(
     // Compaction has removed the last records: they were deletions.
     const orders = { id: 3, keptFrom: 30, startOffset: 0, endOffset: 6, isCompacted: true };
     const topic = { name: "orders", partition: 0 };
-    topics.set("orders", orders as unknown as ReadablePartition);
-    fetches.request(NOW, { requestId, from: 4 as Offset, bytesMax: 1000, wait, topic });
-    topics.set("orders", { ...orders, endOffset: 7 } as unknown as ReadablePartition);
-    fetches.advanced(NOW);
+    topics.set("orders", orders as unknown as FoundPartition);
+    fetches.request(NOW, { kind, requestId, from: 4 as Offset, bytesMax: 1000, wait, topic });
+    topics.set("orders", { ...orders, endOffset: 7 } as unknown as FoundPartition);
+    commit();
     log.giveRead(found());
     expect(log.reads).toMatchObject([{ from: { kind: "partition", offset: 4 } }]);
     const partition = { id: 3, offset: 6, count: 1 };
@@ -163,12 +178,11 @@ test.each([true, false])(
 test("a fetch that waits fails when its records are trimmed, also if no later ones exist", () => {
   const orders = { id: 3, keptFrom: 30, startOffset: 0, endOffset: 6 };
   const topic = { name: "orders", partition: 0 };
-  topics.set("orders", orders as unknown as ReadablePartition);
-  fetches.request(NOW, { requestId, from: 6 as Offset, bytesMax: 1000, wait: true, topic });
+  topics.set("orders", orders as unknown as FoundPartition);
+  fetches.request(NOW, { kind, requestId, from: 6 as Offset, bytesMax: 1000, wait: true, topic });
   const trimmed = { ...orders, keptFrom: 40, startOffset: 7, endOffset: 7 };
-  topics.set("orders", trimmed as unknown as ReadablePartition);
-  fetches.advanced(NOW);
-  log.giveRead(found());
+  topics.set("orders", trimmed as unknown as FoundPartition);
+  commit();
   const fault = { code: "offset-out-of-range", offset: 6, startOffset: 7 };
   expect(answers()).toMatchObject([{ fault }]);
 });
@@ -183,12 +197,12 @@ test("a node that is behind does not skip records that others have removed", () 
       partition: { id: 3, offset, count: 1 },
     }) as unknown as Entry;
   const read = (from: number, wait: boolean, ...offsets: number[]) => {
-    fetches.request(NOW, { requestId, from: from as Offset, bytesMax: 1000, wait, topic });
+    fetches.request(NOW, { kind, requestId, from: from as Offset, bytesMax: 1000, wait, topic });
     log.giveRead(found(...offsets.map(records)));
     return answers();
   };
   isBehind = true;
-  topics.set("orders", { ...orders, isGapless: true } as unknown as ReadablePartition);
+  topics.set("orders", { ...orders, isGapless: true } as unknown as FoundPartition);
   const elsewhere = [{ fault: { code: "not-serving" } }];
   for (const wait of [true, false]) {
     expect(read(0, wait, 3, 4)).toMatchObject(elsewhere);
@@ -201,15 +215,15 @@ test("a node that is behind does not skip records that others have removed", () 
   expect(read(1, true, 1, 5)).toMatchObject([{ entries: [{}, {}] }]);
   expect(read(0, true, 3)).toMatchObject([{ entries: [{}] }]);
   isBehind = true;
-  topics.set("orders", { ...orders, isGapless: false } as unknown as ReadablePartition);
+  topics.set("orders", { ...orders, isGapless: false } as unknown as FoundPartition);
   expect(read(0, true, 3, 5)).toMatchObject([{ entries: [{}, {}] }]);
 });
 
 test("a search by time ends at records that are gone", () => {
   const orders = { id: 3, keptFrom: 12, commitIndex: 100, startOffset: 0, endOffset: 6 };
-  topics.set("orders", orders as unknown as ReadablePartition);
+  topics.set("orders", orders as unknown as FoundPartition);
   fetches.request(NOW, { ...fetch(50, false), topic: { name: "orders", partition: 0 } });
-  topics.set("orders", { ...orders, endOffset: 9 } as unknown as ReadablePartition);
+  topics.set("orders", { ...orders, endOffset: 9 } as unknown as FoundPartition);
   log.giveRead(found());
   log.giveRead(found());
   expect(log.reads).toHaveLength(0);
@@ -230,7 +244,7 @@ test("a fetch by time searches again if a trim overtakes it", () => {
 });
 
 test("a fetch that a trim overtakes learns only the committed end", () => {
-  fetches.request(NOW, { requestId, from: 4 as Offset, bytesMax: 1000, wait: false });
+  fetches.request(NOW, { kind, requestId, from: 4 as Offset, bytesMax: 1000, wait: false });
   overtaken();
   expect(answers()).toMatchObject([{ fault: { startOffset: 6, endOffset: 9 } }]);
 });
@@ -241,9 +255,16 @@ test.each<[string, number, number, object]>([
   ["before the start is refused then, too", 20, 0, { fault: { state: "mending" } }],
 ])("a gap in a compacted topic %s", (_, keptFrom, from, answer) => {
   const keys = { id: 3, keptFrom, commitIndex: 100, startOffset: 2, endOffset: 9 };
-  topics.set("keys", { ...keys, isCompacted: true } as unknown as ReadablePartition);
+  topics.set("keys", { ...keys, isCompacted: true } as unknown as FoundPartition);
   const topic = { name: "keys", partition: 0 };
-  fetches.request(NOW, { requestId, from: from as Offset, bytesMax: 1000, wait: false, topic });
+  fetches.request(NOW, {
+    kind,
+    requestId,
+    from: from as Offset,
+    bytesMax: 1000,
+    wait: false,
+    topic,
+  });
   log.giveRead(found({ ...entry(0, 0, 45), partition: { id: 3, offset: 6, count: 3 } } as Entry));
   expect(answers()).toMatchObject([answer]);
 });
@@ -261,24 +282,23 @@ test("a fetch that is cancelled during a read gets what was found, and does not 
   expect(fetches.size).toBe(0);
 });
 
-test("a fetch by time finds a record that is committed during an empty read", () => {
+test("a fetch by time finds a record that follows only trimmed ones", () => {
   holds(9, 9);
   fetches.request(NOW, fetch(50, true));
   log.giveRead(found(entry(4, 1, 60)));
   holds(10, 9);
-  fetches.advanced(NOW);
-  log.giveRead(found());
-  expect(log.reads).toMatchObject([{ from: { kind: "offset", offset: 9 } }]);
+  commit();
+  expect(log.reads).toMatchObject([{ from: { partition: 0, offset: 9 } }]);
 });
 
-test("an answer ends before a gap whose trim is committed during the read", () => {
+test("a fetch learns of a trim that is committed during its read", () => {
   const orders = { id: 3, keptFrom: 21, startOffset: 0, endOffset: 9, isGapless: true };
   const at = (offset: number) =>
     ({ ...entry(0, 0, 45), partition: { id: 3, offset, count: 1 } }) as Entry;
-  topics.set("orders", orders as unknown as ReadablePartition);
+  topics.set("orders", orders as unknown as FoundPartition);
   const topic = { name: "orders", partition: 0 };
-  fetches.request(NOW, { requestId, from: 2 as Offset, bytesMax: 1000, wait: false, topic });
-  topics.set("orders", { ...orders, startOffset: 6 } as unknown as ReadablePartition);
+  fetches.request(NOW, { kind, requestId, from: 2 as Offset, bytesMax: 1000, wait: false, topic });
+  topics.set("orders", { ...orders, startOffset: 6 } as unknown as FoundPartition);
   log.giveRead(found(at(2), at(6)));
-  expect(answers()).toMatchObject([{ entries: [at(2)] }]);
+  expect(answers()).toMatchObject([{ fault: { code: "offset-out-of-range", startOffset: 6 } }]);
 });

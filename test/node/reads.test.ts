@@ -15,8 +15,8 @@ import {
   type RequestId,
 } from "../../src/base/ids.ts";
 import { OutputDraft } from "../../src/node/output.ts";
-import type { ReadablePartition } from "../../src/node/replica.ts";
 import { Reads } from "../../src/node/requests/reads.ts";
+import type { State } from "../../src/state/state.ts";
 import { Asked } from "./asked.ts";
 
 const at = (micros: number) => micros as Instant;
@@ -39,10 +39,10 @@ const PARTITION = {
 function asked(within?: number, topic?: TopicPlace): Reads {
   raft = new Asked();
   output = new OutputDraft();
-  const readablePartition = ({ name }: TopicPlace): ReadablePartition | Fault => {
-    return name === "orders" ? PARTITION : { code: "unknown-topic", topic: name };
-  };
-  const replica = { findReadIndex: raft.findReadIndex, self, readablePartition };
+  const committedPartition = ({ name }: TopicPlace) =>
+    name === "orders" ? PARTITION : { fault: { code: "unknown-topic", topic: name } as Fault };
+  const state = { topics: { committedPartition } } as unknown as State;
+  const replica = { findReadIndex: raft.findReadIndex, self, state };
   const reads = new Reads(replica, output, () => NOT_LEADER);
   const time = within === undefined ? {} : { within: within as Micros };
   const of = topic === undefined ? {} : { topic };

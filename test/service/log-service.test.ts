@@ -505,16 +505,13 @@ describe("a request in flight", () => {
     expect(faultOf(next)?.code).toBe("overloaded");
   });
 
-  test("is refused with a delay when there are too many", async () => {
+  test("that waits for records has a limit of its own, and keeps no append out", async () => {
     desk = new Desk({ requestsMax: 2 });
     const waiting = [0, 1].map(() => desk.service.consumeStream(root(), 0, { write: () => null }));
     await settle();
-    const refused = await desk.service.produce(root(), bytes("x"));
-    expect(faultOf(refused)).toEqual({
-      code: "overloaded",
-      what: "requests in flight",
-      retryAfterMs: 50,
-    });
+    const refused = await desk.service.consumeStream(root(), 0, { write: () => null });
+    expect(refused).toEqual({ code: "overloaded", what: "waiting reads", retryAfterMs: 50 });
+    expect((await desk.service.produce(root(), bytes("x"))).kind).toBe("appended");
     desk.service.close();
     await Promise.all(waiting);
   });

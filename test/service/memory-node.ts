@@ -16,8 +16,8 @@ import {
   type EntryHead,
   FRAME_HEADER_BYTES,
   LOG_START,
-  type PartitionSpan,
   pointAfter,
+  spanOf,
 } from "../../src/base/entry.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { Founding } from "../../src/base/founding.ts";
@@ -26,24 +26,23 @@ import type {
   LogIndex,
   NodeId,
   Offset,
-  PartitionId,
   RequestId,
   Term,
   WallMs,
 } from "../../src/base/ids.ts";
 import { decodeBatch } from "../../src/base/record-batch.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
+import type { ReadFrom } from "../../src/log/protocol.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import { draftFor } from "../../src/node/requests/appends.ts";
+import { Fetches } from "../../src/node/requests/fetches.ts";
+import type { FetchSource } from "../../src/node/requests/partition-scan.ts";
 import type { Clients } from "../../src/ports/clients.ts";
 import { CATCH_UP } from "../../src/service/readiness.ts";
 import { State } from "../../src/state/state.ts";
 import type { FoundPartition, RecordFacts } from "../../src/state/topic-state.ts";
 
-/** What a topic has of its own in an answer. */
-type TopicEntry = Entry & { readonly partition: PartitionSpan };
 type AppendRequest = Extract<ClientRequest, { kind: "append" }>;
-type FetchRequest = Extract<ClientRequest, { kind: "fetch" }>;
 
 /** What a member of the cluster is to its clients. */
 export interface MemoryMember {
@@ -62,6 +61,10 @@ export class MemoryCluster {
   /** Of its founding; null as of a log from before there were such ids. */
   founding: string | null = null;
   term = 1 as Term;
+
+  get state(): State {
+    return this.#state;
+  }
 
   get startOffset(): Offset {
     return this.#state.startOffset;
@@ -144,27 +147,21 @@ export class MemoryCluster {
     this.#state.commit(head.index, () => {});
     const { index, term } = head;
     const { offset } = head.partition ?? head;
-    for (const node of this.nodes) node.serveWaiting();
+    for (const node of this.nodes) node.committed(head);
     const durableAt = Math.round(performance.now() * 1000) as Instant;
     return { kind: "appended", requestId, offset, index, term, duplicate: false, durableAt };
   }
 
-  /**
-   * Entries with records from the one that holds `from`, up to `bytesMax` but at least one; null
-   * past the end.
-   */
-  read(from: number, bytesMax: number, id?: PartitionId): Entry[] | null {
-    const entries = this.entries.filter(({ kind, partition }) => {
-      return id === undefined ? kind === "records" : partition?.id === id;
+  /** Entries of a partition, up to `bytesMax` but at least one. */
+  read(from: ReadFrom, bytesMax: number): Entry[] {
+    const entries = this.entries.filter((entry) => {
+      const span = spanOf(entry);
+      if (!("partition" in from) || span?.id !== from.partition) return false;
+      return "at" in from ? entry.timestamp >= from.at : span.offset + span.count > from.offset;
     });
-    const first = entries.findIndex((entry) => {
-      const { offset, count } = (entry as TopicEntry).partition ?? entry;
-      return offset + count > from;
-    });
-    if (first < 0) return null;
     const taken: Entry[] = [];
     let bytes = 0;
-    for (const entry of entries.slice(first)) {
+    for (const entry of entries) {
       bytes += entry.frame.length;
       if (taken.length > 0 && bytes > bytesMax) break;
       taken.push(entry);
@@ -188,7 +185,7 @@ export class MemoryNode implements NodeHost {
   readonly #cluster: MemoryCluster;
   readonly #name: NodeId;
   readonly #clients: Clients;
-  readonly #waiting = new Map<RequestId, FetchRequest>();
+  readonly #fetches: Fetches;
   /** All that was offered, in order. */
   readonly offered: ClientRequest[] = [];
   /** For the next appends and checks of the tail, one each. */
@@ -205,10 +202,23 @@ export class MemoryNode implements NodeHost {
     this.#name = name as NodeId;
     this.#clients = clients;
     cluster.nodes.push(this);
+    const source: FetchSource = {
+      log: { startsAfter: 0 as LogIndex },
+      isBehind: false,
+      get state() {
+        return cluster.state;
+      },
+      read: (now, { from, bytesMax }, then) => {
+        const entries = cluster.read(from, bytesMax);
+        for (const entry of entries) this.fetchedBytes += entry.frame.length;
+        then({ kind: "entries", readId: 0, entries }, now);
+      },
+    };
+    this.#fetches = new Fetches(source, clients, Number.POSITIVE_INFINITY);
   }
 
   get waiting(): number {
-    return this.#waiting.size;
+    return this.#fetches.size;
   }
 
   start(): void {}
@@ -316,11 +326,9 @@ export class MemoryNode implements NodeHost {
     throw new Error("a memory node has no mailbox to look at");
   }
 
-  serveWaiting(): void {
-    for (const request of [...this.#waiting.values()]) {
-      this.#waiting.delete(request.requestId);
-      this.#fetch(request);
-    }
+  committed(head: EntryHead): void {
+    this.#fetches.entryCommitted(head);
+    this.#fetches.advanced(0 as Instant);
   }
 
   #turn(request: ClientRequest): void {
@@ -362,7 +370,8 @@ export class MemoryNode implements NodeHost {
         return;
       }
       case "fetch":
-        this.#fetch(request);
+      case "fetch-partitions":
+        this.#fetches.request(0 as Instant, request);
         return;
       case "begin-backup":
         this.#perhaps(request.requestId, () => this.#beginBackup(request.requestId));
@@ -371,9 +380,7 @@ export class MemoryNode implements NodeHost {
         this.#perhaps(request.requestId, () => this.#readBackup(request.requestId));
         return;
       case "cancel":
-        if (this.#waiting.delete(request.requestId)) {
-          this.#refuse(request.requestId, { code: "cancelled" });
-        }
+        this.#fetches.maybeCancel(request.requestId);
     }
   }
 
@@ -412,31 +419,6 @@ export class MemoryNode implements NodeHost {
     if (mishap === "lose-answer") return;
     if (mishap === null) this.#clients.answer(answer);
     else this.#refuse(requestId, mishap.after);
-  }
-
-  #fetch(request: FetchRequest): void {
-    const { requestId, bytesMax, wait, notBefore = 0 } = request;
-    const late = this.#cluster.entries.find(({ timestamp }) => timestamp >= notBefore);
-    const from = notBefore === 0 ? request.from : (late?.offset ?? this.#cluster.endOffset);
-    const place = request.topic === undefined ? null : this.#cluster.partition(request.topic);
-    if (place !== null && "code" in place) {
-      this.#refuse(requestId, place);
-      return;
-    }
-    const { startOffset, endOffset } = place ?? this.#cluster;
-    const entries = from < startOffset ? null : this.#cluster.read(from, bytesMax, place?.id);
-    if (entries !== null) {
-      for (const entry of entries) this.fetchedBytes += entry.frame.length;
-      this.#clients.answer({ kind: "fetched", requestId, entries, endOffset });
-    } else if (wait && from >= startOffset) this.#waiting.set(requestId, request);
-    else {
-      this.#refuse(requestId, {
-        code: "offset-out-of-range",
-        offset: from,
-        startOffset,
-        endOffset,
-      });
-    }
   }
 
   #refuse(requestId: RequestId, fault: Fault): void {

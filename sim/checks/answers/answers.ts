@@ -23,6 +23,7 @@ import { isSameHead, printOf } from "../raft/lineage.ts";
 import type { Safety } from "../raft/safety.ts";
 import type { ReplicatedState } from "../state/replicated-state.ts";
 import type { Property } from "../violation.ts";
+import { byPartition, fetchOf } from "./fetch-parts.ts";
 
 type AnswerOf<Kind extends Answer["kind"]> = Extract<Answer, { kind: Kind }>;
 
@@ -126,7 +127,7 @@ export class Answers extends Checker {
       own,
     };
     asked.set(request.requestId, one);
-    if (request.kind !== "fetch" || request.topic === undefined) return;
+    if (request.kind !== "fetch" && request.kind !== "fetch-partitions") return;
     const untaken = this.#untaken.get(node);
     if (untaken === undefined) this.#untaken.set(node, [one]);
     else untaken.push(one);
@@ -143,7 +144,10 @@ export class Answers extends Checker {
   }
 
   /** A reader waits only for what a node does not know yet, here by its entries up to `index`. */
-  #checkWaiting(node: NodeId, { request, taken }: Asked, index: LogIndex): void {
+  #checkWaiting(node: NodeId, asked: Asked, index: LogIndex): void {
+    const { request, taken } = asked;
+    for (const part of request.kind === "fetch-partitions" ? request.parts : [])
+      this.#checkWaiting(node, { ...asked, request: fetchOf(request.requestId, part) }, index);
     const { committed } = this.#safety;
     if (request.kind !== "fetch" || !request.wait || request.notBefore !== undefined) return;
     if (index > committed.lastIndex) return;
@@ -165,6 +169,14 @@ export class Answers extends Checker {
     const asked = this.#asked.get(node)?.get(answer.requestId) ?? null;
     const isCancelled = answer.kind === "fault" && answer.fault.code === "cancelled";
     if (isCancelled && asked?.cancelled != null) this.#checkWaiting(node, asked, asked.cancelled);
+    if (asked?.request.kind !== "fetch-partitions") this.#check(node, answer, asked, stoppedAt);
+    else
+      for (const [request, part] of byPartition(asked.request, answer))
+        this.#check(node, part, { ...asked, request }, stoppedAt);
+    this.#asked.get(node)?.delete(answer.requestId);
+  }
+
+  #check(node: NodeId, answer: Answer, asked: Asked | null, stoppedAt: LogIndex): void {
     const isForTopic = asked !== null && isAboutTopics(asked.request);
     if (isForTopic) this.#checkTopics(node, answer, asked, stoppedAt);
     switch (answer.kind) {
@@ -198,7 +210,6 @@ export class Answers extends Checker {
         this.#checkRefused(node, answer.fault, asked);
         this.#checkReason(node, answer.fault, asked);
     }
-    this.#asked.get(node)?.delete(answer.requestId);
   }
 
   #checkTopics(node: NodeId, answer: Answer, of: Asked, stoppedAt: LogIndex): void {

@@ -31,6 +31,7 @@ interface Life {
 const ANSWER_KINDS: Readonly<Record<Request["kind"], Answer["kind"]>> = {
   append: "appended",
   fetch: "fetched",
+  "fetch-partitions": "fetched-partitions",
   "read-topics": "topics",
   "group-member": "group-member",
   "read-groups": "groups",
@@ -60,7 +61,7 @@ export class OpenRequests extends Checker {
     if (request.kind === "cancel") return;
     const { open, fetches } = this.#lifeOf(node);
     const each = { request, offeredAt: this.#now, takenAt: null, idleMicros: 0 };
-    (request.kind === "fetch" ? fetches : open).set(request.requestId, each);
+    (request.kind.startsWith("fetch") ? fetches : open).set(request.requestId, each);
   }
 
   answered(node: Computer, { requestId, kind }: Answer): void {
@@ -195,6 +196,7 @@ function timeLimitOf(request: Request, electionTimeoutMaxMs: number): number | n
 /** These wait for new records, for members of a group, or for a node that may never come. */
 function mayOutlastRecovery(request: Request): boolean {
   if (request.kind === "fetch") return request.wait;
+  if (request.kind === "fetch-partitions") return request.parts.every(({ wait }) => wait);
   if (request.kind === "group-member") return request.request.kind !== "leave";
   return request.kind === "change-membership";
 }

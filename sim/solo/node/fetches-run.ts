@@ -2,18 +2,22 @@
 // and while the log reads for them. A reader must not miss a record without being told, and must
 // not wait for a record that is there.
 
-import type { Answer } from "../../../src/base/client-requests.ts";
+import { type Answer, DEFAULT_PLACE } from "../../../src/base/client-requests.ts";
 import { controlDraft } from "../../../src/base/control.ts";
 import { type Entry, pointAfter } from "../../../src/base/entry.ts";
 import type { Fault } from "../../../src/base/faults.ts";
 import type { LogIndex, Offset, PartitionId, RequestId, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { LogRead, ReadFrom } from "../../../src/log/protocol.ts";
-import { type Fetch, Fetches, type FetchSource } from "../../../src/node/requests/fetches.ts";
+import { byIndexOfDefault } from "../../../src/log/reads/reader.ts";
+import { Fetches, type FetchRequest } from "../../../src/node/requests/fetches.ts";
+import type { FetchSource } from "../../../src/node/requests/partition-scan.ts";
 import { answerOf } from "../../checks/disk/trial-log.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 import { recordsDraft } from "../state/state-proposals.ts";
+
+type Fetch = Extract<FetchRequest, { kind: "fetch" }>;
 
 const FETCHES_MAX = 6;
 /** Each topic has the name of its cleanup. */
@@ -39,7 +43,7 @@ interface Open {
 export class FetchesRun {
   readonly #prng: Prng;
   readonly #log = new SoloLog();
-  readonly #source: FetchSource & { startsAfter: LogIndex; isBehind: boolean };
+  readonly #source: FetchSource & { log: { startsAfter: LogIndex }; isBehind: boolean };
   readonly #fetches: Fetches;
   readonly #open = new Map<RequestId, Open>();
   /** Each call ends a read of the log. */
@@ -54,17 +58,11 @@ export class FetchesRun {
     this.#prng = prng;
     const { state } = this.#log;
     this.#source = {
-      startsAfter: 0 as LogIndex,
+      log: { startsAfter: 0 as LogIndex },
       isBehind: false,
-      get readable() {
-        const { index: commitIndex, endOffset } = state.committed;
-        return { commitIndex, startOffset: state.startOffset, endOffset };
-      },
-      readablePartition: (topic) => {
-        const found = state.topics.committedPartition(topic);
-        return "fault" in found ? found.fault : { ...found, commitIndex: state.committed.index };
-      },
-      read: (_now, { from, lastIndex }, then) => {
+      state,
+      read: (_now, { from: asked, lastIndex }, then) => {
+        const from = byIndexOfDefault(asked);
         const early = prng.chance(1, 2) ? this.#read(from, lastIndex) : null;
         this.#reads.push(() => then(early ?? this.#read(from, lastIndex), this.#log.instant));
       },
@@ -104,7 +102,9 @@ export class FetchesRun {
   #commit(leftCount: number): void {
     const { entries, state, instant } = this.#log;
     if (entries.length - leftCount <= state.committed.index) return;
+    const committed = entries.slice(state.committed.index, entries.length - leftCount);
     this.#log.commit(entries.length - leftCount);
+    for (const entry of committed) this.#fetches.entryCommitted(entry);
     if (leftCount === 0) [this.#lacks, this.#source.isBehind] = [false, false];
     this.#fetches.advanced(instant);
   }
@@ -143,7 +143,7 @@ export class FetchesRun {
       const id = entry.partition?.id;
       return endOf(entry) <= (id === undefined ? state.startOffset : (this.#starts.get(id) ?? 0));
     };
-    const rest = entries.slice(source.startsAfter, state.committed.index);
+    const rest = entries.slice(source.log.startsAfter, state.committed.index);
     if (this.#prng.chance(1, 2)) {
       source.isBehind = true;
       for (const entry of rest.slice(-20)) {
@@ -156,7 +156,7 @@ export class FetchesRun {
         const isGone = entry.partition && state.topics.placeOf(entry.partition.id) === null;
         if (entry.control === undefined && !isGone && !isTrimmed(entry)) break;
         this.#removed.add(entry);
-        source.startsAfter = entry.index;
+        source.log.startsAfter = entry.index;
       }
     }
     this.#lacks = true;
@@ -165,7 +165,7 @@ export class FetchesRun {
 
   #read(from: ReadFrom, lastIndex: number): LogRead {
     const { entries, state } = this.#log;
-    const { startsAfter } = this.#source;
+    const { startsAfter } = this.#source.log;
     const before = entries[startsAfter - 1];
     const startOffset = before === undefined ? (0 as Offset) : pointAfter(before).endOffset;
     if (from.kind === "offset" && from.offset < startOffset) {
@@ -186,7 +186,14 @@ export class FetchesRun {
     const from = Math.max(0, near + prng.between(-1, 2)) as Offset;
     const place = prng.chance(1, 3) ? { from: 0 as Offset, notBefore } : { from };
     const requestId = ++this.#lastId as RequestId;
-    const fetch = { requestId, ...topic, ...place, bytesMax: 1000, wait: prng.chance(2, 3) };
+    const fetch: Fetch = {
+      kind: "fetch",
+      requestId,
+      ...topic,
+      ...place,
+      bytesMax: 1000,
+      wait: prng.chance(2, 3),
+    };
     const flags = { isCancelled: false, hasLacked: this.#lacks };
     this.#open.set(requestId, { fetch, began, openCount: this.#open.size, ...flags });
     this.#fetches.request(log.instant, fetch);
@@ -263,9 +270,8 @@ export class FetchesRun {
   }
 
   #boundsOf({ topic }: Pick<Fetch, "topic">): Bounds | null {
-    if (topic === undefined) return { id: 0, ...this.#source.readable };
-    const found = this.#source.readablePartition(topic);
-    return "code" in found ? null : found;
+    const found = this.#log.state.topics.committedPartition(topic ?? DEFAULT_PLACE);
+    return "fault" in found ? null : found;
   }
 
   #recordsOf(id: number, lastIndex: number = this.#log.state.committed.index): Entry[] {

@@ -2,7 +2,7 @@
 // at once, and all responses of one tick leave in one write.
 
 import { type CallParts, DirectCall, type OpenedStream } from "./direct-call.ts";
-import { frameAll, MESSAGE_HEADER_BYTES } from "./framed-messages.ts";
+import { frameAll, MESSAGE_HEADER_BYTES, putMessageHeader } from "./framed-messages.ts";
 import type { DuplexCall, DuplexListener, DuplexMethod } from "./grpc-gate.ts";
 import { within } from "./grpc-interceptor.ts";
 import type { SentStatus } from "./grpc-status.ts";
@@ -93,11 +93,18 @@ export class DirectDuplexCall extends DirectCall implements DuplexCall {
 
   readonly #flush = (): void => {
     if (this.#responses.length === 0) return;
-    const framed = frameAll(this.#responses);
+    const responses = this.#responses;
     this.#responses = [];
     if (this.isOver) return;
     this.sendHeaders();
-    this.stream.write(framed, () => this.#sent(framed.length));
+    const [first] = responses as [Buffer];
+    // PERF: a long response is not copied.
+    const isLong = responses.length === 1 && first.length >= UNSENT_BYTES_MAX;
+    this.stream.cork();
+    for (const bytes of isLong ? [headerOf(first), first] : [frameAll(responses)]) {
+      this.stream.write(bytes, () => this.#sent(bytes.length));
+    }
+    this.stream.uncork();
   };
 
   #sent(bytes: number): void {
@@ -106,4 +113,10 @@ export class DirectDuplexCall extends DirectCall implements DuplexCall {
     this.#isDrainDue = false;
     this.#listener?.drained();
   }
+}
+
+function headerOf(message: Buffer): Buffer {
+  const header = Buffer.allocUnsafe(MESSAGE_HEADER_BYTES);
+  putMessageHeader(header, 0, message.length);
+  return header;
 }

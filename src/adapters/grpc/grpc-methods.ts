@@ -20,6 +20,7 @@ import {
   targetOf,
 } from "../../proto/cairn-append.ts";
 import * as cursorMessages from "../../proto/cairn-cursors.ts";
+import { encodeFetchResponse, fetchRequest } from "../../proto/cairn-fetch.ts";
 import * as groupMessages from "../../proto/cairn-groups.ts";
 import { decodeReadRequest, encodeReadResponse } from "../../proto/cairn-read.ts";
 import * as topicMessages from "../../proto/cairn-topics.ts";
@@ -153,6 +154,7 @@ export function cairnV1Methods(service: LogService, unread: UnreadAnswers): Serv
       const writer = new StreamWriter(call, frameOne(frameRead));
       return service.readStream(caller, request, { write: (batches) => writer.write([batches]) });
     }),
+    "/cairn.v1.Log/Fetch": { kind: "duplex", serve: (...call) => serveFetch(service, ...call) },
     ...cursorMethods(service),
     ...topicMethods(service),
     ...groupMethods(service),
@@ -175,6 +177,38 @@ function* decodeAppends(appends: readonly Uint8Array[]): Iterable<AppendRequest 
     const request = decodeAppendInPlace(bytes);
     yield request instanceof Malformed ? malformed(request) : request;
   }
+}
+
+function serveFetch(service: LogService, caller: Caller, call: DuplexCall): DuplexListener {
+  let isFull = false;
+  const stream = service.fetchStream(caller, {
+    write: (results) => {
+      const response = encodeFetchResponse(
+        results.map(({ id, result }) => ({
+          id,
+          result: "code" in result ? failureOf(result) : result,
+        })),
+      );
+      isFull = !call.write(response);
+      return { bytes: response.length, isFull };
+    },
+    ended: (fault) => call.end(fault === null ? null : grpcStatusOf(fault)),
+  });
+  return {
+    request: (bytes) => {
+      const request = fetchRequest.decode(bytes);
+      if (request instanceof Malformed) stream.end(malformed(request));
+      else stream.request(request);
+      // Refusals are written without credit, so a client that does not read must not go on asking.
+      if (isFull) call.pause();
+    },
+    ended: () => stream.end(null),
+    drained: () => {
+      isFull = false;
+      call.resume();
+      stream.drained();
+    },
+  };
 }
 
 function frameRead(response: ReadResponse): FramedMessages {

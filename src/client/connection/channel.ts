@@ -97,6 +97,12 @@ const CLOSE_TIMEOUT_MS = 1_000;
 /** How long a connection may still be made after the last call has stopped waiting for it. */
 const UNUSED_MS = 20_000;
 
+/**
+ * Further streams get another connection. A server takes 1,024 calls on one by default, and appends
+ * must not queue behind readers that only wait.
+ */
+const STREAMS_MAX = 512;
+
 /** Facts of a failure before anything was sent. */
 export const UNSENT = { sent: "no" } as const;
 
@@ -124,6 +130,7 @@ export class Channel {
   readonly #appends: AppendStreams | null;
   /** The program has an OpenTelemetry SDK. */
   #isTraced = false;
+  #overflow: Channel | null = null;
   #failure: { client: Client; reason: Promise<string | null>; until: number } | null = null;
   /** The authorities of both sides, once they were found to differ. */
   #authorities: string | null = null;
@@ -248,16 +255,44 @@ export class Channel {
   }
 
   /** Opens a stream of responses. Pass its errors to `errorOf`, or read it with `messages`. */
-  async stream(
+  stream(
     path: string,
     request: Buffer,
     connectMs: number,
     signal?: AbortSignal,
   ): Promise<ClientReadableStream<Buffer>> {
+    return this.#open(path, connectMs, signal, (client, metadata) =>
+      client.makeServerStreamRequest(path, asIs, asIs, request, metadata),
+    );
+  }
+
+  /** The same for a stream of requests and responses. */
+  duplex(path: string, connectMs: number, signal: AbortSignal): Promise<AppendCall> {
+    return this.#open(path, connectMs, signal, (client, metadata) =>
+      client.makeBidiStreamRequest(path, asIs, asIs, metadata),
+    );
+  }
+
+  async #open<Stream extends ClientReadableStream<Buffer> | AppendCall>(
+    path: string,
+    connectMs: number,
+    signal: AbortSignal | undefined,
+    make: (client: Client, metadata: Metadata) => Stream,
+  ): Promise<Stream> {
     await this.#check?.checked(connectMs, signal);
     const client = await this.#connected(Date.now() + connectMs, signal);
+    if (this.#isClosed) throw closed(UNSENT);
+    if (this.#calls.size >= STREAMS_MAX) {
+      this.#overflow ??= new Channel(
+        this.address,
+        this.#source,
+        this.#check ?? undefined,
+        this.#time ?? undefined,
+      );
+      return this.#overflow.#open(path, connectMs, signal, make);
+    }
     const { metadata, ended } = this.#begin(path);
-    const call = client.makeServerStreamRequest(path, asIs, asIs, request, metadata);
+    const call = make(client, metadata);
     this.#follow(call, ended);
     return call;
   }
@@ -265,7 +300,10 @@ export class Channel {
   #follow(call: ClientReadableStream<Buffer> | AppendCall, ended: CallSpan["ended"]): void {
     this.#calls.add(call);
     call.on("metadata", (metadata: Metadata) => this.#identify(metadata));
-    call.on("status", ({ code }) => ended(code));
+    call.on("status", ({ code }) => {
+      this.#calls.delete(call);
+      ended(code);
+    });
     call.on("close", () => this.#calls.delete(call));
   }
 
@@ -320,6 +358,7 @@ export class Channel {
   /** Also cancels all calls. */
   close(): void {
     this.#isClosed = true;
+    this.#overflow?.close();
     for (const call of this.#calls) call.cancel();
     this.#disconnect();
   }

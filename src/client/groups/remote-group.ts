@@ -2,7 +2,6 @@
 // warnings, and the system's clock.
 
 import type { CommittedOffset } from "../../base/rpc-messages.ts";
-import { DEFAULT_TOPIC } from "../../base/topics.ts";
 import {
   commitOffsetsRequest,
   heartbeatRequest,
@@ -13,15 +12,15 @@ import {
   type MembershipResponse,
   membershipResponse,
 } from "../../proto/cairn-groups.ts";
-import { type Call, callOf, readBatchCall } from "../calls.ts";
+import { type Call, callOf } from "../calls.ts";
 import { type ClientTime, TIMER_MS_MAX } from "../client-time.ts";
-import type { Routes } from "../connection/routes.ts";
-import { CairnError, type LogBounds, remedyOf } from "../errors.ts";
-import { type LogRecord, type ReaderOptions, readRecords } from "../reads/reader.ts";
+import { CairnError } from "../errors.ts";
+import type { LogReads } from "../reads/log-reads.ts";
+import type { ReaderOptions } from "../reads/partition-reader.ts";
+import type { LogRecord } from "../reads/reader.ts";
 import type {
   GroupCalls,
   GroupMemberId,
-  GroupPartition,
   GroupReader,
   MemberClock,
   OwnedPartitions,
@@ -29,10 +28,8 @@ import type {
 
 /** What the calls need of the client. */
 export interface GroupClient {
-  readonly routes: Routes;
   readonly time: ClientTime;
-  /** The parts of a reader's options that concern the whole client. */
-  readonly reader: Pick<ReaderOptions, "timeoutMs" | "stallMs" | "time" | "beyondEnd">;
+  readonly reads: LogReads;
   call<Result>(call: Call<Result>): Promise<Result>;
 }
 
@@ -119,74 +116,15 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
   }
 
   open(onReady: () => void): GroupReader<LogRecord> {
-    const ends = new Map<number, AbortController>();
-    const ready = new Map<number, { got: LogRecord[] | CairnError; taken(): void }>();
-    const run = async (place: GroupPartition, first: number | null, signal: AbortSignal) => {
-      const offer = (got: LogRecord[] | CairnError) =>
-        new Promise<void>((taken) => {
-          if (signal.aborted) taken();
-          else ready.set(place.id, { got, taken });
-          onReady();
-        });
-      for (let from = first; !signal.aborted; ) {
-        try {
-          for await (const records of this.#read(place, from, signal)) {
-            if (records.length === 0) continue;
-            from = (records.at(-1)?.offset ?? 0) + 1;
-            await offer([...records]);
-          }
-        } catch (error) {
-          if (signal.aborted || remedyOf(error as CairnError) === "give-up")
-            return offer(error as CairnError);
-          await this.#client.time.pause(500);
-        }
-      }
-    };
-    const remove = (id: number) => {
-      ends.get(id)?.abort();
-      ready.get(id)?.taken();
-      ready.delete(id);
-    };
-    return {
-      add: (place) => {
-        const end = new AbortController();
-        ends.set(place.id, end);
-        void run(place, place.from, end.signal);
-      },
-      remove,
-      poll: (recordsMax) => {
-        for (const [id, { got, taken }] of ready) {
-          ready.delete(id);
-          if (!Array.isArray(got)) return { id, error: got };
-          const records = got.splice(0, recordsMax);
-          if (got.length > 0) ready.set(id, { got, taken });
-          else taken();
-          return { id, records };
-        }
-        return null;
-      },
-      close: () => [...ends.keys()].forEach(remove),
-    };
-  }
-
-  async *#read({ topic, partition }: GroupPartition, from: number | null, signal: AbortSignal) {
-    const { routes, reader } = this.#client;
-    const target = topic === DEFAULT_TOPIC ? undefined : { name: topic, partition };
-    const bounds = async (left?: AbortSignal): Promise<LogBounds> => {
-      const call = readBatchCall({ kind: "latest" }, "linearizable", left, target);
-      const { startOffset, endOffset } = await this.#client.call(call);
-      return { startOffset, endOffset };
-    };
-    const place = target === undefined ? {} : { topic: target };
-    const leftOut = (first: number, next: number) => {
+    const leftOut: ReaderOptions["leftOut"] = ({ topic, partition }, first, next) => {
       const records = first === next - 1 ? `record ${first}` : `records ${first} to ${next - 1}`;
       const what = `the group ${this.#group} has missed ${records} of ${topic}/${partition}`;
       const why = "they were deleted before the group read them";
       process.emitWarning(`cairnlog: ${what}: ${why}`, { code: "CAIRN_RECORDS_MISSED" });
     };
-    const ifTrimmed = this.#ifTrimmed;
-    const options: ReaderOptions = { ...reader, ...place, bounds, ifTrimmed, leftOut };
-    yield* readRecords(routes, options, from, null, signal);
+    const onTrouble = ({ message }: CairnError) =>
+      this.emitWarning("CAIRN_GROUP_STALLED", `cannot read (${message})`);
+    return this.#client.reads.open({ ifTrimmed: this.#ifTrimmed, leftOut, onReady, onTrouble });
   }
 }
 

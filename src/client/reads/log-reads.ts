@@ -1,14 +1,20 @@
 // Determines where a read begins and ends, for the whole log and for each partition of a topic.
-// reader.ts reads the records in between. The program's options are checked before any request is
-// sent.
+// partition-reader.ts reads the records in between. The program's options are checked before any
+// request is sent.
 
-import type { TopicTarget } from "../../base/rpc-messages.ts";
+import type { ReadFrom, ReadResponse } from "../../base/rpc-messages.ts";
+import { aborted, isAborted, onAbort } from "../abort-signals.ts";
 import { maybeCount, maybeDate, maybeFunction, oneOf } from "../arguments.ts";
 import { type Call, readBatchCall } from "../calls.ts";
-import type { ClientTime } from "../client-time.ts";
-import type { Routes } from "../connection/routes.ts";
-import { beyondEnd, type LogBounds } from "../errors.ts";
-import { type LogRecord, readRecords } from "./reader.ts";
+import { beyondEnd, type CairnError, type LogBounds } from "../errors.ts";
+import { targetOf } from "./fetch-call.ts";
+import {
+  type PartitionRead,
+  PartitionReader,
+  type ReaderOptions,
+  type ReaderPorts,
+} from "./partition-reader.ts";
+import type { LogRecord } from "./reader.ts";
 
 export interface ReadOptions {
   /** Aborting it makes the call reject with "cancelled". */
@@ -61,68 +67,115 @@ export function readPlan(options: ReadOptions): ReadPlan {
 }
 
 /** How reads use the client. */
-export interface ReadPorts {
-  readonly routes: Routes;
-  readonly time: ClientTime;
-  readonly timeoutMs: number;
-  readonly attemptTimeoutMs: number;
+export interface ReadPorts extends Omit<ReaderPorts, "retrying"> {
   call<Result>(call: Call<Result>): Promise<Result>;
 }
 
-/** A partition of a topic to read. */
-export interface ReadPlace {
-  readonly topic: TopicTarget;
-  readonly aheadBytes: number;
-}
+/** Calls `add` for partitions that a read should include later, until `signal` is aborted. */
+export type Discovery = (add: (read: PartitionRead) => Promise<void>, signal: AbortSignal) => void;
+
+const BLOCK_RECORDS_MAX = 4096;
+/** For how many partitions at once the first offset is looked up. */
+const LOOKUPS_MAX = 64;
+const WARNING_PAUSE_MS = 60_000;
 
 export class LogReads {
-  readonly #ports: ReadPorts;
+  readonly #ports: ReadPorts & ReaderPorts;
+  #quietUntil = Number.NEGATIVE_INFINITY;
 
   constructor(ports: ReadPorts) {
-    this.#ports = ports;
+    this.#ports = { ...ports, retrying: 0 };
   }
 
-  /** Records in blocks up to `end`, exclusive; null: without end. */
+  open(options: Omit<ReaderOptions, "beyondEnd"> & Partial<ReaderOptions>): PartitionReader {
+    return new PartitionReader(this.#ports, { beyondEnd: warnBeyondEnd, ...options });
+  }
+
+  /** The records of some partitions, in blocks of one partition each. No block is empty. */
   async *blocks(
-    { from: given, time, ifTrimmed, onBeyondEnd }: ReadPlan,
-    end: number | null,
-    signal: AbortSignal | null,
-    place?: ReadPlace,
+    plan: ReadPlan,
+    reads: readonly PartitionRead[],
+    signal: AbortSignal,
+    discover?: Discovery,
   ): AsyncGenerator<readonly LogRecord[], void, undefined> {
-    const topic = place?.topic;
-    const from = time === undefined ? given : await this.#first(time, signal, topic);
-    const bounds = (left?: AbortSignal) => this.#bounds(left, topic);
-    if (end !== null && from !== null && from > end) {
-      const known = await bounds(signal ?? undefined);
-      if (onBeyondEnd === undefined) throw beyondEnd(from, known);
-      onBeyondEnd(known);
-      return;
-    }
-    const { routes, time: clock, timeoutMs, attemptTimeoutMs: stallMs } = this.#ports;
-    const reader = {
-      ...{ timeoutMs, stallMs, time: clock, ifTrimmed, bounds, ...place },
-      beyondEnd: onBeyondEnd ?? warnBeyondEnd,
+    let wake: () => void = () => undefined;
+    const reader = this.open({
+      ifTrimmed: plan.ifTrimmed,
+      beyondEnd: plan.onBeyondEnd ?? warnBeyondEnd,
+      onReady: () => wake(),
+      onTrouble: (error) => this.#warn(error),
+    });
+    const over = new AbortController();
+    const end = () => {
+      reader.close();
+      over.abort(null);
+      wake();
     };
-    yield* readRecords(routes, reader, from, end, signal);
+    const settled = onAbort(signal, end);
+    const add = async (read: PartitionRead) => reader.add(await this.#locate(plan, read, signal));
+    try {
+      for (let at = 0; at < reads.length; at += LOOKUPS_MAX) {
+        await Promise.all(reads.slice(at, at + LOOKUPS_MAX).map(add));
+      }
+      discover?.(add, over.signal);
+      for (let left = plan.limit; left > 0; ) {
+        if (isAborted(signal)) throw aborted(signal);
+        const polled = reader.poll(Math.min(left, BLOCK_RECORDS_MAX));
+        if (polled === null) {
+          if (reader.isDone) return;
+          await new Promise<void>((resolve) => {
+            wake = resolve;
+          });
+          continue;
+        }
+        if ("error" in polled) throw polled.error;
+        left -= polled.records.length;
+        // The program may never ask for more than these records.
+        if (left <= 0) end();
+        yield polled.records;
+      }
+    } finally {
+      settled();
+      end();
+    }
   }
 
-  /** The offset of the first batch at this time or later; the end of the log if there is none. */
-  async #first(time: Date, signal: AbortSignal | null, topic?: TopicTarget): Promise<number> {
-    const from = { kind: "timestamp", timestampMs: time.getTime() } as const;
-    const call = readBatchCall(from, "linearizable", signal ?? undefined, topic);
-    const { batches, startOffset, endOffset } = await this.#ports.call(call);
-    // The batch may begin with trimmed records.
-    return Math.max(batches[0]?.offset ?? endOffset, startOffset);
+  /** The same read with the offset that it begins at. */
+  async #locate(
+    { time, onBeyondEnd }: ReadPlan,
+    read: PartitionRead,
+    signal: AbortSignal,
+  ): Promise<PartitionRead> {
+    const ask = (from: ReadFrom): Promise<ReadResponse> =>
+      this.#ports.call(readBatchCall(from, "linearizable", signal, targetOf(read)));
+    if (time !== undefined) {
+      const { batches, startOffset, endOffset } = await ask({
+        kind: "timestamp",
+        timestampMs: time.getTime(),
+      });
+      // The batch may begin with trimmed records.
+      return { ...read, from: Math.max(batches[0]?.offset ?? endOffset, startOffset) };
+    }
+    const { from, end = null } = read;
+    if (end !== null && from !== null && from > end) {
+      const { startOffset, endOffset } = await ask({ kind: "latest" });
+      if (onBeyondEnd === undefined) throw beyondEnd(from, { startOffset, endOffset });
+      onBeyondEnd({ startOffset, endOffset });
+    }
+    return read;
   }
 
-  async #bounds(signal: AbortSignal | undefined, topic?: TopicTarget): Promise<LogBounds> {
-    const call = readBatchCall({ kind: "latest" }, "linearizable", signal, topic);
-    const { startOffset, endOffset } = await this.#ports.call(call);
-    return { startOffset, endOffset };
+  #warn({ message }: CairnError): void {
+    const now = this.#ports.time.now();
+    if (now < this.#quietUntil) return;
+    this.#quietUntil = now + WARNING_PAUSE_MS;
+    process.emitWarning(`cairnlog: a read is stalled and keeps trying: ${message}`, {
+      code: "CAIRN_READ_STALLED",
+    });
   }
 }
 
-export function warnBeyondEnd({ endOffset }: LogBounds, from: number): void {
+function warnBeyondEnd({ endOffset }: LogBounds, from: number): void {
   const what = `cairnlog: asked to read from offset ${from}, the log ends at ${endOffset}`;
   process.emitWarning(what, { code: "CAIRN_READ_BEYOND_END" });
 }

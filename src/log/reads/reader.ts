@@ -391,7 +391,7 @@ export class Reader {
 }
 
 /** Segments find the records of the default partition by their own index, not by a topic table. */
-function byIndexOfDefault(from: ReadFrom): ReadFrom {
+export function byIndexOfDefault(from: ReadFrom): ReadFrom {
   if (!("partition" in from) || from.partition !== DEFAULT_PARTITION) return from;
   if (from.kind === "partition") return { kind: "offset", offset: from.offset };
   return { kind: "timestamp", at: from.at };

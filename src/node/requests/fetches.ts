@@ -1,301 +1,252 @@
-// Clients' reads of committed records from this node's own log. Each fetch is answered once: with
-// entries as soon as there are any, so that a client at the end of the log need not poll.
+// Clients' reads of committed records from this node's own log. A fetch names any number of
+// partitions, and is answered once: as soon as one of them has records or a fault.
+//
+// A partition at its end costs nothing until an entry for it is committed. The others are read one
+// after the other, each with the bytes that the earlier ones have left.
 
-import type { TopicPlace } from "../../base/client-requests.ts";
-import { type Entry, pointAfter } from "../../base/entry.ts";
+import {
+  type Answer,
+  type ClientRequest,
+  DEFAULT_PLACE,
+  type FetchedPart,
+  type FetchPart,
+} from "../../base/client-requests.ts";
+import { type EntryHead, FRAME_HEADER_BYTES, partitionOf } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
-import type { Instant, Offset, PartitionId, RequestId, WallMs } from "../../base/ids.ts";
-import type { LogRead, ReadFrom } from "../../log/protocol.ts";
+import type { Instant, PartitionId, RequestId } from "../../base/ids.ts";
 import type { AnswerOutput } from "../output.ts";
-import type { Readable, ReadablePartition, Replica } from "../replica.ts";
+import { type FetchSource, PartitionScan, type ScanResult } from "./partition-scan.ts";
 
-export interface Fetch {
-  readonly requestId: RequestId;
-  /** Absent: the default topic. */
-  readonly topic?: TopicPlace;
-  /** The partition that `topic` named when the request came. */
-  readonly partition?: PartitionId;
-  readonly from: Offset;
-  /** Entries before this log time are left out; `from` only says how far the log was searched. */
-  readonly notBefore?: WallMs;
-  readonly bytesMax: number;
-  readonly wait: boolean;
-  /** Its client has cancelled it during a read. It gets what the log finds, but does not wait. */
-  readonly isCancelled?: true;
+export type FetchRequest = Extract<ClientRequest, { kind: "fetch" | "fetch-partitions" }>;
+
+/** An answer has records of at most this many partitions, which bounds the work of a turn. */
+const READS_MAX = 512;
+
+interface Fetch {
+  request: FetchRequest;
+  /** By the place of their part in the request; null once they are in an answer. */
+  readonly slots: (Slot | null)[];
+  /** Those that may have something to report, in the order in which they get their turn. */
+  readonly ready: Set<Slot>;
+  results: FetchedPart[];
+  /** The frame bytes in `results`, and the number of partitions that they are from. */
+  bytes: number;
+  reads: number;
+  /** "cancelled" during a read: it gets what the log finds, but does not wait. */
+  phase: "waiting" | "reading" | "cancelled" | "answered";
 }
 
-/** A fetch that the log is reading. `searchedTo`: end of the search by time, if there is one. */
-interface Reading {
-  fetch: Fetch;
-  /** The end of the committed records when the read began. */
-  readonly endOffset: Offset;
-  readonly searchedTo: Offset | null;
+/** One partition of a fetch. */
+interface Slot {
+  readonly fetch: Fetch;
+  readonly nth: number;
+  readonly scan: PartitionScan;
 }
-
-/** What a fetch needs of this node's replica. */
-export type FetchSource = Pick<
-  Replica,
-  "read" | "readable" | "readablePartition" | "startsAfter" | "isBehind"
->;
-
-type OutOfRange = Extract<Fault, { code: "offset-out-of-range" }>;
 
 export class Fetches {
   readonly #source: FetchSource;
   readonly #output: AnswerOutput;
-  readonly #waitingMax: number;
-  /** Waiting at the end of the log, in order of arrival. */
-  readonly #waiting = new Map<RequestId, Fetch>();
-  /** Being read by the log. */
-  readonly #reading = new Map<RequestId, Reading>();
+  readonly #openMax: number;
+  readonly #open = new Map<RequestId, Fetch>();
+  /** Answered, and kept for the fetch that continues them. */
+  readonly #kept = new Map<RequestId, Fetch>();
+  /** The slots that wait for each partition. */
+  readonly #waiting = new Map<PartitionId, Set<Slot>>();
+  /** Fetches with a partition that the current commit has changed. */
+  readonly #woken = new Set<Fetch>();
 
-  constructor(source: FetchSource, output: AnswerOutput, waitingMax: number) {
+  constructor(source: FetchSource, output: AnswerOutput, openMax: number) {
     this.#output = output;
     this.#source = source;
-    this.#waitingMax = waitingMax;
+    this.#openMax = openMax;
   }
 
   get size(): number {
-    return this.#waiting.size + this.#reading.size;
+    return this.#open.size;
   }
 
-  request(now: Instant, request: Fetch): void {
+  request(now: Instant, request: FetchRequest): void {
     const { requestId } = request;
-    const readable = this.#readable(request);
-    if ("code" in readable) {
-      this.#refuse(requestId, readable);
+    if (this.size >= this.#openMax) {
+      const fault: Fault = { code: "overloaded", what: "fetches", retryAfterMs: 100 };
+      this.#output.answer({ kind: "fault", requestId, fault });
       return;
     }
-    const from = beginOf(request.from, readable);
-    const fetch = "id" in readable ? { ...request, from, partition: readable.id } : request;
-    if (this.size >= this.#waitingMax) {
-      this.#refuse(requestId, { code: "overloaded", what: "fetches", retryAfterMs: 100 });
-    } else if (fetch.notBefore !== undefined) this.#search(now, fetch, fetch.notBefore, readable);
-    else if (from >= readable.startOffset && from < readable.endOffset) {
-      this.#read(now, fetch, readable);
-    } else if (from >= readable.endOffset && fetch.wait) this.#waiting.set(requestId, fetch);
-    else this.#refuse(requestId, outOfRange(from, readable));
+    const fetch = this.#begin(request);
+    const parts = partsOf(request);
+    const { slots } = fetch;
+    for (const slot of slots.splice(parts.length)) this.#drop(slot);
+    for (let nth = 0; nth < parts.length; nth++) {
+      const part = parts[nth] as FetchPart;
+      if (slots[nth]?.scan.part === part) continue;
+      this.#drop(slots[nth] ?? null);
+      const slot = { fetch, nth, scan: new PartitionScan(this.#source, part) };
+      slots[nth] = slot;
+      // An unknown name is reported before a topic of that name can be created.
+      if (slot.scan.id === undefined) this.#settle(slot, slot.scan.find() as Fault);
+      else fetch.ready.add(slot);
+    }
+    this.#open.set(requestId, fetch);
+    this.#serve(now, fetch);
   }
 
-  /** What the fetch can read now; or why it cannot. */
-  #readable({ topic, partition }: Fetch): Readable | ReadablePartition | Fault {
-    if (topic === undefined) return this.#source.readable;
-    const found = this.#source.readablePartition(topic);
-    if (partition === undefined || ("id" in found && found.id === partition)) return found;
-    // Another topic may have the name by now.
-    return { code: "topic-deleted", topic: topic.name };
+  #begin(request: FetchRequest): Fetch {
+    const id = request.kind === "fetch" ? undefined : request.continues;
+    const kept = id === undefined ? undefined : this.#kept.get(id);
+    if (kept === undefined) {
+      return {
+        request,
+        slots: [],
+        ready: new Set(),
+        results: [],
+        bytes: 0,
+        reads: 0,
+        phase: "waiting",
+      };
+    }
+    this.#kept.delete(kept.request.requestId);
+    return Object.assign(kept, { request, bytes: 0, reads: 0, phase: "waiting" });
+  }
+
+  /** Called for each committed entry, before `advanced`. */
+  entryCommitted(head: EntryHead): void {
+    if (this.#waiting.size === 0) return;
+    const { control } = head;
+    if (control === undefined || control.kind === "trim") this.#wake(partitionOf(head));
+    else if (control.kind === "topic" && control.change.kind !== "create") {
+      for (const [id, [slot]] of this.#waiting) {
+        if (slot?.scan.part.topic.name === control.change.name) this.#wake(id);
+      }
+    }
+  }
+
+  /** A snapshot may have changed any partition. */
+  wakeAll(): void {
+    for (const id of this.#waiting.keys()) this.#wake(id);
+  }
+
+  #wake(id: PartitionId): void {
+    const slots = this.#waiting.get(id);
+    if (slots === undefined) return;
+    this.#waiting.delete(id);
+    for (const slot of slots) {
+      slot.fetch.ready.add(slot);
+      this.#woken.add(slot.fetch);
+    }
   }
 
   /** More is committed: serves the fetches that waited for it. */
   advanced(now: Instant): void {
-    if (this.#waiting.size === 0) return;
-    const { endOffset } = this.#source.readable;
-    for (const fetch of this.#waiting.values()) {
-      // PERF: called for each commit, and most fetches wait for the default topic.
-      if (fetch.topic === undefined && fetch.from >= endOffset) continue;
-      const readable = this.#readable(fetch);
-      if ("endOffset" in readable && fetch.from >= readable.endOffset) continue;
-      this.#waiting.delete(fetch.requestId);
-      if ("code" in readable) this.#refuse(fetch.requestId, readable);
-      else this.#read(now, fetch, readable);
-    }
+    if (this.#woken.size === 0) return;
+    for (const fetch of this.#woken) if (fetch.phase === "waiting") this.#serve(now, fetch);
+    this.#woken.clear();
   }
 
-  #hasRead(now: Instant, reading: Reading, read: LogRead): void {
-    const { fetch } = reading;
+  /** Goes through the ready partitions until one needs the log, and answers after the last. */
+  #serve(now: Instant, fetch: Fetch): void {
+    const { request, reads, bytes } = fetch;
+    const isFull = reads > 0 && (bytes >= request.bytesMax || reads >= READS_MAX);
+    for (const slot of fetch.ready) {
+      // They stay ready, and so come first in the next answer.
+      if (isFull && isKept(request)) break;
+      const found = slot.scan.find();
+      const result = "code" in found ? found : slot.scan.look(found);
+      if ("code" in found || result !== "read") this.#settle(slot, result);
+      else if (isFull) {
+        const { startOffset, endOffset } = found;
+        this.#settle(slot, { entries: [], startOffset, endOffset });
+      } else {
+        if (fetch.phase === "waiting") fetch.phase = "reading";
+        const bytesMax = Math.min(slot.scan.part.bytesMax, request.bytesMax - bytes);
+        slot.scan.read(now, found, bytesMax, (read, later) => this.#hasRead(later, slot, read));
+        return;
+      }
+    }
+    if (fetch.results.length > 0 || fetch.slots.length === 0) this.#answer(fetch);
+    else if (fetch.phase === "cancelled") this.#refuse(fetch, { code: "cancelled" });
+    else fetch.phase = "waiting";
+  }
+
+  #hasRead(now: Instant, slot: Slot, result: ScanResult): void {
+    const { fetch } = slot;
     // It may have been refused meanwhile, because this node stops.
-    if (!this.#reading.delete(fetch.requestId)) return;
-    if (read.kind === "failed" && read.fault.code === "offset-out-of-range") {
-      this.#wasTrimmed(now, fetch, read.fault);
-      return;
+    if (fetch.phase === "answered") return;
+    const entries = typeof result === "object" && "entries" in result ? result.entries : [];
+    for (const { bodyLength } of entries) fetch.bytes += FRAME_HEADER_BYTES + bodyLength;
+    if (entries.length > 0) fetch.reads++;
+    // Only the first entry of an answer may exceed its limit.
+    if (fetch.reads <= 1 || fetch.bytes <= fetch.request.bytesMax) this.#settle(slot, result);
+    this.#serve(now, fetch);
+  }
+
+  #settle(slot: Slot, result: ScanResult): void {
+    if (result === "read") return;
+    const { fetch, nth, scan } = slot;
+    fetch.ready.delete(slot);
+    if (result === "wait") {
+      const id = scan.id as PartitionId;
+      this.#waiting.set(id, (this.#waiting.get(id) ?? new Set()).add(slot));
+    } else {
+      fetch.slots[nth] = null;
+      fetch.results.push({ nth, result });
     }
-    const readable = read.kind === "failed" ? read.fault : this.#readable(fetch);
-    if (read.kind === "failed" || "code" in readable) {
-      this.#refuse(fetch.requestId, readable as Fault);
-      return;
-    }
-    const { startOffset, endOffset } = readable;
-    const from = reading.searchedTo === null ? fetch.from : startOffset;
-    const time = fetch.notBefore ?? (0 as WallMs);
-    let isLate = false;
-    const wanted = read.entries.filter((entry) => {
-      // Everything after the first match is returned, even if log time was set back in between.
-      isLate ||= entry.timestamp >= time;
-      return isLate && holdsRecords(entry, fetch, from);
-    });
-    // The trim that explains a gap may have been committed during the read.
-    const isOvertaken = isGapless(readable) && from < startOffset;
-    const entries = isOvertaken || this.#isIncomplete(readable) ? beforeGap(wanted) : wanted;
-    const next = nextOf(reading, read.entries);
-    const hasAdvanced = reading.searchedTo !== null || next > fetch.from;
-    const isSearching = fetch.notBefore !== undefined && next < endOffset && hasAdvanced;
-    if (entries.length === 0 && isSearching) {
-      // So far there were only control entries or trimmed records, so the search continues.
-      this.#read(now, fetchFrom(Math.max(next, startOffset) as Offset, fetch), readable);
-    } else if (entries.length === 0 && next < beginOf(next, readable)) {
-      this.#read(now, fetchFrom(startOffset, fetch), readable);
-    } else if (entries.length === 0 && hasGrown(reading, endOffset)) {
-      // `advanced` has passed over this fetch, and may not be called again.
-      this.#read(now, fetch, readable);
-    } else if (this.#lacksFirst(fetch, readable, entries)) {
-      this.#refuse(fetch.requestId, this.#whyNothing(beginOf(fetch.from, readable), readable));
-    } else if (entries.length > 0) {
-      const { requestId } = fetch;
-      const start = "id" in readable ? { startOffset } : {};
-      this.#output.answer({ kind: "fetched", requestId, entries, endOffset, ...start });
-    } else if (fetch.isCancelled) this.#refuse(fetch.requestId, { code: "cancelled" });
-    else if (fetch.wait) this.#waiting.set(fetch.requestId, fetchFrom(next, fetch));
-    else this.#refuse(fetch.requestId, this.#whyNothing(next, readable));
   }
 
-  /** The log has removed the records that a fetch was reading. */
-  #wasTrimmed(now: Instant, fetch: Fetch, fault: OutOfRange): void {
-    const { readable } = this.#source;
-    // A search by time named no offset, and begins again. The log's own end may not be committed.
-    const endOffset = Math.max(readable.endOffset, fault.startOffset) as Offset;
-    if (fetch.notBefore !== undefined) this.#search(now, fetch, fetch.notBefore, readable);
-    else this.#refuse(fetch.requestId, { ...fault, endOffset });
+  #drop(slot: Slot | null): void {
+    if (slot === null || slot.fetch.ready.delete(slot)) return;
+    const id = slot.scan.id as PartitionId;
+    const slots = this.#waiting.get(id);
+    if (slots?.delete(slot) === true && slots.size === 0) this.#waiting.delete(id);
   }
 
-  /**
-   * Whether records from the start of a fetch on are gone: they were trimmed while the fetch
-   * waited, or this node lacks them. Gaps that compaction leaves count only while this node may
-   * lack records, because it cannot tell the two apart.
-   */
-  #lacksFirst(
-    fetch: Fetch,
-    readable: Readable | ReadablePartition,
-    [first]: readonly Entry[],
-  ): boolean {
-    if (fetch.notBefore !== undefined || !("id" in readable)) return false;
-    const from = beginOf(fetch.from, readable);
-    const isGone = from < readable.startOffset || this.#mayLack(readable);
-    if (first === undefined) return from < readable.endOffset && isGone;
-    return isGone && first.partition !== undefined && first.partition.offset > from;
-  }
-
-  /**
-   * Whether this node may lack records without knowing why: on a full disk a member removes the
-   * first ones of a topic before it knows of their trim.
-   */
-  #mayLack(readable: Readable | ReadablePartition): boolean {
-    if (!("id" in readable)) return false;
-    return readable.keptFrom <= this.#source.startsAfter || this.#isIncomplete(readable);
-  }
-
-  /**
-   * Whether any record of a partition may be missing because of a trim or a deletion that this node
-   * does not know yet. The leader has removed those records, and sends the other ones.
-   */
-  #isIncomplete(readable: Readable | ReadablePartition): boolean {
-    return "id" in readable && readable.isGapless && this.#source.isBehind;
-  }
-
-  /** Another member can say whether records that this node lacks are trimmed. */
-  #whyNothing(next: Offset, readable: Readable | ReadablePartition): Fault {
-    const isInRange = next >= readable.startOffset && next < readable.endOffset;
-    if (isInRange && this.#mayLack(readable)) return { code: "not-serving", state: "mending" };
-    return outOfRange(next, readable);
-  }
-
-  /** True when the request was waiting here; it is answered as cancelled. */
+  /** True when the request was here. If it waits, it is answered as cancelled. */
   maybeCancel(requestId: RequestId): boolean {
-    const reading = this.#reading.get(requestId);
-    if (reading?.fetch.wait) reading.fetch = { ...reading.fetch, isCancelled: true };
-    if (!this.#waiting.delete(requestId)) return false;
-    this.#refuse(requestId, { code: "cancelled" });
+    const fetch = this.#open.get(requestId) ?? this.#kept.get(requestId);
+    if (fetch === undefined) return false;
+    if (fetch.phase === "answered") this.#close(fetch, false);
+    else if (fetch.phase === "waiting") this.#refuse(fetch, { code: "cancelled" });
+    else fetch.phase = "cancelled";
     return true;
   }
 
   /** The node stops: refuses everything that waits. */
   refuseAll(fault: Fault): void {
-    for (const requestId of this.#waiting.keys()) this.#refuse(requestId, fault);
-    for (const { fetch } of this.#reading.values()) this.#refuse(fetch.requestId, fault);
-    this.#waiting.clear();
-    this.#reading.clear();
+    for (const fetch of this.#open.values()) this.#refuse(fetch, fault);
   }
 
-  /** Finds the first entry that is not older than `at`. */
-  #search(now: Instant, fetch: Fetch, at: WallMs, readable: Readable | ReadablePartition): void {
-    const { endOffset: searchedTo } = readable;
-    const partition = "id" in readable ? readable : null;
-    const from: ReadFrom =
-      partition === null
-        ? { kind: "timestamp", at }
-        : { kind: "partition-time", partition: partition.id, at, since: partition.keptFrom };
-    this.#readFrom(now, from, { fetch, endOffset: searchedTo, searchedTo });
+  #answer(fetch: Fetch): void {
+    const { request, results, phase } = fetch;
+    this.#close(fetch, isKept(request) && phase !== "cancelled");
+    this.#output.answer(answerOf(request, results));
   }
 
-  #read(now: Instant, fetch: Fetch, readable: Readable | ReadablePartition): void {
-    const { from: offset } = fetch;
-    const partition = "id" in readable ? readable : null;
-    const from: ReadFrom =
-      partition === null
-        ? { kind: "offset", offset }
-        : { kind: "partition", partition: partition.id, offset, since: partition.keptFrom };
-    this.#readFrom(now, from, { fetch, endOffset: readable.endOffset, searchedTo: null });
+  #refuse(fetch: Fetch, fault: Fault): void {
+    this.#close(fetch, false);
+    this.#output.answer({ kind: "fault", requestId: fetch.request.requestId, fault });
   }
 
-  #readFrom(now: Instant, from: ReadFrom, reading: Reading): void {
-    const { requestId, bytesMax } = reading.fetch;
-    this.#reading.set(requestId, reading);
-    const { commitIndex: lastIndex } = this.#source.readable;
-    this.#source.read(now, { from, lastIndex, bytesMax }, (read, then) => {
-      this.#hasRead(then, reading, read);
-    });
-  }
-
-  #refuse(requestId: RequestId, fault: Fault): void {
-    this.#output.answer({ kind: "fault", requestId, fault });
+  #close(fetch: Fetch, keeps: boolean): void {
+    const { requestId } = fetch.request;
+    fetch.phase = "answered";
+    fetch.results = [];
+    if (!this.#open.delete(requestId)) this.#kept.delete(requestId);
+    if (keeps) this.#kept.set(requestId, fetch);
+    else for (const slot of fetch.slots) this.#drop(slot);
   }
 }
 
-function isGapless(readable: Readable | ReadablePartition): boolean {
-  return "id" in readable && readable.isGapless;
+function isKept(request: FetchRequest): boolean {
+  return request.kind === "fetch-partitions" && request.isKept === true;
 }
 
-/** The entries of a partition up to the first gap between them. */
-function beforeGap(entries: readonly Entry[]): readonly Entry[] {
-  const gap = entries.findIndex(({ partition }, at) => {
-    const before = entries[at - 1]?.partition;
-    return before !== undefined && partition?.offset !== before.offset + before.count;
-  });
-  return gap === -1 ? entries : entries.slice(0, gap);
+function partsOf(request: FetchRequest): readonly FetchPart[] {
+  return request.kind === "fetch" ? [{ topic: DEFAULT_PLACE, ...request }] : request.parts;
 }
 
-/** Where a read from an offset begins. */
-function beginOf(offset: Offset, readable: Readable | ReadablePartition): Offset {
-  const isBefore = offset < readable.startOffset;
-  return isBefore && "id" in readable && readable.isCompacted ? readable.startOffset : offset;
-}
-
-/** Whether records were committed that a read could not see yet. */
-function hasGrown(reading: Reading, endOffset: Offset): boolean {
-  return reading.endOffset < endOffset;
-}
-
-/** The same fetch from another offset. */
-function fetchFrom(from: Offset, fetch: Fetch): Fetch {
-  return { ...fetch, from };
-}
-
-/** Where a fetch that found nothing continues. */
-function nextOf({ fetch, searchedTo }: Reading, entries: readonly Entry[]): Offset {
-  if (fetch.notBefore === undefined) return fetch.from;
-  const last = entries.at(-1);
-  if (last === undefined) return searchedTo ?? fetch.from;
-  // Among the entries of the default topic there are those of others, with offsets of their own.
-  if (fetch.partition === undefined) return pointAfter(last).endOffset;
-  const { partition } = last;
-  return partition === undefined ? fetch.from : ((partition.offset + partition.count) as Offset);
-}
-
-function holdsRecords({ kind, offset, count, partition }: Entry, fetch: Fetch, from: Offset) {
-  if (fetch.partition === undefined) return kind === "records" && offset + count > from;
-  return partition?.id === fetch.partition && partition.offset + partition.count > from;
-}
-
-function outOfRange(offset: number, readable: Readable): Fault {
-  const { startOffset, endOffset } = readable;
-  return { code: "offset-out-of-range", offset, startOffset, endOffset };
+export function answerOf({ kind, requestId }: FetchRequest, parts: readonly FetchedPart[]): Answer {
+  if (kind === "fetch-partitions") return { kind: "fetched-partitions", requestId, parts };
+  const { result } = parts[0] as FetchedPart;
+  return "code" in result
+    ? { kind: "fault", requestId, fault: result }
+    : { kind: "fetched", requestId, ...result };
 }

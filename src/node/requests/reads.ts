@@ -33,7 +33,7 @@ interface Waiting {
 }
 
 /** What these reads need of this node's replica. */
-type ReadSource = Pick<Replica, "findReadIndex" | "self" | "readablePartition">;
+type ReadSource = Pick<Replica, "findReadIndex" | "self" | "state">;
 
 export class Reads implements Duty {
   readonly #replica: ReadSource;
@@ -93,8 +93,8 @@ export class Reads implements Duty {
   }
 
   #answerFor(requestId: RequestId, topic: TopicPlace): void {
-    const found = this.#replica.readablePartition(topic);
-    if ("code" in found) this.#refuse(requestId, found);
+    const found = this.#replica.state.topics.committedPartition(topic);
+    if ("fault" in found) this.#refuse(requestId, found.fault);
     else this.#output.answer({ kind: "tail", requestId, endOffset: found.endOffset });
   }
 

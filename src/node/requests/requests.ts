@@ -2,7 +2,7 @@
 
 import { unreachable } from "../../base/assert.ts";
 import type { Answer, ClientRequest } from "../../base/client-requests.ts";
-import type { Draft } from "../../base/entry.ts";
+import type { Draft, EntryHead } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import {
   after,
@@ -21,7 +21,7 @@ import type { AppendRequest, Appends } from "./appends.ts";
 import { type Backups, ENTRY_REPAIRED } from "./backups.ts";
 import { hasCompactedEntry } from "./compacted-entries.ts";
 import type { ConsumerGroups } from "./consumer-groups.ts";
-import type { Fetches } from "./fetches.ts";
+import type { Fetches, FetchRequest } from "./fetches.ts";
 import { groupsAnswer, partitionsAnswer } from "./group-reads.ts";
 import type { ReadIndexRequest, Reads } from "./reads.ts";
 
@@ -72,6 +72,7 @@ export class Requests implements Duty {
         this.#append(now, request);
         return;
       case "fetch":
+      case "fetch-partitions":
         this.#noteReader(now);
         this.#fetch(now, request);
         return;
@@ -109,6 +110,14 @@ export class Requests implements Duty {
       default:
         unreachable(request);
     }
+  }
+
+  entryCommitted(head: EntryHead): void {
+    this.#parts.fetches.entryCommitted(head);
+  }
+
+  onSnapshot(): void {
+    this.#parts.fetches.wakeAll();
   }
 
   /** The commit index has advanced. Unlike the methods of a duty, this is called in any turn. */
@@ -191,7 +200,7 @@ export class Requests implements Duty {
     return commits ? groups.refusalOf(now, control.change) : null;
   }
 
-  #fetch(now: Instant, fetch: Extract<ClientRequest, { kind: "fetch" }>): void {
+  #fetch(now: Instant, fetch: FetchRequest): void {
     const fault = this.#parts.standing.notReading();
     if (fault !== null) this.#refuse(fetch.requestId, fault);
     else this.#parts.fetches.request(now, fetch);

@@ -1,0 +1,25 @@
+// Splits a fetch of many partitions into fetches of one, to which the same rules apply.
+
+import type { Answer, ClientRequest, FetchPart } from "../../../src/base/client-requests.ts";
+import type { RequestId } from "../../../src/base/ids.ts";
+import { DEFAULT_TOPIC } from "../../../src/base/topics.ts";
+import { answerOf } from "../../../src/node/requests/fetches.ts";
+
+export function fetchOf(
+  requestId: RequestId,
+  { topic, ...part }: FetchPart,
+): Extract<ClientRequest, { kind: "fetch" }> {
+  return { kind: "fetch", requestId, ...part, ...(topic.name !== DEFAULT_TOPIC && { topic }) };
+}
+
+/** Any other request and its answer are returned as they are. */
+export function byPartition(request: ClientRequest, answer: Answer): [ClientRequest, Answer][] {
+  if (request.kind !== "fetch-partitions" || answer.kind !== "fetched-partitions")
+    return [[request, answer]];
+  return answer.parts
+    .filter(({ result }) => "code" in result || result.entries.length > 0)
+    .map((part) => {
+      const fetch = fetchOf(request.requestId, request.parts[part.nth] as FetchPart);
+      return [fetch, answerOf(fetch, [part])];
+    });
+}

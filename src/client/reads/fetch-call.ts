@@ -1,0 +1,172 @@
+// The stream of a reader to one server. A server of an earlier release has no Fetch, so there the
+// same requests are served by a ReadStream for each partition.
+
+import type { ClientReadableStream, ServiceError } from "@grpc/grpc-js";
+import type {
+  FetchRequest,
+  ReadResponse,
+  Subscription,
+  TopicTarget,
+} from "../../base/rpc-messages.ts";
+import { DEFAULT_TOPIC } from "../../base/topics.ts";
+import { decodeFetchResponse, fetchRequest } from "../../proto/cairn-fetch.ts";
+import { decodeReadResponse, encodeReadRequest } from "../../proto/cairn-read.ts";
+import { Malformed } from "../../proto/fields.ts";
+import { readBatchCall } from "../calls.ts";
+import type { Channel } from "../connection/channel.ts";
+import { CairnError, errorOfFailure, isUnimplemented } from "../errors.ts";
+
+export interface Arrival {
+  readonly id: number;
+  readonly result: ReadResponse | CairnError;
+}
+
+export interface FetchListener {
+  /** One response, and its size. */
+  arrived(arrivals: readonly Arrival[], bytes: number): void;
+  /** The call is over. Null: the server has no Fetch, so open another call there. */
+  failed(error: CairnError | null): void;
+}
+
+export interface FetchCall {
+  send(request: FetchRequest): void;
+  cancel(): void;
+}
+
+const FETCH_PATH = "/cairn.v1.Log/Fetch";
+const READ_PATH = "/cairn.v1.Log/ReadStream";
+
+export async function openFetch(
+  channel: Channel,
+  listener: FetchListener,
+  timeoutMs: number,
+  signal: AbortSignal,
+): Promise<FetchCall> {
+  if (channel.missingMethods.has(FETCH_PATH))
+    return new ReadStreams(channel, listener, timeoutMs, signal);
+  const call = await channel.duplex(FETCH_PATH, timeoutMs, signal);
+  call.on("data", (bytes: Buffer) => {
+    const results = decodeFetchResponse(bytes);
+    if (results instanceof Malformed) return listener.failed(broken(channel, results.what));
+    const arrivals = results.map(({ id, result }) => ({
+      id,
+      result: "reason" in result ? errorOfFailure(result) : result,
+    }));
+    listener.arrived(arrivals, bytes.length);
+  });
+  call.on("error", (status: ServiceError) => {
+    const error = channel.errorOf(status);
+    if (isUnimplemented(error)) channel.missingMethods.add(FETCH_PATH);
+    listener.failed(isUnimplemented(error) ? null : error);
+  });
+  call.on("end", () => listener.failed(broken(channel, "the stream ended")));
+  return {
+    send: (request) => call.write(fetchRequest.encode(request)),
+    cancel: () => call.cancel(),
+  };
+}
+
+/** Each stream has its own HTTP/2 window, so the credit bounds the memory only loosely. */
+class ReadStreams implements FetchCall {
+  readonly #channel: Channel;
+  readonly #listener: FetchListener;
+  readonly #timeoutMs: number;
+  readonly #signal: AbortSignal;
+  readonly #streams = new Map<
+    number,
+    { asked: Subscription; call?: ClientReadableStream<Buffer> }
+  >();
+  readonly #paused: ClientReadableStream<Buffer>[] = [];
+  #creditBytes = 0;
+
+  constructor(channel: Channel, listener: FetchListener, timeoutMs: number, signal: AbortSignal) {
+    this.#channel = channel;
+    this.#listener = listener;
+    this.#timeoutMs = timeoutMs;
+    this.#signal = signal;
+  }
+
+  send({ add, remove, consistency, creditBytes }: FetchRequest): void {
+    const { failed } = this.#listener;
+    for (const { id } of remove) this.#remove(id);
+    for (const asked of add) this.#add(asked, consistency).catch(failed);
+    if (consistency !== "local") this.#check().catch(failed);
+    this.#creditBytes += creditBytes;
+    if (this.#creditBytes > 0) for (const call of this.#paused.splice(0)) call.resume();
+  }
+
+  cancel(): void {
+    for (const id of this.#streams.keys()) this.#remove(id);
+  }
+
+  #remove(id: number): void {
+    this.#streams.get(id)?.call?.cancel();
+    this.#streams.delete(id);
+  }
+
+  async #add(asked: Subscription, consistency: FetchRequest["consistency"]): Promise<void> {
+    const { id, offset, endOffset } = asked;
+    const channel = this.#channel;
+    const report = (result: Arrival["result"], bytes = 0) =>
+      this.#listener.arrived([{ id, result }], bytes);
+    const from = { kind: "offset", offset } as const;
+    const request = encodeReadRequest({
+      topic: targetOf(asked),
+      from,
+      endOffset,
+      consistency,
+      bytesMax: 0,
+      maxWaitMs: 0,
+    });
+    this.#streams.set(id, { asked });
+    const call = await channel.stream(READ_PATH, request, this.#timeoutMs, this.#signal);
+    call.on("data", (bytes: Buffer) => {
+      const read = decodeReadResponse(bytes);
+      this.#creditBytes -= bytes.length;
+      if (this.#creditBytes <= 0) {
+        call.pause();
+        this.#paused.push(call);
+      }
+      report(read instanceof Malformed ? broken(channel, read.what) : read, bytes.length);
+    });
+    call.on("error", (status: ServiceError) => report(channel.errorOf(status)));
+    // After the batch that reaches `endOffset`, the reader has ended the subscription itself.
+    call.on("end", () => report(broken(channel, "the stream ended")));
+    if (this.#streams.has(id)) this.#streams.set(id, { asked, call });
+    else call.cancel();
+  }
+
+  /** Any partition shows whether the server is in touch with its leader. */
+  async #check(): Promise<void> {
+    const [first] = this.#streams.values();
+    if (first === undefined || first.asked.endOffset !== null) return;
+    const { id, offset } = first.asked;
+    const { attempt } = readBatchCall(
+      { kind: "latest" },
+      "linearizable",
+      undefined,
+      targetOf(first.asked),
+    );
+    const result = await attempt(this.#channel, this.#timeoutMs, this.#signal).catch(
+      (error: CairnError) => error,
+    );
+    const isNews = result instanceof CairnError || offset > result.endOffset;
+    this.#listener.arrived(isNews ? [{ id, result }] : [], 0);
+  }
+}
+
+export function targetOf({
+  topic,
+  partition,
+  topicId = 0,
+}: {
+  topic: string;
+  partition: number;
+  topicId?: number;
+}): TopicTarget {
+  return { name: topic === DEFAULT_TOPIC ? "" : topic, partition, id: topicId };
+}
+
+function broken({ address }: Channel, what: string): CairnError {
+  return new CairnError("unreachable", `${address}: ${what}`);
+}

@@ -1,0 +1,361 @@
+// Reads any number of partitions over one stream, each offset once and ascending, with one budget
+// of memory. When the stream breaks or stalls, it continues at the next offsets on another server.
+
+import type { FetchRequest, ReadResponse, Subscription } from "../../base/rpc-messages.ts";
+import { DEFAULT_TOPIC } from "../../base/topics.ts";
+import { CHANGES_MAX } from "../../proto/cairn-fetch.ts";
+import { unlessAborted } from "../abort-signals.ts";
+import type { ClientTime } from "../client-time.ts";
+import type { Channel } from "../connection/channel.ts";
+import type { Routes } from "../connection/routes.ts";
+import { beyondEnd, CairnError, type LogBounds, remedyOf } from "../errors.ts";
+import { type Arrival, type FetchCall, openFetch } from "./fetch-call.ts";
+import { type Origin, type Polled, ReadAhead } from "./read-ahead.ts";
+
+/** What the readers of a client share. */
+export interface ReaderPorts {
+  readonly routes: Routes;
+  readonly time: ClientTime;
+  /** A read with an end fails when no server has sent anything for this long. */
+  readonly timeoutMs: number;
+  /** Another server is tried when this one has owed a response for this long. */
+  readonly attemptTimeoutMs: number;
+  /** How many readers wait to retry. */
+  retrying: number;
+}
+
+export interface ReaderOptions {
+  /** Where to go on when the next records were trimmed. */
+  readonly ifTrimmed: "earliest" | "latest" | "error";
+  /** Records from `from` on, up to `to`, are left out because they were trimmed. */
+  leftOut?(read: PartitionRead, from: number, to: number): void;
+  /** Called once for a read that begins beyond the end of its partition. */
+  beyondEnd(bounds: LogBounds, from: number): void;
+  /** `poll` may have something, or the reader is done. */
+  onReady(): void;
+  /** Attempts have failed for a while; the reader goes on trying. */
+  onTrouble(error: CairnError): void;
+}
+
+export interface PartitionRead {
+  /** The caller's name for it. */
+  readonly id: number;
+  readonly topic: string;
+  readonly topicId?: number;
+  readonly partition: number;
+  /** Null: the first record that was not trimmed. */
+  readonly from: number | null;
+  /** Exclusive. Without it, the read waits for new records. */
+  readonly end?: number | null;
+  /** False if the records shall not name their partition. */
+  readonly isLabelled?: boolean;
+}
+
+interface Reading extends Origin {
+  readonly read: PartitionRead;
+  /** A new one for each offset that it begins at, so that late results are recognised. */
+  subscription: number;
+  /** The offset after what was received. */
+  next: number;
+  hasReceived: boolean;
+  hasReportedEnd: boolean;
+  /** Since when servers refuse this partition. */
+  failedAt: number | null;
+}
+
+/** One attempt on one server. */
+interface Session {
+  readonly call: FetchCall;
+  readonly end: (error: CairnError | null) => void;
+  readonly added: Reading[];
+  readonly removed: { readonly id: number }[];
+  /** What the server may still send. */
+  creditBytes: number;
+  /** How long the stream may be silent before the server is asked for a response. */
+  idleMs: number;
+}
+
+/** How far a reader gets ahead of the program, plus one batch. */
+const AHEAD_BYTES = 4 * 1024 * 1024;
+/** An idle reader checks its server at least once in this many attempt timeouts. */
+const IDLE_ATTEMPTS_MAX = 16;
+const TROUBLE_MS = 10_000;
+/** The readers of a client together retry about once in this time, however many they are. */
+const RETRY_GAP_MS = 10;
+const NO_CHANGE: FetchRequest = { add: [], remove: [], consistency: "local", creditBytes: 0 };
+const CHECK: FetchRequest = { ...NO_CHANGE, consistency: "linearizable" };
+
+export class PartitionReader {
+  readonly #ports: ReaderPorts;
+  readonly #options: ReaderOptions;
+  readonly #ahead = new ReadAhead();
+  readonly #byId = new Map<number, Reading>();
+  /** The reads that expect more from a server. */
+  readonly #bySubscription = new Map<number, Reading>();
+  readonly #closed = new AbortController();
+  #lastSubscription = 0;
+  #isRunning = false;
+  #session: Session | null = null;
+  #stopAlarm: (() => void) | undefined;
+  /** Since when attempts fail; null if the last one was answered. */
+  #failedAt: number | null = null;
+
+  constructor(ports: ReaderPorts, options: ReaderOptions) {
+    this.#ports = ports;
+    this.#options = options;
+  }
+
+  /** Whether all reads have reached their end, and everything was polled. */
+  get isDone(): boolean {
+    return this.#bySubscription.size === 0 && this.#ahead.isEmpty;
+  }
+
+  add(read: PartitionRead): void {
+    const { id, from, partition, end = null, isLabelled = true } = read;
+    if (this.#closed.signal.aborted) return;
+    this.remove(id);
+    const origin = { id, end, label: isLabelled ? partition : null, isRemoved: false };
+    const progress = { next: from ?? 0, hasReceived: false, hasReportedEnd: false, failedAt: null };
+    const reading = { ...origin, ...progress, read, subscription: 0 };
+    this.#byId.set(id, reading);
+    this.#subscribe(reading);
+    if (!this.#isRunning) void this.#run();
+  }
+
+  /** Also drops what was read ahead. */
+  remove(id: number): void {
+    const reading = this.#byId.get(id);
+    if (reading === undefined) return;
+    reading.isRemoved = true;
+    this.#byId.delete(id);
+    this.#unsubscribe(reading);
+  }
+
+  /** Null if nothing has arrived. An error removes its partition. */
+  poll(recordsMax: number): Polled | null {
+    const polled = this.#ahead.take(recordsMax);
+    // The time that the program takes is not the server's.
+    if (polled !== null) this.#failedAt = null;
+    if (polled !== null && "error" in polled) this.remove(polled.id);
+    this.#sync();
+    return polled;
+  }
+
+  close(): void {
+    this.#bySubscription.clear();
+    this.#closed.abort(null);
+    this.#session?.end(null);
+  }
+
+  // ---- subscriptions ----
+
+  #subscribe(reading: Reading): void {
+    this.#unsubscribe(reading);
+    if (reading.end !== null && reading.next >= reading.end) return;
+    reading.subscription = ++this.#lastSubscription;
+    this.#bySubscription.set(reading.subscription, reading);
+    if (this.#session?.added.push(reading) === 1) this.#syncSoon();
+  }
+
+  #unsubscribe({ subscription: id }: Reading): void {
+    if (!this.#bySubscription.delete(id)) return;
+    if (this.#session?.removed.push({ id }) === 1) this.#syncSoon();
+  }
+
+  #fail(reading: Reading, error: CairnError): void {
+    this.#unsubscribe(reading);
+    this.#ahead.push(reading, error);
+  }
+
+  /** Changes that are made together share a request. */
+  #syncSoon(): void {
+    void Promise.resolve().then(() => this.#sync());
+  }
+
+  /** Tells the server what has changed, and how much room there is. */
+  #sync(): void {
+    const session = this.#session;
+    if (this.#bySubscription.size === 0) session?.end(null);
+    if (session === null || this.#session === null) return;
+    const { call, added, removed } = session;
+    const creditBytes = AHEAD_BYTES - this.#ahead.bytes - session.creditBytes;
+    if (creditBytes >= AHEAD_BYTES / 4) {
+      session.creditBytes += creditBytes;
+      call.send({ ...NO_CHANGE, creditBytes });
+    }
+    while (removed.length > 0) call.send({ ...NO_CHANGE, remove: removed.splice(0, CHANGES_MAX) });
+    while (added.length > 0) {
+      const add = added
+        .splice(0, CHANGES_MAX)
+        .filter(({ isRemoved }) => !isRemoved)
+        .map(subscriptionOf);
+      // A server that is behind may not know a topic yet. The default one is read without a leader.
+      const isLocal = add.every(({ topic }) => topic === DEFAULT_TOPIC);
+      call.send({ ...(isLocal ? NO_CHANGE : CHECK), add });
+      // A check finds an offset that is beyond the end.
+      if (isLocal && add.some(({ offset, endOffset }) => offset > 0 && endOffset === null))
+        call.send(CHECK);
+    }
+    if (this.#ahead.isEmpty && this.#session === session) this.#stopAlarm ??= this.#watch(session);
+  }
+
+  /** A server that is cut off from its cluster sends nothing, just like one without new records. */
+  #watch(session: Session): (() => void) | undefined {
+    const { time, attemptTimeoutMs } = this.#ports;
+    const stalled = () =>
+      session.end(
+        new CairnError("deadline-exceeded", "the server sends no records, or has no leader"),
+      );
+    const [first] = this.#bySubscription.values();
+    if (first?.end !== null) return time.alarm?.(attemptTimeoutMs, stalled);
+    return time.alarm?.(session.idleMs, () => {
+      session.idleMs = Math.min(2 * session.idleMs, IDLE_ATTEMPTS_MAX * attemptTimeoutMs);
+      this.#stopAlarm = time.alarm?.(attemptTimeoutMs, stalled);
+      session.call.send(CHECK);
+    });
+  }
+
+  #stopWatching(): void {
+    this.#stopAlarm?.();
+    this.#stopAlarm = undefined;
+  }
+
+  // ---- attempts ----
+
+  async #run(): Promise<void> {
+    const ports = this.#ports;
+    const { routes, time } = ports;
+    this.#isRunning = true;
+    await routes.known(ports.attemptTimeoutMs);
+    let route = routes.toReader();
+    let channel: Channel | null = null;
+    while (this.#bySubscription.size > 0) {
+      const begunAt = time.now();
+      try {
+        channel ??= route.next();
+        await this.#attempt(channel);
+      } catch (error) {
+        channel = null;
+        if (!this.#mayRetry(error as CairnError)) continue;
+        const paused = route.failed(error as CairnError);
+        // After a stream that has worked for long, followers are preferred again.
+        if (time.now() - begunAt > IDLE_ATTEMPTS_MAX * ports.attemptTimeoutMs)
+          route = routes.toReader();
+        const queued = time.pause(Math.min(RETRY_GAP_MS * ports.retrying++, TROUBLE_MS));
+        await unlessAborted(Promise.all([paused, queued]), this.#closed.signal).catch(() => null);
+        ports.retrying--;
+      }
+    }
+    this.#isRunning = false;
+    this.#failedAt = null;
+  }
+
+  /** Resolves when the stream has ended without a failure. */
+  #attempt(channel: Channel): Promise<void> {
+    return new Promise((resolve, reject) => {
+      let isOver = false;
+      const end = (error: CairnError | null) => {
+        if (isOver) return;
+        isOver = true;
+        this.#session?.call.cancel();
+        this.#session = null;
+        this.#stopWatching();
+        if (error === null) resolve();
+        else reject(error);
+      };
+      const arrived = (arrivals: readonly Arrival[], bytes: number) => {
+        if (!isOver) this.#arrived(this.#session as Session, arrivals, bytes);
+      };
+      const { attemptTimeoutMs: idleMs } = this.#ports;
+      openFetch(channel, { arrived, failed: end }, idleMs, this.#closed.signal).then((call) => {
+        if (isOver) return;
+        const added = [...this.#bySubscription.values()];
+        this.#session = { call, end, added, removed: [], creditBytes: 0, idleMs };
+        this.#sync();
+      }, end);
+    });
+  }
+
+  /** Fails the reads for which another attempt is of no use, and reports lasting trouble. */
+  #mayRetry(error: CairnError): boolean {
+    const { routes, time, timeoutMs } = this.#ports;
+    const now = time.now();
+    const isFinal =
+      !(error instanceof CairnError) || routes.isClosed || remedyOf(error) === "give-up";
+    this.#failedAt ??= now;
+    const isLate = this.#ahead.isEmpty && now - this.#failedAt >= timeoutMs;
+    let since = now;
+    for (const reading of this.#bySubscription.values()) {
+      if (isFinal || (isLate && reading.end !== null)) this.#fail(reading, error);
+      else if (reading.end === null) since = Math.min(since, reading.failedAt ?? this.#failedAt);
+    }
+    if (now - since > Math.min(timeoutMs, TROUBLE_MS)) this.#options.onTrouble(error);
+    if (isFinal || isLate) this.#options.onReady();
+    return this.#bySubscription.size > 0;
+  }
+
+  // ---- responses ----
+
+  #arrived(session: Session, arrivals: readonly Arrival[], bytes: number): void {
+    let failure: CairnError | null = null;
+    for (const { id, result } of arrivals) {
+      const reading = this.#bySubscription.get(id);
+      if (reading === undefined) continue;
+      if (!(result instanceof CairnError)) this.#received(reading, result);
+      else if (remedyOf(result) === "give-up") this.#refused(reading, result);
+      else {
+        // Another server may have the records. The other partitions come first there.
+        failure = result;
+        reading.failedAt ??= this.#ports.time.now();
+        this.#subscribe(reading);
+      }
+    }
+    session.creditBytes -= bytes;
+    this.#ahead.hold(bytes);
+    if (!this.#ahead.isEmpty) session.idleMs = this.#ports.attemptTimeoutMs;
+    this.#stopWatching();
+    if (failure === null) this.#failedAt = null;
+    else session.end(failure);
+    this.#sync();
+    this.#options.onReady();
+  }
+
+  #received(reading: Reading, { batches, ...bounds }: ReadResponse): void {
+    const { next, end } = reading;
+    const last = batches.at(-1);
+    reading.failedAt = null;
+    if (last !== undefined) {
+      this.#ahead.push(reading, batches, Math.max(next, bounds.startOffset));
+      reading.next = last.offset + last.count;
+      reading.hasReceived = true;
+      if (end !== null && reading.next >= end) this.#unsubscribe(reading);
+    } else if (next > bounds.endOffset && reading.hasReceived) {
+      const what = `the log ends at ${bounds.endOffset}, but was read up to ${next} before`;
+      this.#fail(reading, beyondEnd(next, bounds, `${what}: it was restored from an older backup`));
+    } else if (end !== null) this.#unsubscribe(reading);
+    else if (!reading.hasReportedEnd) {
+      reading.hasReportedEnd = true;
+      this.#options.beyondEnd(bounds, next);
+    }
+  }
+
+  #refused(reading: Reading, error: CairnError): void {
+    const { read, next, end } = reading;
+    const start = error.code === "offset-out-of-range" ? Number(error.facts["startOffset"]) : 0;
+    const isAtStart = read.from === null && !reading.hasReceived;
+    const goOn = isAtStart ? "earliest" : this.#options.ifTrimmed;
+    if (start <= next || goOn === "error") {
+      this.#fail(reading, error);
+      return;
+    }
+    const latest = end ?? Number(error.facts["endOffset"]);
+    reading.next = goOn === "earliest" ? start : Math.max(start, latest);
+    if (!isAtStart) this.#options.leftOut?.(read, next, reading.next);
+    this.#subscribe(reading);
+  }
+}
+
+function subscriptionOf({ read, subscription: id, next, end }: Reading): Subscription {
+  const { topic, partition, topicId = 0 } = read;
+  return { id, topic, partition, topicId, offset: next, endOffset: end };
+}

@@ -1,0 +1,166 @@
+// Reads one partition for a fetch: finds the next committed entries in the log, and tells a gap that
+// compaction has left from records that were trimmed or that this node lacks.
+
+import type { FetchPart, PartitionEntries } from "../../base/client-requests.ts";
+import { type Entry, type PartitionSpan, pointAfter, spanOf } from "../../base/entry.ts";
+import type { Fault } from "../../base/faults.ts";
+import type { Instant, LogIndex, Offset, PartitionId } from "../../base/ids.ts";
+import type { LogRead, ReadFrom } from "../../log/protocol.ts";
+import type { FoundPartition, TopicState } from "../../state/topic-state.ts";
+import type { Replica } from "../replica.ts";
+
+/** What a fetch needs of this node's replica. */
+export interface FetchSource extends Pick<Replica, "read" | "isBehind"> {
+  readonly log: { readonly startsAfter: LogIndex };
+  readonly state: {
+    readonly committed: { readonly index: LogIndex };
+    readonly topics: Pick<TopicState, "committedPartition">;
+  };
+}
+
+/** "wait": there is nothing until the partition changes. "read": the log must be read. */
+export type ScanResult = PartitionEntries | Fault | "wait" | "read";
+
+export class PartitionScan {
+  readonly part: FetchPart;
+  /** The partition that the part named when the request came; undefined if there was none. */
+  readonly id: PartitionId | undefined;
+  readonly #source: FetchSource;
+  /** Null while the first entry must be found by its time. */
+  #from: Offset | null;
+
+  constructor(source: FetchSource, part: FetchPart) {
+    this.part = part;
+    this.#source = source;
+    this.#from = part.notBefore === undefined ? part.from : null;
+    const found = source.state.topics.committedPartition(part.topic);
+    this.id = part.partition ?? ("fault" in found ? undefined : found.id);
+  }
+
+  /** The partition as it is now; or why it cannot be read. */
+  find(): FoundPartition | Fault {
+    const { topic } = this.part;
+    const found = this.#source.state.topics.committedPartition(topic);
+    if (!("fault" in found) && found.id === this.id) return found;
+    // Another topic may have the name by now.
+    if (this.id !== undefined) return { code: "topic-deleted", topic: topic.name };
+    return "fault" in found ? found.fault : { code: "unknown-topic", topic: topic.name };
+  }
+
+  /** What the bounds of the partition show without the log. */
+  look(found: FoundPartition): ScanResult {
+    if (this.#from === null) return "read";
+    const from = this.#skipTrimmed(this.#from, found);
+    this.#from = from;
+    if (from < found.startOffset) return outOfRange(from, found);
+    return from < found.endOffset ? "read" : this.#atEnd(from, found);
+  }
+
+  read(
+    now: Instant,
+    found: FoundPartition,
+    bytesMax: number,
+    then: (result: ScanResult, now: Instant) => void,
+  ): void {
+    const { id: partition, keptFrom: since } = found;
+    const { notBefore: at } = this.part;
+    const from: ReadFrom =
+      this.#from === null && at !== undefined
+        ? { kind: "partition-time", partition, at, since }
+        : { kind: "partition", partition, offset: this.#from as Offset, since };
+    const lastIndex = this.#source.state.committed.index;
+    this.#source.read(now, { from, lastIndex, bytesMax }, (read, later) => {
+      then(this.#resultOf(read, found.endOffset), later);
+    });
+  }
+
+  /** `readTo` is where the committed records ended when the read began. */
+  #resultOf(read: LogRead, readTo: Offset): ScanResult {
+    const found = this.find();
+    if ("code" in found) return found;
+    if (read.kind === "failed") return this.#failed(read.fault, found);
+    const { startOffset, endOffset } = found;
+    const from = this.#skipTrimmed(this.#from ?? startOffset, found);
+    // A trim may have been committed during the read.
+    if (from < startOffset) return outOfRange(from, found);
+    const entries = this.#select(read.entries, from, found);
+    const [first] = entries;
+    if (this.part.notBefore !== undefined) {
+      if (first !== undefined) return { entries, startOffset, endOffset };
+      this.#from = this.#searchedTo(read.entries, readTo);
+      return "read";
+    }
+    if (first === undefined && (from !== this.#from || readTo < endOffset)) return "read";
+    // A node that may lack records cannot tell them from a gap of compaction. Another member can.
+    const hasGap = first === undefined || recordsOf(first).offset > from;
+    if (hasGap && this.#mayLack(found)) return { code: "not-serving", state: "mending" };
+    return first === undefined ? this.#atEnd(from, found) : { entries, startOffset, endOffset };
+  }
+
+  #failed(fault: Fault, found: FoundPartition): ScanResult {
+    if (fault.code !== "offset-out-of-range") return fault;
+    // The log has removed the records meanwhile. Its own end may not be committed.
+    const endOffset = Math.max(found.endOffset, fault.startOffset) as Offset;
+    if (this.part.notBefore === undefined) return { ...fault, endOffset };
+    this.#from = null;
+    return "read";
+  }
+
+  /** The entries with records that were asked for. */
+  #select(entries: readonly Entry[], from: Offset, found: FoundPartition): readonly Entry[] {
+    const { notBefore = 0 } = this.part;
+    let isLate = false;
+    const wanted = entries.filter((entry) => {
+      // Everything after the first match is returned, even if log time was set back in between.
+      isLate ||= entry.timestamp >= notBefore;
+      const span = spanOf(entry);
+      return isLate && span?.id === found.id && span.offset + span.count > from;
+    });
+    return found.isGapless && this.#source.isBehind ? beforeGap(wanted) : wanted;
+  }
+
+  /** Where a search by time continues after entries that were all too old, or trimmed. */
+  #searchedTo(entries: readonly Entry[], readTo: Offset): Offset {
+    const last = entries.at(-1);
+    if (last === undefined) return readTo;
+    const span = spanOf(last);
+    // The log finds partition 0 by its main index, and so returns the entries in between, too.
+    if (span === null || span.id !== this.id) return pointAfter(last).endOffset;
+    return (span.offset + span.count) as Offset;
+  }
+
+  /** Only a reader by time, or of a compacted topic, loses nothing by passing over a trim. */
+  #skipTrimmed(from: Offset, { startOffset, isCompacted }: FoundPartition): Offset {
+    const maySkip = isCompacted || this.part.notBefore !== undefined;
+    return maySkip && from < startOffset ? startOffset : from;
+  }
+
+  #atEnd(from: Offset, found: FoundPartition): ScanResult {
+    return this.part.wait ? "wait" : outOfRange(from, found);
+  }
+
+  /**
+   * Whether records may be missing because of a trim or a deletion that this node does not know
+   * yet. On a full disk a member removes the first ones early, and a leader sends only what is left.
+   */
+  #mayLack({ keptFrom, isGapless }: FoundPartition): boolean {
+    return keptFrom <= this.#source.log.startsAfter || (isGapless && this.#source.isBehind);
+  }
+}
+
+function recordsOf(entry: Entry): PartitionSpan {
+  return spanOf(entry) as PartitionSpan;
+}
+
+/** The entries of a partition up to the first gap between them. */
+function beforeGap(entries: readonly Entry[]): readonly Entry[] {
+  const gap = entries.map(recordsOf).findIndex(({ offset }, at, spans) => {
+    const before = spans[at - 1];
+    return before !== undefined && offset !== before.offset + before.count;
+  });
+  return gap === -1 ? entries : entries.slice(0, gap);
+}
+
+function outOfRange(offset: number, { startOffset, endOffset }: FoundPartition): Fault {
+  return { code: "offset-out-of-range", offset, startOffset, endOffset };
+}
