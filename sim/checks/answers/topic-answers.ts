@@ -87,9 +87,9 @@ export class TopicAnswers {
   findWrongBackup(calls: readonly Call[]): Finding | null {
     for (const { facts } of calls) {
       if (facts?.kind !== "backup" || facts.skippedTo !== undefined) continue;
-      const { node, cut, heads } = facts;
+      const { node, cut, heads, frames = [] } = facts;
       const last = cut.index;
-      const entries = heads.filter((head): head is Entry => "frame" in head);
+      const entries = [...frames, ...heads].filter((head): head is Entry => "frame" in head);
       for (const { partitions, settings } of this.#model.topicsAt(last)) {
         if (settings.cleanup === "delete") continue;
         for (const partition of partitions) {
