@@ -9,7 +9,7 @@ const root = path.resolve(import.meta.dirname, "..");
 
 const MACHINES = ["raft", "gossip", "log", "state", "groups"];
 const CORE = ["base", ...MACHINES, "ports", "node"];
-const HOST = [...CORE, "service", "adapters", "console"];
+const HOST = [...CORE, "service", "kafka", "adapters", "console"];
 
 /** What each layer may import besides itself. "type x" allows only `import type`. */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
@@ -21,7 +21,8 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   client: ["base", "proto"],
   node: CORE,
   service: CORE,
-  adapters: ["base", "ports", "service", "proto", "type node"],
+  kafka: ["base", "ports", "service"],
+  adapters: ["base", "ports", "service", "kafka", "proto", "type node"],
   offline: HOST,
   backup: [...HOST, "offline"],
   agent: [...HOST, "offline", "backup"],

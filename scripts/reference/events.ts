@@ -45,10 +45,10 @@ function eventsIn(file: string): string[] {
 const MADE: Readonly<Record<string, readonly string[]>> = {
   // biome-ignore-start lint/suspicious/noTemplateCurlyInString: as they stand in the source
   "certificate-${state}": ["certificate-expires-soon", "certificate-expired"],
-  "${what}-reloaded": ["server-certificates", "peer-certificates", "access-rules"].map(
+  "${what}-reloaded": ["server-certificates", "peer-certificates", "access-rules", "users"].map(
     (what) => `${what}-reloaded`,
   ),
-  "${what}-not-reloaded": ["server-certificates", "peer-certificates", "access-rules"].map(
+  "${what}-not-reloaded": ["server-certificates", "peer-certificates", "access-rules", "users"].map(
     (what) => `${what}-not-reloaded`,
   ),
   // biome-ignore-end lint/suspicious/noTemplateCurlyInString: as they stand in the source

@@ -30,6 +30,8 @@ export interface TlsAcceptorOptions {
   readonly tls: ServerTls;
   /** What may be spoken inside, by the names in ALPN. Default: h2. */
   readonly protocols?: string[];
+  /** Also accepts clients without a certificate. One that is shown must still be valid. */
+  readonly isCertificateOptional?: boolean;
   /** The timeout of the handshake. */
   readonly handshakeMsMax: number;
   /** Receives each verified connection. */
@@ -50,18 +52,19 @@ export class TlsAcceptor {
       ...contextOptions(tls),
       requestCert: true,
       rejectUnauthorized: false,
-      ALPNProtocols: protocols,
+      ALPNProtocols: protocols.length > 0 ? protocols : undefined,
       handshakeTimeout: handshakeMsMax,
     });
     this.#server.on("secureConnection", (socket) => {
       socket.on("error", () => socket.destroy());
-      const why = whyUntrusted(socket, this.#ca);
+      const certificate = socket.getPeerCertificate();
+      const isExempt = options.isCertificateOptional === true && certificate.raw === undefined;
+      const why = isExempt ? null : whyUntrusted(socket, this.#ca);
       if (why !== null) {
         refused(`TLS handshake failed: ${why}`, remoteOf(socket));
         socket.destroy();
         return;
       }
-      const certificate = socket.getPeerCertificate();
       socket.getPeerCertificate = (() => certificate) as TLSSocket["getPeerCertificate"];
       opened(socket);
     });

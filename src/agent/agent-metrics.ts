@@ -6,6 +6,7 @@ import { MeasuredDisk } from "../adapters/disk/measured-disk.ts";
 import { LogWatcher, MetricsWatcher, TraceWatcher } from "../adapters/grpc/call-watchers.ts";
 import type { CallWatcher } from "../adapters/grpc/grpc-interceptor.ts";
 import { isAlive } from "../adapters/grpc/grpc-standard.ts";
+import type { Observers } from "../adapters/kafka/request-watcher.ts";
 import { CountingTelemetry, Metrics } from "../adapters/telemetry/metrics.ts";
 import { MetricsServer } from "../adapters/telemetry/metrics-server.ts";
 import { NodeMetrics, type NodeSources } from "../adapters/telemetry/node-metrics.ts";
@@ -17,6 +18,7 @@ import type { AgentConfig } from "./config/config.ts";
 export class AgentMetrics {
   /** The observers of client calls. */
   readonly watchers: readonly CallWatcher[];
+  readonly observers: Observers;
   readonly #address: AgentConfig["metrics"];
   readonly #metrics: Metrics | null;
   #server: MetricsServer | null = null;
@@ -24,6 +26,7 @@ export class AgentMetrics {
   constructor({ metrics: address }: AgentConfig, version: string, logger: Logger) {
     this.#address = address;
     this.#metrics = address === null ? null : new Metrics(version);
+    this.observers = { metrics: this.#metrics, logger };
     const counting = this.#metrics === null ? [] : [new MetricsWatcher(this.#metrics)];
     this.watchers = [...counting, new TraceWatcher(version), new LogWatcher(logger)];
   }

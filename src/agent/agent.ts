@@ -144,6 +144,7 @@ class Agent {
       index: this.#openIndex(),
       machine: null,
       watchers: this.#metrics.watchers,
+      observers: this.#metrics.observers,
       measured: (disk) => this.#metrics.measured(disk),
       recorder: (options, seed) => this.#openRecorder(options, seed),
     });

@@ -1,15 +1,18 @@
 // The servers that an agent runs for its clients: gRPC on the port that it shares with peers, and
-// REST on its own port if that is set.
+// REST and Kafka on their own ports if those are set.
 
 import type { Socket } from "node:net";
 import type { CallWatcher } from "../adapters/grpc/grpc-interceptor.ts";
 import { GrpcServer } from "../adapters/grpc/grpc-server.ts";
+import type { Observers } from "../adapters/kafka/request-watcher.ts";
 import { RestServer } from "../adapters/rest/rest-server.ts";
 import { CommandError, describeError } from "../console/exit.ts";
+import type { Clock } from "../ports/clock.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { LogService } from "../service/log-service.ts";
 import type { AgentConfig } from "./config/config.ts";
 import { grpcBoundsOf, restBoundsOf } from "./config/node-options.ts";
+import type { KafkaListener } from "./kafka-listener.ts";
 import type { CertificateUser } from "./security/agent-security.ts";
 import type { TlsPems } from "./security/tls-files.ts";
 
@@ -18,6 +21,9 @@ export interface ClientServerParts {
   readonly telemetry: Telemetry;
   /** The observers of gRPC calls. */
   readonly watchers: readonly CallWatcher[];
+  /** Those of Kafka requests. */
+  readonly observers: Observers | null;
+  readonly clock: Clock;
 }
 
 export class ClientServers implements CertificateUser {
@@ -25,13 +31,24 @@ export class ClientServers implements CertificateUser {
   readonly #telemetry: Telemetry;
   readonly #grpc: GrpcServer;
   readonly #rest: RestServer | null;
+  readonly #service: LogService;
+  #parts: ClientServerParts;
+  #kafka: KafkaListener | null = null;
 
   constructor(config: AgentConfig, service: LogService, parts: ClientServerParts) {
     const { tls, telemetry } = parts;
     this.#config = config;
+    this.#service = service;
+    this.#parts = parts;
     this.#telemetry = telemetry;
     const { forLoghouse } = config;
-    this.#grpc = new GrpcServer(service, { ...grpcBoundsOf(config), ...parts, forLoghouse });
+    const otherConnections = () => this.#kafka?.server.connections ?? 0;
+    this.#grpc = new GrpcServer(service, {
+      ...grpcBoundsOf(config),
+      ...parts,
+      forLoghouse,
+      otherConnections,
+    });
     const { rest } = config;
     this.#rest =
       rest === null
@@ -40,7 +57,7 @@ export class ClientServers implements CertificateUser {
   }
 
   get connections(): number {
-    return this.#grpc.connections;
+    return this.#grpc.connections + (this.#kafka?.server.connections ?? 0);
   }
 
   get unreadBytes(): number {
@@ -52,8 +69,31 @@ export class ClientServers implements CertificateUser {
     this.#grpc.inject(socket);
   }
 
-  /** Opens the REST port if one is set. Throws a CommandError if it cannot listen. */
+  /** Opens the ports that are set. Throws a CommandError if it cannot listen. */
   async listen(): Promise<void> {
+    await this.#listenForRest();
+    await this.#listenForKafka();
+  }
+
+  async #listenForKafka(): Promise<void> {
+    const { kafka, limits } = this.#config;
+    if (kafka === null) return;
+    const { KafkaListener } = await import("./kafka-listener.ts");
+    const hasRoom = () => this.connections < limits.connections;
+    this.#kafka = new KafkaListener(kafka, limits, {
+      ...this.#parts,
+      service: this.#service,
+      hasRoom,
+    });
+    await this.#kafka.server.listen().catch((error: Error) => {
+      throw Object.assign(new CommandError(`kafka-addr: ${error.message}`), { cause: error.cause });
+    });
+    const { host, port, advertised, isPlaintext } = kafka;
+    const facts = { address: `${host}:${port}`, advertised, isPlaintext };
+    this.#telemetry.notice({ level: "info", what: "listening-for-kafka", facts });
+  }
+
+  async #listenForRest(): Promise<void> {
     const { rest } = this.#config;
     if (this.#rest === null || rest === null) return;
     try {
@@ -68,10 +108,16 @@ export class ClientServers implements CertificateUser {
   replaceCertificates(pems: TlsPems): void {
     this.#grpc.replaceCertificates(pems);
     this.#rest?.replaceCertificates(pems);
+    this.#kafka?.server.replaceCertificates(pems);
+    this.#parts = { ...this.#parts, tls: pems };
   }
 
   /** Refuses new calls, gives calls in progress up to `graceMs` to finish, and closes the rest. */
   async close(graceMs: number): Promise<void> {
-    await Promise.all([this.#grpc.close(graceMs), this.#rest?.close(graceMs)]);
+    await Promise.all([
+      this.#grpc.close(graceMs),
+      this.#rest?.close(graceMs),
+      this.#kafka?.close(graceMs),
+    ]);
   }
 }

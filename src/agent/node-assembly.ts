@@ -10,6 +10,7 @@ import type { IndexMaps } from "../adapters/disk/file-index.ts";
 import { isCopiedDirectory, markAsOriginal } from "../adapters/disk/origin-file.ts";
 import type { CallWatcher } from "../adapters/grpc/grpc-interceptor.ts";
 import { GZIP_PACKING } from "../adapters/gzip-packing.ts";
+import type { Observers } from "../adapters/kafka/request-watcher.ts";
 import { OsClock } from "../adapters/os-clock.ts";
 import { PeerLinks } from "../adapters/peers/peer-links.ts";
 import { PortMux } from "../adapters/port-mux.ts";
@@ -50,6 +51,7 @@ export interface AssemblyParts {
   readonly machine: StateMachine | null;
   /** The observers of client calls. */
   readonly watchers: readonly CallWatcher[];
+  readonly observers?: Observers;
   /** Wraps the disk to measure it, or returns it unchanged. */
   readonly measured: (disk: Disk) => Disk;
   /** Creates the recorder of every turn. Null for none. */
@@ -109,8 +111,14 @@ export class NodeAssembly {
         beforeTurn: (run) => this.clock.beforeTurn(run),
       },
     );
-    const { serverTls: tls, watchers } = parts;
-    this.servers = new ClientServers(config, this.#service, { tls, telemetry, watchers });
+    const { serverTls: tls, watchers, observers = null } = parts;
+    this.servers = new ClientServers(config, this.#service, {
+      tls,
+      telemetry,
+      watchers,
+      observers,
+      clock: this.clock,
+    });
     this.#mux = this.#openPort(config, telemetry);
     const { promise, resolve } = withResolver<Stopped>();
     this.stopped = promise;

@@ -75,6 +75,8 @@ export type ClientRequest =
       readonly recordBytes?: number;
       /** False: a record has no key, which compacted topics refuse. */
       readonly isKeyed?: boolean;
+      /** A follower may pass this topic change to the leader. */
+      readonly mayForward?: boolean;
       /** Append only if the log ends exactly here. Null: in any case. */
       readonly expectedEndOffset: Offset | null;
       /** Append only if the log is fenced with this token. Absent: in any case. */
@@ -409,6 +411,8 @@ export interface MemberInfo {
   readonly isUp: boolean;
   /** The instance that answers instead of this one, because the directory was wiped; else null. */
   readonly answersAs: string | null;
+  /** Where Kafka clients reach it; absent if it has no listener or is not up. */
+  readonly kafkaAddress?: string;
 }
 
 /** The state of a node's disk and log files. */

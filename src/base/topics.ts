@@ -23,6 +23,8 @@ export interface TopicSettings {
    * A record without a value deletes its key. It stays for this long after it could be compacted.
    */
   readonly tombstoneMs: number;
+  /** The configuration that Kafka clients gave, under their names; null: the default. */
+  readonly [name: `kafka.${string}`]: string | null | undefined;
 }
 
 export const TOPIC_SETTINGS: TopicSettings = {
@@ -75,8 +77,21 @@ export function faultOfTopicName(name: string): string | null {
   return "a topic's name consists of letters, digits, '.', '_' and '-'";
 }
 
+export function kafkaNamesIn(settings: object): `kafka.${string}`[] {
+  return Object.keys(settings).filter((name): name is `kafka.${string}` =>
+    name.startsWith("kafka."),
+  );
+}
+
+/** Releases without the Kafka listener would drop such settings. */
+export function hasKafkaSettings(change: TopicChange): boolean {
+  return change.kind !== "delete" && kafkaNamesIn(change.settings).length > 0;
+}
+
 /** Why these settings are refused; null if they are valid. */
 export function faultOfTopicSettings(settings: Partial<TopicSettings>): string | null {
+  const odd = kafkaNamesIn(settings).find((name) => typeof (settings[name] ?? "") !== "string");
+  if (odd !== undefined) return `${odd}: a text`;
   const { cleanup } = settings;
   if (cleanup !== undefined && !CLEANUPS.has(cleanup)) {
     return `cleanup: ${[...CLEANUPS].join(" or ")}, not ${cleanup}`;
@@ -150,10 +165,10 @@ export function decodeTopicChange(bytes: Uint8Array): TopicChange | null {
   } catch {
     return null;
   }
-  return changeOf(json);
+  return topicChangeOf(json);
 }
 
-function changeOf(json: unknown): TopicChange | null {
+export function topicChangeOf(json: unknown): TopicChange | null {
   if (typeof json !== "object" || json === null) return null;
   const { kind, name, partitions, settings, isCaseSensitive } = json as Record<string, unknown>;
   if (typeof name !== "string" || faultOfTopicName(name) !== null) return null;
@@ -176,7 +191,7 @@ export function isPartitionCount(value: unknown): value is number {
 /** The settings that this release knows; null if one of them is invalid. */
 function settingsOf(json: unknown): Partial<TopicSettings> | null {
   if (typeof json !== "object" || json === null) return null;
-  const names = Object.keys(TOPIC_SETTINGS) as (keyof TopicSettings)[];
+  const names = [...Object.keys(TOPIC_SETTINGS), ...kafkaNamesIn(json)];
   const given = names.filter((name) => Object.hasOwn(json, name));
   const settings = Object.fromEntries(
     given.map((name) => [name, (json as Record<string, unknown>)[name]]),

@@ -56,6 +56,7 @@ export function createProgram(program: Program): PlainCommand {
   addAdmin(root);
   addCerts(root);
   addAcl(root);
+  addUsers(root);
   addLog(root);
   addBackup(root, program.version);
   addRestore(root);
@@ -145,6 +146,7 @@ function addLocalClusters(root: Command, program: Program): void {
     .description("Run three nodes on this machine until Ctrl-C. Their data is kept in .cairn/.")
     .option("--dir <DIR>", "the directory that holds .cairn/", ".")
     .option("--fresh", "delete the old data first")
+    .option("--kafka [PORT]", "serve Kafka clients on this port and the next two [9092]")
     .option("--start-again", "start the ended nodes of the cluster that runs here")
     .option("--json", "print one JSON object when the nodes are ready")
     .notes("Example:\n  cairn dev --fresh")
@@ -744,6 +746,37 @@ Example:
     .action(async (subject, action, object, flags) =>
       (await import("./security/acl.ts")).runAclTest([subject, action, object], flags),
     );
+}
+
+function addUsers(root: Command): void {
+  const load = () => import("./security/users.ts");
+  const users = root
+    .command("users")
+    .summary("manage the passwords of Kafka clients")
+    .description(
+      "Edit the file that agents read as --kafka-users-file. They reload it when it changes.",
+    )
+    .notes("Example:\n  cairn users add ann --file users.txt");
+  const command = (usage: string, summary: string, description: string) =>
+    users
+      .command(usage)
+      .summary(summary)
+      .description(description)
+      .option("--file <FILE>", "the file of users", "users.txt")
+      .notes(`Example:\n  cairn users ${usage.replace("<NAME>", "ann")} --file users.txt`);
+  command(
+    "add <NAME>",
+    "add a user, or change the password",
+    "Set a user's password, which is read from standard input.",
+  ).action(async (name, flags) => (await load()).runUsersAdd(name, flags));
+  command(
+    "remove <NAME>",
+    "remove a user",
+    "Remove a user. Agents close the user's connections.",
+  ).action(async (name, flags) => (await load()).runUsersRemove(name, flags));
+  command("list", "list the users", "Print the names of the users.")
+    .option("--json", "print one JSON object per user")
+    .action(async (flags) => (await load()).runUsersList(flags));
 }
 
 // ---- data directories and backups ----

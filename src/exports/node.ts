@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type DataLock, lockDataDirectory } from "../adapters/disk/data-lock.ts";
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
 import { AppliedMachine } from "../agent/applied-machine.ts";
-import { type AgentConfig, loadAgentConfig } from "../agent/config/config.ts";
+import { type AgentConfig, isLoopback, loadAgentConfig } from "../agent/config/config.ts";
 import { splitAddress } from "../agent/config/member-names.ts";
 import { NodeAssembly } from "../agent/node-assembly.ts";
 import { checkPeerCertificate, type TlsPems } from "../agent/security/tls-files.ts";
@@ -77,6 +77,19 @@ export interface CreateNodeOptions {
   readonly machine?: StateMachine;
   /** The minimum time without a leader before an election. Default: 1000. */
   readonly electionTimeoutMs?: number;
+  /** Serves Kafka clients, with `tls.server` if there is one. Give each member a listener. */
+  readonly kafka?: {
+    /** The `host:port` to listen on. */
+    readonly address: string;
+    /** Where clients reach it. Default: `address`. */
+    readonly advertisedAddress?: string;
+    /** No TLS although the node has certificates. Only on loopback. */
+    readonly plaintext?: boolean;
+    /** The file of `cairn users`, for SASL. Each of its users may do everything. */
+    readonly usersFile?: string;
+    /** Default: false. */
+    readonly autoCreateTopics?: boolean;
+  };
   /** Receives notices for operators. */
   readonly onNotice?: (notice: Notice) => void;
 }
@@ -138,7 +151,9 @@ async function openNode(
   });
   try {
     await assembly.listen();
+    await assembly.servers.listen();
   } catch (error) {
+    await assembly.closeDoors(0);
     await assembly.release();
     throw error;
   }
@@ -294,6 +309,7 @@ function configOf(options: CreateNodeOptions): AgentConfig {
     peers,
     ...(clusterId === undefined ? {} : { "cluster-id": clusterId }),
     ...(electionTimeoutMs === undefined ? {} : { "election-timeout-ms": electionTimeoutMs }),
+    ...kafkaFlagsOf(options),
   };
   try {
     const givenBy = { originOf: () => "createNode", securesLinks: true };
@@ -303,9 +319,23 @@ function configOf(options: CreateNodeOptions): AgentConfig {
   }
 }
 
+function kafkaFlagsOf({ kafka, tls }: CreateNodeOptions): Record<string, unknown> {
+  if (kafka === undefined) return {};
+  if (kafka.plaintext === false && tls === undefined)
+    throw refused("kafka.plaintext", "false needs tls");
+  const flags = {
+    "kafka-addr": kafka.address,
+    "kafka-advertised-addr": kafka.advertisedAddress,
+    "kafka-plaintext": tls === undefined || kafka.plaintext,
+    "kafka-users-file": kafka.usersFile,
+    "kafka-auto-create-topics": kafka.autoCreateTopics,
+  };
+  return Object.fromEntries(Object.entries(flags).filter(([, value]) => value !== undefined));
+}
+
 function checkLoopback(peer: string, address: string): void {
   const host = splitAddress(address)?.host ?? "";
-  if (/^127(\.\d{1,3}){3}$/.test(host) || host === "::1" || host === "localhost") return;
+  if (isLoopback(host)) return;
   const why = "without tls only loopback addresses are allowed";
   throw refused("peers", `${peer} is ${address}, and ${why}: give tls: { server, peer }`);
 }

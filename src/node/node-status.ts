@@ -75,7 +75,10 @@ function memberInfos(parts: StatusParts, raft: RaftStatus | null): readonly Memb
   const { membership } = replica.state;
   if (membership.members.length > 0) {
     const { self } = replica;
-    const own = self === null ? null : { id: self, address: options.address };
+    const own =
+      self === null
+        ? null
+        : { id: self, address: options.address, kafkaAddress: options.kafkaAddress };
     return membersOf(membership, raft, links?.greetings ?? [], own);
   }
   const { members, name: id, address } = options;

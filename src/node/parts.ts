@@ -31,6 +31,7 @@ import { Appends } from "./requests/appends.ts";
 import { Backups } from "./requests/backups.ts";
 import { ConsumerGroups } from "./requests/consumer-groups.ts";
 import { Fetches } from "./requests/fetches.ts";
+import { Forwarding } from "./requests/forwarding.ts";
 import { Reads } from "./requests/reads.ts";
 import { Requests, type Standing } from "./requests/requests.ts";
 import { buildTransfer } from "./transfer/parts.ts";
@@ -78,13 +79,14 @@ export function buildParts(
   const transfer = buildTransfer(context, links);
   const peers = new Peers(context, links, bootstrap, appendSender, transfer.snapshots);
 
-  const appends = new Appends(options, replica, diskGuard, clocks, output);
+  const forwarding = new Forwarding(context, links, (now, append) => requests.request(now, append));
+  const appends = new Appends(options, replica, diskGuard, clocks, forwarding);
   const fetches = new Fetches(replica, output, options.requestsWaitingMax);
   const reads = new Reads(replica, output, standing.notLeader);
   const backups = new Backups(replica, output, options.backupPatience);
   const groups = new ConsumerGroups(replica, output, standing, clocks);
-  const handlers = { appends, fetches, reads, backups, groups, admin };
-  const requests = new Requests({ replica, output, standing, ...handlers });
+  const handlers = { appends, forwarding, fetches, reads, backups, groups, admin };
+  const requests: Requests = new Requests({ replica, output, standing, ...handlers });
 
   const duties: Duty[] = [
     links,
@@ -92,6 +94,7 @@ export function buildParts(
     reads,
     backups,
     requests,
+    forwarding,
     bootstrap,
     level,
     new RecoveryWatch(replica, output, opened),
@@ -146,6 +149,7 @@ function clusterInfoOf(context: NodeContext): ClusterInfo {
     founding,
     members: state.membership.members.map(({ id }) => nameOf(id)),
     reach: { commitIndex: committed.index, lastIndex: end.index, lastTerm: end.term },
+    kafkaAddress: options.kafkaAddress,
     levels: { committed: state.featureLevel, accepted: acceptedLevel(context) },
   };
 }

@@ -166,6 +166,19 @@ export class LogService implements Clients {
     this.#node.inFlight.answer(answer);
   }
 
+  /** For the Kafka broker, whose handlers check access and limits themselves. */
+  get node(): NodeRequests {
+    return this.#node;
+  }
+
+  get access(): Access {
+    return this.#access;
+  }
+
+  get options(): LogServiceOptions {
+    return this.#options;
+  }
+
   /** For health checks and metrics, without an access check; null until there is a node. */
   status(): NodeStatus | null {
     return this.#node.status();

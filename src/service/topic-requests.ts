@@ -16,7 +16,13 @@ import {
 } from "../base/topics.ts";
 import { type Access, topicNeed } from "./access.ts";
 import type { Caller } from "./caller.ts";
-import { type Done, type Faulted, faultOf, type NodeRequests } from "./node-requests.ts";
+import {
+  type AppendConditions,
+  type Done,
+  type Faulted,
+  faultOf,
+  type NodeRequests,
+} from "./node-requests.ts";
 import { placeOf } from "./topic-places.ts";
 
 type Trimmed = { readonly kind: "trimmed"; readonly startOffset: number };
@@ -51,7 +57,7 @@ export class TopicRequests {
       settings,
       ...(isCaseSensitive && { isCaseSensitive }),
     } as const;
-    const done = await this.#change(caller, change);
+    const done = await this.change(caller, change);
     if (done.kind === "fault") return done;
     return { ...done, warnings: warningsOfSettings(settings, this.#recordBytesMax) };
   }
@@ -61,7 +67,7 @@ export class TopicRequests {
     const settings = withUnlimited(request.settings);
     const change = { kind: "configure", name, partitions: partitions || null, settings } as const;
     const listed = await this.#node.ask(caller, { kind: "read-topics", names: [name] });
-    const done = await this.#change(caller, change);
+    const done = await this.change(caller, change);
     if (done.kind === "fault") return done;
     const [before] = listed.kind === "topics" ? listed.topics : [];
     const after = { ...(before?.settings ?? TOPIC_SETTINGS), ...settings };
@@ -74,7 +80,7 @@ export class TopicRequests {
   }
 
   delete(caller: Caller, name: string): Promise<Done | Faulted> {
-    return this.#change(caller, { kind: "delete", name });
+    return this.change(caller, { kind: "delete", name });
   }
 
   /** Resolves with the first remaining offset. */
@@ -123,11 +129,15 @@ export class TopicRequests {
     return { kind: "topics", topics };
   }
 
-  async #change(caller: Caller, change: TopicChange): Promise<Done | Faulted> {
+  async change(
+    caller: Caller,
+    change: TopicChange,
+    conditions: AppendConditions = {},
+  ): Promise<Done | Faulted> {
     const fault =
       this.#access.refusalOfAct(caller, topicNeed(change.name, "admin")) ?? faultOfChange(change);
     if (fault !== null) return { kind: "fault", fault };
-    const result = await this.#node.change(caller, { kind: "topic", change });
+    const result = await this.#node.change(caller, { kind: "topic", change }, conditions);
     if (result.kind !== "fault" || result.fault.code !== "topic-exists") return result;
     // The other topic may differ by case, and so have other rules.
     if (this.#access.maySee(caller, result.fault.existing)) return result;

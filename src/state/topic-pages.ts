@@ -12,7 +12,12 @@ import {
   type PartitionId,
   type WallMs,
 } from "../base/ids.ts";
-import { faultOfTopicSettings, TOPIC_SETTINGS, type TopicSettings } from "../base/topics.ts";
+import {
+  faultOfTopicSettings,
+  kafkaNamesIn,
+  TOPIC_SETTINGS,
+  type TopicSettings,
+} from "../base/topics.ts";
 import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
 import { firstKept, NOTHING_KEPT, type Partition, type Topic } from "./topic.ts";
 
@@ -193,6 +198,12 @@ function putTopic(writer: FieldWriter, topic: Topic): void {
 function changedSettings(settings: TopicSettings): string {
   const names = Object.keys(TOPIC_SETTINGS) as (keyof TopicSettings)[];
   const changed = names.filter((name) => settings[name] !== TOPIC_SETTINGS[name]);
+  // Sorted, so that the bytes do not depend on whether a member began from a checkpoint.
+  changed.push(
+    ...kafkaNamesIn(settings)
+      .filter((name) => settings[name] !== null)
+      .sort(),
+  );
   if (changed.length === 0) return "";
   return JSON.stringify(Object.fromEntries(changed.map((name) => [name, settings[name]])));
 }

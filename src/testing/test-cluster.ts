@@ -19,13 +19,15 @@ export interface ClusterOptions {
   readonly nodes?: number;
   /** The topics to create, each with its number of partitions. */
   readonly topics?: Readonly<Record<string, number>>;
+  /** Serves Kafka clients at `kafkaBrokers`, and creates their topics on first use. */
+  readonly kafka?: boolean;
   /** The minimum time without a leader before an election. Default: 300. */
   readonly electionTimeoutMs?: number;
   /** Receives what the nodes would log. */
   readonly onNotice?: (notice: Notice, node: string) => void;
 }
 
-const OPTIONS = ["nodes", "topics", "electionTimeoutMs", "onNotice"];
+const OPTIONS = ["nodes", "topics", "kafka", "electionTimeoutMs", "onNotice"];
 const NODES_MAX = 7;
 const LEADER_WAIT_MS = 30_000;
 const POLL_MS = 5;
@@ -36,7 +38,7 @@ const ATTEMPTS = 5;
 export async function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
   checkOptions(options);
   for (let attempt = 1; ; attempt++) {
-    const ports = await findFreePorts(options.nodes ?? 1);
+    const ports = await findFreePorts((options.nodes ?? 1) * (options.kafka ? 2 : 1));
     const cluster = new TestCluster(await mkdtemp(path.join(tmpdir(), "cairn-")), ports, options);
     try {
       for (const name of cluster.names) await cluster.restart(name);
@@ -68,6 +70,8 @@ export class TestCluster {
   readonly names: readonly string[];
   /** For `connect({ addresses })`. No credentials are needed. */
   readonly addresses: readonly string[];
+  /** Plaintext listeners, in the order of `names`; empty without the option `kafka`. */
+  readonly kafkaBrokers: string[];
   /** Closed with the cluster. */
   readonly client: CairnClient;
   /** Has a data directory for each node. It is removed with the cluster. */
@@ -83,7 +87,9 @@ export class TestCluster {
   constructor(directory: string, ports: readonly number[], options: ClusterOptions) {
     this.directory = directory;
     this.#options = options;
-    this.addresses = ports.map((port) => `127.0.0.1:${port}`);
+    const addresses = ports.map((port) => `127.0.0.1:${port}`);
+    this.kafkaBrokers = addresses.splice(options.nodes ?? 1);
+    this.addresses = addresses;
     this.names = this.addresses.map((_, nth) => `n${nth + 1}`);
     this.client = connect({ addresses: this.addresses });
   }
@@ -163,12 +169,18 @@ export class TestCluster {
   }
 
   #configOf(name: string): AgentConfig {
+    const broker = this.kafkaBrokers[this.names.indexOf(name)];
     const settings = {
       "node-name": name,
       "data-dir": path.join(this.directory, name),
       "cluster-id": this.#id,
       "election-timeout-ms": this.#options.electionTimeoutMs ?? 300,
       peers: Object.fromEntries(this.names.map((peer, nth) => [peer, this.addresses[nth]])),
+      ...(broker && {
+        "kafka-addr": broker,
+        "kafka-plaintext": true,
+        "kafka-auto-create-topics": true,
+      }),
     };
     return loadAgentConfig(settings, {}, { originOf: () => "startCluster", securesLinks: true });
   }

@@ -33,6 +33,7 @@ export async function startNode(
   });
   try {
     await node.listen();
+    await node.servers.listen();
     node.host.start();
     if (await node.untilServing()) return node;
     const end = await node.stopped;

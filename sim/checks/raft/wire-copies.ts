@@ -5,6 +5,7 @@ import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import { encodeCompacted } from "../../../src/node/peers/wire/compaction-wire.ts";
 import { encodeDigest } from "../../../src/node/peers/wire/digest-wire.ts";
+import { encodeForward } from "../../../src/node/peers/wire/forward-wire.ts";
 import { encodeFrame } from "../../../src/node/peers/wire/frame-wire.ts";
 import { RouteBytes } from "../../../src/node/peers/wire/head.ts";
 import { encodeRaft } from "../../../src/node/peers/wire/raft-wire.ts";
@@ -85,6 +86,8 @@ function encode(decoded: PeerMessage): Uint8Array[] {
       return encodeFrame(route, decoded.message);
     case "refill":
       return encodeRefill(route, decoded.message);
+    case "forward":
+      return encodeForward(route, decoded.message);
     case "compacted":
       return encodeCompacted(route, decoded.message);
   }

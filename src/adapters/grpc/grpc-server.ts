@@ -23,6 +23,8 @@ export interface GrpcServerOptions {
   /** Larger requests are refused with RESOURCE_EXHAUSTED before they are read. */
   readonly messageBytesMax: number;
   readonly connectionsMax: number;
+  /** Connections to another port that count towards that limit. */
+  readonly otherConnections?: () => number;
   /** Concurrent calls of one connection. */
   readonly callsMax: number;
   /** Unary answers that one connection has not read. Further calls are refused. */
@@ -138,8 +140,8 @@ export class GrpcServer {
   /** Serves a connection. Bytes that were read from it must have been put back with `unshift`. */
   inject(socket: Socket): void {
     socket.on("error", () => socket.destroy());
-    const { connectionsMax } = this.#options;
-    if (this.#isClosed || this.#connections.size >= connectionsMax) {
+    const { connectionsMax, otherConnections = () => 0 } = this.#options;
+    if (this.#isClosed || this.#connections.size + otherConnections() >= connectionsMax) {
       const why = `more than ${connectionsMax} connections of clients`;
       if (!this.#isClosed) this.#refuse(why, socket.remoteAddress ?? null);
       socket.destroy();

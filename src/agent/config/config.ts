@@ -54,6 +54,8 @@ export interface AgentConfig {
   readonly aclPolicyFile: string | null;
   /** Null: no REST server. */
   readonly rest: { readonly host: string; readonly port: number } | null;
+  /** Null: no listener for Kafka clients. */
+  readonly kafka: KafkaConfig | null;
   /** Also sets the fields of consumed records that Loghouse's clients read. */
   readonly forLoghouse: boolean;
   /** Null: no metrics server. */
@@ -76,6 +78,16 @@ export interface AgentConfig {
   readonly backup: BackupConfig | null;
   readonly stopTimeoutMs: number;
   readonly logLevel: "debug" | "info" | "warn" | "error";
+}
+
+export interface KafkaConfig {
+  readonly host: string;
+  readonly port: number;
+  /** host:port. */
+  readonly advertised: string;
+  readonly isPlaintext: boolean;
+  readonly usersFile: string | null;
+  readonly createsTopics: boolean;
 }
 
 /** Scheduled backups to object storage, from which an empty node also starts. */
@@ -317,6 +329,7 @@ function buildConfig(settings: Settings, securesLinks: boolean): AgentConfig | n
     aclModelFile: take<string>("acl-model-file") ?? null,
     aclPolicyFile: take<string>("acl-policy-file") ?? null,
     rest: take<{ host: string; port: number }>("rest-addr") ?? null,
+    kafka: buildKafka(settings, place?.address ?? "", serverTls !== null || securesLinks),
     forLoghouse: settings.valueOf<boolean>("loghouse"),
     metrics: take<{ host: string; port: number }>("metrics-addr") ?? null,
     limits: take<Limits>("limits") ?? DEFAULT_LIMITS,
@@ -343,6 +356,36 @@ function buildConfig(settings: Settings, securesLinks: boolean): AgentConfig | n
   const older = settings.takeOtherwise<string>("cluster-id");
   const isOlder = older !== undefined && clusterIdOfLog(rest.dataDir) === older;
   return { ...place, ...rest, ...(isOlder ? { clusterId: older } : {}) };
+}
+
+function buildKafka(settings: Settings, ownAddress: string, hasTls: boolean): KafkaConfig | null {
+  const listen = settings.take<{ host: string; port: number }>("kafka-addr");
+  for (const key of settings.values.keys()) {
+    if (key.startsWith("kafka-") && !settings.values.has("kafka-addr"))
+      settings.refuse(key, "needs kafka-addr");
+  }
+  if (listen === undefined) return null;
+  const ownHost = isUnspecified(listen.host) ? splitAddress(ownAddress)?.host : undefined;
+  const { host, port } = settings.take<typeof listen>("kafka-advertised-addr") ?? {
+    ...listen,
+    host: ownHost ?? listen.host,
+  };
+  const advertised = `${bracketed(host)}:${port}`;
+  if (isUnspecified(host) || Buffer.byteLength(advertised) > 255) {
+    settings.refuse(
+      "kafka-advertised-addr",
+      `clients cannot connect to ${host}: give an address of this node`,
+    );
+  }
+  const isPlaintext = settings.take<boolean>("kafka-plaintext") ?? !hasTls;
+  const usersFile = settings.take<string>("kafka-users-file") ?? null;
+  const needsTls = "needs TLS: give the node certificates, and turn plaintext off";
+  if (!isPlaintext && !hasTls) settings.refuse("kafka-plaintext", "is off, so set certs-dir");
+  if (isPlaintext && !isLoopback(listen.host))
+    settings.refuse("kafka-addr", `any address but loopback ${needsTls}`);
+  if (isPlaintext && usersFile !== null) settings.refuse("kafka-users-file", needsTls);
+  const createsTopics = settings.take<boolean>("kafka-auto-create-topics") ?? false;
+  return { ...listen, advertised, isPlaintext, usersFile, createsTopics };
 }
 
 function buildBackup(settings: Settings): BackupConfig | null {
@@ -467,6 +510,10 @@ function advertisedAddress(settings: Settings, listenHost: string): BindAddress 
 /** Servers listen there for all addresses of the machine. */
 export function isUnspecified(host: string): boolean {
   return host === "0.0.0.0" || host === "::";
+}
+
+export function isLoopback(host: string): boolean {
+  return /^127(\.\d{1,3}){3}$/.test(host) || host === "::1" || host === "localhost";
 }
 
 interface GossipPlace {

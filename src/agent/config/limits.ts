@@ -14,15 +14,15 @@ const MIB = 1024 * KIB;
 const GIB = 1024 * MIB;
 
 export const LIMITS = {
-  /** Client connections to the gRPC port, including TLS handshakes in progress. */
+  /** Client connections to the gRPC and Kafka ports, including TLS handshakes in progress. */
   connections: { standard: 4096, low: 1, high: 65_536 },
-  /** Connections to that port that have sent nothing yet. */
+  /** Connections to the gRPC port that have sent nothing yet. */
   "silent-connections": { standard: 256, low: 1, high: 65_536 },
   /** Connections from peers. */
   "peer-connections": { standard: 256, low: 8, high: 65_536 },
   /** How long a new connection may send nothing. */
   "first-byte-ms": { standard: 5000, low: 10, high: 600_000 },
-  /** How long a TLS handshake may take, on every port. */
+  /** How long a TLS handshake may take, on every port; SASL gets as long again. */
   "handshake-ms": { standard: 10_000, low: 10, high: 600_000 },
   /** A connection without calls is closed after this time. */
   "idle-ms": { standard: 900_000, low: 1000, high: 86_400_000 },
@@ -44,7 +44,7 @@ export const LIMITS = {
   "unread-bytes": { standard: 64 * MIB, low: 64 * KIB, high: 4 * GIB },
   /** How much a stream reads ahead of its consumer. */
   "read-ahead-bytes": { standard: 256 * KIB, low: 1024, high: 64 * MIB },
-  /** Appends in progress per stream. */
+  /** Appends in progress per stream or Kafka connection. */
   "stream-window": { standard: 256, low: 1, high: 65_536 },
   /** Timeout of an append or a read. */
   "request-ms": { standard: 10_000, low: 10, high: 600_000 },
@@ -56,6 +56,10 @@ export const LIMITS = {
   "rest-body-bytes": { standard: 64 * MIB, low: 64 * KIB, high: 4 * GIB },
   /** How long a REST request may take to arrive. */
   "rest-request-ms": { standard: 30_000, low: 10, high: 600_000 },
+  /** Size of one Kafka request. */
+  "kafka-request-bytes": { standard: 100 * MIB, low: 64 * KIB, high: GIB },
+  /** How long a Kafka request above 16 KiB may take to arrive. */
+  "kafka-request-ms": { standard: 30_000, low: 10, high: 600_000 },
 } as const satisfies Readonly<Record<string, Limit>>;
 
 export type LimitName = keyof typeof LIMITS;

@@ -9,7 +9,7 @@ import { replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { FileWatch } from "../../adapters/disk/file-watch.ts";
 import { clusterIdOf } from "../../agent/config/member-names.ts";
 import { PROFILE_PATH } from "../../client/profile.ts";
-import { CommandError, describeError } from "../../console/exit.ts";
+import { CommandError, describeError, EXIT } from "../../console/exit.ts";
 import { onStopSignal, onTerminalClosed } from "../../console/signals.ts";
 import { Output, paint, printNote } from "../../console/terminal.ts";
 import { endOffsetOf, findTarget, withClient } from "../connect.ts";
@@ -17,16 +17,20 @@ import { type ConsoleServer, serveConsole } from "../console/server.ts";
 import { programName, quoted } from "../hints.ts";
 import { writeProfile } from "../profile.ts";
 import { type DemoText, readText } from "./demo-text.ts";
-import { LocalCluster } from "./local-cluster.ts";
+import { isFree } from "./free-ports.ts";
+import { LOCAL_HOST, LOCAL_MEMBERS, LocalCluster } from "./local-cluster.ts";
 
 export interface DevFlags {
   readonly dir: string;
   readonly fresh?: boolean;
+  /** The first port, or true for the usual one. */
+  readonly kafka?: string | true;
   readonly startAgain?: boolean;
   readonly json?: boolean;
 }
 
 const ELECTION_TIMEOUT_MS = 500;
+const KAFKA_PORT = 9092;
 /** `cairn dev --start-again` creates this file for the running `cairn dev`, which removes it. */
 const REQUEST_FILE = "start-again";
 
@@ -53,7 +57,9 @@ async function runCluster(profileFile: string, mainFile: string, flags: DevFlags
     onStopSignal(() => resolve(null));
     onTerminalClosed(() => resolve(null));
   });
+  const kafkaBrokers = await findKafkaBrokers(flags);
   const cluster = await LocalCluster.create({
+    kafkaBrokers,
     folder,
     mainFile,
     clusterId: clusterIdOf("development"),
@@ -71,7 +77,14 @@ async function runCluster(profileFile: string, mainFile: string, flags: DevFlags
     if (endOffset === null) return;
     const text = findText(mainFile);
     page = await serveConsole(findTarget({ profile: profileFile }), 0);
-    const shown = { url: page.url, index: ready[0]?.index ?? "", endOffset, profileFile, text };
+    const shown = {
+      url: page.url,
+      index: ready[0]?.index ?? "",
+      endOffset,
+      profileFile,
+      text,
+      kafkaBrokers,
+    };
     if (flags.json === true) await printJson(cluster, shown);
     else await printLines(cluster, shown);
     const request = path.join(folder, REQUEST_FILE);
@@ -87,6 +100,20 @@ async function runCluster(profileFile: string, mainFile: string, flags: DevFlags
     page?.close();
     await cluster.stopAll();
   }
+}
+
+async function findKafkaBrokers({ kafka }: DevFlags): Promise<string[]> {
+  if (kafka === undefined) return [];
+  const first = kafka === true ? KAFKA_PORT : Number(kafka);
+  const ports = LOCAL_MEMBERS.map((_, nth) => first + nth);
+  if (!ports.every((port) => Number.isInteger(port) && port > 0 && port <= 65_535)) {
+    throw new CommandError(`--kafka: expected the first of three ports, got ${kafka}`, EXIT.usage);
+  }
+  for (const port of ports) {
+    if (await isFree(port, LOCAL_HOST)) continue;
+    throw new CommandError(`cannot listen on port ${port}: choose three others with --kafka PORT`);
+  }
+  return ports.map((port) => `${LOCAL_HOST}:${port}`);
 }
 
 /** What the death of a node means, and how it is started again. */
@@ -164,12 +191,18 @@ interface Shown {
   readonly endOffset: number;
   readonly profileFile: string;
   readonly text: DemoText;
+  readonly kafkaBrokers: readonly string[];
 }
 
 async function printJson(cluster: LocalCluster, shown: Shown): Promise<void> {
   const { index, endOffset, profileFile: profile } = shown;
-  const nodes = cluster.names.map((name) => {
-    return { name, address: cluster.addressOf(name), pid: cluster.pidOf(name) };
+  const nodes = cluster.names.map((name, nth) => {
+    return {
+      name,
+      address: cluster.addressOf(name),
+      pid: cluster.pidOf(name),
+      kafka: shown.kafkaBrokers[nth],
+    };
   });
   const output = new Output();
   await output.line(JSON.stringify({ nodes, index, endOffset, profile, console: shown.url }));
@@ -190,6 +223,9 @@ async function printLines(cluster: LocalCluster, shown: Shown): Promise<void> {
   const lines = [
     `${paint("green", "three nodes are up", process.stdout)}   ${nodes}`,
     `index: ${index}; profile: ${profile}; subjects: root, nobody; logs: .cairn/n1.log, ...`,
+    ...(shown.kafkaBrokers.length > 0
+      ? [`Kafka brokers: ${bold(shown.kafkaBrokers.join(","))}`]
+      : []),
     `console: ${shown.url}`,
     "",
     "Try in another terminal, in this folder, with this or any other file:",

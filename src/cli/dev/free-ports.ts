@@ -27,7 +27,7 @@ export async function findFreePorts(count: number, host = "127.0.0.1"): Promise<
   return [...found];
 }
 
-function isFree(port: number, host: string): Promise<boolean> {
+export function isFree(port: number, host: string): Promise<boolean> {
   return new Promise((resolve) => {
     const probe = createServer();
     probe.on("error", () => resolve(false));

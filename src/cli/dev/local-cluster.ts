@@ -39,6 +39,8 @@ export interface LocalClusterOptions {
   readonly nodeFlags?: readonly string[];
   readonly clusterId: string;
   readonly electionTimeoutMs: number;
+  /** The plaintext Kafka listener of each member. */
+  readonly kafkaBrokers?: readonly string[];
   /** Called when an agent exits unexpectedly. */
   readonly died: (name: string, line: string) => void;
 }
@@ -198,7 +200,16 @@ export class LocalCluster {
     };
     const { CAIRN_INDEX: index } = process.env;
     if (index !== undefined && index !== "") flags["index"] = index;
-    return ["agent", ...Object.entries(flags).flatMap(([key, value]) => [`--${key}`, value])];
+    const broker = this.#options.kafkaBrokers?.[this.names.indexOf(member.name)];
+    const kafka =
+      broker === undefined
+        ? []
+        : ["--kafka-addr", broker, "--kafka-plaintext", "--kafka-auto-create-topics"];
+    return [
+      "agent",
+      ...Object.entries(flags).flatMap(([key, value]) => [`--${key}`, value]),
+      ...kafka,
+    ];
   }
 }
 

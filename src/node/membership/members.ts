@@ -5,7 +5,7 @@ import { instanceOf, type Member, type Membership, nameOf } from "../../base/clu
 import type { MemberId, NodeId } from "../../base/ids.ts";
 import type { PeerStatus, RaftStatus } from "../../raft/protocol.ts";
 import type { Greeting } from "../peers/links.ts";
-import type { MemberAddress } from "../protocol.ts";
+import type { MemberAddress, NodeOptions } from "../protocol.ts";
 import { isOtherInstance } from "./change-plan.ts";
 
 export function addressesOf({ members }: Membership): MemberAddress[] {
@@ -33,13 +33,15 @@ export function membersOf(
   membership: Membership,
   raft: RaftStatus | null,
   greetings: readonly Greeting[],
-  own: Member | null,
+  own: (Member & Pick<NodeOptions, "kafkaAddress">) | null,
 ): MemberInfo[] {
   return membership.members.map(({ id, address: written }) => {
     const address = addressNow({ id, address: written }, greetings, own);
     const peer = raft?.peers.find((each) => each.peer === id);
     const leads = raft?.role === "leader";
     const lag = raft?.self === id && leads ? 0 : null;
+    const greeting = greetings.find(({ member }) => member === id);
+    const kafkaAddress = (own?.id === id ? own : greeting?.clusterInfo)?.kafkaAddress;
     return {
       id: nameOf(id),
       address,
@@ -48,8 +50,9 @@ export function membersOf(
       standing: standingOf(membership, id),
       lag: peer === undefined || raft === null ? lag : raft.lastIndex - peer.matchIndex,
       replication: replicationTo(peer),
-      isUp: raft?.self === id || greetings.some(({ member }) => member === id),
+      isUp: raft?.self === id || greeting !== undefined,
       answersAs: answersAs(id, greetings),
+      ...(kafkaAddress === undefined ? {} : { kafkaAddress }),
     };
   });
 }

@@ -4,6 +4,7 @@ import { unreachable } from "../../base/assert.ts";
 import type { Answer, ClientRequest } from "../../base/client-requests.ts";
 import type { Draft, EntryHead } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
+import { KAFKA_LEVEL } from "../../base/features.ts";
 import {
   after,
   type Instant,
@@ -12,6 +13,7 @@ import {
   type NodeId,
   type RequestId,
 } from "../../base/ids.ts";
+import { hasKafkaSettings } from "../../base/topics.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Administration, AdminRequest } from "../membership/administration.ts";
 import type { OutputDraft } from "../output.ts";
@@ -22,6 +24,7 @@ import { type Backups, ENTRY_REPAIRED } from "./backups.ts";
 import { hasCompactedEntry } from "./compacted-entries.ts";
 import type { ConsumerGroups } from "./consumer-groups.ts";
 import type { Fetches, FetchRequest } from "./fetches.ts";
+import type { Forwarding } from "./forwarding.ts";
 import { groupsAnswer, partitionsAnswer } from "./group-reads.ts";
 import type { ReadIndexRequest, Reads } from "./reads.ts";
 
@@ -34,6 +37,7 @@ const READER_REMEMBERED = millis(1000);
 export interface RequestParts {
   readonly replica: Replica;
   readonly appends: Appends;
+  readonly forwarding: Forwarding;
   readonly fetches: Fetches;
   readonly reads: Reads;
   readonly backups: Backups;
@@ -179,10 +183,10 @@ export class Requests implements Duty {
   }
 
   #append(now: Instant, request: AppendRequest): void {
-    const { appends, standing } = this.#parts;
+    const { appends, forwarding, standing } = this.#parts;
     const fault = standing.notServing() ?? this.#refusalOf(now, request.draft);
     if (fault !== null) appends.refuse(request.requestId, fault);
-    else appends.request(now, request, this.#notLeader);
+    else if (!forwarding.maybeForward(now, request)) appends.request(now, request, this.#notLeader);
   }
 
   /** Why the leader refuses a newer format, or a change of topics or groups, before the log is asked. */
@@ -195,6 +199,8 @@ export class Requests implements Duty {
     // reported that it can read one.
     const nodes = replica.state.topics.isUsed ? [] : standing.withoutTopics();
     if (nodes.length > 0) return { code: "topics-unsupported", nodes: nodes.join(", ") };
+    if (control.kind === "topic" && hasKafkaSettings(control.change))
+      return standing.featureFault(KAFKA_LEVEL);
     // A member that commits offsets is alive, and a member that was removed is refused at once.
     const commits = control.kind === "group" && control.change.kind === "commit";
     return commits ? groups.refusalOf(now, control.change) : null;

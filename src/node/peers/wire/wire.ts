@@ -24,6 +24,7 @@ import type { RaftMessage } from "../../../raft/protocol.ts";
 import type { ClusterInfo, LogReach } from "../cluster-info.ts";
 import { COMPACTED, type CompactionMessage, decodeCompacted } from "./compaction-wire.ts";
 import { DIGEST, type DigestMessage, decodeDigest } from "./digest-wire.ts";
+import { decodeForward, FORWARD, type ForwardMessage } from "./forward-wire.ts";
 import { decodeFrameMessage, type FrameMessage, isFrameType } from "./frame-wire.ts";
 import {
   beginHead,
@@ -110,6 +111,7 @@ export type PeerPayload =
   | { readonly kind: "digest"; readonly route: Route; readonly message: DigestMessage }
   | { readonly kind: "frame"; readonly route: Route; readonly message: FrameMessage }
   | { readonly kind: "refill"; readonly route: Route; readonly message: RefillMessage }
+  | { readonly kind: "forward"; readonly route: Route; readonly message: ForwardMessage }
   | { readonly kind: "compacted"; readonly route: Route; readonly message: CompactionMessage };
 
 export type PeerMessage =
@@ -159,7 +161,7 @@ function featuresOf({ awaits, givesEntries, toCopy, knowsTopics }: Hello): numbe
 
 /**
  * u8 flags, the identity if there is one, u8 names, each with its length before it, and how far the
- * log reaches.
+ * log reaches. With a Kafka listener, u8 length and its address follow.
  */
 function encodeClusterInfo(clusterInfo: HelloClusterInfo | undefined): Uint8Array {
   if (clusterInfo === undefined) return new Uint8Array(0);
@@ -175,7 +177,15 @@ function encodeClusterInfo(clusterInfo: HelloClusterInfo | undefined): Uint8Arra
   const begin = new Uint8Array(founding === null ? 1 : 1 + FOUNDING_BYTES);
   begin[0] = flags;
   if (founding !== null) putFounding(begin, 1, founding);
-  return concat([begin, new Uint8Array([names.length]), ...named, encodeReach(clusterInfo.reach)]);
+  const kafka = encodeUtf8(clusterInfo.kafkaAddress ?? "");
+  const end = kafka.length === 0 ? [] : [new Uint8Array([kafka.length]), kafka];
+  return concat([
+    begin,
+    new Uint8Array([names.length]),
+    ...named,
+    encodeReach(clusterInfo.reach),
+    ...end,
+  ]);
 }
 
 function encodeReach(reach: LogReach | undefined): Uint8Array {
@@ -252,6 +262,10 @@ export function decodeMessage(
       ? malformed("refill")
       : { kind: "refill", route: route.route, message: refill };
   }
+  if (type === FORWARD) {
+    const message = frame.length === headLength ? decodeForward(frame.subarray(at)) : null;
+    return message ? { kind: "forward", route: route.route, message } : malformed("forward");
+  }
   if (type === COMPACTED) {
     const message = frame.length === headLength ? decodeCompacted(fields) : null;
     return message === null
@@ -312,6 +326,8 @@ function decodeClusterInfo(
     at = end;
   }
   const reach = decodeReach(bytes.subarray(at));
+  at += REACH_BYTES;
+  const kafkaAddress = decodeUtf8(bytes.subarray(at + 1, at + 1 + (bytes[at] ?? 0)));
   return {
     clusterId,
     isClusterIdGiven: (flags & ID_GIVEN) !== 0,
@@ -320,6 +336,7 @@ function decodeClusterInfo(
     founding,
     members,
     ...(reach === null ? {} : { reach }),
+    ...(kafkaAddress ? { kafkaAddress } : {}),
     ...(levels === 0 ? {} : { levels: { committed: levels >> 4, accepted: levels & 15 } }),
   };
 }

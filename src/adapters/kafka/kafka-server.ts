@@ -1,0 +1,158 @@
+// The listener for Kafka clients: it joins sockets, TLS and timers to the broker of src/kafka.
+
+import { randomInt } from "node:crypto";
+import { createServer, type Server, type Socket } from "node:net";
+import type { TLSSocket } from "node:tls";
+import { Broker, type BrokerLimits } from "../../kafka/broker/broker.ts";
+import type { Transport } from "../../kafka/broker/connection.ts";
+import type { BrokerContext } from "../../kafka/broker/handler.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import { listenOn } from "../listening.ts";
+import { RefusalLog } from "../refusal-log.ts";
+import { SharedInterval } from "../shared-interval.ts";
+import { subjectOf } from "../subject.ts";
+import { type ServerTls, TlsAcceptor } from "../tls-acceptor.ts";
+import { type Observers, watcherOf } from "./request-watcher.ts";
+import { Sasl } from "./sasl.ts";
+import type { Users } from "./users.ts";
+
+/** The subject of all clients of a plaintext listener. */
+const PLAINTEXT_SUBJECT = "root";
+const EXPIRE_EVERY_MS = 1000;
+const KEEPALIVE_MS = 30_000;
+/** How long a closed connection may take to deliver its last responses. */
+const LINGER_MS = 2000;
+
+export interface KafkaServerOptions {
+  readonly host: string;
+  readonly port: number;
+  readonly tls: ServerTls | null;
+  /** With users, clients need no certificate. */
+  readonly users: (() => Users) | null;
+  readonly limits: BrokerLimits;
+  /** Whether the node accepts another client connection. */
+  readonly hasRoom: () => boolean;
+  readonly telemetry: Telemetry;
+  readonly observers: Observers | null;
+}
+
+export class KafkaServer {
+  readonly #options: KafkaServerOptions;
+  readonly #broker: Broker;
+  readonly #server: Server;
+  readonly #acceptor: TlsAcceptor | null;
+  readonly #refusals: RefusalLog;
+  readonly #expiring: SharedInterval;
+  readonly #sockets = new Set<Socket>();
+
+  constructor(context: Omit<BrokerContext, "after" | "random">, options: KafkaServerOptions) {
+    const { tls, users, limits, telemetry, observers } = options;
+    this.#options = options;
+    this.#refusals = new RefusalLog(telemetry);
+    this.#broker = new Broker({ ...context, after, random: () => randomInt(2 ** 32) }, limits, {
+      passwords: users && new Sasl(users),
+      watcher: observers && watcherOf(observers),
+      disconnected: ({ host, subject }, why) =>
+        this.#refusals.warn("kafka-connection-closed", { remote: host, subject, why }),
+      failed(error) {
+        const facts = { stack: (error as Error).stack ?? String(error) };
+        telemetry.notice({ level: "error", what: "kafka-request-failed", facts });
+      },
+    });
+    this.#acceptor =
+      tls &&
+      new TlsAcceptor({
+        tls,
+        protocols: [],
+        isCertificateOptional: users !== null,
+        handshakeMsMax: limits.authenticationMsMax,
+        opened: (socket: TLSSocket) => this.#serve(socket, subjectOf(socket.getPeerCertificate())),
+        refused: (why, remote) => this.#refuse(why, remote),
+      });
+    this.#server = createServer(
+      { noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEPALIVE_MS },
+      (socket) => this.#admit(socket),
+    );
+    this.#expiring = new SharedInterval(EXPIRE_EVERY_MS, () => this.#broker.expire());
+  }
+
+  /** Open connections, including those in a TLS handshake. */
+  get connections(): number {
+    return this.#sockets.size;
+  }
+
+  listen(): Promise<number> {
+    return listenOn(this.#server, this.#options, ({ message }) => this.#refuse(message, null));
+  }
+
+  replaceCertificates(tls: ServerTls): void {
+    this.#acceptor?.replace(tls);
+  }
+
+  /** Gives appends in progress up to `graceMs` for their responses. */
+  async close(graceMs: number): Promise<void> {
+    this.#expiring.stop();
+    this.#broker.finish();
+    const cancel = after(graceMs, () => {
+      for (const socket of this.#sockets) socket.destroy();
+    });
+    await new Promise((resolve) => this.#server.close(resolve));
+    cancel();
+  }
+
+  #admit(socket: Socket): void {
+    socket.on("error", () => socket.destroy());
+    if (!this.#options.hasRoom()) {
+      this.#refuse("too many connections of clients (connections)", socket.remoteAddress ?? null);
+      socket.destroy();
+      return;
+    }
+    this.#sockets.add(socket);
+    socket.once("close", () => this.#sockets.delete(socket));
+    if (this.#acceptor === null) this.#serve(socket, PLAINTEXT_SUBJECT);
+    else this.#acceptor.take(socket);
+  }
+
+  #serve(socket: Socket, subject: string | null): void {
+    const client = { host: socket.remoteAddress ?? "", port: socket.remotePort ?? 0, subject };
+    const connection = this.#broker.accept(client, transportOf(socket));
+    socket.allowHalfOpen = true;
+    socket.on("data", (chunk: Buffer) => connection.received(chunk));
+    socket.on("drain", () => connection.drained());
+    socket.on("end", () => connection.ended());
+    socket.on("close", () => connection.close());
+  }
+
+  #refuse(why: string, remote: string | null): void {
+    this.#refusals.warn("client-connection-refused", { remote, why });
+  }
+}
+
+function transportOf(socket: Socket): Transport {
+  const flush = (): void => socket.uncork();
+  return {
+    write(parts) {
+      // PERF: the responses to one commit leave in one system call.
+      if (socket.writableCorked === 0) {
+        socket.cork();
+        process.nextTick(flush);
+      }
+      for (const part of parts) socket.write(part);
+      return !socket.writableNeedDrain;
+    },
+    setPaused: (isPaused) => (isPaused ? socket.pause() : socket.resume()),
+    close() {
+      if (socket.destroyed) return;
+      socket.destroySoon();
+      socket.once(
+        "close",
+        after(LINGER_MS, () => socket.destroy()),
+      );
+    },
+  };
+}
+
+function after(delayMs: number, task: () => void): () => void {
+  const timer = setTimeout(task, delayMs);
+  return () => clearTimeout(timer);
+}

@@ -1,0 +1,231 @@
+// DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. The configuration of brokers is
+// read-only, and has the few names that tools look for.
+
+import type { TopicSettings } from "../../../base/topics.ts";
+import { DESCRIBE } from "../../../service/access.ts";
+import { ERROR } from "../../protocol/error-codes.ts";
+import type { Item, RequestOf } from "../../protocol/schema.ts";
+import {
+  AlterConfigs,
+  DescribeConfigs,
+  IncrementalAlterConfigs,
+} from "../../protocol/topic-apis.ts";
+import { type Catalogue, currentTopics } from "../cluster.ts";
+import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
+import {
+  changeTopic,
+  OK,
+  REPEATED,
+  type Result,
+  refusalOfAdmin,
+  refusalOfName,
+  refused,
+  resultOf,
+  resultsOf,
+  unknownTopic,
+} from "./results.ts";
+import {
+  type ConfigValues,
+  overrideOf,
+  SOURCE,
+  settingsOf,
+  TOPIC_CONFIGS,
+  TYPE,
+} from "./topic-configs.ts";
+
+const [TOPIC, BROKER] = [2, 4];
+const [SET, DELETE, APPEND, SUBTRACT] = [0, 1, 2, 3];
+
+interface Resource {
+  readonly resourceType: number;
+  readonly resourceName: string;
+}
+
+interface Described {
+  readonly name: string;
+  readonly value: string;
+  readonly configType: number;
+  readonly configSource: number;
+  readonly readOnly: boolean;
+}
+
+type Defaults = Readonly<Record<string, number>>;
+type Alteration = Item<RequestOf<typeof IncrementalAlterConfigs>["resources"]>;
+
+export const CONFIG_HANDLERS: readonly Handler[] = [
+  serve(DescribeConfigs, describeConfigs),
+  serve(IncrementalAlterConfigs, (request, call) => alterConfigs(request, [], call)),
+  // The older API replaces the whole configuration.
+  serve(AlterConfigs, ({ resources: given, validateOnly }, call) => {
+    const resources = given.map(({ configs, ...resource }) => {
+      return {
+        ...resource,
+        configs: configs.map((config) => ({ ...config, configOperation: SET })),
+      };
+    });
+    const resets = [...TOPIC_CONFIGS.keys()].map((name) => ({ name, value: null }));
+    return alterConfigs({ resources, validateOnly }, resets, call);
+  }),
+];
+
+/** The defaults that depend on the cluster. */
+export function defaultsOf({ service }: Call): Defaults {
+  const voters = service.status()?.members.filter(({ standing }) => standing === "voter") ?? [];
+  return {
+    "max.message.bytes": service.options.recordBytesMax,
+    "min.insync.replicas": (voters.length >> 1) + 1,
+  };
+}
+
+export function topicConfigsOf(settings: TopicSettings, defaults: Defaults): Described[] {
+  return [...TOPIC_CONFIGS].map(([name, { type, standard }]) => {
+    const own = overrideOf(settings, name);
+    const configSource = own === null ? SOURCE.default : SOURCE.topic;
+    return {
+      name,
+      value: own ?? String(defaults[name] ?? standard),
+      configType: type,
+      configSource,
+      readOnly: false,
+    };
+  });
+}
+
+function brokerConfigsOf(
+  id: string,
+  { cluster }: Catalogue,
+  defaults: Defaults,
+  call: Call,
+): Described[] | Result {
+  const fault = call.service.access.refusal(call.caller, DESCRIBE);
+  if (fault !== null) return { ...resultOf(fault), errorCode: ERROR.clusterAuthorizationFailed };
+  // The empty name asks for what was changed for all brokers.
+  if (id === "") return [];
+  if (!cluster.replicas.some((known) => `${known}` === id))
+    return refused(ERROR.invalidRequest, `no broker has the id ${id}`);
+  const rows = [
+    ["auto.create.topics.enable", TYPE.boolean, call.createsTopics],
+    ["broker.id", TYPE.int, id],
+    ["default.replication.factor", TYPE.int, cluster.replicas.length],
+    ["delete.topic.enable", TYPE.boolean, true],
+    ["log.cleanup.policy", TYPE.list, "delete"],
+    ["log.message.timestamp.type", TYPE.string, "CreateTime"],
+    ["log.retention.bytes", TYPE.long, -1],
+    ["log.retention.ms", TYPE.long, -1],
+    ["message.max.bytes", TYPE.int, defaults["max.message.bytes"]],
+    ["min.insync.replicas", TYPE.int, defaults["min.insync.replicas"]],
+    ["node.id", TYPE.int, id],
+    ["num.partitions", TYPE.int, 1],
+  ] as const;
+  return rows.map(([name, configType, value]) => ({
+    name,
+    value: `${value}`,
+    configType,
+    configSource: SOURCE.broker,
+    readOnly: true,
+  }));
+}
+
+async function describeConfigs(
+  { resources, includeSynonyms }: RequestOf<typeof DescribeConfigs>,
+  call: Call,
+): Promise<Reply<typeof DescribeConfigs>> {
+  const known = await currentTopics(
+    call,
+    resources.map(({ resourceName }) => resourceName),
+  );
+  if (known instanceof Disconnect) return known;
+  const defaults = defaultsOf(call);
+  const describe = ({ resourceType, resourceName: name }: Resource): Described[] | Result => {
+    if (resourceType === BROKER) return brokerConfigsOf(name, known, defaults, call);
+    if (resourceType !== TOPIC)
+      return refused(ERROR.invalidRequest, "only topics and brokers have a configuration");
+    const fault = call.service.access.refusalOfTopic(call.caller, name);
+    if (fault !== null) return resultOf(fault);
+    const topic = known.topics.get(name);
+    return topic
+      ? topicConfigsOf(topic.settings, defaults)
+      : (refusalOfName(name) ?? unknownTopic(name));
+  };
+  // Repeating a name must not multiply the response.
+  const unique = new Map(
+    resources.map((each) => [`${each.resourceType} ${each.resourceName}`, each]),
+  );
+  const results = [...unique.values()].map(({ configurationKeys: keys, ...resource }) => {
+    const all = describe(resource);
+    if (!Array.isArray(all)) return { ...resource, ...all };
+    const wanted = keys?.length ? all.filter(({ name }) => keys.includes(name)) : all;
+    const configs = wanted.map((config) => {
+      const synonyms = includeSynonyms ? [{ ...config, source: config.configSource }] : [];
+      return { ...config, synonyms, documentation: null };
+    });
+    return { ...resource, configs };
+  });
+  return { results };
+}
+
+async function alterConfigs(
+  { resources, validateOnly }: RequestOf<typeof IncrementalAlterConfigs>,
+  resets: ConfigValues,
+  call: Call,
+): Promise<Reply<typeof IncrementalAlterConfigs>> {
+  const known = await currentTopics(
+    call,
+    resources.map(({ resourceName }) => resourceName),
+  );
+  if (known instanceof Disconnect) return known;
+  const nameOf = ({ resourceType, resourceName }: Resource): Resource => ({
+    resourceType,
+    resourceName,
+  });
+  const responses = await resultsOf(
+    resources,
+    nameOf,
+    ({ resourceType, resourceName: name, configs }) => {
+      if (resourceType !== TOPIC)
+        return refused(
+          ERROR.invalidRequest,
+          "only topics can be configured here; agents have their own settings",
+        );
+      const refusal = refusalOfAdmin(name, call);
+      const topic = known.topics.get(name);
+      if (refusal !== null || topic === undefined) return refusal ?? unknownTopic(name);
+      const values = valuesAfter(configs, topic.settings);
+      if ("errorCode" in values) return values;
+      const settings = settingsOf([...resets, ...values]);
+      if (typeof settings === "string") return refused(ERROR.invalidConfig, settings);
+      return validateOnly
+        ? OK
+        : changeTopic({ kind: "configure", name, partitions: null, settings }, call);
+    },
+  );
+  return { responses };
+}
+
+function valuesAfter(
+  operations: Alteration["configs"],
+  settings: TopicSettings,
+): ConfigValues | Result {
+  const values = new Map<string, string | null>();
+  for (const { name, value, configOperation: operation } of operations) {
+    const config = TOPIC_CONFIGS.get(name);
+    if (values.has(name)) return REPEATED;
+    if (operation === DELETE) values.set(name, null);
+    else if (value === null) return refused(ERROR.invalidRequest, `${name}: the value is null`);
+    else if (operation === SET) values.set(name, value);
+    else if (operation !== APPEND && operation !== SUBTRACT)
+      return refused(ERROR.invalidRequest, `unknown operation ${operation}`);
+    else if (config?.type !== TYPE.list)
+      return refused(ERROR.invalidConfig, `${name} is not a list`);
+    else {
+      const items = new Set(itemsOf(overrideOf(settings, name) ?? config.standard));
+      for (const item of itemsOf(value)) items[operation === APPEND ? "add" : "delete"](item);
+      values.set(name, [...items].join());
+    }
+  }
+  return [...values].map(([name, value]) => ({ name, value }));
+}
+
+function itemsOf(list: string): string[] {
+  return list.match(/[^\s,]+/g) ?? [];
+}

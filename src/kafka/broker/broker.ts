@@ -1,0 +1,54 @@
+// Serves Kafka's protocol on top of the service. Its host brings connections and time: the listener
+// in src/adapters/kafka, or the simulator.
+
+import { Budget } from "./budget.ts";
+import {
+  type BrokerPorts,
+  type Client,
+  Connection,
+  type ConnectionLimits,
+  type Shared,
+  type Transport,
+} from "./connection.ts";
+import type { BrokerContext, Handler } from "./handler.ts";
+import { HANDLERS } from "./handlers.ts";
+
+export interface BrokerLimits extends ConnectionLimits {
+  /** The large requests of all connections together. */
+  readonly budgetBytes: number;
+}
+
+export class Broker {
+  readonly #shared: Shared;
+
+  constructor(
+    context: BrokerContext,
+    limits: BrokerLimits,
+    ports: BrokerPorts,
+    handlers: readonly Handler[] = HANDLERS,
+  ) {
+    this.#shared = {
+      ...ports,
+      context,
+      limits,
+      handlers: new Map(handlers.map((handler) => [handler.api.key, handler])),
+      budget: new Budget(limits.budgetBytes),
+      connections: new Set(),
+    };
+  }
+
+  accept(client: Client, transport: Transport): Connection {
+    return new Connection(this.#shared, client, transport);
+  }
+
+  /** Closes connections that have passed a time limit. Call it about once a second. */
+  expire(): void {
+    const now = this.#shared.context.clock.now();
+    for (const connection of this.#shared.connections) connection.expire(now);
+  }
+
+  /** Closes each connection once its appends have their responses. */
+  finish(): void {
+    for (const connection of this.#shared.connections) connection.finish();
+  }
+}

@@ -1,0 +1,104 @@
+// The cluster as Kafka clients see it. Members are brokers, and Raft's leader is the controller, the
+// leader of every partition and the coordinator of every group.
+
+import { splitHostPort } from "../../base/address.ts";
+import type { NodeStatus, TopicInfo } from "../../base/client-requests.ts";
+import { crc32c } from "../../base/encoding/crc32c.ts";
+import { encodeUtf8 } from "../../base/encoding/utf8.ts";
+import { millis } from "../../base/ids.ts";
+import { type Call, Disconnect } from "./handler.ts";
+
+/** Longer than an election, and shorter than the timeouts of clients. */
+const CATCH_UP = millis(4000);
+
+export interface BrokerAddress {
+  readonly nodeId: number;
+  readonly host: string;
+  readonly port: number;
+}
+
+export interface Cluster {
+  readonly id: string;
+  /** Members that are up and have a listener. */
+  readonly brokers: readonly BrokerAddress[];
+  /** Null if there is none, or if it has no listener. */
+  readonly leader: BrokerAddress | null;
+  /** Raft's term. */
+  readonly leaderEpoch: number;
+  /** The ids of all members. */
+  readonly replicas: readonly number[];
+  readonly liveReplicas: readonly number[];
+}
+
+/**
+ * The cluster, once this member has everything that was committed. Stale metadata would make
+ * producers choose wrong partitions and groups rebalance. A member that cannot catch up disconnects,
+ * because nothing else makes a client ask another one.
+ */
+export async function currentCluster({ service, caller }: Call): Promise<Cluster | Disconnect> {
+  const answer = await service.node.ask(caller, { kind: "check-tail", within: CATCH_UP }, CATCH_UP);
+  const status = service.status();
+  if (answer.kind !== "fault" && status !== null) return clusterOf(status);
+  return new Disconnect("this member cannot reach a leader");
+}
+
+export function clusterOf({ founding, clusterId, members, leader, term }: NodeStatus): Cluster {
+  const ids = brokerIdsOf(members.map(({ id }) => id));
+  const brokers = new Map<string | null, BrokerAddress>();
+  const live = new Set<number>();
+  for (const { id, isUp, kafkaAddress = "" } of members) {
+    const nodeId = ids.get(id) as number;
+    const address = splitHostPort(kafkaAddress, 0);
+    if (address !== null) brokers.set(id, { nodeId, ...address });
+    if (isUp) live.add(nodeId);
+  }
+  return {
+    id: founding?.id ?? clusterId,
+    brokers: [...brokers.values()],
+    leader: brokers.get(leader) ?? null,
+    leaderEpoch: term,
+    replicas: [...ids.values()],
+    liveReplicas: [...live],
+  };
+}
+
+/** The number that ends a member's name. Without one, or if two share it, a hash of the name. */
+export function brokerIdsOf(names: readonly string[]): ReadonlyMap<string, number> {
+  const unique = [...new Set(names)];
+  const numbers = unique.map((name) => Number(/\d{1,6}$/.exec(name)?.[0] ?? -1));
+  return new Map(
+    unique.map((name, at) => {
+      const number = numbers[at] as number;
+      const isOwn = number >= 0 && numbers.indexOf(number) === numbers.lastIndexOf(number);
+      return [name, isOwn ? number : 1_000_000 + (crc32c(encodeUtf8(name)) >>> 3)];
+    }),
+  );
+}
+
+/** It differs between clusters, and between topics that had the same name. */
+export function topicIdOf(cluster: Cluster, topic: TopicInfo): string {
+  return cluster.id.slice(0, 18) + topic.id.toString(16).padStart(14, "0");
+}
+
+export interface Catalogue {
+  readonly cluster: Cluster;
+  /** By name, whatever the client's rights. */
+  readonly topics: ReadonlyMap<string, TopicInfo>;
+}
+
+/** The current cluster with those of these topics that exist; with all for null. */
+export async function currentTopics(
+  call: Call,
+  names: readonly string[] | null,
+): Promise<Catalogue | Disconnect> {
+  const cluster = await currentCluster(call);
+  if (cluster instanceof Disconnect) return cluster;
+  const request = { kind: "read-topics", names: names && [...new Set(names)] } as const;
+  const answer = await call.service.node.ask(call.caller, request);
+  if (answer.kind !== "topics") return new Disconnect("this member cannot list its topics");
+  return { cluster, topics: new Map(answer.topics.map((topic) => [topic.name, topic])) };
+}
+
+export function topicsById({ cluster, topics }: Catalogue): ReadonlyMap<string, TopicInfo> {
+  return new Map([...topics.values()].map((topic) => [topicIdOf(cluster, topic), topic]));
+}

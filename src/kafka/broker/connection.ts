@@ -1,0 +1,288 @@
+// One client's connection, without its socket. Requests begin in order and responses leave in order.
+// While a request cannot begin, the connection is not read, so TCP slows the client down.
+
+import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
+import { type Instant, millis } from "../../base/ids.ts";
+import type { Passwords } from "../../ports/passwords.ts";
+import { Caller } from "../../service/caller.ts";
+import { ApiVersions } from "../protocol/cluster-apis.ts";
+import { ERROR } from "../protocol/error-codes.ts";
+import { encodeResponse, readRequest, readRequestHeader } from "../protocol/messages.ts";
+import { MalformedMessage, Reader, Writer } from "../protocol/wire.ts";
+import type { Budget } from "./budget.ts";
+import { Frames } from "./frames.ts";
+import { type BrokerContext, Disconnect, type Handler } from "./handler.ts";
+import { Session, versionsOf } from "./session.ts";
+
+/** Requests up to this size need no budget. It is also the limit before authentication. */
+const SMALL_BYTES = 16 * 1024;
+
+export interface ConnectionLimits {
+  readonly requestBytesMax: number;
+  /** Requests in progress on one connection. */
+  readonly pipelinedMax: number;
+  readonly authenticationMsMax: number;
+  /** How long a large request may take to arrive and begin. */
+  readonly receiveMsMax: number;
+  readonly idleMsMax: number;
+  /** 0 for no limit. */
+  readonly ageMsMax: number;
+}
+
+export interface Client {
+  readonly host: string;
+  readonly port: number;
+  /** Null if the client must authenticate with a password. */
+  readonly subject: string | null;
+}
+
+export interface Transport {
+  /** After false, no request begins until `Connection.drained` is called. */
+  write(parts: readonly Uint8Array[]): boolean;
+  setPaused(isPaused: boolean): void;
+  /** Closes after what was written. */
+  close(): void;
+}
+
+/** Called when a request begins. The result is called with its reply. */
+export type RequestWatcher = (caller: Caller) => (reply: unknown) => void;
+
+export interface BrokerPorts {
+  /** Null if there are no users with passwords. */
+  readonly passwords: Passwords | null;
+  readonly watcher: RequestWatcher | null;
+  /** The broker has closed a connection for a reason that an operator may look for. */
+  disconnected(client: Client, why: string): void;
+  /** A handler has thrown, which is a bug. */
+  failed(error: unknown): void;
+}
+
+/** What the connections of a broker share. */
+export interface Shared extends BrokerPorts {
+  readonly context: BrokerContext;
+  readonly limits: ConnectionLimits;
+  readonly handlers: ReadonlyMap<number, Handler>;
+  readonly budget: Budget;
+  readonly connections: Set<Connection>;
+}
+
+type Outcome = readonly Uint8Array[] | Disconnect;
+
+interface Running {
+  readonly isPipelined: boolean;
+  caller: Caller | null;
+  outcome: Outcome | null;
+}
+
+export class Connection {
+  readonly #shared: Shared;
+  readonly #client: Client;
+  readonly #transport: Transport;
+  readonly #session: Session;
+  readonly #frames = new Frames();
+  readonly #running: Running[] = [];
+  readonly #openedAt: Instant;
+  #activeAt: Instant;
+  /** A complete request that waits for its turn. */
+  #next: Uint8Array | null = null;
+  /** The budget of the request that arrives or waits. */
+  #reserved = 0;
+  #reservedAt: Instant;
+  #isCongested = false;
+  #isPaused = false;
+  /** "ended": the client sends no more. "finishing": no more requests begin. */
+  #state: "open" | "ended" | "finishing" | "closed" = "open";
+
+  constructor(shared: Shared, client: Client, transport: Transport) {
+    this.#shared = shared;
+    this.#client = client;
+    this.#transport = transport;
+    this.#session = new Session(client.subject, shared.passwords, shared.handlers);
+    this.#openedAt = this.#activeAt = this.#reservedAt = shared.context.clock.now();
+    shared.connections.add(this);
+  }
+
+  /** The chunk must not change afterwards. */
+  received(chunk: Uint8Array): void {
+    if (this.#state !== "open") return;
+    this.#frames.push(chunk);
+    this.#advance();
+  }
+
+  drained(): void {
+    this.#isCongested = false;
+    this.#advance();
+  }
+
+  /** The client has hung up. What it sent before still begins, as a producer with acks=0 expects. */
+  ended(): void {
+    if (this.#state === "open") this.#state = "ended";
+    this.#advance();
+  }
+
+  /** Closes once pipelined requests have their responses. Others may wait for minutes. */
+  finish(): void {
+    if (this.#running[0]?.isPipelined !== true) this.close();
+    if (this.#state === "closed") return;
+    this.#state = "finishing";
+    this.#shared.budget.withdraw(this.#advance);
+  }
+
+  close(why: string | null = null, subject: string | null = this.#session.subject): void {
+    if (this.#state === "closed") return;
+    this.#state = "closed";
+    const { connections, budget } = this.#shared;
+    connections.delete(this);
+    budget.withdraw(this.#advance);
+    budget.release(this.#reserved);
+    for (const { isPipelined, caller } of this.#running) if (!isPipelined) caller?.leave();
+    if (why !== null) this.#shared.disconnected({ ...this.#client, subject }, why);
+    this.#transport.close();
+  }
+
+  expire(now: Instant): void {
+    const { authenticationMsMax, receiveMsMax, idleMsMax, ageMsMax } = this.#shared.limits;
+    const age = now - this.#openedAt;
+    if (this.#session.subject === null && age > millis(authenticationMsMax)) {
+      this.close(`not authenticated within ${authenticationMsMax} ms (handshake-ms)`);
+    } else if (this.#reserved > 0 && now - this.#reservedAt > millis(receiveMsMax)) {
+      this.close(`a request did not arrive within ${receiveMsMax} ms (kafka-request-ms)`);
+    } else if (this.#session.isRevoked) this.close("the user was removed or has a new password");
+    else if (this.#running.length === 0 && now - this.#activeAt > millis(idleMsMax)) this.close();
+    else if (ageMsMax > 0 && age > millis(ageMsMax)) this.finish();
+  }
+
+  /** Begins as many requests as it may. */
+  readonly #advance = (): void => {
+    while (this.#state === "open" || this.#state === "ended") {
+      this.#next ??= this.#receive();
+      if (this.#next === null || !this.#maybeBegin(this.#next)) break;
+      this.#next = null;
+    }
+    const isPaused = this.#frames.hasBacklog;
+    const isExhausted = this.#state === "ended" && this.#next === null && !isPaused;
+    if (isExhausted || (this.#state === "finishing" && this.#running.length === 0)) this.finish();
+    if (isPaused === this.#isPaused || this.#state === "closed") return;
+    this.#isPaused = isPaused;
+    this.#transport.setPaused(isPaused);
+  };
+
+  #receive(): Uint8Array | null {
+    const size = this.#frames.size();
+    if (size === null) return null;
+    if (size > SMALL_BYTES && this.#reserved === 0) {
+      const { limits, budget, context } = this.#shared;
+      if (this.#session.subject === null) this.close("a large request came before authentication");
+      else if (size > limits.requestBytesMax) {
+        this.close(
+          `a request exceeds ${limits.requestBytesMax} bytes (kafka-request-bytes), or is TLS or HTTP`,
+        );
+      }
+      // Memory is not reserved behind a request that may wait for long.
+      if (this.#state === "closed" || this.#running[0]?.isPipelined === false) return null;
+      if (!budget.maybeTake(size, this.#advance)) return null;
+      this.#reserved = size;
+      this.#reservedAt = context.clock.now();
+    }
+    return this.#frames.take();
+  }
+
+  #maybeBegin(frame: Uint8Array): boolean {
+    const { limits, budget } = this.#shared;
+    const handler = this.#session.handlerOf(((frame[0] ?? 0) << 8) | (frame[1] ?? 0));
+    const isPipelined = handler?.isPipelined === true;
+    const runningMax = isPipelined && this.#running[0]?.isPipelined ? limits.pipelinedMax : 1;
+    if (this.#isCongested || this.#running.length >= runningMax) return false;
+    const running: Running = { isPipelined, caller: null, outcome: null };
+    this.#running.push(running);
+    const reserved = this.#reserved;
+    this.#reserved = 0;
+    const settle = (outcome: Outcome): void => {
+      running.outcome = outcome;
+      this.#respond();
+      if (reserved > 0) budget.release(reserved);
+    };
+    const work = this.#session.expectsBareToken
+      ? this.#exchangeToken(frame)
+      : this.#run(frame, handler, running);
+    work.then(settle, (error: unknown) => {
+      this.#shared.failed(error);
+      settle(new Disconnect("a request failed"));
+    });
+    return true;
+  }
+
+  async #run(frame: Uint8Array, handler: Handler | undefined, running: Running): Promise<Outcome> {
+    const { subject } = this.#session;
+    let ended: ReturnType<RequestWatcher> | undefined;
+    let reply: unknown;
+    try {
+      const reader = new Reader(frame);
+      const header = readRequestHeader(reader);
+      const { key, version, correlationId, clientId } = header;
+      if (handler === undefined) {
+        return this.#refuse(
+          subject === null
+            ? "the client has neither a certificate nor a password"
+            : `API ${key} is not served`,
+        );
+      }
+      const { api } = handler;
+      if (version < api.versions[0] || version > api.versions[1]) {
+        if (api !== ApiVersions) return this.#refuse(`${api.name} ${version} is not served`);
+        const response = { errorCode: ERROR.unsupportedVersion, apiKeys: versionsOf([api]) };
+        return encodeResponse(ApiVersions, { version: 0, correlationId }, response);
+      }
+      const request = readRequest(reader, api, version);
+      const { host, port } = this.#client;
+      const caller = new Caller(subject, {
+        method: `kafka/${api.name}`,
+        peer: `${host}:${port}`,
+        requestId: String(correlationId),
+        isSecure: true,
+        span: null,
+      });
+      running.caller = caller;
+      ended = this.#shared.watcher?.(caller);
+      reply = await handler.handle(request, {
+        version,
+        clientId,
+        clientHost: host,
+        caller,
+        ...this.#shared.context,
+      });
+      if (reply instanceof Disconnect) return reply;
+      return reply === null ? [] : encodeResponse(api, header, reply);
+    } catch (error) {
+      if (!(error instanceof MalformedMessage)) throw error;
+      return this.#refuse(`a request is malformed: ${error.message}`);
+    } finally {
+      ended?.(reply);
+    }
+  }
+
+  /** No request may overtake one that is refused. */
+  #refuse(why: string): Disconnect {
+    this.#state = "finishing";
+    return new Disconnect(why);
+  }
+
+  async #exchangeToken(token: Uint8Array): Promise<Outcome> {
+    const { errorCode, authBytes = EMPTY_BYTES } = await this.#session.authenticate(token);
+    const writer = new Writer();
+    writer.bytes(authBytes);
+    return errorCode === undefined ? writer.finish() : [];
+  }
+
+  #respond(): void {
+    this.#activeAt = this.#shared.context.clock.now();
+    while (this.#state !== "closed" && this.#running[0]?.outcome != null) {
+      const outcome = this.#running.shift()?.outcome as Outcome;
+      if (outcome instanceof Disconnect) this.close(outcome.why);
+      else if (outcome.length > 0 && !this.#transport.write(outcome)) this.#isCongested = true;
+    }
+    const { failure } = this.#session;
+    if (failure !== null) this.close(`authentication failed: ${failure.why}`, failure.user);
+    this.#advance();
+  }
+}

@@ -1,0 +1,60 @@
+// What the handler of an API gets and returns. It has no socket, timer or clock of its own, so it
+// runs in the simulator as it does in production.
+
+import type { Clock } from "../../ports/clock.ts";
+import type { Packing } from "../../ports/packing.ts";
+import type { Caller } from "../../service/caller.ts";
+import type { LogService } from "../../service/log-service.ts";
+import type { Api, RequestOf, ResponseOf } from "../protocol/schema.ts";
+
+/** What all handlers of a broker share. */
+export interface BrokerContext {
+  readonly service: LogService;
+  readonly clock: Pick<Clock, "now" | "wall">;
+  readonly packing: Packing;
+  /** Whether Metadata creates the topics that it is asked for. */
+  readonly createsTopics: boolean;
+  /** Runs `task` after a delay, unless the returned function is called first. */
+  after(delayMs: number, task: () => void): () => void;
+  /** 32 random bits. */
+  random(): number;
+}
+
+/** One request. */
+export interface Call extends BrokerContext {
+  readonly version: number;
+  readonly clientId: string;
+  readonly clientHost: string;
+  /** It leaves when the connection closes, which cancels its latest request to the node. */
+  readonly caller: Caller;
+}
+
+/** Closes the connection in place of a response. Earlier responses are sent first. */
+export class Disconnect {
+  readonly why: string;
+
+  constructor(why: string) {
+    this.why = why;
+  }
+}
+
+/** Null: the client expects no response. */
+export type Reply<Of extends Api> = ResponseOf<Of> | Disconnect | null;
+
+export interface Handler<Of extends Api = Api> {
+  readonly api: Of;
+  /**
+   * Most requests of a connection run one at a time. Consecutive pipelined ones begin in order
+   * without waiting for each other, and are not cancelled when the connection closes.
+   */
+  readonly isPipelined: boolean;
+  handle(request: RequestOf<Of>, call: Call): Reply<Of> | Promise<Reply<Of>>;
+}
+
+export function serve<Of extends Api>(
+  api: Of,
+  handle: Handler<Of>["handle"],
+  { isPipelined } = { isPipelined: false },
+): Handler {
+  return { api, handle, isPipelined };
+}

@@ -1,0 +1,15 @@
+// The APIs that an authenticated client can call. ApiVersions announces these and those of
+// session.ts, and no others.
+
+import { ACL_HANDLERS } from "./admin/acls.ts";
+import { CONFIG_HANDLERS } from "./admin/configs.ts";
+import { TOPIC_HANDLERS } from "./admin/topics.ts";
+import type { Handler } from "./handler.ts";
+import { METADATA_HANDLERS } from "./metadata.ts";
+
+export const HANDLERS: readonly Handler[] = [
+  ...METADATA_HANDLERS,
+  ...TOPIC_HANDLERS,
+  ...CONFIG_HANDLERS,
+  ...ACL_HANDLERS,
+];

@@ -1,0 +1,160 @@
+// Metadata and DescribeCluster: the brokers, and the topics that a client may see.
+
+import type { TopicInfo } from "../../base/client-requests.ts";
+import { faultOfTopicName, TOPIC_SETTINGS } from "../../base/topics.ts";
+import { type Action, ADMIN, DESCRIBE, topicNeed } from "../../service/access.ts";
+import { DescribeCluster, Metadata } from "../protocol/cluster-apis.ts";
+import { ERROR } from "../protocol/error-codes.ts";
+import { type Item, NO_UUID, type RequestOf, type ResponseOf } from "../protocol/schema.ts";
+import { changeTopic } from "./admin/results.ts";
+import {
+  type Catalogue,
+  type Cluster,
+  currentCluster,
+  currentTopics,
+  topicIdOf,
+  topicsById,
+} from "./cluster.ts";
+import { type Call, Disconnect, type Handler, type Reply, serve } from "./handler.ts";
+
+type TopicMetadata = Item<ResponseOf<typeof Metadata>["topics"]>;
+
+/** Topics that one request creates. Clients ask again for the others. */
+const CREATIONS_MAX = 100;
+const [BROKERS, CONTROLLERS] = [1, 2];
+
+/** Kafka's operations, as bits. */
+const [READ, WRITE, CREATE, DELETE, ALTER] = [1 << 3, 1 << 4, 1 << 5, 1 << 6, 1 << 7];
+const [SEE, SEE_CONFIGS, ALTER_CONFIGS, WRITE_IDEMPOTENTLY] = [1 << 8, 1 << 10, 1 << 11, 1 << 12];
+
+export const METADATA_HANDLERS: readonly Handler[] = [
+  serve(Metadata, metadata),
+  serve(DescribeCluster, describeCluster),
+];
+
+async function metadata(
+  request: RequestOf<typeof Metadata>,
+  call: Call,
+): Promise<Reply<typeof Metadata>> {
+  const {
+    service: { access },
+    caller,
+  } = call;
+  // In version 0 an empty list means all topics.
+  const asked = call.version === 0 && request.topics?.length === 0 ? null : request.topics;
+  const ids = new Set(asked?.map(({ topicId }) => topicId).filter((id) => id !== NO_UUID));
+  const names =
+    asked === null || ids.size > 0 ? null : [...new Set(asked.map(({ name }) => name ?? ""))];
+  let catalogue = await currentTopics(call, names);
+  if (catalogue instanceof Disconnect) return catalogue;
+  const mayCreate = names !== null && call.createsTopics && request.allowAutoTopicCreation;
+  if (mayCreate && (await createMissing(names, catalogue, call))) {
+    catalogue = await currentTopics(call, names);
+    if (catalogue instanceof Disconnect) return catalogue;
+  }
+  const { cluster, topics: known } = catalogue;
+  const describe = (topic: TopicInfo): TopicMetadata => ({
+    ...topicMetadata(cluster, topic),
+    topicAuthorizedOperations: request.includeTopicAuthorizedOperations
+      ? topicOperations(topic.name, call)
+      : undefined,
+  });
+  let topics: TopicMetadata[];
+  if (names !== null) {
+    topics = names.map((name) => {
+      if (access.refusalOfTopic(caller, name) !== null)
+        return { name, errorCode: ERROR.topicAuthorizationFailed };
+      if (faultOfTopicName(name) !== null) return { name, errorCode: ERROR.invalidTopic };
+      const topic = known.get(name);
+      return topic ? describe(topic) : { name, errorCode: ERROR.unknownTopicOrPartition };
+    });
+  } else if (ids.size > 0) {
+    const byId = topicsById(catalogue);
+    topics = [...ids].map((topicId) => {
+      const topic = byId.get(topicId);
+      if (topic && access.refusalOfTopic(caller, topic.name) === null) return describe(topic);
+      const errorCode = topic ? ERROR.topicAuthorizationFailed : ERROR.unknownTopicId;
+      return { name: null, topicId, errorCode };
+    });
+  } else
+    topics = [...known.values()].filter(({ name }) => access.maySee(caller, name)).map(describe);
+  // Unlike GetServers this needs no right: clients ignore a response without brokers, and would
+  // time out instead of reporting that they are denied.
+  return {
+    brokers: cluster.brokers,
+    clusterId: cluster.id,
+    controllerId: cluster.leader?.nodeId,
+    topics,
+    clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
+      ? clusterOperations(call)
+      : undefined,
+  };
+}
+
+/** Resolves with whether there was anything to create. */
+async function createMissing(
+  names: readonly string[],
+  { topics }: Catalogue,
+  call: Call,
+): Promise<boolean> {
+  const missing = names
+    .filter((name) => !topics.has(name) && faultOfTopicName(name) === null)
+    .slice(0, CREATIONS_MAX);
+  await Promise.all(
+    missing.map((name) =>
+      changeTopic(
+        { kind: "create", isCaseSensitive: true, name, partitions: 1, settings: TOPIC_SETTINGS },
+        call,
+      ),
+    ),
+  );
+  return missing.length > 0;
+}
+
+function topicMetadata(cluster: Cluster, topic: TopicInfo): TopicMetadata {
+  const { leader, leaderEpoch, replicas, liveReplicas } = cluster;
+  const offlineReplicas = replicas.filter((id) => !liveReplicas.includes(id));
+  const partitions = topic.partitions.map((_, partitionIndex) => ({
+    errorCode: leader === null ? ERROR.leaderNotAvailable : ERROR.none,
+    partitionIndex,
+    leaderId: leader?.nodeId ?? -1,
+    leaderEpoch,
+    replicaNodes: replicas,
+    isrNodes: liveReplicas,
+    offlineReplicas,
+  }));
+  return { name: topic.name, topicId: topicIdOf(cluster, topic), partitions };
+}
+
+function topicOperations(name: string, { service, caller }: Call): number {
+  const bitsOf = (action: Action, bits: number): number =>
+    service.access.allows(caller, topicNeed(name, action)) ? bits : 0;
+  const changes = bitsOf("admin", CREATE | DELETE | ALTER | ALTER_CONFIGS);
+  return SEE | SEE_CONFIGS | bitsOf("consume", READ) | bitsOf("produce", WRITE) | changes;
+}
+
+function clusterOperations({ service: { access }, caller }: Call): number {
+  if (!access.allows(caller, DESCRIBE)) return 0;
+  return SEE | SEE_CONFIGS | WRITE_IDEMPOTENTLY | (access.allows(caller, ADMIN) ? CREATE : 0);
+}
+
+async function describeCluster(
+  { endpointType, includeClusterAuthorizedOperations }: RequestOf<typeof DescribeCluster>,
+  call: Call,
+): Promise<Reply<typeof DescribeCluster>> {
+  if (endpointType !== BROKERS) {
+    const errorCode =
+      endpointType === CONTROLLERS ? ERROR.mismatchedEndpointType : ERROR.unsupportedEndpointType;
+    return { errorCode, errorMessage: "this endpoint is a broker" };
+  }
+  const cluster = await currentCluster(call);
+  if (cluster instanceof Disconnect) return cluster;
+  return {
+    clusterId: cluster.id,
+    controllerId: cluster.leader?.nodeId,
+    brokers: cluster.brokers.map(({ nodeId, host, port }) => ({ brokerId: nodeId, host, port })),
+    clusterAuthorizedOperations: includeClusterAuthorizedOperations
+      ? clusterOperations(call)
+      : undefined,
+  };
+}

@@ -1,0 +1,95 @@
+// Who a connection's client is, and the APIs that it may call before that is known: ApiVersions and
+// SASL. A client is known by its certificate or by a password.
+
+import type { Login, Passwords, SaslExchange } from "../../ports/passwords.ts";
+import { ApiVersions, SaslAuthenticate, SaslHandshake } from "../protocol/cluster-apis.ts";
+import { ERROR } from "../protocol/error-codes.ts";
+import type { Api, ResponseOf } from "../protocol/schema.ts";
+import { type Handler, serve } from "./handler.ts";
+
+const SOFTWARE_NAME = /^[a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?$/;
+
+export class Session {
+  /** Null until the client is authenticated. */
+  subject: string | null;
+  /** Why authentication failed. The connection closes once the response is sent. */
+  failure: { readonly why: string; readonly user: string | null } | null = null;
+  /** After version 0 of the handshake, tokens travel in frames without a header. */
+  expectsBareToken = false;
+  readonly #passwords: Passwords | null;
+  readonly #handlers: ReadonlyMap<number, Handler>;
+  #exchange: SaslExchange | null = null;
+  #login: Login | null = null;
+
+  readonly #own: readonly Handler[] = [
+    serve(ApiVersions, ({ clientSoftwareName, clientSoftwareVersion }, { version }) => {
+      const isNamed = [clientSoftwareName, clientSoftwareVersion].every((text) =>
+        SOFTWARE_NAME.test(text),
+      );
+      if (version >= 3 && !isNamed) return { errorCode: ERROR.invalidRequest };
+      const apis = [...this.#own, ...this.#handlers.values()].map(({ api }) => api);
+      return { apiKeys: versionsOf(apis.sort((a, b) => a.key - b.key)) };
+    }),
+    serve(SaslHandshake, ({ mechanism }, { version }) => this.#handshake(mechanism, version)),
+    serve(SaslAuthenticate, ({ authBytes }) => this.authenticate(authBytes)),
+  ];
+
+  constructor(
+    subject: string | null,
+    passwords: Passwords | null,
+    handlers: ReadonlyMap<number, Handler>,
+  ) {
+    this.subject = subject;
+    this.#passwords = passwords;
+    this.#handlers = handlers;
+  }
+
+  get isRevoked(): boolean {
+    return this.#login?.isRevoked() === true;
+  }
+
+  /** Undefined for an API that is not served, or not yet to this client. */
+  handlerOf(key: number): Handler | undefined {
+    const handler = this.subject === null ? undefined : this.#handlers.get(key);
+    return handler ?? this.#own.find(({ api }) => api.key === key);
+  }
+
+  #handshake(mechanism: string, version: number): ResponseOf<typeof SaslHandshake> {
+    if (this.#passwords === null || this.#exchange !== null)
+      return { errorCode: ERROR.illegalSaslState };
+    const { mechanisms } = this.#passwords;
+    if (!mechanisms.includes(mechanism)) {
+      this.failure = { why: `the SASL mechanisms are ${mechanisms.join(", ")}`, user: null };
+      return { errorCode: ERROR.unsupportedSaslMechanism, mechanisms };
+    }
+    // From here on only the password counts, even if the client has a certificate.
+    this.subject = null;
+    this.#exchange = this.#passwords.begin(mechanism);
+    this.expectsBareToken = version === 0;
+    return { mechanisms };
+  }
+
+  async authenticate(token: Uint8Array): Promise<ResponseOf<typeof SaslAuthenticate>> {
+    if (this.#exchange === null || this.#login !== null) {
+      return { errorCode: ERROR.illegalSaslState, errorMessage: "no SASL exchange is in progress" };
+    }
+    const step = await this.#exchange(token);
+    if (step.kind === "refused") {
+      this.failure = step;
+      const errorMessage = "Authentication failed: wrong user name or password";
+      return { errorCode: ERROR.saslAuthenticationFailed, errorMessage };
+    }
+    if (step.kind === "accepted") {
+      this.#login = step.login;
+      this.subject = step.login.user;
+      this.expectsBareToken = false;
+    }
+    return { authBytes: step.token };
+  }
+}
+
+export function versionsOf(apis: readonly Api[]): ResponseOf<typeof ApiVersions>["apiKeys"] {
+  return apis.map(({ key, versions: [min, max], announcedSince = min }) => {
+    return { apiKey: key, minVersion: announcedSince, maxVersion: max };
+  });
+}

@@ -1,0 +1,37 @@
+// A topic change that a follower passes to the leader, and the leader's answer (forwarding.ts).
+// They are rare, so their fields are JSON, as the change is in the log.
+
+import type { Answer } from "../../../base/client-requests.ts";
+import { decodeUtf8, encodeUtf8 } from "../../../base/encoding/utf8.ts";
+import { type TopicChange, topicChangeOf } from "../../../base/topics.ts";
+import { beginHead, type RouteBytes, sealHead } from "./head.ts";
+
+export type ForwardMessage =
+  | { readonly kind: "forward-request"; readonly id: string; readonly change: TopicChange }
+  | { readonly kind: "forward-reply"; readonly id: string; readonly answer: Answer };
+
+export const FORWARD = 19;
+const ID_LENGTH_MAX = 64;
+
+export function encodeForward(route: RouteBytes, message: ForwardMessage): Uint8Array[] {
+  const fields = encodeUtf8(JSON.stringify(message));
+  const { head, at } = beginHead(route, FORWARD, fields.length);
+  head.set(fields, at);
+  return [sealHead(head)];
+}
+
+/** The message; null when it is malformed. */
+export function decodeForward(fields: Uint8Array): ForwardMessage | null {
+  try {
+    const { kind, id, change: json, answer } = JSON.parse(decodeUtf8(fields) ?? "");
+    if (typeof id !== "string" || id.length > ID_LENGTH_MAX) return null;
+    const change = topicChangeOf(json);
+    if (kind === "forward-request") return change && { kind, id, change };
+    const isFault = answer.kind === "fault" && typeof answer.fault.code === "string";
+    return kind === "forward-reply" && (isFault || answer.kind === "appended")
+      ? { kind, id, answer }
+      : null;
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,113 @@
+// Passes topic changes from a follower to the leader. Cairn's clients go to the leader themselves,
+// but Kafka's ask any broker to create or configure a topic. The follower has checked the client's
+// rights. A change is sent once, and its outcome is unknown if no answer comes.
+
+import type { Answer } from "../../base/client-requests.ts";
+import { controlDraft } from "../../base/control.ts";
+import { KAFKA_LEVEL } from "../../base/features.ts";
+import {
+  after,
+  earliest,
+  type Instant,
+  type MemberId,
+  millis,
+  NEVER,
+  type RequestId,
+} from "../../base/ids.ts";
+import type { NodeContext } from "../context.ts";
+import type { Duty } from "../duties/duties.ts";
+import type { Links } from "../peers/links.ts";
+import { encodeForward, type ForwardMessage } from "../peers/wire/forward-wire.ts";
+import type { PeerPayload } from "../peers/wire/wire.ts";
+import type { AppendRequest } from "./appends.ts";
+
+const TIMEOUT = millis(5000);
+const SENT_MAX = 1024;
+
+type Append = (now: Instant, request: AppendRequest) => void;
+
+export class Forwarding implements Duty {
+  readonly #context: NodeContext;
+  readonly #links: Links;
+  readonly #append: Append;
+  /** On a follower, by the id of the message. */
+  readonly #sent = new Map<string, { readonly requestId: RequestId; readonly due: Instant }>();
+  /** On the leader. Their request ids are negative, unlike those of its own clients. */
+  readonly #received = new Map<RequestId, { readonly from: MemberId; readonly id: string }>();
+  #lastId = 0;
+
+  constructor(context: NodeContext, links: Links, append: Append) {
+    this.#context = context;
+    this.#links = links;
+    this.#append = append;
+  }
+
+  get deadline(): Instant {
+    return earliest(this.#sent.values(), ({ due }) => due);
+  }
+
+  /** False if this node must answer the request itself. */
+  maybeForward(
+    now: Instant,
+    { requestId, draft: { control }, mayForward }: AppendRequest,
+  ): boolean {
+    if (mayForward !== true || control?.kind !== "topic" || this.#sent.size >= SENT_MAX)
+      return false;
+    const { replica, start, duties } = this.#context;
+    const leader = replica.raft?.leader ?? null;
+    if (leader === null || leader === replica.self || replica.state.featureLevel < KAFKA_LEVEL)
+      return false;
+    // Request ids begin again after a restart.
+    const id = `${start}/${requestId}`;
+    if (!this.#send(leader, { kind: "forward-request", id, change: control.change })) return false;
+    this.#sent.set(id, { requestId, due: after(now, TIMEOUT) });
+    duties.wake();
+    return true;
+  }
+
+  onMessage(now: Instant, from: MemberId, { message }: PeerPayload): void {
+    if (message.kind === "forward-reply") this.#settle(message.id, message.answer);
+    if (message.kind !== "forward-request") return;
+    const { replica, clocks } = this.#context;
+    if (!replica.state.membership.members.some(({ id }) => id === from)) return;
+    const requestId = --this.#lastId as RequestId;
+    this.#received.set(requestId, { from, id: message.id });
+    const wall = clocks.own(now) ?? replica.state.end.timestamp;
+    const draft = controlDraft({ kind: "topic", change: message.change }, wall);
+    this.#append(now, { kind: "append", requestId, draft, expectedEndOffset: null });
+  }
+
+  /** Takes the answer to every append, and passes it to the client or to the follower. */
+  answer(answer: Answer): void {
+    const origin = this.#received.get(answer.requestId);
+    if (origin === undefined) {
+      this.#context.output.answer(answer);
+      return;
+    }
+    this.#received.delete(answer.requestId);
+    this.#send(origin.from, { kind: "forward-reply", id: origin.id, answer });
+  }
+
+  alarm(now: Instant): void {
+    for (const [id, { requestId, due }] of this.#sent) {
+      if (due <= now)
+        this.#settle(id, { kind: "fault", requestId, fault: { code: "outcome-unknown" } });
+    }
+  }
+
+  stop(): void {
+    this.alarm(NEVER);
+  }
+
+  #settle(id: string, answer: Answer): void {
+    const sent = this.#sent.get(id);
+    this.#sent.delete(id);
+    if (sent !== undefined) this.#context.output.answer({ ...answer, requestId: sent.requestId });
+  }
+
+  #send(to: MemberId, message: ForwardMessage): boolean {
+    const way = this.#links.routeTo(to, "control");
+    if (way !== null) this.#links.send(way.link, encodeForward(way.route, message));
+    return way !== null;
+  }
+}

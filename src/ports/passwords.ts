@@ -1,0 +1,22 @@
+// Checks the passwords of Kafka clients, by SASL. The adapter is src/adapters/kafka/sasl.ts.
+
+export interface Passwords {
+  readonly mechanisms: readonly string[];
+  /** Begins one client's authentication with one of the mechanisms. */
+  begin(mechanism: string): SaslExchange;
+}
+
+/** Takes the client's next token. It is called again only after a challenge. */
+export type SaslExchange = (token: Uint8Array) => Promise<SaslStep>;
+
+export type SaslStep =
+  | { readonly kind: "challenge"; readonly token: Uint8Array }
+  | { readonly kind: "accepted"; readonly token: Uint8Array; readonly login: Login }
+  /** `why` is for the operator, not for the client. */
+  | { readonly kind: "refused"; readonly user: string | null; readonly why: string };
+
+export interface Login {
+  readonly user: string;
+  /** Whether the user was removed since, or has another password. */
+  isRevoked(): boolean;
+}
