@@ -2,7 +2,7 @@
 // that entries of the log make. src/state/topic-state.ts applies them.
 
 import { decodeUtf8, encodeUtf8 } from "./encoding/utf8.ts";
-import { isCount } from "./ids.ts";
+import { isCount, type Offset, type PartitionId } from "./ids.ts";
 
 /**
  * What happens to old records: removal by age and size, removal of older values of a key, or both.
@@ -45,6 +45,13 @@ export const TOPIC_NAME_MAX = 249;
 export const PARTITIONS_MAX = 1000;
 /** The most partitions of all topics in a cluster together. */
 export const ALL_PARTITIONS_MAX = 200_000;
+
+/** The first record of a partition that is kept; null if the partition was deleted. */
+export interface StartOf {
+  (partition: PartitionId): Offset | null;
+  /** The names of the topics that exist, if they are known. */
+  readonly topics?: ReadonlySet<string>;
+}
 
 /** What an entry of the log changes about a topic. */
 export type TopicChange =

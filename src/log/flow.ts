@@ -48,6 +48,15 @@ export class Mutex {
     this.#taken = true;
   }
 
+  *around<Result>(work: () => Flow<Result>): Flow<Result> {
+    yield* this.lock();
+    try {
+      return yield* work();
+    } finally {
+      this.unlock();
+    }
+  }
+
   unlock(): void {
     assert(this.#taken, "a mutex has one owner at a time");
     this.#taken = false;

@@ -4,7 +4,7 @@
 // the work is done by flows of disk operations (flow.ts) in opening.ts, writer.ts, reader.ts and
 // maintenance.ts. Time matters only while the disk is full.
 
-import { assert, unreachable } from "../base/assert.ts";
+import { assert } from "../base/assert.ts";
 import {
   brokenLink,
   type Entry,
@@ -31,12 +31,16 @@ import {
   type WriteId,
 } from "../base/ids.ts";
 import { type Machine, takeAll } from "../base/machine.ts";
+import { Archive } from "./archive/archive.ts";
+import { Merger, type MergerParts } from "./archive/merger.ts";
+import { Reception } from "./archive/reception.ts";
+import { withArchived } from "./archive/retention.ts";
 import { type ArchiveSummary, EMPTY_SUMMARY, type IndexRange } from "./archive/summary.ts";
 import { Checkpoints } from "./checkpoints.ts";
 import { DiskSpace, isFull, removeReserve } from "./disk-space.ts";
 import { type DiskError, type Flow, FlowRunner, Mutex, perform } from "./flow.ts";
 import { Catalogue } from "./format/catalogue.ts";
-import { MANIFEST_FILE } from "./format/file-names.ts";
+import { archiveFile, MANIFEST_FILE } from "./format/file-names.ts";
 import { FRAME_BODY_BYTES_MAX } from "./format/frame.ts";
 import type { HardStateFile } from "./format/hard-state.ts";
 import { type Difference, describeDifference, encodeManifest } from "./format/manifest.ts";
@@ -86,6 +90,7 @@ const RESERVE_AFTER = millis(100);
 const RESERVE_AFTER_MAX = millis(5000);
 const BACKLOG_BYTES_MAX = 64 * 1024 * 1024;
 const NEVER_SCRUBBED = { passes: 0, bytes: 0, baseIndex: 1 as LogIndex, position: 0 };
+const STOPPED: Fault = { code: "not-serving", state: "stopped" };
 const NO_CORRUPT_ENTRIES: readonly CorruptEntry[] = [];
 
 /** What exists once the directory is open. */
@@ -104,6 +109,9 @@ interface Opened {
   readonly space: DiskSpace;
   readonly scrub: Scrub;
   readonly cleaner: Cleaner;
+  readonly archive: Archive;
+  readonly merger: Merger;
+  readonly reception: Reception;
 }
 
 interface PendingCut {
@@ -217,14 +225,6 @@ export class Log implements Machine<LogEvent, LogOutput> {
       case "fill":
         if (this.#state === "open" && this.#opened !== null) restore(this.#opened, event);
         break;
-      case "refill":
-      case "retain":
-      case "clean":
-      case "scrub":
-      case "prioritize":
-      case "check-sizes":
-        if (this.#state === "open" && this.#opened !== null) passOn(this.#opened, event);
-        break;
       case "differs":
         this.#markDifference(event);
         break;
@@ -233,13 +233,13 @@ export class Log implements Machine<LogEvent, LogOutput> {
         this.#readBase(event);
         break;
       case "receive-base":
-      case "forget-received":
         if (this.#state === "open") this.#opened?.incoming.step(event);
         break;
       case "begin-frames":
       case "frames":
-      case "free":
-        assert(false, "this log has no archive", event.kind);
+        if (this.#state === "open") this.#opened?.reception.step(event);
+        else
+          this.#reports.next.bases.push({ kind: "failed", readId: event.readId, fault: STOPPED });
         break;
       case "disk-done":
         this.#runner.done(event.opId, event.result);
@@ -250,7 +250,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
         if (this.#state === "open") this.#state = "closing";
         break;
       default:
-        unreachable(event);
+        if (this.#state === "open" && this.#opened !== null) passOn(this.#opened, event);
     }
     this.#settle();
   }
@@ -273,6 +273,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
   status(): LogStatus {
     const opened = this.#opened;
     const { start } = this;
+    const { files = [], bytes = 0, copiedBytes = 0, reader } = opened?.archive ?? {};
     return {
       state: this.#state,
       room: this.#room,
@@ -280,9 +281,10 @@ export class Log implements Machine<LogEvent, LogOutput> {
       end: this.#end,
       segments: opened?.segments.count ?? 0,
       startIndex: (start.index + 1) as LogIndex,
-      startOffset: start.endOffset,
+      startOffset: this.lacksStart ? start.endOffset : this.origin.endOffset,
       writtenIndex: opened?.segments.active.lastIndex ?? start.index,
-      storeBytes: opened?.segments.storeBytes ?? 0,
+      storeBytes: (opened?.segments.storeBytes ?? 0) + bytes,
+      archive: { files: files.length, bytes, copiedBytes },
       cachedBytes: opened?.resident.bytes ?? 0,
       backlogBytes: opened?.writer.backlogBytes ?? 0,
       isReserved: opened?.space.isReserved ?? false,
@@ -291,10 +293,13 @@ export class Log implements Machine<LogEvent, LogOutput> {
       cleanPasses: this.cleanPasses,
       droppedCheckpoints: opened?.maintenance.droppedCheckpoints ?? 0,
       lastRebuilt: opened?.reader.lastRebuilt ?? null,
-      corrupt: this.corruptEntries.map(({ segment, position }) => ({
-        file: segment.store,
-        position,
-      })),
+      corrupt: [
+        ...(reader?.damage ?? []).map(({ file, position }) => ({
+          file: archiveFile(file.id),
+          position,
+        })),
+        ...this.corruptEntries.map(({ segment, position }) => ({ file: segment.store, position })),
+      ],
     };
   }
 
@@ -311,7 +316,13 @@ export class Log implements Machine<LogEvent, LogOutput> {
       segments: [...segments.ended, segments.active],
       checkpoints,
       hardState: hardState.current.hardState,
-      work: { writing, reading: !reader.idle, cleaning: cleaner.isRunning, ...work },
+      work: {
+        writing,
+        reading: !reader.idle,
+        cleaning: cleaner.isRunning,
+        merging: this.isMerging,
+        ...work,
+      },
       isPinned,
       trimmed,
       corruptEntries: this.corruptEntries,
@@ -326,21 +337,52 @@ export class Log implements Machine<LogEvent, LogOutput> {
 
   /** The log position up to which neither the log nor the archive has anything. */
   get origin(): LogPoint {
-    return this.start;
+    return this.#opened?.archive.origin ?? LOG_START;
   }
 
   get summary(): ArchiveSummary {
-    return { ...EMPTY_SUMMARY, origin: this.origin };
+    return this.#opened?.archive.summary ?? EMPTY_SUMMARY;
   }
 
   /** The ranges of the archive that peers must send again, ascending. */
   get archiveGaps(): readonly IndexRange[] {
-    return [];
+    return this.#opened?.archive.gaps ?? [];
   }
 
   /** Whether all frames of the snapshot at `index` are durable, so that it may be installed. */
-  hasFramesFor(_index: LogIndex): boolean {
-    return false;
+  hasFramesFor(index: LogIndex): boolean {
+    return this.#opened?.archive.hasFramesFor(index) ?? false;
+  }
+
+  /** The log position before the active segment. */
+  get sealedEnd(): LogPoint {
+    return this.#opened?.segments.active.before ?? LOG_START;
+  }
+
+  /** How often the archive has taken frames from peers. */
+  get archiveGeneration(): number {
+    return this.#opened?.archive.generation ?? 0;
+  }
+
+  /** Whether an adoption or a merge is in progress. */
+  get isMerging(): boolean {
+    return this.#opened?.merger.isRunning ?? false;
+  }
+
+  /** The checkpoint whose trims the last merge has followed; 0 if it left work undone. */
+  get mergedAt(): LogIndex {
+    return this.#opened?.merger.mergedAt ?? NO_INDEX;
+  }
+
+  /** Up to this entry the last merge has removed every replaced record; or 0. */
+  get compactedTo(): LogIndex {
+    return this.#opened?.merger.cleanedTo ?? NO_INDEX;
+  }
+
+  /** Since when an archive file has had dead records; infinite if none has. */
+  get deadSince(): number {
+    const files = this.#opened?.archive.files ?? [];
+    return files.reduce((since, { deadSince = since }) => Math.min(since, deadSince), Infinity);
   }
 
   /** The index before the log's first entry. */
@@ -385,7 +427,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
 
   /** How often `clean` has come to the end of the log. */
   get cleanPasses(): number {
-    return this.#opened?.cleaner.passes ?? 0;
+    return (this.#opened?.cleaner.passes ?? 0) + (this.#opened?.merger.passes ?? 0);
   }
 
   /**
@@ -402,12 +444,13 @@ export class Log implements Machine<LogEvent, LogOutput> {
 
   /** Bytes of records that `clean` has freed since the start. */
   get freedBytes(): number {
-    return this.#opened?.cleaner.freedBytes ?? 0;
+    return (this.#opened?.cleaner.freedBytes ?? 0) + (this.#opened?.archive.freedBytes ?? 0);
   }
 
   /** Whether there is anything to scrub. */
   get hasSealed(): boolean {
-    return this.#opened?.segments.first.isReleased ?? false;
+    const opened = this.#opened;
+    return opened !== null && (opened.segments.first.isReleased || opened.archive.files.length > 0);
   }
 
   /** Whether a checkpoint is needed to remove trimmed files, or to restore a corrupt entry. */
@@ -456,7 +499,11 @@ export class Log implements Machine<LogEvent, LogOutput> {
   /** What a leader would propose to trim at the time `now` to keep the limits. */
   retained(limits: RetentionLimits, now: WallMs): Retained {
     if (this.#opened === null) return { offset: null, dueAt: null };
-    return retained(this.#opened.segments.extents(this.#end), limits, now);
+    return retained(
+      withArchived(this.#opened.archive, this.#opened.segments.extents(this.#end)),
+      limits,
+      now,
+    );
   }
 
   #isPoisoned(): boolean {
@@ -520,7 +567,17 @@ export class Log implements Machine<LogEvent, LogOutput> {
     segments.release(checkpoints.newestIndex);
     const space = new DiskSpace(options.reserveBytes ?? 0, directory.isReserved);
     const basic = { options, runner, space, reports: this.#reports, failed };
-    const shared = { ...basic, segments, corruptEntries, hardState };
+    const begins = {
+      start: (): LogPoint => maintenance.start,
+      lacksStart: (): boolean => refill.isPending,
+    };
+    const isFrozen = (): boolean =>
+      this.#state !== "open" || maintenance.isPinned || maintenance.isInstalling;
+    const archive: Archive = new Archive(
+      { ...basic, ...begins, mutex, isFrozen, changed: () => reader.segmentsChanged() },
+      directory.archive,
+    );
+    const shared = { ...basic, archive, segments, corruptEntries, hardState };
     const incoming = new IncomingCheckpoint({ ...basic, segments, checkpoints, resumable });
     const catalogue = new Catalogue(segments, identity, directory.catalogue, options.sizes);
     const trimmed = knownTrim(options, found.newest?.state ?? null, hardState.current);
@@ -540,10 +597,9 @@ export class Log implements Machine<LogEvent, LogOutput> {
       rolled: () => maintenance.rolled(),
     });
     const ends = {
-      start: () => maintenance.start,
+      ...begins,
       end: () => this.#end,
       durable: () => this.durableIndex,
-      lacksStart: () => refill.isPending,
       topicsRebuilt: () => maintenance.cachesChanged(),
     };
     const damaged = (segment: Segment, fault: Fault) => this.#foundDamage(segment, fault);
@@ -552,7 +608,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
     const differs = ({ baseIndex, lastIndex }: Segment) =>
       this.#markDifference({ first: baseIndex, last: lastIndex });
     const scanning = { identity, chunkBytes: options.sizes?.scanChunkBytes };
-    const scrub = new Scrub({ ...scanning, runner, segments, corruptEntries, damaged, differs });
+    const scrub = new Scrub({ ...scanning, ...shared, damaged, differs });
     const changed = {
       damaged,
       moved: (segment: Segment) => forgetCopied(segment, resident, reader),
@@ -561,7 +617,11 @@ export class Log implements Machine<LogEvent, LogOutput> {
     const cleaner = new Cleaner({ ...shared, checkpoints, mutex, catalogue, ...changed });
     const machines = { writer, reader, maintenance, incoming, refill, space, scrub, cleaner };
     const stored = { identity, segments, corruptEntries, resident, termRuns, hardState };
-    this.#opened = { ...stored, ...machines };
+    const archiving = archivingOf(
+      { ...shared, ...begins, checkpoints, damaged },
+      { maintenance, resident, refill },
+    );
+    this.#opened = { ...stored, ...machines, ...archiving };
     this.#end = end;
     if (segments.active.hasTopics) this.#lastOfTopic = end.index;
     this.#term = hardState.current.hardState.term;
@@ -585,11 +645,16 @@ export class Log implements Machine<LogEvent, LogOutput> {
   }
 
   #makeRefill(
-    parts: Omit<RefillParts, "through" | "refilled">,
-    { missing, segments }: OpenDirectory,
+    parts: Omit<RefillParts, "through" | "refilled" | "archiveEnd">,
+    { missing, segments, archive }: OpenDirectory,
   ): Refill {
     const through = missing === null ? null : (segments[0] as Segment).before;
-    return new Refill({ ...parts, through, refilled: (found) => this.#refilled(found) });
+    return new Refill({
+      ...parts,
+      through,
+      archiveEnd: archive.manifest.end,
+      refilled: (found) => this.#refilled(found),
+    });
   }
 
   #refilled({ start, segments, termRuns }: RefilledStart): void {
@@ -664,7 +729,9 @@ export class Log implements Machine<LogEvent, LogOutput> {
     if (this.#hasDifference) return;
     this.#hasDifference = true;
     const { identity } = this.#opened;
-    const { store: file } = this.#opened.segments.of(differs.first);
+    const { segments } = this.#opened;
+    const { store: file } =
+      differs.first < segments.first.baseIndex ? segments.first : segments.of(differs.first);
     const what = describeDifference(differs);
     const damage: Damage = { file, position: 0, what, index: differs.first };
     const marked = encodeManifest({ identity, cleanStop: null, differs });
@@ -849,6 +916,30 @@ export class Log implements Machine<LogEvent, LogOutput> {
   }
 }
 
+/** Builds the parts that add files to the archive. */
+function archivingOf(
+  parts: Omit<MergerParts, "adopted" | "repairEnd"> & { readonly reports: Reports },
+  { maintenance, resident, refill }: Pick<Opened, "maintenance" | "resident" | "refill">,
+): Pick<Opened, "archive" | "merger" | "reception"> {
+  const merger: Merger = new Merger({
+    ...parts,
+    repairEnd: () => reception.repairEnd,
+    adopted: (end) => {
+      // A reader could get a deleted key from the cache after its tombstone is gone.
+      resident.evict(end.index, 0);
+      maintenance.adopted(end);
+    },
+  });
+  const reception = new Reception({
+    ...parts,
+    merger,
+    trimmed: () => maintenance.trimmed,
+    isInstalling: () => maintenance.isInstalling,
+    startRepaired: () => refill.giveUp(),
+  });
+  return { archive: parts.archive, merger, reception };
+}
+
 /**
  * A frame of another length does not fit into its place, so the segment is copied. That needs a
  * segment that has ended and that a checkpoint covers. Without appends neither would ever happen,
@@ -873,10 +964,24 @@ function restore(
 
 /** Passes an event to the part of the log that handles it. A closed log ignores these events. */
 function passOn(
-  { refill, reader, cleaner, scrub, writer }: Opened,
+  { refill, reader, cleaner, scrub, writer, merger, reception, incoming, maintenance }: Opened,
   event: Extract<
     LogEvent,
-    { kind: "refill" | "retain" | "clean" | "scrub" | "prioritize" | "check-sizes" }
+    {
+      kind:
+        | "refill"
+        | "retain"
+        | "clean"
+        | "scrub"
+        | "prioritize"
+        | "check-sizes"
+        | "roll"
+        | "adopt"
+        | "merge"
+        | "free"
+        | "compacted"
+        | "forget-received";
+    }
   >,
 ): void {
   switch (event.kind) {
@@ -888,6 +993,20 @@ function passOn(
       break;
     case "clean":
       cleaner.clean(event);
+      break;
+    case "roll":
+      writer.roll();
+      break;
+    case "adopt":
+    case "merge":
+    case "free":
+    case "compacted":
+      reception.tidy(maintenance.newestIndex);
+      merger.step(event);
+      break;
+    case "forget-received":
+      reception.tidy(incoming.index);
+      incoming.step(event);
       break;
     case "scrub":
       scrub.advance(event.bytesMax);

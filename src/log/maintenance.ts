@@ -14,9 +14,12 @@
 //   After a crash, opening completes it.
 
 import { assert } from "../base/assert.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import type { LogPoint } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import type { LogIndex } from "../base/ids.ts";
+import type { Archive } from "./archive/archive.ts";
+import { FROM_ZERO } from "./archive/merger.ts";
 import type { Checkpoints } from "./checkpoints.ts";
 import { type DiskSpace, isFull } from "./disk-space.ts";
 import {
@@ -36,7 +39,7 @@ import { encodeTopicFile } from "./format/topic-file.ts";
 import type { IncomingCheckpoint } from "./incoming-checkpoint.ts";
 import type { LogMemory } from "./memory.ts";
 import type { LogEvent, LogOptions } from "./protocol.ts";
-import { readState, verifyCheckpoint } from "./recovery/checkpoint-files.ts";
+import { readCheckpoint, readState, verifyCheckpoint } from "./recovery/checkpoint-files.ts";
 import { type CorruptEntries, isFrameOf, restoreEntry } from "./repair/corrupt-entries.ts";
 import { type Refill, removeSegments } from "./repair/refill.ts";
 import { replaceFile } from "./replace-file.ts";
@@ -76,6 +79,7 @@ export interface MaintenanceParts {
   readonly catalogue: Catalogue;
   readonly incoming: IncomingCheckpoint;
   readonly refill: Refill;
+  readonly archive: Archive;
   readonly space: DiskSpace;
   readonly reports: Reports;
   readonly start: LogPoint;
@@ -151,6 +155,31 @@ export class Maintenance {
     return this.#isReplacing;
   }
 
+  get isInstalling(): boolean {
+    return this.#installing > 0;
+  }
+
+  get isPinned(): boolean {
+    return this.#pinnedFrom !== null;
+  }
+
+  /** What the host has said to be trimmed. */
+  get trimmed(): Trimmed {
+    return this.#trimmed;
+  }
+
+  /** The archive has taken the entries up to `end`. */
+  adopted(end: LogPoint): void {
+    if (end.index > this.#start.index) this.#moveStart(end);
+    this.#maybeWork();
+  }
+
+  #moveStart(base: LogPoint): void {
+    this.#start = base;
+    this.#parts.reports.next.trimmed = { base };
+    this.#parts.startMoved(base);
+  }
+
   memory(): Pick<LogMemory, "checkpoints" | "work" | "isPinned" | "trimmed"> {
     const { checkpoints, mutex } = this.#parts;
     const [maintenance, installation] = [this.#isWorking, this.#installing > 0];
@@ -167,7 +196,7 @@ export class Maintenance {
   get awaitsCheckpoint(): boolean {
     if (this.#isCheckpointWanted) return true;
     if (!isBeyond(this.#trimmed, this.#asked)) return false;
-    const { endOfFirst } = this.#parts.segments;
+    const endOfFirst = this.#parts.archive.files[0]?.last ?? this.#parts.segments.endOfFirst;
     const freesSegment = endOfFirst !== null && mayDrop(this.#trimmed, endOfFirst);
     return freesSegment || !this.#hasBase;
   }
@@ -246,6 +275,7 @@ export class Maintenance {
   /** An installation at `at` was requested: work that has not begun is dropped. */
   beginInstall(at: LogPoint): void {
     this.#parts.incoming.claim(at);
+    this.#parts.archive.beginInstall(at);
     this.#parts.refill.giveUp();
     this.#installing++;
     this.#nextCheckpoint = null;
@@ -335,6 +365,7 @@ export class Maintenance {
       const checkpoint = this.#nextCheckpoint;
       if (checkpoint !== null) yield* this.#writeCheckpoint(checkpoint);
       if (this.#parts.space.isFull) yield* this.#maybeNoteTrim();
+      yield* this.#parts.archive.trim(this.#removable);
       const start = this.#start;
       const base = yield* this.#nextBase();
       if (base !== null) yield* this.#trim(base);
@@ -465,11 +496,12 @@ export class Maintenance {
   }
 
   get #hasBase(): boolean {
+    if (this.#parts.archive.precedesLog) return true;
     return this.#start.index === 0 || this.#parts.checkpoints.has(this.#start.index);
   }
 
   *#trim(base: LogPoint): Flow<void> {
-    const { checkpoints, startMoved, options } = this.#parts;
+    const { checkpoints, options } = this.#parts;
     // From here on the log depends on this file alone.
     const isWhole = (yield* verifyCheckpoint(checkpointFile(base.index), options.sizes)) !== null;
     // Entries may have been pinned while the checkpoint was read.
@@ -479,9 +511,7 @@ export class Maintenance {
       this.#hasWork = true;
       return;
     }
-    this.#start = base;
-    this.#parts.reports.next.trimmed = { base };
-    startMoved(base);
+    this.#moveStart(base);
   }
 
   /**
@@ -501,7 +531,9 @@ export class Maintenance {
 
   /** Whether a log that begins after `base` would lack pinned entries. */
   #isPinned({ index }: LogPoint): boolean {
-    return this.#pinnedFrom !== null && index >= this.#pinnedFrom;
+    return (
+      this.#pinnedFrom !== null && (index >= this.#pinnedFrom || this.#parts.archive.precedesLog)
+    );
   }
 
   *#removeRemains(): Flow<void> {
@@ -515,6 +547,8 @@ export class Maintenance {
     const { checkpoints, segments, refill } = this.#parts;
     // After the refill, the log may begin at one of these checkpoints again.
     if (refill.isPending) return;
+    // Any checkpoint may have been the newest when a snapshot or backup began.
+    if (this.isPinned && this.#parts.archive.precedesLog) return;
     // Peers receive the checkpoint at the start of the log, so it is kept even if the first segment
     // begins before it.
     const starts = segments.startIndexes.map((index) => later(index, this.#start.index));
@@ -541,8 +575,10 @@ export class Maintenance {
     // Files from before a loss would take the room of the new log.
     yield* removeSegments((base) => base <= at.index);
     yield* perform(...checkpoints.list().map((index) => unlink(checkpointFile(index))));
+    yield* this.#parts.archive.install(at);
+    const isStart = this.#parts.archive.manifest.end.index !== at.index;
     yield* space.retryUntilRoom(
-      () => perform(...createFiles(segment, options, true)),
+      () => perform(...createFiles(segment, options, isStart)),
       () => removeUnfinished(segment),
     );
     const durableIndex = at.index;
@@ -558,10 +594,35 @@ export class Maintenance {
     this.#maybeWork();
   }
 
+  /** The newest checkpoint, which knows of the trims that the archive has followed. */
+  *#readNewest(readId: number): Flow<boolean> {
+    const { archive, checkpoints, options, reports } = this.#parts;
+    if (this.#installing > 0 || !archive.precedesLog) return false;
+    const file = checkpointFile(checkpoints.newestIndex);
+    const checkpoint = yield* readCheckpoint(file, options.sizes);
+    if (checkpoint === null) {
+      this.#isCheckpointWanted = true;
+      throw new DiskError(unreadable(file));
+    }
+    const { at, state } = checkpoint;
+    const base = { at, stateBytes: state.length, stateCrc: crc32c(state) };
+    const frames = { summary: archive.summary, startOf: options.startsIn?.(state) ?? FROM_ZERO };
+    reports.next.bases.push({ kind: "base", readId, base, frames });
+    return true;
+  }
+
   *#readBase(readId: number): Flow<void> {
     for (;;) {
       // An installation moves the start at once. Its checkpoint gets its name much later.
       while (this.#installing > 0) yield this.#installed;
+      const { archive } = this.#parts;
+      if (archive.precedesLog || archive.isCommitting) {
+        if (yield* archive.locked(() => this.#readNewest(readId))) return;
+        continue;
+      }
+      // A checkpoint alone would leave out the records before it.
+      if (archive.manifest.end.index > 0 && this.#parts.refill.isPending)
+        throw new DiskError({ code: "not-serving", state: "mending" });
       const start = this.#start;
       if (start.index === 0) {
         this.#parts.reports.next.bases.push({ kind: "none", readId });

@@ -15,7 +15,7 @@ import type { Damage, Fault } from "../base/faults.ts";
 import type { Founding } from "../base/founding.ts";
 import type { LogIndex, NodeId, Offset, OpId, PartitionId, WallMs, WriteId } from "../base/ids.ts";
 import type { LogSizes } from "../base/log-sizes.ts";
-import type { ArchiveSummary, IndexRange, StartOf } from "./archive/summary.ts";
+import type { ArchiveSummary, CompactionMark, IndexRange, StartOf } from "./archive/summary.ts";
 import type { Checkpoint, CheckpointHeader } from "./format/checkpoint.ts";
 import type { PartitionExcess, PartitionLimits } from "./retention/retention.ts";
 
@@ -182,6 +182,29 @@ export type LogEvent =
       readonly compaction?: Compaction;
       readonly bytesMax: number;
     }
+  /** End the active segment, unless it is empty. */
+  | { readonly kind: "roll" }
+  /** Move the segments up to this entry to the archive, as far as a checkpoint covers them. */
+  | { readonly kind: "adopt"; readonly upTo: LogIndex }
+  /** Free the space of archived records that are dead as of the newest checkpoint. */
+  | {
+      readonly kind: "merge";
+      /** `Log.archiveGeneration` when the host began to compact. Nothing is copied in a later one. */
+      readonly generation: number;
+      /** Which records are replaced by later ones in the archive; absent: none. */
+      readonly compaction?: Compaction | undefined;
+      /** It removes tombstones only before these entries. */
+      readonly deletionsBefore?: ReadonlyMap<PartitionId, LogIndex>;
+      readonly time: WallMs;
+      /** A file that is mostly live is copied once it has had dead records for this long. */
+      readonly deadMsMax: number;
+    }
+  /** Record how far partitions are compacted. */
+  | {
+      readonly kind: "compacted";
+      readonly marks: readonly CompactionMark[];
+      readonly generation: number;
+    }
   /**
    * Read about this many more bytes of sealed segments, to find corruption while other copies
    * exist. The host decides how often. The status shows the progress; damage is reported as for a
@@ -283,7 +306,7 @@ export type LogEvent =
 
 export type FramesTarget =
   /** The frames count once the checkpoint at this point is installed. */
-  | { readonly kind: "snapshot"; readonly at: LogPoint }
+  | { readonly kind: "snapshot"; readonly at: LogPoint; readonly cluster?: string }
   /** One of `Log.archiveGaps`. The frames count once they are complete. */
   | { readonly kind: "repair"; readonly range: IndexRange; readonly commitIndex: LogIndex };
 
@@ -483,7 +506,14 @@ export interface LogStatus {
   readonly writtenIndex: LogIndex;
   readonly durableIndex: LogIndex;
   readonly end: LogPoint;
+  /** Of the log and the archive. */
   readonly storeBytes: number;
+  /** `copiedBytes` were written by merges since the start. */
+  readonly archive: {
+    readonly files: number;
+    readonly bytes: number;
+    readonly copiedBytes: number;
+  };
   readonly cachedBytes: number;
   readonly room: LogRoom;
   /** Frame bytes that wait for the disk. */

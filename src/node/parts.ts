@@ -4,6 +4,7 @@
 import { nameOf } from "../base/cluster-members.ts";
 import type { LogOpened } from "../log/protocol.ts";
 import type { NodeContext } from "./context.ts";
+import { Archiving } from "./duties/archiving.ts";
 import { Cleaning } from "./duties/cleaning.ts";
 import { DiskGuard } from "./duties/disk-guard.ts";
 import type { Duty } from "./duties/duties.ts";
@@ -110,6 +111,7 @@ export function buildParts(
     admin,
     groups,
     new Cleaning(replica, links, notice, packing, options.cleanAfter, options.logSizes),
+    new Archiving(context, links),
     new CopiedLog(options.isCopy === true, replica, links, output),
     new MajorityWatch(replica, links, output),
     new AdmissionWatch(options, replica, links, output),

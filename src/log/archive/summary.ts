@@ -3,7 +3,8 @@
 
 import { decodeUtf8, encodeUtf8 } from "../../base/encoding/utf8.ts";
 import { LOG_START, type LogPoint } from "../../base/entry.ts";
-import { isCount, type LogIndex, NO_INDEX, type Offset, type PartitionId } from "../../base/ids.ts";
+import { isCount, type LogIndex, NO_INDEX, type PartitionId } from "../../base/ids.ts";
+import type { StartOf } from "../../base/topics.ts";
 
 /** The entries after `after`, up to and including `last`. */
 export interface IndexRange {
@@ -11,8 +12,13 @@ export interface IndexRange {
   readonly last: LogIndex;
 }
 
-/** The first record of a partition that is kept; null if the partition was deleted. */
-export type StartOf = (partition: PartitionId) => Offset | null;
+export type { StartOf };
+
+/** What is kept as of the committed entry `at`. */
+export interface Starts {
+  readonly at: LogIndex;
+  readonly startOf: StartOf;
+}
 
 /** How far a partition is compacted. */
 export interface CompactionMark {
@@ -74,6 +80,12 @@ export function joined(own: ArchiveSummary, theirs: ArchiveSummary): ArchiveSumm
     })),
     leaps: theirs.asOf >= own.asOf ? theirs.leaps : own.leaps,
   };
+}
+
+/** The summary after records were removed that are dead according to `starts`. */
+export function withRemovals(summary: ArchiveSummary, { at, startOf }: Starts): ArchiveSummary {
+  const marks = summary.marks.filter(({ id }) => at < summary.asOf || startOf(id) !== null);
+  return { ...summary, asOf: Math.max(summary.asOf, at) as LogIndex, marks };
 }
 
 /** Raises the marks of some partitions. */

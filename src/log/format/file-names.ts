@@ -12,10 +12,8 @@ export const CATALOGUE_FILE = "catalogue";
 export const RESERVE_FILE = "reserve";
 /** Ending of a file that is not complete yet. Leftovers of a crash are removed on opening. */
 export const TEMPORARY_SUFFIX = ".tmp";
-/**
- * The single checkpoint file of an old format, from before logs were trimmed; removed on opening.
- */
-const SUPERSEDED_FILE = "checkpoint";
+/** The two copies of the list of archive files (archive/manifest.ts). */
+export const ARCHIVE_MANIFESTS = ["archive-0", "archive-1"] as const;
 
 const DIGITS = 20;
 const TEMPORARY_CHECKPOINT = `.checkpoint${TEMPORARY_SUFFIX}`;
@@ -51,7 +49,21 @@ export function incomingFile(index: LogIndex): string {
   return `${digits(index)}.incoming`;
 }
 
-function digits(index: LogIndex): string {
+export function archiveFile(id: number): string {
+  return `${digits(id)}.archive`;
+}
+
+/** A cache of where the frames of an archive file are (archive/table.ts). */
+export function tableFile(id: number): string {
+  return `${digits(id)}.table`;
+}
+
+/** The id in the name of an archive file or its table; null for other files. */
+export function idOfArchived(file: string): number | null {
+  return numberIn(file, ".archive") ?? numberIn(file, ".table");
+}
+
+function digits(index: number): string {
   return index.toString().padStart(DIGITS, "0");
 }
 
@@ -107,12 +119,11 @@ function numberIn(file: string, suffix: string): LogIndex | null {
   return Number.isSafeInteger(index) && index > 0 ? (index as LogIndex) : null;
 }
 
-/** Whether a file was not complete when the node died, or belongs to an old format. */
+/** Whether a file was not complete when the node died. */
 export function isLeftover(file: string): boolean {
-  if (file === SUPERSEDED_FILE) return true;
   if (!file.endsWith(TEMPORARY_SUFFIX)) return false;
   const whole = file.slice(0, -TEMPORARY_SUFFIX.length);
-  if ([MANIFEST_FILE, CATALOGUE_FILE, SUPERSEDED_FILE].includes(whole)) return true;
+  if ([MANIFEST_FILE, CATALOGUE_FILE].includes(whole)) return true;
   if (baseOfStore(whole) !== null || baseOfTopics(whole) !== null) return true;
   return indexOfCheckpoint(whole) !== null || indexOfInstall(whole) !== null;
 }

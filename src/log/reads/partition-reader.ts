@@ -21,9 +21,9 @@ import { IndexMismatch, type SealedIndexes } from "./sealed-index.ts";
 import type { PartitionPart, TopicLookup } from "./topic-lookup.ts";
 
 /** A gap of this size costs about as much to read as one more range. */
-const GAP_BYTES = 16 * 1024;
+export const GAP_BYTES = 16 * 1024;
 /** Most bytes read from the disk for one request, gaps included, unless one entry is longer. */
-const SPAN_BYTES_MAX = 4 * 1024 * 1024;
+export const SPAN_BYTES_MAX = 4 * 1024 * 1024;
 /** A read that has found something looks at no more than this many segments. */
 const SEGMENTS_MAX = 16;
 /** Partitions for which it is known where the next read probably begins. */
@@ -124,6 +124,17 @@ export class PartitionReader {
       const answer = yield* this.#attempt(request);
       if (answer !== "outdated") return answer;
     }
+  }
+
+  /** Whether the segments have the record at `offset`, or an earlier one of its partition. */
+  *reaches(id: PartitionId, offset: Offset): Flow<boolean> {
+    if (offset >= (this.#hints.get(id)?.offset ?? Infinity)) return true;
+    const { segments, topics, start, durable } = this.#parts;
+    for (const segment of segments.spanning((start().index + 1) as LogIndex, durable())) {
+      const part = yield* topics.partOf(segment, id);
+      if (part !== null) return part.extent.offset <= offset;
+    }
+    return false;
   }
 
   /** "outdated": it has found nothing, but may have missed entries (see `#isOutdated`). */

@@ -6,7 +6,10 @@
 import { viewOf } from "../../base/encoding/bytes.ts";
 import { brokenLink, type Entry, type LogPoint, pointAfter } from "../../base/entry.ts";
 import type { Damage, Fault } from "../../base/faults.ts";
-import { DEFAULT_PARTITION, type LogIndex, type Position } from "../../base/ids.ts";
+import { DEFAULT_PARTITION, type LogIndex, type Offset, type Position } from "../../base/ids.ts";
+import type { Archive } from "../archive/archive.ts";
+import { findOffset, findTime, type RowPlace, readKept, readRows } from "../archive/reads.ts";
+import { isLive } from "../archive/runs.ts";
 import { DiskError, type Flow, type FlowRunner, readAt } from "../flow.ts";
 import { decodeFrame, FRAME_LIMITS, type FrameLimits, paddedLength } from "../format/frame.ts";
 import type { LogEvent, LogOptions, ReadFrom } from "../protocol.ts";
@@ -41,6 +44,7 @@ export interface ReaderParts {
   readonly runner: FlowRunner;
   readonly options: LogOptions;
   readonly segments: Segments;
+  readonly archive: Archive;
   readonly corruptEntries: CorruptEntries;
   readonly resident: ResidentTail;
   readonly reports: Reports;
@@ -90,7 +94,9 @@ interface Failed {
   readonly fault: Fault;
 }
 
-type Answer = { readonly kind: "entries"; readonly entries: readonly Entry[] } | Failed;
+type Answer =
+  | { readonly kind: "entries"; readonly entries: readonly Entry[]; readonly through?: LogIndex }
+  | Failed;
 
 const NOTHING: Answer = { kind: "entries", entries: [] };
 /** For a corrupt or missing entry: other members have it. */
@@ -185,10 +191,7 @@ export class Reader {
   }
 
   #answer({ readId }: ReadRequest, answer: Answer): void {
-    const { kind } = answer;
-    const { reads } = this.#parts.reports;
-    if (kind === "entries") reads.push({ kind, readId, entries: answer.entries });
-    else reads.push({ kind, readId, fault: answer.fault });
+    this.#parts.reports.reads.push({ readId, ...answer });
   }
 
   #start(request: ReadRequest): void {
@@ -206,11 +209,88 @@ export class Reader {
   }
 
   #answerOf(request: ReadRequest): Flow<Answer> {
-    return this.#persistently((watch) => {
-      return isOfPartition(request)
-        ? this.#tryPartition(request, watch)
-        : this.#tryOnce(request as LogRequest, watch);
-    });
+    return this.#persistently((watch) => this.#try(request, watch));
+  }
+
+  /** Null if the log has changed meanwhile. */
+  *#try(request: ReadRequest, watch: Watch): Flow<Answer | null> {
+    const { archive, start } = this.#parts;
+    const { from } = request;
+    if (from.kind === "kept") return yield* this.#tryKept(request, from, watch);
+    if (from.kind !== "index" && archive.origin.index < start().index) {
+      const archived = yield* whileUnchanged(this.#readArchived(request, from), watch);
+      if (archived !== "in-log") return archived;
+    }
+    return yield* isOfPartition(request)
+      ? this.#tryPartition(request, watch)
+      : this.#tryOnce(request as LogRequest, watch);
+  }
+
+  *#tryKept(
+    request: ReadRequest,
+    { after: asked, startOf }: Extract<ReadFrom, { kind: "kept" }>,
+    watch: Watch,
+  ): Flow<Answer | null> {
+    const { archive, start, end } = this.#parts;
+    const last = Math.min(request.lastIndex, end().index) as LogIndex;
+    const after = Math.max(asked, archive.origin.index) as LogIndex;
+    if (after >= last) return { kind: "entries", entries: [], through: last };
+    if (after < start().index) {
+      if (archive.isInstalling || after >= archive.manifest.end.index) return MISSING;
+      const kept = yield* whileUnchanged(
+        readKept(archive, { after, last }, startOf, request.bytesMax),
+        watch,
+      );
+      return kept && { kind: "entries", ...kept };
+    }
+    const from = { kind: "index", index: (after + 1) as LogIndex } as const;
+    const read = yield* this.#tryOnce({ ...request, from }, watch);
+    if (read?.kind !== "entries") return read;
+    const entries = read.entries.filter((entry) => isLive(entry, startOf));
+    return { kind: "entries", entries, through: read.entries.at(-1)?.index ?? after };
+  }
+
+  /** Answers a read that begins in the archive. */
+  *#readArchived(
+    request: ReadRequest,
+    from: Exclude<ReadFrom, { kind: "index" | "kept" }>,
+  ): Flow<Answer | "in-log"> {
+    const { archive, options } = this.#parts;
+    const [start, end, { origin }] = [this.#parts.start(), this.#parts.end(), archive];
+    const last = Math.min(request.lastIndex, end.index) as LogIndex;
+    const id = "partition" in from ? from.partition : DEFAULT_PARTITION;
+    const since = Math.max("since" in from ? from.since : 0, origin.index + 1) as LogIndex;
+    if (since > start.index) return "in-log";
+    let search: Flow<RowPlace | null>;
+    /** Only for the default partition, which has no gaps. */
+    let offset: Offset | null = null;
+    if ("at" in from) {
+      if (start.timestamp < from.at && last >= start.index) return "in-log";
+      const isSetBack =
+        last > start.index &&
+        (yield* this.#lookup.first({ kind: "timestamp", at: from.at }, last)) !== start.index + 1;
+      if (isSetBack) return "in-log";
+      search = findTime(archive, id, since, from.at);
+    } else if (from.kind === "partition") {
+      if (yield* this.#partitions.reaches(id, from.offset)) return "in-log";
+      search = findOffset(archive, id, since, from.offset);
+    } else {
+      const wanted =
+        from.kind === "offset"
+          ? from.offset
+          : Math.max(origin.endOffset, (yield* this.#lookup.endOffsetOf(last)) - from.count);
+      if (wanted >= start.endOffset) return "in-log";
+      if (from.kind === "offset") offset = from.offset;
+      search = findOffset(archive, id, since, wanted as Offset);
+    }
+    if (archive.isInstalling) return MISSING;
+    const place = yield* search;
+    if (place === null) return "in-log";
+    const entries = yield* readRows(archive, place, request, options.sizes ?? {});
+    const first = entries[0]?.offset ?? 0;
+    if (offset !== null && first > offset)
+      return outOfRange(offset, { ...start, endOffset: first as Offset }, end);
+    return { kind: "entries", entries };
   }
 
   /**

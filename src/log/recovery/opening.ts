@@ -6,6 +6,13 @@ import { assert } from "../../base/assert.ts";
 import { type EntryHead, LOG_START, type LogPoint } from "../../base/entry.ts";
 import type { Damage } from "../../base/faults.ts";
 import { type LogIndex, NO_INDEX, NO_TERM } from "../../base/ids.ts";
+import {
+  installedAt,
+  ManifestCopies,
+  NO_ARCHIVE,
+  readArchiveManifest,
+} from "../archive/manifest.ts";
+import { type FoundArchive, isAdoptedStore, recoverArchive } from "../archive/recovery.ts";
 import { isFull } from "../disk-space.ts";
 import { type Flow, type Operation, perform, readAt, sizesOf } from "../flow.ts";
 import { type FoundCatalogue, NO_CATALOGUE, readCatalogue } from "../format/catalogue.ts";
@@ -16,6 +23,7 @@ import {
   baseOfTopics,
   CATALOGUE_FILE,
   HARD_STATE_FILE,
+  idOfArchived,
   incomingFile,
   indexOfCheckpoint,
   indexOfIncoming,
@@ -93,6 +101,7 @@ export interface OpenDirectory {
   /** Whether the reserve exists and has the configured size. */
   readonly isReserved: boolean;
   readonly catalogue: FoundCatalogue;
+  readonly archive: FoundArchive;
   /** A checkpoint that was being received. */
   readonly resumable: Resumable | null;
 }
@@ -119,11 +128,13 @@ export function* openDirectory(
     yield* completeInstall({ options, manifest, slot, state, file: installing, files });
     return yield* openDirectory(options, lost);
   }
+  const archived = yield* readArchiveManifest(files);
+  for (const file of files) if (isAdoptedStore(file, archived)) files.delete(file);
   yield* restoreCheckpointName(files);
   const checkpoints = yield* findCheckpoints(files, options.sizes);
   const { identity, cleanStop } = manifest;
   const catalogue = yield* readCatalogue(files, identity);
-  const known = { identity, cleanStop, slot, state };
+  const known = { identity, cleanStop, slot, state, archiveEnd: archived.manifest.end };
   const facts = { options, ...known, checkpoints, catalogue, files };
   const recovered = yield* recoverOrCut(facts);
   if (recovered instanceof LostEnd) {
@@ -137,12 +148,15 @@ export function* openDirectory(
     (isReserved && file === RESERVE_FILE) ||
     (recovered.catalogue.end !== null && file === CATALOGUE_FILE) ||
     file === incomingFile(resumable?.base.at.index ?? NO_INDEX);
+  const archive = archived.copies.exists
+    ? yield* recoverArchive(archived, yield* listFiles())
+    : { ...archived, lost: [] };
   // Recovery itself has removed files if a trim was interrupted.
   const left = yield* listFiles();
   const leftovers = [...left].filter((file) => isRemovable(file, left) && !isKept(file));
   const hardState = yield* settle(leftovers, slot, state, manifest, recovered);
   const hasOldSegments = [...files].some((file) => isBefore(file, recovered));
-  const rest = { isReserved, lost, resumable, hasOldSegments, ...recovered };
+  const rest = { archive, isReserved, lost, resumable, hasOldSegments, ...recovered };
   return { identity, cleanStop: cleanStop !== null, hardState, checkpoints, ...rest };
 }
 
@@ -295,17 +309,27 @@ function* completeInstall({
   const { at } = base;
   // The file may be readable under its name and yet not durable, if an earlier sync failed.
   yield* perform({ kind: "sync", file }, { kind: "sync-dir" });
-  const voided = [...files].filter((name) => isOfSegment(name) || indexOfCheckpoint(name) !== null);
+  const found = yield* readArchiveManifest(files);
+  const archive = installedAt(found.manifest, at);
+  if (found.copies.exists) {
+    yield* found.copies.write(archive);
+    // An adopted store may still have its old name.
+    yield* recoverArchive({ ...found, manifest: archive }, files);
+  }
+  const isStart = archive.end.index !== at.index;
+  const voided = [...(yield* listFiles())].filter(
+    (name) => isOfSegment(name) || indexOfCheckpoint(name) !== null,
+  );
   yield* perform(...voided.map((name): Operation => ({ kind: "unlink", file: name })));
   const segment = new Segment(at);
   const { identity } = manifest;
   const own = { ...options, identity };
   try {
-    yield* perform(...createFiles(segment, own, true));
+    yield* perform(...createFiles(segment, own, isStart));
   } catch (thrown) {
     if (!isFull(thrown)) throw thrown;
     yield* removeUnfinished(segment);
-    yield* perform(...createBareFile(segment, own, true));
+    yield* perform(...createBareFile(segment, own, isStart));
   }
   const replaced: HardStateSlot = {
     ...state,
@@ -446,7 +470,7 @@ function* clearUnfinished(files: FileNames): Flow<void> {
   for (const file of files) {
     if (indexOfCheckpoint(file) !== null) throw lostManifest(file);
     if (indexOfInstall(file) !== null || file === CATALOGUE_FILE) throw lostManifest(file);
-    if (indexOfIncoming(file) !== null) throw lostManifest(file);
+    if ((indexOfIncoming(file) ?? idOfArchived(file)) !== null) throw lostManifest(file);
     if (file === HARD_STATE_FILE) yield* checkFresh(file, isFreshHardState);
     if (baseOfStore(file) !== null) yield* checkFresh(file, isFreshStore);
     const isFixed = file === HARD_STATE_FILE || file === RESERVE_FILE;
@@ -516,5 +540,6 @@ function* createDirectory(options: LogOptions): Flow<OpenDirectory> {
     isReserved: false,
     catalogue: NO_CATALOGUE,
     resumable: null,
+    archive: { manifest: NO_ARCHIVE, copies: new ManifestCopies(), lost: [] },
   };
 }

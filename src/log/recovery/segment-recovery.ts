@@ -69,6 +69,8 @@ export interface RecoveryFacts {
   readonly checkpoints: FoundCheckpoints;
   readonly catalogue: FoundCatalogue;
   readonly files: FileNames;
+  /** The archive has the records up to here. */
+  readonly archiveEnd?: LogPoint;
   /**
    * Entries up to here were durable. If one of them has a wrong body, it is a corrupt entry, and
    * not the end of the log. Absent: no entry is known to have been durable.
@@ -237,6 +239,9 @@ function* findStart(facts: RecoveryFacts, kept: readonly LogIndex[]): Flow<LogPo
   const first = kept[0] ?? 1;
   if (first === 1) return LOG_START;
   const { indexes, skipped } = facts.checkpoints;
+  // Behind an archive, any later checkpoint will do.
+  if (facts.archiveEnd?.index === first - 1 && (indexes.at(-1) ?? 0) >= first - 1)
+    return facts.archiveEnd;
   const base = indexes.find((index) => index >= first - 1);
   const point = base === undefined ? null : yield* pointOf(base);
   if (point !== null) {
@@ -715,17 +720,18 @@ function isOfStore(
 /** What is missing from a log whose first segment begins after `before`; null if nothing is. */
 function missingBefore(facts: RecoveryFacts, before: LogPoint, trimmed: Trimmed): Damage | null {
   if (before.index === 0 || facts.options.startOffsetIn === undefined) return null;
+  if (before.index === facts.archiveEnd?.index) return null;
   return mayDrop(trimmed, before) ? null : describeMissing(facts, before, trimmed);
 }
 
 /** Names the first lost file, as far as the seals of lost segments show. */
 function describeMissing(
-  { catalogue, files }: RecoveryFacts,
+  { catalogue, files, archiveEnd }: RecoveryFacts,
   before: LogPoint,
   trimmed: Trimmed,
 ): Damage {
   const known = [...catalogue.seals].filter(([base, { last }]) => {
-    return base <= before.index && !mayDrop(trimmed, last);
+    return base > (archiveEnd?.index ?? 0) && base <= before.index && !mayDrop(trimmed, last);
   });
   const { offset, keptFrom } = trimmed;
   const from = Math.min(

@@ -71,6 +71,7 @@ export interface RefillParts {
   readonly mutex: Mutex;
   /** Entries up to here must be refilled; null if none are missing. */
   readonly through: LogPoint | null;
+  readonly archiveEnd: LogPoint;
   readonly trimmed: Trimmed;
   readonly refilled: (refilled: RefilledStart) => void;
   readonly failed: (error: DiskError) => void;
@@ -197,12 +198,13 @@ export class Refill {
   }
 
   /**
-   * Where the refilled log begins: before the very first entry; or, if records are trimmed, at the
+   * Where the refilled log begins: at the end of the archive; or, if records are trimmed, at the
    * segment with the first entry after the last checkpoint before which everything is trimmed.
    */
   *#findStart(through: LogPoint): Flow<LogPoint> {
-    const base = yield* this.#baseIn(LOG_START, through);
-    if (base === null) return LOG_START;
+    const { archiveEnd } = this.#parts;
+    const base = yield* this.#baseIn(archiveEnd, through);
+    if (base === null) return archiveEnd;
     const bases = (yield* listSegments()).filter((first) => first <= base.index + 1);
     const first = Math.max(0, ...bases) as LogIndex;
     return (first === 0 ? null : yield* this.#readHeader(first)) ?? base;

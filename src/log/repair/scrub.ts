@@ -4,6 +4,8 @@
 
 import type { Fault } from "../../base/faults.ts";
 import type { LogIndex } from "../../base/ids.ts";
+import type { Archive } from "../archive/archive.ts";
+import { ArchiveScrub } from "../archive/scrub.ts";
 import { DiskError, type Flow, type FlowRunner, perform, readAt, sizesOf } from "../flow.ts";
 import { digestAfter, NO_DIGEST } from "../format/digest.ts";
 import { paddedLength } from "../format/frame.ts";
@@ -22,6 +24,7 @@ export interface ScrubParts {
   readonly chunkBytes?: number | undefined;
   readonly runner: FlowRunner;
   readonly segments: Segments;
+  readonly archive: Archive;
   /** The corrupt entries that are already known. */
   readonly corruptEntries: CorruptEntries;
   /** Called if a segment was unreadable or damaged twice in a row. */
@@ -46,11 +49,15 @@ export class Scrub {
   /** The disk has failed to read the segment once. */
   #isSecondTry = false;
   #isRunning = false;
+  readonly #archived: ArchiveScrub;
+  /** A pass reads the segments first, so it misses none that is adopted meanwhile. */
+  #isInArchive = false;
   #passes = 0;
   #bytes = 0;
 
   constructor(parts: ScrubParts) {
     this.#parts = parts;
+    this.#archived = new ArchiveScrub(parts.archive);
   }
 
   get passes(): number {
@@ -74,6 +81,7 @@ export class Scrub {
   }
 
   *#checkSizes(segments: readonly Segment[]): Flow<void> {
+    yield* this.#archived.checkSizes();
     const [listed] = yield* perform({ kind: "list" });
     const files = new Set(listed?.kind === "listed" ? listed.files : []);
     for (let n = 0; n < segments.length; n += SIZES_AT_ONCE) {
@@ -144,8 +152,20 @@ export class Scrub {
 
   *#advance(bytesMax: number): Flow<void> {
     for (let left = bytesMax; left > 0; ) {
+      if (this.#isInArchive) {
+        const read = yield* this.#archived.advance();
+        if (read === null) {
+          this.#isInArchive = false;
+          this.#passes++;
+          break;
+        }
+        left -= read;
+        this.#bytes += read;
+        continue;
+      }
       this.#work ??= yield* this.#begin();
       const work = this.#work;
+      if (this.#isInArchive) continue;
       if (work === null) break;
       const wanted = work.scan.wanted;
       if (wanted === null) {
@@ -166,7 +186,8 @@ export class Scrub {
     const segment = this.#parts.segments.releasedFrom(this.#nextBase);
     if (this.#nextBase === 1) yield* this.#checkSizes(this.#parts.segments.released);
     if (segment === null) {
-      if (this.#nextBase > 1) this.#passes++;
+      this.#isInArchive = this.#parts.archive.files.length > 0;
+      if (this.#nextBase > 1 && !this.#isInArchive) this.#passes++;
       this.#nextBase = 1 as LogIndex;
       return null;
     }

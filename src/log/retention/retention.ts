@@ -4,6 +4,7 @@
 
 import type { LogPoint } from "../../base/entry.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../../base/ids.ts";
+import type { Leap } from "../archive/summary.ts";
 
 export interface RetentionLimits {
   /** Limit for all segments together; null for none. */
@@ -34,6 +35,8 @@ export interface SegmentExtent {
   readonly before: LogPoint;
   readonly last: LogPoint;
   readonly bytes: number;
+  /** Only for an archive file: the leaps of the whole archive. A gap after a file is no leap. */
+  readonly leaps?: readonly Leap[];
 }
 
 /** What may be removed now, and when more may be. */
@@ -74,10 +77,12 @@ export function newestOf(
   const newest: number[] = [];
   let next: number = now;
   let held = 0;
-  for (const { last } of segments.toReversed()) {
+  for (const { last, leaps } of segments.toReversed()) {
     const time = last.timestamp > now ? next : last.timestamp;
-    const isLeap = newest.length > 0 && next - time > leapMs;
-    if (isLeap && held === 0) held = next - ageMsMax + Math.min(ageMsMax, HOLD_MS_MAX);
+    const steps = leaps ?? (newest.length > 0 ? [{ fromMs: time, toMs: next }] : []);
+    const leap = steps.findLast(({ fromMs, toMs }) => toMs - fromMs > leapMs && toMs <= now);
+    if (leap !== undefined && held === 0)
+      held = leap.toMs - ageMsMax + Math.min(ageMsMax, HOLD_MS_MAX);
     newest.push(Math.max(time, held));
     next = time;
   }

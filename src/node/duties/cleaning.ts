@@ -4,6 +4,7 @@
 // itself is in src/log/retention/cleaner.ts. Nodes clean at different times.
 
 import type { SegmentDigest } from "../../base/entry.ts";
+import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
   after,
   type Instant,
@@ -176,6 +177,10 @@ export class Cleaning implements Duty {
   }
 
   alarm(now: Instant): void {
+    if (this.#replica.state.featureLevel >= ARCHIVE_LEVEL) {
+      this.#next = NEVER;
+      this.#passesBefore = null;
+    }
     if (now < this.#next) return;
     const { state } = this.#replica;
     const { cleanPasses } = this.#replica.log;

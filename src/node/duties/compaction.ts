@@ -31,7 +31,7 @@ import { LatestRecords } from "./latest-records.ts";
 import type { ReportNotice } from "./retention.ts";
 
 /** Memory for keys. What does not fit is compacted the next time. */
-const KEYS_BYTES_MAX = 64 * 1024 * 1024;
+const KEYS_BYTES_MAX = 128 * 1024 * 1024;
 const READ_BYTES = 256 * 1024;
 /** A partition is compacted when it has as many new records as keys, and at least this many. */
 const RECORDS_MIN = 1000;
@@ -148,6 +148,11 @@ export class Compacting {
     return this.#job?.latest;
   }
 
+  /** The entries before which `latest` removes tombstones. */
+  get deletionsBefore(): ReadonlyMap<PartitionId, LogIndex> {
+    return new Map(this.#job?.read.map(({ id, deletionsBefore }) => [id, deletionsBefore]));
+  }
+
   /** Whether all partitions that were chosen have been read. */
   get isRead(): boolean {
     return this.#job === null || this.#job.waiting.length === 0;
@@ -166,7 +171,7 @@ export class Compacting {
   }
 
   /** Chooses the partitions that are worth it; false if there are none. */
-  begin(now: Instant): boolean {
+  begin(now: Instant, upTo: LogIndex = NO_LIMIT): boolean {
     const { state } = this.#replica;
     const topics = state.topics.compacted;
     if (topics.length === 0) this.reset();
@@ -174,7 +179,7 @@ export class Compacting {
     for (const id of this.#known.keys()) if (!ids.has(id)) this.#known.delete(id);
     for (const id of this.#deletions.keys()) if (!ids.has(id)) this.#deletions.delete(id);
     const waiting = topics.flatMap((topic) =>
-      topic.partitions.flatMap((id) => this.#choose(now, topic, id) ?? []),
+      topic.partitions.flatMap((id) => this.#choose(now, topic, id, upTo) ?? []),
     );
     if (waiting.length === 0) return false;
     this.#job = {
@@ -188,7 +193,7 @@ export class Compacting {
     return true;
   }
 
-  #choose(now: Instant, topic: Topic, id: PartitionId): Chosen | null {
+  #choose(now: Instant, topic: Topic, id: PartitionId, upTo: LogIndex): Chosen | null {
     const { startOffset, endOffset } = this.#replica.state.topics.committedRecords(id);
     const known = this.#known.get(id) ?? firstSight(now, startOffset);
     this.#known.set(id, known);
@@ -197,7 +202,8 @@ export class Compacting {
     const due = deletionsBefore > found.deletionsBefore ? found.deletions : 0;
     // The last pass could not clean the active segment. Once that is sealed, it counts as a change.
     const left = known.through < found.lastRead && found.lastRead <= this.#sealedTo ? 1 : 0;
-    const changes = Math.max(0, endOffset - Math.max(known.end, startOffset)) + due + left;
+    const added = known.through < upTo ? endOffset - Math.max(known.end, startOffset) : 0;
+    const changes = Math.max(0, added) + due + left;
     const waited = (now - known.at) / this.#patience;
     const isEnough =
       changes > 0 &&

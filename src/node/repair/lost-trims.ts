@@ -102,7 +102,7 @@ export class LostTrims implements Duty {
   /** Whether a trim has removed entries here that the committed state still needs. */
   #hasRemovedKept(): boolean {
     const { state } = this.#replica;
-    const { start, lacksStart } = this.#replica.log;
+    const { origin: start, lacksStart } = this.#replica.log;
     if (start.index === NO_INDEX || lacksStart) return false;
     const committed = { offset: state.startOffset, keptFrom: state.topics.keptFrom ?? NO_TOPICS };
     if (mayDrop(committed, start)) return false;
@@ -119,7 +119,7 @@ export class LostTrims implements Duty {
   /** It has the form of an answer that nobody has asked for, which older releases ignore. */
   #report(): void {
     const { raft, self } = this.#replica;
-    const { start } = this.#replica.log;
+    const { origin: start } = this.#replica.log;
     const leader = raft?.leader ?? null;
     if (leader === null) return;
     if (leader === self) this.#note(leader, start);
@@ -169,7 +169,8 @@ export class LostTrims implements Duty {
     this.#replica.read(now, { from, lastIndex, bytesMax: 1 }, (read, then) => {
       const isNeeded = this.#replica.state.topics.needsEntriesUpTo(id, start.index);
       // If this log begins even later, the read has skipped records that nobody has reported.
-      const isComplete = this.#replica.log.start.index <= start.index;
+      const isComplete =
+        this.#replica.log.origin.index <= start.index && !this.#replica.log.lacksStart;
       if (read.kind === "entries" && isNeeded && isComplete) {
         const [first] = read.entries;
         const startOffset: Offset = first?.partition?.offset ?? endOffset;

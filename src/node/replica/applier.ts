@@ -17,6 +17,7 @@ import {
 } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
 import { withRecords } from "../../base/record-batch.ts";
+import type { IndexRange } from "../../log/archive/summary.ts";
 import type { LogOpened, LogRead } from "../../log/protocol.ts";
 import type { Packing } from "../../ports/packing.ts";
 import { checkBytes, checkNothing, type StateMachine } from "../../state/state-machine.ts";
@@ -93,13 +94,17 @@ export class Applier {
   }
 
   /** The next entries to read; null when all committed ones are applied or being read. */
-  nextRead(commitIndex: LogIndex): ReadPlace | null {
+  nextRead(commitIndex: LogIndex, archived?: IndexRange): ReadPlace | null {
     if (this.#isReading || this.#appliedIndex >= commitIndex) return null;
     if (this.#isStopped || this.#againAt !== NEVER) return null;
     this.#skipping = false;
     this.#isReading = true;
+    const after = this.#appliedIndex;
+    const isArchived = archived !== undefined && after >= archived.after && after < archived.last;
     return {
-      from: { kind: "index", index: (this.#appliedIndex + 1) as LogIndex },
+      from: isArchived
+        ? { kind: "kept", after }
+        : { kind: "index", index: (after + 1) as LogIndex },
       lastIndex: commitIndex,
       bytesMax: this.#bytesMax,
     };
@@ -116,12 +121,17 @@ export class Applier {
       return;
     }
     for (const entry of read.entries) {
-      assert(entry.index === this.#appliedIndex + 1, "entries are applied in order", entry.index);
+      const isNext =
+        read.through === undefined
+          ? entry.index === this.#appliedIndex + 1
+          : entry.index > this.#appliedIndex;
+      assert(isNext, "entries are applied in order", entry.index);
       const span = spanOf(entry);
       const isWanted = span !== null && this.#places.has(span.id);
       if (isWanted && !this.#call("apply", () => this.#give(entry, span))) return;
       this.#appliedIndex = entry.index;
     }
+    this.#appliedIndex = read.through ?? this.#appliedIndex;
   }
 
   #give(entry: Entry, { id, offset, count }: PartitionSpan): unknown {
@@ -161,9 +171,9 @@ export class Applier {
    * Prepares the machine when the log is open. False if the log was trimmed and no checkpoint has
    * the machine's state.
    */
-  maybeBegin({ checkpoint, base }: LogOpened, saved: FrozenBytes): boolean {
+  maybeBegin({ checkpoint, base }: LogOpened, saved: FrozenBytes, isUntrimmed = false): boolean {
     if (checkpoint === null || this.maybeRestore(checkpoint.at.index, saved)) return true;
-    return base.index === NO_INDEX;
+    return isUntrimmed || base.index === NO_INDEX;
   }
 
   /** Stops applying, because entries are missing for good. */

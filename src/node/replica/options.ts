@@ -4,6 +4,7 @@ import type { Micros } from "../../base/ids.ts";
 import type { LogOptions } from "../../log/protocol.ts";
 import { DISK_PATIENCE_TIMEOUTS } from "../../raft/disk-health.ts";
 import { keptFromIn, startOffsetIn } from "../../state/checkpoint.ts";
+import { startsIn } from "../../state/starts.ts";
 import { incomingBytesMax } from "../peers/wire/snapshot-wire.ts";
 import type { NodeOptions } from "../protocol.ts";
 import { mayRepair } from "../repair/repairable.ts";
@@ -42,6 +43,7 @@ export function logOptionsOf(
     mayRepair: (left) => mayRepair(options.producersMax, left),
     startOffsetIn,
     keptFromIn,
+    startsIn,
     ...own,
   };
 }

@@ -34,7 +34,13 @@ export class UserMachine {
   /** False if the log was trimmed and no checkpoint has the machine's state. */
   maybeBegin(opened: LogOpened): boolean {
     this.onTopicsChanged();
-    return this.applier.maybeBegin(opened, this.#replica.state.takeMachine());
+    return this.applier.maybeBegin(opened, this.#replica.state.takeMachine(), this.#isUntrimmed);
+  }
+
+  /** Whether the archive and the log have every record that the machine applies. */
+  get #isUntrimmed(): boolean {
+    const { log, state } = this.#replica;
+    return log.origin.index === 0 && !log.lacksStart && state.startOffset === 0;
   }
 
   onTopicsChanged(): void {
@@ -46,6 +52,7 @@ export class UserMachine {
     const { state } = this.#replica;
     const { index } = state.committed;
     if (this.applier.maybeRestore(index, state.takeMachine())) return;
+    if (state.startOffset === 0 && this.#replica.log.hasFramesFor(index)) return;
     this.#output.notice("error", "machine-left-behind", { index, why: MACHINE_LOST });
     this.applier.stop();
   }
@@ -62,7 +69,11 @@ export class UserMachine {
       if (saved === null) return;
       checkpoints.finish(saved);
     }
-    const place = applier.nextRead(checkpoints.applyUpTo());
+    const { origin, start } = this.#replica.log;
+    const place = applier.nextRead(checkpoints.applyUpTo(), {
+      after: origin.index,
+      last: start.index,
+    });
     if (place === null) return;
     this.#replica.read(now, place, (read, then) => {
       const { isWaiting } = applier;

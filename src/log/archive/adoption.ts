@@ -1,0 +1,158 @@
+// Moves the log's oldest segments into the archive without copying them:
+//
+// 1. A scan of the headers builds the table.
+// 2. The manifest lists the file, and moves the archive's end. This is the commit point.
+// 3. The store gets its new name, and the log begins after it.
+//
+// Only segments that a durable checkpoint covers are adopted. One without live records is deleted.
+
+import type { EntryHead, LogPoint } from "../../base/entry.ts";
+import type { Fault } from "../../base/faults.ts";
+import { type LogIndex, NO_INDEX, type PartitionId } from "../../base/ids.ts";
+import { attempt, DiskError, diskFault, type Flow, type Operation, perform } from "../flow.ts";
+import { digestAfter, NO_DIGEST } from "../format/digest.ts";
+import { archiveFile } from "../format/file-names.ts";
+import type { LogOptions } from "../protocol.ts";
+import { SCAN_CHUNK_BYTES } from "../recovery/store-scan.ts";
+import type { CorruptEntries } from "../repair/corrupt-entries.ts";
+import { LEAP_MS } from "../retention/retention.ts";
+import type { Segment } from "../segment.ts";
+import type { Segments } from "../segments.ts";
+import type { Archive } from "./archive.ts";
+import { readOrNone } from "./file-reader.ts";
+import type { ArchiveFile } from "./manifest.ts";
+import { isLive, scanFrames } from "./runs.ts";
+import { type CompactionMark, type Leap, type Starts, withMarks, withRemovals } from "./summary.ts";
+import type { TableBuilder } from "./table.ts";
+
+export interface AdoptionParts {
+  readonly options: LogOptions;
+  readonly archive: Archive;
+  readonly segments: Segments;
+  readonly corruptEntries: CorruptEntries;
+  readonly start: () => LogPoint;
+  readonly lacksStart: () => boolean;
+  /** The log begins after this point from now on. */
+  readonly adopted: (end: LogPoint) => void;
+  readonly damaged: (segment: Segment, fault: Fault) => void;
+}
+
+interface Scanned {
+  readonly table: TableBuilder;
+  readonly hasLive: boolean;
+  readonly marks: readonly CompactionMark[];
+}
+
+/** Adopts the first segment if it ends at or before `upTo`; false if it did not. */
+export function* adoptFirst(parts: AdoptionParts, upTo: LogIndex, starts: Starts): Flow<boolean> {
+  const { archive, segments, corruptEntries } = parts;
+  const { first: segment, endOfFirst: last } = segments;
+  if (last === null || last.index > Math.min(upTo, starts.at)) return false;
+  const mayAdopt = () => {
+    if (archive.isFrozen || archive.manifest.staged !== null || parts.lacksStart()) return false;
+    if (segment.index.mapped || corruptEntries.isBeingSearched(segment)) return false;
+    return segments.first === segment && last.index > parts.start().index;
+  };
+  if (!mayAdopt()) return false;
+  const scanned = (yield* scan(parts, segment, starts)) ?? (yield* scan(parts, segment, starts));
+  if (!mayAdopt()) return false;
+  if (scanned === null) {
+    const what = "the headers of its entries cannot be read";
+    parts.damaged(segment, { code: "damaged", file: segment.store, position: 0, what });
+    return false;
+  }
+  const id = yield* archive.takeId();
+  const { runBytes } = archive;
+  const file = {
+    id,
+    after: segment.before.index,
+    last,
+    bytes: segment.end,
+    runBytes,
+    ...scanned.table.facts,
+  };
+  const isAdopted = yield* archive.locked(function* () {
+    if (!mayAdopt()) return false;
+    yield* commit(parts, file, scanned, starts);
+    return true;
+  });
+  yield* archive.saveTables();
+  return isAdopted;
+}
+
+function* commit(
+  parts: AdoptionParts,
+  file: ArchiveFile,
+  scanned: Scanned,
+  starts: Starts,
+): Flow<void> {
+  const { archive, segments, corruptEntries } = parts;
+  const { first: segment } = segments;
+  const { table, hasLive, marks } = scanned;
+  const leaps = withLeap(archive.summary.leaps, segment.before, file.last);
+  const summary = { ...withMarks(withRemovals(archive.summary, starts), marks), leaps };
+  const files = hasLive ? [...archive.files, file] : archive.files;
+  const corrupt = corruptEntries.list.filter((entry) => entry.segment === segment);
+  yield* archive.commit({ end: file.last, summary, files }, function* () {
+    if (hasLive) {
+      yield* rename(segment, file);
+      archive.reader.unsaved.set(file.id, table.encode(file));
+    }
+    segments.shift();
+    parts.adopted(file.last);
+  });
+  for (const { head, position } of corrupt) {
+    if (isLive(head, starts.startOf)) archive.reader.noteDamage(file, position, head);
+  }
+  const { store, indexName, seal, topicName } = segment;
+  for (const name of [indexName, seal, topicName, ...(hasLive ? [] : [store])]) {
+    yield* attempt({ kind: "unlink", file: name });
+  }
+  yield* perform({ kind: "sync-dir" });
+  if (!hasLive) archive.freedBytes += file.bytes;
+}
+
+/** The commit cannot be undone, so a failure stops the log, and the next opening does the rest. */
+function* rename({ store, seal }: Segment, { id }: ArchiveFile): Flow<void> {
+  // This makes room in the directory for the new name.
+  yield* attempt({ kind: "unlink", file: seal });
+  const operation: Operation = { kind: "rename", from: store, to: archiveFile(id) };
+  const result = yield* attempt(operation);
+  if (result.kind === "failed") throw new DiskError(diskFault(operation, result));
+}
+
+/** Null if the store does not have the entries that were sealed. */
+function* scan(
+  { options, archive }: AdoptionParts,
+  segment: Segment,
+  { startOf }: Starts,
+): Flow<Scanned | null> {
+  let digest = NO_DIGEST;
+  let hasLive = false;
+  const marks = new Map<PartitionId, CompactionMark>();
+  const visit = (head: EntryHead) => {
+    digest = digestAfter(digest, head);
+    hasLive ||= isLive(head, startOf);
+    if (head.isCompacted !== true || head.partition === undefined) return;
+    // An earlier release compacted this entry in the log, and may have removed a tombstone.
+    const { id, offset, count } = head.partition;
+    if (offset + count > (startOf(id) ?? Infinity))
+      marks.set(id, { id, cleanTo: NO_INDEX, purgedTo: head.index });
+  };
+  const chunkBytes = options.sizes?.scanChunkBytes ?? SCAN_CHUNK_BYTES;
+  const read = (position: number) => readOrNone(segment.store, position, chunkBytes);
+  const table = yield* scanFrames(read, { bytes: segment.end, runBytes: archive.runBytes }, visit);
+  return table === null || digest !== segment.digest
+    ? null
+    : { table, hasLive, marks: [...marks.values()] };
+}
+
+/** Retention looks for the latest leap of some length, so a new one replaces all shorter ones. */
+function withLeap(leaps: readonly Leap[], before: LogPoint, last: LogPoint): readonly Leap[] {
+  const length = last.timestamp - before.timestamp;
+  // Log time may have been set back.
+  const past = leaps.filter(({ toMs }) => toMs <= last.timestamp);
+  if (before.timestamp === 0 || length <= LEAP_MS) return past;
+  const longer = past.filter(({ fromMs, toMs }) => toMs - fromMs > length);
+  return [...longer, { fromMs: before.timestamp, toMs: last.timestamp }];
+}

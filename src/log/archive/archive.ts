@@ -1,0 +1,266 @@
+// The archive holds the records before the log's first entry, in files that may have gaps. This
+// class owns the list of files and commits changes to it. They come from adoption.ts, merger.ts and
+// reception.ts, and from trims and snapshots (maintenance.ts).
+//
+//   origin                       end
+//     | file | file |    | file   | segment | segment | active
+//     '--------- archive ---------'----------- log -----------
+
+import { assert } from "../../base/assert.ts";
+import type { LogPoint } from "../../base/entry.ts";
+import type { LogIndex } from "../../base/ids.ts";
+import { type DiskSpace, isFull } from "../disk-space.ts";
+import { attempt, DiskError, type Flow, Mutex, perform } from "../flow.ts";
+import { archiveFile, tableFile } from "../format/file-names.ts";
+import type { LogOptions } from "../protocol.ts";
+import type { Reports } from "../reports.ts";
+import { isTrimmed, mayDrop, type Trimmed } from "../retention/trimmed.ts";
+import { type ArchiveDamage, FileReader } from "./file-reader.ts";
+import {
+  type ArchiveFile,
+  type ArchiveManifest,
+  filesOf,
+  installedAt,
+  isStagedFor,
+  type ManifestCopies,
+  overwrite,
+} from "./manifest.ts";
+import type { FoundArchive } from "./recovery.ts";
+import { FileWriter, RUN_BYTES, removeFiles } from "./runs.ts";
+import { type ArchiveSummary, type IndexRange, joined } from "./summary.ts";
+import { tableBytesOf } from "./table.ts";
+
+export interface ArchiveParts {
+  readonly options: LogOptions;
+  readonly space: DiskSpace;
+  readonly reports: Reports;
+  /** The log's mutex, which every commit needs. */
+  readonly mutex: Mutex;
+  /** The log position before the log's first entry. */
+  readonly start: () => LogPoint;
+  readonly lacksStart: () => boolean;
+  /** Whether files must stay as they are: the log is pinned, being replaced, or no longer open. */
+  readonly isFrozen: () => boolean;
+  /** Called when the files have changed. */
+  readonly changed: () => void;
+}
+
+const NO_GAPS: readonly IndexRange[] = [];
+
+export class Archive {
+  readonly #parts: ArchiveParts;
+  readonly #copies: ManifestCopies;
+  readonly reader: FileReader;
+  /** Held by whoever prepares files, so that one change is under way at a time. */
+  readonly preparing = new Mutex();
+  #manifest: ArchiveManifest;
+  /** The manifest that is being written; or null. */
+  #next: ArchiveManifest | null = null;
+  /** The index of a snapshot with frames that is being installed; or null. */
+  #installing: LogIndex | null = null;
+  /** After a failed commit it is unknown which manifest counts, so no other may follow. */
+  #failure: DiskError | null = null;
+  #shown: { readonly own: ArchiveSummary; readonly summary: ArchiveSummary } | null = null;
+  /** How often frames of another copy were added. They may be less compacted. */
+  generation = 0;
+  /** Since the start. */
+  freedBytes = 0;
+  copiedBytes = 0;
+
+  constructor(parts: ArchiveParts, { manifest, copies, lost }: FoundArchive) {
+    this.#parts = parts;
+    this.#manifest = manifest;
+    this.#copies = copies;
+    this.reader = new FileReader(
+      parts.options,
+      (id) => this.has(id),
+      () => {
+        parts.reports.next.hasFoundCorrupt = true;
+      },
+    );
+    for (const file of lost) this.reader.noteDamage(file, 0, null);
+  }
+
+  get manifest(): ArchiveManifest {
+    return this.#manifest;
+  }
+
+  get files(): readonly ArchiveFile[] {
+    return this.#manifest.files;
+  }
+
+  has(id: number): boolean {
+    return this.files.some((file) => file.id === id);
+  }
+
+  /** Bytes of frames and tables. */
+  get bytes(): number {
+    return bytesOf(this.files);
+  }
+
+  get runBytes(): number {
+    return this.#parts.options.sizes?.runBytes ?? RUN_BYTES;
+  }
+
+  get isFrozen(): boolean {
+    return this.#parts.isFrozen();
+  }
+
+  get isCommitting(): boolean {
+    return this.#next !== null;
+  }
+
+  /** Whether the log already begins at a snapshot whose frames are not in the archive yet. */
+  get isInstalling(): boolean {
+    return this.#installing !== null;
+  }
+
+  /** Whether the log begins where the archive ends. Otherwise it begins at a checkpoint. */
+  get precedesLog(): boolean {
+    const { index } = this.#manifest.end;
+    return index > 0 && index === this.#parts.start().index;
+  }
+
+  /** Nothing up to this point is left. Lost files do not move it. */
+  get origin(): LogPoint {
+    const isKept = this.precedesLog || this.isInstalling || this.#parts.lacksStart();
+    return isKept ? this.#manifest.summary.origin : this.#parts.start();
+  }
+
+  /** It also holds after a commit that is under way, which a pin comes too late to stop. */
+  get summary(): ArchiveSummary {
+    const { summary: own } = this.#manifest;
+    const [next, origin] = [this.#next?.summary ?? own, this.origin];
+    if (next !== own) return joined({ ...own, origin }, next);
+    // It stays the same object while nothing changes.
+    if (this.#shown?.own !== own || this.#shown.summary.origin !== origin)
+      this.#shown = { own, summary: { ...own, origin } };
+    return this.#shown.summary;
+  }
+
+  /** What peers must send again. */
+  get gaps(): readonly IndexRange[] {
+    const { lacksStart, start } = this.#parts;
+    if (this.reader.damage.length === 0 && !lacksStart()) return NO_GAPS;
+    const gaps = this.reader.damage.map(rangeOf).sort((a, b) => a.after - b.after);
+    return lacksStart()
+      ? [...gaps, { after: this.#manifest.end.index, last: start().index }]
+      : gaps;
+  }
+
+  /** A manifest exists before any file does, so files without one prove that it was lost. */
+  *takeId(): Flow<number> {
+    if (!this.#copies.exists) yield* this.locked(() => this.commit({}));
+    return this.#copies.takeId();
+  }
+
+  *newWriter(): Flow<FileWriter> {
+    return new FileWriter(yield* this.takeId(), this.runBytes);
+  }
+
+  locked<Result>(work: () => Flow<Result>): Flow<Result> {
+    return this.#parts.mutex.around(work);
+  }
+
+  /**
+   * Writes the manifest with these changes, and removes the files that it no longer lists. Readers
+   * see the change as soon as `switchOver` ends. If the disk is full, it throws and nothing changes.
+   */
+  *commit(changes: Partial<ArchiveManifest>, switchOver?: () => Flow<void>): Flow<void> {
+    assert(this.#parts.mutex.isTaken, "a commit holds the mutex");
+    const old = this.#manifest;
+    const next = { ...old, ...changes };
+    this.#next = next;
+    try {
+      if (this.#failure !== null) throw this.#failure;
+      yield* this.#copies.write(next);
+      if (switchOver !== undefined) yield* switchOver();
+    } catch (thrown) {
+      if (thrown instanceof DiskError && !thrown.isFull) this.#failure = thrown;
+      throw thrown;
+    } finally {
+      this.#next = null;
+    }
+    this.#manifest = next;
+    const kept = new Set(filesOf(next).map(({ id }) => id));
+    const removed = filesOf(old).filter(({ id }) => !kept.has(id));
+    for (const { id } of removed) this.reader.unsaved.delete(id);
+    this.reader.forgetDamage(({ file }) => !kept.has(file.id));
+    if (next.files !== old.files) this.#parts.changed();
+    yield* removeFiles(removed);
+    if (removed.length > 0) this.#parts.space.retry();
+  }
+
+  /** Removes files without live records, also on a full disk. The caller holds the mutex. */
+  *drop(dead: readonly ArchiveFile[], summary: ArchiveSummary): Flow<void> {
+    const ids = new Set(dead.map(({ id }) => id));
+    const changes = { files: this.files.filter(({ id }) => !ids.has(id)), summary };
+    if (!(yield* ifRoom(this.commit(changes)))) {
+      // The tables stay, and show after a crash that nothing of value is missing.
+      for (const id of ids) yield* attempt({ kind: "unlink", file: archiveFile(id) });
+      yield* perform({ kind: "sync-dir" });
+      if (!(yield* ifRoom(this.commit(changes)))) return;
+    }
+    this.freedBytes += bytesOf(dead);
+  }
+
+  /** Removes the oldest files if everything up to their end is trimmed. The caller holds the mutex. */
+  *trim(trimmed: Trimmed): Flow<void> {
+    if (!isTrimmed(trimmed) || this.isFrozen) return;
+    const dead = this.files.filter(({ last }) => mayDrop(trimmed, last));
+    const origin = dead.at(-1)?.last;
+    if (origin === undefined) return;
+    const { summary } = this.#manifest;
+    yield* this.drop(dead, origin.index > summary.origin.index ? { ...summary, origin } : summary);
+  }
+
+  /** Writes the tables that are only in memory, if there is room. */
+  *saveTables(): Flow<void> {
+    const { unsaved } = this.reader;
+    if (unsaved.size === 0 || this.#parts.space.isFull) return;
+    yield* this.locked(function* () {
+      for (const [id, table] of unsaved) {
+        if (!(yield* ifRoom(overwrite(tableFile(id), [table])))) return;
+        unsaved.delete(id);
+      }
+    });
+  }
+
+  hasFramesFor(index: LogIndex): boolean {
+    const manifests = [this.#manifest, this.#next ?? this.#manifest];
+    return manifests.every(({ staged }) => isStagedFor(staged, index));
+  }
+
+  beginInstall({ index }: LogPoint): void {
+    this.generation++;
+    this.#installing = this.hasFramesFor(index) ? index : null;
+  }
+
+  /** Part of an installation, after its commit point. The caller holds the mutex. */
+  *install(at: LogPoint): Flow<void> {
+    const { space } = this.#parts;
+    const commit = () => this.commit(installedAt(this.#manifest, at));
+    if (this.#copies.exists) yield* space.retryUntilRoom(() => space.withReserve(commit));
+    if (this.#installing === at.index) this.#installing = null;
+  }
+}
+
+/** False if the disk was too full for `flow`. */
+export function* ifRoom(flow: Flow<unknown>): Flow<boolean> {
+  try {
+    yield* flow;
+    return true;
+  } catch (thrown) {
+    if (!isFull(thrown)) throw thrown;
+    return false;
+  }
+}
+
+export function rangeOf({ file, head }: ArchiveDamage): IndexRange {
+  if (head === null) return { after: file.after, last: file.last.index };
+  return { after: (head.index - 1) as LogIndex, last: head.index };
+}
+
+export function bytesOf(files: readonly ArchiveFile[]): number {
+  return files.reduce((sum, file) => sum + file.bytes + tableBytesOf(file), 0);
+}

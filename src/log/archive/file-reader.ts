@@ -1,0 +1,330 @@
+// Reads the tables and frames of archive files, verifies them, and remembers the damage it finds.
+// Bytes count as damaged only if two reads fail, because a disk may misread now and then. These
+// flows take no lock and write nothing, so a caller may abandon them.
+
+import type { FileRange } from "../../base/disk.ts";
+import { EMPTY_BYTES, type FrozenBytes, viewOf } from "../../base/encoding/bytes.ts";
+import { type Entry, type EntryHead, FRAME_HEADER_BYTES } from "../../base/entry.ts";
+import type { Fault } from "../../base/faults.ts";
+import type { LogIndex, PartitionId, Position } from "../../base/ids.ts";
+import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flow.ts";
+import { archiveFile, tableFile } from "../format/file-names.ts";
+import { decodeFrame, decodeHead, FRAME_LIMITS, isBodyWhole } from "../format/frame.ts";
+import type { LogOptions } from "../protocol.ts";
+import { BlockCache } from "../reads/block-cache.ts";
+import { SCAN_CHUNK_BYTES } from "../recovery/store-scan.ts";
+import { CORRUPT_ENTRIES_MAX } from "../repair/corrupt-entries.ts";
+import type { ArchiveFile } from "./manifest.ts";
+import { type FoundFrame, framesIn, scanFrames } from "./runs.ts";
+import {
+  BLOCK_BYTES,
+  BLOCK_SLOTS,
+  type Extent,
+  extentAt,
+  isBlockOf,
+  placeInBlock,
+  type Row,
+  type Run,
+  rowAt,
+  runAt,
+  type SlotDecoder,
+  tableBytesOf,
+} from "./table.ts";
+
+/** A read has failed. Unlike a failed write, it does not stop the log. */
+export class Unreadable extends DiskError {}
+
+/** The result of `flow`; null if it could not read something. */
+export function* ifReadable<Result>(flow: Flow<Result>): Flow<Result | null> {
+  try {
+    return yield* flow;
+  } catch (thrown) {
+    if (thrown instanceof Unreadable) return null;
+    throw thrown;
+  }
+}
+
+/** No bytes if the file is missing or the disk cannot read them. */
+export function* readOrNone(
+  file: string,
+  position: number,
+  length: number,
+  more?: readonly FileRange[],
+): Flow<FrozenBytes> {
+  const operation: Operation = {
+    kind: "read-at",
+    file,
+    position: position as Position,
+    length,
+    ...(more && { more }),
+  };
+  const result = yield* attempt(operation);
+  if (result.kind === "failed" && result.code === "EOTHER")
+    throw new Unreadable(diskFault(operation, result));
+  return result.kind === "read" ? result.bytes : EMPTY_BYTES;
+}
+
+export interface ArchiveDamage {
+  readonly file: ArchiveFile;
+  readonly position: Position;
+  /** The header of a frame of which only the body is corrupt; null if the file must be replaced. */
+  readonly head: EntryHead | null;
+}
+
+interface ReadRun {
+  readonly id: number;
+  readonly position: Position;
+  readonly bytes: FrozenBytes;
+  readonly frames: readonly FoundFrame[];
+}
+
+/** Entries in log order. The read has looked at all entries up to `through`. */
+export interface KeptEntries {
+  readonly entries: readonly Entry[];
+  readonly through: LogIndex;
+}
+
+export class FileReader {
+  readonly #options: LogOptions;
+  readonly #isListed: (id: number) => boolean;
+  readonly #damaged: () => void;
+  readonly #blocks: BlockCache;
+  /** Tables that were rebuilt or found no room, by id, until they are written. */
+  readonly unsaved = new Map<number, Uint8Array>();
+  #damage: readonly ArchiveDamage[] = [];
+  /** A run of which the last read took only a part. */
+  #begun: ReadRun | null = null;
+
+  constructor(options: LogOptions, isListed: (id: number) => boolean, damaged: () => void) {
+    this.#options = options;
+    this.#isListed = isListed;
+    this.#damaged = damaged;
+    this.#blocks = new BlockCache(options.sizes?.blocksMax);
+  }
+
+  /** Oldest finding first. */
+  get damage(): readonly ArchiveDamage[] {
+    return this.#damage;
+  }
+
+  forgetDamage(isGone: (damage: ArchiveDamage) => boolean): void {
+    this.#damage = this.#damage.filter((damage) => !isGone(damage));
+    this.#begun = null;
+  }
+
+  /** Records damage, and returns the error for the reader. */
+  noteDamage(file: ArchiveFile, position: number, head: EntryHead | null): Unreadable {
+    const known = this.#damage.filter((damage) => damage.file.id === file.id);
+    const isKnown = known.some((each) => each.head === null || each.head.index === head?.index);
+    if (!isKnown && this.#isListed(file.id)) {
+      const isWhole = head === null || known.length >= CORRUPT_ENTRIES_MAX;
+      if (isWhole) this.forgetDamage((damage) => damage.file.id === file.id);
+      this.#damage = [
+        ...this.#damage,
+        { file, position: position as Position, head: isWhole ? null : head },
+      ];
+      this.#damaged();
+    }
+    const what =
+      head === null
+        ? "the file is missing, cut short or corrupt"
+        : `the body of entry ${head.index} does not match its checksum`;
+    const fault: Fault = this.#options.mayRepairOnline?.()
+      ? { code: "not-serving", state: "mending" }
+      : { code: "damaged", file: archiveFile(file.id), position, what };
+    return new Unreadable(fault);
+  }
+
+  // ---- tables ----
+
+  extents(file: ArchiveFile): Flow<readonly Extent[]> {
+    return this.#slots(file, 0, file.extents, extentAt);
+  }
+
+  runs(file: ArchiveFile): Flow<readonly Run[]> {
+    return this.#slots(file, file.extents + file.rows, file.runs, runAt);
+  }
+
+  /** Null if the file has nothing of the partition. */
+  *extentOf(file: ArchiveFile, id: PartitionId): Flow<Extent | null> {
+    const { found } = yield* this.#search(file, 0, file.extents, extentAt, (each) => each.id >= id);
+    return found?.id === id ? found : null;
+  }
+
+  /** At most `count` rows of an extent, from the nth on. */
+  rows(file: ArchiveFile, extent: Extent, nth: number, count: number): Flow<readonly Row[]> {
+    const first = file.extents + extent.firstRow + nth;
+    return this.#slots(file, first, Math.min(count, extent.rows - nth), rowAt);
+  }
+
+  /** The first row of an extent for which `holds` is true. It must stay true after that. */
+  firstRow(file: ArchiveFile, extent: Extent, holds: (row: Row) => boolean): Flow<Searched<Row>> {
+    return this.#search(file, file.extents + extent.firstRow, extent.rows, rowAt, holds);
+  }
+
+  /** The first run with entries after `index`. */
+  *runAfter(file: ArchiveFile, index: LogIndex): Flow<Run | null> {
+    const isAfter = (run: Run) => run.lastIndex > index;
+    return (yield* this.#search(file, file.extents + file.rows, file.runs, runAt, isAfter)).found;
+  }
+
+  *#search<Slot>(
+    file: ArchiveFile,
+    first: number,
+    count: number,
+    decode: SlotDecoder<Slot>,
+    holds: (slot: Slot) => boolean,
+  ): Flow<Searched<Slot>> {
+    let found: Slot | null = null;
+    let low = 0;
+    for (let high = count; low < high; ) {
+      const middle = (low + high) >>> 1;
+      const slot = decode(yield* this.#blockOf(file, first + middle), placeInBlock(first + middle));
+      if (holds(slot)) [high, found] = [middle, slot];
+      else low = middle + 1;
+    }
+    return { nth: low, found };
+  }
+
+  *#slots<Slot>(
+    file: ArchiveFile,
+    first: number,
+    count: number,
+    decode: SlotDecoder<Slot>,
+  ): Flow<Slot[]> {
+    const slots: Slot[] = [];
+    let view: DataView | null = null;
+    for (let slot = first; slot < first + count; slot++) {
+      if (view === null || slot % BLOCK_SLOTS === 0) view = yield* this.#blockOf(file, slot);
+      slots.push(decode(view, placeInBlock(slot)));
+    }
+    return slots;
+  }
+
+  *#blockOf(file: ArchiveFile, slot: number): Flow<DataView> {
+    const number = Math.floor(slot / BLOCK_SLOTS);
+    const key = `${file.id} ${number}`;
+    const block = this.#blocks.get(key) ?? (yield* this.readBlock(file, number));
+    this.#blocks.set(key, block);
+    return viewOf(block);
+  }
+
+  /** Reads a block of a table, bypassing the cache. A wrong table is rebuilt. */
+  *readBlock(file: ArchiveFile, number: number): Flow<Uint8Array> {
+    const position = number * BLOCK_BYTES;
+    const length = Math.min(BLOCK_BYTES, tableBytesOf(file) - position);
+    for (let looks = 0; looks < 2 && !this.unsaved.has(file.id); looks++) {
+      const block = yield* readOrNone(tableFile(file.id), position, length);
+      if (isBlockOf(block, file, number)) return block;
+    }
+    const table = this.unsaved.get(file.id) ?? (yield* this.#rebuild(file));
+    return table.slice(position, position + length);
+  }
+
+  *#rebuild(file: ArchiveFile): Flow<Uint8Array> {
+    const chunkBytes = this.#options.sizes?.scanChunkBytes ?? SCAN_CHUNK_BYTES;
+    const read = (position: number) => readOrNone(archiveFile(file.id), position, chunkBytes);
+    for (let looks = 0; looks < 2; looks++) {
+      const table = yield* scanFrames(read, file);
+      if (table === null) continue;
+      const { digest, rows, runs } = table.facts;
+      if (digest !== file.digest || rows !== file.rows || runs !== file.runs) continue;
+      const bytes = table.encode(file);
+      if (this.#isListed(file.id)) this.unsaved.set(file.id, bytes);
+      return bytes;
+    }
+    throw this.noteDamage(file, 0, null);
+  }
+
+  // ---- frames ----
+
+  /** The wanted entries of a run, as far as they are intact and fit. Throws if none is intact. */
+  *readRun(
+    file: ArchiveFile,
+    run: Run,
+    isWanted: (head: EntryHead) => boolean,
+    bytesMax = Infinity,
+  ): Flow<KeptEntries> {
+    const read = yield* this.#framesOf(file, run);
+    const view = viewOf(read.bytes);
+    const entries: Entry[] = [];
+    let bytes = 0;
+    for (const { head, at } of read.frames) {
+      if (!isWanted(head)) continue;
+      const decoded = decodeFrame(read.bytes, at, FRAME_LIMITS, view);
+      const length = FRAME_HEADER_BYTES + head.bodyLength;
+      bytes += length;
+      if (entries.length > 0 && (bytes > bytesMax || decoded.kind !== "entry")) {
+        this.#begun = decoded.kind === "entry" ? read : null;
+        return { entries, through: (head.index - 1) as LogIndex };
+      }
+      const entry =
+        decoded.kind === "entry"
+          ? decoded.entry
+          : yield* this.readAgain(file, {
+              index: head.index,
+              position: (run.position + at) as Position,
+              length,
+            });
+      // Only the body says which topic a control entry changes.
+      if (entry.control === undefined || isWanted(entry)) entries.push(entry);
+    }
+    return { entries, through: run.lastIndex };
+  }
+
+  /** Records all corrupt frames of a run; true if there are none. */
+  *verifyRun(file: ArchiveFile, run: Run): Flow<boolean> {
+    this.#begun = null;
+    const { bytes, frames } = yield* this.#framesOf(file, run);
+    let isIntact = true;
+    for (const { head, at } of frames) {
+      if (isBodyWhole(bytes, at, head)) continue;
+      const place = {
+        index: head.index,
+        position: (run.position + at) as Position,
+        length: FRAME_HEADER_BYTES + head.bodyLength,
+      };
+      if ((yield* ifReadable(this.readAgain(file, place))) === null) isIntact = false;
+    }
+    return isIntact;
+  }
+
+  *#framesOf(file: ArchiveFile, run: Run): Flow<ReadRun> {
+    const [{ id }, { position }] = [file, run];
+    if (this.#begun?.id === id && this.#begun.position === position) return this.#begun;
+    for (let looks = 0; looks < 2; looks++) {
+      const bytes = yield* readOrNone(archiveFile(id), position, run.length);
+      const frames = framesIn(bytes, run);
+      if (frames !== null) return { id, position, bytes, frames };
+    }
+    throw this.noteDamage(file, position, null);
+  }
+
+  /** The second read of a frame that was not intact. */
+  *readAgain(
+    file: ArchiveFile,
+    { index, position, length }: Pick<Row, "index" | "position" | "length">,
+  ): Flow<Entry> {
+    const bytes = yield* readOrNone(archiveFile(file.id), position, length);
+    const decoded = decodeFrame(bytes, 0, FRAME_LIMITS);
+    if (decoded.kind === "entry" && isEntryAt(decoded.entry, index, length)) return decoded.entry;
+    const header = decodeHead(bytes, 0, FRAME_LIMITS);
+    const isBodyOnly = header.kind === "head" && isEntryAt(header.head, index, bytes.length);
+    throw this.noteDamage(file, position, isBodyOnly ? header.head : null);
+  }
+}
+
+/** A write that the disk put in the wrong place leaves intact frames of other entries. */
+export function isEntryAt(head: EntryHead, index: LogIndex, length: number): boolean {
+  return (
+    head.index === index &&
+    head.kind !== "marker" &&
+    FRAME_HEADER_BYTES + head.bodyLength === length
+  );
+}
+
+/** If nothing was found, `nth` is the number of slots. */
+export interface Searched<Slot> {
+  readonly nth: number;
+  readonly found: Slot | null;
+}

@@ -1,0 +1,350 @@
+// Frees the space of records that are trimmed, deleted, or replaced by a later one with their key.
+// A pass deletes the archive files with nothing live, and copies the live frames of those that
+// merge-plan.ts chooses. The newest durable checkpoint says what is live, so the state after a
+// restart never asks for a record that is gone.
+
+import { assert } from "../../base/assert.ts";
+import { bodyOf, type Entry, type EntryHead, spanOf } from "../../base/entry.ts";
+import { type LogIndex, NO_INDEX, type Offset, type PartitionId } from "../../base/ids.ts";
+import type { Checkpoints } from "../checkpoints.ts";
+import { type DiskSpace, isFull } from "../disk-space.ts";
+import { DiskError, type Flow, type FlowRunner, perform } from "../flow.ts";
+import { checkpointFile } from "../format/file-names.ts";
+import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../format/frame.ts";
+import type { LogEvent } from "../protocol.ts";
+import { readCheckpoint } from "../recovery/checkpoint-files.ts";
+import { type AdoptionParts, adoptFirst } from "./adoption.ts";
+import { bytesOf } from "./archive.ts";
+import { ifReadable, Unreadable } from "./file-reader.ts";
+import type { ArchiveFile } from "./manifest.ts";
+import { planMerges, type Usage } from "./merge-plan.ts";
+import { type FileWriter, isLive, removeFiles } from "./runs.ts";
+import {
+  type CompactionMark,
+  type StartOf,
+  type Starts,
+  withMarks,
+  withRemovals,
+} from "./summary.ts";
+import { CLOCKS } from "./table.ts";
+
+export interface MergerParts extends AdoptionParts {
+  readonly runner: FlowRunner;
+  readonly space: DiskSpace;
+  readonly checkpoints: Checkpoints;
+  /** The last entry of a range that is being repaired, where a file must end; or null. */
+  readonly repairEnd: () => LogIndex | null;
+  readonly failed: (error: DiskError) => void;
+}
+
+export type MergerEvent = Extract<LogEvent, { kind: "adopt" | "merge" | "free" | "compacted" }>;
+type Request = Extract<LogEvent, { kind: "merge" }>;
+
+/** What is live in a file. */
+interface Measure {
+  readonly liveBytes: number;
+  readonly hasDead: boolean;
+  readonly isExpiring: boolean;
+  readonly hasReplaced: boolean;
+}
+
+export class Merger {
+  readonly #parts: MergerParts;
+  #running = 0;
+  #starts: Starts | null = null;
+  passes = 0;
+  /** The last pass has removed all replaced records up to this entry. */
+  cleanedTo = NO_INDEX;
+  /** The checkpoint of the last pass, if that has done all it planned; else 0. */
+  mergedAt = NO_INDEX;
+
+  constructor(parts: MergerParts) {
+    this.#parts = parts;
+  }
+
+  get isRunning(): boolean {
+    return this.#running > 0;
+  }
+
+  step(event: MergerEvent): void {
+    this.#parts.runner.start(this.#run(event), this.#parts.failed);
+  }
+
+  *#run(event: MergerEvent): Flow<void> {
+    this.#running++;
+    if (event.kind === "adopt") yield* this.adopt(event.upTo);
+    else if (event.kind === "merge") yield* this.#pass(event);
+    else if (event.kind === "free") yield* this.#dropDead(event);
+    else yield* ifPossible(this.#parts.archive.locked(() => this.#mark(event)));
+    this.#running--;
+  }
+
+  /** Adopts the segments that end at or before `upTo`, as far as it can. */
+  *adopt(upTo: LogIndex): Flow<void> {
+    const { archive, segments } = this.#parts;
+    if ((segments.endOfFirst?.index ?? Infinity) > upTo) return;
+    const starts = yield* this.#newestStarts();
+    if (starts === null) return;
+    const adopt = () => ifPossible(adoptFirst(this.#parts, upTo, starts));
+    while (yield* archive.preparing.around(adopt));
+  }
+
+  /** Null if the checkpoint cannot be read, as when a newer one has just replaced it. */
+  *#newestStarts(): Flow<Starts | null> {
+    const { checkpoints, options } = this.#parts;
+    const at = checkpoints.newestIndex;
+    if (at === NO_INDEX || this.#starts?.at === at) return this.#starts;
+    try {
+      const checkpoint = yield* readCheckpoint(checkpointFile(at), options.sizes);
+      if (checkpoint === null) return null;
+      this.#starts = { at, startOf: options.startsIn?.(checkpoint.state) ?? FROM_ZERO };
+      return this.#starts;
+    } catch (thrown) {
+      if (thrown instanceof DiskError) return null;
+      throw thrown;
+    }
+  }
+
+  *#mark({ marks, generation }: Extract<LogEvent, { kind: "compacted" }>): Flow<boolean> {
+    const { archive } = this.#parts;
+    if (generation !== archive.generation || archive.isFrozen) return false;
+    yield* archive.commit({ summary: withMarks(archive.manifest.summary, marks) });
+    return true;
+  }
+
+  *#pass(request: Request): Flow<void> {
+    const { archive, options } = this.#parts;
+    this.cleanedTo = NO_INDEX;
+    this.mergedAt = NO_INDEX;
+    const starts = yield* this.#newestStarts();
+    if (starts === null || archive.isFrozen) return;
+    const { index: end } = this.#parts.start();
+    const measures = yield* this.#dropDead(starts, request);
+    yield* ifPossible(archive.locked(() => this.#noteDead(measures, request)));
+    let isClean = archive.files.every(({ id }) => measures.has(id)) && !this.#parts.lacksStart();
+    let isDone = isClean;
+    const usages = archive.files.map((file) => this.#usageOf(file, measures.get(file.id), request));
+    for (const group of planMerges(usages, options.segmentBytesMax)) {
+      if (
+        yield* archive.preparing.around(() =>
+          ifPossible(this.#mergeWithRoom(group, starts, request)),
+        )
+      )
+        continue;
+      isDone = false;
+      if (group.some(({ file }) => measures.get(file.id)?.hasReplaced)) isClean = false;
+    }
+    yield* archive.saveTables();
+    this.passes++;
+    if (isClean) this.cleanedTo = end;
+    if (isDone) this.mergedAt = starts.at;
+  }
+
+  /** Deletes the files without live frames. Returns the measures of all that could be read. */
+  *#dropDead(starts: Starts, request?: Request): Flow<ReadonlyMap<number, Measure>> {
+    const { archive } = this.#parts;
+    const measures = new Map<number, Measure>();
+    // A state says nothing about the partitions that were created after it.
+    for (const file of archive.files.filter(({ last }) => last.index <= starts.at)) {
+      if (archive.isFrozen) break;
+      const measure = yield* ifReadable(this.#measure(file, starts.startOf, request));
+      if (measure !== null) measures.set(file.id, measure);
+    }
+    yield* archive.locked(function* () {
+      const dead = archive.files.filter(({ id }) => measures.get(id)?.liveBytes === 0);
+      if (dead.length === 0 || archive.isFrozen) return;
+      yield* archive.drop(dead, withRemovals(archive.manifest.summary, starts));
+    });
+    return measures;
+  }
+
+  *#measure(file: ArchiveFile, startOf: StartOf, request?: Request): Flow<Measure> {
+    const { reader } = this.#parts.archive;
+    const found = { liveBytes: 0, hasDead: false, isExpiring: true, hasReplaced: false };
+    let otherBytes = 0;
+    for (const extent of yield* reader.extents(file)) {
+      const { id, offset, endOffset, bytes } = extent;
+      if (id >= CLOCKS) {
+        otherBytes += bytes;
+        continue;
+      }
+      const start = startOf(id) ?? endOffset;
+      let deadBytes = start >= endOffset ? bytes : 0;
+      if (start > offset && start < endOffset) {
+        const first = yield* reader.firstRow(file, extent, (row) => row.endOffset > start);
+        deadBytes = first.found?.bytesBefore ?? 0;
+      }
+      found.liveBytes += bytes - deadBytes;
+      found.hasDead ||= deadBytes > 0;
+      found.isExpiring &&= deadBytes > 0;
+      found.hasReplaced ||= request?.compaction?.mayShorten(id, offset, endOffset) === true;
+    }
+    found.isExpiring &&= found.liveBytes > 0;
+    // A damaged file cannot be copied, and is not worth a repair once its records are gone.
+    const isDamaged = reader.damage.some((damage) => damage.file.id === file.id);
+    if (found.liveBytes > 0 || !isDamaged) {
+      const isMuch = request !== undefined && !isDamaged && otherBytes > file.bytes / 8;
+      found.liveBytes += isMuch
+        ? yield* this.#liveControlBytes(file, startOf, request)
+        : otherBytes;
+    }
+    return found;
+  }
+
+  /** The table does not say which control entries are still needed. */
+  *#liveControlBytes(file: ArchiveFile, startOf: StartOf, request: Request): Flow<number> {
+    let bytes = 0;
+    const isWanted = (head: EntryHead) => spanOf(head) === null && isNeeded(head, startOf, request);
+    yield* this.#readAll(file, isWanted, (entries) => {
+      for (const { frame } of entries) bytes += frame.length;
+      return perform();
+    });
+    return bytes;
+  }
+
+  /** Throws if it is interrupted. */
+  *#readAll(
+    file: ArchiveFile,
+    isWanted: (head: EntryHead) => boolean,
+    take: (entries: readonly Entry[]) => Flow<unknown>,
+  ): Flow<void> {
+    const { archive } = this.#parts;
+    let through = NO_INDEX;
+    for (const run of yield* archive.reader.runs(file)) {
+      while (through < run.lastIndex) {
+        if (archive.isFrozen) throw new Unreadable({ code: "not-serving", state: "stopping" });
+        const read = yield* archive.reader.readRun(
+          file,
+          run,
+          (head) => head.index > through && isWanted(head),
+        );
+        through = read.through;
+        yield* take(read.entries);
+      }
+    }
+  }
+
+  /** The manifest records since when files have dead records, so that restarts do not delay them. */
+  *#noteDead(measures: ReadonlyMap<number, Measure>, { time }: Request): Flow<boolean> {
+    const { archive } = this.#parts;
+    const isNew = ({ id, deadSince }: ArchiveFile) =>
+      measures.get(id)?.hasDead && (deadSince ?? Infinity) > time;
+    if (!archive.files.some(isNew)) return false;
+    yield* archive.commit({
+      files: archive.files.map((file) => (isNew(file) ? { ...file, deadSince: time } : file)),
+    });
+    return true;
+  }
+
+  #usageOf(file: ArchiveFile, measure: Measure | undefined, { time, deadMsMax }: Request): Usage {
+    if (measure === undefined)
+      return { file, liveBytes: file.bytes, isDue: false, isExpiring: false, isApart: true };
+    const { liveBytes, isExpiring, hasReplaced } = measure;
+    const isDue = hasReplaced || time - (file.deadSince ?? Infinity) >= deadMsMax;
+    const isApart = this.#parts.archive.reader.damage.some((damage) => damage.file.id === file.id);
+    return { file, liveBytes, isDue, isExpiring, isApart };
+  }
+
+  /** On a full disk, a small copy that frees much more than it needs may use the reserve. */
+  #mergeWithRoom(group: readonly Usage[], starts: Starts, request: Request): Flow<boolean> {
+    const { space } = this.#parts;
+    const files = group.map(({ file }) => file);
+    const needed = 2 * group.reduce((sum, { liveBytes }) => sum + liveBytes, 0);
+    const merge = () => this.#merge(files, starts, request);
+    return space.isFull && space.reserveFits(needed) && needed < bytesOf(files)
+      ? space.withReserve(merge)
+      : merge();
+  }
+
+  /** Replaces neighbouring files with one copy; false if something has changed meanwhile. */
+  *#merge(old: readonly ArchiveFile[], starts: Starts, request: Request): Flow<boolean> {
+    const { archive } = this.#parts;
+    const [after = 0, last = 0] = [old[0]?.after, old.at(-1)?.last.index];
+    const isValid = () => {
+      const repairEnd = this.#parts.repairEnd() ?? 0;
+      if (archive.isFrozen || (repairEnd > after && repairEnd < last)) return false;
+      return request.generation === archive.generation && old.every(({ id }) => archive.has(id));
+    };
+    if (!isValid()) return false;
+    const writer = yield* archive.newWriter();
+    let isUsed = false;
+    try {
+      const marks = yield* this.#copy(old, writer, starts.startOf, request);
+      const copy = yield* writer.finish();
+      yield* archive.locked(function* () {
+        if (!isValid()) return;
+        const first = archive.files.findIndex(({ id }) => id === old[0]?.id);
+        const files = archive.files.toSpliced(first, old.length, ...copy);
+        yield* archive.commit({
+          files,
+          summary: withMarks(withRemovals(archive.manifest.summary, starts), marks),
+        });
+        archive.freedBytes += Math.max(0, bytesOf(old) - bytesOf(copy));
+        archive.copiedBytes += bytesOf(copy);
+        isUsed = true;
+      });
+    } catch (thrown) {
+      // After any other failure the manifest may list the copy.
+      if (isFull(thrown) || thrown instanceof Unreadable) yield* removeFiles([writer]);
+      throw thrown;
+    }
+    if (!isUsed) yield* removeFiles([writer]);
+    return isUsed;
+  }
+
+  /** Returns where tombstones may have been removed. */
+  *#copy(
+    files: readonly ArchiveFile[],
+    writer: FileWriter,
+    startOf: StartOf,
+    request: Request,
+  ): Flow<CompactionMark[]> {
+    const marks = new Map<PartitionId, CompactionMark>();
+    const isWanted = (head: EntryHead) => isNeeded(head, startOf, request);
+    const write = (entries: readonly Entry[]) =>
+      writer.add(entries.flatMap((entry) => compacted(entry, request, marks) ?? []));
+    for (const file of files) yield* this.#readAll(file, isWanted, write);
+    return [...marks.values()];
+  }
+}
+
+/** The changes of a deleted topic stay this long, for a restore to a time before the deletion. */
+const DELETED_TOPIC_MS = 7 * 24 * 3_600_000;
+
+function isNeeded(head: EntryHead, startOf: StartOf, { time }: Request): boolean {
+  if (head.control?.kind !== "topic") return isLive(head, startOf);
+  return (
+    startOf.topics?.has(head.control.change.name) !== false ||
+    time - head.timestamp < DELETED_TOPIC_MS
+  );
+}
+
+export const FROM_ZERO: StartOf = () => 0 as Offset;
+
+/** What compaction leaves of an entry; null if nothing. */
+function compacted(
+  entry: Entry,
+  { compaction, deletionsBefore }: Request,
+  marks: Map<PartitionId, CompactionMark>,
+): Entry | null {
+  if (compaction === undefined || entry.partition === undefined) return entry;
+  const remains = compaction.remainsOf(entry, bodyOf(entry));
+  if (remains === "all") return entry;
+  const { id } = entry.partition;
+  if (entry.index < (deletionsBefore?.get(id) ?? 0))
+    marks.set(id, { id, cleanTo: NO_INDEX, purgedTo: entry.index });
+  if (remains === "none") return null;
+  const decoded = decodeFrame(compactedFrame(entry.frame, 0, remains), 0, FRAME_LIMITS);
+  assert(decoded.kind === "entry", "a compacted frame is a frame", decoded.kind);
+  return decoded.entry;
+}
+
+/** False also if the disk is full or something cannot be read. A later pass tries again. */
+function* ifPossible(flow: Flow<boolean>): Flow<boolean> {
+  try {
+    return yield* flow;
+  } catch (thrown) {
+    if (isFull(thrown) || thrown instanceof Unreadable) return false;
+    throw thrown;
+  }
+}

@@ -1,0 +1,316 @@
+// Receives frames from another copy of the log, for a snapshot or to repair the archive. They go
+// into new files, and nothing old is removed before all of them are durable. The manifest lists the
+// finished files of a snapshot as staged, so that a restart of either side loses one file at most.
+
+import { equalBytes } from "../../base/encoding/bytes.ts";
+import { type Entry, FRAME_HEADER_BYTES, type LogPoint } from "../../base/entry.ts";
+import type { Fault } from "../../base/faults.ts";
+import { type LogIndex, NO_INDEX, type Position } from "../../base/ids.ts";
+import { type DiskSpace, isFull } from "../disk-space.ts";
+import { type DiskError, type Flow, type FlowRunner, Mutex, perform } from "../flow.ts";
+import { archiveFile } from "../format/file-names.ts";
+import type { FramesTarget, LogEvent, LogOptions } from "../protocol.ts";
+import { isFrameOf } from "../repair/corrupt-entries.ts";
+import type { Reports } from "../reports.ts";
+import { mayDrop, type Trimmed } from "../retention/trimmed.ts";
+import { type Archive, ifRoom } from "./archive.ts";
+import { type ArchiveDamage, ifReadable } from "./file-reader.ts";
+import { type ArchiveFile, filesOf } from "./manifest.ts";
+import type { Merger } from "./merger.ts";
+import { type FileWriter, isLive, removeFiles } from "./runs.ts";
+import { type ArchiveSummary, encodeSummary, type IndexRange, joined, mayJoin } from "./summary.ts";
+
+export interface ReceptionParts {
+  readonly options: LogOptions;
+  readonly runner: FlowRunner;
+  readonly space: DiskSpace;
+  readonly reports: Reports;
+  readonly archive: Archive;
+  readonly merger: Merger;
+  readonly start: () => LogPoint;
+  readonly lacksStart: () => boolean;
+  readonly trimmed: () => Trimmed;
+  readonly isInstalling: () => boolean;
+  /** The archive now has what the log lacked at its start. */
+  readonly startRepaired: () => void;
+  readonly failed: (error: DiskError) => void;
+}
+
+type Begin = Extract<LogEvent, { kind: "begin-frames" }>;
+type Piece = Extract<LogEvent, { kind: "frames" }>;
+type Answer = IndexRange | Fault | null;
+
+/** What is asked of the sender. */
+interface Plan extends IndexRange {
+  /** The snapshot; null for a repair. */
+  readonly at: LogPoint | null;
+  readonly cluster?: string | undefined;
+  readonly summary: ArchiveSummary;
+  /** A corrupt frame that is written over in place. */
+  readonly corrupt?: ArchiveDamage;
+}
+
+interface Transfer extends Plan {
+  through: LogIndex;
+  files: readonly ArchiveFile[];
+  writer: FileWriter | null;
+}
+
+const NOT_NOW: Fault = { code: "not-serving", state: "mending" };
+
+export class Reception {
+  readonly #parts: ReceptionParts;
+  /** Keeps the events in order. */
+  readonly #queue = new Mutex();
+  #transfer: Transfer | null = null;
+
+  constructor(parts: ReceptionParts) {
+    this.#parts = parts;
+  }
+
+  get repairEnd(): LogIndex | null {
+    const transfer = this.#transfer;
+    return transfer?.at === null && transfer.corrupt === undefined ? transfer.last : null;
+  }
+
+  step(event: Begin | Piece): void {
+    this.#enqueue(() => this.#answer(event));
+  }
+
+  /** Drops what is no longer needed, now that the log has the committed entries up to `index`. */
+  tidy(index: LogIndex): void {
+    const { archive, isInstalling } = this.#parts;
+    const isObsolete = () => {
+      const at = this.#transfer === null ? archive.manifest.staged?.at : this.#transfer.at;
+      if (at === undefined || isInstalling()) return false;
+      return at === null ? archive.gaps.length === 0 : at.index <= index;
+    };
+    if (!isObsolete()) return;
+    const discard = () => ifRoom(this.#discard());
+    this.#enqueue(function* () {
+      if (isObsolete()) yield* discard();
+    });
+  }
+
+  #enqueue(work: () => Flow<void>): void {
+    this.#parts.runner.start(this.#queue.around(work), this.#parts.failed);
+  }
+
+  *#answer(event: Begin | Piece): Flow<void> {
+    const { reports } = this.#parts;
+    let answer: Answer = NOT_NOW;
+    try {
+      if (event.kind === "begin-frames") answer = yield* this.#begin(event);
+      else answer = yield* this.#take(event);
+    } catch (thrown) {
+      if (!isFull(thrown)) throw thrown;
+      yield* this.#abandon();
+      answer = { code: "disk-full" };
+    }
+    const { readId } = event;
+    if (answer !== null && "code" in answer)
+      reports.next.bases.push({ kind: "failed", readId, fault: answer });
+    else reports.next.bases.push({ kind: "frames", readId, wanted: answer });
+  }
+
+  *#begin({ target, summary }: Begin): Flow<Answer> {
+    const { archive, merger, isInstalling } = this.#parts;
+    // What this log has need not be sent, nor be on this disk twice.
+    if (target.kind === "snapshot") yield* merger.adopt((target.at.index - 1) as LogIndex);
+    yield* archive.preparing.lock();
+    try {
+      const plan =
+        target.kind === "snapshot"
+          ? this.#planSnapshot(target, summary)
+          : this.#planRepair(target, summary);
+      if (plan === null || isInstalling()) return NOT_NOW;
+      let transfer = this.#resumed(plan);
+      if (transfer === null) {
+        yield* this.#discard();
+        transfer = { ...plan, through: plan.after, files: [], writer: null };
+        // From here on the archive's end stays where it is.
+        if (plan.at !== null && !(yield* this.#stage(transfer))) return NOT_NOW;
+      }
+      this.#transfer = transfer;
+      return yield* this.#advance(transfer);
+    } finally {
+      archive.preparing.unlock();
+    }
+  }
+
+  #planSnapshot(
+    { at, cluster }: Extract<FramesTarget, { kind: "snapshot" }>,
+    summary: ArchiveSummary,
+  ): Plan | null {
+    const { archive } = this.#parts;
+    const range = { after: archive.manifest.end.index, last: at.index };
+    if (range.after >= range.last) return null;
+    const isUseful = range.after > Math.max(archive.origin.index, summary.origin.index);
+    const isKept = isUseful && mayJoin(archive.summary, summary, range);
+    return { at, cluster, summary, after: isKept ? range.after : NO_INDEX, last: at.index };
+  }
+
+  #planRepair(
+    { range, commitIndex }: Extract<FramesTarget, { kind: "repair" }>,
+    theirs: ArchiveSummary,
+  ): Plan | null {
+    const { archive, start, trimmed } = this.#parts;
+    if (!archive.gaps.some(({ after, last }) => after === range.after && last === range.last))
+      return null;
+    const corrupt = archive.reader.damage.find(({ head }) => head?.index === range.last);
+    if (corrupt !== undefined) return { ...range, at: null, summary: theirs, corrupt };
+    // The sender may lack records because of entries that do not count here yet.
+    if (theirs.asOf > commitIndex || archive.isFrozen) return null;
+    const own = archive.summary;
+    const { after, last } = mayJoin(own, theirs, range)
+      ? range
+      : { after: NO_INDEX, last: start().index };
+    const beginsLater = theirs.origin.index > Math.max(after, own.origin.index);
+    if (beginsLater && (theirs.origin.index > last || !mayDrop(trimmed(), theirs.origin)))
+      return null;
+    return {
+      after,
+      last,
+      at: null,
+      summary: beginsLater ? theirs : { ...theirs, origin: own.origin },
+    };
+  }
+
+  /** The transfer that is under way or staged, if this sender can continue it. */
+  #resumed(plan: Plan): Transfer | null {
+    const { staged } = this.#parts.archive.manifest;
+    const old = this.#transfer ?? (staged && { ...staged, last: staged.at.index, writer: null });
+    if (old === null || old.after !== plan.after || old.through > plan.last) return null;
+    const isSameKind =
+      plan.at === null
+        ? old.at === null && old.last === plan.last
+        : old.at !== null && staged !== null;
+    if (!isSameKind || old.cluster !== plan.cluster) return null;
+    const { through, files, writer } = old;
+    const isSame =
+      through === old.after || equalBytes(encodeSummary(old.summary), encodeSummary(plan.summary));
+    if (isSame) return { ...plan, through, files, writer };
+    if (!mayJoin(old.summary, plan.summary, { after: through, last: plan.last })) return null;
+    return { ...plan, through, files, writer, summary: joined(old.summary, plan.summary) };
+  }
+
+  *#take({ after, through, entries }: Piece): Flow<Answer> {
+    const { archive } = this.#parts;
+    const transfer = this.#transfer;
+    if (transfer === null) {
+      const index = archive.manifest.staged?.at.index ?? NO_INDEX;
+      return archive.hasFramesFor(index) ? null : NOT_NOW;
+    }
+    const { last, corrupt } = transfer;
+    if (after !== transfer.through) return { after: transfer.through, last };
+    const isInOrder = entries.every(
+      ({ index }, nth) => index > (entries[nth - 1]?.index ?? after) && index <= through,
+    );
+    if (!isInOrder || through < after || through > last)
+      return { code: "malformed", what: "frames are out of order" };
+    if (corrupt !== undefined) {
+      this.#transfer = null;
+      return yield* archive.locked(() => this.#overwrite(corrupt, entries[0]));
+    }
+    transfer.writer ??= yield* archive.newWriter();
+    yield* transfer.writer.add(entries.filter((entry) => isLive(entry, undefined)));
+    transfer.through = through;
+    return yield* this.#advance(transfer);
+  }
+
+  /** Ends the current file if it is full or the last one, and the transfer if it is complete. */
+  *#advance(transfer: Transfer): Flow<Answer> {
+    const { archive, options } = this.#parts;
+    const { through, last, writer, at } = transfer;
+    const wanted = through < last ? { after: through, last } : null;
+    if (wanted !== null && (writer?.bytes ?? 0) < options.segmentBytesMax) return wanted;
+    if (writer !== null) transfer.files = [...transfer.files, ...(yield* writer.finish())];
+    transfer.writer = null;
+    if (at === null && wanted !== null) return wanted;
+    const isCommitted = yield* at === null
+      ? archive.locked(() => this.#replace(transfer))
+      : this.#stage(transfer);
+    if (!isCommitted || wanted === null) yield* this.#abandon();
+    return isCommitted ? wanted : NOT_NOW;
+  }
+
+  /** False if another snapshot was installed meanwhile. */
+  #stage(transfer: Transfer): Flow<boolean> {
+    const { archive, space, isInstalling } = this.#parts;
+    const { at, cluster, after, through, summary, files } = transfer;
+    const isBegun = this.#transfer === transfer;
+    return archive.locked(function* () {
+      const { staged, end } = archive.manifest;
+      if (at === null || isInstalling() || (isBegun && staged === null)) return false;
+      if (after !== NO_INDEX && after !== end.index) return false;
+      yield* space.withReserve(() =>
+        archive.commit({ staged: { at, cluster, after, through, summary, files } }),
+      );
+      return true;
+    });
+  }
+
+  /** Puts the files of a repair in place; false if the archive has changed too much meanwhile. */
+  *#replace(transfer: Transfer): Flow<boolean> {
+    const { archive, start, lacksStart, startRepaired } = this.#parts;
+    const { after, last, summary: theirs } = transfer;
+    const isWanted = archive.gaps.some((gap) => gap.after >= after && gap.last <= last);
+    const isAcross = (index: LogIndex) =>
+      archive.files.some((file) => file.after < index && index < file.last.index);
+    if (archive.isFrozen || !isWanted || isAcross(after) || isAcross(last)) return false;
+    const isOfStart = last > archive.manifest.end.index;
+    if ((isOfStart && !lacksStart()) || !mayJoin(archive.summary, theirs, transfer)) return false;
+    const files = [
+      ...archive.files.filter((file) => file.last.index <= after),
+      ...transfer.files,
+      ...archive.files.filter((file) => file.after >= last),
+    ];
+    const end = isOfStart ? start() : archive.manifest.end;
+    yield* archive.commit({ files, end, summary: joined(archive.summary, theirs) });
+    archive.generation++;
+    if (isOfStart) startRepaired();
+    return true;
+  }
+
+  /** If the sender has compacted or removed the frame, the whole file must be replaced instead. */
+  *#overwrite(corrupt: ArchiveDamage, entry: Entry | undefined): Flow<Answer> {
+    const { reader } = this.#parts.archive;
+    const { file, head, position } = corrupt;
+    if (!reader.damage.includes(corrupt)) return null;
+    if (head !== null && entry !== undefined && isFrameOf(head, entry.frame)) {
+      const name = archiveFile(file.id);
+      const body = {
+        position: (position + FRAME_HEADER_BYTES) as Position,
+        parts: [entry.frame.subarray(FRAME_HEADER_BYTES)],
+      };
+      yield* perform({ kind: "write-at", file: name, ...body }, { kind: "sync", file: name });
+      const place = { index: head.index, position, length: entry.frame.length };
+      if ((yield* ifReadable(reader.readAgain(file, place))) !== null) {
+        reader.forgetDamage((damage) => damage === corrupt);
+        return null;
+      }
+    }
+    reader.noteDamage(file, position, null);
+    return NOT_NOW;
+  }
+
+  /** Ends the transfer, and removes those of its files that the manifest does not list. */
+  *#abandon(): Flow<void> {
+    const { files = [], writer = null } = this.#transfer ?? {};
+    this.#transfer = null;
+    const listed = new Set(filesOf(this.#parts.archive.manifest).map(({ id }) => id));
+    yield* removeFiles(
+      [...files, ...(writer === null ? [] : [writer])].filter(({ id }) => !listed.has(id)),
+    );
+  }
+
+  /** Removes the staged files, too. */
+  *#discard(): Flow<void> {
+    const { archive, isInstalling } = this.#parts;
+    yield* this.#abandon();
+    if (archive.manifest.staged === null) return;
+    yield* archive.locked(function* () {
+      if (!isInstalling()) yield* archive.commit({ staged: null });
+    });
+  }
+}

@@ -1,0 +1,84 @@
+// The archive's part of a scrub: reads every table and frame again, a little at a time. The reader
+// records the damage, and rebuilds a wrong table.
+
+import { NO_INDEX } from "../../base/ids.ts";
+import { attempt, type Flow, perform } from "../flow.ts";
+import { archiveFile } from "../format/file-names.ts";
+import { paddedLength } from "../format/frame.ts";
+import type { Archive } from "./archive.ts";
+import { type ArchiveDamage, ifReadable } from "./file-reader.ts";
+import type { ArchiveFile } from "./manifest.ts";
+import { BLOCK_BYTES, tableBytesOf } from "./table.ts";
+
+/** The file that is being read. */
+interface Work {
+  readonly file: ArchiveFile;
+  /** Damage that was known before. It is forgotten if the file turns out to be intact. */
+  readonly suspected: readonly ArchiveDamage[];
+  block: number;
+  through: ArchiveFile["after"];
+  isIntact: boolean;
+}
+
+export class ArchiveScrub {
+  readonly #archive: Archive;
+  /** This pass has read the files up to here. */
+  #doneTo = NO_INDEX;
+  #work: Work | null = null;
+
+  constructor(archive: Archive) {
+    this.#archive = archive;
+  }
+
+  /** Reads one more piece and returns its length; null at the end of a pass. */
+  *advance(): Flow<number | null> {
+    const archive = this.#archive;
+    const file = archive.files.find(({ last }) => last.index > this.#doneTo);
+    if (file === undefined) {
+      this.#doneTo = NO_INDEX;
+      return null;
+    }
+    if (this.#work?.file.id !== file.id) {
+      const suspected = archive.reader.damage.filter((damage) => damage.file.id === file.id);
+      this.#work = { file, suspected, block: 0, through: NO_INDEX, isIntact: true };
+    }
+    const bytes = yield* ifReadable(this.#read(this.#work));
+    if (bytes !== null) return bytes;
+    this.#doneTo = file.last.index;
+    this.#work = null;
+    return 0;
+  }
+
+  /** Null at the end of the file. */
+  *#read(work: Work): Flow<number | null> {
+    const { reader } = this.#archive;
+    const { file } = work;
+    if (work.block * BLOCK_BYTES < tableBytesOf(file))
+      return (yield* reader.readBlock(file, work.block++)).length;
+    const run = yield* reader.runAfter(file, work.through);
+    if (run === null) {
+      if (work.isIntact) reader.forgetDamage((damage) => work.suspected.includes(damage));
+      return null;
+    }
+    if (!(yield* reader.verifyRun(file, run))) work.isIntact = false;
+    work.through = run.lastIndex;
+    return run.length;
+  }
+
+  /** Finds files that were deleted or cut short. A deleted file that is open can still be read. */
+  *checkSizes(): Flow<void> {
+    const { files, reader } = this.#archive;
+    if (files.length === 0) return;
+    const [listed] = yield* perform({ kind: "list" });
+    const names = new Set(listed?.kind === "listed" ? listed.files : []);
+    for (const file of files) {
+      const name = archiveFile(file.id);
+      if (!names.has(name)) reader.noteDamage(file, 0, null);
+      else {
+        const size = yield* attempt({ kind: "size", file: name });
+        if (size.kind === "sized" && paddedLength(size.bytes) < file.bytes)
+          reader.noteDamage(file, size.bytes, null);
+      }
+    }
+  }
+}

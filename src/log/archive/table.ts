@@ -1,0 +1,197 @@
+// The table of an archive file says where its frames are. It is a cache, and a scan of the file
+// gives the same bytes again. It consists of blocks: a CRC-32C, then up to 100 slots of 40 bytes.
+//
+//            8            8           8          8                4             4
+//   extent   offset       end offset  bytes      partition        first row     rows
+//   row      end offset   index       timestamp  bytes before it  position / 8  frame length
+//   run      last index   position    length     0                frames        digest
+//
+// Extents come first, by partition. Then rows, by partition and index. Then runs, by index.
+
+import { getU64, putU64, readU32, viewOf, writeU32 } from "../../base/encoding/bytes.ts";
+import { crc32c } from "../../base/encoding/crc32c.ts";
+import { type EntryHead, FRAME_HEADER_BYTES, isEmptied, spanOf } from "../../base/entry.ts";
+import type { LogIndex, Offset, PartitionId, Position, WallMs } from "../../base/ids.ts";
+import { FRAME_ALIGNMENT } from "../format/frame.ts";
+import type { ArchiveFile } from "./manifest.ts";
+
+const CRC_BYTES = 4;
+const FIELDS = 6;
+export const SLOT_BYTES = 40;
+export const BLOCK_SLOTS = 100;
+export const BLOCK_BYTES = CRC_BYTES + BLOCK_SLOTS * SLOT_BYTES;
+
+/** Entries without records are listed under ids that no partition has. Reads by time need these. */
+export const CLOCKS = (2 ** 32) as PartitionId;
+/** Changes of topics, fences and trims, which a restore to an earlier time needs. */
+export const CHANGES = (CLOCKS + 1) as PartitionId;
+
+/** The id under which a table lists an entry; null if the archive does not keep it. */
+export function listedAs(head: EntryHead): PartitionId | null {
+  if (head.kind === "clock") return CLOCKS;
+  if (head.kind === "topic" || head.kind === "fence" || head.kind === "trim") return CHANGES;
+  return isEmptied(head) ? null : (spanOf(head)?.id ?? null);
+}
+
+/** What a file has of one partition. */
+export interface Extent {
+  readonly offset: Offset;
+  readonly endOffset: Offset;
+  /** Frame bytes. */
+  readonly bytes: number;
+  readonly id: PartitionId;
+  readonly firstRow: number;
+  readonly rows: number;
+}
+
+/** One frame. */
+export interface Row {
+  readonly endOffset: Offset;
+  readonly index: LogIndex;
+  readonly timestamp: WallMs;
+  /** Frame bytes of the extent's earlier rows. */
+  readonly bytesBefore: number;
+  readonly position: Position;
+  readonly length: number;
+}
+
+/** A part of the file with all its frames of a range of indexes, in any order. */
+export interface Run {
+  readonly lastIndex: LogIndex;
+  readonly position: Position;
+  readonly length: number;
+  readonly frames: number;
+  readonly digest: number;
+}
+
+export type SlotDecoder<Slot> = (view: DataView, at: number) => Slot;
+
+export const extentAt: SlotDecoder<Extent> = (view, at) => ({
+  offset: getU64(view, at) as Offset,
+  endOffset: getU64(view, at + 8) as Offset,
+  bytes: getU64(view, at + 16),
+  id: getU64(view, at + 24) as PartitionId,
+  firstRow: view.getUint32(at + 32),
+  rows: view.getUint32(at + 36),
+});
+
+export const rowAt: SlotDecoder<Row> = (view, at) => ({
+  endOffset: getU64(view, at) as Offset,
+  index: getU64(view, at + 8) as LogIndex,
+  timestamp: getU64(view, at + 16) as WallMs,
+  bytesBefore: getU64(view, at + 24),
+  position: (view.getUint32(at + 32) * FRAME_ALIGNMENT) as Position,
+  length: view.getUint32(at + 36),
+});
+
+export const runAt: SlotDecoder<Run> = (view, at) => ({
+  lastIndex: getU64(view, at) as LogIndex,
+  position: getU64(view, at + 8) as Position,
+  length: getU64(view, at + 16),
+  frames: view.getUint32(at + 32),
+  digest: view.getUint32(at + 36),
+});
+
+/** Where a slot is within its block. */
+export function placeInBlock(slot: number): number {
+  return CRC_BYTES + (slot % BLOCK_SLOTS) * SLOT_BYTES;
+}
+
+export function tableBytesOf({ extents, rows, runs }: ArchiveFile): number {
+  const slots = extents + rows + runs;
+  return slots * SLOT_BYTES + Math.ceil(slots / BLOCK_SLOTS) * CRC_BYTES;
+}
+
+/** The checksum depends on the file and the block's number, so that no other block passes. */
+function blockCrc(block: Uint8Array, { id, digest }: ArchiveFile, number: number): number {
+  return crc32c(block, (digest ^ (id << 16) ^ number) >>> 0, CRC_BYTES);
+}
+
+export function isBlockOf(block: Uint8Array, file: ArchiveFile, number: number): boolean {
+  return block.length > CRC_BYTES && readU32(block, 0) === blockCrc(block, file, number);
+}
+
+/** Adds the frame that begins at `at` to a digest. The order of frames does not matter. */
+export function digestWith(digest: number, bytes: Uint8Array, at: number): number {
+  return (digest + readU32(bytes, at + 8)) >>> 0;
+}
+
+export class TableBuilder {
+  readonly #partitions = new Map<PartitionId, { offset: number; bytes: number; rows: number[] }>();
+  readonly #runs: number[] = [];
+  #run = { lastIndex: 0, position: 0, length: 0, frames: 0, digest: 0 };
+  #rows = 0;
+  #digest = 0;
+
+  /** Whether a frame at `position` is too far from the start of the current run. */
+  isRunOver(position: number, runBytes: number): boolean {
+    return position - this.#run.position >= runBytes;
+  }
+
+  get facts(): Pick<ArchiveFile, "digest" | "extents" | "rows" | "runs" | "hasClock"> {
+    return {
+      digest: this.#digest,
+      extents: this.#partitions.size,
+      rows: this.#rows,
+      runs: this.#runs.length / FIELDS,
+      hasClock: this.#partitions.has(CLOCKS),
+    };
+  }
+
+  /** Takes the file's next frame, whose header is at `at` in `bytes`. */
+  add(head: EntryHead, position: number, bytes: Uint8Array, at: number): void {
+    const id = listedAs(head);
+    if (id === null) return;
+    const { offset, count } = head.partition ?? head;
+    const length = FRAME_HEADER_BYTES + head.bodyLength;
+    let partition = this.#partitions.get(id);
+    if (partition === undefined) {
+      partition = { offset, bytes: 0, rows: [] };
+      this.#partitions.set(id, partition);
+    }
+    const place = position / FRAME_ALIGNMENT;
+    partition.rows.push(offset + count, head.index, head.timestamp, partition.bytes, place, length);
+    partition.bytes += length;
+    const run = this.#run;
+    if (run.frames++ === 0) run.position = position;
+    run.lastIndex = Math.max(run.lastIndex, head.index);
+    run.length = position + length - run.position;
+    run.digest = digestWith(run.digest, bytes, at);
+  }
+
+  endRun(): void {
+    const { lastIndex, position, length, frames, digest } = this.#run;
+    if (frames === 0) return;
+    this.#runs.push(lastIndex, position, length, 0, frames, digest);
+    this.#rows += frames;
+    this.#digest = (this.#digest + digest) >>> 0;
+    this.#run = { lastIndex: 0, position: 0, length: 0, frames: 0, digest: 0 };
+  }
+
+  encode(file: ArchiveFile): Uint8Array {
+    const bytes = new Uint8Array(tableBytesOf(file));
+    const view = viewOf(bytes);
+    let slot = 0;
+    const put = (numbers: readonly number[]) => {
+      for (let from = 0; from < numbers.length; from += FIELDS, slot++) {
+        const at = Math.floor(slot / BLOCK_SLOTS) * BLOCK_BYTES + placeInBlock(slot);
+        for (let n = 0; n < 4; n++) putU64(view, at + 8 * n, numbers[from + n] as number);
+        view.setUint32(at + 32, numbers[from + 4] as number);
+        view.setUint32(at + 36, numbers[from + 5] as number);
+      }
+    };
+    const partitions = [...this.#partitions].sort(([a], [b]) => a - b);
+    let firstRow = 0;
+    for (const [id, { offset, bytes: frameBytes, rows }] of partitions) {
+      put([offset, rows.at(-FIELDS) as number, frameBytes, id, firstRow, rows.length / FIELDS]);
+      firstRow += rows.length / FIELDS;
+    }
+    for (const [, { rows }] of partitions) put(rows);
+    put(this.#runs);
+    for (let number = 0; number * BLOCK_BYTES < bytes.length; number++) {
+      const block = bytes.subarray(number * BLOCK_BYTES, (number + 1) * BLOCK_BYTES);
+      writeU32(block, 0, blockCrc(block, file, number));
+    }
+    return bytes;
+  }
+}

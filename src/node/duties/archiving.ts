@@ -1,0 +1,247 @@
+// Decides when the log moves segments to the archive and merges its files (src/log/archive). Each
+// member does this on its own, in rounds: adopt, read the keys of compacted topics, merge.
+
+import { ARCHIVE_LEVEL } from "../../base/features.ts";
+import {
+  after,
+  type Instant,
+  type LogIndex,
+  type MemberId,
+  type Micros,
+  millis,
+  NEVER,
+  NO_INDEX,
+} from "../../base/ids.ts";
+import type { LogOutput } from "../../log/protocol.ts";
+import { startsIn } from "../../state/starts.ts";
+import type { NodeContext } from "../context.ts";
+import type { Links } from "../peers/links.ts";
+import { COMPACTED_MAX, encodeCompacted } from "../peers/wire/compaction-wire.ts";
+import type { PeerPayload } from "../peers/wire/wire.ts";
+import { Compacting } from "./compaction.ts";
+import type { Duty } from "./duties.ts";
+
+const ROUND: Micros = millis(60_000);
+/** How often within a round the duty looks whether the log has finished a step. */
+const POLLS = 60;
+/** The active segment is sealed after this many rounds in which it may have had dead records. */
+const SEAL_ROUNDS = 5;
+/** A file that is mostly live is copied once it has had dead records for this many rounds. */
+const DEAD_ROUNDS = 1440;
+/** A leader keeps its log for this many rounds for followers that are catching up. */
+const FOLLOWER_ROUNDS = 15;
+/** Reading keys rests after each step for as long as that has taken, but at least this long. */
+const REST_MIN: Micros = millis(1);
+
+type Ways = Pick<Links, "routeTo" | "send">;
+
+export class Archiving implements Duty {
+  readonly #context: NodeContext;
+  readonly #links: Ways;
+  readonly #compacting: Compacting;
+  readonly #round: Micros;
+  #phase: "resting" | "adopting" | "reading" | "merging" = "resting";
+  #next: Instant = NEVER;
+  /** The commit index at each of the last rounds, oldest first. */
+  #commits: LogIndex[] = [];
+  #matches = new Map<MemberId, LogIndex>();
+  /** Up to this entry the log may have trims that the state has not counted. */
+  #uncountedTo = NO_INDEX;
+  /** The segment after `sealedIndex` has waited for this many rounds. */
+  #waiting = { sealedIndex: NO_INDEX, rounds: 0 };
+  /** The archive's generation when this node last began to count how far it has compacted. */
+  #generation = 0;
+  /** The archive's end at the last merge; null if another merge is needed anyway. */
+  #mergedTo: LogIndex | null = null;
+
+  constructor(context: NodeContext, links: Ways) {
+    const { replica, options, output, packing } = context;
+    this.#context = context;
+    this.#links = links;
+    this.#round = options.cleanAfter ?? ROUND;
+    this.#compacting = new Compacting(
+      replica,
+      output.notice.bind(output),
+      packing,
+      this.#round,
+      options.logSizes,
+    );
+  }
+
+  get deadline(): Instant {
+    return this.#next;
+  }
+
+  get awaitsEntries(): boolean {
+    return this.#phase === "reading";
+  }
+
+  start(): void {
+    this.#uncountedTo = this.#context.replica.checkpoints.index;
+  }
+
+  advance(now: Instant): void {
+    if (this.#phase === "resting" && this.#next === NEVER && this.#isNeeded)
+      this.#next = after(now, this.#round);
+  }
+
+  /** Trims alone keep a log in proportion if it has nothing but records of the default topic. */
+  get #isNeeded(): boolean {
+    const { state, log } = this.#context.replica;
+    if (state.featureLevel < ARCHIVE_LEVEL) return false;
+    if (state.topics.isUsed || log.origin.index < log.start.index) return true;
+    const { start, sealedEnd } = log;
+    return sealedEnd.index - start.index > 2 * Math.max(0, sealedEnd.endOffset - start.endOffset);
+  }
+
+  onMessage(_now: Instant, from: MemberId, payload: PeerPayload): void {
+    if (payload.kind === "compacted") this.#compacting.received(from, payload.message);
+  }
+
+  onLogOutput(_now: Instant, { refilled, hasFoundCorrupt }: LogOutput): void {
+    if (refilled !== null || hasFoundCorrupt) this.#mergedTo = null;
+  }
+
+  alarm(now: Instant): void {
+    if (now < this.#next) return;
+    const { log } = this.#context.replica;
+    this.#next = after(now, Math.ceil(this.#round / POLLS) as Micros);
+    if (log.archiveGeneration !== this.#generation) {
+      // Frames of a peer may bring back records that this node had removed.
+      this.#generation = log.archiveGeneration;
+      this.#compacting.reset();
+      this.#mergedTo = null;
+    }
+    if (log.isMerging) return;
+    if (this.#phase === "resting") this.#adopt(now);
+    else if (this.#phase === "merging") this.#finish(now);
+    else if (this.#phase === "adopting") this.#choose(now);
+    else if (!this.#compacting.isRead) this.#readKeys(now);
+    else if (!this.#context.replica.isPinned) this.#merge(now);
+  }
+
+  get #lastTrimIndex(): number {
+    return Math.max(this.#context.replica.state.topics.lastTrimIndex, this.#uncountedTo);
+  }
+
+  #adopt(now: Instant): void {
+    const { replica } = this.#context;
+    const { log, state, checkpoints } = replica;
+    this.#phase = "adopting";
+    this.#maybeSeal(now);
+    // Only what a checkpoint covers is adopted, and only what it knows to be dead is removed.
+    if (checkpoints.index < Math.max(this.#lastTrimIndex, log.sealedEnd.index)) checkpoints.take();
+    replica.stepLog(now, { kind: "adopt", upTo: this.#adoptable() });
+    if (log.room === "full") {
+      // There may be no room for that checkpoint.
+      const { index: at } = state.committed;
+      replica.stepLog(now, { kind: "free", at, startOf: startsIn(state.encodeCommitted()) });
+    }
+  }
+
+  /** Entries stay in the log for a round, for followers and for the comparison of digests. */
+  #adoptable(): LogIndex {
+    const { state, raft, log } = this.#context.replica;
+    const [oldest = NO_INDEX] = this.#commits;
+    let upTo: number = this.#commits.at(-1) ?? NO_INDEX;
+    const followers = raft?.status().followers ?? [];
+    for (const { id, matchIndex } of followers) {
+      const isCatchingUp =
+        matchIndex >= log.start.index && matchIndex > (this.#matches.get(id) ?? 0);
+      if (isCatchingUp) upTo = Math.min(upTo, Math.max(matchIndex, oldest));
+    }
+    this.#matches = new Map(followers.map(({ id, matchIndex }) => [id, matchIndex]));
+    this.#commits = [...this.#commits, state.committed.index].slice(-FOLLOWER_ROUNDS);
+    return upTo as LogIndex;
+  }
+
+  /** Nothing leaves the active segment, which a quiet cluster may not fill for years. */
+  #maybeSeal(now: Instant): void {
+    const { replica } = this.#context;
+    const { log, state } = replica;
+    const { index: sealedIndex } = log.sealedEnd;
+    const hasWork =
+      this.#lastTrimIndex > sealedIndex ||
+      log.corruptEntries.some(({ head }) => head.index > sealedIndex) ||
+      state.topics.compacted.some(({ partitions }) =>
+        partitions.some((id) => state.topics.committedRecords(id).changedIndex > sealedIndex),
+      );
+    const before = this.#waiting.sealedIndex === sealedIndex ? this.#waiting.rounds : 0;
+    this.#waiting = { sealedIndex, rounds: hasWork ? before + 1 : 0 };
+    if (this.#waiting.rounds >= SEAL_ROUNDS && log.room === "plenty")
+      replica.stepLog(now, { kind: "roll" });
+  }
+
+  #choose(now: Instant): void {
+    const { log } = this.#context.replica;
+    this.#compacting.sealed(log.start.index);
+    const isCompacting = this.#compacting.begin(now, log.start.index);
+    const hasChanged =
+      this.#mergedTo !== log.start.index || log.mergedAt < Math.max(this.#lastTrimIndex, 1);
+    const isDue = this.#context.clocks.time(now) - log.deadSince >= this.#deadMsMax;
+    const hasFiles = log.origin.index < log.start.index;
+    if (isCompacting || (hasFiles && (hasChanged || isDue))) this.#phase = "reading";
+    else this.#rest(now);
+  }
+
+  get #deadMsMax(): number {
+    return (DEAD_ROUNDS * this.#round) / 1000;
+  }
+
+  /** Keys are read only in the archive, so that no record is removed for one that is in the log. */
+  #readKeys(now: Instant): void {
+    this.#next = NEVER;
+    this.#compacting.read(now, this.#context.replica.log.start.index, (then) => {
+      this.#next = after(then, Math.min(this.#round, Math.max(REST_MIN, then - now)) as Micros);
+    });
+  }
+
+  #merge(now: Instant): void {
+    const { replica, clocks } = this.#context;
+    const { latest: compaction, deletionsBefore } = this.#compacting;
+    this.#phase = "merging";
+    this.#mergedTo = replica.log.start.index;
+    const times = { time: clocks.time(now), deadMsMax: this.#deadMsMax };
+    replica.stepLog(now, {
+      kind: "merge",
+      generation: this.#generation,
+      compaction,
+      deletionsBefore,
+      ...times,
+    });
+  }
+
+  #finish(now: Instant): void {
+    this.#compacting.finish(now, this.#context.replica.log.compactedTo);
+    this.#rest(now);
+  }
+
+  #rest(now: Instant): void {
+    this.#phase = "resting";
+    this.#next = this.#isNeeded ? after(now, this.#round) : NEVER;
+    this.#report(now);
+  }
+
+  /** Tells the archive and the other members how far this node has compacted. */
+  #report(now: Instant): void {
+    const { replica } = this.#context;
+    const { progress } = this.#compacting;
+    const known = new Map(replica.log.summary.marks.map(({ id, cleanTo }) => [id, cleanTo]));
+    const marks = progress
+      .filter(([id, cleanTo]) => cleanTo > (known.get(id) ?? 0))
+      .map(([id, cleanTo]) => ({ id, cleanTo, purgedTo: NO_INDEX }));
+    if (marks.length > 0)
+      replica.stepLog(now, { kind: "compacted", marks, generation: this.#generation });
+    for (const { id } of replica.state.committedMembership.members) {
+      const route = id === replica.self ? null : this.#links.routeTo(id, "control");
+      if (route === null) continue;
+      for (let at = 0; at < progress.length; at += COMPACTED_MAX) {
+        const partitions = progress.slice(at, at + COMPACTED_MAX);
+        this.#links.send(
+          route.link,
+          encodeCompacted(route.route, { kind: "compacted", partitions }),
+        );
+      }
+    }
+  }
+}
