@@ -101,7 +101,7 @@ function demandHarmless(
   demand(isTooMuch || isTooOld, "a trim removes only records beyond a limit", limits, trim);
 }
 
-/** The records before this offset are in segments that exceed a limit. */
+/** The records before this offset are too old, or in segments that exceed the size limit. */
 function dueStart(entries: Entries, { ends, now }: Search, limits: PartitionLimits): number {
   const { partition: id, bytesMax, ageMsMax } = limits;
   const written = ends.at(-1) ?? 0;
@@ -113,5 +113,5 @@ function dueStart(entries: Entries, { ends, now }: Search, limits: PartitionLimi
     if (young === undefined || young.index > newest) return true;
     return bytesMax !== null && bytesOf(own.filter(({ index }) => index > last)) >= bytesMax;
   });
-  return endOf(own, id, end ?? 0);
+  return endOf(own, id, Math.max(end ?? 0, (young?.index ?? 1) - 1));
 }

@@ -134,13 +134,13 @@ export class Lookup {
     }
     while (low < high) {
       const middle = ((low + high) >>> 1) as LogIndex;
-      if ((yield* this.#timestampOf(middle)) < time) low = middle + 1;
+      if ((yield* this.timestampOf(middle)) < time) low = middle + 1;
       else high = middle;
     }
     return low > last ? null : (low as LogIndex);
   }
 
-  *#timestampOf(index: LogIndex): Flow<WallMs> {
+  *timestampOf(index: LogIndex): Flow<WallMs> {
     const { resident } = this.#parts;
     if (index >= resident.firstIndex) return resident.at(index).timestamp;
     return (yield* this.#headOf(index)).timestamp;

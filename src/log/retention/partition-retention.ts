@@ -1,13 +1,19 @@
 // Finds the partitions with records that are too old or too many, from what each segment contains
-// of them. The records that a partition has in one segment are removed together. The leader
-// proposes the trims.
+// of them. A size limit removes the records of one segment together. An age limit also looks inside
+// a segment, which a quiet cluster may not fill for days. The leader proposes the trims.
 
 import type { LogPoint } from "../../base/entry.ts";
 import type { LogIndex, WallMs } from "../../base/ids.ts";
 import type { Flow } from "../flow.ts";
+import type { Lookup } from "../reads/lookup.ts";
 import type { TopicLookup } from "../reads/topic-lookup.ts";
 import type { Segments } from "../segments.ts";
-import { newestOf, type PartitionExcess, type PartitionLimits } from "./retention.ts";
+import {
+  newestOf,
+  type PartitionExcess,
+  type PartitionLimits,
+  type SegmentExtent,
+} from "./retention.ts";
 
 /** One partition while the segments are searched. */
 interface Search {
@@ -18,17 +24,28 @@ interface Search {
   keptFrom: LogIndex;
 }
 
+interface SearchedLog {
+  readonly segments: Segments;
+  readonly topics: TopicLookup;
+  readonly lookup: Lookup;
+  readonly end: LogPoint;
+}
+
 /** Goes from the newest segment to the oldest, as far as partitions have records. */
 export function* excessOf(
   wanted: readonly PartitionLimits[],
   now: WallMs,
-  { segments, topics, end }: { segments: Segments; topics: TopicLookup; end: LogPoint },
+  { segments, topics, lookup, end }: SearchedLog,
 ): Flow<readonly PartitionExcess[]> {
   const list = segments.spanning(1 as LogIndex, segments.active.lastIndex);
   const extents = segments.extents(end);
-  const isTooOld = ageCheck((ageMsMax) => newestOf(extents, now, ageMsMax), now);
   const found: PartitionExcess[] = [];
   const next = (segments.active.lastIndex + 1) as LogIndex;
+  const expired = new Map<number | null, number>([[null, 0]]);
+  for (const { ageMsMax } of wanted) {
+    if (ageMsMax === null || expired.has(ageMsMax)) continue;
+    expired.set(ageMsMax, yield* lastExpired(extents, now, ageMsMax, lookup));
+  }
   let searches = wanted.map((limits): Search => ({ limits, bytes: 0, keptFrom: next }));
   for (let nth = list.length - 1; nth >= 0 && searches.length > 0; nth--) {
     const segment = list[nth];
@@ -43,9 +60,17 @@ export function* excessOf(
         // The newer records alone reach the limit.
         const isTooMuch = bytesMax !== null && search.bytes >= bytesMax;
         search.bytes += bytes;
-        if (isTooMuch || isTooOld(nth, ageMsMax)) {
+        const young = ((expired.get(ageMsMax) ?? 0) + 1) as LogIndex;
+        const old = young > segment.baseIndex ? yield* topics.firstFrom(part, young) : 0;
+        if (isTooMuch || old === part.extent.count) {
           const { keptFrom } = search;
           if (endOffset > startOffset) found.push({ partition, startOffset: endOffset, keptFrom });
+          continue;
+        }
+        const [first] = old > 0 ? yield* topics.rowsFrom(part, old) : [];
+        if (first !== undefined) {
+          const { offset, index: keptFrom } = first;
+          if (offset > startOffset) found.push({ partition, startOffset: offset, keptFrom });
           continue;
         }
         search.keptFrom = segment.baseIndex;
@@ -57,16 +82,29 @@ export function* excessOf(
   return found;
 }
 
-/** Whether all records of the nth segment are older than `ageMsMax`. */
-function ageCheck(
-  timesOf: (ageMsMax: number) => readonly number[],
+/** The index up to which all entries are older than `ageMsMax`. */
+function* lastExpired(
+  extents: readonly SegmentExtent[],
   now: WallMs,
-): (nth: number, ageMsMax: number | null) => boolean {
-  const times = new Map<number, readonly number[]>();
-  return (nth, ageMsMax) => {
-    if (ageMsMax === null) return false;
-    const known = times.get(ageMsMax) ?? timesOf(ageMsMax);
-    times.set(ageMsMax, known);
-    return now - (known[nth] ?? now) > ageMsMax;
-  };
+  ageMsMax: number,
+  lookup: Lookup,
+): Flow<number> {
+  const isYoung = (time: number) => now - time <= ageMsMax;
+  const nth = newestOf(extents, now, ageMsMax).findIndex(isYoung);
+  const extent = extents[nth];
+  if (extent === undefined) return extents.at(-1)?.last.index ?? 0;
+  // Only the last entry of a segment can set log time back, so the times before it ascend.
+  let last = extent.before;
+  for (
+    let high = Math.min(extent.last.index, extents.at(-1)?.last.index ?? 0);
+    last.index + 1 < high;
+  ) {
+    const index = Math.floor((last.index + high) / 2) as LogIndex;
+    const timestamp = yield* lookup.timestampOf(index);
+    if (isYoung(timestamp)) high = index;
+    else last = { ...last, index, timestamp };
+  }
+  // The guard against wrong clocks judges the old part as if it were a segment.
+  const divided = extents.toSpliced(nth, 0, { ...extent, last });
+  return isYoung(newestOf(divided, now, ageMsMax)[nth] ?? now) ? extent.before.index : last.index;
 }
