@@ -605,6 +605,7 @@ export class Maintenance {
       throw new DiskError(unreadable(file));
     }
     const { at, state } = checkpoint;
+    if (archive.summary.asOf > this.#newestIndex) this.#isCheckpointWanted = true;
     const base = { at, stateBytes: state.length, stateCrc: crc32c(state) };
     const frames = { summary: archive.summary, startOf: options.startsIn?.(state) ?? FROM_ZERO };
     reports.next.bases.push({ kind: "base", readId, base, frames });

@@ -60,7 +60,6 @@ export class Archive {
   #installing: LogIndex | null = null;
   /** After a failed commit it is unknown which manifest counts, so no other may follow. */
   #failure: DiskError | null = null;
-  #shown: { readonly own: ArchiveSummary; readonly summary: ArchiveSummary } | null = null;
   /** How often frames of another copy were added. They may be less compacted. */
   generation = 0;
   /** Since the start. */
@@ -99,7 +98,7 @@ export class Archive {
   }
 
   get runBytes(): number {
-    return this.#parts.options.sizes?.runBytes ?? RUN_BYTES;
+    return this.#parts.options.sizes?.scanChunkBytes ?? RUN_BYTES;
   }
 
   get isFrozen(): boolean {
@@ -129,13 +128,8 @@ export class Archive {
 
   /** It also holds after a commit that is under way, which a pin comes too late to stop. */
   get summary(): ArchiveSummary {
-    const { summary: own } = this.#manifest;
-    const [next, origin] = [this.#next?.summary ?? own, this.origin];
-    if (next !== own) return joined({ ...own, origin }, next);
-    // It stays the same object while nothing changes.
-    if (this.#shown?.own !== own || this.#shown.summary.origin !== origin)
-      this.#shown = { own, summary: { ...own, origin } };
-    return this.#shown.summary;
+    const summary = { ...this.#manifest.summary, origin: this.origin };
+    return this.#next === null ? summary : joined(summary, this.#next.summary);
   }
 
   /** What peers must send again. */

@@ -144,7 +144,9 @@ export class Reception {
   ): Plan | null {
     const { archive } = this.#parts;
     const range = { after: archive.manifest.end.index, last: at.index };
-    if (range.after >= range.last) return null;
+    // A restore has the later entries that explain missing records. A member may never get them.
+    if (range.after >= range.last || (cluster !== undefined && summary.asOf > at.index))
+      return null;
     const isUseful = range.after > Math.max(archive.origin.index, summary.origin.index);
     const isKept = isUseful && mayJoin(archive.summary, summary, range);
     return { at, cluster, summary, after: isKept ? range.after : NO_INDEX, last: at.index };
@@ -186,6 +188,7 @@ export class Reception {
         ? old.at === null && old.last === plan.last
         : old.at !== null && staged !== null;
     if (!isSameKind || old.cluster !== plan.cluster) return null;
+    if (plan.at !== null && old.summary.asOf > plan.last) return null;
     const { through, files, writer } = old;
     const isSame =
       through === old.after || equalBytes(encodeSummary(old.summary), encodeSummary(plan.summary));

@@ -177,9 +177,9 @@ export class Reader {
 
   /** Searches for records of partitions that exceed their limits. */
   retain({ partitions, now }: Extract<LogEvent, { kind: "retain" }>): void {
-    const { runner, segments, end, reports } = this.#parts;
+    const { runner, segments, archive, end, reports } = this.#parts;
     const search = (watch: Watch) => {
-      const parts = { segments, topics: this.#topics, end: end() };
+      const parts = { segments, archive, lookup: this.#lookup, topics: this.#topics, end: end() };
       return whileUnchanged(excessOf(partitions, now, parts), watch);
     };
     const flow = function* (this: Reader): Flow<void> {

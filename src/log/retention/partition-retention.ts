@@ -4,6 +4,8 @@
 
 import type { LogPoint } from "../../base/entry.ts";
 import type { LogIndex, WallMs } from "../../base/ids.ts";
+import type { Archive } from "../archive/archive.ts";
+import { archivedExcess } from "../archive/retention.ts";
 import type { Flow } from "../flow.ts";
 import type { Lookup } from "../reads/lookup.ts";
 import type { TopicLookup } from "../reads/topic-lookup.ts";
@@ -28,6 +30,7 @@ interface SearchedLog {
   readonly segments: Segments;
   readonly topics: TopicLookup;
   readonly lookup: Lookup;
+  readonly archive: Archive;
   readonly end: LogPoint;
 }
 
@@ -35,7 +38,7 @@ interface SearchedLog {
 export function* excessOf(
   wanted: readonly PartitionLimits[],
   now: WallMs,
-  { segments, topics, lookup, end }: SearchedLog,
+  { segments, topics, lookup, archive, end }: SearchedLog,
 ): Flow<readonly PartitionExcess[]> {
   const list = segments.spanning(1 as LogIndex, segments.active.lastIndex);
   const extents = segments.extents(end);
@@ -78,6 +81,10 @@ export function* excessOf(
       left.push(search);
     }
     searches = left;
+  }
+  for (const { limits, bytes } of searches) {
+    const excess = yield* archivedExcess(archive, limits, bytes, now, extents);
+    if (excess !== null) found.push(excess);
   }
   return found;
 }

@@ -132,8 +132,8 @@ export class Archiving implements Duty {
     // Only what a checkpoint covers is adopted, and only what it knows to be dead is removed.
     if (checkpoints.index < Math.max(this.#lastTrimIndex, log.sealedEnd.index)) checkpoints.take();
     replica.stepLog(now, { kind: "adopt", upTo: this.#adoptable() });
-    if (log.room === "full") {
-      // There may be no room for that checkpoint.
+    if (log.room === "full" && !replica.hasMachine) {
+      // There may be no room for that checkpoint. A state machine may still need the records.
       const { index: at } = state.committed;
       replica.stepLog(now, { kind: "free", at, startOf: startsIn(state.encodeCommitted()) });
     }
@@ -144,13 +144,13 @@ export class Archiving implements Duty {
     const { state, raft, log } = this.#context.replica;
     const [oldest = NO_INDEX] = this.#commits;
     let upTo: number = this.#commits.at(-1) ?? NO_INDEX;
-    const followers = raft?.status().followers ?? [];
-    for (const { id, matchIndex } of followers) {
+    const followers = raft?.status().peers ?? [];
+    for (const { peer: id, matchIndex } of followers) {
       const isCatchingUp =
         matchIndex >= log.start.index && matchIndex > (this.#matches.get(id) ?? 0);
       if (isCatchingUp) upTo = Math.min(upTo, Math.max(matchIndex, oldest));
     }
-    this.#matches = new Map(followers.map(({ id, matchIndex }) => [id, matchIndex]));
+    this.#matches = new Map(followers.map(({ peer, matchIndex }) => [peer, matchIndex]));
     this.#commits = [...this.#commits, state.committed.index].slice(-FOLLOWER_ROUNDS);
     return upTo as LogIndex;
   }
