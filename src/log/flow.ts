@@ -132,6 +132,12 @@ export function* readAt(file: string, position: number, length: number): Flow<Fr
   return result.bytes;
 }
 
+export function* listFiles(): Flow<Set<string>> {
+  const [listed] = yield* perform({ kind: "list" });
+  assert(listed?.kind === "listed", "a list is answered with files", listed?.kind ?? null);
+  return new Set(listed.files);
+}
+
 /** The sizes of these files, all of which exist. */
 export function* sizesOf(...files: readonly string[]): Flow<readonly number[]> {
   const results = yield* perform(...files.map((file): Operation => ({ kind: "size", file })));

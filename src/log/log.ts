@@ -609,12 +609,8 @@ export class Log implements Machine<LogEvent, LogOutput> {
       this.#markDifference({ first: baseIndex, last: lastIndex });
     const scanning = { identity, chunkBytes: options.sizes?.scanChunkBytes };
     const scrub = new Scrub({ ...scanning, ...shared, damaged, differs });
-    const changed = {
-      damaged,
-      moved: (segment: Segment) => forgetCopied(segment, resident, reader),
-      copied: () => maintenance.cachesChanged(),
-    };
-    const cleaner = new Cleaner({ ...shared, checkpoints, mutex, catalogue, ...changed });
+    const moved = (segment: Segment) => forgetCopied(segment, resident, reader);
+    const cleaner = new Cleaner({ ...shared, ...kept, moved, copied: ends.topicsRebuilt });
     const machines = { writer, reader, maintenance, incoming, refill, space, scrub, cleaner };
     const stored = { identity, segments, corruptEntries, resident, termRuns, hardState };
     const archiving = archivingOf(

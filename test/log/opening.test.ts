@@ -89,8 +89,6 @@ describe("a directory", () => {
     const extra = new Map(image)
       .set("lock", new Uint8Array([1]))
       .set("manifest.tmp", new Uint8Array(7))
-      .set("checkpoint", new Uint8Array(7))
-      .set("checkpoint.tmp", new Uint8Array(7))
       .set(`${checkpointFile(2 as LogIndex)}.tmp`, new Uint8Array(7))
       .set(`${installFile(2 as LogIndex)}.tmp`, new Uint8Array(7))
       .set("00000000000000000099.index", new Uint8Array(12));

@@ -9,7 +9,7 @@
 import type { EntryHead, LogPoint } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import { type LogIndex, NO_INDEX, type PartitionId } from "../../base/ids.ts";
-import { attempt, DiskError, diskFault, type Flow, type Operation, perform } from "../flow.ts";
+import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flow.ts";
 import { digestAfter, NO_DIGEST } from "../format/digest.ts";
 import { archiveFile } from "../format/file-names.ts";
 import type { LogOptions } from "../protocol.ts";
@@ -21,7 +21,7 @@ import type { Segments } from "../segments.ts";
 import type { Archive } from "./archive.ts";
 import { readOrNone } from "./file-reader.ts";
 import type { ArchiveFile } from "./manifest.ts";
-import { isLive, scanFrames } from "./runs.ts";
+import { isLive, removeExisting, scanFrames } from "./runs.ts";
 import { type CompactionMark, type Leap, type Starts, withMarks, withRemovals } from "./summary.ts";
 import type { TableBuilder } from "./table.ts";
 
@@ -105,17 +105,14 @@ function* commit(
     if (isLive(head, starts.startOf)) archive.reader.noteDamage(file, position, head);
   }
   const { store, indexName, seal, topicName } = segment;
-  for (const name of [indexName, seal, topicName, ...(hasLive ? [] : [store])]) {
-    yield* attempt({ kind: "unlink", file: name });
-  }
-  yield* perform({ kind: "sync-dir" });
+  yield* removeExisting([indexName, seal, topicName, store]);
   if (!hasLive) archive.freedBytes += file.bytes;
 }
 
 /** The commit cannot be undone, so a failure stops the log, and the next opening does the rest. */
 function* rename({ store, seal }: Segment, { id }: ArchiveFile): Flow<void> {
   // This makes room in the directory for the new name.
-  yield* attempt({ kind: "unlink", file: seal });
+  yield* removeExisting([seal]);
   const operation: Operation = { kind: "rename", from: store, to: archiveFile(id) };
   const result = yield* attempt(operation);
   if (result.kind === "failed") throw new DiskError(diskFault(operation, result));

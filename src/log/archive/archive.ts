@@ -10,7 +10,7 @@ import { assert } from "../../base/assert.ts";
 import type { LogPoint } from "../../base/entry.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import { type DiskSpace, isFull } from "../disk-space.ts";
-import { attempt, DiskError, type Flow, Mutex, perform } from "../flow.ts";
+import { DiskError, type Flow, Mutex } from "../flow.ts";
 import { archiveFile, tableFile } from "../format/file-names.ts";
 import type { LogOptions } from "../protocol.ts";
 import type { Reports } from "../reports.ts";
@@ -26,7 +26,7 @@ import {
   overwrite,
 } from "./manifest.ts";
 import type { FoundArchive } from "./recovery.ts";
-import { FileWriter, RUN_BYTES, removeFiles } from "./runs.ts";
+import { FileWriter, RUN_BYTES, removeExisting, removeFiles } from "./runs.ts";
 import { type ArchiveSummary, type IndexRange, joined } from "./summary.ts";
 import { tableBytesOf } from "./table.ts";
 
@@ -191,8 +191,7 @@ export class Archive {
     const changes = { files: this.files.filter(({ id }) => !ids.has(id)), summary };
     if (!(yield* ifRoom(this.commit(changes)))) {
       // The tables stay, and show after a crash that nothing of value is missing.
-      for (const id of ids) yield* attempt({ kind: "unlink", file: archiveFile(id) });
-      yield* perform({ kind: "sync-dir" });
+      yield* removeExisting([...ids].map(archiveFile));
       if (!(yield* ifRoom(this.commit(changes)))) return;
     }
     this.freedBytes += bytesOf(dead);

@@ -15,7 +15,7 @@ import {
   spanOf,
 } from "../../base/entry.ts";
 import type { LogIndex, Position } from "../../base/ids.ts";
-import { attempt, type Flow, perform } from "../flow.ts";
+import { type Flow, listFiles, perform } from "../flow.ts";
 import { archiveFile, tableFile } from "../format/file-names.ts";
 import {
   decodeHead,
@@ -179,11 +179,17 @@ export class FileWriter {
   }
 }
 
-/** Removes files that no manifest lists. If that fails or is undone, the next opening does it. */
-export function* removeFiles(files: readonly { readonly id: number }[]): Flow<void> {
-  for (const { id } of files) {
-    yield* attempt({ kind: "unlink", file: archiveFile(id) });
-    yield* attempt({ kind: "unlink", file: tableFile(id) });
+/** Removes files that no manifest lists. After a crash the next opening does it. */
+export function removeFiles(files: readonly { readonly id: number }[]): Flow<void> {
+  return removeExisting(files.flatMap(({ id }) => [archiveFile(id), tableFile(id)]));
+}
+
+/** Removes those of the files that exist, and returns when that is durable. */
+export function* removeExisting(files: readonly string[]): Flow<void> {
+  if (files.length === 0) return;
+  const names = yield* listFiles();
+  for (const file of files) {
+    if (names.has(file)) yield* perform({ kind: "unlink", file });
   }
-  if (files.length > 0) yield* perform({ kind: "sync-dir" });
+  yield* perform({ kind: "sync-dir" });
 }

@@ -2,7 +2,7 @@
 // records the damage, and rebuilds a wrong table.
 
 import { NO_INDEX } from "../../base/ids.ts";
-import { attempt, type Flow, perform } from "../flow.ts";
+import { attempt, type Flow, listFiles } from "../flow.ts";
 import { archiveFile } from "../format/file-names.ts";
 import { paddedLength } from "../format/frame.ts";
 import type { Archive } from "./archive.ts";
@@ -69,8 +69,7 @@ export class ArchiveScrub {
   *checkSizes(): Flow<void> {
     const { files, reader } = this.#archive;
     if (files.length === 0) return;
-    const [listed] = yield* perform({ kind: "list" });
-    const names = new Set(listed?.kind === "listed" ? listed.files : []);
+    const names = yield* listFiles();
     for (const file of files) {
       const name = archiveFile(file.id);
       if (!names.has(name)) reader.noteDamage(file, 0, null);

@@ -2,7 +2,6 @@
 // durable. This file handles identity, hard state, clean-stop mark, interrupted installations and
 // leftover files; segment-recovery.ts recovers the segments.
 
-import { assert } from "../../base/assert.ts";
 import { type EntryHead, LOG_START, type LogPoint } from "../../base/entry.ts";
 import type { Damage } from "../../base/faults.ts";
 import { type LogIndex, NO_INDEX, NO_TERM } from "../../base/ids.ts";
@@ -14,7 +13,7 @@ import {
 } from "../archive/manifest.ts";
 import { type FoundArchive, isAdoptedStore, recoverArchive } from "../archive/recovery.ts";
 import { isFull } from "../disk-space.ts";
-import { type Flow, type Operation, perform, readAt, sizesOf } from "../flow.ts";
+import { type Flow, listFiles, type Operation, perform, readAt, sizesOf } from "../flow.ts";
 import { type FoundCatalogue, NO_CATALOGUE, readCatalogue } from "../format/catalogue.ts";
 import {
   baseOfIndex,
@@ -339,12 +338,6 @@ function* completeInstall({
   };
   yield* perform(...writeSlots(replaced, [slot === 0 ? 1 : 0]));
   yield* finishInstall(at.index);
-}
-
-function* listFiles(): Flow<Set<string>> {
-  const [listed] = yield* perform({ kind: "list" });
-  assert(listed?.kind === "listed", "a list is answered with files", listed?.kind ?? null);
-  return new Set(listed.files);
 }
 
 function* readManifest({ identity: expected }: LogOptions): Flow<Manifest> {
