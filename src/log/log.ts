@@ -610,7 +610,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
     const scanning = { identity, chunkBytes: options.sizes?.scanChunkBytes };
     const scrub = new Scrub({ ...scanning, ...shared, damaged, differs });
     const moved = (segment: Segment) => forgetCopied(segment, resident, reader);
-    const cleaner = new Cleaner({ ...shared, ...kept, moved, copied: ends.topicsRebuilt });
+    const cleaner = new Cleaner({ ...shared, ...kept, moved, damaged, copied: ends.topicsRebuilt });
     const machines = { writer, reader, maintenance, incoming, refill, space, scrub, cleaner };
     const stored = { identity, segments, corruptEntries, resident, termRuns, hardState };
     const archiving = archivingOf(
