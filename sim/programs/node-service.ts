@@ -1,5 +1,6 @@
 // The service of one life of a simulated node, with its gRPC methods. Both are those of production.
 
+import { DEFAULT_TOPIC } from "../../src/base/topics.ts";
 import { EventEmitter } from "node:events";
 import { Metadata, status as Status, type StatusObject } from "@grpc/grpc-js";
 import { FramedMessages } from "../../src/adapters/grpc/framed-messages.ts";
@@ -88,9 +89,9 @@ export class NodeService {
       const kept = request.kind === "fetch-partitions" ? request.continues : undefined;
       const session =
         kept === undefined ? {} : { continues: (kept + nth * REQUEST_IDS) as RequestId };
-      return this.isUp && computer.offer({ ...request, requestId, ...session });
+      return this.isUp && computer.offer({ ...inShortForm(request), requestId, ...session });
     };
-    service.attach({ offer, status: () => host.status() } as NodeHost);
+    service.attach({ offer, status: () => host.status(), partition: host.partition.bind(host) } as NodeHost);
     const unread = new UnreadAnswers(64 * MIB);
     this.#methods = { ...logV1Methods(service, unread, false), ...cairnV1Methods(service, unread) };
     this.#service = service;
@@ -147,6 +148,13 @@ export class NodeService {
     }
     return call;
   }
+}
+
+/** The checkers know the default topic by requests that name none. */
+function inShortForm(request: ClientRequest): ClientRequest {
+  if (!("topic" in request) || request.topic?.name !== DEFAULT_TOPIC) return request;
+  const { topic: _, ...rest } = request;
+  return rest;
 }
 
 /** The server's side of a call, as far as the methods use that of grpc-js. */

@@ -16,7 +16,7 @@ import type {
 } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../src/base/topics.ts";
-import { draftFor } from "../../src/node/requests/appends.ts";
+import { draftIn } from "../../src/base/control.ts";
 import type { Verdict } from "../../src/raft/protocol.ts";
 import { State } from "../../src/state/state.ts";
 import { WALL_AT_START_MS } from "../world/sim-clock.ts";
@@ -75,7 +75,7 @@ export class SoloLog {
   /** Does nothing if the partition does not exist. */
   appendTo(name: string, partition: number, draft: Draft): void {
     const found = this.state.topics.lastPartition({ name, partition });
-    if (!("fault" in found)) this.append(draftFor(draft, found));
+    if (!("fault" in found)) this.append(draftIn(draft, found.id, found.endOffset, found.keptFrom));
   }
 
   /** Creates or configures a topic; null settings delete it. */

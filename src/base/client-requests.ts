@@ -222,7 +222,7 @@ export type Answer =
       readonly requestId: RequestId;
       /** The offset of the first record. */
       readonly offset: Offset;
-      /** The partition of the topic, from 0; absent for the default topic. */
+      /** The partition of the topic, from 0. Absent: 0. */
       readonly partition?: number;
       readonly index: LogIndex;
       readonly term: Term;

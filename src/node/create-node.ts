@@ -1,6 +1,9 @@
 // Runs one node on its ports: a mailbox for what comes in, and the execution of what the node puts
 // out. Production and simulation both use createNode; nothing differs between them from here on.
 
+import type { FoundPartition } from "../state/topic-state.ts";
+import type { TopicPlace } from "../base/client-requests.ts";
+import type { Fault } from "../base/faults.ts";
 import type { ClientRequest, NodeStatus } from "../base/client-requests.ts";
 import type { DiskResult } from "../base/disk.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
@@ -95,6 +98,10 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox {
 
   log(): LogStatus {
     return this.#node.logStatus();
+  }
+
+  partition(place: TopicPlace): FoundPartition | Fault {
+    return this.#node.partition(place);
   }
 
   topicMetrics(): TopicMetrics {

@@ -8,6 +8,8 @@
 // and one fsync. replica.ts follows an entry through Raft, the log and the state. Everything else
 // is a duty (duties/duties.ts). Production and simulation run the node with create-node.ts.
 
+import type { FoundPartition } from "../state/topic-state.ts";
+import type { TopicPlace } from "../base/client-requests.ts";
 import { assert, unreachable } from "../base/assert.ts";
 import type { ClientRequest, NodeStatus } from "../base/client-requests.ts";
 import { hexOf } from "../base/encoding/bytes.ts";
@@ -359,6 +361,11 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
 
   logStatus(): LogStatus {
     return this.#replica.log.status();
+  }
+
+  partition(place: TopicPlace): FoundPartition | Fault {
+    const found = this.#replica.state.topics.committedPartition(place);
+    return "fault" in found ? found.fault : found;
   }
 
   topicMetrics(): TopicMetrics {

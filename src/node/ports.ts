@@ -1,6 +1,9 @@
 // The ports of a node, and what its service can call. Production (src/main.ts) and simulation
 // (sim/world.ts) share these types.
 
+import type { FoundPartition } from "../state/topic-state.ts";
+import type { TopicPlace } from "../base/client-requests.ts";
+import type { Fault } from "../base/faults.ts";
 import type { ClientRequest, NodeStatus } from "../base/client-requests.ts";
 import type { Instant } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
@@ -56,6 +59,8 @@ export interface NodeHost {
   /** Begins a clean stop; `stopped` is called at its end. */
   stop(): void;
   status(): NodeStatus;
+  /** A partition as far as this node knows it to be committed. */
+  partition(place: TopicPlace): FoundPartition | Fault;
   /** For checkers and tools; null until the log is open. The same object until it changes. */
   raft(): RaftStatus | null;
   /** The status of the log; a new object each time. */

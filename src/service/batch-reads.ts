@@ -8,7 +8,7 @@ import { millis, type Offset, type WallMs } from "../base/ids.ts";
 import type { ReadFrom, ReadRequest, ReadResponse } from "../base/rpc-messages.ts";
 import type { Packing } from "../ports/packing.ts";
 import type { Caller } from "./caller.ts";
-import { type Faulted, faultOf, type NodeRequests, OPENING } from "./node-requests.ts";
+import { type Faulted, faultOf, type NodeRequests } from "./node-requests.ts";
 import { batchesOf } from "./records.ts";
 import { placeOf } from "./topic-places.ts";
 
@@ -57,7 +57,7 @@ export class BatchReads {
     const wait = waitMs > 0;
     const bytesMax = this.#bytesMax(request);
     const time = timeOf(request.from);
-    const what = { ...topic, ...time, from: from as Offset, bytesMax, wait };
+    const what = { topic, ...time, from: from as Offset, bytesMax, wait };
     const answer = await this.#node.fetch(caller, what, wait ? millis(waitMs) : undefined);
     if (answer.kind === "fetched") return this.batchesOf(answer, bytesMax);
     const fault = faultOf(answer);
@@ -83,7 +83,7 @@ export class BatchReads {
     let time = timeOf(request.from);
     while (!caller.isGone) {
       if (endOffset !== null && from >= endOffset) return null;
-      const what = { ...topic, ...time, from: from as Offset, bytesMax, wait };
+      const what = { topic, ...time, from: from as Offset, bytesMax, wait };
       const answer = await this.#node.fetch(caller, what);
       if (answer.kind !== "fetched") return faultOf(answer);
       time = {};
@@ -102,18 +102,12 @@ export class BatchReads {
     caller: Caller,
     { from, consistency, topic: target }: ReadRequest,
   ): Promise<Begun | Faulted> {
-    const place = placeOf(target);
-    if (place !== null && "code" in place) return { kind: "fault", fault: place };
+    const topic = placeOf(target);
     const fault = await this.#node.freshen(caller, consistency);
     if (fault !== null) return { kind: "fault", fault };
-    if (place !== null) {
-      const bounds = await this.#node.bounds(caller, place);
-      if ("code" in bounds) return { kind: "fault", fault: bounds };
-      return { kind: "begun", offset: offsetOf(from, bounds), topic: { topic: place }, bounds };
-    }
-    const status = this.#node.status();
-    if (status === null) return { kind: "fault", fault: OPENING };
-    return { kind: "begun", offset: offsetOf(from, status), topic: {}, bounds: status };
+    const bounds = await this.#node.bounds(caller, topic);
+    if ("code" in bounds) return { kind: "fault", fault: bounds };
+    return { kind: "begun", offset: offsetOf(from, bounds), topic, bounds };
   }
 
   #bytesMax({ bytesMax }: ReadRequest): number {
@@ -139,8 +133,7 @@ export class BatchReads {
 interface Begun {
   readonly kind: "begun";
   readonly offset: number;
-  /** Empty for the default topic. */
-  readonly topic: { readonly topic?: TopicPlace };
+  readonly topic: TopicPlace;
   readonly bounds: RecordBounds;
 }
 

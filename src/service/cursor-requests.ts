@@ -81,8 +81,6 @@ export class CursorRequests {
     { token, expected }: Pick<FenceRequest, "token" | "expected">,
     topic?: TopicTarget,
   ): Promise<Done | Faulted> {
-    const place = placeOf(topic);
-    if (place !== null && "code" in place) return { kind: "fault", fault: place };
     const refused = this.#access.refusal(caller, needFor(topic, "produce"));
     if (refused !== null) return { kind: "fault", fault: refused };
     if (utf8Length(token) > CURSOR_NAME_BYTES_MAX) {
@@ -90,7 +88,7 @@ export class CursorRequests {
       return { kind: "fault", fault: { code: "malformed", what } };
     }
     const condition = expected === null ? {} : { fencingToken: expected };
-    const conditions = { ...condition, ...(place === null ? {} : { topic: place }) };
+    const conditions = { ...condition, topic: placeOf(topic) };
     return this.#node.change(caller, { kind: "fence", token }, conditions);
   }
 

@@ -324,11 +324,9 @@ export class LogService implements Clients {
 
   /** The linearizable end of a partition. */
   checkTail(caller: Caller, topic?: TopicTarget): Promise<Tail | Faulted> {
-    const place = placeOf(topic);
-    if (place !== null && "code" in place) return Promise.resolve({ kind: "fault", fault: place });
     const fault = this.#access.refusalOfTopic(caller, topic?.name ?? DEFAULT_TOPIC);
     if (fault !== null) return Promise.resolve({ kind: "fault", fault });
-    return this.#node.tail(caller, place);
+    return this.#node.tail(caller, placeOf(topic));
   }
 
   /** Reads batches as they are in the log. */
@@ -359,12 +357,11 @@ export class LogService implements Clients {
    */
   async consume(caller: Caller, offset: number, topic?: TopicTarget): Promise<Consumed | Faulted> {
     const place = this.#placeToConsume(caller, topic);
-    if (place !== null && "code" in place) return { kind: "fault", fault: place };
-    const topicPlace = place === null ? {} : { topic: place };
+    if ("code" in place) return { kind: "fault", fault: place };
     let answer: Extract<Answer, { kind: "fetched" }>;
     for (let from = offset as Offset; ; ) {
       // With one byte as the limit, only one entry is fetched.
-      const request = { from, bytesMax: 1, wait: false, ...topicPlace };
+      const request = { from, bytesMax: 1, wait: false, topic: place };
       const fetched = await this.#node.fetch(caller, request);
       if (fetched.kind !== "fetched") return faulted(fetched);
       answer = fetched;
@@ -384,8 +381,8 @@ export class LogService implements Clients {
     return { kind: "fault", fault };
   }
 
-  /** The partition to read, null for the default topic; or why the client may not read it. */
-  #placeToConsume(caller: Caller, topic: TopicTarget | undefined): TopicPlace | Fault | null {
+  /** The partition to read, or why the client may not read it. */
+  #placeToConsume(caller: Caller, topic: TopicTarget | undefined): TopicPlace | Fault {
     return this.#access.refusal(caller, needFor(topic, "consume")) ?? placeOf(topic);
   }
 
@@ -403,20 +400,19 @@ export class LogService implements Clients {
     topic?: TopicTarget,
   ): Promise<Fault | null> {
     const place = this.#placeToConsume(caller, topic);
-    if (place !== null && "code" in place) return place;
+    if ("code" in place) return place;
     const { fetchBytesMax } = this.#options;
-    const topicPlace = place === null ? {} : { topic: place };
     let from = offset;
     let left = limit ?? Number.POSITIVE_INFINITY;
     while (!caller.isGone) {
       if (left === 0) return null;
       if (limit !== null) {
-        const end = place === null ? this.#node.status() : await this.#node.bounds(caller, place);
-        if (end !== null && "code" in end) return end;
-        if (from === end?.endOffset) return null;
+        const end = await this.#node.bounds(caller, place);
+        if ("code" in end) return end;
+        if (from === end.endOffset) return null;
       }
       const request = { from: from as Offset, bytesMax: fetchBytesMax, wait: limit === null };
-      const answer = await this.#node.fetch(caller, { ...request, ...topicPlace });
+      const answer = await this.#node.fetch(caller, { ...request, topic: place });
       if (answer.kind !== "fetched") return faulted(answer).fault;
       const first = Math.max(from, answer.startOffset);
       for (const records of recordsInParts(answer.entries, first, this.#packing)) {
@@ -478,7 +474,7 @@ export class LogService implements Clients {
     // Appends get their offsets in the order in which they arrive.
     this.#gathered.append();
     const place = this.#places.of(request);
-    if (place !== null && "code" in place) {
+    if ("code" in place) {
       respond({ kind: "fault", requestId: this.#node.inFlight.nextId(), fault: place });
       return;
     }
@@ -490,9 +486,8 @@ export class LogService implements Clients {
     const { recordBytes, isKeyed } = admitted.facts;
     const { fencingToken } = request;
     const expectedEndOffset = request.expectedEndOffset as Offset | null;
-    const fence = fencingToken === null ? {} : { fencingToken };
-    const topic = place === null ? {} : { topic: place, recordBytes, isKeyed };
-    this.#node.append(caller, admitted.draft, { expectedEndOffset, ...fence, ...topic }, respond);
+    const conditions = { expectedEndOffset, topic: place, recordBytes, isKeyed };
+    this.#node.append(caller, admitted.draft, fencingToken === null ? conditions : { ...conditions, fencingToken }, respond);
   }
 }
 

@@ -2,6 +2,8 @@
 // client goes away. Except for reads, which are checked again when the records are there, access is
 // checked before a request comes here.
 
+import type { FoundPartition } from "../state/topic-state.ts";
+import { DEFAULT_PLACE } from "../base/client-requests.ts";
 import { assert } from "../base/assert.ts";
 import type {
   Answer,
@@ -160,10 +162,9 @@ export class NodeRequests {
   }
 
   /** The end of a partition. Waits for the leader until the client's deadline, if it has one. */
-  async tail(caller: Caller, topic: TopicPlace | null = null): Promise<Tail | Faulted> {
+  async tail(caller: Caller, topic = DEFAULT_PLACE): Promise<Tail | Faulted> {
     const within = Math.min(caller.timeout ?? this.timeout, TAIL_TIMEOUT_MAX) as Micros;
-    const place = topic === null ? {} : { topic };
-    const answer = await this.ask(caller, { kind: "check-tail", within, ...place }, within);
+    const answer = await this.ask(caller, { kind: "check-tail", within, topic }, within);
     return answer.kind === "tail" ? answer : faulted(answer);
   }
 
@@ -187,22 +188,14 @@ export class NodeRequests {
 
   /** Where the records of a partition begin and end on this member. */
   async bounds(caller: Caller, place: TopicPlace): Promise<PartitionInfo | Fault> {
-    const found = await this.#bounds(caller, place);
+    const found = this.partition(place);
     if (!("code" in found && ABSENT.has(found.code))) return found;
-    return (await this.freshen(caller, "linearizable")) ?? this.#bounds(caller, place);
+    return (await this.freshen(caller, "linearizable")) ?? this.partition(place);
   }
 
-  async #bounds(caller: Caller, place: TopicPlace): Promise<PartitionInfo | Fault> {
-    const { name, partition, id } = place;
-    const answer = await this.ask(caller, { kind: "read-topics", names: [name] });
-    if (answer.kind !== "topics") return faulted(answer).fault;
-    const [topic] = answer.topics;
-    if (id !== undefined && id !== topic?.id) return { code: "topic-deleted", topic: name };
-    if (topic === undefined) return { code: "unknown-topic", topic: name };
-    const number = partition ?? 0;
-    const partitions = topic.partitions.length;
-    const fault: Fault = { code: "unknown-partition", topic: name, partition: number, partitions };
-    return topic.partitions[number] ?? fault;
+  /** A partition as far as this member knows it. */
+  partition(place: TopicPlace): FoundPartition | Fault {
+    return this.#host?.partition(place) ?? OPENING;
   }
 
   /**

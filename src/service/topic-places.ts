@@ -1,22 +1,16 @@
 // Translates the topic and partition of a request for the node.
 
-import type { TopicPlace } from "../base/client-requests.ts";
+import { DEFAULT_PLACE, type TopicPlace } from "../base/client-requests.ts";
 import type { Fault } from "../base/faults.ts";
 import { murmur2 } from "../base/partitioner.ts";
 import type { NewRecord } from "../base/record-batch.ts";
 import type { AppendRequest, TopicTarget } from "../base/rpc-messages.ts";
 import { DEFAULT_TOPIC } from "../base/topics.ts";
 
-/**
- * The partition that a request names; the first one of the topic if it names none. Null for the
- * default topic.
- */
-export function placeOf(topic: TopicTarget | undefined): TopicPlace | Fault | null {
-  if (topic === undefined) return null;
-  const { name, partition } = topic;
-  if (name !== DEFAULT_TOPIC) return { name, partition: partition ?? 0, ...idOf(topic) };
-  if (partition === null || partition === 0) return null;
-  return { code: "unknown-partition", topic: name, partition, partitions: 1 };
+/** The partition that a request names; the first one of the topic if it names none. */
+export function placeOf(topic: TopicTarget | undefined): TopicPlace {
+  if (topic === undefined) return DEFAULT_PLACE;
+  return topic.partition === null ? { ...topic, partition: 0 } : topic;
 }
 
 /** Beyond this, the topic that came first loses its turn. Requests can name any topic. */
@@ -29,7 +23,7 @@ export class AppendPlaces {
   /** Counts the appends without a key, by topic. */
   readonly #turns = new Map<string, number>();
 
-  of(request: AppendRequest): TopicPlace | Fault | null {
+  of(request: AppendRequest): TopicPlace | Fault {
     const { topic, records, batch, gzip } = request;
     if (topic === undefined || topic.name === DEFAULT_TOPIC || topic.partition !== null)
       return placeOf(topic);
@@ -53,10 +47,6 @@ export class AppendPlaces {
     if (turns.size > TURNS_MAX) turns.delete(turns.keys().next().value as string);
     return turn;
   }
-}
-
-function idOf({ id }: TopicTarget): { readonly id?: number } {
-  return id === undefined ? {} : { id };
 }
 
 function isSameKey({ key }: NewRecord, other: Uint8Array | undefined): boolean {

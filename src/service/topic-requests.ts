@@ -23,7 +23,6 @@ import {
   faultOf,
   type NodeRequests,
 } from "./node-requests.ts";
-import { placeOf } from "./topic-places.ts";
 
 type Trimmed = { readonly kind: "trimmed"; readonly startOffset: number };
 type Configured = Done & { readonly warnings: readonly string[] };
@@ -66,17 +65,8 @@ export class TopicRequests {
     const { name, partitions } = request;
     const settings = withUnlimited(request.settings);
     const change = { kind: "configure", name, partitions: partitions || null, settings } as const;
-    const listed = await this.#node.ask(caller, { kind: "read-topics", names: [name] });
-    const done = await this.change(caller, change);
-    if (done.kind === "fault") return done;
-    const [before] = listed.kind === "topics" ? listed.topics : [];
-    const after = { ...(before?.settings ?? TOPIC_SETTINGS), ...settings };
-    const warnings = warningsOfSettings(after, this.#recordBytesMax);
-    const movesKeys =
-      before?.partitions.some(({ endOffset }) => endOffset > 0) &&
-      partitions > before.partitions.length;
-    if (movesKeys && after.cleanup !== "delete") warnings.push(KEYS_MOVE);
-    return { ...done, warnings };
+    const found = this.#node.partition(place);
+    return { kind: "trimmed", startOffset: "code" in found ? before : found.startOffset };
   }
 
   delete(caller: Caller, name: string): Promise<Done | Faulted> {
@@ -90,11 +80,9 @@ export class TopicRequests {
   ): Promise<Trimmed | Faulted> {
     const fault = this.#access.refusalOfAct(caller, topicNeed(topic, "admin"));
     if (fault !== null) return { kind: "fault", fault };
-    const place = placeOf({ name: topic, partition });
-    if (place !== null && "code" in place) return { kind: "fault", fault: place };
-    const target = place === null ? {} : { topic: place };
+    const place = { name: topic, partition };
     const control = { kind: "trim", startOffset: before as Offset } as const;
-    const trimmed = await this.#node.change(caller, control, target);
+    const trimmed = await this.#node.change(caller, control, { topic: place });
     if (trimmed.kind === "fault") return trimmed;
     const listed = await this.#node.ask(caller, { kind: "read-topics", names: [topic] });
     const start = listed.kind === "topics" ? listed.topics[0]?.partitions[partition] : null;

@@ -37,6 +37,7 @@ export interface FoundPartition extends PartitionInfo {
   readonly isCompacted: boolean;
   /** By its present settings only trims remove records, so there are no gaps between them. */
   readonly isGapless: boolean;
+  readonly settings: Topic["settings"];
 }
 
 /** The properties of appended records for which topics have rules. */
@@ -502,6 +503,7 @@ export class TopicState {
       keptFrom,
       isCompacted,
       isGapless,
+      settings: topic.settings,
     };
   }
 }

@@ -34,7 +34,7 @@ import { decodeBatch } from "../../src/base/record-batch.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
 import type { ReadFrom } from "../../src/log/protocol.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
-import { draftFor } from "../../src/node/requests/appends.ts";
+import { draftIn } from "../../src/base/control.ts";
 import { Fetches } from "../../src/node/requests/fetches.ts";
 import type { FetchSource } from "../../src/node/requests/partition-scan.ts";
 import type { Clients } from "../../src/ports/clients.ts";
@@ -123,7 +123,7 @@ export class MemoryCluster {
     if (topic !== undefined) {
       const found = this.partition(topic, request);
       if ("code" in found) return { kind: "fault", requestId, fault: found };
-      draft = draftFor(draft, found);
+      draft = draftIn(draft, found.id, found.endOffset, found.keptFrom);
     }
     const admission = this.#state.admit(draft, request);
     if (admission.kind === "refused") return { kind: "fault", requestId, fault: admission.fault };
@@ -219,6 +219,10 @@ export class MemoryNode implements NodeHost {
 
   get waiting(): number {
     return this.#fetches.size;
+  }
+
+  partition(place: TopicPlace): FoundPartition | Fault {
+    return this.#cluster.partition(place);
   }
 
   start(): void {}

@@ -3,11 +3,12 @@
 // answered exactly once.
 
 import { assert } from "../../base/assert.ts";
-import type { Answer, ClientRequest } from "../../base/client-requests.ts";
-import { controlDraft, isClientControl, makesRoom } from "../../base/control.ts";
+import { type Answer, type ClientRequest, DEFAULT_PLACE } from "../../base/client-requests.ts";
+import { draftIn, isClientControl, makesRoom } from "../../base/control.ts";
 import { type Draft, FRAME_HEADER_BYTES } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import {
+  DEFAULT_PARTITION,
   type Instant,
   type LogIndex,
   NO_TERM,
@@ -88,7 +89,7 @@ export class Appends {
    * the node serves. `kept` is what the log has found for a trim of a topic; absent until then.
    */
   request(now: Instant, request: AppendRequest, notLeader: () => Fault, kept?: Kept): void {
-    const { requestId, topic } = request;
+    const { requestId, topic = DEFAULT_PLACE } = request;
     let draft = this.#stamped(now, request.draft);
     const refusal = this.#refusalOf(draft);
     if (refusal !== null) {
@@ -107,26 +108,21 @@ export class Appends {
       return;
     }
     const commitIndex = replica.state.committed.index;
-    let ordinal: number | null = null;
-    let trimmedTo: Offset | null = null;
-    if (topic !== undefined) {
-      const found = replica.state.topics.lastPartition(topic, request);
-      if ("fault" in found) {
-        this.#refuseAfter(requestId, found.fault, found.dependsOn, commitIndex, notLeader());
-        return;
-      }
-      // Entries of another term may have replaced the one that was found.
-      if (draft.kind === "trim" && kept?.term !== replica.raft.term) {
-        this.#findKept(now, request, found, notLeader);
-        return;
-      }
-      draft = draftFor(draft, found, kept?.from);
-      ordinal = found.ordinal;
-      trimmedTo = found.startOffset;
+    const found = replica.state.topics.lastPartition(topic, request);
+    if ("fault" in found) {
+      this.#refuseAfter(requestId, found.fault, found.dependsOn, commitIndex, notLeader());
+      return;
     }
-    if (draft.control?.kind === "trim") {
-      trimmedTo ??= replica.state.startOffsetAt(replica.state.end.index);
-      if (draft.control.startOffset <= trimmedTo) draft = { ...draft, isRepeated: true };
+    const { id, ordinal, startOffset, endOffset } = found;
+    // The format of a trim of partition 0 has no first kept entry. For the others, entries of
+    // another term may have replaced the one that was found.
+    if (draft.kind === "trim" && id !== DEFAULT_PARTITION && kept?.term !== replica.raft.term) {
+      this.#findKept(now, request, found, notLeader);
+      return;
+    }
+    draft = draftIn(draft, id, endOffset, kept?.from ?? found.keptFrom);
+    if (draft.control?.kind === "trim" && draft.control.startOffset <= startOffset) {
+      draft = { ...draft, isRepeated: true };
     }
     const admission = replica.state.admit(draft, request);
     if (admission.kind === "duplicate") {
@@ -136,11 +132,9 @@ export class Appends {
       this.#refuseAfter(requestId, fault, dependsOn, commitIndex, notLeader());
     } else {
       this.#proposed.add(requestId);
-      const { partition } = draft;
-      const place =
-        partition === undefined ? null : { offset: partition.offset, partition: ordinal ?? 0 };
+      const offset = draft.control === undefined ? endOffset : null;
       replica.propose(now, draft, (verdict) => {
-        this.#decided(requestId, verdict, notLeader, place);
+        this.#decided(requestId, verdict, notLeader, ordinal, offset);
       });
     }
   }
@@ -209,11 +203,10 @@ export class Appends {
   #duplicate(
     requestId: RequestId,
     { index, term, offset }: AcceptedBatch,
-    partition: number | null,
+    partition: number,
     commitIndex: LogIndex,
   ): void {
-    const within = partition === null ? {} : { partition };
-    const place = { offset, index, term, durableAt: null, ...within };
+    const place = { offset, index, term, durableAt: null, partition };
     const committed: Answer = { kind: "appended", requestId, ...place, duplicate: true };
     if (index <= commitIndex) {
       this.#output.answer(committed);
@@ -242,20 +235,21 @@ export class Appends {
     this.#waiters.set(requestId, { requestId, index: dependsOn, committed, lost });
   }
 
-  /** `inPartition`: where records of a topic are; null for the default one. */
+  /** `first`: the offset of the first record in its partition; null for a control entry. */
   #decided(
     requestId: RequestId,
     verdict: Verdict,
     notLeader: () => Fault,
-    inPartition: { readonly offset: Offset; readonly partition: number } | null,
+    partition: number,
+    first: Offset | null,
   ): void {
     if (!this.#proposed.delete(requestId)) return;
     switch (verdict.kind) {
       case "committed": {
-        const { index, term, offset } = verdict;
-        const place = { offset, index, term, durableAt: this.#replica.durableAt(index) };
-        const appended = { kind: "appended", requestId, ...place, duplicate: false } as const;
-        this.#output.answer(inPartition === null ? appended : { ...appended, ...inPartition });
+        const { index, term } = verdict;
+        const offset = first ?? verdict.offset;
+        const durableAt = this.#replica.durableAt(index);
+        this.#output.answer({ kind: "appended", requestId, partition, offset, index, term, durableAt, duplicate: false });
         return;
       }
       case "refused": {
@@ -291,19 +285,4 @@ export class Appends {
     this.#proposed.clear();
     this.leadershipLost();
   }
-}
-
-/** The same append for a partition of a topic, at its current end. */
-export function draftFor(
-  draft: Draft,
-  { id, endOffset, keptFrom: since }: FoundPartition,
-  keptFrom = since,
-): Draft {
-  const { control, timestamp, count } = draft;
-  if (control?.kind === "fence") return controlDraft({ ...control, partition: id }, timestamp);
-  if (control?.kind === "trim") {
-    return controlDraft({ ...control, partition: { id, keptFrom } }, timestamp);
-  }
-  const partition = { id, offset: endOffset, count };
-  return { ...draft, kind: "topic-records", count: 0, partition };
 }
