@@ -1,6 +1,5 @@
 // The service of one life of a simulated node, with its gRPC methods. Both are those of production.
 
-import { DEFAULT_TOPIC } from "../../src/base/topics.ts";
 import { EventEmitter } from "node:events";
 import { Metadata, status as Status, type StatusObject } from "@grpc/grpc-js";
 import { FramedMessages } from "../../src/adapters/grpc/framed-messages.ts";
@@ -18,6 +17,7 @@ import { grpcStatusOf } from "../../src/adapters/grpc/grpc-status.ts";
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import { millis, type RequestId } from "../../src/base/ids.ts";
 import { CLUSTER_METADATA } from "../../src/base/rpc-messages.ts";
+import { DEFAULT_TOPIC } from "../../src/base/topics.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import { Caller } from "../../src/service/caller.ts";
 import { LogService } from "../../src/service/log-service.ts";
@@ -91,7 +91,11 @@ export class NodeService {
         kept === undefined ? {} : { continues: (kept + nth * REQUEST_IDS) as RequestId };
       return this.isUp && computer.offer({ ...inShortForm(request), requestId, ...session });
     };
-    service.attach({ offer, status: () => host.status(), partition: host.partition.bind(host) } as NodeHost);
+    service.attach({
+      offer,
+      status: () => host.status(),
+      partition: host.partition.bind(host),
+    } as NodeHost);
     const unread = new UnreadAnswers(64 * MIB);
     this.#methods = { ...logV1Methods(service, unread, false), ...cairnV1Methods(service, unread) };
     this.#service = service;

@@ -2,7 +2,7 @@
 // and the verdicts about proposals. The solo run of the state checks what the state answers.
 
 import { memberId } from "../../src/base/cluster-members.ts";
-import { controlDraft } from "../../src/base/control.ts";
+import { controlDraft, draftIn } from "../../src/base/control.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { type Control, clockDraft, type Draft, type Entry, headOf } from "../../src/base/entry.ts";
 import type {
@@ -16,7 +16,6 @@ import type {
 } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../src/base/topics.ts";
-import { draftIn } from "../../src/base/control.ts";
 import type { Verdict } from "../../src/raft/protocol.ts";
 import { State } from "../../src/state/state.ts";
 import { WALL_AT_START_MS } from "../world/sim-clock.ts";

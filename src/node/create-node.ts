@@ -1,18 +1,17 @@
 // Runs one node on its ports: a mailbox for what comes in, and the execution of what the node puts
 // out. Production and simulation both use createNode; nothing differs between them from here on.
 
-import type { FoundPartition } from "../state/topic-state.ts";
-import type { TopicPlace } from "../base/client-requests.ts";
-import type { Fault } from "../base/faults.ts";
-import type { ClientRequest, NodeStatus } from "../base/client-requests.ts";
+import type { ClientRequest, NodeStatus, TopicPlace } from "../base/client-requests.ts";
 import type { DiskResult } from "../base/disk.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
+import type { Fault } from "../base/faults.ts";
 import { type LinkId, NEVER, type OpId } from "../base/ids.ts";
 import type { LogStatus } from "../log/protocol.ts";
 import type { ClockInbox } from "../ports/clock.ts";
 import type { DiskInbox } from "../ports/disk.ts";
 import type { NetworkInbox } from "../ports/network.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
+import type { FoundPartition } from "../state/topic-state.ts";
 import { Mailbox, type MailClass } from "./mailbox.ts";
 import type { EncodedState, NodeMemory } from "./memory.ts";
 import { Node } from "./node.ts";

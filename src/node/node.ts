@@ -8,10 +8,8 @@
 // and one fsync. replica.ts follows an entry through Raft, the log and the state. Everything else
 // is a duty (duties/duties.ts). Production and simulation run the node with create-node.ts.
 
-import type { FoundPartition } from "../state/topic-state.ts";
-import type { TopicPlace } from "../base/client-requests.ts";
 import { assert, unreachable } from "../base/assert.ts";
-import type { ClientRequest, NodeStatus } from "../base/client-requests.ts";
+import type { ClientRequest, NodeStatus, TopicPlace } from "../base/client-requests.ts";
 import { hexOf } from "../base/encoding/bytes.ts";
 import type { EntryHead, EntryKind, LogPoint } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
@@ -25,6 +23,7 @@ import type { Packing } from "../ports/packing.ts";
 import type { RaftOutput, RaftStatus } from "../raft/protocol.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { StateMachine } from "../state/state-machine.ts";
+import type { FoundPartition } from "../state/topic-state.ts";
 import type { NodeContext } from "./context.ts";
 import { CrashPointWatch } from "./crash-point-watch.ts";
 import { Clocks } from "./duties/clocks.ts";

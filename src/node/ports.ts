@@ -1,10 +1,8 @@
 // The ports of a node, and what its service can call. Production (src/main.ts) and simulation
 // (sim/world.ts) share these types.
 
-import type { FoundPartition } from "../state/topic-state.ts";
-import type { TopicPlace } from "../base/client-requests.ts";
+import type { ClientRequest, NodeStatus, TopicPlace } from "../base/client-requests.ts";
 import type { Fault } from "../base/faults.ts";
-import type { ClientRequest, NodeStatus } from "../base/client-requests.ts";
 import type { Instant } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
 import type { LogStatus } from "../log/protocol.ts";
@@ -17,6 +15,7 @@ import type { Packing } from "../ports/packing.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
 import type { StateMachine } from "../state/state-machine.ts";
+import type { FoundPartition } from "../state/topic-state.ts";
 import type { MailClass } from "./mailbox.ts";
 import type { EncodedState, NodeMemory } from "./memory.ts";
 import type { Finding, NodeEvent, NodeOutput, Stopped } from "./protocol.ts";

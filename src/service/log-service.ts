@@ -487,7 +487,12 @@ export class LogService implements Clients {
     const { fencingToken } = request;
     const expectedEndOffset = request.expectedEndOffset as Offset | null;
     const conditions = { expectedEndOffset, topic: place, recordBytes, isKeyed };
-    this.#node.append(caller, admitted.draft, fencingToken === null ? conditions : { ...conditions, fencingToken }, respond);
+    this.#node.append(
+      caller,
+      admitted.draft,
+      fencingToken === null ? conditions : { ...conditions, fencingToken },
+      respond,
+    );
   }
 }
 

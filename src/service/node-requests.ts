@@ -2,8 +2,6 @@
 // client goes away. Except for reads, which are checked again when the records are there, access is
 // checked before a request comes here.
 
-import type { FoundPartition } from "../state/topic-state.ts";
-import { DEFAULT_PLACE } from "../base/client-requests.ts";
 import { assert } from "../base/assert.ts";
 import type {
   Answer,
@@ -12,6 +10,7 @@ import type {
   PartitionInfo,
   TopicPlace,
 } from "../base/client-requests.ts";
+import { DEFAULT_PLACE } from "../base/client-requests.ts";
 import { controlDraft } from "../base/control.ts";
 import type { Control, Draft } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
@@ -19,6 +18,7 @@ import { after, type Instant, type Micros, millis, type RequestId } from "../bas
 import type { Consistency } from "../base/rpc-messages.ts";
 import type { NodeHost } from "../node/ports.ts";
 import type { Clock } from "../ports/clock.ts";
+import type { FoundPartition } from "../state/topic-state.ts";
 import { type Access, needFor } from "./access.ts";
 import { isDraft } from "./batch-admission.ts";
 import type { Caller, CallSpan } from "./caller.ts";

@@ -65,8 +65,17 @@ export class TopicRequests {
     const { name, partitions } = request;
     const settings = withUnlimited(request.settings);
     const change = { kind: "configure", name, partitions: partitions || null, settings } as const;
-    const found = this.#node.partition(place);
-    return { kind: "trimmed", startOffset: "code" in found ? before : found.startOffset };
+    const listed = await this.#node.ask(caller, { kind: "read-topics", names: [name] });
+    const done = await this.change(caller, change);
+    if (done.kind === "fault") return done;
+    const [before] = listed.kind === "topics" ? listed.topics : [];
+    const after = { ...(before?.settings ?? TOPIC_SETTINGS), ...settings };
+    const warnings = warningsOfSettings(after, this.#recordBytesMax);
+    const movesKeys =
+      before?.partitions.some(({ endOffset }) => endOffset > 0) &&
+      partitions > before.partitions.length;
+    if (movesKeys && after.cleanup !== "delete") warnings.push(KEYS_MOVE);
+    return { ...done, warnings };
   }
 
   delete(caller: Caller, name: string): Promise<Done | Faulted> {
@@ -84,10 +93,8 @@ export class TopicRequests {
     const control = { kind: "trim", startOffset: before as Offset } as const;
     const trimmed = await this.#node.change(caller, control, { topic: place });
     if (trimmed.kind === "fault") return trimmed;
-    const listed = await this.#node.ask(caller, { kind: "read-topics", names: [topic] });
-    const start = listed.kind === "topics" ? listed.topics[0]?.partitions[partition] : null;
-    const known = place === null ? this.#node.status() : start;
-    return { kind: "trimmed", startOffset: known?.startOffset ?? before };
+    const found = this.#node.partition(place);
+    return { kind: "trimmed", startOffset: "code" in found ? before : found.startOffset };
   }
 
   /** The topics that the client may use, by name. */

@@ -11,6 +11,7 @@ import type {
   TopicInfo,
   TopicPlace,
 } from "../../src/base/client-requests.ts";
+import { draftIn } from "../../src/base/control.ts";
 import {
   type Entry,
   type EntryHead,
@@ -34,7 +35,6 @@ import { decodeBatch } from "../../src/base/record-batch.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
 import type { ReadFrom } from "../../src/log/protocol.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
-import { draftIn } from "../../src/base/control.ts";
 import { Fetches } from "../../src/node/requests/fetches.ts";
 import type { FetchSource } from "../../src/node/requests/partition-scan.ts";
 import type { Clients } from "../../src/ports/clients.ts";

@@ -6,8 +6,14 @@ import { CONFIG_HANDLERS } from "./admin/configs.ts";
 import { TOPIC_HANDLERS } from "./admin/topics.ts";
 import type { Handler } from "./handler.ts";
 import { METADATA_HANDLERS } from "./metadata.ts";
+import { FETCH_HANDLERS } from "./records/fetch.ts";
+import { OFFSET_HANDLERS } from "./records/offsets.ts";
+import { PRODUCE_HANDLERS } from "./records/produce.ts";
 
 export const HANDLERS: readonly Handler[] = [
+  ...PRODUCE_HANDLERS,
+  ...FETCH_HANDLERS,
+  ...OFFSET_HANDLERS,
   ...METADATA_HANDLERS,
   ...TOPIC_HANDLERS,
   ...CONFIG_HANDLERS,

@@ -249,7 +249,16 @@ export class Appends {
         const { index, term } = verdict;
         const offset = first ?? verdict.offset;
         const durableAt = this.#replica.durableAt(index);
-        this.#output.answer({ kind: "appended", requestId, partition, offset, index, term, durableAt, duplicate: false });
+        this.#output.answer({
+          kind: "appended",
+          requestId,
+          partition,
+          offset,
+          index,
+          term,
+          durableAt,
+          duplicate: false,
+        });
         return;
       }
       case "refused": {

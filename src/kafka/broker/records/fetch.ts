@@ -1,0 +1,248 @@
+// Fetch. The node reads all partitions in one request, and batches of Kafka's producers go out as
+// views of their entries. There are no fetch sessions: each response has every requested partition.
+
+import type { FetchPart, PartitionEntries, TopicPlace } from "../../../base/client-requests.ts";
+import { type Entry, spanOf } from "../../../base/entry.ts";
+import { kafkaBatchOf, recordsIn } from "../../../base/entry-records.ts";
+import type { Fault } from "../../../base/faults.ts";
+import type { Offset } from "../../../base/ids.ts";
+import { encodeKafkaBody, kafkaPrefix } from "../../../base/kafka-batch.ts";
+import { topicNeed } from "../../../service/access.ts";
+import { Caller } from "../../../service/caller.ts";
+import { faultOf, NO_TIMEOUT } from "../../../service/node-requests.ts";
+import type { FoundPartition } from "../../../state/topic-state.ts";
+import { ERROR } from "../../protocol/error-codes.ts";
+import { Fetch } from "../../protocol/record-apis.ts";
+import type { RequestOf } from "../../protocol/schema.ts";
+import { type Call, type Handler, type Reply, serve } from "../handler.ts";
+import { isCurrentLeader, partitionFinder, readErrorOf } from "./partitions.ts";
+
+/** One partition of a request, and what was read of it. */
+interface Reading {
+  readonly topic: TopicPlace & { readonly partition: number };
+  readonly leaderEpoch: number;
+  readonly fetchOffset: number;
+  /** The partition as it was last seen, or an error code. */
+  found: FoundPartition | number;
+  next: number;
+  bytesLeft: number;
+  readonly records: Uint8Array[];
+}
+
+const READ_COMMITTED = 1;
+const OFFSET_DELTA_MAX = 2 ** 31 - 1;
+
+async function fetchRecords(
+  request: RequestOf<typeof Fetch>,
+  call: Call,
+): Promise<Reply<typeof Fetch>> {
+  if (request.sessionEpoch > 0) return { errorCode: ERROR.fetchSessionIdNotFound };
+  const topics = request.topics.map(({ topic: name, partitions }) => ({
+    name,
+    readings: partitions.map(
+      ({ partition, currentLeaderEpoch, fetchOffset, partitionMaxBytes }): Reading => ({
+        topic: { name, partition },
+        leaderEpoch: currentLeaderEpoch,
+        fetchOffset,
+        found: ERROR.none,
+        next: fetchOffset,
+        bytesLeft: partitionMaxBytes,
+        records: [],
+      }),
+    ),
+  }));
+  await new LongPoll(
+    request,
+    call,
+    topics.flatMap(({ readings }) => readings),
+  ).run();
+  const aborted = request.isolationLevel === READ_COMMITTED ? [] : null;
+  return {
+    responses: topics.map(({ name, readings }) => ({
+      topic: name,
+      partitions: readings.map((each) => responseOf(each, aborted)),
+    })),
+  };
+}
+
+class LongPoll {
+  readonly #request: RequestOf<typeof Fetch>;
+  readonly #call: Call;
+  readonly #readings: readonly Reading[];
+  readonly #bytesMax: number;
+  #bytes = 0;
+  /** A partition has failed, or has more records than fit: waiting is of no use. */
+  #isComplete = false;
+
+  constructor(request: RequestOf<typeof Fetch>, call: Call, readings: readonly Reading[]) {
+    this.#request = request;
+    this.#call = call;
+    this.#readings = readings;
+    this.#bytesMax = Math.max(1, Math.min(request.maxBytes, call.service.options.readBytesMax));
+  }
+
+  async run(): Promise<void> {
+    this.#locate();
+    // After these errors a consumer gives up its position, so they must be certain.
+    const doubted = this.#readings.filter(
+      ({ found }) => found === ERROR.offsetOutOfRange || found === ERROR.unknownTopicOrPartition,
+    );
+    if (doubted.length > 0) {
+      const isSure = await isCurrentLeader(this.#call);
+      for (const reading of doubted)
+        reading.found = isSure ? ERROR.none : ERROR.notLeaderOrFollower;
+      this.#locate();
+    }
+    // A second read follows only if compaction had left nothing in what the first one found.
+    while (this.#bytes === 0) {
+      const unread = this.#readings.filter(
+        ({ found, next }) => typeof found !== "number" && next < found.endOffset,
+      );
+      if (unread.length === 0) break;
+      await this.#read(this.#call.caller, unread, false);
+    }
+    if (this.#wantsMore && this.#request.maxWaitMs > 0) await this.#wait();
+  }
+
+  get #wantsMore(): boolean {
+    const bytesMin = Math.min(this.#request.minBytes, this.#bytesMax);
+    return !this.#isComplete && this.#bytes < bytesMin && this.#readings.length > 0;
+  }
+
+  /** Checks the rights, the leader and the offset for each partition that has not failed. */
+  #locate(): void {
+    const { service, caller } = this.#call;
+    const find = partitionFinder(this.#call, (name) =>
+      service.access.refusal(caller, topicNeed(name, "consume")),
+    );
+    for (const reading of this.#readings) {
+      if (typeof reading.found === "number" && reading.found !== ERROR.none) continue;
+      const found = find(reading.topic, reading.leaderEpoch);
+      if (typeof found === "number") this.#fail(reading, found);
+      else if (!isInRange(reading.next, found)) this.#fail(reading, ERROR.offsetOutOfRange);
+      else reading.found = found;
+    }
+  }
+
+  async #wait(): Promise<void> {
+    const { service, caller } = this.#call;
+    const waiter = new Caller(caller.subject, caller.origin);
+    const stop = this.#call.after(
+      Math.min(this.#request.maxWaitMs, service.options.maxWaitMsMax),
+      () => waiter.leave(),
+    );
+    caller.whenDisconnected(() => waiter.leave());
+    while (this.#wantsMore && !waiter.isGone && !caller.isGone)
+      await this.#read(waiter, this.#readings, true);
+    stop();
+    this.#locate();
+  }
+
+  async #read(caller: Caller, readings: readonly Reading[], wait: boolean): Promise<void> {
+    const { node } = this.#call.service;
+    const parts = readings.map(
+      ({ topic, found, next, bytesLeft }): FetchPart => ({
+        topic,
+        partition: (found as FoundPartition).id,
+        from: next as Offset,
+        bytesMax: Math.max(1, bytesLeft),
+        wait,
+      }),
+    );
+    const request = {
+      kind: "fetch-partitions",
+      parts,
+      bytesMax: this.#bytesMax - this.#bytes,
+    } as const;
+    const answer = await node.ask(caller, request, wait ? NO_TIMEOUT : node.timeout);
+    if (answer.kind === "fetched-partitions") {
+      for (const { nth, result } of answer.parts) this.#take(readings[nth] as Reading, result);
+    } else if (!(wait && caller.isGone)) {
+      for (const reading of readings) this.#fail(reading, readErrorOf(faultOf(answer)));
+    }
+  }
+
+  #take(reading: Reading, result: PartitionEntries | Fault): void {
+    if (
+      "code" in result &&
+      (result.code !== "offset-out-of-range" || result.offset < result.startOffset)
+    ) {
+      this.#fail(reading, readErrorOf(result));
+      return;
+    }
+    const { startOffset, endOffset } = result;
+    const found = { ...(reading.found as FoundPartition), startOffset, endOffset };
+    reading.found = found;
+    // Compaction has left no record up to the end.
+    if ("code" in result) reading.next = endOffset;
+    else result.entries.every((entry) => this.#add(reading, entry, !found.isGapless));
+    if (reading.next < endOffset && this.#bytes > 0) this.#isComplete = true;
+  }
+
+  /** False if the partition takes no more. The first batch of a response may exceed both limits. */
+  #add(reading: Reading, entry: Entry, isCompactedTopic: boolean): boolean {
+    const { packing } = this.#call;
+    const { offset, count } = spanOf(entry) ?? entry;
+    // Some clients ask again and again if all the records that they get precede their offset.
+    const last =
+      entry.isCompacted === true && offset < reading.next
+        ? recordsIn(entry, packing)?.at(-1)
+        : undefined;
+    if (last === undefined || offset + last.offsetDelta >= reading.next) {
+      if (this.#bytes >= this.#bytesMax) return false;
+      const batch = kafkaBatchOf(entry, packing, isCompactedTopic);
+      if (batch === null) {
+        if (reading.records.length === 0) this.#fail(reading, ERROR.corruptMessage);
+        return false;
+      }
+      const bytes = batch[0].length + batch[1].length;
+      if (this.#bytes > 0 && bytes > Math.min(reading.bytesLeft, this.#bytesMax - this.#bytes))
+        return false;
+      reading.records.push(...batch);
+      reading.bytesLeft -= bytes;
+      this.#bytes += bytes;
+    }
+    reading.next = offset + count;
+    return true;
+  }
+
+  #fail(reading: Reading, errorCode: number): void {
+    reading.found = errorCode;
+    this.#isComplete = true;
+  }
+}
+
+/** Compaction moves the start of a partition, which Kafka's consumers do not expect. */
+function isInRange(
+  offset: number,
+  { startOffset, endOffset, isCompacted }: FoundPartition,
+): boolean {
+  return offset >= (isCompacted ? 0 : startOffset) && offset <= endOffset;
+}
+
+function responseOf(
+  { topic, found, fetchOffset, next, records }: Reading,
+  abortedTransactions: never[] | null,
+) {
+  const partitionIndex = topic.partition;
+  if (typeof found === "number")
+    return { partitionIndex, errorCode: found, highWatermark: -1, records: [] };
+  if (records.length === 0 && next > fetchOffset) {
+    // An empty batch moves the consumer over the gap, so that its position reaches the end.
+    const body = encodeKafkaBody([], -1, {
+      lastOffsetDelta: Math.min(next - fetchOffset - 1, OFFSET_DELTA_MAX),
+    });
+    records.push(kafkaPrefix(body, fetchOffset, -1), body);
+  }
+  const { startOffset: logStartOffset, endOffset } = found;
+  return {
+    partitionIndex,
+    highWatermark: endOffset,
+    lastStableOffset: endOffset,
+    logStartOffset,
+    abortedTransactions,
+    records,
+  };
+}
+
+export const FETCH_HANDLERS: readonly Handler[] = [serve(Fetch, fetchRecords)];

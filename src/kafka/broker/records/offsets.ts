@@ -1,0 +1,138 @@
+// ListOffsets, OffsetForLeaderEpoch and DeleteRecords. Consumers move their position by these
+// answers, so a majority confirms the leader first.
+
+import type { TopicPlace } from "../../../base/client-requests.ts";
+import type { Fault } from "../../../base/faults.ts";
+import { topicNeed } from "../../../service/access.ts";
+import type { FoundPartition } from "../../../state/topic-state.ts";
+import { ERROR } from "../../protocol/error-codes.ts";
+import { DeleteRecords, ListOffsets, OffsetForLeaderEpoch } from "../../protocol/record-apis.ts";
+import type { RequestOf } from "../../protocol/schema.ts";
+import { type Call, type Handler, type Reply, serve } from "../handler.ts";
+import {
+  isCurrentLeader,
+  type PartitionFinder,
+  partitionFinder,
+  readErrorOf,
+  writeErrorOf,
+} from "./partitions.ts";
+import { TimeSearch } from "./time-search.ts";
+
+const LATEST = -1;
+const EARLIEST = -2;
+const MAX_TIMESTAMP = -3;
+const MAX_TIMESTAMP_SINCE = 7;
+const NO_EPOCH = -1;
+
+async function currentFinder(
+  call: Call,
+  refusalOf = (name: string): Fault | null => call.service.access.refusalOfTopic(call.caller, name),
+): Promise<PartitionFinder> {
+  return (await isCurrentLeader(call))
+    ? partitionFinder(call, refusalOf)
+    : () => ERROR.notLeaderOrFollower;
+}
+
+async function listOffsets(
+  request: RequestOf<typeof ListOffsets>,
+  call: Call,
+): Promise<Reply<typeof ListOffsets>> {
+  const find = await currentFinder(call);
+  const term = call.service.status()?.term ?? NO_EPOCH;
+  const counts = new Map<string, number>();
+  for (const { name, partitions } of request.topics)
+    for (const { partitionIndex: index } of partitions)
+      counts.set(`${index}/${name}`, (counts.get(`${index}/${name}`) ?? 0) + 1);
+  const topics = [];
+  for (const { name, partitions: asked } of request.topics) {
+    const partitions = [];
+    for (const { partitionIndex, currentLeaderEpoch, timestamp } of asked) {
+      const place = { name, partition: partitionIndex };
+      const found =
+        counts.get(`${partitionIndex}/${name}`) === 1
+          ? find(place, currentLeaderEpoch)
+          : ERROR.invalidRequest;
+      const result =
+        typeof found === "number"
+          ? { errorCode: found }
+          : await offsetAt(timestamp, place, found, term, call);
+      partitions.push({ partitionIndex, ...result });
+    }
+    topics.push({ name, partitions });
+  }
+  return { topics };
+}
+
+async function offsetAt(
+  time: number,
+  place: TopicPlace,
+  found: FoundPartition,
+  term: number,
+  call: Call,
+) {
+  if (time === LATEST) return { offset: found.endOffset, leaderEpoch: term };
+  // The first record may be of any term. A position must not have a later epoch than its record.
+  if (time === EARLIEST) return { offset: found.startOffset, leaderEpoch: 0 };
+  const isLatest = time === MAX_TIMESTAMP && call.version >= MAX_TIMESTAMP_SINCE;
+  if (time < 0 && !isLatest) return { errorCode: ERROR.unsupportedVersion };
+  const search = new TimeSearch(call, place, found);
+  const result = await (isLatest ? search.latest() : search.first(time));
+  return "code" in result ? { errorCode: readErrorOf(result) } : result;
+}
+
+/** Consumers never see uncommitted records, so no epoch ends before a position that they have. */
+async function offsetForLeaderEpoch(
+  request: RequestOf<typeof OffsetForLeaderEpoch>,
+  call: Call,
+): Promise<Reply<typeof OffsetForLeaderEpoch>> {
+  const find = await currentFinder(call);
+  const term = call.service.status()?.term ?? NO_EPOCH;
+  const topics = request.topics.map(({ topic, partitions }) => ({
+    topic,
+    partitions: partitions.map(({ partition, currentLeaderEpoch, leaderEpoch }) => {
+      const found = find({ name: topic, partition }, currentLeaderEpoch);
+      if (typeof found === "number") return { partition, errorCode: found };
+      return leaderEpoch < 0 || leaderEpoch > term
+        ? { partition }
+        : { partition, leaderEpoch, endOffset: found.endOffset };
+    }),
+  }));
+  return { topics };
+}
+
+async function deleteRecords(
+  request: RequestOf<typeof DeleteRecords>,
+  call: Call,
+): Promise<Reply<typeof DeleteRecords>> {
+  const { service, caller } = call;
+  const find = await currentFinder(call, (name) =>
+    service.access.refusal(caller, topicNeed(name, "admin")),
+  );
+  const refused = (errorCode: number) => ({ errorCode, lowWatermark: -1 });
+  const trim = async (topic: string, partition: number, offset: number) => {
+    const found = find({ name: topic, partition }, NO_EPOCH);
+    if (typeof found === "number") return refused(found);
+    if (found.isCompacted) return refused(ERROR.policyViolation);
+    const before = offset === LATEST ? found.endOffset : offset;
+    if (before < 0 || before > found.endOffset) return refused(ERROR.offsetOutOfRange);
+    if (before <= found.startOffset) return { lowWatermark: found.startOffset };
+    const result = await service.topics.trim(caller, { topic, partition, before });
+    return result.kind === "fault"
+      ? refused(writeErrorOf(result.fault))
+      : { lowWatermark: result.startOffset };
+  };
+  const topics = [];
+  for (const { name, partitions: asked } of request.topics) {
+    const partitions = [];
+    for (const { partitionIndex, offset } of asked)
+      partitions.push({ partitionIndex, ...(await trim(name, partitionIndex, offset)) });
+    topics.push({ name, partitions });
+  }
+  return { topics };
+}
+
+export const OFFSET_HANDLERS: readonly Handler[] = [
+  serve(ListOffsets, listOffsets),
+  serve(OffsetForLeaderEpoch, offsetForLeaderEpoch),
+  serve(DeleteRecords, deleteRecords),
+];

@@ -1,0 +1,204 @@
+// Produce and InitProducerId. Each batch is checked and becomes one entry, with the bytes that the
+// client sent. Whatever `acks` says, a majority has fsynced a batch before it is acknowledged.
+
+import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
+import { crc32c } from "../../../base/encoding/crc32c.ts";
+import { type Draft, FRAME_HEADER_BYTES } from "../../../base/entry.ts";
+import { kafkaDraft } from "../../../base/entry-records.ts";
+import type { WallMs } from "../../../base/ids.ts";
+import {
+  type CheckedKafkaBatch,
+  COMPRESSION,
+  checkKafkaBatch,
+  writeKafkaHead,
+} from "../../../base/kafka-batch.ts";
+import { DESCRIBE, topicNeed } from "../../../service/access.ts";
+import { statusOf } from "../../../service/fault-status.ts";
+import type { FoundPartition } from "../../../state/topic-state.ts";
+import { ERROR } from "../../protocol/error-codes.ts";
+import { InitProducerId, Produce } from "../../protocol/record-apis.ts";
+import type { RequestOf } from "../../protocol/schema.ts";
+import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
+import { aheadMsMax, writeErrorOf } from "./partitions.ts";
+
+/** The response for one partition. It is filled in when the node answers. */
+interface Result {
+  readonly index: number;
+  errorCode: number;
+  errorMessage: string | null;
+  baseOffset: number;
+  logAppendTimeMs: number;
+  logStartOffset: number;
+}
+
+type Refusal = readonly [errorCode: number, message: string | null];
+
+const BATCH_ERRORS = {
+  corrupt: ERROR.corruptMessage,
+  invalid: ERROR.invalidRecord,
+  "too-large": ERROR.messageTooLarge,
+};
+/** Kafka's limit on a batch is 1 MiB and these bytes, its offset and length. */
+const LOG_OVERHEAD_BYTES = 12;
+/** One request unpacks to at most this many of the largest batches; clients retry the rest. */
+const UNPACKED_BATCHES_MAX = 8;
+const ZSTD_SINCE = 7;
+const MESSAGE_LENGTH_MAX = 500;
+
+async function produce(
+  { acks, topicData }: RequestOf<typeof Produce>,
+  call: Call,
+): Promise<Reply<typeof Produce>> {
+  const appends = new BatchAppends(call);
+  const responses = topicData.map(({ name, partitionData }) => {
+    const refusal = refusalOfTopic(name, acks, call);
+    const partitionResponses = partitionData.map(({ index, records }) => {
+      const result: Result = {
+        index,
+        errorCode: ERROR.none,
+        errorMessage: null,
+        baseOffset: -1,
+        logAppendTimeMs: -1,
+        logStartOffset: -1,
+      };
+      const refused = refusal ?? appends.add(name, records ?? EMPTY_BYTES, result);
+      if (refused !== null) [result.errorCode, result.errorMessage] = refused;
+      return result;
+    });
+    return { name, partitionResponses };
+  });
+  await appends.answered();
+  if (acks !== 0) return { responses };
+  // Only a closed connection makes such a client look for the leader again.
+  const failed = responses
+    .flatMap((topic) => topic.partitionResponses)
+    .find(({ errorCode }) => errorCode !== ERROR.none);
+  return failed === undefined
+    ? null
+    : new Disconnect(`a batch with acks=0 failed with error ${failed.errorCode}`);
+}
+
+function refusalOfTopic(name: string, acks: number, { service, caller }: Call): Refusal | null {
+  if (service.access.refusal(caller, topicNeed(name, "produce")) !== null)
+    return [ERROR.topicAuthorizationFailed, null];
+  return Math.abs(acks) > 1 ? [ERROR.invalidRequiredAcks, null] : null;
+}
+
+/** The batches of one request. The node gets them together, so they share an fsync. */
+class BatchAppends {
+  readonly #call: Call;
+  readonly #now: WallMs;
+  #unpackedBytes = 0;
+  #open = 0;
+  #resolve: (() => void) | null = null;
+
+  constructor(call: Call) {
+    this.#call = call;
+    this.#now = call.clock.wall();
+  }
+
+  /** Null if the node got the batch. */
+  add(name: string, records: Uint8Array, result: Result): Refusal | null {
+    const { node } = this.#call.service;
+    const topic = { name, partition: result.index };
+    const found = node.partition(topic);
+    // Only the node can say for sure that a partition does not exist.
+    const partition = "code" in found ? null : found;
+    const isStamped = partition?.settings["kafka.message.timestamp.type"] === "LogAppendTime";
+    const batch = this.#check(records, partition);
+    if (!("head" in batch)) return batch;
+    if (!isStamped && !this.#isTimely(batch, partition))
+      return [ERROR.invalidTimestamp, "the time of a record is too far from the broker's clock"];
+    const draft = isStamped ? stampedDraft(batch, this.#now) : kafkaDraft(batch, this.#now);
+    const { recordBytes, isKeyed } = batch;
+    this.#open++;
+    node.append(null, draft, { topic, recordBytes, isKeyed }, (answer) => {
+      if (answer.kind === "appended") {
+        result.baseOffset = answer.offset;
+        result.logStartOffset = partition?.startOffset ?? 0;
+        if (isStamped) result.logAppendTimeMs = this.#now;
+      } else if (answer.kind === "fault") {
+        result.errorCode = writeErrorOf(answer.fault);
+        result.errorMessage = statusOf(answer.fault).message.slice(0, MESSAGE_LENGTH_MAX);
+      }
+      if (--this.#open === 0) this.#resolve?.();
+    });
+    return null;
+  }
+
+  answered(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#resolve = resolve;
+      if (this.#open === 0) resolve();
+    });
+  }
+
+  #check(records: Uint8Array, partition: FoundPartition | null): CheckedKafkaBatch | Refusal {
+    const { service, packing, version } = this.#call;
+    const { recordBytesMax, batchBytesMax } = service.options;
+    const bytesMax = Number(
+      partition?.settings["kafka.max.message.bytes"] ?? recordBytesMax + LOG_OVERHEAD_BYTES,
+    );
+    if (records.length > bytesMax)
+      return [
+        ERROR.messageTooLarge,
+        `the batch has ${records.length} bytes, and max.message.bytes is ${bytesMax}`,
+      ];
+    if (this.#unpackedBytes > UNPACKED_BATCHES_MAX * batchBytesMax)
+      return [ERROR.notEnoughReplicas, "the request unpacks to too many bytes"];
+    const batch = checkKafkaBatch(records, packing, batchBytesMax);
+    this.#unpackedBytes += "refusal" in batch ? batchBytesMax : batch.rawLength;
+    if ("refusal" in batch) return [BATCH_ERRORS[batch.refusal], batch.what];
+    const { isTransactional, compression } = batch.head;
+    if (isTransactional)
+      return [ERROR.transactionalIdAuthorizationFailed, "Cairn has no transactions"];
+    if (compression === COMPRESSION.zstd && version < ZSTD_SINCE)
+      return [ERROR.unsupportedCompressionType, null];
+    if (batch.recordBytes <= recordBytesMax) return batch;
+    return [
+      ERROR.messageTooLarge,
+      `a record has ${batch.recordBytes} bytes, and record-bytes-max is ${recordBytesMax}`,
+    ];
+  }
+
+  #isTimely(
+    { minTimestamp, maxTimestamp }: CheckedKafkaBatch,
+    partition: FoundPartition | null,
+  ): boolean {
+    const behindMsMax = Number(
+      partition?.settings["kafka.message.timestamp.before.max.ms"] ?? Number.POSITIVE_INFINITY,
+    );
+    // -1 stands for no time.
+    const isTooOld = minTimestamp !== -1 && this.#now - minTimestamp > behindMsMax;
+    return !isTooOld && maxTimestamp - this.#now <= aheadMsMax(partition);
+  }
+}
+
+/** All records get the broker's time. That changes only the head and the checksum. */
+function stampedDraft(batch: CheckedKafkaBatch, now: WallMs): Draft {
+  const draft = kafkaDraft(batch, now);
+  const body = draft.bytes.subarray(FRAME_HEADER_BYTES);
+  writeKafkaHead(body, { ...batch.head, isLogAppendTime: true, maxTimestamp: now });
+  return { ...draft, bodyCrc: crc32c(body) };
+}
+
+/** An id has 52 random bits, so any member hands one out without writing to the log. */
+function initProducerId(
+  { transactionalId }: RequestOf<typeof InitProducerId>,
+  call: Call,
+): Reply<typeof InitProducerId> {
+  const refused = (errorCode: number) => ({ errorCode, producerEpoch: -1 });
+  if (call.service.access.refusal(call.caller, DESCRIBE) !== null)
+    return refused(ERROR.clusterAuthorizationFailed);
+  if (transactionalId === "") return refused(ERROR.invalidRequest);
+  if (transactionalId !== null) return refused(ERROR.transactionalIdAuthorizationFailed);
+  return {
+    producerId: 2 ** 52 + (call.random() >>> 12) * 2 ** 32 + call.random(),
+    producerEpoch: 0,
+  };
+}
+
+export const PRODUCE_HANDLERS: readonly Handler[] = [
+  serve(Produce, produce, { isPipelined: true }),
+  serve(InitProducerId, initProducerId),
+];
