@@ -32,6 +32,26 @@ const KEYS_MOVE =
   "keys now go to other partitions, so compaction keeps their old values in the former ones: " +
   "copy the records to a new topic, or append tombstones to the former partitions";
 
+type Pause = () => Promise<unknown>;
+
+const SLICE_PARTITIONS = 2000;
+
+/** Calls `work` for one slice of topics after another, with a pause between them. */
+export async function inSlices<Result>(
+  topics: readonly TopicInfo[],
+  pause: Pause | undefined,
+  work: (slice: readonly TopicInfo[]) => Result,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (let from = 0, to = 0; from < topics.length; from = to) {
+    if (from > 0) await pause?.();
+    for (let size = 0; size < SLICE_PARTITIONS && to < topics.length; to++)
+      size += (topics[to] as TopicInfo).partitions.length;
+    results.push(work(topics.slice(from, to)));
+  }
+  return results;
+}
+
 export class TopicRequests {
   readonly #node: NodeRequests;
   readonly #access: Access;
@@ -97,12 +117,12 @@ export class TopicRequests {
     return { kind: "trimmed", startOffset: "code" in found ? before : found.startOffset };
   }
 
-  /** The topics that the client may use, by name. */
-  list(caller: Caller, request: NamedRequest): Promise<Topics | Faulted> {
-    return this.#node.confirmed(caller, () => this.#list(caller, request));
+  /** The topics that the client may use, by name. `pause` lets the node work during a long list. */
+  list(caller: Caller, request: NamedRequest, pause?: Pause): Promise<Topics | Faulted> {
+    return this.#node.confirmed(caller, () => this.#list(caller, request, pause));
   }
 
-  async #list(caller: Caller, request: NamedRequest): Promise<Topics | Faulted> {
+  async #list(caller: Caller, request: NamedRequest, pause?: Pause): Promise<Topics | Faulted> {
     const { name, consistency } = request;
     const fault = await this.#node.freshen(caller, consistency);
     if (fault !== null) return { kind: "fault", fault };
@@ -115,8 +135,11 @@ export class TopicRequests {
     if (answer.kind !== "topics") return { kind: "fault", fault: faultOf(answer) };
     // A topic that no entry has created is as old as the cluster.
     const createdAt = (this.#node.status()?.founding?.at ?? 0) as WallMs;
-    const topics = answer.topics
-      .filter((topic) => this.#access.maySee(caller, topic.name))
+    const visible = await inSlices(answer.topics, pause, (slice) =>
+      slice.filter((topic) => this.#access.maySee(caller, topic.name)),
+    );
+    const topics = visible
+      .flat()
       .map((topic) => (topic.id === 0 ? { ...topic, createdAt } : topic));
     if (name !== "" && topics.length === 0) {
       return { kind: "fault", fault: { code: "unknown-topic", topic: name } };

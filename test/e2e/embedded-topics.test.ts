@@ -81,3 +81,12 @@ test("settings without an effect are warned of, and -1 or a huge number is unlim
   await client.configureTopic("t", { partitions: 2 });
   expect(warned.mock.calls[2]?.[1]).toEqual({ code: "CAIRN_TOPIC_SETTING" });
 });
+
+test("a list that is encoded in slices has every topic once", async () => {
+  const cluster = await startCluster({ topics: { a: 1000, b: 1000, c: 1000, e: 1000, f: 2 } });
+  onTestFinished(() => cluster.stop());
+  const listed = (await cluster.client.listTopics()).map(
+    (each) => each.name + each.partitions.length,
+  );
+  expect(listed.join()).toBe("a1000,b1000,c1000,default1,e1000,f2");
+});

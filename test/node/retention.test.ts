@@ -52,7 +52,14 @@ class Leader {
       get state() {
         const endOffset = leader.endOffset as Offset;
         return {
-          topics: { isUsed: leader.hasTopics, limited: [] },
+          topics: {
+            isUsed: leader.hasTopics,
+            limited: [],
+            committedRecords: () => ({
+              startOffset: leader.startOffset,
+              endOffset: leader.committedOffset ?? endOffset,
+            }),
+          },
           startOffset: leader.startOffset,
           membership: leader.membership,
           committed: { endOffset: leader.committedOffset ?? endOffset, term: 1 },

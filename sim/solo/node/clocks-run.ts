@@ -44,7 +44,13 @@ export class ClocksRun {
     startOffset: 0,
     membership: membershipOf([]),
     committedMembership: membershipOf([]),
-    topics: { isUsed: false },
+    topics: {
+      isUsed: false,
+      committedRecords: (): object => ({
+        ...this.#state.committed,
+        startOffset: this.#state.startOffset,
+      }),
+    },
   };
   readonly #raft = { role: "leader" };
   #segments: Segment[] = [];

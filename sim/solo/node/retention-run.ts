@@ -79,7 +79,9 @@ export class RetentionRun {
     }
     for (let round = 0; round < 4; round++) {
       log.commit();
-      this.#advance();
+      log.now++;
+      this.#retention.advance(log.instant, true, log.time, () => true);
+      demand((this.#search?.partitions.length ?? 0) <= TRIMS_MAX, "a search is bounded");
       this.#found(true);
     }
     const left = log.state.topics.infos(["wide", "wider"]).flatMap(({ partitions }) => partitions);
@@ -201,6 +203,6 @@ export class RetentionRun {
     });
     this.#retention.found(log.instant, excess);
     demandSame("the trims after a search", log.proposed.splice(0), trims);
-    if (!isSameTerm || excess.length > TRIMS_MAX) this.#dueAt = log.now;
+    if (!isSameTerm) this.#dueAt = log.now;
   }
 }

@@ -44,6 +44,7 @@ import type { LogService } from "../../service/log-service.ts";
 import type { Faulted } from "../../service/node-requests.ts";
 import { type ProduceSink, ProduceStream } from "../../service/produce-stream.ts";
 import type { ConsumedRecord } from "../../service/records.ts";
+import { inSlices } from "../../service/topic-requests.ts";
 import { FramedMessages, MESSAGE_HEADER_BYTES, putMessageHeader } from "./framed-messages.ts";
 import type {
   DuplexCall,
@@ -357,14 +358,18 @@ function topicMethods({ topics }: LogService): ServedMethods {
     ),
     "/cairn.v1.Topics/ListTopics": unary(
       topicMessages.listTopicsRequest.decode,
-      (caller, request) => topics.list(caller, request),
-      (answer) =>
-        topicMessages.listTopicsResponse.encode({
-          topics: answer.topics.map(({ createdAt, ...topic }) => ({
-            ...topic,
-            createdMs: createdAt,
-          })),
-        }),
+      async (caller, request) => {
+        // Access rules and encoding take seconds for the most topics, which would depose a leader.
+        const pause = () => new Promise((resolve) => setImmediate(resolve));
+        const answer = await topics.list(caller, request, pause);
+        if (answer.kind === "fault") return answer;
+        return inSlices(answer.topics, pause, (slice) =>
+          topicMessages.listTopicsResponse.encode({
+            topics: slice.map((topic) => ({ createdMs: topic.createdAt, ...topic })),
+          }),
+        );
+      },
+      (parts) => Buffer.concat(parts),
     ),
   };
 }

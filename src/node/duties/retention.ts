@@ -3,13 +3,14 @@
 // next records reach the age limit. Which records are old enough is decided in
 // src/log/retention/retention.ts; here ages are ignored while the clocks may be wrong.
 
-import { controlDraft } from "../../base/control.ts";
 import {
   after,
+  DEFAULT_PARTITION,
   earlier,
   type Instant,
   millis,
   NEVER,
+  NO_INDEX,
   type Offset,
   type WallMs,
 } from "../../base/ids.ts";
@@ -20,7 +21,7 @@ import type { NodeOptions } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
 import { type Clocks, describeSpan } from "./clocks.ts";
 import type { Duty } from "./duties.ts";
-import { nextCheck, TopicRetention } from "./topic-retention.ts";
+import { nextCheck, TopicRetention, trimFor } from "./topic-retention.ts";
 
 /** Time until the next attempt, after a trim was refused or could not be proposed yet. */
 const AGAIN_AFTER = millis(1000);
@@ -149,6 +150,10 @@ export class Retention implements Duty {
     this.#topics.stop();
   }
 
+  /**
+   * The node's own limits count whole files, and trim partition 0. They wait for no search and no
+   * commit, because a full disk may need the trim first.
+   */
   #retain(now: Instant): void {
     const { state, self } = this.#replica;
     this.#checkedEnd = state.committed.endOffset;
@@ -162,14 +167,15 @@ export class Retention implements Duty {
     const { offset, dueAt } = this.#replica.log.retained(limits, time);
     this.#next = isUnsure ? after(now, AGAIN_AFTER) : this.#nextLook(now, time, dueAt);
     if (offset === null || offset <= state.startOffset) return;
-    // Only committed records are trimmed, because others may still be replaced. The rest may be
-    // waiting for the room that this makes.
-    const { endOffset } = state.committed;
-    if (offset > endOffset) this.#next = after(now, AGAIN_AFTER);
-    const startOffset = Math.min(offset, endOffset) as Offset;
-    if (startOffset <= state.startOffset) return;
+    // The records that are not committed may be waiting for the room that this trim makes.
+    if (offset > state.committed.endOffset) this.#next = after(now, AGAIN_AFTER);
+    const draft = trimFor(state, {
+      partition: DEFAULT_PARTITION,
+      startOffset: offset,
+      keptFrom: NO_INDEX,
+    });
+    if (draft === null) return;
     this.#isTrimming = true;
-    const draft = controlDraft({ kind: "trim", startOffset }, 0 as WallMs);
     this.#replica.propose(now, draft, (verdict, then) => {
       this.#decided(then, verdict.kind === "committed");
     });

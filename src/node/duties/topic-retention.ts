@@ -1,8 +1,9 @@
 // Applies the retention limits of topics on the leader, which proposes a trim for each partition
-// that exceeds them. retention.ts does it for the default topic, and says which ages can be
-// trusted.
+// that exceeds them. A sweep goes through the topics in slices, so that no step takes long.
+// retention.ts adds the limits of the node's files, and says which ages can be trusted.
 
-import { controlDraft } from "../../base/control.ts";
+import { controlDraft, trimOf } from "../../base/control.ts";
+import type { Draft } from "../../base/entry.ts";
 import {
   after,
   earlier,
@@ -18,8 +19,11 @@ import {
   type Term,
   type WallMs,
 } from "../../base/ids.ts";
+import { PARTITIONS_MAX } from "../../base/topics.ts";
 import type { PartitionExcess, PartitionLimits } from "../../log/retention/retention.ts";
 import type { Raft } from "../../raft/raft.ts";
+import type { State } from "../../state/state.ts";
+import type { Topic } from "../../state/topic.ts";
 import type { Replica } from "../replica.ts";
 
 /** How often ages are checked within the shortest limit. */
@@ -31,8 +35,8 @@ const CHECKS_IN_AGE = 8;
 const PAUSE_LEAST = millis(1000);
 /** Ages are checked at least this often, because clocks may be set. */
 const PAUSE_MOST: Micros = millis(3_600_000);
-/** Trims that are proposed at once; the rest follows when they are decided. */
-const TRIMS_MAX = 1000;
+/** Other work gets its turn between two slices. */
+const SLICE_PAUSE = millis(1);
 
 /** Whether records may be removed by an age limit of so many ms. */
 export type MayUseAge = (ageMsMax: number) => boolean;
@@ -42,6 +46,17 @@ export function nextCheck(now: Instant, ms: number): Instant {
   return after(now, Math.min(PAUSE_MOST, Math.max(PAUSE_LEAST, millis(ms))) as Micros);
 }
 
+/** The entry that removes the committed part of an excess; null if none of it is left. */
+export function trimFor({ topics, committed }: State, excess: PartitionExcess): Draft | null {
+  const { startOffset, endOffset } = topics.committedRecords(excess.partition);
+  // Other records may still be replaced. They are in later entries.
+  const upTo = Math.min(excess.startOffset, endOffset) as Offset;
+  if (upTo <= startOffset) return null;
+  const keptFrom =
+    upTo < excess.startOffset ? ((committed.index + 1) as LogIndex) : excess.keptFrom;
+  return controlDraft(trimOf(excess.partition, upTo, keptFrom), 0 as WallMs);
+}
+
 /** What retention needs of this node's replica. */
 export interface RetainedLog extends Pick<Replica, "state" | "stepLog" | "propose"> {
   readonly raft: Pick<Raft, "role" | "term"> | null;
@@ -49,8 +64,11 @@ export interface RetainedLog extends Pick<Replica, "state" | "stepLog" | "propos
 
 export class TopicRetention {
   readonly #replica: RetainedLog;
-  /** When to check next. */
+  /** When the next sweep begins. */
   #next: Instant = NEVER;
+  /** The topics that this sweep has not reached, the next one last, and when it continues. */
+  #left: Topic[] = [];
+  #sliceAt: Instant = NEVER;
   #isLeader = false;
   #changedIndex = NO_INDEX;
   /** The last entry when a segment was last sealed. */
@@ -65,7 +83,8 @@ export class TopicRetention {
   }
 
   get deadline(): Instant {
-    return this.#isBusy ? NEVER : this.#next;
+    if (this.#isBusy) return NEVER;
+    return this.#left.length > 0 ? this.#sliceAt : this.#next;
   }
 
   /** A new leader waits until it has committed an entry. */
@@ -82,13 +101,14 @@ export class TopicRetention {
   }
 
   stop(): void {
+    this.#left = [];
     this.#isLeader = false;
     this.#next = NEVER;
     this.#sealedIndex = NO_INDEX;
   }
 
   /**
-   * `time` is that of the clocks that stamp entries. Returns whether it has looked at the limits.
+   * `time` is that of the clocks that stamp entries. Returns whether a sweep has begun.
    */
   advance(now: Instant, isElected: boolean, time: WallMs, mayUseAge: MayUseAge): boolean {
     const { topicsChangedIndex } = this.#replica.state.topics;
@@ -96,20 +116,25 @@ export class TopicRetention {
     // Before that it may not know the latest settings that were committed.
     const isLeader = isElected && this.#hasCommitted(term);
     if (isLeader !== this.#isLeader || topicsChangedIndex !== this.#changedIndex) {
-      if (!isLeader) this.#sealedIndex = NO_INDEX;
+      if (!isLeader) this.stop();
       this.#isLeader = isLeader;
       this.#changedIndex = topicsChangedIndex;
       this.#next = isLeader ? now : NEVER;
     }
-    if (now < this.#next || this.#isBusy) return false;
-    const partitions = this.#limits(mayUseAge);
-    this.#next = this.#nextLook(now);
-    if (partitions.length === 0) return true;
+    if (now < this.deadline) return false;
+    const begins = this.#left.length === 0;
+    if (begins) {
+      this.#left = this.#replica.state.topics.limited.toReversed();
+      this.#next = this.#nextLook(now);
+    }
+    this.#sliceAt = after(now, SLICE_PAUSE);
+    const partitions = this.#limits(this.#takeSlice(), mayUseAge);
+    if (partitions.length === 0) return begins;
     this.#isBusy = true;
     // Not `topicsChangedIndex`: a checkpoint does not contain it, so it is 0 after a start.
     this.#searched = { term, committedIndex: this.#replica.state.committed.index };
     this.#replica.stepLog(now, { kind: "retain", partitions, now: time });
-    return true;
+    return begins;
   }
 
   #hasCommitted(term: Term): boolean {
@@ -130,9 +155,22 @@ export class TopicRetention {
     return earlier(again, nextCheck(now, shortest / CHECKS_IN_AGE));
   }
 
-  #limits(mayUseAge: MayUseAge): PartitionLimits[] {
+  /** The next topics with their present settings, and at most as many partitions as one may have. */
+  #takeSlice(): Topic[] {
+    const slice: Topic[] = [];
+    for (let room = PARTITIONS_MAX; this.#left.length > 0; this.#left.pop()) {
+      const topic = this.#replica.state.topics.get((this.#left.at(-1) as Topic).name);
+      if (topic === null || topic.settings.cleanup === "compact") continue;
+      room -= topic.partitions.length;
+      if (room < 0 && slice.length > 0) break;
+      slice.push(topic);
+    }
+    return slice;
+  }
+
+  #limits(slice: readonly Topic[], mayUseAge: MayUseAge): PartitionLimits[] {
     const { topics } = this.#replica.state;
-    return topics.limited.flatMap(({ partitions, settings }) => {
+    return slice.flatMap(({ partitions, settings }) => {
       const { retentionMs, retentionBytes: bytesMax } = settings;
       const ageMsMax = retentionMs === null || !mayUseAge(retentionMs) ? null : retentionMs;
       if (ageMsMax === null && bytesMax === null) return [];
@@ -145,47 +183,37 @@ export class TopicRetention {
   }
 
   /**
-   * The partitions whose limits have not changed since the search began. A change that is not
+   * Whether a partition's limits are unchanged since the search began. A change that is not
    * committed counts, because a trim would stand behind it. Its commit begins another search.
    */
-  #partitionsAsSearched(): ReadonlySet<PartitionId> {
+  #isAsSearched(id: PartitionId): boolean {
     const { topics } = this.#replica.state;
-    const limited = topics.limited.filter((topic) => !topics.isChanging(topic));
-    const { committedIndex } = this.#searched;
-    const same = limited.filter(({ changedIndex }) => changedIndex <= committedIndex);
-    return new Set(same.flatMap(({ partitions }) => partitions));
+    const topic = topics.get(topics.placeOf(id)?.topic ?? "");
+    return (
+      topic !== null &&
+      !topics.isChanging(topic) &&
+      topic.changedIndex <= this.#searched.committedIndex
+    );
   }
 
   /** The log has finished a search. */
   found(now: Instant, excess: readonly PartitionExcess[]): void {
     this.#isBusy = false;
-    const { topics, committed } = this.#replica.state;
-    const { raft } = this.#replica;
+    const { raft, state } = this.#replica;
     if (raft?.role !== "leader") return;
     // Entries that were counted may have been truncated since.
     if (this.#searched.term !== raft.term) {
       if (this.#isLeader) this.#next = now;
       return;
     }
-    const valid = excess.length === 0 ? null : this.#partitionsAsSearched();
     let open = 0;
-    for (const { partition, startOffset, keptFrom } of excess.slice(0, TRIMS_MAX)) {
-      if (valid?.has(partition) !== true) continue;
-      const { startOffset: before, endOffset } = topics.committedRecords(partition);
-      // Only committed records are trimmed, because others may still be replaced.
-      const upTo = Math.min(startOffset, endOffset) as Offset;
-      if (upTo <= before) continue;
-      // Records that are not committed are in later entries.
-      const from = upTo < startOffset ? ((committed.index + 1) as LogIndex) : keptFrom;
-      const trim = { id: partition, keptFrom: from };
-      const draft = controlDraft({ kind: "trim", startOffset: upTo, partition: trim }, 0 as WallMs);
+    for (const each of excess) {
+      const draft = this.#isAsSearched(each.partition) ? trimFor(state, each) : null;
+      if (draft === null) continue;
       open++;
       this.#isBusy = true;
-      this.#replica.propose(now, draft, (_, then) => {
-        open--;
-        if (open > 0) return;
-        this.#isBusy = false;
-        if (excess.length > TRIMS_MAX && this.#isLeader) this.#next = then;
+      this.#replica.propose(now, draft, () => {
+        this.#isBusy = --open > 0;
       });
     }
   }
