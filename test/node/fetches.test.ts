@@ -58,7 +58,7 @@ beforeEach(() => {
           topics.get(name) ?? { fault: unknown(name), dependsOn: 0 as LogIndex },
       },
     },
-    log: { startsAfter: 20 as LogIndex },
+    log: { origin: { index: 20 as LogIndex } },
     get isBehind() {
       return isBehind;
     },

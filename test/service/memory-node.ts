@@ -203,7 +203,7 @@ export class MemoryNode implements NodeHost {
     this.#clients = clients;
     cluster.nodes.push(this);
     const source: FetchSource = {
-      log: { startsAfter: 0 as LogIndex },
+      log: { origin: { index: 0 as LogIndex } },
       isBehind: false,
       get state() {
         return cluster.state;

@@ -43,7 +43,7 @@ interface Open {
 export class FetchesRun {
   readonly #prng: Prng;
   readonly #log = new SoloLog();
-  readonly #source: FetchSource & { log: { startsAfter: LogIndex }; isBehind: boolean };
+  readonly #source: FetchSource & { log: { origin: { index: LogIndex } }; isBehind: boolean };
   readonly #fetches: Fetches;
   readonly #open = new Map<RequestId, Open>();
   /** Each call ends a read of the log. */
@@ -58,7 +58,7 @@ export class FetchesRun {
     this.#prng = prng;
     const { state } = this.#log;
     this.#source = {
-      log: { startsAfter: 0 as LogIndex },
+      log: { origin: { index: 0 as LogIndex } },
       isBehind: false,
       state,
       read: (_now, { from: asked, lastIndex }, then) => {
@@ -143,7 +143,7 @@ export class FetchesRun {
       const id = entry.partition?.id;
       return endOf(entry) <= (id === undefined ? state.startOffset : (this.#starts.get(id) ?? 0));
     };
-    const rest = entries.slice(source.log.startsAfter, state.committed.index);
+    const rest = entries.slice(source.log.origin.index, state.committed.index);
     if (this.#prng.chance(1, 2)) {
       source.isBehind = true;
       for (const entry of rest.slice(-20)) {
@@ -156,7 +156,7 @@ export class FetchesRun {
         const isGone = entry.partition && state.topics.placeOf(entry.partition.id) === null;
         if (entry.control === undefined && !isGone && !isTrimmed(entry)) break;
         this.#removed.add(entry);
-        source.log.startsAfter = entry.index;
+        source.log.origin.index = entry.index;
       }
     }
     this.#lacks = true;
@@ -165,7 +165,7 @@ export class FetchesRun {
 
   #read(from: ReadFrom, lastIndex: number): LogRead {
     const { entries, state } = this.#log;
-    const { startsAfter } = this.#source.log;
+    const startsAfter = this.#source.log.origin.index;
     const before = entries[startsAfter - 1];
     const startOffset = before === undefined ? (0 as Offset) : pointAfter(before).endOffset;
     if (from.kind === "offset" && from.offset < startOffset) {

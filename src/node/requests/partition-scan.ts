@@ -11,7 +11,7 @@ import type { Replica } from "../replica.ts";
 
 /** What a fetch needs of this node's replica. */
 export interface FetchSource extends Pick<Replica, "read" | "isBehind"> {
-  readonly log: { readonly startsAfter: LogIndex };
+  readonly log: { readonly origin: { readonly index: LogIndex } };
   readonly state: {
     readonly committed: { readonly index: LogIndex };
     readonly topics: Pick<TopicState, "committedPartition">;
@@ -144,7 +144,7 @@ export class PartitionScan {
    * yet. On a full disk a member removes the first ones early, and a leader sends only what is left.
    */
   #mayLack({ keptFrom, isGapless }: FoundPartition): boolean {
-    return keptFrom <= this.#source.log.startsAfter || (isGapless && this.#source.isBehind);
+    return keptFrom <= this.#source.log.origin.index || (isGapless && this.#source.isBehind);
   }
 }
 
