@@ -5,7 +5,7 @@ import type { FrozenBytes } from "./encoding/bytes.ts";
 import type { Draft, Entry, LogPoint } from "./entry.ts";
 import type { Fault } from "./faults.ts";
 import type { Founding } from "./founding.ts";
-import type { GroupAnswer, GroupRequest } from "./group-requests.ts";
+import type { GroupAnswer, GroupDescription, GroupRequest } from "./group-requests.ts";
 import type { MemberProtocol } from "./groups.ts";
 import type {
   Instant,
@@ -125,6 +125,8 @@ export type ClientRequest =
       readonly names: readonly string[] | null;
       /** The `next` of the previous answer. */
       readonly from?: string;
+      /** Asks the leader for `live`. */
+      readonly isLive?: boolean;
     }
   /** Looks up committed partitions in this node's log. */
   | {
@@ -261,6 +263,8 @@ export type Answer =
       readonly groups: readonly GroupInfo[];
       /** A long list comes in pages, sorted by name. The next one begins with this group. */
       readonly next?: string;
+      /** By name: the groups that have members now. */
+      readonly live?: ReadonlyMap<string, GroupDescription>;
     }
   | {
       readonly kind: "partitions";
@@ -369,12 +373,15 @@ export interface GroupInfo {
     readonly topics: readonly string[];
     readonly partitions: readonly PartitionPlace[];
   }[];
+  /** The protocol type of its last members; empty if it has had none. */
+  readonly type: string;
   /** The topics that its lag counts, sorted. */
   readonly topics: readonly string[];
   /** What the group reads next. */
   readonly offsets: readonly (PartitionPlace & {
     readonly offset: Offset;
     readonly metadata: string;
+    readonly leaderEpoch?: number;
   })[];
   /** The log time of its last change. */
   readonly timestamp: WallMs;

@@ -6,7 +6,7 @@
 
 import type { FrozenBytes } from "./encoding/bytes.ts";
 import type { Fault } from "./faults.ts";
-import type { MemberProtocol } from "./groups.ts";
+import type { MemberProtocol, ProtocolOffer } from "./groups.ts";
 import type { PartitionId } from "./ids.ts";
 
 export interface Timeouts {
@@ -51,13 +51,6 @@ export interface LeaveRequest extends FromMember {
   readonly kind: "leave";
 }
 
-/** One way to assign partitions that a member knows. */
-export interface ProtocolOffer {
-  readonly name: string;
-  /** For the member that assigns: the topics that this one wants, and more. */
-  readonly metadata: FrozenBytes;
-}
-
 /** Kafka's JoinGroup. The answer waits until all members have joined. */
 export interface ClassicJoinRequest extends FromMember, Timeouts {
   readonly kind: "classic-join";
@@ -65,6 +58,9 @@ export interface ClassicJoinRequest extends FromMember, Timeouts {
   readonly newMember: string;
   /** The client must join a second time with its id, so that a repeated request adds no member. */
   readonly isIdRequired: boolean;
+  /** For descriptions of the group. */
+  readonly clientId?: string;
+  readonly host?: string;
   readonly protocolType: string;
   /** The preferred one first. */
   readonly protocols: readonly ProtocolOffer[];
@@ -74,6 +70,9 @@ export interface ClassicJoinRequest extends FromMember, Timeouts {
 export interface ClassicSyncRequest extends FromMember {
   readonly kind: "classic-sync";
   readonly generation: number;
+  /** What the member takes for the group's protocol, as far as it says. */
+  readonly protocolType?: string | null;
+  readonly protocolName?: string | null;
   /** From the member that assigns; empty from all others. */
   readonly assignments: ReadonlyMap<string, FrozenBytes>;
 }
@@ -126,6 +125,8 @@ export type GroupAnswer =
       readonly leader: string;
       /** For the leader only; empty for the others. */
       readonly members: readonly JoinedMember[];
+      /** The former id of a static leader that has restarted. It must not assign again. */
+      readonly formerLeader?: string;
     }
   | {
       readonly kind: "synced";
@@ -150,6 +151,8 @@ export interface GroupDescription {
     readonly instance: string | null;
     /** What it owns; empty if members assign partitions. */
     readonly partitions: readonly PartitionId[];
+    readonly clientId?: string;
+    readonly host?: string;
     /** What a client of the protocol has sent and got; empty if the server assigns partitions. */
     readonly metadata: FrozenBytes;
     readonly assignment: FrozenBytes;

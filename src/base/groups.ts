@@ -25,6 +25,9 @@ import { isCount, type Offset, type PartitionId } from "./ids.ts";
 /** The longest name of a group, a member, an instance or a protocol. */
 export const GROUP_NAME_BYTES_MAX = 255;
 export const GROUP_MEMBERS_MAX = 1000;
+/** The limits of a member's session timeout. */
+export const SESSION_MS_MIN = 1000;
+export const SESSION_MS_MAX: number = 30 * 60_000;
 /** The longest text that a client can store with an offset. */
 export const OFFSET_METADATA_BYTES_MAX = 4096;
 /** The most offsets in one commit. */

@@ -4,7 +4,13 @@
 
 import type { Fault } from "../base/faults.ts";
 import type { GroupAnswer, GroupDescription, GroupRequest } from "../base/group-requests.ts";
-import { faultOfGroupName, type Generation, type GroupCommit } from "../base/groups.ts";
+import {
+  faultOfGroupName,
+  type Generation,
+  type GroupCommit,
+  SESSION_MS_MAX,
+  SESSION_MS_MIN,
+} from "../base/groups.ts";
 import { after, type Instant, isCount, millis, NEVER, type RequestId } from "../base/ids.ts";
 import { type Machine, takeAll } from "../base/machine.ts";
 import { Deadlines } from "./deadlines.ts";
@@ -16,8 +22,8 @@ import { ServerAssignedGroup } from "./server-assigned.ts";
 export const GROUP_OPTIONS: GroupOptions = {
   gathering: millis(100),
   firstJoinDelay: millis(500),
-  sessionTimeoutMsMin: 1000,
-  sessionTimeoutMsMax: 30 * 60_000,
+  sessionTimeoutMsMin: SESSION_MS_MIN,
+  sessionTimeoutMsMax: SESSION_MS_MAX,
 };
 /** The most topics that one member can have. */
 const TOPICS_MAX = 1000;
@@ -69,12 +75,16 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
     if (by === null) return null;
     // A leader knows its groups only once it has committed an entry of its term.
     if (this.#host === null) return NOT_LEADER;
-    if (this.#find(now, group)?.touch(now, by.member) === true) return null;
-    return { code: "unknown-member", member: by.member };
+    const led = this.#find(now, group);
+    if (led?.touch(now, by.member) !== true) return { code: "unknown-member", member: by.member };
+    return led.isAssigning === true ? { code: "rebalance-in-progress" } : null;
   }
 
   /** Null if the group has no members, or another node leads. */
   describe(group: string): GroupDescription | null {
+    const last = this.#inherited.get(group);
+    if (last !== undefined && this.#host !== null)
+      return createGroup(0 as Instant, group, this.#host, last).describe();
     return this.#groups.get(group)?.describe() ?? null;
   }
 
@@ -177,6 +187,9 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
       ...(member === "" ? [] : [member]),
       ...(instance === null ? [] : [instance]),
       ...(kind === "join" ? request.topics : []),
+      ...(kind === "classic-join"
+        ? [request.newMember, request.protocolType, ...request.protocols.map(({ name }) => name)]
+        : []),
     ];
     const fault = names.map(faultOfGroupName).find((each) => each !== null);
     if (fault !== undefined) return fault;

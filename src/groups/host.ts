@@ -24,6 +24,8 @@ export interface LedGroup {
   readonly isOver: boolean;
   /** Grows with the work of one step: members, their topics and their partitions. */
   readonly weight: number;
+  /** No member knows what it owns, so none may commit. */
+  readonly isAssigning?: boolean;
   handle(now: Instant, id: RequestId, request: GroupRequest): void;
   cancelled(now: Instant, id: RequestId): void;
   begun(now: Instant, generation: number): void;
@@ -39,3 +41,10 @@ export interface LedGroup {
 
 /** A generation that could not be proposed is tried again after this time. */
 export const RETRY_MS = 500;
+
+/** A generation is one entry, which limits the subscriptions and assignments of a group. */
+export const TOO_LARGE: Fault = {
+  code: "overloaded",
+  what: "bytes of a consumer group",
+  retryAfterMs: 1000,
+};

@@ -4,8 +4,12 @@
 //   joining --- all have joined, or time is up -------> beginning: the generation is being logged
 //   beginning --- its entry is committed -------------> syncing: the first member assigns
 //   syncing --- the assignments have come ------------> stable
+//
+// Assignments, and the new ids of static members, are logged as updates of the generation before
+// any member learns of them. So a new leader of the cluster continues without a rebalance.
 
-import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../base/encoding/bytes.ts";
+import { EMPTY_BYTES, type FrozenBytes } from "../base/encoding/bytes.ts";
+import type { Fault } from "../base/faults.ts";
 import type {
   ClassicHeartbeatRequest,
   ClassicJoinRequest,
@@ -13,14 +17,15 @@ import type {
   GroupDescription,
   GroupRequest,
   LeaveRequest,
-  ProtocolOffer,
   Timeouts,
 } from "../base/group-requests.ts";
 import {
+  type ClassicDetails,
   type Generation,
   GROUP_MEMBERS_MAX,
   type GroupFault,
   type MemberProtocol,
+  type ProtocolOffer,
 } from "../base/groups.ts";
 import {
   after,
@@ -33,19 +38,26 @@ import {
   type RequestId,
 } from "../base/ids.ts";
 import { type GroupHost, type LedGroup, RETRY_MS } from "./host.ts";
+import {
+  chooseProtocol,
+  commonProtocols,
+  isSameOffer,
+  metadataFor,
+  shareOf,
+} from "./protocol-offers.ts";
 
-interface Member extends Timeouts {
+interface Member extends Timeouts, ClassicDetails {
   readonly id: string;
   readonly instance: string | null;
-  /** Null after a change of the server's leader: the log does not have them. */
-  protocols: readonly ProtocolOffer[] | null;
+  /** The id of the static member that this one has replaced. */
+  formerId: string | null;
+  protocols: readonly ProtocolOffer[];
   since: number | null;
   expiresAt: Instant;
   /** A request to join that waits for the next generation. */
   joining: RequestId | null;
   /** A request for the assignment that waits for the first member. */
   syncing: RequestId | null;
-  /** Null: not known. */
   assignment: FrozenBytes | null;
 }
 
@@ -76,14 +88,17 @@ export class MemberAssignedGroup implements LedGroup {
   #included: ReadonlySet<Member>;
   /** The members of the last generation that is known to be in the log. */
   #logged: ReadonlySet<Member>;
-  /** Restarts of static members whose entries are not decided yet. */
-  #restarts = 0;
+  /** Updates of the current generation whose entries are not decided yet. */
+  #updates = 0;
 
   constructor(now: Instant, name: string, host: GroupHost, last: Generation | null) {
     this.#name = name;
     this.#host = host;
-    for (const { id, instance, since, ...timeouts } of last?.members ?? []) {
-      this.#add(now, { id, instance, ...timeouts }, since);
+    for (const { classic, ...member } of last?.members ?? [])
+      this.#add(now, { ...member, ...classic }, member.since);
+    if (last?.members[0]?.classic?.assignment === null) {
+      this.#state = "syncing";
+      this.#endsAt = after(now, this.#longestRebalance());
     }
     this.#number = last?.number ?? host.log.generationOf(name);
     this.#protocol = last?.protocol ?? null;
@@ -104,6 +119,10 @@ export class MemberAssignedGroup implements LedGroup {
   get isOver(): boolean {
     const isEmpty = this.#members.size === 0 && this.#givenIds.size === 0;
     return isEmpty && this.#included.size === 0 && this.#state !== "beginning";
+  }
+
+  get isAssigning(): boolean {
+    return this.#state === "beginning" || this.#state === "syncing";
   }
 
   get weight(): number {
@@ -152,18 +171,18 @@ export class MemberAssignedGroup implements LedGroup {
     const former = this.#findInstance(request.instance);
     const newId = request.member === "" ? request.newMember : request.member;
     const member = this.#add(now, { ...request, id: newId }, null);
-    member.protocols = request.protocols;
     member.joining = id;
-    const isSame =
-      this.#state === "stable" &&
-      former?.assignment != null &&
-      former.id !== this.#leader &&
-      isSameOffer(former.protocols, request.protocols);
     if (former !== null) {
       member.assignment = former.assignment;
+      member.formerId = former.id;
+      member.since = former.since;
+      if (former.id === this.#leader) this.#leader = member.id;
       this.#remove(former, { code: "instance-replaced", instance: former.instance ?? "" });
     }
-    if (isSame) this.#propose(this.#number);
+    // The metadata of a restarted process always differs, because it lists the owned partitions.
+    const isRestart = this.#state === "stable" && former !== null;
+    if (isRestart && this.#chooseProtocol().name === this.#protocol?.name)
+      this.#propose(this.#number);
     else if (this.#state !== "beginning") this.#rebalance(now);
   }
 
@@ -186,7 +205,8 @@ export class MemberAssignedGroup implements LedGroup {
   /** A member joins again: its topics changed, a new generation begins, or it missed its answer. */
   #joinAgain(now: Instant, id: RequestId, member: Member, request: ClassicJoinRequest): void {
     const hasChanged = !isSameOffer(member.protocols, request.protocols);
-    member.protocols = request.protocols;
+    const { protocols, sessionTimeoutMs, rebalanceTimeoutMs } = request;
+    Object.assign(member, { protocols, sessionTimeoutMs, rebalanceTimeoutMs });
     if (member.joining !== null) this.#refuse(member.joining, REBALANCING);
     member.joining = id;
     this.touch(now, member.id);
@@ -210,10 +230,7 @@ export class MemberAssignedGroup implements LedGroup {
       this.#state = "joining";
       const longest = this.#longestRebalance();
       this.#endsAt = after(now, isFirst ? this.#host.options.firstJoinDelay : longest);
-      for (const member of this.#members.values()) {
-        if (member.syncing !== null) this.#refuse(member.syncing, REBALANCING);
-        member.syncing = null;
-      }
+      this.#refuseSyncs(now, REBALANCING);
     }
     this.#maybeBegin(now);
   }
@@ -231,8 +248,7 @@ export class MemberAssignedGroup implements LedGroup {
     if (!isComplete && now < this.#endsAt) return;
     for (const member of members) {
       // A static member may be restarting: it keeps its place until its session ends.
-      const isKept = member.instance !== null && member.protocols !== null;
-      if (member.joining === null && !isKept) {
+      if (member.joining === null && member.instance === null) {
         this.#remove(member, { code: "unknown-member", member: member.id });
       }
     }
@@ -251,11 +267,12 @@ export class MemberAssignedGroup implements LedGroup {
     this.#endsAt = NEVER;
     this.#leader = leader?.id ?? null;
     this.#protocol = leader === null ? null : this.#chooseProtocol();
+    for (const member of this.#members.values()) member.assignment = null;
     this.#propose(this.#number + 1);
   }
 
   #propose(number: number): void {
-    if (number === this.#number) this.#restarts++;
+    if (number === this.#number) this.#updates++;
     const members = [...this.#members.values()];
     members.sort((a, b) => Number(b.id === this.#leader) - Number(a.id === this.#leader));
     this.#included = new Set(members);
@@ -266,30 +283,28 @@ export class MemberAssignedGroup implements LedGroup {
         const { id, instance, sessionTimeoutMs, rebalanceTimeoutMs } = member;
         const timeouts = { sessionTimeoutMs, rebalanceTimeoutMs };
         const since = member.since ?? number;
-        return { id, instance, ...timeouts, since, topics: [], partitions: [] };
+        const { clientId, host, protocols, assignment } = member;
+        const classic = { clientId, host, protocols, assignment };
+        const share = shareOf(this.#protocol, classic, this.#host.log);
+        return { id, instance, ...timeouts, since, ...share, classic };
       }),
     });
   }
 
-  /** Each member votes for the first protocol in its list that all know. */
   #chooseProtocol(): MemberProtocol {
-    const members = [...this.#members.values()];
-    const common = commonProtocols(members.map(({ protocols }) => protocols));
-    const votes = new Map(common.map((name) => [name, 0]));
-    for (const { protocols } of members) {
-      const vote = protocols?.find(({ name }) => votes.has(name));
-      if (vote !== undefined) votes.set(vote.name, (votes.get(vote.name) ?? 0) + 1);
-    }
-    const [first = ["", 0]] = [...votes].sort(([, a], [, b]) => b - a);
-    return { type: this.#type, name: first[0] };
+    const lists = [...this.#members.values()].map(({ protocols }) => protocols);
+    return { type: this.#type, name: chooseProtocol(lists, this.#protocol) };
   }
 
   begun(now: Instant, generation: number): void {
     // The next leader would refuse a member as replaced whose new id is not in the log.
-    if (generation === this.#number && --this.#restarts > 0) return;
+    if (generation === this.#number && --this.#updates > 0) return;
     if (this.#state === "stable" && generation === this.#number) {
-      // A static member has restarted.
-      for (const member of this.#members.values()) this.#answerJoin(member);
+      for (const member of this.#members.values()) {
+        if (member.joining !== null) this.touch(now, member.id);
+        this.#answerJoin(member);
+        this.#answerSync(now, member);
+      }
       return;
     }
     if (this.#state !== "beginning" || generation !== this.#number + 1) return;
@@ -307,14 +322,23 @@ export class MemberAssignedGroup implements LedGroup {
     }
     this.#endsAt = members.length === 0 ? NEVER : after(now, this.#longestRebalance());
     for (const member of members) {
-      member.assignment = null;
       this.touch(now, member.id);
       if (member.joining !== null) this.#answerJoin(member);
     }
   }
 
-  notBegun(now: Instant, generation: number): void {
-    if (generation === this.#number) this.#restarts--;
+  notBegun(now: Instant, generation: number, fault?: Fault): void {
+    if (fault !== undefined) {
+      // A retry would fail too, so all that wait are told why, and new members are removed.
+      this.#refuseSyncs(now, fault);
+      for (const member of this.#members.values())
+        if (member.since === null) this.#remove(member, fault);
+        else if (member.joining !== null) {
+          this.#refuse(member.joining, fault);
+          this.cancelled(now, member.joining);
+        }
+    }
+    if (generation === this.#number) this.#updates--;
     if (this.#state === "stable" && generation === this.#number) this.#rebalance(now);
     if (this.#state !== "beginning" || generation !== this.#number + 1) return;
     // The group is not over while the log has members, even if all have left.
@@ -331,14 +355,20 @@ export class MemberAssignedGroup implements LedGroup {
     if (id === null || this.#protocol === null || this.#leader === null) return;
     member.joining = null;
     const listed = member.id === this.#leader ? [...this.#members.values()] : [];
+    const formerLeader = this.#state === "stable" && listed.length > 0 ? member.formerId : null;
     this.#host.answer(id, {
       kind: "joined",
+      ...(formerLeader === null ? {} : { formerLeader }),
       generation: this.#number,
       protocol: this.#protocol,
       member: member.id,
       leader: this.#leader,
       members: listed.map((each) => {
-        return { id: each.id, instance: each.instance, metadata: this.#metadataOf(each) };
+        return {
+          id: each.id,
+          instance: each.instance,
+          metadata: metadataFor(this.#protocol, each.protocols),
+        };
       }),
     });
   }
@@ -346,7 +376,7 @@ export class MemberAssignedGroup implements LedGroup {
   // ---- assigning ----
 
   #sync(now: Instant, id: RequestId, request: ClassicSyncRequest): void {
-    const fault = this.#faultOfMember(request);
+    const fault = this.#faultOfMember(request) ?? this.#faultOfProtocol(request);
     const member = this.#members.get(request.member);
     if (fault !== null || member === undefined) {
       this.#refuse(id, fault ?? REBALANCING);
@@ -355,23 +385,41 @@ export class MemberAssignedGroup implements LedGroup {
     this.touch(now, member.id);
     if (member.syncing !== null) this.#refuse(member.syncing, REBALANCING);
     member.syncing = id;
-    if (member.assignment === null && member.id === this.#leader) {
+    if (this.#state === "syncing" && member.id === this.#leader) {
       this.#state = "stable";
       this.#endsAt = NEVER;
-      for (const each of this.#members.values()) {
+      for (const each of this.#members.values())
         each.assignment = request.assignments.get(each.id) ?? EMPTY_BYTES;
-        this.#answerSync(each);
-      }
-    } else if (member.assignment !== null) this.#answerSync(member);
-    // After a change of the server's leader nobody knows the assignment any more.
-    else if (this.#state === "stable") this.#rebalance(now);
+      this.#propose(this.#number);
+    } else if (this.#state === "stable" && this.#updates === 0) this.#answerSync(now, member);
   }
 
-  #answerSync(member: Member): void {
-    const { syncing, assignment } = member;
+  #faultOfProtocol({ protocolType, protocolName }: ClassicSyncRequest): GroupFault | null {
+    const { type, name } = this.#protocol ?? {};
+    if ((protocolType ?? type) === type && (protocolName ?? name) === name) return null;
+    return { code: "protocol-mismatch", what: `${this.#name} uses the ${type} protocol ${name}` };
+  }
+
+  #answerSync(now: Instant, member: Member): void {
+    const id = this.#takeSync(now, member);
+    if (id === null || this.#protocol === null) return;
+    const assignment = member.assignment ?? EMPTY_BYTES;
+    this.#host.answer(id, { kind: "synced", protocol: this.#protocol, assignment });
+  }
+
+  #refuseSyncs(now: Instant, fault: Fault): void {
+    for (const member of this.#members.values()) {
+      const id = this.#takeSync(now, member);
+      if (id !== null) this.#refuse(id, fault);
+    }
+  }
+
+  /** The member could send no heartbeats while it waited, so its session begins anew. */
+  #takeSync(now: Instant, member: Member): RequestId | null {
+    const { syncing } = member;
+    if (syncing !== null) this.touch(now, member.id);
     member.syncing = null;
-    if (syncing === null || assignment === null || this.#protocol === null) return;
-    this.#host.answer(syncing, { kind: "synced", protocol: this.#protocol, assignment });
+    return syncing;
   }
 
   #beat(now: Instant, id: RequestId, request: ClassicHeartbeatRequest): void {
@@ -400,7 +448,7 @@ export class MemberAssignedGroup implements LedGroup {
 
   #add(
     now: Instant,
-    from: Timeouts & Pick<Member, "id" | "instance">,
+    from: Timeouts & Pick<Member, "id" | "instance"> & Partial<ClassicDetails>,
     since: number | null,
   ): Member {
     const { id, instance, sessionTimeoutMs, rebalanceTimeoutMs } = from;
@@ -410,11 +458,14 @@ export class MemberAssignedGroup implements LedGroup {
       sessionTimeoutMs,
       rebalanceTimeoutMs,
       since,
-      protocols: null,
+      formerId: null,
+      clientId: from.clientId ?? "",
+      host: from.host ?? "",
+      protocols: from.protocols ?? [],
       expiresAt: after(now, millis(sessionTimeoutMs)),
       joining: null,
       syncing: null,
-      assignment: null,
+      assignment: from.assignment ?? null,
     };
     this.#members.set(id, member);
     return member;
@@ -452,18 +503,18 @@ export class MemberAssignedGroup implements LedGroup {
     if (members.length > 0 && this.#state !== "beginning") this.#rebalance(now);
   }
 
-  #remove(member: Member, fault: GroupFault): void {
+  #remove(member: Member, fault: Fault): void {
     this.#members.delete(member.id);
     for (const id of [member.joining, member.syncing]) if (id !== null) this.#refuse(id, fault);
   }
 
-  #refuse(id: RequestId, fault: GroupFault): void {
+  #refuse(id: RequestId, fault: Fault): void {
     this.#host.answer(id, { kind: "refused", fault });
   }
 
   cancelled(now: Instant, id: RequestId): void {
     for (const member of this.#members.values()) {
-      if (member.syncing === id) member.syncing = null;
+      if (member.syncing === id) this.#takeSync(now, member);
       if (member.joining !== id) continue;
       member.joining = null;
       this.touch(now, member.id);
@@ -490,19 +541,21 @@ export class MemberAssignedGroup implements LedGroup {
     return {
       generation: this.#number,
       state: DESCRIBED[this.#state],
-      protocol: this.#protocol,
+      protocol: this.#protocol ?? { type: this.#type, name: "" },
       members: [...this.#members.values()].map((member) => {
-        const { id, instance, assignment } = member;
-        const metadata = this.#metadataOf(member);
-        return { id, instance, partitions: [], metadata, assignment: assignment ?? EMPTY_BYTES };
+        const { id, instance, clientId, host, assignment } = member;
+        const metadata = metadataFor(this.#protocol, member.protocols);
+        return {
+          id,
+          instance,
+          clientId,
+          host,
+          partitions: [],
+          metadata,
+          assignment: assignment ?? EMPTY_BYTES,
+        };
       }),
     };
-  }
-
-  /** The metadata that the member has sent for the current protocol. */
-  #metadataOf({ protocols }: Member): FrozenBytes {
-    const offer = protocols?.find(({ name }) => name === this.#protocol?.name);
-    return offer?.metadata ?? EMPTY_BYTES;
   }
 
   waiting(): readonly RequestId[] {
@@ -512,21 +565,6 @@ export class MemberAssignedGroup implements LedGroup {
 }
 
 /** A member whose request waits counts as alive. `cancelled` is called when its connection ends. */
-function expiryOf({ joining, expiresAt }: Member): Instant {
-  return joining === null ? expiresAt : NEVER;
-}
-
-/** The names that are in all lists, in the order of the first. */
-function commonProtocols(lists: readonly (readonly ProtocolOffer[] | null)[]): string[] {
-  const known = lists.filter((list) => list !== null);
-  const [first = [], ...others] = known.map((list) => list.map(({ name }) => name));
-  return first.filter((name) => others.every((list) => list.includes(name)));
-}
-
-function isSameOffer(a: readonly ProtocolOffer[] | null, b: readonly ProtocolOffer[]): boolean {
-  if (a === null || a.length !== b.length) return false;
-  return a.every((offer, at) => {
-    const other = b[at];
-    return other?.name === offer.name && equalBytes(offer.metadata, other.metadata);
-  });
+function expiryOf({ joining, syncing, expiresAt }: Member): Instant {
+  return joining === null && syncing === null ? expiresAt : NEVER;
 }

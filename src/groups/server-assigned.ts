@@ -27,7 +27,7 @@ import {
   type RequestId,
 } from "../base/ids.ts";
 import { assignPartitions } from "./assignment.ts";
-import { type GroupHost, type LedGroup, RETRY_MS } from "./host.ts";
+import { type GroupHost, type LedGroup, RETRY_MS, TOO_LARGE } from "./host.ts";
 
 interface Member extends Timeouts {
   readonly id: string;
@@ -61,6 +61,9 @@ interface Proposal {
   /** Requests to leave, from members that this generation does not contain any more. */
   readonly leaving: readonly RequestId[];
 }
+
+/** The rest of an entry of 4 MiB has room for the most members and partitions. */
+const TOPIC_BYTES_MAX = 2_750_000;
 
 export class ServerAssignedGroup implements LedGroup {
   readonly #name: string;
@@ -136,12 +139,20 @@ export class ServerAssignedGroup implements LedGroup {
       this.#host.answer(id, { kind: "refused", fault });
       return;
     }
+    // PERF: members with equal topics share one list.
+    const lists = [...this.#members.values()]
+      .filter((each) => each !== known)
+      .map((each) => each.topics);
+    const topics =
+      [...new Set(lists)].find((list) => isSameList(list, request.topics)) ?? request.topics;
+    if (bytesOfLists([...lists, topics]) > TOPIC_BYTES_MAX) {
+      this.#refuse(id, TOO_LARGE);
+      return;
+    }
     const member = known ?? this.#add(now, { ...request, id: request.member }, null);
     if (known === undefined && member.instance !== null) this.#replace(member);
     this.touch(now, member.id);
-    // PERF: members with equal topics share one list.
-    const lists = new Set(topicsOf(this.#members.values()).values());
-    member.topics = [...lists].find((list) => isSameList(list, request.topics)) ?? request.topics;
+    member.topics = topics;
     this.#changed(now);
     this.#host.answer(id, this.#assigned(member));
   }
@@ -422,6 +433,18 @@ export class ServerAssignedGroup implements LedGroup {
       givesUp: [...member.givesUp].sort((a, b) => a - b),
     };
   }
+}
+
+/** The most that these lists take in an entry, where a list that equals the one before takes none. */
+function bytesOfLists(lists: readonly (readonly string[])[]): number {
+  const counts = new Map<readonly string[], number>();
+  for (const list of lists) counts.set(list, (counts.get(list) ?? 0) + 1);
+  let bytes = 0;
+  for (const [list, count] of counts) {
+    const runs = Math.min(count, lists.length - count + 1);
+    bytes += runs * list.reduce((sum, name) => sum + name.length + 2, 0);
+  }
+  return bytes;
 }
 
 function topicsOf(members: Iterable<Member>): Map<Member, readonly string[]> {

@@ -85,7 +85,7 @@ export function buildParts(
   const fetches = new Fetches(replica, output, options.requestsWaitingMax);
   const reads = new Reads(replica, output, standing.notLeader);
   const backups = new Backups(replica, output, options.backupPatience);
-  const groups = new ConsumerGroups(replica, output, standing, clocks);
+  const groups = new ConsumerGroups(replica, output, standing, clocks, options.batchBytesMax);
   const handlers = { appends, forwarding, fetches, reads, backups, groups, admin };
   const requests: Requests = new Requests({ replica, output, standing, ...handlers });
 

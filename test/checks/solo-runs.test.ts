@@ -20,9 +20,10 @@ test("a finding names the part, the step and the wrong value", () => {
 });
 
 test("shares are uneven if a chain of moves would help", () => {
-  const partitionsOf = (topic: string) => (topic === "x" ? [1, 2] : [3]) as PartitionId[];
+  const partitionsOf = (topic: string) =>
+    ["w", "x", "y"].flatMap((name, id) => (name === topic ? [id] : [])) as PartitionId[];
   const shares = [
-    { id: "a", topics: ["x"], partitions: partitionsOf("x") },
+    { id: "a", topics: ["w", "x"], partitions: ["w", "x"].flatMap(partitionsOf) },
     { id: "b", topics: ["x", "y"], partitions: partitionsOf("y") },
   ];
   demandEven(shares, partitionsOf);

@@ -190,13 +190,12 @@ describe("a static member", () => {
     expect(saidBy(...restarted)).toEqual(["joined", "joined"]);
   });
 
-  test("that assigns makes all join again when it restarts, so that it sees new topics", () => {
-    const [, b, leader] = staticPair();
-    const restarted = new Client(leader, "a2", "A").join();
-    expect([restarted.said, b.beat()]).toEqual(["waits", "rebalance-in-progress"]);
-    b.join();
-    expect(saidBy(restarted, b)).toEqual(["joined", "joined"]);
-    expect(b.assigns.length + restarted.assigns.length).toBe(2);
+  test("that assigns restarts without a rebalance, also with other metadata", () => {
+    const [a, b, leader] = staticPair();
+    const protocols = [{ name: "range", metadata: bytes("owns nothing") }];
+    const restarted = new Client(leader, "a2", "A").join({ protocols });
+    expect([restarted.said, b.beat()]).toEqual(["joined", "alive"]);
+    expect(restarted.answer).toMatchObject({ leader: restarted.id, formerLeader: a.id });
   });
 
   test("is known after a change of leader, and not taken for another process", () => {
@@ -204,9 +203,7 @@ describe("a static member", () => {
     leader.changeLeader();
     expect([a.beat(), b.beat(), b.commit()]).toEqual(["alive", "alive", null]);
     const restarted = new Client(leader, "b2", "B").join();
-    expect(a.beat()).toBe("rebalance-in-progress");
-    a.join();
-    expect(saidBy(a, restarted)).toEqual(["joined", "joined"]);
+    expect([restarted.said, a.beat()]).toEqual(["joined", "alive"]);
     expect(b.beat()).toBe("instance-replaced");
   });
 
@@ -250,4 +247,26 @@ test("the first member waits for others, also after an empty generation was refu
   expect(c.answer).toBeUndefined();
   leader.pass(1);
   expect(c.said).toBe("joined");
+});
+
+test("a member waits for its assignment beyond its session, and gets it again from the next leader", () => {
+  const leader = new Leader();
+  const [a, b] = [
+    new Client(leader, "a").join(),
+    new Client(leader, "b").join({ sessionTimeoutMs: 1000 }),
+  ];
+  leader.pass(500);
+  expect(saidBy(a, b)).toEqual(["joined", "joined"]);
+  b.sync();
+  leader.pass(5000);
+  expect(a.commit()).toBe("rebalance-in-progress");
+  leader.isCommitting = false;
+  a.sync({ [b.id]: "all" });
+  expect(saidBy(a, b)).toEqual(["waits", "waits"]);
+  leader.commit();
+  expect(b.answer).toMatchObject({ assignment: bytes("all") });
+  leader.changeLeader();
+  expect(b.join().answer).toMatchObject({ generation: 1 });
+  expect(b.sync().answer).toMatchObject({ assignment: bytes("all") });
+  expect(a.beat()).toBe("alive");
 });

@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import type { Assigned, GroupAnswer, JoinRequest } from "../../src/base/group-requests.ts";
+import { encodeGroupChange } from "../../src/base/groups.ts";
 import type { Offset, PartitionId } from "../../src/base/ids.ts";
 import { Leader } from "./machine.ts";
 
@@ -266,4 +267,26 @@ test("the next leader knows that a member has changed its topics, though no part
   leader.step({ kind: "topics-changed" });
   leader.pass(100);
   expect(client.beat()).toBe("3: 1 2 3 4 5");
+});
+
+test("a member is refused whose topics would not fit into the group's entry", () => {
+  const leader = new Leader();
+  const join = (member: string, prefix: string) => {
+    const topics = Array.from({ length: 1000 }, (_, at) => `${prefix}-${at}`.padEnd(240, "x"));
+    const terms = {
+      group: "g",
+      member,
+      instance: null,
+      sessionTimeoutMs: 9000,
+      rebalanceTimeoutMs: 0,
+    };
+    return leader.answers.get(leader.ask({ kind: "join", ...terms, topics }))?.kind;
+  };
+  const names = [..."abcdefghijklmnopqrst"];
+  expect(names.map((name) => join(name, "same"))).not.toContain("refused");
+  expect(names.map((name) => join(name, name))).toContain("refused");
+  leader.pass(100);
+  expect(leader.log.map(({ change }) => encodeGroupChange(change).length < 4 << 20)).toEqual([
+    true,
+  ]);
 });

@@ -121,7 +121,9 @@ export class ClassicGroups extends Checker {
   }
 
   #compareMembers(answer: Joined, { members, number }: Generation): string | null {
-    if (answer.leader !== members[0]?.id)
+    // A static member may have restarted since.
+    const leader = this.#joins.get(answer.leader)?.instance ?? answer.leader;
+    if (leader !== (members[0]?.instance ?? members[0]?.id))
       return `${members[0]?.id} assigns in generation ${number}`;
     const offerOf = (id: string) =>
       this.#joins.get(id)?.protocols.find(({ name }) => name === answer.protocol.name);

@@ -192,7 +192,7 @@ export class RefusalReasons extends Checker {
       case "not-leader":
       case "outcome-unknown": {
         // A leader takes over the groups only with its first commit.
-        if (request.kind === "group-member" || open.unsettled !== life.unsettled) return null;
+        if (isOfGroupMember(request) || open.unsettled !== life.unsettled) return null;
         const leads = isSettled(raft) && raft?.term === life.term;
         return leads && host?.status().state === "serving" ? "it has led all the time" : null;
       }
@@ -251,4 +251,12 @@ function isPlainRead(request: ClientRequest): boolean {
   return kind === "fetch"
     ? !request.wait
     : kind === "read-topics" || kind === "read-groups" || kind === "read-partitions";
+}
+
+function isOfGroupMember(request: Open["request"]): boolean {
+  if (request.kind !== "append") return request.kind === "group-member";
+  const { control } = request.draft;
+  return (
+    control?.kind === "group" && control.change.kind === "commit" && control.change.by !== null
+  );
 }

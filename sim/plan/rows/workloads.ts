@@ -1,6 +1,7 @@
 // What clients and operators do while the random faults strike. Each workload has its own clients,
 // topics and groups, and spreads its requests over the time that the plan gives it.
 
+import { KAFKA_LEVEL } from "../../../src/base/features.ts";
 import { type Fault, places, type Request, type Rows, type Script } from "../script.ts";
 import { backup, cut, failing, LARGE, limitSegments, rot, seek, topicRead } from "./parts.ts";
 
@@ -263,6 +264,7 @@ export const WORKLOADS = {
   },
   /** The members speak Kafka's classic protocol, and assign the partitions themselves. */
   "classic-group"(s) {
+    s.require((s.options.featureLevelMax ?? 0) >= KAFKA_LEVEL);
     const member = { group: s.group(), topics: [createTopic(s)], isClassic: true };
     for (const nth of places(3)) addMember(s, nth, member);
   },

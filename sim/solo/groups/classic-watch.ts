@@ -5,10 +5,9 @@ import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/enc
 import type {
   ClassicJoinRequest,
   GroupRequest,
-  ProtocolOffer,
   Timeouts,
 } from "../../../src/base/group-requests.ts";
-import type { Generation } from "../../../src/base/groups.ts";
+import type { Generation, ProtocolOffer } from "../../../src/base/groups.ts";
 import { GROUP_OPTIONS } from "../../../src/groups/groups.ts";
 import { demand, demandSame } from "../expectations.ts";
 import {
@@ -27,8 +26,7 @@ const REBALANCING = "rebalance-in-progress";
 interface Member extends Timeouts {
   readonly id: string;
   readonly instance: string | null;
-  /** Null until it has joined at this leader. */
-  protocols: readonly ProtocolOffer[] | null;
+  protocols: readonly ProtocolOffer[];
   heardAt: number;
   assignment: FrozenBytes | null;
   join: Asked | null;
@@ -64,7 +62,8 @@ export class ClassicWatch implements GroupWatch {
     else if (cause.kind === "begun" || cause.kind === "not-begun") this.#decided(scene, cause.kind);
     else if (cause.kind === "commit") {
       const member = this.#members.get(cause.member);
-      demandSame(`whether ${cause.member} may commit`, cause.isAccepted, member !== undefined);
+      const mayCommit = member !== undefined && !this.#isBeginning && this.#state !== "assigning";
+      demandSame(`whether ${cause.member} may commit`, cause.isAccepted, mayCommit);
       if (member !== undefined) member.heardAt = now;
     }
     if (cause.kind === "time") this.#expire(now);
@@ -93,7 +92,7 @@ export class ClassicWatch implements GroupWatch {
       rebalanceTimeoutMs,
     }: Timeouts & Pick<Member, "id" | "instance">,
   ): Member {
-    const nothing = { protocols: null, assignment: null, join: null, sync: null };
+    const nothing = { protocols: [], assignment: null, join: null, sync: null };
     const member = { id, instance, sessionTimeoutMs, rebalanceTimeoutMs, heardAt: now, ...nothing };
     this.#members.set(id, member);
     return member;
@@ -108,9 +107,10 @@ export class ClassicWatch implements GroupWatch {
   #restore({ now, logged }: GroupScene): void {
     this.#members.clear();
     this.#givenIds.clear();
-    for (const member of logged.members) this.#add(now, member);
+    for (const member of logged.members) Object.assign(this.#add(now, member), member.classic);
     this.#type = logged.protocol?.type ?? "";
-    this.#state = "stable";
+    this.#state = logged.members[0]?.classic?.assignment === null ? "assigning" : "stable";
+    this.#endsAt = now + this.#longestMs;
     this.#isBeginning = false;
   }
 
@@ -192,15 +192,25 @@ export class ClassicWatch implements GroupWatch {
     // The others go on if a member only repeats its join, or a static one restarts.
     const isSame = JSON.stringify(former?.protocols) === JSON.stringify(protocols);
     const isStable = this.#state === "stable";
-    const assigns = isStable && former?.id === logged.members[0]?.id;
-    const hasShare = known !== undefined || (isStable && former?.assignment != null);
-    this.#isDisturbed = !isSame || assigns || !hasShare;
+    const assigns = isStable && nameOf(former) === nameOf(logged.members[0]);
     Object.assign(member, {
       protocols,
       heardAt: now,
       join: asked,
       assignment: former?.assignment ?? null,
     });
+    const isRestart = isStable && former !== undefined && this.#isPreferred(logged.protocol?.name);
+    this.#isDisturbed = known === undefined ? !isRestart : !isSame || assigns;
+  }
+
+  /** Whether no other protocol is the first choice of more members. */
+  #isPreferred(protocol: string | undefined): boolean {
+    const all = [...this.#members.values()];
+    const choices = all.map(
+      ({ protocols }) => protocols.find(({ name }) => all.every((each) => knows(each, name)))?.name,
+    );
+    const votesFor = (name: string | undefined) => choices.filter((each) => each === name).length;
+    return choices.every((name) => votesFor(name) <= votesFor(protocol));
   }
 
   #sync(
@@ -216,13 +226,12 @@ export class ClassicWatch implements GroupWatch {
       this.#state = "stable";
       for (const each of this.#members.values())
         each.assignment = given.get(each.id) ?? EMPTY_BYTES;
-      // A new leader does not know what was assigned before.
-    } else this.#isDisturbed = this.#state === "stable";
+    }
   }
 
   #cancelled(now: number, asked: Asked): void {
     for (const member of this.#members.values()) {
-      if (member.sync === asked) member.sync = null;
+      if (member.sync === asked) Object.assign(member, { sync: null, heardAt: now });
       if (member.join === asked) Object.assign(member, { join: null, heardAt: now });
     }
   }
@@ -248,7 +257,8 @@ export class ClassicWatch implements GroupWatch {
   #expire(now: number): void {
     for (const [id, until] of this.#givenIds) if (now >= until) this.#givenIds.delete(id);
     for (const member of this.#members.values()) {
-      const isSilent = member.join === null && now >= member.heardAt + member.sessionTimeoutMs;
+      const isSilent =
+        (member.join ?? member.sync) === null && now >= member.heardAt + member.sessionTimeoutMs;
       const isLate = this.#state === "assigning" && now >= this.#endsAt && member.sync === null;
       if (isSilent || isLate) this.#remove(member);
     }
@@ -282,8 +292,7 @@ export class ClassicWatch implements GroupWatch {
 
   #removeAbsent(): void {
     for (const each of this.#members.values()) {
-      const isKept = each.instance !== null && each.protocols !== null;
-      if (each.join === null && !isKept) this.#remove(each);
+      if (each.join === null && each.instance === null) this.#remove(each);
     }
   }
 
@@ -305,35 +314,41 @@ export class ClassicWatch implements GroupWatch {
     if (!this.#isBeginning) {
       demandSame(
         "the generation after a restart",
-        [protocol, members[0]?.id],
-        [logged.protocol, logged.members[0]?.id],
+        [protocol, nameOf(members[0])],
+        [logged.protocol, nameOf(logged.members[0])],
       );
       return;
     }
     if (all.length === 0) return;
     demand(all[0]?.join !== null, "the member that assigns is there");
-    const choices = all.map(
-      ({ protocols }) =>
-        protocols?.find(({ name }) => all.every((each) => knows(each, name)))?.name,
-    );
-    const votesFor = (name: string | undefined) => choices.filter((each) => each === name).length;
-    const isChosen = choices.every((name) => votesFor(name) <= votesFor(protocol?.name));
+    const isChosen = this.#isPreferred(protocol?.name);
     demand(isChosen && protocol?.type === this.#type, "most members prefer the protocol", protocol);
   }
 
   /** A join waits for its generation, and a request for an assignment for the first member. */
-  #checkWaiting({ logged, pending }: GroupScene, member: Member): void {
+  #checkWaiting({ now, logged, pending }: GroupScene, member: Member): void {
     const { id, join, sync, assignment } = member;
+    const stored = logged.members.find((each) => each.id === id)?.classic?.assignment ?? null;
+    if (sync?.answer || join?.answer) member.heardAt = now;
     const isMoving = this.#state === "moving";
-    if (sync !== null && (isMoving || assignment !== null || sync.answer !== null)) {
+    if (
+      sync !== null &&
+      (isMoving || (assignment !== null && pending === null) || sync.answer !== null)
+    ) {
       member.sync = null;
       const { answer } = sync;
       const isRight =
         answer?.kind === "synced" &&
         assignment !== null &&
+        stored === assignment &&
         equalBytes(answer.assignment, assignment);
       if (isMoving) demandRefusal(sync, REBALANCING);
-      else demand(isRight, `${id} gets what the first member has assigned`, answer);
+      else
+        demand(
+          isRight,
+          `${id} gets what the first member has assigned, once it is in the log`,
+          answer,
+        );
     }
     if (join === null) return;
     if (join.answer === null) {
@@ -344,9 +359,9 @@ export class ClassicWatch implements GroupWatch {
     const { number: generation, protocol, members } = logged;
     const isListed = members.some((each) => each.id === id);
     demand(!isMoving && isListed, "a member learns only of a generation that has it", id);
-    const leader = members[0]?.id;
+    const leader = (pending ?? logged).members[0]?.id;
     const listed = [...(id === leader ? this.#members.values() : [])].map((each) => {
-      const offer = each.protocols?.find(({ name }) => name === protocol?.name);
+      const offer = each.protocols.find(({ name }) => name === protocol?.name);
       return { id: each.id, instance: each.instance, metadata: offer?.metadata ?? EMPTY_BYTES };
     });
     demandSame(`the answer to ${id}`, join.answer, {
@@ -360,5 +375,10 @@ export class ClassicWatch implements GroupWatch {
 }
 
 function knows({ protocols }: Member, name: string): boolean {
-  return protocols?.some((each) => each.name === name) ?? true;
+  return protocols.some((each) => each.name === name);
+}
+
+/** It stays the same when a static member restarts. */
+function nameOf(member: Pick<Member, "id" | "instance"> | undefined): string | undefined {
+  return member?.instance ?? member?.id;
 }

@@ -4,10 +4,11 @@
 import { controlDraft } from "../../base/control.ts";
 import type { Fault } from "../../base/faults.ts";
 import { KAFKA_LEVEL } from "../../base/features.ts";
-import type { GroupAnswer, GroupRequest } from "../../base/group-requests.ts";
+import type { GroupAnswer, GroupDescription, GroupRequest } from "../../base/group-requests.ts";
 import { CONSUMER_TYPE, type Generation, type GroupCommit } from "../../base/groups.ts";
 import type { Instant, LogIndex, NodeId, RequestId, Term } from "../../base/ids.ts";
 import { Groups } from "../../groups/groups.ts";
+import { TOO_LARGE } from "../../groups/host.ts";
 import type { GroupOutput } from "../../groups/protocol.ts";
 import type { Clocks } from "../duties/clocks.ts";
 import type { AnswerOutput } from "../output.ts";
@@ -17,6 +18,7 @@ import { placesOf } from "./group-reads.ts";
 /** What the groups need to know about the other members of the cluster. */
 export interface GroupPeers {
   notLeader(): Fault;
+  featureFault(level: number): Fault | null;
   /** Members that may not be able to read entries of consumer groups. */
   withoutTopics(): readonly NodeId[];
 }
@@ -26,6 +28,8 @@ export class ConsumerGroups {
   readonly #clocks: Clocks;
   readonly #output: AnswerOutput;
   readonly #peers: GroupPeers;
+  /** Followers take no larger entry. */
+  readonly #entryBytesMax: number;
   readonly #machine: Groups;
   /** The term in which the machine leads; null while it does not. */
   #ledTerm: Term | null = null;
@@ -33,7 +37,14 @@ export class ConsumerGroups {
   readonly #waiting = new Map<RequestId, string>();
   #topicsChangedIndex = 0 as LogIndex;
 
-  constructor(replica: Replica, output: AnswerOutput, peers: GroupPeers, clocks: Clocks) {
+  constructor(
+    replica: Replica,
+    output: AnswerOutput,
+    peers: GroupPeers,
+    clocks: Clocks,
+    entryBytesMax: number,
+  ) {
+    this.#entryBytesMax = entryBytesMax;
     this.#replica = replica;
     this.#clocks = clocks;
     this.#output = output;
@@ -76,6 +87,8 @@ export class ConsumerGroups {
     const { topics, groups, end } = this.#replica.state;
     const nodes = topics.isUsed ? "" : this.#peers.withoutTopics().join(", ");
     if (nodes !== "") return { code: "topics-unsupported", nodes };
+    const tooOld = kind === "classic-join" ? this.#peers.featureFault(KAFKA_LEVEL) : null;
+    if (tooOld !== null) return tooOld;
     return kind === "join" || kind === "classic-join"
       ? groups.checkRoom(group, end.timestamp)
       : null;
@@ -85,6 +98,11 @@ export class ConsumerGroups {
   refusalOf(now: Instant, commit: GroupCommit): Fault | null {
     this.#follow(now);
     return this.#machine.checkCommit(now, commit);
+  }
+
+  /** The members that the leader has now, which may not be in the log yet. */
+  describe(group: string): GroupDescription | null {
+    return this.#machine.describe(group);
   }
 
   /** True when the request was waiting here; it is answered as cancelled. */
@@ -142,6 +160,7 @@ export class ConsumerGroups {
     const isLeader = replica.raft?.role === "leader";
     const admission = replica.state.admit(draft, { expectedEndOffset: null });
     if (admission.kind === "refused") step(now, "not-begun", admission.fault);
+    else if (draft.bodyLength > this.#entryBytesMax) step(now, "not-begun", TOO_LARGE);
     else if (!isLeader) step(now, "not-begun");
     else {
       replica.propose(now, draft, ({ kind }, then) => {

@@ -7,6 +7,8 @@ import type {
   GroupInfo,
   PartitionPlace,
 } from "../../base/client-requests.ts";
+import type { GroupDescription } from "../../base/group-requests.ts";
+import { CONSUMER_TYPE } from "../../base/groups.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import type { GroupView } from "../../state/groups.ts";
 import type { State } from "../../state/state.ts";
@@ -16,13 +18,17 @@ const PAGE_WEIGHT = 10_000;
 
 export function groupsAnswer(
   state: State,
-  { requestId, names, from = "" }: Extract<ClientRequest, { kind: "read-groups" }>,
+  { requestId, names, from = "", isLive }: Extract<ClientRequest, { kind: "read-groups" }>,
+  leader?: { describe(group: string): GroupDescription | null },
 ): Answer {
   const groups: GroupInfo[] = [];
+  const live = new Map<string, GroupDescription>();
+  const answer = { kind: "groups", requestId, groups, ...(isLive ? { live } : {}) } as const;
   let weight = 0;
   for (const name of names ?? state.groups.names().filter((each) => each >= from)) {
-    if (names === null && weight >= PAGE_WEIGHT)
-      return { kind: "groups", requestId, groups, next: name };
+    if (names === null && weight >= PAGE_WEIGHT) return { ...answer, next: name };
+    const described = isLive ? leader?.describe(name) : null;
+    if (described?.members.length) live.set(name, described);
     const view = state.groups.view(name, state.committed.timestamp);
     if (view === null) continue;
     const info = infoOf(state, view);
@@ -32,7 +38,7 @@ export function groupsAnswer(
       weightOf(view),
     );
   }
-  return { kind: "groups", requestId, groups };
+  return answer;
 }
 
 export function partitionsAnswer(
@@ -56,7 +62,7 @@ export function partitionsAnswer(
 }
 
 /** About the number of items in a description of the group. */
-export function weightOf({ group, offsets }: GroupView): number {
+function weightOf({ group, offsets }: GroupView): number {
   let weight = 1 + offsets.length;
   for (const { topics, partitions } of group.generation.members)
     weight += 1 + topics.length + partitions.length;
@@ -94,11 +100,13 @@ function infoOf(state: State, view: GroupView): GroupInfo {
     if (place !== null) offsets.push(Object.assign({ id: stored.partition }, stored, place));
   }
   offsets.sort((a, b) => a.id - b.id);
-  const { number, protocol } = generation;
+  const { number, protocol, former } = generation;
+  const type = protocol?.type ?? former?.type ?? (number > 0 ? CONSUMER_TYPE : "");
   return {
     name,
     generation: number,
     protocol,
+    type,
     members,
     topics: topicsOf(state, view),
     offsets,

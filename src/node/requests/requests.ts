@@ -235,7 +235,8 @@ export class Requests implements Duty {
     const { standing, replica, output } = this.#parts;
     const fault = standing.notReading();
     if (fault !== null) this.#refuse(request.requestId, fault);
-    else if (request.kind === "read-groups") output.answer(groupsAnswer(replica.state, request));
+    else if (request.kind === "read-groups")
+      output.answer(groupsAnswer(replica.state, request, this.#parts.groups));
     else output.answer(partitionsAnswer(replica.state, request));
   }
 
