@@ -4,6 +4,10 @@
 import { ACL_HANDLERS } from "./admin/acls.ts";
 import { CONFIG_HANDLERS } from "./admin/configs.ts";
 import { TOPIC_HANDLERS } from "./admin/topics.ts";
+import { GROUP_ADMIN_HANDLERS } from "./groups/administration.ts";
+import { FIND_COORDINATOR } from "./groups/coordinator.ts";
+import { MEMBERSHIP_HANDLERS } from "./groups/membership.ts";
+import { GROUP_OFFSET_HANDLERS } from "./groups/offsets.ts";
 import type { Handler } from "./handler.ts";
 import { METADATA_HANDLERS } from "./metadata.ts";
 import { FETCH_HANDLERS } from "./records/fetch.ts";
@@ -15,6 +19,10 @@ export const HANDLERS: readonly Handler[] = [
   ...FETCH_HANDLERS,
   ...OFFSET_HANDLERS,
   ...METADATA_HANDLERS,
+  FIND_COORDINATOR,
+  ...MEMBERSHIP_HANDLERS,
+  ...GROUP_OFFSET_HANDLERS,
+  ...GROUP_ADMIN_HANDLERS,
   ...TOPIC_HANDLERS,
   ...CONFIG_HANDLERS,
   ...ACL_HANDLERS,

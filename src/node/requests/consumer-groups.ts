@@ -160,7 +160,7 @@ export class ConsumerGroups {
     const isLeader = replica.raft?.role === "leader";
     const admission = replica.state.admit(draft, { expectedEndOffset: null });
     if (admission.kind === "refused") step(now, "not-begun", admission.fault);
-    else if (draft.bodyLength > this.#entryBytesMax) step(now, "not-begun", TOO_LARGE);
+    else if (draft.bytes.length > this.#entryBytesMax) step(now, "not-begun", TOO_LARGE);
     else if (!isLeader) step(now, "not-begun");
     else {
       replica.propose(now, draft, ({ kind }, then) => {

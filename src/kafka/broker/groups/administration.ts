@@ -1,0 +1,139 @@
+// DescribeGroups, ListGroups and DeleteGroups. Groups of Cairn's own client appear as classic groups
+// of consumers, so that Kafka's tools show their members and lag.
+
+import type { GroupInfo } from "../../../base/client-requests.ts";
+import { decodeTopicLists, encodeTopicLists } from "../../../base/consumer-protocol.ts";
+import type { GroupDescription } from "../../../base/group-requests.ts";
+import { CONSUMER_TYPE } from "../../../base/groups.ts";
+import { groupNeed } from "../../../service/access.ts";
+import { ERROR } from "../../protocol/error-codes.ts";
+import { DeleteGroups, DescribeGroups, ListGroups } from "../../protocol/group-apis.ts";
+import type { Item, RequestOf, ResponseOf } from "../../protocol/schema.ts";
+import { currentCluster } from "../cluster.ts";
+import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
+import {
+  codeOf,
+  type GroupPage,
+  inTurn,
+  readGroups,
+  refusalHere,
+  refusalOfGroup,
+} from "./coordinator.ts";
+
+export const GROUP_ADMIN_HANDLERS: readonly Handler[] = [
+  serve(DescribeGroups, describe),
+  serve(ListGroups, list),
+  serve(DeleteGroups, deleteGroups),
+];
+
+type Described = Item<ResponseOf<typeof DescribeGroups>["groups"]>;
+
+const STATES = { stable: "Stable", moving: "PreparingRebalance", assigning: "CompletingRebalance" };
+const SERVER_ASSIGNED = { type: CONSUMER_TYPE, name: "cairn" };
+/** Read, Delete and Describe, as bits. One right allows all three. */
+const OPERATIONS = (1 << 3) | (1 << 6) | (1 << 8);
+
+async function describe(
+  request: RequestOf<typeof DescribeGroups>,
+  call: Call,
+): Promise<Reply<typeof DescribeGroups>> {
+  const elsewhere = await refusalHere(call);
+  const authorizedOperations = request.includeAuthorizedOperations ? OPERATIONS : undefined;
+  const groups = await inTurn(new Set(request.groups), async (groupId): Promise<Described> => {
+    const page = refusalOfGroup(call, groupId) || elsewhere || (await readGroups(call, groupId));
+    if (typeof page === "number") return { groupId, errorCode: page };
+    return {
+      groupId,
+      authorizedOperations,
+      ...descriptionOf(page.groups[0], page.live?.get(groupId), call),
+    };
+  });
+  return { groups };
+}
+
+function descriptionOf(
+  stored: GroupInfo | undefined,
+  live: GroupDescription | undefined,
+  { service, caller }: Call,
+): Described {
+  if (live === undefined)
+    return { groupState: stored ? "Empty" : "Dead", protocolType: stored?.type };
+  const isStable = live.state === "stable";
+  const { type, name } = live.protocol ?? SERVER_ASSIGNED;
+  const logged = new Map(stored?.members.map((member) => [member.id, member]));
+  const members = live.members.map((member) => {
+    const { id, instance, clientId, host } = member;
+    const who = { memberId: id, groupInstanceId: instance, clientId, clientHost: host };
+    if (!isStable) return who;
+    const { metadata, assignment } = live.protocol === null ? bytesOf(logged.get(id)) : member;
+    const named = [
+      ...(decodeTopicLists("subscription", metadata) ?? []),
+      ...(decodeTopicLists("assignment", assignment) ?? []),
+    ];
+    if (!named.every(([topic]) => service.access.maySee(caller, topic))) return who;
+    return { ...who, memberMetadata: metadata, memberAssignment: assignment };
+  });
+  return {
+    groupState: STATES[live.state],
+    protocolType: type,
+    protocolData: isStable ? name : "",
+    members,
+  };
+}
+
+/** What a Kafka consumer with this share would have sent and got. */
+function bytesOf(member: GroupInfo["members"][number] | undefined): {
+  metadata: Uint8Array;
+  assignment: Uint8Array;
+} {
+  const lists = new Map(member?.topics.map((topic): [string, number[]] => [topic, []]));
+  for (const { topic, partition } of member?.partitions ?? []) lists.get(topic)?.push(partition);
+  return {
+    metadata: encodeTopicLists("subscription", lists),
+    assignment: encodeTopicLists("assignment", lists),
+  };
+}
+
+/** Clients ask every broker and join the lists, so only the leader has groups. */
+async function list(
+  { statesFilter, typesFilter }: RequestOf<typeof ListGroups>,
+  call: Call,
+): Promise<Reply<typeof ListGroups>> {
+  // During an election all lists would be empty.
+  if ((await currentCluster(call)) instanceof Disconnect)
+    return { errorCode: ERROR.coordinatorNotAvailable };
+  if (call.service.status()?.role !== "leader" || !filterOf(typesFilter)("classic")) return {};
+  const isWanted = filterOf(statesFilter);
+  const groups: Item<ResponseOf<typeof ListGroups>["groups"]>[] = [];
+  for (let from: string | undefined = ""; from !== undefined; ) {
+    const page: GroupPage | number = await readGroups(call, { from });
+    if (typeof page === "number") return { errorCode: page };
+    for (const { name, type } of page.groups) {
+      const live = page.live?.get(name);
+      const groupState = live ? STATES[live.state] : "Empty";
+      if (!isWanted(groupState) || !call.service.access.allows(call.caller, groupNeed(name)))
+        continue;
+      groups.push({ groupId: name, protocolType: type, groupState, groupType: "classic" });
+    }
+    from = page.next;
+  }
+  return { groups };
+}
+
+function filterOf(names: readonly string[]): (name: string) => boolean {
+  const wanted = new Set(names.map((name) => name.trim().toLowerCase()));
+  return (name) => wanted.size === 0 || wanted.has(name.toLowerCase());
+}
+
+async function deleteGroups(
+  { groupsNames }: RequestOf<typeof DeleteGroups>,
+  call: Call,
+): Promise<Reply<typeof DeleteGroups>> {
+  const results = await inTurn(new Set(groupsNames), async (groupId) => {
+    const refused = refusalOfGroup(call, groupId);
+    if (refused !== ERROR.none) return { groupId, errorCode: refused };
+    const result = await call.service.groups.delete(call.caller, groupId);
+    return { groupId, errorCode: result.kind === "fault" ? codeOf(result.fault) : ERROR.none };
+  });
+  return { results };
+}

@@ -1,0 +1,213 @@
+// OffsetCommit, OffsetFetch and OffsetDelete. As in Kafka, each partition has its own result, and an
+// offset may lie beyond the end of its partition.
+
+import type { GroupInfo } from "../../../base/client-requests.ts";
+import { utf8Length } from "../../../base/encoding/utf8.ts";
+import { KAFKA_LEVEL } from "../../../base/features.ts";
+import {
+  CONSUMER_TYPE,
+  faultOfGroupName,
+  faultOfOffsets,
+  type GroupChange,
+  type GroupOffset,
+  OFFSET_METADATA_BYTES_MAX,
+} from "../../../base/groups.ts";
+import { isCount, type Offset, type PartitionId } from "../../../base/ids.ts";
+import { topicNeed } from "../../../service/access.ts";
+import { ERROR } from "../../protocol/error-codes.ts";
+import { OffsetCommit, OffsetDelete, OffsetFetch } from "../../protocol/group-apis.ts";
+import type { Item, RequestOf, ResponseOf } from "../../protocol/schema.ts";
+import { type Call, type Handler, serve } from "../handler.ts";
+import { codeOf, inTurn, readGroups, refusalHere, refusalOfGroup } from "./coordinator.ts";
+import { heartbeat } from "./membership.ts";
+
+export const GROUP_OFFSET_HANDLERS: readonly Handler[] = [
+  serve(OffsetCommit, commit),
+  serve(OffsetFetch, fetchOffsets),
+  serve(OffsetDelete, deleteOffsets),
+];
+
+type Topics<Partition> = readonly {
+  readonly name: string;
+  readonly partitions: readonly Partition[];
+}[];
+
+/** A partition of a request becomes that of the response. It has an id while it has no error. */
+interface Outcome {
+  id: PartitionId;
+  errorCode: number;
+}
+
+/** Looks up the partitions of a request. If `refused` is an error, all of them get it. */
+async function resolve<Asked extends { readonly partitionIndex: number }>(
+  call: Call,
+  topics: Topics<Asked>,
+  refused: number,
+): Promise<Topics<Asked & Outcome>> {
+  const { service, caller } = call;
+  const places = topics.flatMap(({ name, partitions }) =>
+    partitions.map(({ partitionIndex }) => ({ name, partition: partitionIndex })),
+  );
+  const found = refused === ERROR.none ? await service.groups.findPartitions(caller, places) : [];
+  if ("code" in found) return resolve(call, topics, codeOf(found));
+  let at = 0;
+  return topics.map(({ name, partitions }) => {
+    const isDenied = service.access.refusal(caller, topicNeed(name, "consume")) !== null;
+    const errorCode = refused || (isDenied ? ERROR.topicAuthorizationFailed : ERROR.none);
+    const outcomes = partitions.map((asked) => {
+      const place = found[at++];
+      if (place !== undefined && "id" in place) return { ...asked, id: place.id, errorCode };
+      return {
+        ...asked,
+        id: -1 as PartitionId,
+        errorCode: errorCode || ERROR.unknownTopicOrPartition,
+      };
+    });
+    return { name, partitions: outcomes };
+  });
+}
+
+function validOf<Partition extends Outcome>(topics: Topics<Partition>): Partition[] {
+  return topics.flatMap(({ partitions }) =>
+    partitions.filter(({ errorCode }) => errorCode === ERROR.none),
+  );
+}
+
+/** Resolves with the error code. */
+async function store({ service, caller }: Call, change: GroupChange): Promise<number> {
+  // Older members could not read the entry.
+  if ((service.status()?.featureLevel ?? 0) < KAFKA_LEVEL) return ERROR.coordinatorNotAvailable;
+  const result = await service.node.change(caller, { kind: "group", change });
+  return result.kind === "fault" ? codeOf(result.fault) : ERROR.none;
+}
+
+async function commit(
+  request: RequestOf<typeof OffsetCommit>,
+  call: Call,
+): Promise<ResponseOf<typeof OffsetCommit>> {
+  const refused = refusalOfGroup(call, request.groupId) || (await refusalHere(call));
+  const topics = await resolve(call, request.topics, refused);
+  const offsets: GroupOffset[] = [];
+  for (const each of validOf(topics)) {
+    const { id: partition, committedOffset: offset, committedLeaderEpoch: leaderEpoch } = each;
+    const metadata = each.committedMetadata ?? "";
+    if (utf8Length(metadata) > OFFSET_METADATA_BYTES_MAX)
+      each.errorCode = ERROR.offsetMetadataTooLarge;
+    else if (isCount(offset))
+      offsets.push({
+        partition,
+        offset: offset as Offset,
+        metadata,
+        ...(leaderEpoch < 0 ? {} : { leaderEpoch }),
+      });
+    else if (offset > 0) each.errorCode = ERROR.offsetOutOfRange;
+  }
+  const valid = validOf(topics);
+  if (valid.length === 0) return { topics };
+  let errorCode = await commitAs(request, offsets, call);
+  // Clients commit a negative offset to say that there is none.
+  const partitions = valid.filter(({ committedOffset }) => committedOffset < 0).map(({ id }) => id);
+  if (partitions.length > 0)
+    errorCode ||= await store(call, { kind: "delete-offsets", group: request.groupId, partitions });
+  for (const each of valid) each.errorCode = errorCode;
+  return { topics };
+}
+
+async function commitAs(
+  request: RequestOf<typeof OffsetCommit>,
+  offsets: readonly GroupOffset[],
+  call: Call,
+): Promise<number> {
+  const { groupId: group, memberId: member, generationIdOrMemberEpoch: generation } = request;
+  if (faultOfOffsets(offsets) !== null) return ERROR.invalidCommitOffsetSize;
+  if (generation >= 0 && faultOfGroupName(member) !== null) return ERROR.unknownMemberId;
+  const by = generation < 0 ? null : { generation, member };
+  const code = await store(call, { kind: "commit", group, by, offsets });
+  if (code !== ERROR.unknownMemberId && code !== ERROR.nonEmptyGroup) return code;
+  // A replaced static member must learn that, or it would join again and oust its successor.
+  const why = await heartbeat({ ...request, generationId: generation }, call);
+  return why === ERROR.none || why === ERROR.inconsistentGroupProtocol
+    ? ERROR.unknownMemberId
+    : why;
+}
+
+type Fetched = Item<ResponseOf<typeof OffsetFetch>["groups"]>;
+type Wanted = RequestOf<typeof OffsetFetch>["topics"];
+
+async function fetchOffsets(
+  request: RequestOf<typeof OffsetFetch>,
+  call: Call,
+): Promise<ResponseOf<typeof OffsetFetch>> {
+  const elsewhere = await refusalHere(call);
+  const fetchOne = async ([groupId, wanted]: readonly [string, Wanted]): Promise<Fetched> => {
+    const page = refusalOfGroup(call, groupId) || elsewhere || (await readGroups(call, groupId));
+    if (typeof page !== "number")
+      return { groupId, topics: offsetsIn(page.groups[0], wanted, call) };
+    // Version 1 has errors only for partitions.
+    return {
+      groupId,
+      errorCode: page,
+      topics: call.version < 2 ? offsetsIn(undefined, wanted, call, page) : [],
+    };
+  };
+  if (call.version < 8) return fetchOne([request.groupId, request.topics]);
+  const unique = new Map(request.groups.map(({ groupId, topics }) => [groupId, topics]));
+  return { groups: await inTurn(unique, fetchOne) };
+}
+
+function offsetsIn(
+  group: GroupInfo | undefined,
+  wanted: Wanted,
+  { service: { access }, caller }: Call,
+  refused: number = ERROR.none,
+): Fetched["topics"] {
+  const stored = new Map<string, Map<number, GroupInfo["offsets"][number]>>();
+  for (const each of group?.offsets ?? [])
+    stored.set(each.topic, (stored.get(each.topic) ?? new Map()).set(each.partition, each));
+  const all = [...stored].map(([name, offsets]) => ({
+    name,
+    partitionIndexes: [...offsets.keys()],
+  }));
+  return (wanted ?? all.filter(({ name }) => access.maySee(caller, name))).map(
+    ({ name, partitionIndexes }) => {
+      const isDenied = access.refusalOfTopic(caller, name) !== null;
+      const errorCode = refused || (isDenied ? ERROR.topicAuthorizationFailed : ERROR.none);
+      const offsets = isDenied ? undefined : stored.get(name);
+      const partitions = partitionIndexes.map((partitionIndex) => {
+        const found = offsets?.get(partitionIndex);
+        const { offset = -1, leaderEpoch = -1, metadata = "" } = found ?? {};
+        // A request that repeats a partition must not multiply its metadata.
+        if (found?.metadata) offsets?.set(partitionIndex, { ...found, metadata: "" });
+        return {
+          partitionIndex,
+          committedOffset: offset,
+          committedLeaderEpoch: leaderEpoch,
+          metadata,
+          errorCode,
+        };
+      });
+      return { name, partitions };
+    },
+  );
+}
+
+async function deleteOffsets(
+  request: RequestOf<typeof OffsetDelete>,
+  call: Call,
+): Promise<ResponseOf<typeof OffsetDelete>> {
+  const { groupId } = request;
+  const page =
+    refusalOfGroup(call, groupId) || (await refusalHere(call)) || (await readGroups(call, groupId));
+  if (typeof page === "number") return { errorCode: page };
+  const [group] = page.groups;
+  if (group === undefined) return { errorCode: ERROR.groupIdNotFound };
+  const members = page.live?.has(groupId) ? group.members : [];
+  if (members.length > 0 && group.type !== CONSUMER_TYPE) return { errorCode: ERROR.nonEmptyGroup };
+  const topics = await resolve(call, request.topics, ERROR.none);
+  const subscribed = new Set(members.flatMap((member) => member.topics));
+  for (const each of validOf(topics.filter(({ name }) => subscribed.has(name))))
+    each.errorCode = ERROR.groupSubscribedToTopic;
+  const partitions = [...new Set(validOf(topics).map(({ id }) => id))];
+  const errorCode = await store(call, { kind: "delete-offsets", group: groupId, partitions });
+  return errorCode === ERROR.none ? { topics } : { errorCode };
+}

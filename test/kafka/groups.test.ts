@@ -1,0 +1,251 @@
+// The handlers of Kafka's group APIs with a real node in virtual time. Requests and responses pass
+// through the codecs.
+
+import { expect, test } from "vitest";
+import { decodeTopicLists, encodeTopicLists } from "../../src/base/consumer-protocol.ts";
+import { decodeGroupChange, encodeGroupChange, type GroupChange } from "../../src/base/groups.ts";
+import { Prng } from "../../src/base/prng.ts";
+import type { Call } from "../../src/kafka/broker/handler.ts";
+import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
+import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
+import * as APIS from "../../src/kafka/protocol/group-apis.ts";
+import {
+  decodeResponse,
+  encodeRequest,
+  encodeResponse,
+  readRequest,
+  readRequestHeader,
+} from "../../src/kafka/protocol/messages.ts";
+import type { Api, GivenOf } from "../../src/kafka/protocol/schema.ts";
+import { Reader } from "../../src/kafka/protocol/wire.ts";
+import { Caller } from "../../src/service/caller.ts";
+import { loneService } from "../service/lone-service.ts";
+
+const root = new Caller("root");
+const SHARE = new Map([["wages", [0, 1]]]);
+const metadata = encodeTopicLists("subscription", SHARE);
+const assignment = encodeTopicLists("assignment", SHARE);
+const TERMS = {
+  groupId: "g",
+  sessionTimeoutMs: 10_000,
+  protocolType: "consumer",
+  protocols: [{ name: "range", metadata }],
+};
+const unframed = (parts: readonly Uint8Array[]) => Buffer.concat(parts).subarray(4);
+
+async function start(level?: number) {
+  const { service, run } = loneService(["group/g", "topic/open"], level);
+  const prng = new Prng("members");
+  for (const name of ["open", "wages"])
+    await run(service.topics.create(root, { name, partitions: 2, settings: {} }));
+  const ask = async <Of extends Api>(
+    api: Of,
+    request: GivenOf<Of["request"]>,
+    { version = api.versions[1], subject = "root" } = {},
+  ) => {
+    const header = { version, correlationId: 1, clientId: "app" };
+    const reader = new Reader(unframed(encodeRequest(api, header, request)));
+    readRequestHeader(reader);
+    const call: Partial<Call> = {
+      ...header,
+      service,
+      caller: new Caller(subject),
+      clientHost: "127.0.0.1",
+      random: () => prng.uint32(),
+    };
+    const reply = await run(
+      HANDLERS.find((each) => each.api === api)?.handle(
+        readRequest(reader, api, version),
+        call as Call,
+      ),
+    );
+    return decodeResponse(api, version, unframed(encodeResponse(api, header, reply))).response;
+  };
+  /** A static member that has its assignment. */
+  const enter = async () => {
+    const { memberId, generationId } = await ask(APIS.JoinGroup, {
+      ...TERMS,
+      groupInstanceId: "one",
+    });
+    const me = {
+      groupId: "g",
+      groupInstanceId: "one",
+      memberId,
+      generationId,
+      generationIdOrMemberEpoch: generationId,
+    };
+    await ask(APIS.SyncGroup, { ...me, assignments: [{ memberId, assignment }] }, { version: 4 });
+    return me;
+  };
+  const commit = async (
+    by: object,
+    name: string,
+    partitions: readonly object[] = [{}],
+    subject = "root",
+  ) => {
+    const { topics } = await ask(
+      APIS.OffsetCommit,
+      { groupId: "g", ...by, topics: [{ name, partitions }] },
+      { subject },
+    );
+    return topics[0]?.partitions.map(({ errorCode }) => errorCode);
+  };
+  const fetch = async (subject = "root") =>
+    (await ask(APIS.OffsetFetch, { groups: [{ groupId: "g", topics: null }] }, { subject }))
+      .groups[0]?.topics;
+  const describe = async (subject = "root") =>
+    (await ask(APIS.DescribeGroups, { groups: ["g"] }, { subject })).groups[0];
+  return { service, run, ask, enter, commit, fetch, describe };
+}
+
+test("both APIs show a classic group, from its first member to its deletion", async () => {
+  const { service, run, ask, enter, describe } = await start();
+  const me = await enter();
+  expect(await describe()).toMatchObject({
+    groupState: "Stable",
+    protocolData: "range",
+    members: [{ clientId: "app", clientHost: "/127.0.0.1", memberAssignment: assignment }],
+  });
+  expect(
+    await run(service.groups.list(root, { name: "g", consistency: "local", from: null })),
+  ).toMatchObject({
+    groups: [
+      { topics: ["wages"], members: [{ id: me.memberId, partitions: [{ id: 3 }, { id: 4 }] }] },
+    ],
+  });
+  const remove = async () =>
+    (await ask(APIS.DeleteGroups, { groupsNames: ["g"] })).results[0]?.errorCode;
+  expect(await remove()).toBe(ERROR.nonEmptyGroup);
+  await ask(APIS.LeaveGroup, { groupId: "g", members: [{ groupInstanceId: "one" }] });
+  expect((await ask(APIS.ListGroups, { statesFilter: ["EMPTY"] })).groups).toMatchObject([
+    { groupId: "g", protocolType: "consumer" },
+  ]);
+  expect([await remove(), await remove()]).toEqual([0, ERROR.groupIdNotFound]);
+  expect(await describe()).toMatchObject({ groupState: "Dead" });
+});
+
+test("Kafka's tools see the partitions of Cairn's consumers, which Kafka's cannot join", async () => {
+  const { service, run, ask, describe } = await start();
+  const me = { group: "g", member: "m", instance: "" };
+  await run(
+    service.groups.join(root, {
+      ...me,
+      topics: ["wages"],
+      sessionTimeoutMs: 9000,
+      rebalanceTimeoutMs: 9000,
+    }),
+  );
+  const share = async () =>
+    decodeTopicLists(
+      "assignment",
+      (await describe())?.members[0]?.memberAssignment ?? new Uint8Array(),
+    );
+  await expect.poll(share, { interval: 1 }).toEqual(SHARE);
+  expect((await ask(APIS.JoinGroup, TERMS)).errorCode).toBe(ERROR.inconsistentGroupProtocol);
+});
+
+test("a restarted static member does not assign, and fences the commits of its predecessor", async () => {
+  const { ask, enter, commit } = await start();
+  const former = await enter();
+  const restart = (version: number) =>
+    ask(APIS.JoinGroup, { ...TERMS, groupInstanceId: "one" }, { version });
+  expect(await restart(5)).toMatchObject({ generationId: 1, leader: former.memberId, members: [] });
+  expect(await restart(9)).toMatchObject({ generationId: 1, skipAssignment: true });
+  expect(await commit(former, "wages")).toEqual([ERROR.fencedInstanceId]);
+  expect(await commit({}, "wages")).toEqual([ERROR.unknownMemberId]);
+});
+
+test("each offset has its own result, and can be deleted unless a member has its topic", async () => {
+  const { ask, enter, commit, fetch } = await start();
+  const me = await enter();
+  const stored = { partitionIndex: 0, committedOffset: 7, committedLeaderEpoch: 0 };
+  const wrong = [{ partitionIndex: 1, committedMetadata: "x".repeat(5000) }, { partitionIndex: 2 }];
+  expect(await commit(me, "wages", [stored, ...wrong])).toEqual([
+    0,
+    ERROR.offsetMetadataTooLarge,
+    ERROR.unknownTopicOrPartition,
+  ]);
+  await commit(me, "open");
+  const topics = ["open", "wages"].map((name) => ({ name, partitions: [{}] }));
+  const deleted = await ask(APIS.OffsetDelete, { groupId: "g", topics });
+  expect(deleted.topics.map(({ partitions }) => partitions[0]?.errorCode)).toEqual([
+    0,
+    ERROR.groupSubscribedToTopic,
+  ]);
+  expect(await fetch()).toMatchObject([{ name: "wages", partitions: [stored] }]);
+  await commit(me, "wages", [{ committedOffset: -1 }]);
+  expect(await fetch()).toEqual([]);
+});
+
+test("a client needs rights for the group and for each topic", async () => {
+  const { ask, enter, commit, fetch, describe } = await start();
+  const me = await enter();
+  await commit(me, "wages");
+  expect(await commit({ groupId: "h" }, "open")).toEqual([0]);
+  expect(await commit({ groupId: "h" }, "open", [{}], "clerk")).toEqual([
+    ERROR.groupAuthorizationFailed,
+  ]);
+  for (const name of ["wages", "missing"])
+    expect(await commit(me, name, [{}], "clerk")).toEqual([ERROR.topicAuthorizationFailed]);
+  expect(await fetch("clerk")).toEqual([]);
+  expect((await describe("clerk"))?.members[0]?.memberMetadata).toHaveLength(0);
+  expect((await ask(APIS.ListGroups, {}, { subject: "clerk" })).groups).toMatchObject([
+    { groupId: "g" },
+  ]);
+});
+
+test.each([
+  [{ groupId: "" }, ERROR.invalidGroupId],
+  [{ sessionTimeoutMs: 1 }, ERROR.invalidSessionTimeout],
+  [{ protocols: [] }, ERROR.inconsistentGroupProtocol],
+  [{ protocols: [{ name: "" }] }, ERROR.invalidRequest],
+  [{ memberId: "stranger" }, ERROR.unknownMemberId],
+  [
+    { protocols: [{ name: "range", metadata: new Uint8Array(5 << 20) }] },
+    ERROR.groupMaxSizeReached,
+  ],
+])("a wrong join is refused, and the group stays usable (%#)", async (wrong, errorCode) => {
+  const { ask, enter } = await start();
+  expect(await ask(APIS.JoinGroup, { ...TERMS, ...wrong }, { version: 3 })).toMatchObject({
+    errorCode,
+  });
+  expect(await enter()).toMatchObject({ generationId: 1 });
+});
+
+test("nothing is stored before all members can read it", async () => {
+  const { ask, commit } = await start(0);
+  expect((await ask(APIS.JoinGroup, TERMS)).errorCode).toBe(ERROR.coordinatorNotAvailable);
+  expect(await commit({}, "open")).toEqual([ERROR.coordinatorNotAvailable]);
+});
+
+test("the entries of feature level 1 are read as they were written, and not if cut off", () => {
+  const classic = { clientId: "app", host: "/::1", protocols: TERMS.protocols, assignment };
+  const member = {
+    id: "m",
+    instance: null,
+    sessionTimeoutMs: 1,
+    rebalanceTimeoutMs: 2,
+    since: 1,
+    topics: ["a"],
+    partitions: [3],
+    classic,
+  };
+  const offset = { partition: 1, offset: 2, metadata: "" };
+  const changes = [
+    {
+      kind: "generation",
+      generation: { number: 1, protocol: { type: "t", name: "n" }, members: [member] },
+    },
+    {
+      kind: "generation",
+      generation: { number: 2, protocol: null, members: [], former: { type: "t", topics: ["a"] } },
+    },
+    { kind: "commit", by: null, offsets: [offset, { ...offset, leaderEpoch: 0 }] },
+    { kind: "delete-offsets", partitions: [4, 1] },
+  ].map((change) => ({ group: "g", ...change }) as unknown as GroupChange);
+  for (const change of changes) {
+    const bytes = encodeGroupChange(change);
+    expect(decodeGroupChange(bytes)).toEqual(change);
+    for (const end of bytes.keys()) expect(decodeGroupChange(bytes.subarray(0, end))).toBeNull();
+  }
+});
