@@ -33,6 +33,9 @@ export class SlowLog {
   wasFull = false;
   /** Whether peers can repair the log. */
   hasPeers = false;
+  overrides: Partial<LogOptions> = {};
+  /** Called after each operation that has changed the disk. */
+  afterChange: (() => void) | null = null;
 
   constructor(prng: Prng, stepped: (outputs: readonly LogOutput[]) => void) {
     this.disk = new SimDisk(this.#timeline, SPEED, prng.fork("disk"), WITNESS);
@@ -43,14 +46,17 @@ export class SlowLog {
 
   /** Begins to open the directory with a new log. */
   start(prng: Prng): void {
-    this.options = { ...drawOptions(prng), ...(this.hasPeers && PEERS) };
+    this.options = { ...drawOptions(prng), ...(this.hasPeers && PEERS), ...this.overrides };
     this.log = new Log(this.options);
     this.wasFull = false;
     this.disk.free();
     this.disk.slowFiles = prng.pick([".store", ".store", ".index", ".topics", ".tmp"]);
     this.disk.slowdown = prng.pick([1, 20]);
     this.disk.attach({
-      diskDone: (opId, result) => this.step({ kind: "disk-done", opId, result }),
+      diskDone: (opId, result) => {
+        this.step({ kind: "disk-done", opId, result });
+        if (result.kind === "done") this.afterChange?.();
+      },
     });
     this.step({ kind: "open" });
   }

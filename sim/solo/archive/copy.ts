@@ -1,0 +1,160 @@
+// One copy of the log in the archive's fuzzer, with the checks of what it serves.
+
+import { equalBytes } from "../../../src/base/encoding/bytes.ts";
+import { type Entry, type LogWrite, spanOf } from "../../../src/base/entry.ts";
+import type {
+  LogIndex,
+  Offset,
+  PartitionId,
+  Term,
+  WallMs,
+  WriteId,
+} from "../../../src/base/ids.ts";
+import { NO_INDEX } from "../../../src/base/ids.ts";
+import type { Prng } from "../../../src/base/prng.ts";
+import type { Log } from "../../../src/log/log.ts";
+import type { LogBase, LogEvent, LogOutput, LogRead, ReadFrom } from "../../../src/log/protocol.ts";
+import { demand, demandSame } from "../expectations.ts";
+import { decodeState, hardStateOf } from "../log/log-model.ts";
+import { SlowLog } from "../log/slow-log.ts";
+import { ALL_PARTITIONS, COMPACTED, type History, valuesIn } from "./history.ts";
+
+type Question<Event = LogEvent> = Event extends { readId: number } ? Omit<Event, "readId"> : never;
+
+export class Copy {
+  readonly host: SlowLog;
+  readonly #history: History;
+  readonly #prng: Prng;
+  readonly #answers = new Map<number, LogRead | LogBase>();
+  #lastId = 0;
+  /** A restart must not go back behind this entry. */
+  promised = NO_INDEX;
+  /** Whether archive files were harmed, so that reads may be refused. */
+  isHarmed = false;
+  hasCheckpoint = false;
+
+  constructor(history: History, prng: Prng) {
+    this.#history = history;
+    this.#prng = prng;
+    this.host = new SlowLog(prng, (outputs) => this.#stepped(outputs));
+    this.host.overrides = {
+      startsIn: (state) => history.startsAt(decodeState(state).index),
+      incomingBytesMax: 1024,
+    };
+  }
+
+  get log(): Log {
+    return this.host.log;
+  }
+
+  get end(): LogIndex {
+    return this.log.status().end.index;
+  }
+
+  #stepped(outputs: readonly LogOutput[]): void {
+    for (const { refused, poisoned, reads, bases, received, persisted } of outputs) {
+      demand((refused ?? poisoned) === null, "the log keeps working", refused, poisoned);
+      for (const answer of [...reads, ...bases]) this.#answers.set(answer.readId, answer);
+      if (received.some(({ kind }) => kind === "whole")) this.hasCheckpoint = true;
+      if (persisted !== null) this.promised = this.log.durableIndex;
+    }
+  }
+
+  open(): void {
+    this.host.start(this.#prng);
+    this.host.drain();
+    demand(this.end >= this.promised, "durable entries survive", this.end, this.promised);
+  }
+
+  write(parts: Partial<LogWrite>): void {
+    const empty = { hardState: hardStateOf(1 as Term), truncateFrom: null, entries: [] };
+    this.host.step({
+      kind: "write",
+      write: { writeId: ++this.#lastId as WriteId, ...empty, ...parts },
+    });
+  }
+
+  /** Other work of the log goes on until the answer comes. */
+  ask(question: Question): LogRead | LogBase {
+    const readId = ++this.#lastId;
+    this.host.step({ ...question, readId });
+    while (!this.#answers.has(readId) && this.host.disk.isBusy) this.host.work(1);
+    if (!this.#answers.has(readId)) this.host.settle();
+    const answer = this.#answers.get(readId);
+    demand(answer !== undefined, "every request is answered", question.kind);
+    this.#answers.delete(readId);
+    return answer;
+  }
+
+  /** Null if damage prevents the read. */
+  read(
+    from: ReadFrom,
+    lastIndex: LogIndex = this.end,
+  ): Extract<LogRead, { kind: "entries" }> | null {
+    const read = this.ask({
+      kind: "read",
+      from,
+      lastIndex,
+      bytesMax: this.#prng.pick([1, 900, 1e6, 1e6]),
+    });
+    demand(read.kind === "entries" || this.isHarmed, "a read of intact files succeeds", from, read);
+    if (read.kind !== "entries") return null;
+    for (const { index, frame } of read.entries) {
+      demand(
+        equalBytes(frame, (this.#history.entries[index - 1] as Entry).frame),
+        "a frame is unchanged",
+        index,
+      );
+    }
+    return read;
+  }
+
+  checkAll(): void {
+    const entries: Entry[] = [];
+    for (let after = NO_INDEX; after < this.end; ) {
+      const read = this.read({ kind: "kept", after });
+      if (read === null) return;
+      demand(read.through !== undefined && read.through > after, "a read makes progress", after);
+      entries.push(...read.entries);
+      after = read.through;
+    }
+    for (const id of ALL_PARTITIONS) this.#compare(id, entries);
+  }
+
+  checkPartition(partition: PartitionId): void {
+    const entries: Entry[] = [];
+    const last = spanOf(this.#history.keptOf(partition, this.end).at(-1) ?? ({} as Entry));
+    let offset = this.#history.startsAt(this.end)(partition) as Offset;
+    while (last !== null && offset < last.offset + last.count) {
+      const read = this.read({ kind: "partition", partition, offset, since: NO_INDEX });
+      if (read === null) return;
+      const span = read.entries.map(spanOf).findLast((each) => each?.id === partition);
+      if (span == null) break;
+      entries.push(...read.entries);
+      offset = (span.offset + span.count) as Offset;
+    }
+    this.#compare(partition, entries);
+  }
+
+  checkTime(partition: PartitionId): void {
+    const kept = this.#history.keptOf(partition, this.end);
+    if (kept[0] === undefined) return;
+    const at = (this.#prng.pick(kept).timestamp + this.#prng.below(2)) as WallMs;
+    const older = this.#history.entries
+      .slice(0, this.end)
+      .findLast(({ timestamp }) => timestamp < at);
+    const read = this.read({ kind: "partition-time", partition, at, since: kept[0].index });
+    const due = kept.find(({ index }) => index > (older?.index ?? 0));
+    if (read !== null)
+      demandSame("the first entry of a time", read.entries[0]?.index ?? 0, due?.index ?? 0);
+  }
+
+  /** No record is missing, and no deleted key is back. */
+  #compare(id: PartitionId, entries: readonly Entry[]): void {
+    const [own, due] = [entries, this.#history.entries].map((all) => {
+      const kept = this.#history.keptOf(id, this.end, all);
+      return (id === COMPACTED ? valuesIn(kept) : kept.map(({ index }) => index)).join();
+    });
+    demand(own === due, "a partition has exactly its records", id, own, due);
+  }
+}
