@@ -39,7 +39,7 @@ export class ConsumerGroup {
   readonly #finishers: Map<number, Member>[] = [];
   readonly #ends: number[] = [];
   /** By partition: who got the last batch. */
-  readonly #holders: { readonly member: Member; readonly lost: AbortSignal }[] = [];
+  readonly #holders: { readonly member: Member; readonly lost: AbortSignal | null }[] = [];
   /** Ends the loops of the members. */
   readonly #loops = new Set<AbortController>();
   #isDone = false;
@@ -117,7 +117,7 @@ export class ConsumerGroup {
     try {
       for await (const batch of batches) {
         this.#checkBatch(environment, batch);
-        if (watchesLost) this.#checkHolder(environment, member, batch);
+        this.#checkHolder(environment, member, batch.partition, watchesLost ? batch.lost : null);
         if (!context.isClosing) await this.#work(environment, planned, isFirst ? line : null);
         isFirst = false;
         if (loop.signal.aborted && ends !== "abort") break;
@@ -149,13 +149,18 @@ export class ConsumerGroup {
     if (workMs > 0) await sleep(prng.between(0, workMs));
   }
 
-  #checkHolder(environment: Environment, member: Member, { partition, lost }: GroupBatch): void {
+  #checkHolder(
+    environment: Environment,
+    member: Member,
+    partition: number,
+    lost: AbortSignal | null,
+  ): void {
     const former = this.#holders[partition];
     this.#holders[partition] = { member, lost };
     const first = `${member.name} has got a batch of ${this.#topic}/${partition}`;
-    if (lost.aborted)
+    if (lost?.aborted)
       report(environment, "group-overlaps", first, "it had lost the partition before");
-    if (former === undefined || former.member === member || former.lost.aborted) return;
+    if (former?.lost?.aborted !== false || former.member === member) return;
     report(environment, "group-overlaps", first, `${former.member.name} still holds the partition`);
   }
 

@@ -520,6 +520,9 @@ const OCCURRED: Readonly<
   "consumer-finishes-a-lost-partition": ({ library }) => {
     expect(library.faults).toContain("unknown-member");
   },
+  "consumers-hang-and-are-cut-off": ({ library }) => {
+    expect(library.faults).toContain("unknown-member");
+  },
   "static-consumer-restarts-during-a-failover": ({ library }) => {
     expect(library.faults).toContain("instance-replaced");
   },
