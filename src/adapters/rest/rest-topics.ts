@@ -73,7 +73,11 @@ async function topicOf(
   const text = query.get("partition");
   const partition = text === null ? null : numberOf("partition", text);
   if (isFault(partition)) return partition;
-  const answer = await service.topics.list(caller, { name, consistency: "local" });
+  let answer = await service.topics.list(caller, { name, consistency: "local" });
+  if (answer.kind === "topics" && answer.topics[0]?.partitions[partition ?? 0] === undefined) {
+    // This member may not know yet that the topic has got more partitions.
+    answer = await service.topics.list(caller, { name, consistency: "linearizable" });
+  }
   if (answer.kind === "fault") return answer.fault;
   const [topic] = answer.topics;
   return topic === undefined ? { code: "unknown-topic", topic: name } : { topic, partition };
