@@ -190,6 +190,7 @@ export class GroundTruth extends Checker implements Durability {
     // A node that stopped cleanly did not crash, so its end is handled now.
     if (node.life > 1 && !this.#down.has(node.name)) this.#wentDown(node);
     this.#down.delete(node.name);
+    this.topicAnswers.started(node.name, node.isRolledBack || node.disk.hasLied);
   }
 
   nodeCrashed(node: Computer): void {

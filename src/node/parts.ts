@@ -102,6 +102,7 @@ export function buildParts(
     comparison,
     new Scrub(options, replica),
     entryRepair,
+    replica.staleKeys,
     ...transfer.duties,
     new Refill(replica, links, timeout, options.refillBytesMax),
     new LostTrims(replica, links, output, timeout),

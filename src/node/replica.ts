@@ -59,6 +59,7 @@ import { FOUNDING_TERM, foundingEntry } from "./replica/first-entry.ts";
 import { diskPatienceOf, logOptionsOf } from "./replica/options.ts";
 import { Pending, type Then } from "./replica/pending.ts";
 import { uncommittedBytesMaxOf } from "./replica/reserve.ts";
+import { StaleKeys } from "./replica/stale-keys.ts";
 import type { LogView, Storage } from "./replica/storage.ts";
 import { SyncTimes } from "./replica/sync-times.ts";
 import { Trims } from "./replica/trims.ts";
@@ -96,6 +97,7 @@ export interface ReplicaListener {
 
 export class Replica implements Storage {
   readonly checkpoints: Checkpoints;
+  readonly staleKeys: StaleKeys;
   readonly trims: Trims = new Trims(this);
   /** Whether a user's own state machine applies the log. */
   readonly hasMachine: boolean;
@@ -157,6 +159,7 @@ export class Replica implements Storage {
     const repair = { mayRepairOnline, replaysRecords: hasMachine };
     this.#log = new Log(logOptionsOf(options, instanceId, repair));
     const taken = () => listener.checkpointTaken();
+    this.staleKeys = new StaleKeys(this, options.cleanAfter);
     this.checkpoints = new Checkpoints(this, options.segmentBytesMax, taken);
   }
 

@@ -3,6 +3,7 @@
 // back.
 
 import type { ClientRequest } from "../../../src/base/client-requests.ts";
+import { nameOf } from "../../../src/base/cluster-members.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { Entry, EntryHead } from "../../../src/base/entry.ts";
 import { type Instant, type LogIndex, millis, type NodeId } from "../../../src/base/ids.ts";
@@ -70,6 +71,10 @@ export class CompactedTopics {
   readonly #received = new Map<NodeId, Set<LogIndex>>();
   /** The newest checkpoint that each node ever wrote. */
   readonly #checkpoints = new Map<NodeId, LogIndex>();
+  /** Tombstones that an answer has lacked while no later record had their key. */
+  readonly #dropped = new Set<Placed>();
+  /** Nodes that cannot know which tombstones were dropped without them. */
+  readonly #unaware = new Set<NodeId>();
   readonly #now: () => Instant;
 
   constructor(committed: CommittedLog, now: () => Instant) {
@@ -99,6 +104,21 @@ export class CompactedTopics {
       const known = this.#received.get(node) ?? new Set<LogIndex>();
       this.#received.set(node, known.add(index));
     }
+  }
+
+  /** A node starts. It forgets that it was added again, and its disk may have gone back in time. */
+  started(node: NodeId, isDiskOlder: boolean): void {
+    if (isDiskOlder || this.#wasRemoved(node, 0)) this.#unaware.add(node);
+  }
+
+  /** Whether the node was no member at the entry `index`, or at a later one. */
+  #wasRemoved(node: NodeId, index: number): boolean {
+    for (const { control, index: at } of this.#committed.heads.toReversed()) {
+      if (control?.kind !== "membership") continue;
+      if (!control.membership.members.some(({ id }) => nameOf(id) === node)) return true;
+      if (at <= index) break;
+    }
+    return false;
   }
 
   /** A node has written a checkpoint, and may compact its log by all entries up to `index`. */
@@ -151,12 +171,25 @@ export class CompactedTopics {
         const first = `offset ${offset} of ${describePartition(partition)} is younger than ${fetched.compactAfterMs} ms`;
         return { property: "compaction-keeps", facts: [first, "an answer does not have it"] };
       }
+      if (placed?.isDeletion && offset >= goneBefore && byKey.get(placed.key)?.at(-1) === placed)
+        this.#dropped.add(placed);
       const isEarlier = placed !== null && placed.batch.index < until;
       const known = Math.min(lastFor(placed), until);
       if (isEarlier && this.#mayMiss(byKey, placed, known, tombstoneMs)) continue;
       const first = `nothing replaces offset ${offset} of ${describePartition(partition)}`;
       const facts = [first, `an answer from offset ${from} to ${end} does not have it`] as const;
       return { property: "compaction-keeps", facts };
+    }
+    for (const offset of this.#dropped.size > 0 ? present : []) {
+      const tombstone = byKey.get(records[offset]?.key ?? "")?.at(-1);
+      if (tombstone === undefined || offset >= tombstone.offset || offset < goneBefore) continue;
+      if (!this.#dropped.has(tombstone) || until < Infinity) continue;
+      if (this.#unaware.has(node) || this.#wasRemoved(node, last)) continue;
+      const first = `a member has dropped the tombstone at offset ${tombstone.offset} of ${describePartition(partition)}`;
+      return {
+        property: "key-stays-deleted",
+        facts: [first, `${node} still serves its value at ${offset}`],
+      };
     }
     const all = this.#allRead(partition, fetched, present, end);
     if (all === null) return null;

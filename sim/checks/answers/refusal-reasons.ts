@@ -172,6 +172,8 @@ export class RefusalReasons extends Checker {
   #contradictMending({ request }: Open, life: Life, node: Computer): string | null {
     // A node that is behind may lack records of topics.
     if (request.kind === "fetch" && request.topic !== undefined) return null;
+    // The frames of a snapshot become readable a moment after its state.
+    if (request.kind.startsWith("fetch") && life.hasSnapshot) return null;
     // The leader may have removed these records because of entries after the backup's end.
     if (request.kind === "begin-backup" && (life.hasCompacted || life.hasSnapshot)) return null;
     return this.#mayBeIncomplete(node) ? null : "its log is complete";

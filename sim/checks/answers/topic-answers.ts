@@ -69,6 +69,10 @@ export class TopicAnswers {
     this.#compacted.asked(request);
   }
 
+  started(node: NodeId, isDiskOlder: boolean): void {
+    this.#compacted.started(node, isDiskOlder);
+  }
+
   /** Whether compaction may have removed all records of a batch. */
   isReplaced(partition: PartitionModel, batch: TopicBatch): boolean {
     // The gaps stay when a topic is no longer compacted.

@@ -113,6 +113,7 @@ interface Job {
 export interface CompactedLog
   extends Pick<Replica, "state" | "self" | "isBehind" | "read" | "propose"> {
   readonly raft: Pick<Raft, "role" | "leader"> | null;
+  readonly staleKeys?: Pick<Replica["staleKeys"], "has">;
 }
 
 export class Compacting {
@@ -209,7 +210,8 @@ export class Compacting {
       changes > 0 &&
       changes >= found.keys * (1 - waited / WAIT_FOR_KEYS) &&
       changes >= (this.#sizes.compactRecordsMin ?? RECORDS_MIN) * (1 - waited / WAIT_FOR_RECORDS);
-    if (!isEnough && rest === null) return null;
+    const isUrgent = known.through < upTo && this.#replica.staleKeys?.has(id) === true;
+    if (!isEnough && !isUrgent && rest === null) return null;
     const from = Math.max(rest?.from ?? 0, startOffset) as Offset;
     const unread = { end: from, lastIndex: NO_INDEX, lastRead: NO_INDEX };
     return { id, topic, from, deletionsBefore, ...unread, state: "reading" };

@@ -12,6 +12,7 @@ import type { Replica } from "../replica.ts";
 /** What a fetch needs of this node's replica. */
 export interface FetchSource extends Pick<Replica, "read" | "isBehind"> {
   readonly log: { readonly origin: { readonly index: LogIndex } };
+  readonly staleKeys?: { has(id: PartitionId): boolean };
   readonly state: {
     readonly committed: { readonly index: LogIndex };
     readonly topics: Pick<TopicState, "committedPartition">;
@@ -79,6 +80,8 @@ export class PartitionScan {
     const found = this.find();
     if ("code" in found) return found;
     if (read.kind === "failed") return this.#failed(read.fault, found);
+    if (found.isCompacted && this.#source.staleKeys?.has(found.id))
+      return { code: "not-serving", state: "mending" };
     const { startOffset, endOffset } = found;
     const from = this.#skipTrimmed(this.#from ?? startOffset, found);
     // A trim may have been committed during the read.

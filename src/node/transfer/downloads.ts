@@ -16,6 +16,7 @@ import {
 import type { Prng } from "../../base/prng.ts";
 import type { ArchiveSummary, IndexRange } from "../../log/archive/summary.ts";
 import type { Checkpoint } from "../../log/format/checkpoint.ts";
+import { startsIn } from "../../state/starts.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Links } from "../peers/links.ts";
@@ -84,8 +85,16 @@ export class Downloads implements Duty {
   }
 
   /** Fetches the frames that belong to the leader's checkpoint at `at`. */
-  fetchSnapshot(now: Instant, from: MemberId, { at }: Checkpoint, ended: DownloadEnded): void {
+  fetchSnapshot(
+    now: Instant,
+    from: MemberId,
+    { at, state }: Checkpoint,
+    ended: DownloadEnded,
+  ): void {
     const { replica } = this.#context;
+    if (replica.log.room === "full" || this.#last?.lackedRoom === true) {
+      replica.stepLog(now, { kind: "free", at: at.index, startOf: startsIn(state) });
+    }
     const cluster = (replica.founding ?? this.#links.foundingOf(from))?.id ?? "";
     const target = () => ({ kind: "snapshot", at, cluster }) as const;
     const range = { after: NO_INDEX, last: at.index };
