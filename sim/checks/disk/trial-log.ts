@@ -45,6 +45,10 @@ export class TrialLog extends QuickLog {
       if (mayFail && read.fault.code !== "offset-out-of-range") return;
       throw new Contradiction(`${asked} fails: ${JSON.stringify(read.fault)}`);
     }
+    // `entries` has no archived ones, and those may have the same time.
+    const [first] = read.entries;
+    const isArchived = first !== undefined && first.index < (entries[0]?.index ?? 0);
+    if (isArchived && "at" in from && first.timestamp >= from.at) return;
     const readable = kept.filter(({ index }) => index <= lastIndex);
     const expected = answerOf(readable, from).slice(0, Math.max(1, read.entries.length));
     const isRight =
