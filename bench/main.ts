@@ -55,6 +55,10 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     what: "consumer groups at their limits: the leader's longest steps",
     load: async () => sized((await import("./groups.ts")).runGroupsBench),
   },
+  partitions: {
+    what: "appends over many partitions, and a consumer of thousands, on three agents",
+    load: async () => sized((await import("./partitions.ts")).runPartitionsBench),
+  },
   sim: {
     what: "the simulator: simulated time and events per second, what seeds take, memory",
     load: async () => (await import("./sim-process.ts")).runSimBench,

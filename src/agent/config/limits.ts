@@ -30,7 +30,7 @@ export const LIMITS = {
   "age-ms": { standard: 0, low: 0, high: 604_800_000 },
   /** Calls in progress per connection. */
   calls: { standard: 1024, low: 1, high: 65_536 },
-  /** Requests in progress, including streams that wait at the end of the log. */
+  /** Requests in progress. As many readers again may wait for records. */
   requests: { standard: 8192, low: 1, high: 1_000_000 },
   /** Size of the appends in progress. */
   "append-bytes": { standard: 64 * MIB, low: 64 * KIB, high: 4 * GIB },
