@@ -87,7 +87,10 @@ export async function onBed<Result>(
       etcd = await EtcdCluster.start(tool.program, data, certificates, pems);
     } else etcd = tool;
     const etcdVersion = tool.kind === "tool" ? tool.version : "";
-    const library = await import(new URL("cairn.js", pathToFileURL(mainFile)).href);
+    // Builds keep the library in different places.
+    const manifest = new URL("../../package.json", pathToFileURL(mainFile));
+    const { exports } = JSON.parse(readFileSync(manifest, "utf8"));
+    const library = await import(new URL(exports["."].default, manifest).href);
     return await measure({ folder, pems, cairn, etcd, etcdVersion, library });
   } finally {
     killAll();

@@ -15,7 +15,10 @@ const RECORDS = [{ value: "x" }];
 async function begin() {
   const denied = new Set<string>();
   const allows = (_: string, object: string, action: string) => !denied.has(`${action} ${object}`);
-  const { node, service } = await servers.start("n1", { authorizer: { allows }, service: { requestsMax: 2000 } });
+  const { node, service } = await servers.start("n1", {
+    authorizer: { allows },
+    service: { requestsMax: 2000 },
+  });
   const client = servers.client({ attemptTimeoutMs: 60_000 });
   for (const name of ["a", "b", "c"]) await client.createTopic(name);
   const append = (name: string) => client.topic(name).append(RECORDS);
@@ -23,12 +26,14 @@ async function begin() {
   const seen: string[] = [];
   const stream = service.fetchStream(new Caller("root"), {
     write: (results) => {
-      for (const { id, result } of results) seen.push(`${id}:${"code" in result ? result.code : result.batches[0]?.offset}`);
+      for (const { id, result } of results)
+        seen.push(`${id}:${"code" in result ? result.code : result.batches[0]?.offset}`);
       return { bytes: 1, isFull: false };
     },
     ended: () => undefined,
   });
-  const send = (request: Partial<FetchRequest>) => stream.request({ add: [], remove: [], consistency: "local", creditBytes: 0, ...request });
+  const send = (request: Partial<FetchRequest>) =>
+    stream.request({ add: [], remove: [], consistency: "local", creditBytes: 0, ...request });
   const take = async (count: number) => {
     await until(() => seen.length >= count);
     return seen.splice(0);
@@ -36,13 +41,17 @@ async function begin() {
   return { node, client, denied, append, send, take };
 }
 
-const subscriptions = (...topics: string[]) => topics.map((topic, id) => ({ id, topic, partition: 0, topicId: 0, offset: 0, endOffset: null }));
+const subscriptions = (...topics: string[]) =>
+  topics.map((topic, id) => ({ id, topic, partition: 0, topicId: 0, offset: 0, endOffset: null }));
 
 test("a batch that is denied does not fail the others of its call", async () => {
   const { client, denied, append } = await begin();
   await Promise.all(["a", "b"].map(append));
   denied.add("produce topic/b");
-  expect(await Promise.all([append("a"), errorOf(append("b"))])).toMatchObject([[{ offset: 1 }], { code: "permission-denied" }]);
+  expect(await Promise.all([append("a"), errorOf(append("b"))])).toMatchObject([
+    [{ offset: 1 }],
+    { code: "permission-denied" },
+  ]);
   expect(await client.topic("b").checkTail()).toBe(1);
 });
 
@@ -94,7 +103,9 @@ test("a reader has one budget for all partitions", async () => {
   const { node, client } = await begin();
   await client.createTopic("wide", { partitions: 100 });
   const wide = client.topic("wide");
-  await wide.append(Array.from({ length: 1000 }, (_, key) => ({ key: `${key}`, value: Buffer.alloc(12_000) })));
+  await wide.append(
+    Array.from({ length: 1000 }, (_, key) => ({ key: `${key}`, value: Buffer.alloc(12_000) })),
+  );
   const records = wide.read();
   await records.next();
   await until(() => node.fetchedBytes > 4_000_000);
@@ -117,15 +128,29 @@ test("a following read warns when no server answers", async () => {
   await (await servers.start("n1")).kill();
   const records = servers.client({ timeoutMs: 50 }).read({ follow: true });
   void records.next();
-  expect(await new Promise((resolve) => process.once("warning", resolve))).toMatchObject({ code: "CAIRN_READ_STALLED" });
+  expect(await new Promise((resolve) => process.once("warning", resolve))).toMatchObject({
+    code: "CAIRN_READ_STALLED",
+  });
   await records.return();
 });
 
 test("the server takes turns by topic, but never for a request that may be repeated", () => {
   const places = new AppendPlaces();
-  const plain: AppendRequest = { records: [], gzip: null, producerId: 0, epoch: 0, sequence: 0, expectedEndOffset: null, fencingToken: null };
-  const placeOf = (name: string, more = {}) => places.of({ ...plain, topic: { name, partition: null }, ...more });
+  const plain: AppendRequest = {
+    records: [],
+    gzip: null,
+    producerId: 0,
+    epoch: 0,
+    sequence: 0,
+    expectedEndOffset: null,
+    fencingToken: null,
+  };
+  const placeOf = (name: string, more = {}) =>
+    places.of({ ...plain, topic: { name, partition: null }, ...more });
   expect(places.of(plain)).toBe(DEFAULT_PLACE);
-  expect([..."abab"].map((name) => placeOf(name))).toMatchObject([0, 0, 1, 1].map((hash) => ({ hash })));
-  for (const more of [{ producerId: 7 }, { expectedEndOffset: 0 }, { fencingToken: "w" }]) expect(placeOf("a", more)).toMatchObject({ hash: 0 });
+  expect([..."abab"].map((name) => placeOf(name))).toMatchObject(
+    [0, 0, 1, 1].map((hash) => ({ hash })),
+  );
+  for (const more of [{ producerId: 7 }, { expectedEndOffset: 0 }, { fencingToken: "w" }])
+    expect(placeOf("a", more)).toMatchObject({ hash: 0 });
 });

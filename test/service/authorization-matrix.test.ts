@@ -86,7 +86,7 @@ const METHODS: Readonly<Record<string, readonly [request: object, row: Row]>> = 
   "/cairn.v1.Log/AppendStream": [{ records: [{ value: base64("x") }] }, TO_PRODUCE],
   // Each partition is checked by itself (test/client/many-partitions.test.ts).
   "/cairn.v1.Log/AppendBatches": [{}, TO_DESCRIBE],
-  "/cairn.v1.Log/Fetch": [{ add: [{ id: 1 }], creditBytes: 1 }, TO_DESCRIBE],
+  "/cairn.v1.Log/Fetch": [{ add: [{ topic: "too long".repeat(50) }] }, TO_DESCRIBE],
   "/cairn.v1.Log/Read": [{ from: { earliest: {} } }, TO_CONSUME],
   "/cairn.v1.Log/ReadStream": [{ from: { earliest: {} } }, TO_CONSUME],
   "/cairn.v1.Log/CommitCursor": [{ name: "mailer", offset: 1 }, TO_CONSUME],

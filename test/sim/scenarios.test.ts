@@ -33,9 +33,11 @@ class LibraryAnswers implements Observer {
     if (answer.kind === "fault") this.faults.push(answer.fault.code);
     if (answer.kind === "group-member" && answer.answer.kind === "assigned")
       this.handovers += answer.answer.givesUp.length;
-    if (answer.kind !== "fetched") return;
-    this.readFrom.push(name);
-    if (answer.entries.some(({ isCompacted }) => isCompacted)) this.compactedReads++;
+    const results =
+      answer.kind === "fetched-partitions" ? answer.parts.map(({ result }) => result) : [answer];
+    const entries = results.flatMap((result) => ("entries" in result ? result.entries : []));
+    if (entries.length > 0) this.readFrom.push(name);
+    if (entries.some(({ isCompacted }) => isCompacted)) this.compactedReads++;
   }
 }
 

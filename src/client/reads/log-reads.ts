@@ -112,12 +112,14 @@ export class LogReads {
       wake();
     };
     const settled = onAbort(signal, end);
-    const add = async (read: PartitionRead) => reader.add(await this.#locate(plan, read, signal));
+    const locate = (read: PartitionRead) => this.#locate(plan, read, signal);
     try {
+      const located: PartitionRead[] = [];
       for (let at = 0; at < reads.length; at += LOOKUPS_MAX) {
-        await Promise.all(reads.slice(at, at + LOOKUPS_MAX).map(add));
+        located.push(...(await Promise.all(reads.slice(at, at + LOOKUPS_MAX).map(locate))));
       }
-      discover?.(add, over.signal);
+      for (const read of located) reader.add(read);
+      discover?.(async (read) => reader.add(await locate(read)), over.signal);
       for (let left = plan.limit; left > 0; ) {
         if (isAborted(signal)) throw aborted(signal);
         const polled = reader.poll(Math.min(left, BLOCK_RECORDS_MAX));

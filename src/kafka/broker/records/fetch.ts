@@ -226,7 +226,13 @@ function responseOf(
 ) {
   const partitionIndex = topic.partition;
   if (typeof found === "number")
-    return { partitionIndex, errorCode: found, highWatermark: -1, records: [] };
+    return {
+      partitionIndex,
+      errorCode: found,
+      highWatermark: -1,
+      abortedTransactions: found === ERROR.unknownTopicOrPartition ? [] : null,
+      records: [],
+    };
   if (records.length === 0 && next > fetchOffset) {
     // An empty batch moves the consumer over the gap, so that its position reaches the end.
     const body = encodeKafkaBody([], -1, {

@@ -38,8 +38,9 @@ export function readErrorOf({ code }: Fault): number {
 }
 
 /** A timeout is the only code that tells a client that its batch may be stored. */
-export function writeErrorOf(fault: Fault): number {
-  if (fault.code === "sequence-gap" && fault.expected === 0) return ERROR.unknownProducerId;
+export function writeErrorOf(fault: Fault, producerEpoch = 0): number {
+  if (fault.code === "sequence-gap" && fault.expected === 0 && producerEpoch === 0)
+    return ERROR.unknownProducerId;
   return WRITE_CODES[fault.code] ?? ERROR.requestTimedOut;
 }
 
@@ -70,6 +71,6 @@ export async function isCurrentLeader({ service, caller }: Call): Promise<boolea
 }
 
 /** How far the time of a record may be ahead of the broker's clock. */
-export function aheadMsMax(partition: FoundPartition | null): number {
-  return Number(partition?.settings["kafka.message.timestamp.after.max.ms"] ?? 3_600_000);
+export function aheadMsMax(partition: FoundPartition): number {
+  return Number(partition.settings["kafka.message.timestamp.after.max.ms"] ?? 3_600_000);
 }

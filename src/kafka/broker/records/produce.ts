@@ -10,6 +10,7 @@ import {
   type CheckedKafkaBatch,
   COMPRESSION,
   checkKafkaBatch,
+  readKafkaRecords,
   writeKafkaHead,
 } from "../../../base/kafka-batch.ts";
 import { DESCRIBE, topicNeed } from "../../../service/access.ts";
@@ -29,6 +30,7 @@ interface Result {
   baseOffset: number;
   logAppendTimeMs: number;
   logStartOffset: number;
+  recordErrors?: readonly { readonly batchIndex: number }[];
 }
 
 type Refusal = readonly [errorCode: number, message: string | null];
@@ -42,6 +44,8 @@ const BATCH_ERRORS = {
 const LOG_OVERHEAD_BYTES = 12;
 /** One request unpacks to at most this many of the largest batches; clients retry the rest. */
 const UNPACKED_BATCHES_MAX = 8;
+/** The refusal of a longer batch does not name its invalid records. */
+const RECORD_ERRORS_MAX = 1000;
 const ZSTD_SINCE = 7;
 const MESSAGE_LENGTH_MAX = 500;
 
@@ -106,19 +110,21 @@ class BatchAppends {
     const partition = "code" in found ? null : found;
     const isStamped = partition?.settings["kafka.message.timestamp.type"] === "LogAppendTime";
     const batch = this.#check(records, partition);
+    if ("head" in batch || batch[0] === ERROR.invalidRecord)
+      result.logStartOffset = partition?.startOffset ?? -1;
     if (!("head" in batch)) return batch;
-    if (!isStamped && !this.#isTimely(batch, partition))
-      return [ERROR.invalidTimestamp, "the time of a record is too far from the broker's clock"];
+    const refusal = partition && this.#checkRecords(batch, partition, isStamped, result);
+    if (refusal !== null) return refusal;
     const draft = isStamped ? stampedDraft(batch, this.#now) : kafkaDraft(batch, this.#now);
     const { recordBytes, isKeyed } = batch;
+    const { epoch } = batch.head;
     this.#open++;
     node.append(null, draft, { topic, recordBytes, isKeyed }, (answer) => {
       if (answer.kind === "appended") {
         result.baseOffset = answer.offset;
-        result.logStartOffset = partition?.startOffset ?? 0;
         if (isStamped) result.logAppendTimeMs = this.#now;
       } else if (answer.kind === "fault") {
-        result.errorCode = writeErrorOf(answer.fault);
+        result.errorCode = writeErrorOf(answer.fault, epoch);
         result.errorMessage = statusOf(answer.fault).message.slice(0, MESSAGE_LENGTH_MAX);
       }
       if (--this.#open === 0) this.#resolve?.();
@@ -161,16 +167,32 @@ class BatchAppends {
     ];
   }
 
-  #isTimely(
-    { minTimestamp, maxTimestamp }: CheckedKafkaBatch,
-    partition: FoundPartition | null,
-  ): boolean {
+  /** Applies the topic's rules for keys and times. Only a refusal looks at single records. */
+  #checkRecords(
+    batch: CheckedKafkaBatch,
+    partition: FoundPartition,
+    isStamped: boolean,
+    result: Result,
+  ): Refusal | null {
     const behindMsMax = Number(
-      partition?.settings["kafka.message.timestamp.before.max.ms"] ?? Number.POSITIVE_INFINITY,
+      partition.settings["kafka.message.timestamp.before.max.ms"] ?? Number.POSITIVE_INFINITY,
     );
+    const [earliest, latest] = [this.#now - behindMsMax, this.#now + aheadMsMax(partition)];
     // -1 stands for no time.
-    const isTooOld = minTimestamp !== -1 && this.#now - minTimestamp > behindMsMax;
-    return !isTooOld && maxTimestamp - this.#now <= aheadMsMax(partition);
+    const isTimely = (time: number) =>
+      isStamped || time === -1 || (time >= earliest && time <= latest);
+    const areTimely = isTimely(batch.minTimestamp) && isTimely(batch.maxTimestamp);
+    const needsKeys = partition.settings.cleanup !== "delete";
+    if (areTimely && (batch.isKeyed || !needsKeys)) return null;
+    const isShort = batch.count <= RECORD_ERRORS_MAX;
+    const records = isShort
+      ? readKafkaRecords(batch.body, 0, this.#call.packing, batch.rawLength)
+      : null;
+    result.recordErrors = (records ?? [])
+      .filter(({ key, timestampDelta }) => (needsKeys && key === null) || !isTimely(timestampDelta))
+      .map(({ offsetDelta }) => ({ batchIndex: offsetDelta }));
+    if (areTimely) return [ERROR.invalidRecord, "each record of a compacted topic needs a key"];
+    return [ERROR.invalidTimestamp, "the time of a record is too far from the broker's clock"];
   }
 }
 
