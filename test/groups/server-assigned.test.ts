@@ -269,6 +269,37 @@ test("the next leader knows that a member has changed its topics, though no part
   expect(client.beat()).toBe("3: 1 2 3 4 5");
 });
 
+test("a new member is told why the log refuses its generation", () => {
+  const leader = new Leader();
+  leader.isCommitting = false;
+  const member = new Client(leader, "a").join();
+  leader.pass(100);
+  const fault = { code: "overloaded", what: "consumer groups", retryAfterMs: 1 } as const;
+  leader.step({ kind: "not-begun", group: "g", generation: 1, fault });
+  expect(member.beat()).toBe("overloaded");
+});
+
+test("a new leader takes over many groups in several steps, and knows each one at once", () => {
+  const leader = new Leader();
+  const from = (nth: number) => ({ group: `g${nth}`, member: "m", instance: null });
+  for (let nth = 0; nth < 600; nth++) {
+    const timeouts = { sessionTimeoutMs: 1000 * (1 + (nth % 3)), rebalanceTimeoutMs: 0 };
+    leader.ask({ kind: "join", ...from(nth), ...timeouts, topics: ["a"] });
+  }
+  leader.pass(100);
+  expect(leader.table.inUse().length).toBeLessThan(300);
+  leader.pass(10);
+  leader.changeLeader();
+  const by = { generation: 1, member: "m" };
+  const group = leader.table.inUse().at(-1)?.name ?? "";
+  expect(leader.append({ kind: "commit", group, by, offsets: [] })).toBeNull();
+  const left = [500, 1000, 1000, 1000].map((ms) => {
+    leader.pass(ms);
+    return leader.table.inUse().length;
+  });
+  expect(left).toEqual([600, 400, 200, 0]);
+});
+
 test("a member is refused whose topics would not fit into the group's entry", () => {
   const leader = new Leader();
   const join = (member: string, prefix: string) => {

@@ -146,6 +146,8 @@ test("Kafka's tools see the partitions of Cairn's consumers, which Kafka's canno
 
 test("a restarted static member does not assign, and fences the commits of its predecessor", async () => {
   const { ask, enter, commit } = await start();
+  const stranger = { memberId: "m", generationIdOrMemberEpoch: 1 };
+  expect(await commit(stranger, "wages")).toEqual([ERROR.illegalGeneration]);
   const former = await enter();
   const restart = (version: number) =>
     ask(APIS.JoinGroup, { ...TERMS, groupInstanceId: "one" }, { version });

@@ -120,10 +120,15 @@ async function commitAs(
 ): Promise<number> {
   const { groupId: group, memberId: member, generationIdOrMemberEpoch: generation } = request;
   if (faultOfOffsets(offsets) !== null) return ERROR.invalidCommitOffsetSize;
-  if (generation >= 0 && faultOfGroupName(member) !== null) return ERROR.unknownMemberId;
   const by = generation < 0 ? null : { generation, member };
-  const code = await store(call, { kind: "commit", group, by, offsets });
+  const isNameless = by !== null && faultOfGroupName(member) !== null;
+  const code = isNameless
+    ? ERROR.unknownMemberId
+    : await store(call, { kind: "commit", group, by, offsets });
   if (code !== ERROR.unknownMemberId && code !== ERROR.nonEmptyGroup) return code;
+  const page = await readGroups(call, group);
+  if (typeof page === "number") return page;
+  if (page.groups.length === 0) return ERROR.illegalGeneration;
   // A replaced static member must learn that, or it would join again and oust its successor.
   const why = await heartbeat({ ...request, generationId: generation }, call);
   return why === ERROR.none || why === ERROR.inconsistentGroupProtocol
