@@ -233,5 +233,6 @@ export function draftIn(
   if (control?.kind === "fence") return controlDraft({ ...control, partition: id }, timestamp);
   if (control?.kind === "trim")
     return controlDraft(trimOf(id, control.startOffset, keptFrom), timestamp);
-  return { ...draft, kind: "topic-records", count: 0, partition: { id, offset: endOffset, count } };
+  // PERF: with `partition` after the spread, each draft would get a hidden class of its own.
+  return { partition: { id, offset: endOffset, count }, ...draft, kind: "topic-records", count: 0 };
 }

@@ -40,18 +40,28 @@ export function recordsOf(call: string, records: readonly RecordToAppend[]): New
     const record: RecordToAppend = records[at];
     // PERF: valid records need no text that names their place.
     const { value, key, headers, isNull, createdMs } = record ?? {};
-    const isPlain = value instanceof Uint8Array && value.length > 0;
-    const isAlone = (key ?? headers ?? isNull ?? createdMs) === undefined;
-    all[at] = isPlain && isAlone ? { value } : recordOf(`${call}: record ${at}`, record);
+    const isPlain = isTextOrBytes(value) && (headers ?? isNull ?? createdMs) === undefined;
+    if (isPlain && key === undefined) all[at] = { value: encoded(value) };
+    else if (isPlain && isTextOrBytes(key)) all[at] = { value: encoded(value), key: encoded(key) };
+    else all[at] = recordOf(`${call}: record ${at}`, record);
   }
   return all;
+}
+
+/** Empty bytes need a closer look: their memory may have been transferred. */
+function isTextOrBytes(value: unknown): value is string | Uint8Array {
+  return typeof value === "string" || (value instanceof Uint8Array && value.length > 0);
+}
+
+function encoded(value: string | Uint8Array): Uint8Array {
+  return typeof value === "string" ? Buffer.from(value) : value;
 }
 
 function recordOf(place: string, record: RecordToAppend): NewRecord {
   if (typeof record !== "object" || record === null) throw wrong(place, "{ value }", record);
   const key = record.key ?? undefined;
   const headers = record.headers ?? undefined;
-  const value = nullableOf(`${place}: value`, record);
+  const { value, isNull } = nullableOf(`${place}: value`, record);
   const createdMs = record.createdMs ?? undefined;
   if (createdMs !== undefined && !(isCount(createdMs) && createdMs <= CREATED_MS_MAX)) {
     throw wrong(`${place}: createdMs`, "whole milliseconds since 1970", createdMs);
@@ -59,8 +69,10 @@ function recordOf(place: string, record: RecordToAppend): NewRecord {
   if (headers !== undefined && !Array.isArray(headers)) {
     throw wrong(`${place}: headers`, "a list of { name, value }", headers);
   }
+  // PERF: an object that begins with a spread and then grows gets a hidden class of its own.
   return {
-    ...value,
+    value,
+    ...(isNull === undefined ? {} : { isNull }),
     ...(createdMs === undefined ? {} : { createdMs }),
     ...(key === undefined ? {} : { key: bytesOf(`${place}: key`, key) }),
     ...(headers === undefined

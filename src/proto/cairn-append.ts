@@ -182,7 +182,7 @@ export function decodeAppendRequest(bytes: Uint8Array): AppendRequest | Malforme
 export function targetOf(name: string, partition: number | null, id = 0): TopicTarget | undefined {
   if (name === "" && (partition ?? 0) === 0) return undefined;
   const target = { name: name === "" ? DEFAULT_TOPIC : name, partition };
-  return id === 0 ? target : { ...target, id };
+  return id === 0 ? target : { id, ...target };
 }
 
 function tooMany(what: string): string {

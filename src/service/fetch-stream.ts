@@ -271,7 +271,7 @@ export class FetchStream {
     if ("code" in result || "code" in found) return false;
     const { offset, count } = result.batches.at(-1) as ReadBatch;
     const from = (offset + count) as Offset;
-    this.#parts[nth] = { ...part, partition: partitionOf(found.entries[0] as Entry), from, wait };
+    this.#parts[nth] = { partition: partitionOf(found.entries[0] as Entry), ...part, from, wait };
     return end === null || from < end;
   }
 

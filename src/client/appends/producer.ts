@@ -474,7 +474,7 @@ export class Producer {
     const position = this.#isPlain ? [0, 0, 0] : [this.#id, this.#epoch, this.#sequence];
     const [producerId = 0, epoch = 0, sequence = 0] = position;
     const gzip = this.#options.compression === "gzip" ? compress(records) : null;
-    const request = { ...this.#topic, producerId, epoch, sequence, ...conditions };
+    const request = { producerId, epoch, sequence, ...this.#topic, ...conditions };
     if (gzip === null) return encodeAppendRequest({ records, gzip, ...request });
     return encodeAppendRequest({ records: [], gzip, ...request });
   }

@@ -116,7 +116,7 @@ export class PartitionReader {
     this.remove(id);
     const origin = { id, end, label: isLabelled ? partition : null, isRemoved: false };
     const progress = { next: from ?? 0, hasReceived: false, hasReportedEnd: false, failedAt: null };
-    const reading = { ...origin, ...progress, read, subscription: 0 };
+    const reading = { read, subscription: 0, ...origin, ...progress };
     this.#byId.set(id, reading);
     this.#subscribe(reading);
     if (!this.#isRunning) void this.#run();

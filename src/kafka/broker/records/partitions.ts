@@ -38,9 +38,7 @@ export function readErrorOf({ code }: Fault): number {
 }
 
 /** A timeout is the only code that tells a client that its batch may be stored. */
-export function writeErrorOf(fault: Fault, producerEpoch = 0): number {
-  if (fault.code === "sequence-gap" && fault.expected === 0 && producerEpoch === 0)
-    return ERROR.unknownProducerId;
+export function writeErrorOf(fault: Fault): number {
   return WRITE_CODES[fault.code] ?? ERROR.requestTimedOut;
 }
 

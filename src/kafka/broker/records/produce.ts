@@ -117,14 +117,13 @@ class BatchAppends {
     if (refusal !== null) return refusal;
     const draft = isStamped ? stampedDraft(batch, this.#now) : kafkaDraft(batch, this.#now);
     const { recordBytes, isKeyed } = batch;
-    const { epoch } = batch.head;
     this.#open++;
     node.append(null, draft, { topic, recordBytes, isKeyed }, (answer) => {
       if (answer.kind === "appended") {
         result.baseOffset = answer.offset;
         if (isStamped) result.logAppendTimeMs = this.#now;
       } else if (answer.kind === "fault") {
-        result.errorCode = writeErrorOf(answer.fault, epoch);
+        result.errorCode = writeErrorOf(answer.fault);
         result.errorMessage = statusOf(answer.fault).message.slice(0, MESSAGE_LENGTH_MAX);
       }
       if (--this.#open === 0) this.#resolve?.();
