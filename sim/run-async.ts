@@ -10,6 +10,8 @@ import type { OwnMachine } from "./observe/machine-watch.ts";
 import type { Observer } from "./observe/observer.ts";
 import type { Plan } from "./plan/plan.ts";
 import { ConsumerGroup } from "./programs/consumer-group.ts";
+import { KafkaProducer } from "./programs/kafka/kafka-producer.ts";
+import { KafkaReader } from "./programs/kafka/kafka-reader.ts";
 import { Producer } from "./programs/producer.ts";
 import { type Program, ProgramHost } from "./programs/program-host.ts";
 import { read } from "./programs/reader.ts";
@@ -51,6 +53,10 @@ export function preparePrograms(plan: Plan, values = PLAIN_VALUES): PreparedProg
     if (planned.kind === "producer")
       programs.set(name, (env) => new Producer(env, planned, LAST_CLIENT - nth, served).run());
     else if (planned.kind === "reader") programs.set(name, (env) => read(env, planned, served));
+    else if (planned.kind === "kafka-producer")
+      programs.set(name, (env) => new KafkaProducer(env, planned, LAST_CLIENT - nth, served).run());
+    else if (planned.kind === "kafka-reader")
+      programs.set(name, (env) => new KafkaReader(env, planned, served).run());
     else {
       const group = groups.get(topic) ?? new ConsumerGroup(topic, served);
       groups.set(topic, group);

@@ -1,10 +1,9 @@
 // Reads as a simulated client: one fetch from one node, starting at an offset, a time, or a number
 // of records before the end, with a consistency level. It follows src/service/batch-reads.ts.
 
-import { type Entry, FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
+import type { Entry } from "../../src/base/entry.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { Micros, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
-import { decodeBatch } from "../../src/base/record-batch.ts";
 import { offsetOf } from "../../src/service/batch-reads.ts";
 import { notLeaderOf } from "../../src/service/node-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
@@ -12,6 +11,7 @@ import type { PlannedOperation } from "../plan/plan.ts";
 import type { Reply, RequestMaker } from "./client-path.ts";
 import type { Call, Consistency, Question, SeenRecord } from "./history.ts";
 import { ATTEMPT_MICROS, type Caller } from "./sim-caller.ts";
+import { recordsIn } from "./sim-packing.ts";
 import { recordIdOf } from "./sim-record.ts";
 
 const STREAM_PATIENCE_MICROS = 2_500_000;
@@ -139,8 +139,8 @@ export class ClientReads {
 
   /** Adds the records of an entry from `from` on. False if they are not what was written. */
   #see(entry: Entry, from: Offset, seen: SeenRecord[]): boolean {
-    const batch = decodeBatch(entry.frame.subarray(FRAME_HEADER_BYTES));
-    if (batch === null || batch.length !== entry.count) return false;
+    const batch = recordsIn(entry.frame, entry.codec);
+    if (batch.length !== entry.count) return false;
     for (const view of batch) {
       const record = recordIdOf(this.#caller.context.values, view);
       if (record === null) return false;

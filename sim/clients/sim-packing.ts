@@ -3,8 +3,14 @@
 
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { concatInSlab } from "../../src/base/encoding/slab.ts";
-import { type Draft, FRAME_HEADER_BYTES, GZIP_CODEC } from "../../src/base/entry.ts";
-import { decodeBatch, type RecordView } from "../../src/base/record-batch.ts";
+import {
+  type Draft,
+  type EntryHead,
+  FRAME_HEADER_BYTES,
+  GZIP_CODEC,
+} from "../../src/base/entry.ts";
+import { recordsOfBody } from "../../src/base/entry-records.ts";
+import type { RecordView } from "../../src/base/record-batch.ts";
 import { crc32 } from "../../src/gossip/codec/packet-codec.ts";
 import type { Packing } from "../../src/ports/packing.ts";
 
@@ -50,6 +56,5 @@ export function packedDraft(draft: Draft): Draft {
 /** The records of a frame or a draft; none if they cannot be read. */
 export function recordsIn(frame: Uint8Array, codec: number): RecordView[] {
   const body = frame.subarray(FRAME_HEADER_BYTES);
-  const plain = codec === 0 ? body : SIM_PACKING.unpack(body, body.length);
-  return plain === null ? [] : (decodeBatch(plain) ?? []);
+  return recordsOfBody({ codec, rawLength: body.length } as EntryHead, body, SIM_PACKING) ?? [];
 }

@@ -573,6 +573,7 @@ function nodeOptionsOf(
     name,
     clusterId,
     address,
+    ...(plan.programs?.some(({ kind }) => kind.startsWith("kafka-")) && { kafkaAddress: address }),
     members,
     electionTimeoutMin: millis(electionTimeoutMinMs),
     electionTimeoutMax: millis(electionTimeoutMaxMs),

@@ -1,4 +1,4 @@
-// Programs that use the client library, as rows of a plan. sim/programs runs them.
+// Programs that use the client library or Kafka's protocol, as rows of a plan. sim/programs runs them.
 
 import { z } from "zod";
 import { count, perMille } from "./plan-operations.ts";
@@ -51,6 +51,15 @@ export const program = z.discriminatedUnion("kind", [
     hangMs: count.nullable().default(0),
     rebalanceMs: z.int().min(1000).default(300_000),
   }),
+  /** Each time it sends five Produce requests at once, and waits for their outcomes. */
+  z.strictObject({
+    kind: z.literal("kafka-producer"),
+    ...common,
+    isIdempotent: z.boolean().default(true),
+    timeoutMs: z.int().min(1).default(1000),
+  }),
+  /** Each time it fetches from all partitions. After healing it reads them to their ends. */
+  z.strictObject({ kind: z.literal("kafka-reader"), ...common }),
 ]);
 
 /** A program that uses the client library. */

@@ -48,6 +48,7 @@ export const WEIGHTS = {
   "consumer-group":             [   15,   50,  50,   20,     30,        0,        0,       0,   0],
   "classic-group":              [   12,   35,  30,   10,     20,        0,        0,       0,   0],
   "client-library":             [   68,   75,  70,   50,     70,        0,        0,       0,  50],
+  "kafka-clients":              [   20,   35,  40,   25,     40,        0,        0,       0,  25],
 
   // Random faults (rows/faults.ts)
   //                            quick swarm calm disks network unbounded discovery operator long

@@ -1,4 +1,5 @@
-// The service of one life of a simulated node, with its gRPC methods. Both are those of production.
+// The service of one life of a simulated node, with its gRPC methods and its Kafka broker. All are
+// those of production.
 
 import { EventEmitter } from "node:events";
 import { Metadata, status as Status, type StatusObject } from "@grpc/grpc-js";
@@ -16,8 +17,10 @@ import {
 import { grpcStatusOf } from "../../src/adapters/grpc/grpc-status.ts";
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import { millis, type RequestId } from "../../src/base/ids.ts";
+import { Prng } from "../../src/base/prng.ts";
 import { CLUSTER_METADATA } from "../../src/base/rpc-messages.ts";
 import { DEFAULT_TOPIC } from "../../src/base/topics.ts";
+import { Broker, type BrokerLimits } from "../../src/kafka/broker/broker.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import { Caller } from "../../src/service/caller.ts";
 import { LogService } from "../../src/service/log-service.ts";
@@ -50,6 +53,17 @@ export const SERVICE_OPTIONS = {
   indexKind: "",
 };
 
+/** The time limits are not simulated. */
+const BROKER_LIMITS: BrokerLimits = {
+  requestBytesMax: MIB,
+  budgetBytes: MIB,
+  pipelinedMax: 16,
+  authenticationMsMax: Infinity,
+  receiveMsMax: Infinity,
+  idleMsMax: Infinity,
+  ageMsMax: 0,
+};
+
 /** The way back to the client of one call. */
 export interface Responses {
   write(bytes: Buffer, headers: Metadata, arrived: () => void): void;
@@ -59,6 +73,7 @@ export interface Responses {
 
 export class NodeService {
   readonly computer: SimComputer;
+  readonly broker: Broker;
   /** Called when the process ends. */
   readonly whenEnded = new Set<() => void>();
   readonly #host: NodeHost;
@@ -74,11 +89,12 @@ export class NodeService {
     this.computer = computer;
     this.#host = host;
     this.#loop = loop;
+    const clock = { now: () => stage.now, wall: () => computer.wall };
     const service = new LogService(
       { ...SERVICE_OPTIONS, recordBytesMax, batchBytesMax },
       {
         authorizer: { allows: () => true },
-        clock: { now: () => stage.now, wall: () => computer.wall },
+        clock,
         packing: SIM_PACKING,
         telemetry: { notice: () => undefined },
       },
@@ -99,6 +115,24 @@ export class NodeService {
     const unread = new UnreadAnswers(64 * MIB);
     this.#methods = { ...logV1Methods(service, unread, false), ...cairnV1Methods(service, unread) };
     this.#service = service;
+    const prng = new Prng(stage.plan.seed).fork(`broker ${nth}`);
+    this.broker = new Broker(
+      {
+        service,
+        clock,
+        packing: SIM_PACKING,
+        createsTopics: false,
+        random: () => prng.uint32(),
+        after: (ms, task) => this.#after(ms, task),
+      },
+      BROKER_LIMITS,
+      {
+        passwords: null,
+        watcher: null,
+        disconnected: () => undefined,
+        failed: (error) => loop.fail(error),
+      },
+    );
     this.#isOld = nth % OLD_EVERY === 0;
   }
 
@@ -116,6 +150,14 @@ export class NodeService {
   answered(answer: Answer): void {
     const requestId = (answer.requestId % REQUEST_IDS) as RequestId;
     this.#loop.soon(() => this.run(() => this.#service.answer({ ...answer, requestId })));
+  }
+
+  #after(delayMs: number, task: () => void): () => void {
+    let pending: (() => void) | null = task;
+    this.#loop.after(millis(delayMs), () => this.run(() => pending?.()));
+    return () => {
+      pending = null;
+    };
   }
 
   #expireLater(): void {

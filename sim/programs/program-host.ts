@@ -22,6 +22,7 @@ import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import { addressOf } from "../world/server.ts";
 import type { Verdict, World } from "../world.ts";
 import { EventLoop } from "./event-loop.ts";
+import { KafkaSocket } from "./kafka/kafka-socket.ts";
 import { NodeService, REQUEST_IDS } from "./node-service.ts";
 import { type Line, SimChannel } from "./sim-channel.ts";
 
@@ -33,6 +34,8 @@ export interface Environment {
   /** Resolves when the faults are over. */
   readonly healed: Promise<void>;
   connect(options?: Partial<ConnectOptions>, line?: Line): CairnClient;
+  /** Null if no node listens there. */
+  dialKafka(address: string, line?: Line): KafkaSocket | null;
 }
 
 export type Program = (environment: Environment) => Promise<void>;
@@ -87,9 +90,23 @@ export class ProgramHost implements Observer {
         Object.assign(new ProgramTime(), { dial, endOfTick }),
       );
     };
+    const dialKafka: Environment["dialKafka"] = (address, line = { cutUntil: 0 }) => {
+      const service = this.#serviceAt(address, world, loop);
+      return (
+        service &&
+        new KafkaSocket(service, { context, loop, prng, line, findService: () => service })
+      );
+    };
     for (const [name, program] of this.#programs) {
       running.add(name);
-      program({ stage: world, context, prng: prng.fork(name), healed, connect: makeClient }).then(
+      program({
+        stage: world,
+        context,
+        prng: prng.fork(name),
+        healed,
+        connect: makeClient,
+        dialKafka,
+      }).then(
         () => running.delete(name),
         (error) => loop.fail(error),
       );

@@ -33,7 +33,7 @@ function atClient({ line }: ChannelParts, task: () => void): () => void {
 }
 
 export interface ChannelParts {
-  readonly context: Pick<ClientContext, "timeline" | "path">;
+  readonly context: Pick<ClientContext, "timeline" | "path" | "isClosing">;
   readonly loop: EventLoop;
   readonly prng: Prng;
   readonly line: Line;
@@ -41,7 +41,7 @@ export interface ChannelParts {
   readonly findService: () => NodeService | null;
 }
 
-class Connection {
+export class Connection {
   readonly service: NodeService;
   /** The server's side of the open calls. */
   readonly served = new Map<ClientCall, EventEmitter>();
@@ -88,12 +88,13 @@ class Connection {
   }
 
   /** Requests that are on their way still arrive. After them the server cancels the open calls. */
-  close(): void {
+  close(closed?: () => void): void {
     const { context, loop } = this.#parts;
     this.#isOpen = false;
     this.service.whenEnded.delete(this.#break);
     const cancel = () => {
       for (const call of this.served.values()) call.emit("cancelled");
+      closed?.();
     };
     const micros = Math.max(0, this.#last.server.dueAt - context.timeline.now);
     loop.after(micros, () => this.service.run(cancel));

@@ -87,7 +87,7 @@ export function fingerprintOf({ verdict, violation }: RunReport): string | null 
 
 /** Without a successful append even a correct build proves nothing. */
 function isWorthRunning(plan: Plan): boolean {
-  if (plan.programs?.some(({ kind }) => kind === "producer") === true) return true;
+  if (plan.programs?.some(({ kind }) => kind.endsWith("producer")) === true) return true;
   return plan.operations.some((planned) => {
     if (planned.kind !== "append" || planned.atMs >= plan.healAtMs) return false;
     return !planned.gap || planned.times > 1;

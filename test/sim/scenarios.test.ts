@@ -24,6 +24,7 @@ const DIRECTORY = new URL("../../scenarios/", import.meta.url);
 /** Counts what nodes answer to the client library. */
 class LibraryAnswers implements Observer {
   handovers = 0;
+  duplicates = 0;
   readonly faults: string[] = [];
   compactedReads = 0;
   readonly readFrom: string[] = [];
@@ -31,6 +32,7 @@ class LibraryAnswers implements Observer {
   answered({ name }: Computer, answer: Answer): void {
     if (answer.requestId < REQUEST_IDS) return;
     if (answer.kind === "fault") this.faults.push(answer.fault.code);
+    if (answer.kind === "appended" && answer.duplicate) this.duplicates++;
     if (answer.kind === "group-member" && answer.answer.kind === "assigned")
       this.handovers += answer.answer.givesUp.length;
     const results =
@@ -534,6 +536,11 @@ const OCCURRED: Readonly<
   },
   "append-expires-between-attempts": (_, { counts }) => {
     expect(counts.unknown).toBeGreaterThan(5);
+  },
+  "kafka-producers-retry-through-failovers": ({ library }, { counts }) => {
+    expect(library.duplicates).toBeGreaterThan(4);
+    expect(library.faults).toContain("outcome-unknown");
+    expect(counts.unknown).toBeGreaterThan(0);
   },
   "compaction-overtakes-readers": ({ library }) => {
     expect(library.compactedReads).toBeGreaterThan(0);

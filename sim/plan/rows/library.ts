@@ -1,6 +1,8 @@
 // The workload of the real client library: two producers, a reader and a consumer group on one
-// topic, which may be compacted, limited by retention, trimmed or given more partitions.
+// topic, which may be compacted, limited by retention, trimmed or given more partitions. Kafka's
+// producers and consumers get such a topic too.
 
+import { KAFKA_LEVEL } from "../../../src/base/features.ts";
 import type { Rows, Script } from "../script.ts";
 
 export const LIBRARY = {
@@ -12,6 +14,24 @@ export const LIBRARY = {
     addProducers(s, topic);
     s.programs.push({ kind: "reader", topic, ...lives(s), follows: !s.oneIn(3) });
     addConsumers(s, topic);
+  },
+
+  "kafka-clients"(s) {
+    s.require(s.settings.bounded !== false && (s.options.featureLevelMax ?? 0) >= KAFKA_LEVEL);
+    s.claim("client library");
+    // These producers retry for ever, so the level must be reached, and their ids must have room.
+    s.exclude("upgrade");
+    s.tune({ producersMax: 1024 });
+    const common = { topic: s.has("topics") ? addTopic(s) : null, atMs: 0 };
+    for (const isIdempotent of [true, s.oneIn(2)])
+      s.programs.push({
+        kind: "kafka-producer",
+        ...common,
+        ...s.spread(s.prng.between(2, 6)),
+        isIdempotent,
+        timeoutMs: s.pick(300, 1000, 4000),
+      });
+    s.programs.push({ kind: "kafka-reader", ...common, ...s.spread(12) });
   },
 } satisfies Rows;
 

@@ -1,0 +1,144 @@
+// A Kafka consumer of all partitions of a topic, without a group. It must get each record once and
+// in order, be told "out of range" only after a trim, and reach the end once the faults are over.
+
+import { assert } from "../../../src/base/assert.ts";
+import { EMPTY_BYTES, readU32, readU64 } from "../../../src/base/encoding/bytes.ts";
+import { crc32c } from "../../../src/base/encoding/crc32c.ts";
+import {
+  KAFKA_PREFIX_BYTES,
+  readKafkaHead,
+  readKafkaRecords,
+} from "../../../src/base/kafka-batch.ts";
+import type { ReadRecord } from "../../../src/client/client.ts";
+import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
+import { Fetch, ListOffsets } from "../../../src/kafka/protocol/record-apis.ts";
+import { SIM_PACKING } from "../../clients/sim-packing.ts";
+import type { ProgramOf } from "../../plan/programs.ts";
+import { type Environment, sleep } from "../program-host.ts";
+import { maybeReport, repeat, report, topicOf } from "../schedule.ts";
+import type { ServedRecords } from "../served-records.ts";
+import { KafkaClient } from "./kafka-client.ts";
+import type { KafkaSocket } from "./kafka-socket.ts";
+
+const [EARLIEST, LATEST] = [-2, -1];
+/** Kafka's Java client throws after any other error of a partition. */
+const RETRIED: readonly number[] = [
+  ERROR.notLeaderOrFollower,
+  ERROR.kafkaStorageError,
+  ERROR.fencedLeaderEpoch,
+  ERROR.unknownLeaderEpoch,
+];
+
+export class KafkaReader {
+  readonly #environment: Environment;
+  readonly #planned: ProgramOf<"kafka-reader">;
+  readonly #served: ServedRecords;
+  readonly #topic: string;
+  readonly #client: KafkaClient;
+  /** By partition. */
+  readonly #next: number[] = [];
+
+  constructor(environment: Environment, planned: ProgramOf<"kafka-reader">, served: ServedRecords) {
+    this.#environment = environment;
+    this.#planned = planned;
+    this.#served = served;
+    this.#topic = topicOf(planned);
+    this.#client = new KafkaClient(environment, this.#topic);
+  }
+
+  async run(): Promise<void> {
+    const { prng, healed } = this.#environment;
+    await repeat(this.#environment, this.#planned, async () => {
+      const socket = await this.#client.leader();
+      if (socket !== null) await this.#fetch(socket, prng.pick([1, 300, 100_000]));
+    });
+    await healed;
+    for (let partition = 0; partition < Math.max(1, this.#client.partitions); ) {
+      const socket = await this.#client.leader();
+      if (socket === null) return;
+      await this.#fetch(socket, 100_000);
+      if ((await this.#offsetAt(socket, partition, LATEST)) === (this.#next[partition] ?? 0))
+        partition++;
+      else await sleep(20);
+    }
+    this.#client.disconnect();
+  }
+
+  async #fetch(socket: KafkaSocket, maxBytes: number): Promise<void> {
+    const { partitions: length, leaderEpoch: currentLeaderEpoch } = this.#client;
+    const partitions = Array.from({ length }, (_, partition) => {
+      return {
+        partition,
+        currentLeaderEpoch,
+        fetchOffset: this.#next[partition] ?? 0,
+        partitionMaxBytes: maxBytes,
+      };
+    });
+    const minBytes = this.#environment.prng.pick([0, 1, 500]);
+    const response = await socket.send(Fetch, {
+      maxWaitMs: 100,
+      minBytes,
+      maxBytes,
+      topics: [{ topic: this.#topic, partitions }],
+    });
+    for (const { partitionIndex: partition, errorCode, records } of response?.responses[0]
+      ?.partitions ?? []) {
+      const next = this.#next[partition] ?? 0;
+      if (errorCode === ERROR.none) this.#read(partition, records ?? EMPTY_BYTES);
+      else if (RETRIED.includes(errorCode)) this.#client.disconnect();
+      else {
+        const start = await this.#offsetAt(socket, partition, EARLIEST);
+        if (errorCode !== ERROR.offsetOutOfRange || (start !== null && start <= next)) {
+          const first = `Fetch refused offset ${next} of ${this.#topic}/${partition} with error ${errorCode}`;
+          report(this.#environment, "refusal-true", first, `the partition begins at ${start}`);
+        }
+        this.#next[partition] = start ?? next;
+      }
+    }
+  }
+
+  #read(partition: number, batches: Uint8Array): void {
+    let next = this.#next[partition] ?? 0;
+    for (let at = 0; at < batches.length; ) {
+      const [base, end] = [readU64(batches, at), at + 12 + readU32(batches, at + 8)];
+      const body = batches.subarray(at + KAFKA_PREFIX_BYTES, end);
+      const records = readKafkaRecords(body, 0, SIM_PACKING, body.length);
+      assert(
+        records !== null && crc32c(body) === readU32(batches, at + 17),
+        "a fetched batch is valid",
+      );
+      for (const { offsetDelta, key, value, headers } of records) {
+        const offset = base + offsetDelta;
+        // Only the first batch may begin before the position.
+        if (at === 0 && offset < next) continue;
+        const record = { offset, key, value: value ?? EMPTY_BYTES, headers } as ReadRecord;
+        maybeReport(
+          this.#environment,
+          this.#served.findMisread(this.#topic, partition, next, record),
+        );
+        next = offset + 1;
+      }
+      const endOffset = base + readKafkaHead(body).lastOffsetDelta + 1;
+      maybeReport(
+        this.#environment,
+        this.#served.findSkipped(this.#topic, partition, next, endOffset),
+      );
+      next = Math.max(next, endOffset);
+      at = end;
+    }
+    this.#next[partition] = next;
+  }
+
+  async #offsetAt(
+    socket: KafkaSocket,
+    partitionIndex: number,
+    timestamp: number,
+  ): Promise<number | null> {
+    const topics = [{ name: this.#topic, partitions: [{ partitionIndex, timestamp }] }];
+    const result = (await socket.send(ListOffsets, { replicaId: -1, topics }))?.topics[0]
+      ?.partitions[0];
+    if (result?.errorCode === ERROR.none) return result.offset;
+    this.#client.disconnect();
+    return null;
+  }
+}
