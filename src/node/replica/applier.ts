@@ -3,6 +3,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { concat, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
+import { crc32c } from "../../base/encoding/crc32c.ts";
 import { bodyOf, type Entry, KAFKA_CODEC, type PartitionSpan, spanOf } from "../../base/entry.ts";
 import { recordsIn } from "../../base/entry-records.ts";
 import {
@@ -150,7 +151,12 @@ export class Applier {
       if (records === null) throw new Error(`the records of entry ${entry.index} cannot be read`);
       body = freeze(withRecords(records));
     }
-    const plain = { codec: 0, bodyLength: body.length, rawLength: body.length };
+    const plain = {
+      codec: 0,
+      bodyCrc: entry.codec === 0 ? entry.bodyCrc : crc32c(body),
+      bodyLength: body.length,
+      rawLength: body.length,
+    };
     return this.#machine.apply({ ...entry, ...plain, offset, count }, body, place);
   }
 
