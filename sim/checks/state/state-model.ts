@@ -12,6 +12,8 @@ const BATCHES_MAX = 256;
 /** Beyond the last few, only those of so many entries. */
 export const RECENT_ENTRIES = 16_384;
 const BATCHES_MIN = 8;
+/** Kafka's producers have ids from here on, and only the last few batches. */
+const KAFKA_IDS = 0x1_0000_0000_0000;
 
 interface Batch {
   readonly sequence: number;
@@ -283,7 +285,8 @@ function withBatch(before: Producer | undefined, head: EntryHead): Producer {
   const { producerId: id, partition, epoch, sequence, index, term } = head;
   const { offset, count } = partition ?? head;
   const batches = before?.epoch === epoch ? before.batches : [];
-  if (batches.push({ sequence, count, index, term, offset }) > BATCHES_MAX) batches.shift();
+  const batchesMax = id >= KAFKA_IDS ? BATCHES_MIN : BATCHES_MAX;
+  if (batches.push({ sequence, count, index, term, offset }) > batchesMax) batches.shift();
   const last = { nextSequence: sequence + count, lastTimestamp: head.timestamp };
   return { id, partition: partition?.id ?? 0, epoch, ...last, batches };
 }
