@@ -45,6 +45,16 @@ gossip:
   # generates a key. `helm template` cannot keep one, so with Argo CD gossip is plain until you set this.
   keySecret: ""
 
+# Serves Kafka clients with TLS on port 9092: docs/kafka.md.
+kafka:
+  enabled: false
+  autoCreateTopics: false
+  # A Secret whose entry `users.txt` is from `cairn users add`. If empty, clients need certificates.
+  usersSecret: ""
+  # HOST:PORT of each pod for clients outside Kubernetes, such as $(CAIRN_NODE_NAME).example.org:9092.
+  # Add those names to certificates.hosts. The pod's own name if empty.
+  advertisedAddr: ""
+
 # Scheduled backups: docs/backups.md.
 backups:
   # s3://bucket/path; none if empty.

@@ -43,6 +43,21 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
     });
   });
 
+  test("serves Kafka clients at each pod's name, with users from a Secret", () => {
+    const values = 'kafka={"enabled":true,"usersSecret":"people"}';
+    const settings = parseAllDocuments(objectOf("ConfigMap", values).data["cairn.yaml"])[0]?.toJS();
+    const node = { "node-name": "cairn-0", "advertise-addr": "cairn-0.example.org" };
+    expect(loadAgentConfig({ ...settings, ...node }, {}).kafka).toMatchObject({
+      advertised: "cairn-0.example.org:9092",
+      isPlaintext: false,
+      usersFile: "/kafka-users/users.txt",
+    });
+    const pods = JSON.stringify(objectOf("StatefulSet", values, 'kafka.advertisedAddr="a:1"'));
+    for (const part of ['"secretName":"people"', '"/kafka-users"', "--kafka-advertised-addr=a:1"])
+      expect(pods).toContain(part);
+    expect(objectOf("Service", values).spec.ports).toContainEqual({ name: "kafka", port: 9092 });
+  });
+
   test("schedules backups, with credentials and keys from Secrets", () => {
     const backups = {
       to: "s3://backups/orders",

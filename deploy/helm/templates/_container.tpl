@@ -42,6 +42,9 @@ volumeMounts:
   {{- if .Values.backups.credentialsSecret }}
   - { name: s3-credentials, mountPath: /s3-credentials, readOnly: true }
   {{- end }}
+  {{- if and (.Values.kafka).enabled .Values.kafka.usersSecret }}
+  - { name: kafka-users, mountPath: /kafka-users, readOnly: true }
+  {{- end }}
   {{- if .Values.backups.keySecret }}
   - { name: backup-key, mountPath: /backup-key, readOnly: true }
   {{- end }}

@@ -11,6 +11,11 @@
 {{- end }}
 {{- end }}
 {{- if .Values.policy }}{{ $_ := set $settings "acl-policy-file" "/etc/cairn/policy.csv" }}{{ end }}
+{{- if (.Values.kafka).enabled }}
+{{- $_ := set $settings "kafka-addr" "0.0.0.0:9092" }}
+{{- if .Values.kafka.autoCreateTopics }}{{ $_ := set $settings "kafka-auto-create-topics" true }}{{ end }}
+{{- if .Values.kafka.usersSecret }}{{ $_ := set $settings "kafka-users-file" "/kafka-users/users.txt" }}{{ end }}
+{{- end }}
 {{- with .Values.backups }}
 {{- if .to }}
 {{- $_ := set $settings "backup-to" .to }}

@@ -13,6 +13,9 @@ spec:
     - { name: grpc, port: 8400 }
     - { name: gossip, port: 7946 }
     - { name: gossip-udp, port: 7946, protocol: UDP }
+    {{- if (.Values.kafka).enabled }}
+    - { name: kafka, port: 9092 }
+    {{- end }}
 ---
 # For clients: the pods that are ready.
 apiVersion: v1
@@ -25,6 +28,9 @@ spec:
     {{- include "cairn.selector" . | nindent 4 }}
   ports:
     - { name: grpc, port: 8400 }
+    {{- if (.Values.kafka).enabled }}
+    - { name: kafka, port: 9092 }
+    {{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -97,12 +97,21 @@ spec:
       containers:
         - name: cairn
           {{- include "cairn.container" . | nindent 10 }}
-          args: [agent, --config-file, /etc/cairn/cairn.yaml]
+          args:
+            - agent
+            - --config-file
+            - /etc/cairn/cairn.yaml
+            {{- if and (.Values.kafka).enabled .Values.kafka.advertisedAddr }}
+            - {{ printf "--kafka-advertised-addr=%s" .Values.kafka.advertisedAddr | quote }}
+            {{- end }}
           ports:
             - { name: grpc, containerPort: 8400 }
             - { name: gossip, containerPort: 7946 }
             - { name: gossip-udp, containerPort: 7946, protocol: UDP }
             - { name: metrics, containerPort: 9464 }
+            {{- if (.Values.kafka).enabled }}
+            - { name: kafka, containerPort: 9092 }
+            {{- end }}
           # A node that starts with a large log may take minutes.
           startupProbe:
             httpGet: { path: /livez, port: metrics }
@@ -137,6 +146,10 @@ spec:
         {{- with include "cairn.gossipSecret" . }}
         - name: gossip-key
           secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
+        {{- end }}
+        {{- if and (.Values.kafka).enabled .Values.kafka.usersSecret }}
+        - name: kafka-users
+          secret: { secretName: {{ .Values.kafka.usersSecret | quote }}, defaultMode: 0440 }
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
