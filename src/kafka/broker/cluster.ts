@@ -5,11 +5,12 @@ import { splitHostPort } from "../../base/address.ts";
 import type { NodeStatus, TopicInfo } from "../../base/client-requests.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { encodeUtf8 } from "../../base/encoding/utf8.ts";
-import { millis } from "../../base/ids.ts";
+import { type Micros, millis } from "../../base/ids.ts";
 import { type Call, Disconnect } from "./handler.ts";
 
 /** Longer than an election, and shorter than the timeouts of clients. */
 const CATCH_UP = millis(4000);
+const RETRY_MS = 50;
 
 export interface BrokerAddress {
   readonly nodeId: number;
@@ -35,10 +36,24 @@ export interface Cluster {
  * producers choose wrong partitions and groups rebalance. A member that cannot catch up disconnects,
  * because nothing else makes a client ask another one.
  */
-export async function currentCluster({ service, caller }: Call): Promise<Cluster | Disconnect> {
-  const answer = await service.node.ask(caller, { kind: "check-tail", within: CATCH_UP }, CATCH_UP);
-  const status = service.status();
-  if (answer.kind !== "fault" && status !== null) return clusterOf(status);
+export async function currentCluster({
+  service,
+  caller,
+  clock,
+  after,
+}: Call): Promise<Cluster | Disconnect> {
+  const deadline = clock.now() + CATCH_UP;
+  for (
+    let within = CATCH_UP;
+    within > 0 && !caller.isGone;
+    within = (deadline - clock.now()) as Micros
+  ) {
+    const answer = await service.node.ask(caller, { kind: "check-tail", within }, within);
+    const status = service.status();
+    if (answer.kind !== "fault" && status !== null) return clusterOf(status);
+    // A node that is starting or overloaded refuses at once.
+    await new Promise<void>((resolve) => after(RETRY_MS, resolve));
+  }
   return new Disconnect("this member cannot reach a leader");
 }
 

@@ -1,0 +1,91 @@
+// Compares the tables of src/kafka/protocol with the message schemas in Kafka's client library, in
+// every version that is served.
+
+import { execFileSync } from "node:child_process";
+import { readdirSync, readFileSync } from "node:fs";
+import { beforeAll, describe, expect, test } from "vitest";
+import type { Fields } from "../../../src/kafka/protocol/schema.ts";
+import { fetchTool } from "../../deploy/tools.ts";
+import { useFolder } from "../../e2e/program.ts";
+import { APIS } from "../../kafka/samples.ts";
+
+interface SchemaField {
+  readonly name: string;
+  readonly type: string;
+  readonly versions: string;
+  readonly nullableVersions?: string;
+  readonly default?: unknown;
+  readonly tag?: number;
+  readonly fields?: readonly SchemaField[];
+}
+
+const java = fetchTool("kafka", "java");
+const cwd = useFolder();
+
+function includes(range: string | undefined, version: number): boolean {
+  const [first = Number.NaN, last = first] = (range ?? "none")
+    .replace("+", "-999")
+    .split("-")
+    .map(Number);
+  return version >= first && version <= last;
+}
+
+/** Tagged fields are optional. Cairn skips them and sends none. */
+function theirs(fields: readonly SchemaField[], version: number): unknown[] {
+  return fields
+    .filter(({ versions, tag }) => includes(versions, version) && tag === undefined)
+    .map((field) => ({
+      name: field.name.toLowerCase(),
+      type: field.fields ? theirs(field.fields, version) : field.type,
+      isNullable: includes(field.nullableVersions, version),
+      default:
+        field.default === "null"
+          ? null
+          : Number(`${field.default}` === "true" || field.default) || 0,
+    }));
+}
+
+function ours(fields: Fields, version: number): unknown[] {
+  return Object.entries(fields)
+    .filter(([, { rules }]) => version >= rules.since && version <= rules.until)
+    .map(([name, { type, rules }]) => {
+      const element = type.element?.type;
+      return {
+        name: name.toLowerCase(),
+        type: element?.fields
+          ? ours(element.fields, version)
+          : element
+            ? `[]${element.name}`
+            : type.name,
+        isNullable: version >= rules.nullableSince,
+        default: rules.default === null ? null : Number(rules.default),
+      };
+    });
+}
+
+describe.skipIf(java === null)("Kafka's schemas", () => {
+  beforeAll(() => {
+    const jar = readdirSync(`${java}/jars`).find((name) => name.startsWith("kafka-clients"));
+    execFileSync("jar", ["xf", `${java}/jars/${jar}`, "common/message"], { cwd });
+  });
+
+  test.each(APIS)(
+    "$name",
+    ({ name, key, versions: [min, max], flexibleSince, request, response }) => {
+      for (const [kind, { type }] of Object.entries({ Request: request, Response: response })) {
+        const text = readFileSync(`${cwd}/common/message/${name}${kind}.json`, "utf8");
+        const schema = JSON.parse(text.replace(/^\s*\/\/.*$/gm, ""));
+        expect(key).toBe(schema.apiKey);
+        for (let version = min; version <= max; version++) {
+          expect(includes(schema.validVersions, version)).toBe(true);
+          expect(version >= (flexibleSince ?? Infinity)).toBe(
+            includes(schema.flexibleVersions, version),
+          );
+          expect(ours(type.fields ?? {}, version), `${kind} ${version}`).toEqual(
+            theirs(schema.fields, version),
+          );
+        }
+      }
+    },
+  );
+});

@@ -1,0 +1,167 @@
+// Order, back-pressure and limits of connections, with handlers that the test completes.
+
+import { setImmediate } from "node:timers/promises";
+import { expect, test } from "vitest";
+import { concat, readU32 } from "../../src/base/encoding/bytes.ts";
+import { Broker } from "../../src/kafka/broker/broker.ts";
+import { type BrokerContext, type Call, serve } from "../../src/kafka/broker/handler.ts";
+import { ApiVersions, Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
+import { decodeResponse, encodeRequest } from "../../src/kafka/protocol/messages.ts";
+import { Fetch, Produce } from "../../src/kafka/protocol/record-apis.ts";
+import type { Api } from "../../src/kafka/protocol/schema.ts";
+
+const LIMITS = {
+  requestBytesMax: 100_000,
+  budgetBytes: 60_000,
+  pipelinedMax: 3,
+  authenticationMsMax: 10,
+  receiveMsMax: 20,
+  idleMsMax: 30,
+  ageMsMax: 0,
+};
+
+const frameOf = (api: Api, correlationId: number, request = {}, version = api.versions[1]) =>
+  concat(encodeRequest(api, { version, correlationId, clientId: "" }, request));
+const produce = (id: number, bytes = 0) =>
+  frameOf(Produce, id, { topicData: [{ partitionData: [{ records: new Uint8Array(bytes) }] }] });
+
+function setUp() {
+  const calls = new Map<number, Call & { resolve(reply: object | null): void }>();
+  const handle = (_: unknown, call: Call) =>
+    new Promise<object | null>((resolve) =>
+      calls.set(Number(call.caller.origin.requestId), { ...call, resolve }),
+    );
+  let now = 0;
+  const broker = new Broker(
+    { clock: { now: () => now } } as BrokerContext,
+    LIMITS,
+    {
+      passwords: null,
+      watcher: null,
+      disconnected: () => undefined,
+      failed: (error) => expect.unreachable(`${error}`),
+    },
+    [serve(Produce, handle, { isPipelined: true }), serve(Fetch, handle)],
+  );
+  return {
+    calls,
+    begun: () => [...calls.keys()],
+    complete(id: number, reply: object | null = {}) {
+      calls.get(id)?.resolve(reply);
+      return setImmediate();
+    },
+    expireAt(ms: number) {
+      now = 1000 * ms;
+      broker.expire();
+    },
+    open(chunks: Uint8Array[], subject: string | null = "ann") {
+      const socket = {
+        frames: [] as Uint8Array[],
+        isPaused: false,
+        isClosed: false,
+        hasRoom: true,
+      };
+      const connection = broker.accept(
+        { host: "", port: 0, subject },
+        {
+          write: (parts) => socket.frames.push(concat(parts).subarray(4)) > 0 && socket.hasRoom,
+          setPaused: (isPaused) => Object.assign(socket, { isPaused }),
+          close: () => Object.assign(socket, { isClosed: true }),
+        },
+      );
+      for (const chunk of chunks) connection.received(chunk);
+      return Object.assign(socket, {
+        connection,
+        answered: () => socket.frames.map((frame) => readU32(frame, 0)),
+      });
+    },
+  };
+}
+
+test("appends overlap, other requests run alone, and responses keep the order", async () => {
+  const { open, begun, complete } = setUp();
+  const bytes = concat([produce(1), produce(2), produce(3), frameOf(Fetch, 4), produce(5)]);
+  const socket = open([...bytes].map((byte) => Uint8Array.of(byte)));
+  await complete(3);
+  await complete(2, null);
+  expect([begun(), socket.answered(), socket.isPaused]).toEqual([[1, 2, 3], [], true]);
+  await complete(1);
+  expect([begun(), socket.answered(), socket.isPaused]).toEqual([[1, 2, 3, 4], [1, 3], false]);
+});
+
+test("no request begins while the client does not read", async () => {
+  const { open, begun, complete } = setUp();
+  const socket = open([frameOf(Fetch, 1), frameOf(Fetch, 2)]);
+  socket.hasRoom = false;
+  await complete(1);
+  expect(begun()).toEqual([1]);
+  socket.connection.drained();
+  expect(begun()).toEqual([1, 2]);
+});
+
+test("hanging up cancels a fetch, but none of the appends that were sent", async () => {
+  const { open, calls, complete } = setUp();
+  open([frameOf(Fetch, 9)]).connection.ended();
+  const ids = [1, 2, 3, 4, 5];
+  const socket = open(ids.map((id) => produce(id)));
+  socket.connection.ended();
+  for (const id of ids) await complete(id, null);
+  expect([...calls.values()].map(({ caller }) => caller.isGone)).toEqual([
+    true,
+    ...ids.map(() => false),
+  ]);
+  expect(socket.isClosed).toBe(true);
+});
+
+test("large requests take turns, and a stalled one holds up the others only until its timeout", async () => {
+  const { open, begun, complete, expireAt } = setUp();
+  const stalled = open([produce(1, 40_000).subarray(0, 100)]);
+  open([produce(2, 90_000)]);
+  open([produce(3, 17_000)]).connection.close();
+  open([produce(4, 17_000)]);
+  open([produce(5)]);
+  expect(begun()).toEqual([5]);
+  expireAt(21);
+  expect([stalled.isClosed, begun()]).toEqual([true, [5, 2]]);
+  await complete(2);
+  expect(begun()).toEqual([5, 2, 4]);
+});
+
+test.each([
+  ["too large", produce(1, 100_000).subarray(0, 4), "ann"],
+  ["empty", new Uint8Array(4), "ann"],
+  ["of an API without a handler", frameOf(Metadata, 1), "ann"],
+  ["of an old version", frameOf(Produce, 1, {}, 2), "ann"],
+  ["not authenticated", produce(1), null],
+  ["large and not authenticated", produce(1, 17_000).subarray(0, 4), null],
+])(
+  "a request that is %s closes the connection, and none after it begins",
+  async (_, frame, subject) => {
+    const { open, begun } = setUp();
+    const socket = open([concat([frame, produce(2)])], subject);
+    await setImmediate();
+    expect([socket.isClosed, begun()]).toEqual([true, []]);
+  },
+);
+
+test("unauthenticated and idle connections time out, and waiting ones do not", () => {
+  const { open, expireAt } = setUp();
+  const sockets = [open([], null), open([]), open([frameOf(Fetch, 1)])];
+  expireAt(11);
+  expect(sockets.map(({ isClosed }) => isClosed)).toEqual([true, false, false]);
+  expireAt(31);
+  expect(sockets.map(({ isClosed }) => isClosed)).toEqual([true, true, false]);
+});
+
+test("ApiVersions announces the handlers, and tells a newer client what to ask", async () => {
+  const { frames } = setUp().open(
+    [frameOf(ApiVersions, 1, {}, 99), frameOf(ApiVersions, 2, {}, 0)],
+    null,
+  );
+  await setImmediate();
+  expect(frames.map((frame) => decodeResponse(ApiVersions, 0, frame).response)).toMatchObject([
+    { errorCode: ERROR.unsupportedVersion, apiKeys: [{ apiKey: 18, maxVersion: 4 }] },
+    { errorCode: 0, apiKeys: [0, 1, 17, 18, 36].map((apiKey) => ({ apiKey })) },
+  ]);
+});
