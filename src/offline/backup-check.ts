@@ -6,7 +6,7 @@
 import { createHash } from "node:crypto";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import { crc32c } from "../base/encoding/crc32c.ts";
-import { LOG_START, type LogPoint, partitionOf } from "../base/entry.ts";
+import { LOG_START, type LogPoint } from "../base/entry.ts";
 import { CommandError } from "../console/exit.ts";
 import {
   type BackupContent,
@@ -22,7 +22,7 @@ import {
   type BackupManifest,
   hexOfCrc,
 } from "./backup-manifest.ts";
-import { FrameRuns, outstanding, type TopicTrim, trimsOfAll } from "./base-records.ts";
+import { describeTrims, FrameRuns, outstanding, type TopicTrim, trimsOfAll } from "./base-records.ts";
 
 export class BackupCheck {
   readonly #reader: BackupReader;
@@ -129,13 +129,7 @@ export class BackupCheck {
    * if none are. Then the node had lost its oldest files.
    */
   get missing(): string | null {
-    const { topics } = this.#state;
-    const lost = this.trims.map((control) => {
-      const id = partitionOf({ control });
-      const place = topics.placeOf(id);
-      const offsets = `${topics.committedRecords(id).startOffset} to ${control.startOffset - 1}`;
-      return `at offsets ${offsets} in partition ${place?.partition} of ${place?.topic}`;
-    });
+    const lost = describeTrims(this.trims, this.#state);
     if (lost.length === 0) return null;
     return `records ${lost.join(", ")} are missing: the node had lost its oldest files`;
   }

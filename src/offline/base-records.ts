@@ -35,9 +35,9 @@ export class FrameRuns {
   }
 
   /** Trims up to the last missing record. Gaps are normal in a topic that may have been compacted. */
-  trims(base: State): TopicTrim[] {
+  trims(base: State, hasDamage = false): TopicTrim[] {
     const gapless = base.topics.all.filter(({ settings, createdIndex, changedIndex }) => {
-      return settings.cleanup === "delete" && createdIndex === changedIndex;
+      return settings.cleanup === "delete" && (hasDamage || createdIndex === changedIndex);
     });
     const ids = new Set(gapless.flatMap(({ partitions }) => partitions));
     const trims = trimsOfAll(base).flatMap((control) => {
@@ -57,5 +57,15 @@ export function outstanding(trims: readonly TopicTrim[], { topics }: State): Top
     return (
       topics.placeOf(id) !== null && topics.committedRecords(id).startOffset < control.startOffset
     );
+  });
+}
+
+/** Where the records are that each trim removes, as text for people. */
+export function describeTrims(trims: readonly TopicTrim[], { topics }: State): string[] {
+  return trims.map((control) => {
+    const id = partitionOf({ control });
+    const place = topics.placeOf(id);
+    const offsets = `${topics.committedRecords(id).startOffset} to ${control.startOffset - 1}`;
+    return `at offsets ${offsets} in partition ${place?.partition} of ${place?.topic}`;
   });
 }

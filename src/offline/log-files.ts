@@ -1,6 +1,7 @@
 // The data directory of a stopped node, as `cairn log` reads it: its files by name, and the entries
 // of its segments, in constant memory. Holds the lock against a starting node, and changes nothing.
 
+import { BACKUP_FILE_NAME } from "../service/backup-files.ts";
 import { close, open } from "node:fs";
 import { readdir, stat } from "node:fs/promises";
 import path from "node:path";
@@ -70,7 +71,7 @@ export class LogFiles {
     const names = await readdir(directory).catch((error: unknown) => {
       throw new CommandError(`cannot read ${directory}: ${describeError(error)}`);
     });
-    const isDirectory = names.some((name) => name === MANIFEST_FILE || baseOfStore(name) !== null);
+    const isDirectory = names.some((name) => name === MANIFEST_FILE || BACKUP_FILE_NAME.test(name));
     if (!isDirectory) {
       const what = `${directory} is not a data directory of a node: it has no manifest and no segments`;
       throw new CommandError(what, EXIT.usage);
@@ -93,6 +94,12 @@ export class LogFiles {
   /** The size of all stores together. */
   get storeBytes(): number {
     return this.bases.reduce((sum, base) => sum + (this.sizes.get(storeFile(base)) ?? 0), 0);
+  }
+
+  /** The files with archived frames. */
+  get archive(): { readonly files: number; readonly bytes: number } {
+    const files = [...this.sizes].filter(([name]) => /\.(archive|frames)$/.test(name));
+    return { files: files.length, bytes: files.reduce((sum, [, bytes]) => sum + bytes, 0) };
   }
 
   /** At most `length` bytes; fewer only at the end of the file. */
@@ -216,7 +223,7 @@ export async function withLogFiles<Result>(
   work: (files: LogFiles, advance: (bytes: number) => void) => Promise<Result>,
 ): Promise<Result> {
   const files = await LogFiles.open(directory);
-  const total = files.storeBytes;
+  const total = files.storeBytes + files.archive.bytes;
   const progress = new Progress(label, total);
   try {
     return await work(files, (bytes) => {

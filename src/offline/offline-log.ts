@@ -18,7 +18,7 @@ import type {
   LogOptions,
   LogOutput,
   LogRead,
-  LogReceived,
+  LogReceived, LogStatus,
   OpenRefusal,
   ReadFrom,
 } from "../log/protocol.ts";
@@ -54,12 +54,6 @@ export class OfflineLogError extends Error {
 export interface KeptFrames {
   readonly entries: readonly Entry[];
   readonly through: LogIndex;
-}
-
-export interface ArchiveBase {
-  readonly at: LogPoint;
-  readonly summary: ArchiveSummary;
-  readonly startOf: StartOf;
 }
 
 type Waiting = (output: LogOutput) => boolean;
@@ -115,12 +109,12 @@ export class OfflineLog {
     return this.#log.archiveGaps;
   }
 
-  /** What belongs to `base()` if the log has an archive; otherwise null. */
-  async archive(): Promise<ArchiveBase | null> {
-    const named = await this.#baseRead((readId) => ({ kind: "read-base", readId }));
-    return named.kind === "base" && named.frames !== undefined
-      ? { ...named.frames, at: named.base.at }
-      : null;
+  get summary(): ArchiveSummary {
+    return this.#log.summary;
+  }
+
+  get status(): LogStatus {
+    return this.#log.status();
   }
 
   /** Returns the index after which the log wants frames; null if it has all up to `at`. */

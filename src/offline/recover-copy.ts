@@ -2,6 +2,7 @@
 // taken from another directory if one has them, and skipped otherwise. Also creates the checkpoint
 // that covers everything before the part, from the entries themselves.
 
+import type { RecoveredArchive } from "./recover-archive.ts";
 import { EMPTY_BYTES } from "../base/encoding/bytes.ts";
 import { type Entry, type EntryHead, isEmptied } from "../base/entry.ts";
 import type { LogIndex, Offset } from "../base/ids.ts";
@@ -59,9 +60,11 @@ async function entryIn(log: SurveyedLog["log"], index: LogIndex): Promise<Entry 
 export async function withTopicRecords(
   { log, corruptEntries }: SurveyedLog,
   part: Part,
+  archive: RecoveredArchive | null,
 ): Promise<Part> {
-  let topicRecords = 0;
-  for (let next = part.firstIndex; next <= part.lastIndex; ) {
+  const first = Math.max(part.firstIndex, (archive?.base.at.index ?? 0) + 1) as LogIndex;
+  let topicRecords = first > part.firstIndex ? (archive?.topicRecords ?? 0) : 0;
+  for (let next = first; next <= part.lastIndex; ) {
     const corrupt = corruptEntries.find(({ index }) => index >= next);
     const heads =
       corrupt?.index === next
@@ -77,16 +80,18 @@ export class PartCopy {
   readonly #source: SurveyedLog;
   readonly #filled: ReadonlyMap<LogIndex, Filled>;
   readonly #part: Part;
+  readonly #archive: RecoveredArchive | null;
   readonly #progress: Progress;
   /** The index before the first entry that is copied. */
   readonly #begin: number;
   #state = State.empty(PRODUCERS_MAX);
 
-  constructor(source: SurveyedLog, filled: ReadonlyMap<LogIndex, Filled>, part: Part) {
+  constructor(source: SurveyedLog, filled: ReadonlyMap<LogIndex, Filled>, part: Part, archive: RecoveredArchive | null) {
+    this.#archive = archive;
     this.#source = source;
     this.#filled = filled;
     this.#part = part;
-    this.#begin = source.begin?.at.index ?? source.opened.base.index;
+    this.#begin = (archive?.base ?? source.begin)?.at.index ?? source.opened.base.index;
     this.#progress = new Progress("copying", part.lastIndex - this.#begin);
   }
 
@@ -95,19 +100,22 @@ export class PartCopy {
    * or the newest one with the user's state machine; null if none can be made.
    */
   async run(to: NewLog): Promise<Checkpoint | null> {
-    const { log, opened } = this.#source;
-    const { firstIndex, lastIndex } = this.#part;
-    const base = this.#source.begin === null ? await log.base() : trimmedTo(this.#source.begin);
+    const { log, opened, begin } = this.#source;
+    const { lastIndex } = this.#part;
+    const firstIndex = Math.max(this.#part.firstIndex, this.#begin + 1) as LogIndex;
+    const base = this.#archive?.base ?? (begin === null ? await log.base() : trimmedTo(begin));
     if (base !== null) this.#state = stateOf(base);
     const isFromStart = firstIndex === this.#begin + 1;
-    if (isFromStart && base !== null) await to.take({ kind: "checkpoint", checkpoint: base });
+    const archive = isFromStart ? this.#archive : null;
+    if (archive !== null) await archive.copy(to);
+    else if (isFromStart && base !== null) await to.take({ kind: "checkpoint", checkpoint: base });
     if (!isFromStart) {
       await this.#walk((this.#begin + 1) as LogIndex, (firstIndex - 1) as LogIndex, null);
       const made = this.#baseBefore();
       await to.take({ kind: "checkpoint", checkpoint: made });
       this.#state = stateOf(made);
     }
-    const trims = trimsOfAll(this.#state);
+    const trims = archive?.trims ?? trimsOfAll(this.#state);
     await this.#walk(firstIndex, lastIndex, to);
     this.#progress.stop();
     this.#checkTopics();

@@ -2,6 +2,7 @@
 // cannot be read, who could vote, which log is the most complete, and what may be missing from it.
 // Changes nothing in them.
 
+import { framesOf } from "./archived-frames.ts";
 import { readdir, readFile } from "node:fs/promises";
 import path from "node:path";
 import { OverlayDisk } from "../adapters/disk/overlay-disk.ts";
@@ -13,7 +14,7 @@ import { type LogIndex, type MemberId, NO_INDEX, type Offset, type Term } from "
 import { describeError } from "../console/exit.ts";
 import { type Checkpoint, decodeCheckpoint } from "../log/format/checkpoint.ts";
 import {
-  baseOfSeal,
+  ARCHIVE_MANIFESTS, baseOfSeal,
   CATALOGUE_FILE,
   indexOfCheckpoint,
   MANIFEST_FILE,
@@ -44,6 +45,8 @@ export interface Survey {
    * Why its log ends earlier than it once did, because everything after is damaged; otherwise null.
    */
   readonly lost: Damage | null;
+  /** Whether parts of its archive cannot be read. */
+  readonly hasGaps?: boolean;
   /** Which of its oldest files are missing; null if none are. */
   readonly missing: Damage | null;
 }
@@ -51,6 +54,7 @@ export interface Survey {
 /** The same with its open log. */
 export interface SurveyedLog extends Survey {
   readonly log: OfflineLog;
+  readonly hasArchive: boolean;
   /** If files are missing: the first checkpoint after them, with which the log can begin. */
   readonly begin: Checkpoint | null;
   /** The first entry that topics need; null if the log has never had a topic. */
@@ -98,7 +102,7 @@ async function surveyAs(
 ): Promise<SurveyedLog> {
   const disk = new OverlayDisk(directory, isSeal);
   try {
-    const options = { ...offlineOptions(identity), mayRepair };
+    const options = { ...offlineOptions(identity), mayRepair, mayRepairOnline: () => true };
     const { log, opened } = await OfflineLog.open(disk, options);
     const { checkpoint, tail, end, hardState } = opened;
     const state =
@@ -114,6 +118,11 @@ async function surveyAs(
     const found = { directory, identity, member, term: hardState.term, end, membership };
     const { corruptEntries } = log;
     const { missing, base } = opened;
+    const hasArchive = (await readdir(directory)).some((file) => ARCHIVE_MANIFESTS.includes(file as never));
+    let hasGaps = false;
+    for await (const { lost } of hasArchive ? framesOf(log, { after: log.summary.origin.index, last: base.index }) : []) {
+      hasGaps ||= lost !== undefined;
+    }
     return {
       ...found,
       startOffset,
@@ -121,7 +130,9 @@ async function surveyAs(
       keptFrom: state.topics.keptFrom,
       corruptEntries,
       missing,
-      begin: missing === null ? null : await checkpointFrom(directory, base.index),
+      hasArchive,
+      hasGaps,
+      begin: missing === null || hasArchive ? null : await checkpointFrom(directory, base.index),
       lost: opened.lost,
       log,
       opened,
@@ -193,7 +204,7 @@ export function canElectLeader(
   };
   // How far the logs of running members go is not known here.
   if (membership.voters.some(answers)) return areQuorum(membership, follows(null));
-  const fromStart = voting.filter(({ missing }) => missing === null);
+  const fromStart = voting.filter(({ missing, hasGaps }) => missing === null && hasGaps !== true);
   const candidates = fromStart.filter(({ corruptEntries, member }) => {
     return corruptEntries.length === 0 && membership.voters.includes(member);
   });

@@ -4,6 +4,7 @@
 // no directory has them, the new log is one of the intact parts. This file asks the questions and
 // prints the texts; src/offline compares the directories and copies the log.
 
+import { RecoveredArchive } from "../../offline/recover-archive.ts";
 import { randomBytes } from "node:crypto";
 import { stat } from "node:fs/promises";
 import { connect } from "node:net";
@@ -67,6 +68,8 @@ export interface Plan {
   /** The intact parts between them. One becomes the new log. */
   readonly parts: readonly Part[];
   readonly part: Part;
+  /** It belongs to the first part. */
+  readonly archive: RecoveredArchive | null;
   /** A user's own state machine applies the log. */
   readonly hasMachine: boolean;
   readonly into: string;
@@ -167,6 +170,7 @@ async function planFor(
     term: laterTerm(found),
     mayBeLost: [
       ...describeMissing(chosen),
+      ...(kept.archive?.losses ?? []),
       ...lacking.map(describeEntry),
       ...possibleLoss(chosen, found),
     ],
@@ -213,14 +217,16 @@ async function partFor(
   chosen: SurveyedLog,
   found: readonly SurveyedLog[],
   { part: wanted }: RecoverFlags,
-): Promise<Pick<Plan, "filled" | "lacking" | "parts" | "part" | "hasMachine">> {
+): Promise<Pick<Plan, "filled" | "lacking" | "parts" | "part" | "hasMachine" | "archive">> {
   const filled = await filledFrom(chosen, found);
-  const lacking = chosen.corruptEntries.filter(({ index }) => !filled.has(index));
+  const archive = await RecoveredArchive.survey(chosen, found);
+  const archivedTo = archive?.base.at.index ?? 0;
+  const lacking = chosen.corruptEntries.filter(({ index }) => index > archivedTo && !filled.has(index));
   const { opened, end, startOffset: trimmedTo, directory } = chosen;
-  const start = chosen.begin?.at ?? opened.base;
+  const start = archive?.summary.origin ?? chosen.begin?.at ?? opened.base;
   const all = partsOf({ start, end, trimmedTo }, lacking);
   if (lacking.length > 0 && chosen.topics.length > 1) {
-    for (const [at, each] of all.entries()) all[at] = await withTopicRecords(chosen, each);
+    for (const [at, each] of all.entries()) all[at] = await withTopicRecords(chosen, each, archive);
   }
   const [first, ...others] = all;
   if (first === undefined) throw new CommandError(`${directory}: none of its entries can be read`);
@@ -228,7 +234,7 @@ async function partFor(
   const hasMachine = opened.checkpoint !== null && machineIn(opened.checkpoint) > 0;
   const parts: readonly [Part, ...Part[]] = hasMachine ? [first] : [first, ...others];
   const part = wanted === undefined ? largest(parts) : parts[Number(wanted) - 1];
-  if (part !== undefined) return { filled, lacking, parts, part, hasMachine };
+  if (part !== undefined) return { filled, lacking, parts, part, hasMachine, archive };
   throw new CommandError(`--part ${wanted}: the log has parts 1 to ${parts.length}`, EXIT.usage);
 }
 
@@ -357,7 +363,7 @@ const placeIn = ({ file, position }: Damage): string => `${file} at byte ${posit
 async function make(plan: Plan): Promise<void> {
   const { chosen, into, identity, term, filled, part } = plan;
   await makeCluster(into, identity, async (to) => {
-    const checkpoint = await new PartCopy(chosen, filled, part).run(to);
+    const checkpoint = await new PartCopy(chosen, filled, part, plan.archive).run(to);
     return { end: { term, address: addressOf(plan), record: recordOf(plan), checkpoint } };
   });
 }

@@ -74,7 +74,7 @@ interface Session {
   position: number;
   crc: number;
   /** The frames up to `after` were read. Null without an archive. */
-  frames: { after: LogIndex; readonly startOf: StartOf; readonly summary: ArchiveSummary } | null;
+  frames: { after: LogIndex; readonly startOf: StartOf } | null;
   /** The next entry to read. */
   next: LogIndex;
   /** The request to answer; null while the client has not asked for more. */
@@ -202,7 +202,8 @@ export class Backups implements Duty {
     if (session.frames !== null && through !== undefined) {
       session.frames.after = through;
       // A full disk may free files in spite of the pin.
-      if (this.#replica.log.summary !== session.frames.summary) this.giveUp(ARCHIVE_CHANGED);
+      const { origin, asOf } = this.#replica.log.summary;
+      if (asOf > session.cut.index || !mayDrop(session.trimmed, origin)) this.giveUp(ARCHIVE_CHANGED);
       else this.#answer(now, session, { kind: "frames", entries, through });
       return;
     }
@@ -272,7 +273,7 @@ export class Backups implements Duty {
     const { summary } = frames;
     // The checkpoint may have been taken after the backup began.
     Object.assign(session, this.#committed());
-    session.frames = { ...frames, after: summary.origin.index };
+    session.frames = { startOf: frames.startOf, after: summary.origin.index };
     session.next = (base.at.index + 1) as LogIndex;
     return { ...summary, asOf: Math.max(summary.asOf, base.at.index) as LogIndex };
   }
