@@ -59,6 +59,7 @@ export async function onBed<Result>(
   measure: (bed: Bed) => Promise<Result>,
   mainFile = MAIN_FILE,
   nodeFlags: readonly string[] = [],
+  agentFlags: readonly string[] = [],
 ): Promise<Result> {
   const folder = mkdtempSync(path.join(tmpdir(), "cairn-bench-"));
   const local = await LocalCluster.create({
@@ -78,7 +79,7 @@ export async function onBed<Result>(
   try {
     const certificates = certificateFolder(folder);
     const pems = readPems(certificates);
-    await local.startAll();
+    await local.startAll(agentFlags);
     const cairn = new CairnCluster(local, pems);
     await cairn.leader();
     const tool = hasEtcd ? findEtcd() : etcd;
@@ -106,34 +107,34 @@ export function readPems(certificates: string): Pems {
 }
 
 export class CairnCluster implements Struck {
-  readonly #local: LocalCluster;
+  readonly local: LocalCluster;
   readonly #pems: Pems;
   #ending: Promise<void> = Promise.resolve();
 
   constructor(local: LocalCluster, pems: Pems) {
-    this.#local = local;
+    this.local = local;
     this.#pems = pems;
   }
 
   get pids(): readonly number[] {
-    return this.#local.names.flatMap((name) => this.#local.pidOf(name) ?? []);
+    return this.local.names.flatMap((name) => this.local.pidOf(name) ?? []);
   }
 
   pidOf(name: string): number {
-    return this.#local.pidOf(name) ?? 0;
+    return this.local.pidOf(name) ?? 0;
   }
 
   addressesBut(name: string): readonly string[] {
-    const others = this.#local.names.filter((each) => each !== name);
-    return others.map((each) => this.#local.addressOf(each));
+    const others = this.local.names.filter((each) => each !== name);
+    return others.map((each) => this.local.addressOf(each));
   }
 
   /** The member that says it leads; waits until there is one. `term` is its term. */
   async leader(): Promise<{ name: string; address: string; term: number }> {
     const until = performance.now() + LEADER_MS_MAX;
     while (performance.now() < until) {
-      for (const name of this.#local.names) {
-        const address = this.#local.addressOf(name);
+      for (const name of this.local.names) {
+        const address = this.local.addressOf(name);
         const status = await this.#status(address);
         if (status?.role === "leader") return { name, address, term: status.term };
       }
@@ -143,15 +144,15 @@ export class CairnCluster implements Struck {
   }
 
   strike(name: string, signal: Strike): void {
-    if (signal === "SIGKILL") this.#ending = this.#local.end(name, signal);
+    if (signal === "SIGKILL") this.#ending = this.local.end(name, signal);
     else process.kill(this.pidOf(name), signal);
   }
 
   async revive(name: string, signal: Strike): Promise<void> {
     await this.#ending;
-    if (signal === "SIGKILL") await this.#local.start(name);
+    if (signal === "SIGKILL") await this.local.start(name);
     else process.kill(this.pidOf(name), "SIGCONT");
-    const client = openChannel(this.#local.addressOf(name), this.#pems);
+    const client = openChannel(this.local.addressOf(name), this.#pems);
     // Linearizable, so it is answered only by a member that has caught up.
     const until = performance.now() + LEADER_MS_MAX;
     while (!(await isAnswered(call(client, CHECK_TAIL, EMPTY_MESSAGE, STATUS_MS_MAX)))) {

@@ -1,11 +1,15 @@
 // `npm run bench -- NAME`: runs one benchmark and prints its table, or one JSON object per line.
 
-import { Command, CommanderError } from "commander";
-
+import { Command, CommanderError, InvalidArgumentError } from "commander";
 import { type Row, type Size, table } from "./row.ts";
+import type { TopicsFlags } from "./topics.ts";
 
 /** `only` is null for all parts, else names of `parts`. */
-type Bench = (size: Size, only: readonly string[] | null) => Promise<readonly Row[]>;
+type Bench = (
+  size: Size,
+  only: readonly string[] | null,
+  sizes: TopicsFlags,
+) => Promise<readonly Row[]>;
 type SmallBench = (quick: boolean) => Promise<readonly Row[]>;
 
 interface Listed {
@@ -48,8 +52,9 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     load: async () => sized((await import("./log.ts")).runLogBench),
   },
   topics: {
-    what: "many topics: memory, checkpoints, and three agents beside the default topic",
-    load: async () => sized((await import("./topics.ts")).runTopicsBench),
+    what: "many topics beside the default one; the archive under load, for copies, and with many keys",
+    load: async () => (await import("./topics.ts")).runTopicsBench,
+    parts: async () => Object.keys((await import("./topics.ts")).TOPICS_PARTS),
   },
   groups: {
     what: "consumer groups at their limits: the leader's longest steps",
@@ -68,12 +73,17 @@ const BENCHES: Readonly<Record<string, Listed>> = {
 
 const EXIT_USAGE = 64;
 
-interface Options {
+interface Options extends TopicsFlags {
   readonly json: boolean;
   readonly quick: boolean;
   readonly long: boolean;
   readonly only?: string;
   readonly against?: string;
+}
+
+function positive(text: string): number {
+  if (Number(text) > 0) return Number(text);
+  throw new InvalidArgumentError("expected a positive number");
 }
 
 async function main(): Promise<void> {
@@ -89,6 +99,14 @@ async function main(): Promise<void> {
     .option("--long", "runs of an hour and more, where there are any", false)
     .option("--only <parts>", "some parts of a bench that has parts, as a,b,c")
     .option("--against <directory>", "cluster only: measure the build there in turn with this one")
+    .option("--minutes <n>", "topics only: the length of the steady load (15)", positive)
+    .option(
+      "--megabytes <n>",
+      "topics only: the data of a new member, and the history (2048)",
+      positive,
+    )
+    .option("--keys <n>", "topics only: the keys to compact (10000000)", positive)
+    .option("--plot <file>", "topics only: the SVG of the steady load (in the temporary folder)")
     .exitOverride();
   try {
     command.parse();
@@ -117,7 +135,7 @@ async function main(): Promise<void> {
   const run = await bench.load();
   const rows =
     against === undefined
-      ? await run(size, only)
+      ? await run(size, only, command.opts<Options>())
       : await (await import("./cluster.ts")).runAgainst(against, size, only);
   const text = json ? rows.map((row) => JSON.stringify(row)).join("\n") : table(rows);
   process.stdout.write(`${text}\n`);

@@ -1,8 +1,10 @@
 // `npm run bench -- topics`: what many topics cost. Memory, checkpoints and restarts are measured
 // on the replicated state alone; appends and reads on three real agents, always beside the same
-// load on the default topic, in turn.
+// load on the default topic, in turn. The folder archive/ has the parts about the archive.
 
 import { randomBytes } from "node:crypto";
+import { tmpdir } from "node:os";
+import path from "node:path";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
@@ -18,6 +20,10 @@ import { decodeReadResponse, encodeReadRequest } from "../src/proto/cairn-read.t
 import { createTopicRequest } from "../src/proto/cairn-topics.ts";
 import { Malformed } from "../src/proto/fields.ts";
 import { encodeStateAt, State } from "../src/state/state.ts";
+import { type ArchiveSizes, filesIn, fill, MIB, mibOf, onCluster, settled } from "./archive/bed.ts";
+import { measureHistory, measureNewMember } from "./archive/copies.ts";
+import { measureManyKeys } from "./archive/keys.ts";
+import { measureSteadyLoad } from "./archive/steady.ts";
 import { type Bed, cpuMsOf, onBed } from "./cluster-bed.ts";
 import { APPEND, BATCH_RECORDS, checked, medianOf, VALUE_BYTES } from "./cluster-run.ts";
 import {
@@ -30,7 +36,7 @@ import {
   pacedLoop,
   Seen,
 } from "./load.ts";
-import { type Row, row } from "./row.ts";
+import { type Row, row, type Size } from "./row.ts";
 
 const CREATE = "/cairn.v1.Topics/CreateTopic";
 const READ_STREAM = "/cairn.v1.Log/ReadStream";
@@ -42,7 +48,72 @@ const READ_BATCHES = 40;
 const IN_FLIGHT = 16;
 const KEYS = 10_240;
 
-export async function runTopicsBench(quick: boolean): Promise<readonly Row[]> {
+export type TopicsFlags = Partial<ArchiveSizes>;
+type Part = (sizes: ArchiveSizes, quick: boolean) => Promise<readonly Row[]>;
+
+export const TOPICS_PARTS: Readonly<Record<string, Part>> = {
+  many: (_, quick) => measureMany(quick),
+  steady: measureSteadyLoad,
+  history: measureHistory,
+  merged: measureMergedReads,
+  member: measureNewMember,
+  keys: measureManyKeys,
+};
+
+const USUAL = { minutes: 15, megabytes: 2048, keys: 10_000_000, segmentBytes: 64 * MIB };
+const QUICK = { minutes: 5, megabytes: 160, keys: 200_000, segmentBytes: 4 * MIB };
+
+/** The parts about the archive wait for its rounds, which take minutes. A quick run must name them. */
+export async function runTopicsBench(
+  size: Size,
+  only: readonly string[] | null,
+  flags: TopicsFlags,
+): Promise<readonly Row[]> {
+  const quick = size === "quick";
+  const sizes = {
+    ...(quick ? QUICK : USUAL),
+    plot: path.join(tmpdir(), "cairn-topics.svg"),
+    ...flags,
+  };
+  const rows: Row[] = [];
+  for (const name of only ?? (quick ? ["many"] : Object.keys(TOPICS_PARTS))) {
+    process.stderr.write(`topics: ${name}\n`);
+    rows.push(...(await (TOPICS_PARTS[name] as Part)(sizes, quick)));
+  }
+  return rows;
+}
+
+/** A deleted topic was written between the others, so that their files are merged. */
+function measureMergedReads(sizes: ArchiveSizes, quick: boolean): Promise<Row[]> {
+  return onCluster(sizes, async (bed, library) => {
+    const { name, address } = await bed.cairn.leader();
+    const client = openChannel(address, bed.pems);
+    try {
+      await createTopics(client, 0, TOGETHER);
+      await library.createTopic("gone");
+      await write(client, [""], READ_BATCHES);
+      await write(
+        client,
+        names(TOGETHER).flatMap((topic) => [topic, "gone", "gone"]),
+        3 * TOGETHER * READ_BATCHES,
+      );
+      const written = mibOf(filesIn(bed.folder, name));
+      await fill(library, ["gone"], sizes.segmentBytes / MIB);
+      await library.deleteTopic("gone");
+      await settled(bed, written * 0.4);
+      const loop: Loop = { inFlight: IN_FLIGHT, warmUpMs: 500, measuredMs: quick ? 2000 : 10_000 };
+      const what = "read one of 100 topics after a merge";
+      const rate = async (topic: string) =>
+        checked(what, await readAgain(client, lastRecords(topic), loop)).perSecond;
+      await rate("t2");
+      return [row("topics", what, await rate("t1"), "records/s", "default topic", await rate(""))];
+    } finally {
+      client.close();
+    }
+  });
+}
+
+async function measureMany(quick: boolean): Promise<readonly Row[]> {
   const rounds = quick ? 1 : 5;
   const many = quick ? 10_000 : 100_000;
   const progress = new Progress("topics", COUNTS.length + 6 * rounds + 4, 0);

@@ -15,7 +15,11 @@ export interface FoundFrames extends KeptFrames {
   readonly lost?: IndexRange;
 }
 
-export async function* framesOf(log: OfflineLog, range: IndexRange, startOf?: StartOf): AsyncGenerator<FoundFrames> {
+export async function* framesOf(
+  log: OfflineLog,
+  range: IndexRange,
+  startOf?: StartOf,
+): AsyncGenerator<FoundFrames> {
   for (let { after } = range; after < range.last; ) {
     const found = await nextFrames(log, { after, last: range.last }, startOf);
     after = found.through;
@@ -23,7 +27,11 @@ export async function* framesOf(log: OfflineLog, range: IndexRange, startOf?: St
   }
 }
 
-async function nextFrames(log: OfflineLog, range: IndexRange, startOf?: StartOf): Promise<FoundFrames> {
+async function nextFrames(
+  log: OfflineLog,
+  range: IndexRange,
+  startOf?: StartOf,
+): Promise<FoundFrames> {
   const gap = firstGap(log, range);
   if (gap?.after === range.after) return { entries: [], through: gap.last, lost: gap };
   const intact = { after: range.after, last: gap?.after ?? range.last };
@@ -39,13 +47,20 @@ async function nextFrames(log: OfflineLog, range: IndexRange, startOf?: StartOf)
 function firstGap(log: OfflineLog, { after, last }: IndexRange): IndexRange | null {
   const corrupt = log.corruptEntries.map(({ index }) => ({ after: index - 1, last: index }));
   const gaps = [...log.archiveGaps, ...corrupt]
-    .map((gap) => ({ after: Math.max(gap.after, after), last: Math.min(gap.last, last) }) as IndexRange)
+    .map(
+      (gap) =>
+        ({ after: Math.max(gap.after, after), last: Math.min(gap.last, last) }) as IndexRange,
+    )
     .filter((gap) => gap.after < gap.last);
   return gaps.sort((a, b) => a.after - b.after)[0] ?? null;
 }
 
 /** The frames before the first segment of a data directory or a backup, from the entry `from` on. */
-export async function* archivedFrames(files: LogFiles, from = 1, finish?: (log: OfflineLog) => void): AsyncGenerator<FoundFrames> {
+export async function* archivedFrames(
+  files: LogFiles,
+  from = 1,
+  finish?: (log: OfflineLog) => void,
+): AsyncGenerator<FoundFrames> {
   try {
     for (const name of files.sizes.keys()) {
       const through = rangeOfFrames(name)?.last;
@@ -53,21 +68,30 @@ export async function* archivedFrames(files: LogFiles, from = 1, finish?: (log: 
       const entries = framesIn(name, await files.readWhole(name));
       yield { entries: entries.filter(({ index }) => index >= from), through };
     }
-    if (files.archive.files > 0 || files.sizes.has("archive-0")) yield* fromArchive(files, from, finish);
+    if (files.archive.files > 0 || files.sizes.has("archive-0"))
+      yield* fromArchive(files, from, finish);
   } catch (error) {
     const isDamage = error instanceof BackupDamage || error instanceof OfflineLogError;
     throw isDamage ? new CommandError(`the archive cannot be read: ${error.message}`) : error;
   }
 }
 
-async function* fromArchive(files: LogFiles, from: number, finish?: (log: OfflineLog) => void): AsyncGenerator<FoundFrames> {
+async function* fromArchive(
+  files: LogFiles,
+  from: number,
+  finish?: (log: OfflineLog) => void,
+): AsyncGenerator<FoundFrames> {
   const last = ((files.bases[0] ?? Infinity) - 1) as LogIndex;
   if (from > last) return;
   const identity = (await files.manifest())?.identity;
   if (identity === undefined) throw new OfflineLogError("the directory's manifest is corrupt");
   const disk = new OverlayDisk(files.directory);
   try {
-    const options = { ...trialOptions(identity, files), mayRepair: () => true, mayRepairOnline: () => true };
+    const options = {
+      ...trialOptions(identity, files),
+      mayRepair: () => true,
+      mayRepairOnline: () => true,
+    };
     const { log, opened } = await OfflineLog.open(disk, options);
     const after = Math.max(from - 1, log.summary.origin.index) as LogIndex;
     yield* framesOf(log, { after, last: Math.min(last, opened.base.index) as LogIndex });

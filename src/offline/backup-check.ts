@@ -22,7 +22,13 @@ import {
   type BackupManifest,
   hexOfCrc,
 } from "./backup-manifest.ts";
-import { describeTrims, FrameRuns, outstanding, type TopicTrim, trimsOfAll } from "./base-records.ts";
+import {
+  describeTrims,
+  FrameRuns,
+  outstanding,
+  type TopicTrim,
+  trimsOfAll,
+} from "./base-records.ts";
 
 export class BackupCheck {
   readonly #reader: BackupReader;

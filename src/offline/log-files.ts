@@ -1,12 +1,10 @@
 // The data directory of a stopped node, as `cairn log` reads it: its files by name, and the entries
 // of its segments, in constant memory. Holds the lock against a starting node, and changes nothing.
 
-import { BACKUP_FILE_NAME } from "../service/backup-files.ts";
 import { close, open } from "node:fs";
 import { readdir, stat } from "node:fs/promises";
 import path from "node:path";
 import { promisify } from "node:util";
-
 import {
   DataDirectoryInUse,
   type DataLock,
@@ -35,6 +33,7 @@ import {
 } from "../log/format/segment-header.ts";
 import { StoreScan } from "../log/recovery/store-scan.ts";
 import { CORRUPT_ENTRIES_MAX } from "../log/repair/corrupt-entries.ts";
+import { BACKUP_FILE_NAME } from "../service/backup-files.ts";
 
 const openAsync = promisify(open);
 const closeAsync = promisify(close);

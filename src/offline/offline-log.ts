@@ -18,7 +18,8 @@ import type {
   LogOptions,
   LogOutput,
   LogRead,
-  LogReceived, LogStatus,
+  LogReceived,
+  LogStatus,
   OpenRefusal,
   ReadFrom,
 } from "../log/protocol.ts";

@@ -2,14 +2,20 @@
 // from another directory. If none has it, each partition that lacks records begins after them.
 
 import type { LogIndex } from "../base/ids.ts";
-import { type ArchiveSummary, type IndexRange, joined, mayJoin, type StartOf } from "../log/archive/summary.ts";
+import {
+  type ArchiveSummary,
+  type IndexRange,
+  joined,
+  mayJoin,
+  type StartOf,
+} from "../log/archive/summary.ts";
 import type { Checkpoint } from "../log/format/checkpoint.ts";
+import { startsIn } from "../state/checkpoint.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";
 import { State } from "../state/state.ts";
 import { describeRange, type FoundFrames, framesOf } from "./archived-frames.ts";
 import { describeTrims, FrameRuns, type TopicTrim } from "./base-records.ts";
 import type { NewLog } from "./new-cluster.ts";
-import { startsIn } from "../state/checkpoint.ts";
 import type { SurveyedLog } from "./recover-survey.ts";
 
 export class RecoveredArchive {
@@ -35,7 +41,10 @@ export class RecoveredArchive {
   }
 
   /** Reads all frames, to learn what is lost. Null if the chosen log has no archive. */
-  static async survey(chosen: SurveyedLog, found: readonly SurveyedLog[]): Promise<RecoveredArchive | null> {
+  static async survey(
+    chosen: SurveyedLog,
+    found: readonly SurveyedLog[],
+  ): Promise<RecoveredArchive | null> {
     const { checkpoint } = chosen.opened;
     if (!chosen.hasArchive || checkpoint === null) return null;
     const archive = new RecoveredArchive(chosen, found, checkpoint);
@@ -64,7 +73,8 @@ export class RecoveredArchive {
   async copy(to: NewLog): Promise<void> {
     await to.take({ kind: "summary", summary: this.summary });
     await to.take({ kind: "checkpoint", checkpoint: this.base });
-    for await (const { entries, through } of this.#all()) await to.take({ kind: "frames", entries, through });
+    for await (const { entries, through } of this.#all())
+      await to.take({ kind: "frames", entries, through });
   }
 
   #all(): AsyncGenerator<FoundFrames> {
@@ -72,7 +82,11 @@ export class RecoveredArchive {
     return this.#frames(this.#chosen, this.#others, range);
   }
 
-  async *#frames({ log }: SurveyedLog, others: readonly SurveyedLog[], range: IndexRange): AsyncGenerator<FoundFrames> {
+  async *#frames(
+    { log }: SurveyedLog,
+    others: readonly SurveyedLog[],
+    range: IndexRange,
+  ): AsyncGenerator<FoundFrames> {
     for await (const found of framesOf(log, range, this.#startOf)) {
       const { lost } = found;
       const other = lost && others.find((each) => this.#canSupply(each, lost));
@@ -81,7 +95,11 @@ export class RecoveredArchive {
         continue;
       }
       this.summary = { ...joined(this.summary, other.log.summary), origin: this.summary.origin };
-      yield* this.#frames(other, others.filter((each) => each !== other), lost);
+      yield* this.#frames(
+        other,
+        others.filter((each) => each !== other),
+        lost,
+      );
     }
   }
 
@@ -92,6 +110,8 @@ export class RecoveredArchive {
     // Logs that end in the same term agree as far as both go (Raft paper, 5.3).
     const agreed = end.term === own.term ? end.index : (opened.checkpoint?.at.index ?? 0);
     const isInReach = summary.origin.index <= range.after && range.last <= agreed;
-    return isInReach && summary.asOf <= own.index && mayJoin(this.#chosen.log.summary, summary, range);
+    return (
+      isInReach && summary.asOf <= own.index && mayJoin(this.#chosen.log.summary, summary, range)
+    );
   }
 }

@@ -2,7 +2,6 @@
 // taken from another directory if one has them, and skipped otherwise. Also creates the checkpoint
 // that covers everything before the part, from the entries themselves.
 
-import type { RecoveredArchive } from "./recover-archive.ts";
 import { EMPTY_BYTES } from "../base/encoding/bytes.ts";
 import { type Entry, type EntryHead, isEmptied } from "../base/entry.ts";
 import type { LogIndex, Offset } from "../base/ids.ts";
@@ -15,6 +14,7 @@ import { encodeStateAt, State } from "../state/state.ts";
 import { outstanding, trimsOfAll } from "./base-records.ts";
 import type { NewLog } from "./new-cluster.ts";
 import { OfflineLogError } from "./offline-log.ts";
+import type { RecoveredArchive } from "./recover-archive.ts";
 import type { Part } from "./recover-parts.ts";
 import type { SurveyedLog } from "./recover-survey.ts";
 
@@ -86,7 +86,12 @@ export class PartCopy {
   readonly #begin: number;
   #state = State.empty(PRODUCERS_MAX);
 
-  constructor(source: SurveyedLog, filled: ReadonlyMap<LogIndex, Filled>, part: Part, archive: RecoveredArchive | null) {
+  constructor(
+    source: SurveyedLog,
+    filled: ReadonlyMap<LogIndex, Filled>,
+    part: Part,
+    archive: RecoveredArchive | null,
+  ) {
     this.#archive = archive;
     this.#source = source;
     this.#filled = filled;

@@ -2,7 +2,6 @@
 // cannot be read, who could vote, which log is the most complete, and what may be missing from it.
 // Changes nothing in them.
 
-import { framesOf } from "./archived-frames.ts";
 import { readdir, readFile } from "node:fs/promises";
 import path from "node:path";
 import { OverlayDisk } from "../adapters/disk/overlay-disk.ts";
@@ -14,7 +13,8 @@ import { type LogIndex, type MemberId, NO_INDEX, type Offset, type Term } from "
 import { describeError } from "../console/exit.ts";
 import { type Checkpoint, decodeCheckpoint } from "../log/format/checkpoint.ts";
 import {
-  ARCHIVE_MANIFESTS, baseOfSeal,
+  ARCHIVE_MANIFESTS,
+  baseOfSeal,
   CATALOGUE_FILE,
   indexOfCheckpoint,
   MANIFEST_FILE,
@@ -25,6 +25,7 @@ import { jointOutcome } from "../raft/quorum.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";
 import { State } from "../state/state.ts";
 import type { Topic } from "../state/topic.ts";
+import { framesOf } from "./archived-frames.ts";
 import { OfflineLog, OfflineLogError, offlineOptions } from "./offline-log.ts";
 
 /** A directory whose log can be opened. */
@@ -118,9 +119,13 @@ async function surveyAs(
     const found = { directory, identity, member, term: hardState.term, end, membership };
     const { corruptEntries } = log;
     const { missing, base } = opened;
-    const hasArchive = (await readdir(directory)).some((file) => ARCHIVE_MANIFESTS.includes(file as never));
+    const hasArchive = (await readdir(directory)).some((file) =>
+      ARCHIVE_MANIFESTS.includes(file as never),
+    );
     let hasGaps = false;
-    for await (const { lost } of hasArchive ? framesOf(log, { after: log.summary.origin.index, last: base.index }) : []) {
+    for await (const { lost } of hasArchive
+      ? framesOf(log, { after: log.summary.origin.index, last: base.index })
+      : []) {
       hasGaps ||= lost !== undefined;
     }
     return {

@@ -4,12 +4,10 @@
 // no directory has them, the new log is one of the intact parts. This file asks the questions and
 // prints the texts; src/offline compares the directories and copies the log.
 
-import { RecoveredArchive } from "../../offline/recover-archive.ts";
 import { randomBytes } from "node:crypto";
 import { stat } from "node:fs/promises";
 import { connect } from "node:net";
 import path from "node:path";
-
 import { type DataLock, lockDataDirectory } from "../../adapters/disk/data-lock.ts";
 import { splitHostPort } from "../../base/address.ts";
 import { nameOf } from "../../base/cluster-members.ts";
@@ -24,6 +22,7 @@ import type { Identity } from "../../log/protocol.ts";
 import { describeOffsets } from "../../offline/log-files.ts";
 import { makeCluster } from "../../offline/new-cluster.ts";
 import { freeDirectory, isEmptyDirectory } from "../../offline/new-directory.ts";
+import { RecoveredArchive } from "../../offline/recover-archive.ts";
 import {
   type Filled,
   filledFrom,
@@ -221,7 +220,9 @@ async function partFor(
   const filled = await filledFrom(chosen, found);
   const archive = await RecoveredArchive.survey(chosen, found);
   const archivedTo = archive?.base.at.index ?? 0;
-  const lacking = chosen.corruptEntries.filter(({ index }) => index > archivedTo && !filled.has(index));
+  const lacking = chosen.corruptEntries.filter(
+    ({ index }) => index > archivedTo && !filled.has(index),
+  );
   const { opened, end, startOffset: trimmedTo, directory } = chosen;
   const start = archive?.summary.origin ?? chosen.begin?.at ?? opened.base;
   const all = partsOf({ start, end, trimmedTo }, lacking);

@@ -203,7 +203,8 @@ export class Backups implements Duty {
       session.frames.after = through;
       // A full disk may free files in spite of the pin.
       const { origin, asOf } = this.#replica.log.summary;
-      if (asOf > session.cut.index || !mayDrop(session.trimmed, origin)) this.giveUp(ARCHIVE_CHANGED);
+      if (asOf > session.cut.index || !mayDrop(session.trimmed, origin))
+        this.giveUp(ARCHIVE_CHANGED);
       else this.#answer(now, session, { kind: "frames", entries, through });
       return;
     }
