@@ -1,0 +1,161 @@
+// A real node with an archive, on the simulator's clock and disk, and a client for the directories
+// that are made from it.
+
+import { mkdirSync, writeFileSync } from "node:fs";
+import path from "node:path";
+import { expect, onTestFinished } from "vitest";
+import type { SimDisk } from "../../sim/world/sim-disk.ts";
+import { messagesOf } from "../../src/agent/agent-backups.ts";
+import { BackupBucket } from "../../src/backup/backup-bucket.ts";
+import { takeBackup } from "../../src/backup/bucket-backup.ts";
+import { controlDraft } from "../../src/base/control.ts";
+import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
+import type { Control, Draft } from "../../src/base/entry.ts";
+import { ARCHIVE_LEVEL } from "../../src/base/features.ts";
+import { millis, type NodeId, type Offset, type RequestId, type WallMs } from "../../src/base/ids.ts";
+import { draftOf } from "../../src/base/record-batch.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../src/base/topics.ts";
+import { type CairnClient, connect } from "../../src/client/client.ts";
+import type { KnownBackup } from "../../src/service/backup-files.ts";
+import { BackupRequests } from "../../src/service/backup-requests.ts";
+import { runAlone } from "../node/lone-node.ts";
+import { MemoryStore } from "./memory-store.ts";
+import { loadAgentConfig } from "../../src/agent/config/config.ts";
+import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { killNode, startNode } from "../../src/testing/test-node.ts";
+
+const FILE_BYTES = 3000;
+
+export class ArchivedNode {
+  readonly store = new MemoryStore();
+  readonly bucket = new BackupBucket(this.store, null);
+  readonly node: ReturnType<typeof runAlone>;
+  /** The bytes that the node sent for the last backup, one number for each stream. */
+  sent: number[] = [];
+  #disk!: SimDisk;
+  #now = Date.now() - 600_000;
+
+  constructor(address: string) {
+    const sizes = { segmentBytesMax: 4096, logSizes: { compactRecordsMin: 1, readBytesMax: 1024 } };
+    this.node = runAlone({
+      options: { ...sizes, address, members: [{ id: "a" as NodeId, address }], cleanAfter: millis(100), featureLevelMax: ARCHIVE_LEVEL },
+      wrap: (disk) => {
+        this.#disk = disk as SimDisk;
+        return disk;
+      },
+    });
+    this.create("busy");
+  }
+
+  control(control: Control, topic?: string): void {
+    this.#append(controlDraft(control, this.#now as WallMs), topic);
+  }
+
+  create(name: string, given: Partial<TopicSettings> = {}): void {
+    const settings = { ...TOPIC_SETTINGS, tombstoneMs: 100, ...given };
+    this.control({ kind: "topic", change: { kind: "create", name, partitions: 1, settings } });
+  }
+
+  delete(name: string): void {
+    this.control({ kind: "topic", change: { kind: "delete", name } });
+  }
+
+  trim(topic: string, before: number): void {
+    this.control({ kind: "trim", startOffset: before as Offset }, topic);
+  }
+
+  /** Appends each `key=value` as an entry. */
+  put(topic: string, ...records: readonly string[]): void {
+    for (const record of records) {
+      const [key, value] = record.split("=").map((text) => encodeUtf8(text)) as [Uint8Array, Uint8Array];
+      this.#append(draftOf([{ key, value }], this.#now as WallMs), topic);
+    }
+  }
+
+  /** Writes and deletes a topic, and waits until everything before it is archived and merged. */
+  churn(entries = 12): void {
+    this.put("busy", ...Array<string>(entries).fill(`k=${"x".repeat(900)}`));
+    this.delete("busy");
+    this.create("busy");
+    this.node.wait(10_000);
+  }
+
+  /** A time after all entries so far, and before all later ones. */
+  time(): string {
+    this.#now += 4000;
+    return new Date(this.#now - 2000).toISOString();
+  }
+
+  stream(known: KnownBackup) {
+    const { host, ask } = this.node;
+    const release = (requestId: RequestId) => void host.offer({ kind: "cancel", requestId });
+    const node = { status: () => host.status(), release, ask: async (_: unknown, request: object) => ask(request) };
+    return messagesOf(new BackupRequests(node, { refusal: () => null }, millis(1000), FILE_BYTES), known);
+  }
+
+  /** `atFile` is called after each file that the node sends. If it throws, the backup continues. */
+  backUp(atFile: (name: string) => void = () => undefined) {
+    this.store.nowMs = Date.parse(this.time());
+    this.sent = [];
+    return takeBackup({
+      bucket: this.bucket,
+      version: "0.1.0",
+      open: (known) => this.#counted(known, atFile),
+      mayContinue: () => true,
+      now: () => this.store.nowMs,
+      random: () => "00000000",
+      segmentBytes: FILE_BYTES,
+    });
+  }
+
+  async *#counted(known: KnownBackup, atFile: (name: string) => void) {
+    this.sent.push(0);
+    for await (const message of this.stream(known)) {
+      yield message;
+      if (message.kind !== "file") continue;
+      this.sent.push((this.sent.pop() ?? 0) + message.file.length);
+      atFile(message.file.name);
+    }
+  }
+
+  copyTo(directory: string): string {
+    mkdirSync(directory);
+    for (const [name, bytes] of this.#disk.durableImage()) writeFileSync(path.join(directory, name), bytes);
+    return directory;
+  }
+
+  #append(draft: Draft, name?: string): void {
+    const place = name === undefined || name === "default" ? {} : { topic: { name, partition: 0 } };
+    const send = () => {
+      this.node.wait(5);
+      return this.node.ask({ kind: "append", draft, expectedEndOffset: null, ...place });
+    };
+    // With such small segments, the node refuses an append while a digest is not committed.
+    let answer = send();
+    if (answer.kind === "fault" && answer.fault.code === "overloaded") answer = send();
+    expect(answer.kind === "fault" ? answer.fault : null).toBeNull();
+  }
+}
+
+export const addressOf = async () => `127.0.0.1:${await findFreePorts(1)}`;
+
+/** Runs a node on the directory until the test ends. */
+export async function clientOf(directory: string, address: string): Promise<CairnClient> {
+const settings = { "node-name": "a", "data-dir": directory, "feature-level": ARCHIVE_LEVEL, "election-timeout-ms": 100, peers: { a: address } };
+const config = loadAgentConfig(settings, {}, { originOf: () => "test", securesLinks: true });
+const node = await startNode(config, { notice: () => undefined }, () => false);
+const client = connect({ addresses: [address] });
+onTestFinished(async () => { client.close(); await killNode(node); });
+return client;
+}
+
+/** The records of each topic that has any, as `key=value`. */
+export async function recordsOf(client: CairnClient): Promise<Record<string, string[]>> {
+  const all: Record<string, string[]> = {};
+  for (const { name } of await client.listTopics()) {
+    for await (const record of client.topic(name).read()) {
+      all[name] = [...(all[name] ?? []), `${Buffer.from(record.key ?? [])}=${record.text()}`];
+    }
+  }
+  return all;
+}
