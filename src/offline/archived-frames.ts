@@ -1,6 +1,7 @@
 // Reads the archived frames of a stopped node in log order, and continues after those that are lost
 // or corrupt. `cairn log` and `cairn recover` use it.
 
+import { BACKUP_MANIFEST_FILE } from "./backup-manifest.ts";
 import { OverlayDisk } from "../adapters/disk/overlay-disk.ts";
 import type { LogIndex } from "../base/ids.ts";
 import { CommandError } from "../console/exit.ts";
@@ -68,7 +69,7 @@ export async function* archivedFrames(
       const entries = framesIn(name, await files.readWhole(name));
       yield { entries: entries.filter(({ index }) => index >= from), through };
     }
-    if (files.archive.files > 0 || files.sizes.has("archive-0"))
+    if (files.hasArchive && !files.sizes.has(BACKUP_MANIFEST_FILE))
       yield* fromArchive(files, from, finish);
   } catch (error) {
     const isDamage = error instanceof BackupDamage || error instanceof OfflineLogError;

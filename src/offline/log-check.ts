@@ -2,13 +2,16 @@
 // every index, seal and checkpoint, and what an opening would report and change. Returns its
 // findings with their severity; prints and changes nothing.
 
+import { archivedFrames, describeRange } from "./archived-frames.ts";
+import { CommandError } from "../console/exit.ts";
+import type { OfflineLog } from "./offline-log.ts";
 import { type EntryHead, isSamePoint, type LogPoint, pointAfter } from "../base/entry.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
 import { decodeCatalogue, type Seals } from "../log/format/catalogue.ts";
 import { decodeCheckpoint } from "../log/format/checkpoint.ts";
 import { digestAfter, NO_DIGEST } from "../log/format/digest.ts";
 import {
-  baseOfSeal,
+  ARCHIVE_MANIFESTS, baseOfSeal,
   baseOfTopics,
   CATALOGUE_FILE,
   checkpointFile,
@@ -44,6 +47,8 @@ export interface Checked {
   readonly manifest: Manifest | null;
   readonly findings: readonly Finding[];
   readonly segments: number;
+  /** What lies before the first segment. */
+  readonly archive: { readonly files: number; readonly bytes: number; readonly entries: number };
   readonly entries: number;
   readonly bytes: number;
   readonly firstIndex: number;
@@ -82,6 +87,7 @@ class Check {
     await this.#hardState();
     await this.#readCheckpoints();
     if (manifest !== null) await this.#readCatalogue(manifest);
+    const archive = { ...this.#files.archive, entries: await this.#archive() };
     const { bases } = this.#files;
     for (const [at, base] of bases.entries()) {
       await this.#segment(base, manifest, bases[at + 1] ?? null);
@@ -98,6 +104,7 @@ class Check {
       manifest,
       findings: this.#findings,
       segments: bases.length,
+      archive,
       entries: this.#entries,
       bytes: this.#bytes,
       firstIndex: bases[0] ?? 0,
@@ -156,6 +163,30 @@ class Check {
     if (end === null) this.#find("repair", file, 0, "the catalogue cannot be read to its end");
   }
 
+  /** Returns the number of intact entries. */
+  async #archive(): Promise<number> {
+    let [count, bytes] = [0, 0];
+    const ranges: string[] = [];
+    const report = ({ status }: OfflineLog) => {
+      const what = `the archive lacks ${ranges.join(", ")}`;
+      for (const { file, position } of status.corrupt) {
+        if (file.endsWith(".archive")) this.#find("hole", file, position, what);
+      }
+    };
+    try {
+      for await (const { entries, lost } of archivedFrames(this.#files, 1, report)) {
+        if (lost !== undefined) ranges.push(describeRange(lost));
+        count += entries.length;
+        for (const { frame } of entries) bytes += frame.length;
+        this.#advance(bytes);
+      }
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      this.#find("damage", ARCHIVE_MANIFESTS[0], 0, error.message);
+    }
+    return count;
+  }
+
   async #segment(base: LogIndex, manifest: Manifest | null, next: LogIndex | null): Promise<void> {
     const file = storeFile(base);
     const header = await this.#files.header(base);
@@ -182,7 +213,8 @@ class Check {
       this.#passCheckpoint(head);
       this.#entries++;
     };
-    const passed = async (bytes: number) => this.#advance(this.#bytes + bytes);
+    const archived = this.#files.archive.bytes;
+    const passed = async (bytes: number) => this.#advance(archived + this.#bytes + bytes);
     const truncateFrom = this.#truncateFrom;
     const scan = await this.#files.scan(base, header, { truncateFrom, visit, passed });
     this.#bytes += this.#files.sizes.get(file) ?? 0;

@@ -17,7 +17,7 @@ import type { LogIndex, Position } from "../base/ids.ts";
 import { CommandError, describeError, EXIT } from "../console/exit.ts";
 import { grouped, Progress } from "../console/terminal.ts";
 import {
-  baseOfStore,
+  ARCHIVE_MANIFESTS, baseOfStore,
   HARD_STATE_FILE,
   indexOfCheckpoint,
   MANIFEST_FILE,
@@ -93,6 +93,10 @@ export class LogFiles {
   /** The size of all stores together. */
   get storeBytes(): number {
     return this.bases.reduce((sum, base) => sum + (this.sizes.get(storeFile(base)) ?? 0), 0);
+  }
+
+  get hasArchive(): boolean {
+    return this.archive.files > 0 || ARCHIVE_MANIFESTS.some((name) => this.sizes.has(name));
   }
 
   /** The files with archived frames. */

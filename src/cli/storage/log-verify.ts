@@ -13,7 +13,7 @@ import { CommandError, EXIT } from "../../console/exit.ts";
 import { grouped, paint, printNote, printResult } from "../../console/terminal.ts";
 import { describeRefusal } from "../../node/node-status.ts";
 import { type Checked, checkLog, type Finding } from "../../offline/log-check.ts";
-import { mebibytes, withLogFiles } from "../../offline/log-files.ts";
+import { filesAndBytes, mebibytes, withLogFiles } from "../../offline/log-files.ts";
 import { onlyBodies, openAndClose, trialOptions } from "../../offline/trial-opening.ts";
 
 export interface VerifyFlags {
@@ -122,6 +122,8 @@ function linesOf(checked: Checked): string[] {
     : paint("red", "not whole", process.stdout);
   const found = `${grouped(entries)} entries (${firstIndex} to ${lastIndex})`;
   const size = `${segments} segments, ${mebibytes(bytes)}`;
+  const { archive } = checked;
+  if (archive.files > 0) head.push(`archive: ${grouped(archive.entries)} entries in ${filesAndBytes(archive.files, archive.bytes)}`);
   const start = opening.length === 0 ? [] : [`the next start corrects: ${opening.join(", ")}`];
   const hint = hasCorruptEntries(checked) ? CORRUPT_HINT : [];
   return [...head, ...findings.map(lineOf), ...hint, ...start, `${found} in ${size}: ${verdict}`];
