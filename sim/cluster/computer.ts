@@ -5,7 +5,6 @@ import { assert } from "../../src/base/assert.ts";
 import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import { nameOf as nameOfMember } from "../../src/base/cluster-members.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import type { Entry } from "../../src/base/entry.ts";
 import type { Founding } from "../../src/base/founding.ts";
 import { type Micros, millis, type NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
@@ -13,7 +12,6 @@ import type { Prng } from "../../src/base/prng.ts";
 import type { GossipStatus } from "../../src/gossip/protocol.ts";
 import { OLD_LOG_REMEDY } from "../../src/node/before-archive/old-logs.ts";
 import { createNode } from "../../src/node/create-node.ts";
-import { foundingAfter } from "../../src/node/membership/restored-cluster.ts";
 import type { NodeHost, NodePorts, Recorder } from "../../src/node/ports.ts";
 import type {
   BackupFinding,
@@ -34,7 +32,7 @@ import type { ClockTurn } from "../world/sim-clock.ts";
 import type { SimGossipNetwork } from "../world/sim-gossip-network.ts";
 import type { SimEndpoint } from "../world/sim-network.ts";
 import { NODE_FILES } from "./node-files.ts";
-import { loadedDisk } from "./restored-disk.ts";
+import { loadedDisk, type SimBackup } from "./restored-disk.ts";
 import { contactsOf, isLate, type KeptGossip, SimDiscovery } from "./sim-discovery.ts";
 
 /** The id of every cluster, until one is restored from a backup. */
@@ -101,7 +99,7 @@ export class SimComputer extends SimServer implements Computer {
   replacedAtIndex = 0;
   isGossipCut = false;
   /** The entries of a backup that the node may load while its log is empty; null for none. */
-  backup: readonly Entry[] | null = null;
+  backup: SimBackup | null = null;
   /** Overrides the plan from the next start on; undefined: no change. */
   retentionMs: number | undefined = undefined;
   readonly #parts: ComputerParts;
@@ -419,7 +417,7 @@ export class SimComputer extends SimServer implements Computer {
   /** The node has stopped to load its backup. At the next start its disk contains it. */
   loadBackup(founding: Founding): void {
     const image = this.disk.durableImage();
-    this.disk.replace(loadedDisk(image, this.backup ?? [], founding, this.member));
+    this.disk.replace(loadedDisk(image, this.backup as SimBackup, founding, this.member));
   }
 
   /** The node is never started again. */
@@ -522,10 +520,13 @@ export class SimComputer extends SimServer implements Computer {
   }
 }
 
-function backupFinding(entries: readonly Entry[]): BackupFinding {
-  const founding = foundingAfter(entries, undefined)?.id ?? "";
-  const lastIndex = entries.at(-1)?.index ?? null;
-  return { kind: "backup", founding, place: "the backup", lastIndex };
+function backupFinding({ founding, end }: SimBackup): BackupFinding {
+  return {
+    kind: "backup",
+    founding: founding?.id ?? "",
+    place: "the backup",
+    lastIndex: end.index,
+  };
 }
 
 /** All nodes of a plan, by the names that their clusters use. */

@@ -2,7 +2,6 @@
 // restored backup. In a bounded plan they wait until a quorum of the other nodes holds every
 // committed entry.
 
-import type { Entry } from "../../src/base/entry.ts";
 import { type LogIndex, NO_INDEX, type Term } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
@@ -14,7 +13,7 @@ import type { SimComputer } from "./computer.ts";
 import type { DiskDamage } from "./disk-damage.ts";
 import { furthestIndexOn } from "./node-files.ts";
 import type { Quorums } from "./quorums.ts";
-import { backupOf, restoredDisk } from "./restored-disk.ts";
+import { backupOf, restoredDisk, type SimBackup } from "./restored-disk.ts";
 
 export type PlannedRestart = Extract<PlannedMishap, { kind: "restart" }>;
 export type PlannedReplacement = Extract<
@@ -42,7 +41,7 @@ export interface ReplacementParts {
 export class Replacements {
   readonly #parts: ReplacementParts;
   readonly #images = new Map<PlannedOlderImage, DiskImage>();
-  readonly #backups = new Map<PlannedMishap, readonly Entry[]>();
+  readonly #backups = new Map<PlannedMishap, SimBackup>();
   /** The highest commit index that any node has known. */
   #committed = 0;
   /**
@@ -73,8 +72,8 @@ export class Replacements {
   }
 
   #backUp(planned: PlannedMishap, image: DiskImage, commitIndex: LogIndex): void {
-    const entries = backupOf(image, commitIndex);
-    if (entries !== null) this.#backups.set(planned, entries);
+    const backup = backupOf(image, commitIndex);
+    if (backup !== null) this.#backups.set(planned, backup);
   }
 
   /** A turn changed the state of Raft. */
@@ -149,14 +148,14 @@ export class Replacements {
   /** Ends the old cluster. The new one need not have what the old one had confirmed. */
   restore(planned: PlannedRestore): void {
     const { timeline, computers, damage, observers } = this.#parts;
-    const entries = this.#backups.get(planned);
+    const backup = this.#backups.get(planned);
     const computer = computers.find(({ place }) => place === planned.node);
-    if (this.#isOver || entries === undefined || computer === undefined) return;
+    if (this.#isOver || backup === undefined || computer === undefined) return;
     const term = Math.max(...computers.map(({ known }) => known?.term ?? 0)) + 1;
     const clusterId = hexOf(`cluster of ${planned.atMs}`);
     const identity = { clusterId, nodeName: computer.member, instanceId: hexOf(`${planned.atMs}`) };
     const { address } = computer;
-    const image = restoredDisk(entries, { identity, address, term: term as Term });
+    const image = restoredDisk(backup, { identity, address, term: term as Term });
     observers.notify("clusterRestored", computer, computers);
     for (const each of computers) {
       each.isHeld = true;

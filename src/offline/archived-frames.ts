@@ -1,12 +1,12 @@
 // Reads the archived frames of a stopped node in log order, and continues after those that are lost
 // or corrupt. `cairn log` and `cairn recover` use it.
 
-import { BACKUP_MANIFEST_FILE } from "./backup-manifest.ts";
 import { OverlayDisk } from "../adapters/disk/overlay-disk.ts";
 import type { LogIndex } from "../base/ids.ts";
 import { CommandError } from "../console/exit.ts";
 import type { IndexRange, StartOf } from "../log/archive/summary.ts";
 import { BackupDamage, framesIn, rangeOfFrames } from "../service/backup-files.ts";
+import { BACKUP_MANIFEST_FILE } from "./backup-manifest.ts";
 import type { LogFiles } from "./log-files.ts";
 import { type KeptFrames, OfflineLog, OfflineLogError } from "./offline-log.ts";
 import { trialOptions } from "./trial-opening.ts";

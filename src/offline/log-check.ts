@@ -2,16 +2,15 @@
 // every index, seal and checkpoint, and what an opening would report and change. Returns its
 // findings with their severity; prints and changes nothing.
 
-import { archivedFrames, describeRange } from "./archived-frames.ts";
-import { CommandError } from "../console/exit.ts";
-import type { OfflineLog } from "./offline-log.ts";
 import { type EntryHead, isSamePoint, type LogPoint, pointAfter } from "../base/entry.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
+import { CommandError } from "../console/exit.ts";
 import { decodeCatalogue, type Seals } from "../log/format/catalogue.ts";
 import { decodeCheckpoint } from "../log/format/checkpoint.ts";
 import { digestAfter, NO_DIGEST } from "../log/format/digest.ts";
 import {
-  ARCHIVE_MANIFESTS, baseOfSeal,
+  ARCHIVE_MANIFESTS,
+  baseOfSeal,
   baseOfTopics,
   CATALOGUE_FILE,
   checkpointFile,
@@ -28,7 +27,9 @@ import { describeDifference, type Manifest } from "../log/format/manifest.ts";
 import { decodeSeal, type Seal } from "../log/format/seal.ts";
 import type { StoreScan } from "../log/recovery/store-scan.ts";
 import { describeRefusal } from "../node/node-status.ts";
+import { archivedFrames, describeRange } from "./archived-frames.ts";
 import { describeOffsets, type LogFiles } from "./log-files.ts";
+import type { OfflineLog } from "./offline-log.ts";
 import { tryOpening } from "./trial-opening.ts";
 
 export interface Finding {

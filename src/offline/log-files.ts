@@ -17,7 +17,8 @@ import type { LogIndex, Position } from "../base/ids.ts";
 import { CommandError, describeError, EXIT } from "../console/exit.ts";
 import { grouped, Progress } from "../console/terminal.ts";
 import {
-  ARCHIVE_MANIFESTS, baseOfStore,
+  ARCHIVE_MANIFESTS,
+  baseOfStore,
   HARD_STATE_FILE,
   indexOfCheckpoint,
   MANIFEST_FILE,

@@ -25,7 +25,7 @@ let node: ArchivedNode;
 
 beforeEach(async () => {
   home = await addressOf();
- node = new ArchivedNode(home);
+  node = new ArchivedNode(home);
   await serveS3(node.store);
   node.create("orders");
   node.create("empty");
@@ -82,26 +82,29 @@ describe("a backup", () => {
     expect((await node.backUp()).backup.files.length).toBeLessThan(before / 2);
   });
 
-  test.each(["between two", "during one"])("misses no tombstone that comes and goes %s", async (when) => {
-    node.put("prices", "apple=2");
-    node.put("orders", ...MANY);
-    node.churn();
-    const deleteApple = () => {
-      node.put("prices", "apple=", "pear=3");
+  test.each(["between two", "during one"])(
+    "misses no tombstone that comes and goes %s",
+    async (when) => {
+      node.put("prices", "apple=2");
+      node.put("orders", ...MANY);
       node.churn();
-      node.node.wait(200_000);
-    };
-    let files = 0;
-    await node.backUp(() => when === "during one" && ++files === 5 && deleteApple());
-    if (when === "between two") {
-      deleteApple();
+      const deleteApple = () => {
+        node.put("prices", "apple=", "pear=3");
+        node.churn();
+        node.node.wait(200_000);
+      };
+      let files = 0;
+      await node.backUp(() => when === "during one" && ++files === 5 && deleteApple());
+      if (when === "between two") {
+        deleteApple();
+        await node.backUp();
+        expect(node.sent).toHaveLength(1);
+      }
+      expect((await restored()).records["prices"]).toEqual(["fig=1", "pear=3"]);
       await node.backUp();
-      expect(node.sent).toHaveLength(1);
-    }
-    expect((await restored()).records["prices"]).toEqual(["fig=1", "pear=3"]);
-    await node.backUp();
-    expect(node.sent[0]).toBeLessThan(7000);
-  });
+      expect(node.sent[0]).toBeLessThan(7000);
+    },
+  );
 
   test("keeps a topic that is deleted while it is read", async () => {
     node.put("orders", ...MANY);
@@ -115,7 +118,9 @@ describe("a backup", () => {
   });
 
   test("is refused to a client that knows no archive", async () => {
-    await expect(node.stream({ ...NOTHING_KNOWN, version: 0 }).next()).rejects.toMatchObject({ code: "malformed" });
+    await expect(node.stream({ ...NOTHING_KNOWN, version: 0 }).next()).rejects.toMatchObject({
+      code: "malformed",
+    });
   });
 
   test("that lacks any one file fails its check", async () => {
@@ -147,7 +152,10 @@ describe("a restore to an archived time", () => {
   const mistakes = [
     ["deletion", () => node.delete("orders")],
     ["trim", () => node.trim("orders", 2)],
-    ["new topic of the same name", () => [node.delete("orders"), node.create("orders"), node.put("orders", "z=9")]],
+    [
+      "new topic of the same name",
+      () => [node.delete("orders"), node.create("orders"), node.put("orders", "z=9")],
+    ],
   ] as const;
 
   /** Returns the time before `act`. */
@@ -172,7 +180,12 @@ describe("a restore to an archived time", () => {
       node.create("newer");
       for (const topic of ["orders", "default", "newer"]) node.put(topic, "c=3");
       node.control({ kind: "fence", token: "new" }, "orders");
-      const change = { kind: "configure", name: "orders", partitions: 3, settings: { recordBytesMax: 1 } } as const;
+      const change = {
+        kind: "configure",
+        name: "orders",
+        partitions: 3,
+        settings: { recordBytesMax: 1 },
+      } as const;
       node.control({ kind: "topic", change });
     });
     const { client, records, missing, rewound } = await restored({ until });
@@ -181,20 +194,27 @@ describe("a restore to an archived time", () => {
     await client.createTopic("newer");
     await client.topic("orders").append([{ key: "e", value: "5" }], { fencingToken: "old" });
     await client.append([{ key: "e", value: "5" }]);
-    expect(await recordsOf(client)).toEqual({ ...FIRST, orders: ["b=second", "e=5"], default: ["d=1", "e=5"] });
+    expect(await recordsOf(client)).toEqual({
+      ...FIRST,
+      orders: ["b=second", "e=5"],
+      default: ["d=1", "e=5"],
+    });
   });
 
-  test.each(mistakes)("undoes a %s with the older backup, and refuses without", async (_, mistake) => {
-    await node.backUp();
-    node.put("default", "d=2");
-    const { until, newer } = await later(mistake);
-    expect((await restored({ until })).records).toEqual({ ...FIRST, default: ["d=1", "d=2"] });
-    const into = newPath();
-    await expect(restore(newer, into, { until })).rejects.toThrow("orders");
-    expect(existsSync(into)).toBe(false);
-    const { missing, records } = await restored({ until, allowMissing: true }, newer);
-    expect([missing, records["orders"]]).toMatchObject([[orders], undefined]);
-  });
+  test.each(mistakes)(
+    "undoes a %s with the older backup, and refuses without",
+    async (_, mistake) => {
+      await node.backUp();
+      node.put("default", "d=2");
+      const { until, newer } = await later(mistake);
+      expect((await restored({ until })).records).toEqual({ ...FIRST, default: ["d=1", "d=2"] });
+      const into = newPath();
+      await expect(restore(newer, into, { until })).rejects.toThrow("orders");
+      expect(existsSync(into)).toBe(false);
+      const { missing, records } = await restored({ until, allowMissing: true }, newer);
+      expect([missing, records["orders"]]).toMatchObject([[orders], undefined]);
+    },
+  );
 
   test("undoes a trim of the default topic", async () => {
     await node.backUp();
@@ -224,7 +244,10 @@ describe("a restore to an archived time", () => {
     consume(1);
     await node.backUp();
     const { until, newer } = await later(() => [node.put("default", "d=2"), consume(2)]);
-    for (const [from, offset] of [[BUCKET, 1], [newer, 0]] as const) {
+    for (const [from, offset] of [
+      [BUCKET, 1],
+      [newer, 0],
+    ] as const) {
       const { client, rewound } = await restored({ until }, from);
       expect(rewound).toHaveLength(2);
       expect((await client.fetchCursor("reader")).offset).toBe(offset);
@@ -235,9 +258,19 @@ describe("a restore to an archived time", () => {
   test("has a value that was compacted later, or warns", async () => {
     node.put("prices", "apple=2");
     await node.backUp();
-    const { until, newer } = await later(() => [node.put("prices", "apple=3"), node.churn(), node.node.wait(200_000)]);
-    expect(await restored({ until })).toMatchObject({ compacted: [], records: { prices: ["fig=1", "apple=2"] } });
-    expect(await restored({ until }, newer)).toMatchObject({ compacted: [{ topic: "prices" }], records: { prices: ["fig=1"] } });
+    const { until, newer } = await later(() => [
+      node.put("prices", "apple=3"),
+      node.churn(),
+      node.node.wait(200_000),
+    ]);
+    expect(await restored({ until })).toMatchObject({
+      compacted: [],
+      records: { prices: ["fig=1", "apple=2"] },
+    });
+    expect(await restored({ until }, newer)).toMatchObject({
+      compacted: [{ topic: "prices" }],
+      records: { prices: ["fig=1"] },
+    });
   });
 });
 
@@ -247,7 +280,11 @@ function fileWith(directory: string, text: string): string | undefined {
 }
 
 describe.each([
-  ["a corrupt frame", (file: string) => writeFileSync(file, readFileSync(file, "latin1").replace("first", "worst"), "latin1")],
+  [
+    "a corrupt frame",
+    (file: string) =>
+      writeFileSync(file, readFileSync(file, "latin1").replace("first", "worst"), "latin1"),
+  ],
   ["a deleted file", (file: string) => rmSync(file)],
 ])("%s in the archive", (_, harm) => {
   test("is found by verify, and named by recover, which keeps the later records", async () => {

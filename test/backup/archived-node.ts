@@ -6,23 +6,29 @@ import path from "node:path";
 import { expect, onTestFinished } from "vitest";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
 import { messagesOf } from "../../src/agent/agent-backups.ts";
+import { loadAgentConfig } from "../../src/agent/config/config.ts";
 import { BackupBucket } from "../../src/backup/backup-bucket.ts";
 import { takeBackup } from "../../src/backup/bucket-backup.ts";
 import { controlDraft } from "../../src/base/control.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import type { Control, Draft } from "../../src/base/entry.ts";
 import { ARCHIVE_LEVEL } from "../../src/base/features.ts";
-import { millis, type NodeId, type Offset, type RequestId, type WallMs } from "../../src/base/ids.ts";
+import {
+  millis,
+  type NodeId,
+  type Offset,
+  type RequestId,
+  type WallMs,
+} from "../../src/base/ids.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../src/base/topics.ts";
+import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
 import type { KnownBackup } from "../../src/service/backup-files.ts";
 import { BackupRequests } from "../../src/service/backup-requests.ts";
+import { killNode, startNode } from "../../src/testing/test-node.ts";
 import { runAlone } from "../node/lone-node.ts";
 import { MemoryStore } from "./memory-store.ts";
-import { loadAgentConfig } from "../../src/agent/config/config.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
-import { killNode, startNode } from "../../src/testing/test-node.ts";
 
 const FILE_BYTES = 3000;
 
@@ -38,7 +44,13 @@ export class ArchivedNode {
   constructor(address: string) {
     const sizes = { segmentBytesMax: 4096, logSizes: { compactRecordsMin: 1, readBytesMax: 1024 } };
     this.node = runAlone({
-      options: { ...sizes, address, members: [{ id: "a" as NodeId, address }], cleanAfter: millis(100), featureLevelMax: ARCHIVE_LEVEL },
+      options: {
+        ...sizes,
+        address,
+        members: [{ id: "a" as NodeId, address }],
+        cleanAfter: millis(100),
+        featureLevelMax: ARCHIVE_LEVEL,
+      },
       wrap: (disk) => {
         this.#disk = disk as SimDisk;
         return disk;
@@ -67,7 +79,10 @@ export class ArchivedNode {
   /** Appends each `key=value` as an entry. */
   put(topic: string, ...records: readonly string[]): void {
     for (const record of records) {
-      const [key, value] = record.split("=").map((text) => encodeUtf8(text)) as [Uint8Array, Uint8Array];
+      const [key, value] = record.split("=").map((text) => encodeUtf8(text)) as [
+        Uint8Array,
+        Uint8Array,
+      ];
       this.#append(draftOf([{ key, value }], this.#now as WallMs), topic);
     }
   }
@@ -89,8 +104,15 @@ export class ArchivedNode {
   stream(known: KnownBackup) {
     const { host, ask } = this.node;
     const release = (requestId: RequestId) => void host.offer({ kind: "cancel", requestId });
-    const node = { status: () => host.status(), release, ask: async (_: unknown, request: object) => ask(request) };
-    return messagesOf(new BackupRequests(node, { refusal: () => null }, millis(1000), FILE_BYTES), known);
+    const node = {
+      status: () => host.status(),
+      release,
+      ask: async (_: unknown, request: object) => ask(request),
+    };
+    return messagesOf(
+      new BackupRequests(node, { refusal: () => null }, millis(1000), FILE_BYTES),
+      known,
+    );
   }
 
   /** `atFile` is called after each file that the node sends. If it throws, the backup continues. */
@@ -120,7 +142,8 @@ export class ArchivedNode {
 
   copyTo(directory: string): string {
     mkdirSync(directory);
-    for (const [name, bytes] of this.#disk.durableImage()) writeFileSync(path.join(directory, name), bytes);
+    for (const [name, bytes] of this.#disk.durableImage())
+      writeFileSync(path.join(directory, name), bytes);
     return directory;
   }
 
@@ -141,12 +164,21 @@ export const addressOf = async () => `127.0.0.1:${await findFreePorts(1)}`;
 
 /** Runs a node on the directory until the test ends. */
 export async function clientOf(directory: string, address: string): Promise<CairnClient> {
-const settings = { "node-name": "a", "data-dir": directory, "feature-level": ARCHIVE_LEVEL, "election-timeout-ms": 100, peers: { a: address } };
-const config = loadAgentConfig(settings, {}, { originOf: () => "test", securesLinks: true });
-const node = await startNode(config, { notice: () => undefined }, () => false);
-const client = connect({ addresses: [address] });
-onTestFinished(async () => { client.close(); await killNode(node); });
-return client;
+  const settings = {
+    "node-name": "a",
+    "data-dir": directory,
+    "feature-level": ARCHIVE_LEVEL,
+    "election-timeout-ms": 100,
+    peers: { a: address },
+  };
+  const config = loadAgentConfig(settings, {}, { originOf: () => "test", securesLinks: true });
+  const node = await startNode(config, { notice: () => undefined }, () => false);
+  const client = connect({ addresses: [address] });
+  onTestFinished(async () => {
+    client.close();
+    await killNode(node);
+  });
+  return client;
 }
 
 /** The records of each topic that has any, as `key=value`. */

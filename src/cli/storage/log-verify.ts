@@ -123,7 +123,10 @@ function linesOf(checked: Checked): string[] {
   const found = `${grouped(entries)} entries (${firstIndex} to ${lastIndex})`;
   const size = `${segments} segments, ${mebibytes(bytes)}`;
   const { archive } = checked;
-  if (archive.files > 0) head.push(`archive: ${grouped(archive.entries)} entries in ${filesAndBytes(archive.files, archive.bytes)}`);
+  if (archive.files > 0)
+    head.push(
+      `archive: ${grouped(archive.entries)} entries in ${filesAndBytes(archive.files, archive.bytes)}`,
+    );
   const start = opening.length === 0 ? [] : [`the next start corrects: ${opening.join(", ")}`];
   const hint = hasCorruptEntries(checked) ? CORRUPT_HINT : [];
   return [...head, ...findings.map(lineOf), ...hint, ...start, `${found} in ${size}: ${verdict}`];
