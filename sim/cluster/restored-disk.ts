@@ -21,12 +21,8 @@ import type { Identity } from "../../src/log/protocol.ts";
 import { mayDrop, NO_TOPICS } from "../../src/log/retention/trimmed.ts";
 import { foundingAfter, refoundingEntries } from "../../src/node/membership/restored-cluster.ts";
 import { hasTopicRecords, makesCompacted } from "../../src/service/backup-files.ts";
-import {
-  decodeCheckpoint,
-  keptFromIn,
-  startOffsetIn,
-  startsIn,
-} from "../../src/state/checkpoint.ts";
+import { decodeCheckpoint, keptFromIn, startOffsetIn } from "../../src/state/checkpoint.ts";
+import { startsIn } from "../../src/state/starts.ts";
 import { QuickLog } from "../checks/disk/quick-log.ts";
 import type { DiskImage } from "../world/disk-view.ts";
 import { entriesIn } from "./node-files.ts";

@@ -43,7 +43,7 @@ export class FrameRuns {
     const trims = trimsOfAll(base).flatMap((control) => {
       const id = partitionOf({ control });
       const run = this.#runs.get(id);
-      if (!ids.has(id)) return [];
+      if (!ids.has(id)) return hasDamage && run === undefined ? control : [];
       return run?.end === control.startOffset ? trimOf(id, run.offset, run.index) : control;
     });
     return outstanding(trims, base);

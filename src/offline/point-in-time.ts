@@ -55,9 +55,7 @@ export class PointInTime {
   #state = State.empty(PRODUCERS_MAX);
   #base = this.#state.committed;
   #isOver = false;
-  #hasRecords = false;
-  /** The first records after the cut. */
-  #firstLater: Entry | null = null;
+  #firstRecordMs: number | null = null;
 
   /** `write` gets what lies before the cut. */
   constructor(untilMs: number, older: OlderBackup, write: TakeContent) {
@@ -72,6 +70,7 @@ export class PointInTime {
   }
 
   async take(content: BackupContent): Promise<void> {
+    if ("entries" in content) this.#noteRecords(content.entries);
     if (content.kind === "summary") this.#summary = content.summary;
     else if (content.kind === "checkpoint") await this.#begin(content.checkpoint);
     else if (this.#rewind !== null) {
@@ -80,16 +79,17 @@ export class PointInTime {
       await this.#write(content.kind === "frames" ? content : this.#beforeCut(content.entries));
   }
 
+  #noteRecords(entries: readonly Entry[]): void {
+    this.#firstRecordMs ??= entries.find((entry) => spanOf(entry) !== null)?.timestamp ?? null;
+  }
+
   #beforeCut(all: readonly Entry[]): BackupContent {
     const entries: Entry[] = [];
     for (const entry of all) {
-      const hasRecords = entry.kind === "records" || entry.kind === "topic-records";
       this.#isOver ||= pointAfter(entry).timestamp > this.#untilMs;
-      if (!this.#isOver) {
-        this.#hasRecords ||= hasRecords;
-        this.#apply(entry);
-        entries.push(entry);
-      } else if (hasRecords) this.#firstLater ??= entry;
+      if (this.#isOver) break;
+      this.#apply(entry);
+      entries.push(entry);
     }
     this.#state.release(this.point.index);
     return { kind: "entries", entries };
@@ -106,7 +106,6 @@ export class PointInTime {
     // BackupCheck has read the same bytes.
     this.#state = State.restore(PRODUCERS_MAX, at, state) as State;
     this.#base = at;
-    this.#hasRecords = summary !== null;
     if (summary !== null && at.timestamp > this.#untilMs)
       return this.#beginRewind(summary, checkpoint);
     if (summary !== null) await this.#write({ kind: "summary", summary });
@@ -134,6 +133,7 @@ export class PointInTime {
   }
 
   async #writeFrames(entries: readonly Entry[]): Promise<void> {
+    this.#noteRecords(entries);
     const through = entries.at(-1)?.index;
     if (through !== undefined) await this.#write({ kind: "frames", entries, through });
   }
@@ -154,15 +154,15 @@ export class PointInTime {
 
   /** The whole backup was checked. Throws if the cut is before all its records. */
   async end({ state: final, baseTrims }: BackupCheck): Promise<Losses> {
+    if (this.#firstRecordMs !== null && this.#firstRecordMs > this.#untilMs) {
+      const first = new Date(this.#firstRecordMs).toISOString();
+      throw new CommandError(`--until: the first record is of ${first}`, EXIT.usage);
+    }
     const losses = noLosses();
     if (this.#rewind !== null) {
       await this.#write({ kind: "checkpoint", checkpoint: this.#rewind.end(losses) });
       await this.#write({ kind: "frames", entries: [], through: this.#base.index });
       return losses;
-    }
-    if (!this.#hasRecords && this.#firstLater !== null) {
-      const first = new Date(pointAfter(this.#firstLater).timestamp).toISOString();
-      throw new CommandError(`--until: the first record is of ${first}`, EXIT.usage);
     }
     for (const control of baseTrims) {
       const id = partitionOf({ control });

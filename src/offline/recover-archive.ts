@@ -10,8 +10,8 @@ import {
   type StartOf,
 } from "../log/archive/summary.ts";
 import type { Checkpoint } from "../log/format/checkpoint.ts";
-import { startsIn } from "../state/checkpoint.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";
+import { startsIn } from "../state/starts.ts";
 import { State } from "../state/state.ts";
 import { describeRange, type FoundFrames, framesOf } from "./archived-frames.ts";
 import { describeTrims, FrameRuns, type TopicTrim } from "./base-records.ts";

@@ -162,7 +162,8 @@ export class Rewind {
         producers: producersOf(later.topics ?? { producers: [] }),
       },
     };
-    return { at, state: encodeStateAt(state, this.#machine(startOffset, endOffset)) };
+    this.#checkMachine(startOffset);
+    return { at, state: encodeStateAt(state, EMPTY_BYTES) };
   }
 
   /** The topics at the cut. The arguments are the next partition ids of the two states. */
@@ -273,11 +274,9 @@ export class Rewind {
     return { cursors, groups };
   }
 
-  /** The state of a user's machine, which applies `default`. Empty if it must replay the records. */
-  #machine(startOffset: Offset, endOffset: Offset) {
-    const machine = this.#later.takeMachine();
-    if (machine.length === 0 || endOffset === this.#later.committed.endOffset) return machine;
-    if (startOffset === 0) return EMPTY_BYTES;
+  /** The state of a user's machine at the cut is unknown, so it must replay all records. */
+  #checkMachine(startOffset: Offset): void {
+    if (startOffset === 0 || this.#later.takeMachine().length === 0) return;
     const time = new Date(this.#later.committed.timestamp).toISOString();
     const what = `the backup has the state machine as of ${time}, and its first records are trimmed`;
     throw new CommandError(`--until: ${what}; restore an older backup`, EXIT.usage);

@@ -168,7 +168,7 @@ describe("a restore to an archived time", () => {
 
   const consume = (offset: number) => {
     node.control({ kind: "cursor", name: "reader", offset: offset as Offset, ttlMs: 0 });
-    const offsets = [{ partition: 2 as PartitionId, offset: offset as Offset, metadata: "" }];
+    const offsets = [{ partition: 1 as PartitionId, offset: offset as Offset, metadata: "" }];
     node.control({ kind: "group", change: { kind: "commit", group: "g", by: null, offsets } });
   };
 
@@ -215,6 +215,13 @@ describe("a restore to an archived time", () => {
       expect([missing, records["orders"]]).toMatchObject([[orders], undefined]);
     },
   );
+
+  test("is refused before the first record", async () => {
+    await node.backUp();
+    await expect(restored({ until: "2001-01-01T00:00:00Z" })).rejects.toMatchObject({
+      exitCode: 64,
+    });
+  });
 
   test("undoes a trim of the default topic", async () => {
     await node.backUp();
@@ -283,7 +290,7 @@ describe.each([
   [
     "a corrupt frame",
     (file: string) =>
-      writeFileSync(file, readFileSync(file, "latin1").replace("first", "worst"), "latin1"),
+      writeFileSync(file, readFileSync(file, "latin1").replace(/first|final/, "worst"), "latin1"),
   ],
   ["a deleted file", (file: string) => rmSync(file)],
 ])("%s in the archive", (_, harm) => {
@@ -302,9 +309,9 @@ describe.each([
   });
 
   test("is taken from another directory by recover", async () => {
-    node.put("orders", ...MANY, "z=last");
+    node.put("orders", ...MANY, "z=final");
     node.churn();
-    const directories = ["first", "last"].map((text) => {
+    const directories = ["first", "final"].map((text) => {
       const directory = node.copyTo(newPath());
       harm(fileWith(directory, text) as string);
       return directory;
@@ -312,6 +319,6 @@ describe.each([
     const { into, mayBeLost } = await recover(directories, { yes: true }, () => undefined);
     expect(mayBeLost).toEqual([]);
     const records = await recordsOf(await clientOf(into, home));
-    expect(records).toEqual({ ...FIRST, orders: [...FIRST.orders, ...MANY, "z=last"] });
+    expect(records).toEqual({ ...FIRST, orders: [...FIRST.orders, ...MANY, "z=final"] });
   });
 });

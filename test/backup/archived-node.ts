@@ -4,6 +4,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { expect, onTestFinished } from "vitest";
+import { SimWall } from "../../sim/world/sim-clock.ts";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
 import { messagesOf } from "../../src/agent/agent-backups.ts";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
@@ -39,7 +40,6 @@ export class ArchivedNode {
   /** The bytes that the node sent for the last backup, one number for each stream. */
   sent: number[] = [];
   #disk!: SimDisk;
-  #now = Date.now() - 600_000;
 
   constructor(address: string) {
     const sizes = { segmentBytesMax: 4096, logSizes: { compactRecordsMin: 1, readBytesMax: 1024 } };
@@ -56,7 +56,10 @@ export class ArchivedNode {
         return disk;
       },
     });
-    this.create("busy");
+  }
+
+  get #now(): number {
+    return new SimWall(this.node.timeline, 0).now;
   }
 
   control(control: Control, topic?: string): void {
@@ -89,15 +92,15 @@ export class ArchivedNode {
 
   /** Writes and deletes a topic, and waits until everything before it is archived and merged. */
   churn(entries = 12): void {
+    this.create("busy");
     this.put("busy", ...Array<string>(entries).fill(`k=${"x".repeat(900)}`));
     this.delete("busy");
-    this.create("busy");
     this.node.wait(10_000);
   }
 
   /** A time after all entries so far, and before all later ones. */
   time(): string {
-    this.#now += 4000;
+    this.node.wait(4000);
     return new Date(this.#now - 2000).toISOString();
   }
 

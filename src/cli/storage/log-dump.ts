@@ -3,13 +3,14 @@
 // an error.
 
 import { GZIP_PACKING } from "../../adapters/gzip-packing.ts";
-import { type EntryHead, spanOf } from "../../base/entry.ts";
+import { bodyOf, type EntryHead, spanOf } from "../../base/entry.ts";
 import { recordsOfBody } from "../../base/entry-records.ts";
 import type { LogIndex, Position } from "../../base/ids.ts";
 import { CommandError, EXIT } from "../../console/exit.ts";
 import { Output } from "../../console/terminal.ts";
 import { storeFile } from "../../log/format/file-names.ts";
 import type { StoreVerdict } from "../../log/recovery/store-scan.ts";
+import { archivedFrames, describeRange } from "../../offline/archived-frames.ts";
 import { type LogFiles, withLogFiles } from "../../offline/log-files.ts";
 import { PartitionNames } from "../../offline/partition-names.ts";
 import { textOrBase64 } from "../records/record-json.ts";
@@ -24,7 +25,9 @@ export interface DumpFlags {
 /** An entry that waits to be printed. A chunk's entries are printed before the next is read. */
 interface Found {
   readonly head: EntryHead;
-  readonly position: Position;
+  /** Null in the archive. */
+  readonly position: Position | null;
+  readonly body: () => Promise<Uint8Array>;
   /** Its body is corrupt. */
   readonly isCorrupt: boolean;
 }
@@ -40,7 +43,8 @@ export async function runDump(directory: string, flags: DumpFlags): Promise<void
       count,
       names: await PartitionNames.of(files),
     });
-    let before = 0;
+    await dump.archive();
+    let before = files.archive.bytes;
     const bases = files.bases;
     for (const [at, base] of bases.entries()) {
       if (dump.isDone) break;
@@ -79,6 +83,26 @@ class Dump {
     return this.#left === 0;
   }
 
+  async archive(): Promise<void> {
+    for await (const { entries, lost } of archivedFrames(this.#files, this.#from)) {
+      if (lost !== undefined) {
+        await this.#output.flush();
+        throw new CommandError(
+          `${describeRange(lost)} cannot be read; continue with --from ${lost.last + 1}`,
+        );
+      }
+      for (const head of entries.slice(0, this.#left)) {
+        await this.#print({
+          head,
+          position: null,
+          body: async () => bodyOf(head),
+          isCorrupt: false,
+        });
+      }
+      if (this.isDone) return;
+    }
+  }
+
   async segment(
     base: LogIndex,
     next: LogIndex | null,
@@ -92,11 +116,11 @@ class Dump {
     const visit = (head: EntryHead, position: Position, isCorrupt: boolean) => {
       this.#names.add(head);
       if (head.index < this.#from || found.length >= this.#left) return;
-      found.push({ head, position, isCorrupt });
+      found.push({ head, position, body: () => this.#files.body(base, position, head), isCorrupt });
     };
     const passed = async (bytes: number) => {
       advance(bytes);
-      for (const one of found.splice(0)) await this.#print(base, one);
+      for (const one of found.splice(0)) await this.#print(one);
     };
     const { verdict, point } = await this.#files.scan(base, header, {
       truncateFrom: null,
@@ -109,13 +133,13 @@ class Dump {
     throw new CommandError(`entry ${point.index + 1} cannot be read; see cairn log verify`);
   }
 
-  async #print(base: LogIndex, { head, position, isCorrupt }: Found): Promise<void> {
+  async #print({ head, position, body: readBody, isCorrupt }: Found): Promise<void> {
     this.#left--;
     const { values, json } = this.#flags;
     const span = spanOf(head);
     const isBatch = values === true && !isCorrupt && span !== null;
     const place = this.#placeOf(head);
-    const body = isBatch ? await this.#files.body(base, position, head) : null;
+    const body = isBatch ? await readBody() : null;
     const records = body === null ? null : (recordsOfBody(head, body, GZIP_PACKING) ?? []);
     if (json === true) {
       const shown = records?.map(({ key, value, isNull, createdMs }) => ({
@@ -161,7 +185,7 @@ function checkVerdict(base: LogIndex, verdict: StoreVerdict): void {
   throw new CommandError(`segment ${base}: ${verdict.what}; see cairn log verify`);
 }
 
-function factsOf(head: EntryHead, position: Position): Record<string, unknown> {
+function factsOf(head: EntryHead, position: Position | null): Record<string, unknown> {
   const { index, term, kind, offset, count, timestamp, bodyLength, codec } = head;
   const { producerId, epoch, sequence, control } = head;
   const producer = producerId === 0 ? {} : { producerId, epoch, sequence };
@@ -182,14 +206,14 @@ function factsOf(head: EntryHead, position: Position): Record<string, unknown> {
   };
 }
 
-function lineOf(head: EntryHead, position: Position, place: string): string {
+function lineOf(head: EntryHead, position: Position | null, place: string): string {
   const { index, term, kind, timestamp, bodyLength } = head;
   const { offset, count } = head.partition ?? head;
   const what = count === 0 ? `${offset}` : `${offset}..${offset + count - 1}`;
   const time = new Date(timestamp).toISOString();
   const by =
     head.producerId === 0 ? "" : `  producer ${head.producerId}/${head.epoch}/${head.sequence}`;
-  return `${index}  term ${term}  ${kind}  ${place}${what}  ${time}  ${bodyLength} B at ${position}${by}`;
+  return `${index}  term ${term}  ${kind}  ${place}${what}  ${time}  ${bodyLength} B ${position === null ? "archived" : `at ${position}`}${by}`;
 }
 
 export function countOf(flag: string, text: string): number {

@@ -15,8 +15,10 @@ import { grouped, printResult } from "../../console/terminal.ts";
 import { decodeCheckpoint } from "../../log/format/checkpoint.ts";
 import { indexOfCheckpoint, storeFile } from "../../log/format/file-names.ts";
 import type { SegmentHeader } from "../../log/format/segment-header.ts";
+import { archivedFrames, describeRange } from "../../offline/archived-frames.ts";
 import {
   describeOffsets,
+  filesAndBytes,
   type LogFiles,
   mebibytes,
   withLogFiles,
@@ -68,6 +70,7 @@ interface Stats {
    */
   readonly batches: Readonly<Record<string, number>>;
   readonly segments: readonly SegmentStats[];
+  readonly archive: LogFiles["archive"];
   /** Missing entries that were not trimmed, as text. */
   readonly missing: readonly string[];
 }
@@ -80,8 +83,14 @@ export async function runStats(directory: string, flags: { json?: boolean }): Pr
 async function statsOf(files: LogFiles, advance: (bytes: number) => void): Promise<Stats> {
   const counts = new Counts(await PartitionNames.of(files));
   const segments: SegmentStats[] = [];
-  const gaps = new Gaps();
-  let before = 0;
+  const gaps = new Gaps(files.hasArchive ? null : LOG_START);
+  const missing: string[] = [];
+  for await (const { entries, lost } of archivedFrames(files)) {
+    for (const entry of entries) counts.add(entry, false);
+    if (lost !== undefined) missing.push(`${describeRange(lost)} of the archive`);
+  }
+  const { archive } = files;
+  let before = archive.bytes;
   for (const base of files.bases) {
     const header = await files.header(base);
     if (header === null) throw new CommandError(`segment ${base}: its header cannot be read`);
@@ -105,8 +114,8 @@ async function statsOf(files: LogFiles, advance: (bytes: number) => void): Promi
   }
   let fileBytes = 0;
   for (const size of files.sizes.values()) fileBytes += size;
-  const missing = gaps.between(await trimmedBefore(files));
-  return { directory: files.directory, fileBytes, segments, missing, ...counts.stats };
+  missing.push(...gaps.between(await trimmedBefore(files)));
+  return { directory: files.directory, fileBytes, segments, archive, missing, ...counts.stats };
 }
 
 /** The start offset of the newest checkpoint: older records were trimmed. */
@@ -122,10 +131,16 @@ async function trimmedBefore(files: LogFiles): Promise<number> {
 /** Finds entries that are in no segment. */
 class Gaps {
   readonly #found: { readonly from: LogPoint; readonly to: LogPoint }[] = [];
-  #point = LOG_START;
+  #point: LogPoint | null;
   #trimmedTo = 0;
 
+  /** `start` is null if the first segment may begin anywhere. */
+  constructor(start: LogPoint | null) {
+    this.#point = start;
+  }
+
   begin({ before, isStart }: SegmentHeader): void {
+    this.#point ??= before;
     const isGap = before.index > this.#point.index && isStart !== true;
     if (isGap) this.#found.push({ from: this.#point, to: before });
     this.#point = before;
@@ -199,7 +214,7 @@ class Counts {
     if (isNew) this.#producers.add(head.producerId);
   }
 
-  get stats(): Omit<Stats, "directory" | "fileBytes" | "segments" | "missing"> {
+  get stats(): Omit<Stats, "directory" | "fileBytes" | "segments" | "archive" | "missing"> {
     const [first, last] = [this.#first, this.#last];
     const timeOf = (head: EntryHead | null) =>
       head === null ? null : new Date(head.timestamp).toISOString();
@@ -224,8 +239,8 @@ class Counts {
 }
 
 function linesOf(stats: Stats): string[] {
-  const { segments, kinds, topics, batches } = stats;
-  const used = segments.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
+  const { segments, archive, kinds, topics, batches } = stats;
+  const used = segments.reduce((sum, { usedBytes }) => sum + usedBytes, archive.bytes);
   const rows: [string, string][] = [
     ["entries", `${stats.firstIndex} to ${stats.lastIndex}, ${stats.terms} terms`],
     [
@@ -236,6 +251,7 @@ function linesOf(stats: Stats): string[] {
     ["frames", `${mebibytes(stats.frameBytes)}, ${mebibytes(stats.unpackedBytes)} unpacked`],
     ["files", `${mebibytes(stats.fileBytes)}, ${mebibytes(used)} of it used by entries`],
     ["segments", `${segments.length}`],
+    ["archive", filesAndBytes(archive.files, archive.bytes)],
     ...stats.missing.map((what): [string, string] => ["missing", what]),
     ["producers", grouped(stats.producers)],
     ["corrupt", `${stats.holes} entries${stats.holes === 0 ? "" : "; see cairn log verify"}`],
