@@ -47,7 +47,7 @@ export function* excessOf(
   const expired = new Map<number | null, number>([[null, 0]]);
   for (const { ageMsMax } of wanted) {
     if (ageMsMax === null || expired.has(ageMsMax)) continue;
-    expired.set(ageMsMax, yield* lastExpired(extents, now, ageMsMax, lookup));
+    expired.set(ageMsMax, yield* lastExpired(extents, now, ageMsMax, { segments, lookup }));
   }
   let searches = wanted.map((limits): Search => ({ limits, bytes: 0, keptFrom: next }));
   for (let nth = list.length - 1; nth >= 0 && searches.length > 0; nth--) {
@@ -94,7 +94,7 @@ function* lastExpired(
   extents: readonly SegmentExtent[],
   now: WallMs,
   ageMsMax: number,
-  lookup: Lookup,
+  { segments, lookup }: Pick<SearchedLog, "segments" | "lookup">,
 ): Flow<number> {
   const isYoung = (time: number) => now - time <= ageMsMax;
   const nth = newestOf(extents, now, ageMsMax).findIndex(isYoung);
@@ -107,6 +107,8 @@ function* lastExpired(
     last.index + 1 < high;
   ) {
     const index = Math.floor((last.index + high) / 2) as LogIndex;
+    // A trim or the archive may take the segment meanwhile.
+    if (index < segments.first.baseIndex) return extent.before.index;
     const timestamp = yield* lookup.timestampOf(index);
     if (isYoung(timestamp)) high = index;
     else last = { ...last, index, timestamp };
