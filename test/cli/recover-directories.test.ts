@@ -205,7 +205,8 @@ test("a log that begins with a checkpoint is copied with it", async () => {
   expect(to.base).toEqual(from.base);
   expect(to.entries.slice(0, 2)).toEqual(from.entries);
   expect(to.opened.base).toEqual(from.opened.base);
-  expect(to.entries.map(({ index }) => index)).toEqual([5, 6, 7, 8]);
+  // No entry has trimmed the records before this base, so the recovery does.
+  expect(to.entries.slice(2).map(({ kind }) => kind)).toEqual(["trim", "recovered", "membership"]);
 });
 
 describe("a directory", () => {

@@ -259,6 +259,11 @@ export class CompactedTopics {
     return placed.batch.timestamp > time - compactAfterMs;
   }
 
+  /** A restored cluster has batches that were sent to the former one. */
+  inherit(former: CompactedTopics): void {
+    for (const [crc, sent] of former.#sent) this.#sent.set(crc, sent);
+  }
+
   /** The first offset in [from, to) that no entry up to `last` replaces; null if there is none. */
   firstNeeded(partition: PartitionModel, from: number, to: number, last: number): number | null {
     const { records, byKey } = this.#follow(partition);

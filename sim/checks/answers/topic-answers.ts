@@ -82,6 +82,10 @@ export class TopicAnswers {
     return this.#compacted.isReplaced(partition, batch, settings.tombstoneMs, until);
   }
 
+  inherit(former: TopicAnswers): void {
+    this.#compacted.inherit(former.#compacted);
+  }
+
   /** As `CompactedTopics.firstNeeded`. */
   firstNeeded(...of: Parameters<CompactedTopics["firstNeeded"]>): number | null {
     return this.#compacted.firstNeeded(...of);

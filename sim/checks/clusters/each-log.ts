@@ -7,6 +7,7 @@ import type { NodeId } from "../../../src/base/ids.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import { type Call, History } from "../../clients/history.ts";
+import { entriesIn } from "../../cluster/node-files.ts";
 import type { Computer, Founding, Observer, Stage, Violation } from "../../observe/observer.ts";
 import { Observers } from "../../observe/observers.ts";
 import { clusterPlansOf } from "../../plan/plan.ts";
@@ -171,9 +172,23 @@ export class EachLog extends Checker {
         return historyOf(founding, stage);
       },
     });
+    this.#inherit(log);
     if (this.#isHealed) log.checkers.notify("healed");
     this.#logs.set(founding, log);
     return log;
+  }
+
+  /** A restored log begins with a checkpoint of entries that the former cluster has committed. */
+  #inherit({ founding: { madeOf, founder }, truth }: CheckedLog): void {
+    const node = this.stage.nodes.find(({ name }) => name === founder);
+    const former = madeOf === null ? undefined : this.#logs.get(madeOf.founding);
+    if (node === undefined || former === undefined) return;
+    truth.topicAnswers.inherit(former.truth.topicAnswers);
+    const first = entriesIn(node.disk.durableImage())[0]?.index ?? 1;
+    for (const head of former.truth.committed.heads.slice(0, first - 1)) {
+      truth.safety.wrote(node.member, head);
+      truth.committed.extend(head, node.member, head.term);
+    }
   }
 
   /** The computer with the name that its cluster uses for it. The same object each time. */
