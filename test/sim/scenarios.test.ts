@@ -5,6 +5,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 
 import type { Call } from "../../sim/clients/history.ts";
+import { recordsIn } from "../../sim/clients/sim-packing.ts";
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
 import { decodePlan, type Plan } from "../../sim/plan/plan.ts";
 import { REQUEST_IDS } from "../../sim/programs/node-service.ts";
@@ -17,6 +18,8 @@ import type { EntryHead } from "../../src/base/entry.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { HARD_STATE_FILE } from "../../src/log/format/file-names.ts";
 import { decodeFrame, FRAME_LIMITS, paddedLength } from "../../src/log/format/frame.ts";
+import { TRANSFER } from "../../src/node/peers/wire/transfer-wire.ts";
+import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
 
 const DIRECTORY = new URL("../../scenarios/", import.meta.url);
@@ -43,9 +46,55 @@ class LibraryAnswers implements Observer {
   }
 }
 
+/** Notes what happens to archives. */
+class Archives implements Observer {
+  /** Log events and transfer messages, each after the name of its node. */
+  readonly events: string[] = [];
+  /** Where the ranges begin that were requested. */
+  readonly requestedAfter: number[] = [];
+  hasOfferedPurged = false;
+  /** Tombstones in each answer of n0 from the start of a compacted topic. */
+  readonly tombstones: number[] = [];
+
+  count(event: string): number {
+    return this.events.filter((each) => each.endsWith(event)).length;
+  }
+
+  noticed({ name }: Computer, { what }: Notice): void {
+    this.events.push(`${name} ${what}`);
+  }
+
+  operationSubmitted({ name }: Computer, operation: DiskOperation): void {
+    if (operation.kind === "rename" && operation.to.endsWith(".archive"))
+      this.events.push(`${name} adopts`);
+  }
+
+  frameSent(...[{ name }, , , frame]: Parameters<NonNullable<Observer["frameSent"]>>): void {
+    const decoded = frame[1] === TRANSFER ? decodeMessage(frame, frame.length) : null;
+    if (decoded?.kind !== "transfer") return;
+    const { kind, after, summary } = decoded.message;
+    this.events.push(`${name} ${kind}`);
+    if (kind === "request") this.requestedAfter.push(after);
+    this.hasOfferedPurged ||= summary?.marks.some(({ purgedTo }) => purgedTo > 0) === true;
+  }
+
+  answered({ name }: Computer, answer: Answer): void {
+    if (answer.kind === "fault") this.events.push(`${name} ${answer.fault.code}`);
+    if (
+      name !== "n0" ||
+      answer.kind !== "fetched" ||
+      !answer.entries.some(({ isCompacted }) => isCompacted)
+    )
+      return;
+    const records = answer.entries.flatMap(({ frame, codec }) => recordsIn(frame, codec));
+    this.tombstones.push(records.filter(({ value }) => value.length === 0).length);
+  }
+}
+
 /** Counts the moments that the scenarios are about. */
 class Dangers implements Observer {
   readonly library = new LibraryAnswers();
+  readonly archives = new Archives();
   /** Turns of a node that led while another led a later term, with a tail of its own. */
   staleTails = 0;
   /** Turns of a leader whose commit was ahead of its own disk. */
@@ -500,6 +549,40 @@ const OCCURRED: Readonly<
   "back-just-when-it-is-removed": ({ takenInAgain }, { counts }) => {
     expect([takenInAgain, counts.crashes]).toEqual([1, 1]);
   },
+  "only-copy-dies-after-snapshots": ({ archives }, { counts }) => {
+    expect(archives.events).toEqual(
+      expect.arrayContaining(["n1 archive-received", "n2 archive-received"]),
+    );
+    expect(counts.disksReplaced).toBe(1);
+  },
+  "tombstone-waits-for-every-member": ({ archives: { tombstones, hasOfferedPurged } }) => {
+    expect(hasOfferedPurged).toBe(false);
+    expect(tombstones.at(-1)).toBeLessThan(Math.max(...tombstones));
+  },
+  "removed-node-missed-tombstones": ({ archives }) => {
+    expect(archives.count("n2 adopts")).toBeGreaterThan(0);
+    expect([archives.hasOfferedPurged, archives.requestedAfter[0]]).toEqual([true, 0]);
+  },
+  "removed-node-has-not-compacted": ({ archives }) => {
+    expect(archives.tombstones).toContain(0);
+    expect(archives.count("n2 not-serving")).toBeGreaterThan(0);
+  },
+  "repair-from-a-peer-that-is-ahead": ({ archives }) => {
+    expect(archives.count("offer")).toBeGreaterThan(archives.count("n2 request") + 1);
+    expect(archives.count("n2 archive-repaired")).toBe(1);
+  },
+  "merging-overtakes-a-snapshot": ({ archives }) => {
+    expect(archives.count("refusal")).toBeGreaterThan(0);
+    expect(new Set(archives.requestedAfter).size).toBeGreaterThan(2);
+    expect(archives.count("n2 archive-received")).toBeGreaterThan(0);
+  },
+  "archive-waits-for-the-last-upgrade": ({ archives: { events } }) => {
+    expect(events.indexOf("n0 adopts")).toBeGreaterThan(events.lastIndexOf("n2 log-opened"));
+  },
+  "scrub-finds-a-corrupt-archive": ({ archives }) => {
+    expect(archives.count("n2 archive-damaged")).toBeGreaterThan(1);
+    expect(archives.count("n2 archive-repaired")).toBe(archives.count("n2 archive-damaged"));
+  },
   "snapshot-brings-the-last-trim": ({ snapshots }) => {
     expect(snapshots).toBeGreaterThan(0);
   },
@@ -560,7 +643,7 @@ describe("the scenarios", () => {
     expect(plan.why.length).toBeGreaterThan(0);
     const dangers = new Dangers();
     const serving = new Serving();
-    const report = await runPlanAsync(plan, [dangers, serving, dangers.library]);
+    const report = await runPlanAsync(plan, [dangers, serving, dangers.library, dangers.archives]);
     expect(report.violation).toBeNull();
     expect(report.verdict).toBe("pass");
     expect(report.counts.lost).toBe(0);
