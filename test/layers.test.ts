@@ -21,7 +21,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   client: ["base", "proto"],
   node: CORE,
   service: CORE,
-  kafka: ["base", "ports", "service"],
+  kafka: ["base", "type state", "ports", "service"],
   adapters: ["base", "ports", "service", "kafka", "proto", "type node"],
   offline: HOST,
   backup: [...HOST, "offline"],

@@ -26,7 +26,8 @@ const frameOf = (api: Api, correlationId: number, request = {}, version = api.ve
 const produce = (id: number, bytes = 0) =>
   frameOf(Produce, id, { topicData: [{ partitionData: [{ records: new Uint8Array(bytes) }] }] });
 
-function setUp() {
+function setUp(handlerMs = 0) {
+  const timers: (() => void)[] = [];
   const calls = new Map<number, Call & { resolve(reply: object | null): void }>();
   const handle = (_: unknown, call: Call) =>
     new Promise<object | null>((resolve) =>
@@ -34,7 +35,10 @@ function setUp() {
     );
   let now = 0;
   const broker = new Broker(
-    { clock: { now: () => now } } as BrokerContext,
+    {
+      clock: { now: () => now + 1000 * handlerMs * calls.size },
+      after: (_: number, task: () => void) => timers.push(task),
+    } as unknown as BrokerContext,
     LIMITS,
     {
       passwords: null,
@@ -46,6 +50,7 @@ function setUp() {
   );
   return {
     calls,
+    timers,
     begun: () => [...calls.keys()],
     complete(id: number, reply: object | null = {}) {
       calls.get(id)?.resolve(reply);
@@ -97,6 +102,14 @@ test("no request begins while the client does not read", async () => {
   await complete(1);
   expect(begun()).toEqual([1]);
   socket.connection.drained();
+  expect(begun()).toEqual([1, 2]);
+});
+
+test("slow requests leave the event loop to others in between", () => {
+  const { open, begun, timers } = setUp(30);
+  open([produce(1), produce(2), produce(3)]);
+  expect(begun()).toEqual([1]);
+  timers.shift()?.();
   expect(begun()).toEqual([1, 2]);
 });
 

@@ -16,6 +16,8 @@ import { Session, versionsOf } from "./session.ts";
 
 /** Requests up to this size need no budget. It is also the limit before authentication. */
 const SMALL_BYTES = 16 * 1024;
+/** Small requests can decompress to many bytes. After this time the node gets a turn. */
+const BUSY_MAX = millis(20);
 
 export interface ConnectionLimits {
   readonly requestBytesMax: number;
@@ -90,6 +92,7 @@ export class Connection {
   #reservedAt: Instant;
   #isCongested = false;
   #isPaused = false;
+  #isYielding = false;
   /** "ended": the client sends no more. "finishing": no more requests begin. */
   #state: "open" | "ended" | "finishing" | "closed" = "open";
 
@@ -154,10 +157,13 @@ export class Connection {
 
   /** Begins as many requests as it may. */
   readonly #advance = (): void => {
-    while (this.#state === "open" || this.#state === "ended") {
+    const { clock } = this.#shared.context;
+    const begunAt = clock.now();
+    while (!this.#isYielding && (this.#state === "open" || this.#state === "ended")) {
       this.#next ??= this.#receive();
       if (this.#next === null || !this.#maybeBegin(this.#next)) break;
       this.#next = null;
+      if (clock.now() - begunAt > BUSY_MAX) this.#yield();
     }
     const isPaused = this.#frames.hasBacklog;
     const isExhausted = this.#state === "ended" && this.#next === null && !isPaused;
@@ -166,6 +172,14 @@ export class Connection {
     this.#isPaused = isPaused;
     this.#transport.setPaused(isPaused);
   };
+
+  #yield(): void {
+    this.#isYielding = true;
+    this.#shared.context.after(0, () => {
+      this.#isYielding = false;
+      this.#advance();
+    });
+  }
 
   #receive(): Uint8Array | null {
     const size = this.#frames.size();

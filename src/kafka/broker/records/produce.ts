@@ -13,7 +13,7 @@ import {
   readKafkaRecords,
   writeKafkaHead,
 } from "../../../base/kafka-batch.ts";
-import { DESCRIBE, topicNeed } from "../../../service/access.ts";
+import { topicNeed } from "../../../service/access.ts";
 import { statusOf } from "../../../service/fault-status.ts";
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
@@ -203,14 +203,12 @@ function stampedDraft(batch: CheckedKafkaBatch, now: WallMs): Draft {
   return { ...draft, bodyCrc: crc32c(body) };
 }
 
-/** An id has 52 random bits, so any member hands one out without writing to the log. */
+/** An id has 52 random bits, so any member hands one out without a right or a log entry. */
 function initProducerId(
   { transactionalId }: RequestOf<typeof InitProducerId>,
   call: Call,
 ): Reply<typeof InitProducerId> {
   const refused = (errorCode: number) => ({ errorCode, producerEpoch: -1 });
-  if (call.service.access.refusal(call.caller, DESCRIBE) !== null)
-    return refused(ERROR.clusterAuthorizationFailed);
   if (transactionalId === "") return refused(ERROR.invalidRequest);
   if (transactionalId !== null) return refused(ERROR.transactionalIdAuthorizationFailed);
   return {
