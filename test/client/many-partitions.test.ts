@@ -154,3 +154,16 @@ test("the server takes turns by topic, but never for a request that may be repea
   for (const more of [{ producerId: 7 }, { expectedEndOffset: 0 }, { fencingToken: "w" }])
     expect(placeOf("a", more)).toMatchObject({ hash: 0 });
 });
+
+test("a stream that is left takes its fetch back from the node", async () => {
+  const { node, client, append } = await begin();
+  await append("a");
+  for await (const _ of client.topic("a").read({ follow: true })) break;
+  await until(() => {
+    const last = node.offered.findLast(({ kind }) => kind === "fetch-partitions");
+    return node.offered.some(
+      ({ kind, requestId }) => kind === "cancel" && requestId === last?.requestId,
+    );
+  });
+  expect(node.waiting).toBe(0);
+});

@@ -302,3 +302,24 @@ test("a fetch learns of a trim that is committed during its read", () => {
   log.giveRead(found(at(2), at(6)));
   expect(answers()).toMatchObject([{ fault: { code: "offset-out-of-range", startOffset: 6 } }]);
 });
+
+test("records do not wait for all other partitions of a slow disk", () => {
+  const part = {
+    topic: { name: "default", partition: 0 },
+    from: 0 as Offset,
+    bytesMax: 1000,
+    wait: true,
+  };
+  fetches.request(NOW, {
+    kind: "fetch-partitions",
+    requestId,
+    parts: [part, part, part],
+    bytesMax: 9000,
+  });
+  const entries = [{ ...entry(0, 1, 1), bodyLength: 1 }];
+  for (const at of [1e6, 2e6])
+    log.reads.shift()?.then({ kind: "entries", readId: 0, entries }, at as Instant);
+  expect(answers()).toMatchObject([
+    { parts: [entries, entries, []].map((each) => ({ result: { entries: each } })) },
+  ]);
+});

@@ -13,7 +13,14 @@ import {
 } from "../../base/client-requests.ts";
 import { type EntryHead, FRAME_HEADER_BYTES, partitionOf } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
-import type { Instant, PartitionId, RequestId } from "../../base/ids.ts";
+import {
+  after,
+  type Instant,
+  millis,
+  NEVER,
+  type PartitionId,
+  type RequestId,
+} from "../../base/ids.ts";
 import type { AnswerOutput } from "../output.ts";
 import { type FetchSource, PartitionScan, type ScanResult } from "./partition-scan.ts";
 
@@ -21,6 +28,8 @@ export type FetchRequest = Extract<ClientRequest, { kind: "fetch" | "fetch-parti
 
 /** An answer has records of at most this many partitions, which bounds the work of a turn. */
 const READS_MAX = 512;
+/** On a slow disk, records that were found wait this long for those of further partitions. */
+const GATHER = millis(100);
 
 interface Fetch {
   request: FetchRequest;
@@ -32,6 +41,8 @@ interface Fetch {
   /** The frame bytes in `results`, and the number of partitions that they are from. */
   bytes: number;
   reads: number;
+  /** When those must leave. */
+  dueAt: Instant;
   /** "cancelled" during a read: it gets what the log finds, but does not wait. */
   phase: "waiting" | "reading" | "cancelled" | "answered";
 }
@@ -101,6 +112,7 @@ export class Fetches {
         results: [],
         bytes: 0,
         reads: 0,
+        dueAt: NEVER,
         phase: "waiting",
       };
     }
@@ -145,7 +157,8 @@ export class Fetches {
   /** Goes through the ready partitions until one needs the log, and answers after the last. */
   #serve(now: Instant, fetch: Fetch): void {
     const { request, reads, bytes } = fetch;
-    const isFull = reads > 0 && (bytes >= request.bytesMax || reads >= READS_MAX);
+    const isFull =
+      reads > 0 && (bytes >= request.bytesMax || reads >= READS_MAX || now >= fetch.dueAt);
     for (const slot of fetch.ready) {
       // They stay ready, and so come first in the next answer.
       if (isFull && isKept(request)) break;
@@ -173,7 +186,7 @@ export class Fetches {
     if (fetch.phase === "answered") return;
     const entries = typeof result === "object" && "entries" in result ? result.entries : [];
     for (const { bodyLength } of entries) fetch.bytes += FRAME_HEADER_BYTES + bodyLength;
-    if (entries.length > 0) fetch.reads++;
+    if (entries.length > 0 && ++fetch.reads === 1) fetch.dueAt = after(now, GATHER);
     // Only the first entry of an answer may exceed its limit.
     if (fetch.reads <= 1 || fetch.bytes <= fetch.request.bytesMax) this.#settle(slot, result);
     this.#serve(now, fetch);
