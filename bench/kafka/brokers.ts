@@ -1,0 +1,125 @@
+// Real brokers on loopback, Cairn's and Apache Kafka's, for the benchmark and the interop tests.
+
+import { type ChildProcess, execFile, execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, writeFileSync } from "node:fs";
+import path from "node:path";
+import { createInterface } from "node:readline";
+import { promisify } from "node:util";
+import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { LOCAL_HOST, LocalCluster } from "../../src/cli/dev/local-cluster.ts";
+
+/** This file runs from dist/. */
+export const REPOSITORY: string = path.resolve(import.meta.dirname, "../../..");
+/** For a JVM that lives only seconds. */
+export const SHORT_JVM: readonly string[] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+
+export type Properties = Readonly<Record<string, string | number | boolean>>;
+
+export interface Brokers {
+  readonly addresses: readonly string[];
+  start(address: string): Promise<unknown>;
+  kill(address: string): Promise<unknown>;
+  pidOf(address: string): number | null;
+}
+
+export function forAll(brokers: Brokers, action: "start" | "kill"): Promise<unknown> {
+  return Promise.all(brokers.addresses.map((address) => brokers[action](address)));
+}
+
+/** The folder of a driver, which is built on first use. Throws if its tools are missing. */
+export function driverFolder(name: string): string {
+  const tools = path.join(REPOSITORY, "scripts/ci-tools");
+  return execFileSync(tools, ["kafka", name], { encoding: "utf8" }).trim();
+}
+
+/** The arguments of `java` that make Kafka's classes available. */
+export function kafkaClasses(): string[] {
+  return ["-cp", `${driverFolder("java")}/jars/*`, "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"];
+}
+
+export function writeProperties(file: string, properties: Properties): string {
+  writeFileSync(file, Object.entries(properties).map(([key, value]) => `${key}=${value}\n`).join(""));
+  return file;
+}
+
+async function freeAddresses(count: number): Promise<string[]> {
+  return (await findFreePorts(count)).map((port) => `${LOCAL_HOST}:${port}`);
+}
+
+/** Three agents, not started yet. */
+export async function cairnBrokers(folder: string, electionTimeoutMs: number, flags: readonly string[] = []): Promise<Brokers & { readonly cluster: LocalCluster }> {
+  const cluster = await LocalCluster.create({
+    folder,
+    mainFile: path.join(REPOSITORY, "dist/src/main.js"),
+    clusterId: "0123456789abcdef0123456789abcdef",
+    electionTimeoutMs,
+    died: (_name, line) => process.stderr.write(`${line}\n`),
+  });
+  const addresses = await freeAddresses(cluster.names.length);
+  const nameOf = (address: string) => cluster.names[addresses.indexOf(address)] ?? address;
+  return {
+    cluster,
+    addresses,
+    start: (address) => cluster.start(nameOf(address), ["--kafka-addr", address, ...flags]),
+    kill: (address) => cluster.end(nameOf(address), "SIGKILL"),
+    pidOf: (address) => cluster.pidOf(nameOf(address)),
+  };
+}
+
+/** Nodes that are both broker and controller, formatted but not started yet. */
+export async function apacheBrokers(folder: string, count: number, jvmFlags: readonly string[], more: Properties): Promise<Brokers> {
+  mkdirSync(folder, { recursive: true });
+  const addresses = await freeAddresses(2 * count);
+  const controllers = addresses.splice(count);
+  const classes = kafkaClasses();
+  const fileOf = (address: string) => path.join(folder, `${addresses.indexOf(address)}.properties`);
+  for (const [id, address] of addresses.entries()) {
+    const file = writeProperties(fileOf(address), {
+      "process.roles": "broker,controller",
+      "node.id": id,
+      "controller.quorum.voters": controllers.map((each, nth) => `${nth}@${each}`).join(),
+      listeners: `BROKER://${address},CONTROLLER://${controllers[id]}`,
+      "listener.security.protocol.map": "BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT",
+      "inter.broker.listener.name": "BROKER",
+      "controller.listener.names": "CONTROLLER",
+      "log.dirs": path.join(folder, `n${id}`),
+      "min.insync.replicas": (count >> 1) + 1,
+      "offsets.topic.replication.factor": count,
+      ...more,
+    });
+    const format = ["kafka.tools.StorageTool", "format", "-t", "AAAAAAAAAAAAAAAAAAAAZA", "-c", file];
+    await promisify(execFile)("java", [...SHORT_JVM, ...classes, ...format]);
+  }
+  const running = new Map<string, ChildProcess>();
+  process.once("exit", () => {
+    for (const child of running.values()) child.kill("SIGKILL");
+  });
+  return {
+    addresses,
+    start(address) {
+      const logsStart = "-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info";
+      const words = [...jvmFlags, ...classes, logsStart, "kafka.Kafka", fileOf(address)];
+      const child = spawn("java", words, { stdio: ["ignore", "ignore", "pipe"] });
+      running.set(address, child.once("exit", () => running.delete(address)));
+      return hasStarted(child.stderr);
+    },
+    async kill(address) {
+      const child = running.get(address);
+      if (child?.kill("SIGKILL")) await once(child, "exit");
+    },
+    pidOf: (address) => running.get(address)?.pid ?? null,
+  };
+}
+
+function hasStarted(log: NodeJS.ReadableStream): Promise<void> {
+  let tail = "";
+  return new Promise((resolve, reject) => {
+    createInterface(log)
+      .on("line", (line) => {
+        tail = `${tail}\n${line}`.slice(-4000);
+        if (line.includes("Kafka Server started")) resolve();
+      })
+      .on("close", () => reject(new Error(`Kafka did not start:${tail}`)));
+  });
+}

@@ -1,0 +1,69 @@
+import { once } from "node:events";
+import { createInterface } from "node:readline";
+import * as zstd from "@bokuweb/zstd-wasm";
+import kafkajs from "kafkajs";
+import snappy from "kafkajs-snappy";
+import lz4 from "lz4-napi";
+
+const [mode, brokers, topic, first, second] = process.argv.slice(2);
+const CODECS = ["none", "gzip", "snappy", "lz4", "zstd"];
+
+// kafkajs has only gzip built in.
+const plugin = (pack, unpack) => () => ({
+  compress: async ({ buffer }) => Buffer.from(await pack(buffer)),
+  decompress: async (buffer) => Buffer.from(await unpack(buffer)),
+});
+await zstd.init();
+Object.assign(kafkajs.CompressionCodecs, {
+  2: snappy,
+  3: plugin(lz4.compressFrame, lz4.decompressFrame),
+  4: plugin(zstd.compress, zstd.decompress),
+});
+
+const logCreator = () => (entry) => console.error(JSON.stringify(entry.log));
+const kafka = new kafkajs.Kafka({ brokers: brokers.split(","), logCreator });
+
+async function produce() {
+  const acks = Number(second);
+  const producer = kafka.producer({ idempotent: acks === -1 });
+  await producer.connect();
+  const waiting = [];
+  let sent = Promise.resolve();
+  const send = () =>
+    producer.send({ topic, acks, compression: CODECS.indexOf(first), messages: waiting.splice(0) });
+  for await (const line of createInterface(process.stdin)) {
+    const [timestamp, key, value] = line.split(",").map((text) => (text === "NULL" ? null : text));
+    if (waiting.push({ timestamp, key, value, headers: { a: "1", b: "2" } }) === 1)
+      sent = sent.then(send);
+  }
+  await sent;
+  await producer.disconnect();
+}
+
+async function offsetAt(time) {
+  const admin = kafka.admin();
+  await admin.connect();
+  const [{ offset }] = await admin.fetchTopicOffsetsByTimestamp(topic, Number(time));
+  await admin.disconnect();
+  return offset;
+}
+
+function print({ partition, message: { offset, timestamp, key, value, headers } }) {
+  const pairs = Object.entries(headers).map((pair) => pair.join("="));
+  console.log([partition, offset, timestamp, key ?? "NULL", value ?? "NULL", ...pairs].join());
+}
+
+async function consume() {
+  const offset = first === "time" ? await offsetAt(second) : second;
+  const consumer = kafka.consumer({ groupId: topic, heartbeatInterval: 300, maxWaitTimeInMs: 200 });
+  consumer.on(consumer.events.GROUP_JOIN, () => console.log("assigned"));
+  await consumer.connect();
+  await consumer.subscribe({ topic, fromBeginning: true });
+  const running = consumer.run({ eachMessage: print });
+  if (mode === "read") consumer.seek({ topic, partition: 0, offset });
+  await running;
+  await once(process.stdin.resume(), "end");
+  await consumer.disconnect();
+}
+
+await (mode === "produce" ? produce() : consume());

@@ -1,0 +1,56 @@
+import select
+import sys
+
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+
+mode, brokers, topic, first, second = sys.argv[1:]
+
+
+def check(error, _message=None):
+    if error:
+        raise KafkaException(error)
+
+
+def produce():
+    producer = Producer({
+        "bootstrap.servers": brokers,
+        "compression.type": first,
+        "acks": second,
+        "enable.idempotence": second == "-1",
+    })
+    for line in sys.stdin:
+        time, key, value = (None if text == "NULL" else text for text in line[:-1].split(","))
+        headers = {"a": "1", "b": "2"}
+        producer.produce(topic, value, key, timestamp=int(time), headers=headers, on_delivery=check)
+    producer.flush()
+
+
+def consume():
+    settings = {
+        "bootstrap.servers": brokers,
+        "group.id": topic,
+        "auto.offset.reset": "earliest",
+        "heartbeat.interval.ms": 300,
+        "auto.commit.interval.ms": 200,
+        "partition.assignment.strategy": "cooperative-sticky" if first == "cooperative" else "range",
+    }
+    if mode == "group" and second != "NULL":
+        settings["group.instance.id"] = second
+    consumer = Consumer(settings)
+    if mode == "group":
+        consumer.subscribe([topic], on_assign=lambda *_: print("assigned"))
+    else:
+        start = [TopicPartition(topic, 0, int(second))]
+        consumer.assign(consumer.offsets_for_times(start) if first == "time" else start)
+    while not select.select([sys.stdin], [], [], 0)[0]:
+        record = consumer.poll(0.1)
+        if record is None:
+            continue
+        check(record.error())
+        texts = ["NULL" if each is None else each.decode() for each in (record.key(), record.value())]
+        pairs = [f"{name}={value.decode()}" for name, value in record.headers() or []]
+        print(record.partition(), record.offset(), record.timestamp()[1], *texts, *pairs, sep=",")
+    consumer.close()
+
+
+produce() if mode == "produce" else consume()

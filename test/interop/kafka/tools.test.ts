@@ -1,0 +1,83 @@
+// Kafka's command-line tools against three real nodes. The tests are the steps of one session.
+
+import { writeFileSync } from "node:fs";
+import path from "node:path";
+import { beforeEach, expect, test } from "vitest";
+import { kafkaClasses, SHORT_JVM } from "../../../bench/kafka/brokers.ts";
+import { cairn, Running } from "../../e2e/program.ts";
+import { requireDriver, useCluster } from "./cluster.ts";
+
+const TOOLS = {
+  topics: "org.apache.kafka.tools.TopicCommand",
+  configs: "kafka.admin.ConfigCommand",
+  "consumer-groups": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
+  "get-offsets": "org.apache.kafka.tools.GetOffsetShell",
+  "delete-records": "org.apache.kafka.tools.DeleteRecordsCommand",
+  "console-producer": "org.apache.kafka.tools.ConsoleProducer",
+  "console-consumer": "org.apache.kafka.tools.consumer.ConsoleConsumer",
+};
+
+const { addresses, folder: cwd } = await useCluster();
+beforeEach(({ skip }) => void requireDriver("java", skip), 600_000);
+
+async function kafka(tool: keyof typeof TOOLS, flags: string, input = ""): Promise<string> {
+  const words = [TOOLS[tool], "--bootstrap-server", addresses.join(), ...flags.split(" ")];
+  const running = new Running("java", [...SHORT_JVM, ...kafkaClasses(), ...words], { cwd, input });
+  const { code, stdout } = await running.ended;
+  // Some tools print an error and exit with 0.
+  expect([code, /Exception|ERROR/.test(running.output)], running.output).toEqual([0, false]);
+  return stdout;
+}
+
+async function own(words: string): Promise<string> {
+  const { code, stdout, stderr } = await cairn(words.split(" "), { cwd });
+  expect(code, stderr).toBe(0);
+  return stdout;
+}
+
+test("kafka-topics and cairn topics see each other's topics", async () => {
+  await kafka("topics", "--create --topic orders --config retention.ms=86400000");
+  await own("topics create events");
+  await kafka("topics", "--alter --topic events --partitions 3");
+  const described = await kafka("topics", "--describe");
+  expect(described).toMatch(/orders.*PartitionCount: 1\sReplicationFactor: 3.*retention.ms=86400000/);
+  expect(described).toMatch(/events\sPartition: 2\sLeader: \d+\sReplicas: \d+,\d+,\d+/);
+  expect(await own("topics list")).toMatch(/events +3\b.*orders +1\b/s);
+});
+
+test("kafka-configs", async () => {
+  const change = "--add-config retention.bytes=1000000000 --delete-config retention.ms";
+  await kafka("configs", `--alter --topic orders ${change}`);
+  const described = await kafka("configs", "--describe --topic orders");
+  expect(described.match(/(?<=^ +)\S+/gm)).toEqual(["retention.bytes=1000000000"]);
+});
+
+test("the console producer and consumer", async () => {
+  await kafka("console-producer", "--topic orders", "a\nb\nc\nd\n");
+  const flags = "--topic orders --group billing --from-beginning --max-messages 3";
+  expect(await kafka("console-consumer", flags)).toMatch(/^a\nb\nc\n$/m);
+});
+
+test("kafka-consumer-groups and cairn groups see the same group", async () => {
+  const describe = () => kafka("consumer-groups", "--describe --all-groups");
+  expect(await describe()).toMatch(/billing +orders +0 +3 +4 +1 /);
+  await kafka("consumer-groups", "--group billing --reset-offsets --all-topics --shift-by -2 --execute");
+  expect(await describe()).toMatch(/billing +orders +0 +1 +4 +3 /);
+  expect(await own("groups list")).toContain("billing");
+  await kafka("consumer-groups", "--delete --group billing");
+  expect(await own("groups list")).not.toContain("billing");
+});
+
+test("kafka-delete-records and kafka-get-offsets", async () => {
+  const partitions = [{ topic: "orders", partition: 0, offset: 2 }];
+  writeFileSync(path.join(cwd, "offsets.json"), JSON.stringify({ version: 1, partitions }));
+  await kafka("delete-records", "--offset-json-file offsets.json");
+  expect(await kafka("get-offsets", "--topic orders --time earliest")).toBe("orders:0:2\n");
+  expect(await kafka("get-offsets", "--topic orders")).toBe("orders:0:4\n");
+});
+
+test("kafka-topics deletes a topic", async () => {
+  await kafka("topics", "--delete --topic orders");
+  for (const list of [await kafka("topics", "--list"), await own("topics list")])
+    expect(list.match(/events|orders/g)).toEqual(["events"]);
+});
