@@ -35,11 +35,20 @@ export function driverFolder(name: string): string {
 
 /** The arguments of `java` that make Kafka's classes available. */
 export function kafkaClasses(): string[] {
-  return ["-cp", `${driverFolder("java")}/jars/*`, "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"];
+  return [
+    "-cp",
+    `${driverFolder("java")}/jars/*`,
+    "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
+  ];
 }
 
 export function writeProperties(file: string, properties: Properties): string {
-  writeFileSync(file, Object.entries(properties).map(([key, value]) => `${key}=${value}\n`).join(""));
+  writeFileSync(
+    file,
+    Object.entries(properties)
+      .map(([key, value]) => `${key}=${value}\n`)
+      .join(""),
+  );
   return file;
 }
 
@@ -48,7 +57,11 @@ async function freeAddresses(count: number): Promise<string[]> {
 }
 
 /** Three agents, not started yet. */
-export async function cairnBrokers(folder: string, electionTimeoutMs: number, flags: readonly string[] = []): Promise<Brokers & { readonly cluster: LocalCluster }> {
+export async function cairnBrokers(
+  folder: string,
+  electionTimeoutMs: number,
+  flags: readonly string[] = [],
+): Promise<Brokers & { readonly cluster: LocalCluster }> {
   const cluster = await LocalCluster.create({
     folder,
     mainFile: path.join(REPOSITORY, "dist/src/main.js"),
@@ -68,7 +81,12 @@ export async function cairnBrokers(folder: string, electionTimeoutMs: number, fl
 }
 
 /** Nodes that are both broker and controller, formatted but not started yet. */
-export async function apacheBrokers(folder: string, count: number, jvmFlags: readonly string[], more: Properties): Promise<Brokers> {
+export async function apacheBrokers(
+  folder: string,
+  count: number,
+  jvmFlags: readonly string[],
+  more: Properties,
+): Promise<Brokers> {
   mkdirSync(folder, { recursive: true });
   const addresses = await freeAddresses(2 * count);
   const controllers = addresses.splice(count);
@@ -88,7 +106,14 @@ export async function apacheBrokers(folder: string, count: number, jvmFlags: rea
       "offsets.topic.replication.factor": count,
       ...more,
     });
-    const format = ["kafka.tools.StorageTool", "format", "-t", "AAAAAAAAAAAAAAAAAAAAZA", "-c", file];
+    const format = [
+      "kafka.tools.StorageTool",
+      "format",
+      "-t",
+      "AAAAAAAAAAAAAAAAAAAAZA",
+      "-c",
+      file,
+    ];
     await promisify(execFile)("java", [...SHORT_JVM, ...classes, ...format]);
   }
   const running = new Map<string, ChildProcess>();
@@ -101,7 +126,10 @@ export async function apacheBrokers(folder: string, count: number, jvmFlags: rea
       const logsStart = "-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info";
       const words = [...jvmFlags, ...classes, logsStart, "kafka.Kafka", fileOf(address)];
       const child = spawn("java", words, { stdio: ["ignore", "ignore", "pipe"] });
-      running.set(address, child.once("exit", () => running.delete(address)));
+      running.set(
+        address,
+        child.once("exit", () => running.delete(address)),
+      );
       return hasStarted(child.stderr);
     },
     async kill(address) {

@@ -11,7 +11,12 @@ import { RawClient } from "../../kafka/raw-client.ts";
 import { until } from "../../until.ts";
 
 /** One request on a connection of its own. */
-export function send<Of extends Api>(address: string, api: Of, request: GivenOf<Of["request"]>, version?: number) {
+export function send<Of extends Api>(
+  address: string,
+  api: Of,
+  request: GivenOf<Of["request"]>,
+  version?: number,
+) {
   const client = new RawClient(address);
   return client.send(api, request, version).finally(() => client.close());
 }

@@ -12,13 +12,27 @@ const TIME = Date.now() - 60_000;
 const timeoutMs = 20_000;
 const TOPIC_RESOURCE = 2;
 
-const newTopic = (name: string, more = {}) => ({ name, numPartitions: 2, replicationFactor: -1, ...more });
-const setting = (name: string, value: string | null, configOperation = 0) => ({ configs: [{ name, value, configOperation }] });
+const newTopic = (name: string, more = {}) => ({
+  name,
+  numPartitions: 2,
+  replicationFactor: -1,
+  ...more,
+});
+const setting = (name: string, value: string | null, configOperation = 0) => ({
+  configs: [{ name, value, configOperation }],
+});
 
 /** One record for each time. */
 function batch(times: number[], head: Partial<KafkaHead> = {}, more = {}): Buffer {
   const records = times.map((timestampDelta, offsetDelta) => {
-    return { offsetDelta, timestampDelta, key: null, value: Buffer.from("v"), headers: [], ...more };
+    return {
+      offsetDelta,
+      timestampDelta,
+      key: null,
+      value: Buffer.from("v"),
+      headers: [],
+      ...more,
+    };
   });
   const body = encodeKafkaBody(records, TIME, head);
   return Buffer.concat([kafkaPrefix(body, 0, -1), body]);
@@ -48,7 +62,8 @@ async function createTopics(t: Transcript): Promise<void> {
   ]);
   for (const name of ["log", "LOG", "a_b", "", ".", "..", "a b", "ä", "-a", ".a", "__a"])
     await create(`the name "${name}"`, [newTopic(name)]);
-  for (const length of [249, 250]) await create(`${length} letters`, [newTopic("x".repeat(length))]);
+  for (const length of [249, 250])
+    await create(`${length} letters`, [newTopic("x".repeat(length))]);
   await create("twice", [newTopic("twice"), newTopic("twice")]);
   await create("only validated", [newTopic("absent"), newTopic("log")], true);
   await create("wrong", [
@@ -60,8 +75,16 @@ async function createTopics(t: Transcript): Promise<void> {
     newTopic("null-setting", setting("retention.ms", null)),
     newTopic("no-number", setting("retention.ms", "soon")),
   ]);
-  for (const [name, count] of [["a.b", 2], ["a.b", 1], ["a.b", 3], ["absent", 3]] as const)
-    await t.ask(`${name} to ${count}`, topic.CreatePartitions, { timeoutMs, topics: [{ name, count, assignments: null }] });
+  for (const [name, count] of [
+    ["a.b", 2],
+    ["a.b", 1],
+    ["a.b", 3],
+    ["absent", 3],
+  ] as const)
+    await t.ask(`${name} to ${count}`, topic.CreatePartitions, {
+      timeoutMs,
+      topics: [{ name, count, assignments: null }],
+    });
   await t.settle();
 }
 
@@ -76,7 +99,9 @@ async function describeCluster(t: Transcript): Promise<void> {
 }
 
 async function configure(t: Transcript): Promise<void> {
-  const of = (more: object, resourceName = "settings") => ({ resources: [{ resourceType: TOPIC_RESOURCE, resourceName, ...more }] });
+  const of = (more: object, resourceName = "settings") => ({
+    resources: [{ resourceType: TOPIC_RESOURCE, resourceName, ...more }],
+  });
   const keys = { configurationKeys: ["cleanup.policy", "retention.bytes", "segment.ms", "colour"] };
   await t.askAllVersions("ordinary", topic.DescribeConfigs, of(keys));
   const defaults = ["retention.ms", "max.message.bytes", "delete.retention.ms", "compression.type"];
@@ -91,7 +116,8 @@ async function configure(t: Transcript): Promise<void> {
     null: of(setting("retention.ms", null)),
     absent: of(setting("retention.ms", "1"), "absent"),
   };
-  for (const [label, change] of Object.entries(changes)) await t.ask(label, topic.IncrementalAlterConfigs, change);
+  for (const [label, change] of Object.entries(changes))
+    await t.ask(label, topic.IncrementalAlterConfigs, change);
   await t.settle();
   await t.ask("changed", topic.DescribeConfigs, of(keys));
   await t.askAllVersions("ordinary", topic.AlterConfigs, of(setting("segment.ms", "600000")));
@@ -114,7 +140,8 @@ async function produce(t: Transcript): Promise<void> {
     "no key": produced("compacted", batch([0])),
     "too large": produced("small", batch([0], {}, { value: Buffer.alloc(300) })),
   };
-  for (const [label, request] of Object.entries(requests)) await t.ask(label, record.Produce, request);
+  for (const [label, request] of Object.entries(requests))
+    await t.ask(label, record.Produce, request);
   const batches = {
     "no bytes": Buffer.alloc(0),
     "cut off": batch([0]).subarray(0, -1),
@@ -128,7 +155,8 @@ async function produce(t: Transcript): Promise<void> {
     "no sequence": batch([0], { producerId: 5, epoch: 0, sequence: -1 }),
     tomorrow: batch([86_400_000]),
   };
-  for (const [label, bytes] of Object.entries(batches)) await t.ask(label, record.Produce, produced("wrong", bytes));
+  for (const [label, bytes] of Object.entries(batches))
+    await t.ask(label, record.Produce, produced("wrong", bytes));
 }
 
 async function produceOnce(t: Transcript): Promise<void> {
@@ -138,10 +166,19 @@ async function produceOnce(t: Transcript): Promise<void> {
   });
   await t.askAllVersions("ordinary", record.InitProducerId, { transactionalId: null });
   await t.ask("an empty id", record.InitProducerId, { transactionalId: "" });
-  await t.ask("again", record.InitProducerId, { transactionalId: null, producerId, producerEpoch: 0 });
+  await t.ask("again", record.InitProducerId, {
+    transactionalId: null,
+    producerId,
+    producerEpoch: 0,
+  });
   const send = (label: string, epoch: number, sequence: number, id = producerId) =>
-    t.ask(label, record.Produce, produced("sequences", batch([0, 0], { producerId: id, epoch, sequence })));
-  for (let sequence = 0; sequence < 14; sequence += 2) await send(`sequence ${sequence}`, 0, sequence);
+    t.ask(
+      label,
+      record.Produce,
+      produced("sequences", batch([0, 0], { producerId: id, epoch, sequence })),
+    );
+  for (let sequence = 0; sequence < 14; sequence += 2)
+    await send(`sequence ${sequence}`, 0, sequence);
   await send("the last again", 0, 12);
   await send("the fifth last again", 0, 4);
   await send("the first again", 0, 0);
@@ -169,8 +206,17 @@ async function read(t: Transcript): Promise<void> {
     absent: fetched("absent"),
     nothing: {},
   };
-  for (const [label, request] of Object.entries(requests)) await t.ask(label, record.Fetch, request);
-  const times = { latest: -1, earliest: -2, largest: -3, zero: 0, inside: TIME + 35, unordered: TIME + 5, future: TIME + 51 };
+  for (const [label, request] of Object.entries(requests))
+    await t.ask(label, record.Fetch, request);
+  const times = {
+    latest: -1,
+    earliest: -2,
+    largest: -3,
+    zero: 0,
+    inside: TIME + 35,
+    unordered: TIME + 5,
+    future: TIME + 51,
+  };
   for (const [label, time] of Object.entries(times)) {
     await t.askAllVersions(label, record.ListOffsets, listed("log", time));
     await t.ask(`${label}, empty`, record.ListOffsets, listed("log", time, { partitionIndex: 1 }));
@@ -180,12 +226,17 @@ async function read(t: Transcript): Promise<void> {
   const metadata = await t.ask(null, cluster.Metadata, { topics: [{ name: "log" }] });
   const current = metadata?.topics[0]?.partitions[0]?.leaderEpoch ?? 0;
   for (const [label, leaderEpoch] of Object.entries({ current, future: 999, none: -1 })) {
-    const topics = ["log", "absent"].map((name) => ({ topic: name, partitions: [{ leaderEpoch }] }));
+    const topics = ["log", "absent"].map((name) => ({
+      topic: name,
+      partitions: [{ leaderEpoch }],
+    }));
     await t.askAllVersions(label, record.OffsetForLeaderEpoch, { topics });
   }
 }
 
-const commitOf = (name: string, more = {}) => ({ topics: [{ name, partitions: [{ committedOffset: 3, committedMetadata: "note", ...more }] }] });
+const commitOf = (name: string, more = {}) => ({
+  topics: [{ name, partitions: [{ committedOffset: 3, committedMetadata: "note", ...more }] }],
+});
 
 async function commitAlone(t: Transcript): Promise<void> {
   const groupId = "alone";
@@ -204,10 +255,15 @@ async function commitAlone(t: Transcript): Promise<void> {
     negative: commitOf("wrong", { committedOffset: -1 }),
     "null metadata": commitOf("a.b", { committedMetadata: null }),
     "long metadata": commitOf("log", { committedMetadata: "x".repeat(4097) }),
-    "a generation of no group": { ...commitOf("log"), groupId: "absent", generationIdOrMemberEpoch: 3 },
+    "a generation of no group": {
+      ...commitOf("log"),
+      groupId: "absent",
+      generationIdOrMemberEpoch: 3,
+    },
     "an odd name": { ...commitOf("log"), groupId: "a b/ä:*" },
   };
-  for (const [label, commit] of Object.entries(commits)) await t.ask(label, group.OffsetCommit, { groupId, ...commit });
+  for (const [label, commit] of Object.entries(commits))
+    await t.ask(label, group.OffsetCommit, { groupId, ...commit });
   const topics = ["log", "absent"].map((name) => ({ name, partitionIndexes: [0, 1, 9] }));
   const groups = [groupId, "absent"].map((id) => ({ groupId: id, topics }));
   await t.askAllVersions("ordinary", group.OffsetFetch, { groupId, topics, groups });
@@ -236,20 +292,40 @@ async function joinWrongly(t: Transcript): Promise<void> {
     "another protocol": { protocols: [{ name: "other" }] },
     "an unknown member": { memberId: "stranger" },
   };
-  for (const [label, join] of Object.entries(joins)) await t.ask(label, group.JoinGroup, { ...JOIN, ...join });
+  for (const [label, join] of Object.entries(joins))
+    await t.ask(label, group.JoinGroup, { ...JOIN, ...join });
 }
 
-async function actAs(t: Transcript, label: string, member: { generationId: number }): Promise<void> {
+async function actAs(
+  t: Transcript,
+  label: string,
+  member: { generationId: number },
+): Promise<void> {
   await t.ask(label, group.Heartbeat, member);
-  await t.ask(label, group.OffsetCommit, { ...member, ...commitOf("log"), generationIdOrMemberEpoch: member.generationId });
+  await t.ask(label, group.OffsetCommit, {
+    ...member,
+    ...commitOf("log"),
+    generationIdOrMemberEpoch: member.generationId,
+  });
   const { memberId = "" } = member as { memberId?: string };
-  await t.ask(label, group.SyncGroup, { protocolType: "test", protocolName: "first", assignments: [{ memberId, assignment: Buffer.from("share") }], ...member });
+  await t.ask(label, group.SyncGroup, {
+    protocolType: "test",
+    protocolName: "first",
+    assignments: [{ memberId, assignment: Buffer.from("share") }],
+    ...member,
+  });
 }
 
 async function join(t: Transcript, label: string, more = {}, version?: number) {
   const request = { groupInstanceId: null, ...JOIN, ...more };
-  const { memberId = "", generationId = -1 } = (await t.ask(label, group.JoinGroup, request, version)) ?? {};
-  return { groupId: request.groupId, groupInstanceId: request.groupInstanceId, memberId, generationId };
+  const { memberId = "", generationId = -1 } =
+    (await t.ask(label, group.JoinGroup, request, version)) ?? {};
+  return {
+    groupId: request.groupId,
+    groupInstanceId: request.groupInstanceId,
+    memberId,
+    generationId,
+  };
 }
 
 async function rebalance(t: Transcript): Promise<void> {
@@ -266,8 +342,11 @@ async function rebalance(t: Transcript): Promise<void> {
     "an unknown group": { groupId: "absent" },
     "a wrong protocol": { protocolName: "other" },
   };
-  for (const [label, more] of Object.entries(variants)) await actAs(t, label, { ...member, ...more });
-  await t.askAllVersions("ordinary", group.DescribeGroups, { groups: [groupId, "alone", "absent"] });
+  for (const [label, more] of Object.entries(variants))
+    await actAs(t, label, { ...member, ...more });
+  await t.askAllVersions("ordinary", group.DescribeGroups, {
+    groups: [groupId, "alone", "absent"],
+  });
   await t.askAllVersions("ordinary", group.ListGroups, {});
   await t.ask("stable ones", group.ListGroups, { statesFilter: ["stable"] });
   await t.ask("ordinary", group.DeleteGroups, { groupsNames: [groupId, "alone", "absent"] });
@@ -277,7 +356,10 @@ async function rebalance(t: Transcript): Promise<void> {
   await actAs(t, "during a rebalance", member);
   await join(t, "again", { memberId });
   await t.ask("an unknown group", group.LeaveGroup, { groupId: "absent", members: [member] });
-  await t.ask("ordinary", group.LeaveGroup, { groupId, members: [member, await second, { memberId: "stranger" }] });
+  await t.ask("ordinary", group.LeaveGroup, {
+    groupId,
+    members: [member, await second, { memberId: "stranger" }],
+  });
   await t.ask("after all have left", group.DescribeGroups, { groups: [groupId] });
 }
 
@@ -294,11 +376,16 @@ async function replaceStaticMember(t: Transcript): Promise<void> {
 
 async function remove(t: Transcript): Promise<void> {
   const trim = (name: string, offset: number) =>
-    t.ask(`${name} before ${offset}`, record.DeleteRecords, { timeoutMs, topics: [{ name, partitions: [{ offset }] }] });
+    t.ask(`${name} before ${offset}`, record.DeleteRecords, {
+      timeoutMs,
+      topics: [{ name, partitions: [{ offset }] }],
+    });
   for (const offset of [22, 2, 99, -5]) await trim("log", offset);
   for (const name of ["sequences", "compacted", "absent"]) await trim(name, -1);
-  for (const fetchOffset of [21, 22]) await t.ask(`trimmed, from ${fetchOffset}`, record.Fetch, fetched("log", { fetchOffset }));
-  for (const time of [-2, 0]) await t.ask(`trimmed, ${time}`, record.ListOffsets, listed("log", time));
+  for (const fetchOffset of [21, 22])
+    await t.ask(`trimmed, from ${fetchOffset}`, record.Fetch, fetched("log", { fetchOffset }));
+  for (const time of [-2, 0])
+    await t.ask(`trimmed, ${time}`, record.ListOffsets, listed("log", time));
   await t.ask("trimmed", record.Produce, produced("log", batch([0])));
   const topics = ["log", "absent", "a b", "small", "small"].map((name) => ({ name }));
   await t.ask("ordinary", topic.DeleteTopics, { timeoutMs, topics });
@@ -308,4 +395,15 @@ async function remove(t: Transcript): Promise<void> {
 }
 
 /** Later ones use the topics and records of earlier ones. */
-export const CONVERSATIONS = [createTopics, describeCluster, configure, produce, produceOnce, read, commitAlone, rebalance, replaceStaticMember, remove];
+export const CONVERSATIONS = [
+  createTopics,
+  describeCluster,
+  configure,
+  produce,
+  produceOnce,
+  read,
+  commitAlone,
+  rebalance,
+  replaceStaticMember,
+  remove,
+];

@@ -18,7 +18,9 @@ async function answersOf(address: string): Promise<Transcript["answers"]> {
   return transcript.answers;
 }
 
-test("Cairn answers like Kafka, except where the manual says otherwise", { timeout: 600_000 }, async ({ skip }) => {
+test("Cairn answers like Kafka, except where the manual says otherwise", {
+  timeout: 600_000,
+}, async ({ skip }) => {
   requireDriver("java", skip);
   const kafka = await apacheBrokers(path.join(cluster.folder, "kafka"), 1, SHORT_JVM, {
     "auto.create.topics.enable": false,

@@ -40,7 +40,9 @@ test("kafka-topics and cairn topics see each other's topics", async () => {
   await own("topics create events");
   await kafka("topics", "--alter --topic events --partitions 3");
   const described = await kafka("topics", "--describe");
-  expect(described).toMatch(/orders.*PartitionCount: 1\sReplicationFactor: 3.*retention.ms=86400000/);
+  expect(described).toMatch(
+    /orders.*PartitionCount: 1\sReplicationFactor: 3.*retention.ms=86400000/,
+  );
   expect(described).toMatch(/events\sPartition: 2\sLeader: \d+\sReplicas: \d+,\d+,\d+/);
   expect(await own("topics list")).toMatch(/events +3\b.*orders +1\b/s);
 });
@@ -61,7 +63,10 @@ test("the console producer and consumer", async () => {
 test("kafka-consumer-groups and cairn groups see the same group", async () => {
   const describe = () => kafka("consumer-groups", "--describe --all-groups");
   expect(await describe()).toMatch(/billing +orders +0 +3 +4 +1 /);
-  await kafka("consumer-groups", "--group billing --reset-offsets --all-topics --shift-by -2 --execute");
+  await kafka(
+    "consumer-groups",
+    "--group billing --reset-offsets --all-topics --shift-by -2 --execute",
+  );
   expect(await describe()).toMatch(/billing +orders +0 +1 +4 +3 /);
   expect(await own("groups list")).toContain("billing");
   await kafka("consumer-groups", "--delete --group billing");

@@ -26,14 +26,20 @@ export class Transcript {
   }
 
   /** Null if the broker closes the connection. An answer without a label is not recorded. */
-  async ask<Of extends Api>(label: string | null, api: Of, request: GivenOf<Of["request"]>, version?: number): Promise<DecodedOf<Of["response"]> | null> {
+  async ask<Of extends Api>(
+    label: string | null,
+    api: Of,
+    request: GivenOf<Of["request"]>,
+    version?: number,
+  ): Promise<DecodedOf<Of["response"]> | null> {
     const client = new RawClient(this.#address);
     const answer = await client.send(api, request, version).catch((error) => {
       if (client.socket.destroyed) return null;
       throw error;
     });
     client.close();
-    if (label !== null) this.answers[`${api.name}: ${label}`] = flatten(answer ?? { isClosed: true });
+    if (label !== null)
+      this.answers[`${api.name}: ${label}`] = flatten(answer ?? { isClosed: true });
     return answer;
   }
 
@@ -82,9 +88,12 @@ export function differences(theirs: Answers, ours: Answers): Record<string, stri
     const our = ours[label] ?? {};
     const paths = Object.keys({ ...their, ...our }).filter((at) => their[at] !== our[at]);
     const errors = paths.filter((at) => /errorCode$|isClosed/.test(at));
-    const lines = (errors.length > 0 ? errors : paths).map((at) => `${at}: ${their[at]}, ${our[at]}`);
+    const lines = (errors.length > 0 ? errors : paths).map(
+      (at) => `${at}: ${their[at]}, ${our[at]}`,
+    );
     const request = label.replace(/, v\d+$/, "");
-    if (lines.length > 0) found[request] = [...new Set([...(found[request] ?? []), ...lines])].sort();
+    if (lines.length > 0)
+      found[request] = [...new Set([...(found[request] ?? []), ...lines])].sort();
   }
   return found;
 }

@@ -14,8 +14,15 @@ async function produce() {
   let sent = Promise.resolve();
   for await (const line of createInterface(process.stdin)) {
     const [time, key, value] = line.split(",");
-    waiting.push({ topic, timestamp: BigInt(time), key: bytesOf(key), value: bytesOf(value), headers });
-    if (waiting.length === 1) sent = sent.then(() => producer.send({ messages: waiting.splice(0) }));
+    waiting.push({
+      topic,
+      timestamp: BigInt(time),
+      key: bytesOf(key),
+      value: bytesOf(value),
+      headers,
+    });
+    if (waiting.length === 1)
+      sent = sent.then(() => producer.send({ messages: waiting.splice(0) }));
   }
   await sent;
   await producer.close();
@@ -31,7 +38,13 @@ async function startOf(consumer) {
 
 async function consume() {
   const instance = mode === "group" && second !== "NULL" ? { groupInstanceId: second } : {};
-  const consumer = new Consumer({ ...common, ...instance, groupId: topic, heartbeatInterval: 300, maxWaitTime: 200 });
+  const consumer = new Consumer({
+    ...common,
+    ...instance,
+    groupId: topic,
+    heartbeatInterval: 300,
+    maxWaitTime: 200,
+  });
   consumer.on("consumer:group:join", () => console.log("assigned"));
   const stream = await consumer.consume({ topics: [topic], ...(await startOf(consumer)) });
   process.stdin.resume().on("end", () => stream.close());
