@@ -617,6 +617,9 @@ const OCCURRED: Readonly<
     expect(library.readFrom.some((name) => name !== "n0")).toBe(true);
     expect(library.readFrom.at(-1)).toBe("n0");
   },
+  "corrupt-entry-is-replaced": (_, { marks }) => {
+    expect(marks["corrupt-truncated"]).toBe(1);
+  },
   "append-expires-between-attempts": (_, { counts }) => {
     expect(counts.unknown).toBeGreaterThan(5);
   },

@@ -44,7 +44,7 @@ export const SCENES = {
     if (s.oneIn(3)) fill(s, 80);
     const twist = s.pick(
       "none",
-      "none",
+      "corrupt",
       "restart",
       "corrupt",
       "successor",
@@ -55,7 +55,8 @@ export const SCENES = {
     if (twist === "corrupt") {
       // Damage in the last write would only look like a torn one.
       for (const atMs of [25, 50, 75]) s.send(atMs, { ...LARGE, bytes: atMs < 75 ? 1400 : 16 });
-      s.strike(140, rot(leader, "uncommitted", 2));
+      // A start keeps only a corrupt batch, and cuts the log at any other entry.
+      s.strike(70, rot(leader, "uncommitted", 1));
     }
     if (twist === "corrupt" || twist === "restart") s.strike(150, crashOrStop(s, leader));
     if (twist === "crash") s.strike(20, crashAt(s, "truncation"));
