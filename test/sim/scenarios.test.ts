@@ -150,7 +150,7 @@ class Dangers implements Observer {
   /** Calls that were refused since they were for another cluster. */
   misdirectedCalls = 0;
   #stage: Stage | null = null;
-  /** Segments that a restarted node has replaced with cleaned copies. */
+  /** Segments that a restarted node has merged. */
   cleanedAfterRestart = 0;
   #cuts = 0;
   readonly #unsyncedVotes = new Set<string>();
@@ -195,7 +195,7 @@ class Dangers implements Observer {
       this.#installing.add(node.name);
     if (operation.kind === "rename" && operation.from.endsWith(".install"))
       this.#installing.delete(node.name);
-    if (node.life > 1 && operation.kind === "rename" && operation.from.endsWith(".store.tmp"))
+    if (node.life > 1 && operation.kind === "rename" && operation.to.endsWith(".archive"))
       this.cleanedAfterRestart++;
     const isOther = this.#installing.size > 0 && !this.#installing.has(node.name);
     if (isOther && operation.kind === "unlink" && operation.file.endsWith(".store"))

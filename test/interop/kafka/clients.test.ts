@@ -10,9 +10,12 @@ import { Running } from "../../e2e/program.ts";
 import { until } from "../../until.ts";
 import { requireDriver, useCluster } from "./cluster.ts";
 
+type Feature = "cooperative" | "static" | "own times" | "empty" | "new coordinator";
+
 /** What each client cannot do with any broker. */
-const LACKS: Record<string, readonly ("cooperative" | "static" | "own times" | "empty")[]> = {
-  kafkajs: ["cooperative", "static"],
+const LACKS: Record<string, readonly Feature[]> = {
+  // It looks for its coordinator only when it joins, so it restarts if that dies.
+  kafkajs: ["cooperative", "static", "new coordinator"],
   kcat: ["own times", "empty"],
   platformatic: ["cooperative"],
   python: [],
@@ -42,6 +45,10 @@ class Driver extends Running {
     });
   }
 
+  get messages(): string {
+    return this.output.replace(/^\d+,.*\n/gm, "").slice(-2000);
+  }
+
   get rebalances(): number {
     return this.output.match(/^assigned$/gm)?.length ?? 0;
   }
@@ -54,7 +61,7 @@ class Driver extends Running {
 
   async waitFor(isDone: () => boolean | Promise<boolean>): Promise<this> {
     await until(() => this.child.exitCode !== null || isDone(), 40_000).catch(() => undefined);
-    expect(await isDone(), `${isDone}\n${this.output.slice(-1500)}`).toBe(true);
+    expect(await isDone(), `${isDone}\n${this.messages}`).toBe(true);
     return this;
   }
 
@@ -103,7 +110,7 @@ async function isSharedBy(count: number): Promise<boolean> {
   return group?.groupState === "Stable" && owners?.length === count;
 }
 
-function expectEachOnce(count: number, ...consumers: Driver[]): void {
+function expectEachOnce(count: number, ...consumers: Pick<Driver, "records">[]): void {
   const keys = keysOf(consumers.flatMap(({ records }) => records));
   expect(sorted(keys)).toEqual([...Array(count).keys()]);
 }
@@ -185,10 +192,16 @@ describe.each(Object.entries(LACKS))("%s", (name, lacks) => {
     await producer.close();
     await consumer.has(count);
     await consumer.waitFor(() => isCommitted(count));
-    expect(consumer.rebalances, consumer.output.slice(-1500)).toBe(rebalances);
-    expectEachOnce(count, consumer);
+    if (!lacks.includes("new coordinator")) {
+      expect(consumer.rebalances, consumer.messages).toBe(rebalances);
+      expectEachOnce(count, consumer);
+    }
+    // A consumer that has restarted reads again what it had not committed.
+    const { records } = await consumer.close();
+    const log = [...new Map(records.map((each) => [JSON.stringify(each), each])).values()];
+    expectEachOnce(count, { records: log });
     for (const partition of [0, 1, 2]) {
-      const keys = keysOf(consumer.records.filter((record) => record.partition === partition));
+      const keys = keysOf(log.filter((record) => record.partition === partition));
       expect(keys).toEqual(sorted(keys));
     }
   });

@@ -381,7 +381,7 @@ async function remove(t: Transcript): Promise<void> {
       topics: [{ name, partitions: [{ offset }] }],
     });
   for (const offset of [22, 2, 99, -5]) await trim("log", offset);
-  for (const name of ["sequences", "compacted", "absent"]) await trim(name, -1);
+  for (const name of ["stamped", "compacted", "absent"]) await trim(name, -1);
   for (const fetchOffset of [21, 22])
     await t.ask(`trimmed, from ${fetchOffset}`, record.Fetch, fetched("log", { fetchOffset }));
   for (const time of [-2, 0])

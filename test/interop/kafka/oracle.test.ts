@@ -7,8 +7,24 @@ import { requireDriver, useCluster } from "./cluster.ts";
 import { CONVERSATIONS } from "./conversations.ts";
 import { differences, Transcript } from "./transcript.ts";
 
+const PRODUCED = "responses.sequences.partitionResponses.0";
+
 /** By request: "field: Kafka's value, Cairn's value". docs/kafka.md has a row for each. */
-const DOCUMENTED: Record<string, readonly string[]> = {};
+const DOCUMENTED: Record<string, readonly string[]> = {
+  'CreateTopics: the name "a_b"': ["topics.a_b.errorCode: 17, 0"],
+  "CreateTopics: wrong": ["topics.nine-replicas.errorCode: 38, 0"],
+  "DescribeConfigs: defaults": [
+    "results.settings.configs.max.message.bytes.value: 1048588, 1048576",
+    "results.settings.configs.retention.ms.value: 604800000, -1",
+  ],
+  // A negative offset deletes the committed one.
+  "OffsetFetch: all of alone": ["groups.alone.topics.wrong.partitions.0.errorCode: 0, undefined"],
+  "Produce: no gzip": ["responses.wrong.partitionResponses.0.errorCode: -1, 87"],
+  "Produce: an unknown producer, not from 0": [`${PRODUCED}.errorCode: 0, 45`],
+  "Produce: the first again": [`${PRODUCED}.errorCode: 45, 0`],
+  "Produce: the fifth last again": [`${PRODUCED}.logAppendTimeMs: set, unset`],
+  "Produce: the last again": [`${PRODUCED}.logAppendTimeMs: set, unset`],
+};
 
 const cluster = await useCluster();
 
