@@ -42,7 +42,10 @@ jobs:
         with:
           persist-credentials: false
       - name: Install what the tests take from the system
-        run: apt-get update && apt-get install -y --no-install-recommends chromium iproute2 systemd
+        run: apt-get update && apt-get install -y --no-install-recommends chromium iproute2 systemd default-jdk-headless maven python3-pip
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: test/interop/kafka/drivers/franz/go.mod
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

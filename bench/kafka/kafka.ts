@@ -7,15 +7,32 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { AUTHORITY_BASE, certificateFiles, clientBase } from "../../src/agent/security/certificate-files.ts";
+import {
+  AUTHORITY_BASE,
+  certificateFiles,
+  clientBase,
+} from "../../src/agent/security/certificate-files.ts";
 import { certificateFolder } from "../../src/cli/dev/local-cluster.ts";
 import { type Row, row, type Size } from "../row.ts";
-import { apacheBrokers, type Brokers, cairnBrokers, forAll, kafkaClasses, type Properties, REPOSITORY, writeProperties } from "./brokers.ts";
+import {
+  apacheBrokers,
+  type Brokers,
+  cairnBrokers,
+  forAll,
+  kafkaClasses,
+  type Properties,
+  REPOSITORY,
+  writeProperties,
+} from "./brokers.ts";
 
 export const KAFKA_PARTS: readonly string[] = ["cairn", "kafka", "kafka-fsync"];
 
 /** Kafka's rates rise for about four minutes, so only the last three passes count. */
-const SIZES = { quick: { passes: 1, ms: 1500 }, usual: { passes: 9, ms: 4000 }, long: { passes: 12, ms: 8000 } };
+const SIZES = {
+  quick: { passes: 1, ms: 1500 },
+  usual: { passes: 9, ms: 4000 },
+  long: { passes: 12, ms: 8000 },
+};
 const PASSES_COUNTED = 3;
 /** Those of kafka-server-start.sh. */
 const KAFKA_JVM = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"];
@@ -47,19 +64,24 @@ export async function runKafkaBench(size: Size, only: readonly string[] | null):
   }
   const first = results.shift()?.[1] ?? new Readings();
   return (results.length > 0 ? results : [[null, null] as const]).flatMap(([name, other]) =>
-    [...first].map(([what, { unit }]) => row("kafka", what, first.medianOf(what), unit, name, other?.medianOf(what))),
+    [...first].map(([what, { unit }]) =>
+      row("kafka", what, first.medianOf(what), unit, name, other?.medianOf(what)),
+    ),
   );
 }
 
 async function runPart(part: string, folder: string, size: Size): Promise<Readings> {
   // Kafka uses the certificates that this creates, too.
   const cairn = await cairnBrokers(folder, DEFAULT_ELECTION_TIMEOUT_MS);
-  const brokers = part === "cairn" ? cairn : await apacheBrokers(folder, 3, KAFKA_JVM, {
-    ...tlsOf(folder, "n1"),
-    "listener.security.protocol.map": "BROKER:SSL,CONTROLLER:SSL",
-    "ssl.client.auth": "required",
-    ...(part === "kafka-fsync" ? { "log.flush.interval.messages": 1 } : {}),
-  });
+  const brokers =
+    part === "cairn"
+      ? cairn
+      : await apacheBrokers(folder, 3, KAFKA_JVM, {
+          ...tlsOf(folder, "n1"),
+          "listener.security.protocol.map": "BROKER:SSL,CONTROLLER:SSL",
+          "ssl.client.auth": "required",
+          ...(part === "kafka-fsync" ? { "log.flush.interval.messages": 1 } : {}),
+        });
   const settings = writeProperties(path.join(folder, "client.properties"), {
     ...tlsOf(folder, clientBase("root")),
     "security.protocol": "SSL",
@@ -106,7 +128,11 @@ async function measure(brokers: Brokers, ask: Ask, size: Size): Promise<Readings
     }
     await produce("100 partitions", "plain-100", 4096);
     readings.add("consume, 1 partition", (await ask("consume", "plain-1", ms))[0], "records/s");
-    readings.add("consume, 100 partitions", (await ask("consume", "plain-100", ms))[0], "records/s");
+    readings.add(
+      "consume, 100 partitions",
+      (await ask("consume", "plain-100", ms))[0],
+      "records/s",
+    );
   }
   // These come last, because idle partitions slow down Kafka's replication.
   await ask("create", "plain-1000", 1000);

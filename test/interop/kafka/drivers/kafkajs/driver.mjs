@@ -55,7 +55,13 @@ function print({ partition, message: { offset, timestamp, key, value, headers } 
 
 async function consume() {
   const offset = first === "time" ? await offsetAt(second) : second;
-  const consumer = kafka.consumer({ groupId: topic, sessionTimeout: 6000, heartbeatInterval: 300, retry: { retries: 2 }, maxWaitTimeInMs: 200 });
+  const consumer = kafka.consumer({
+    groupId: topic,
+    sessionTimeout: 6000,
+    heartbeatInterval: 300,
+    retry: { retries: 2 },
+    maxWaitTimeInMs: 200,
+  });
   consumer.on(consumer.events.GROUP_JOIN, () => console.log("assigned"));
   await consumer.connect();
   await consumer.subscribe({ topic, fromBeginning: true });
