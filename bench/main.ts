@@ -31,6 +31,12 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     hasLong: true,
     parts: async () => (await import("./cluster.ts")).CLUSTER_PARTS,
   },
+  kafka: {
+    what: "the Kafka listener beside Apache Kafka; needs Java, Maven, 25 minutes and 20 GB",
+    load: async () => (await import("./kafka/kafka.ts")).runKafkaBench,
+    hasLong: true,
+    parts: async () => (await import("./kafka/kafka.ts")).KAFKA_PARTS,
+  },
   profile: {
     what: "CPU time per record in the leader, a follower and the client; needs Linux's perf",
     load: async () => (await import("./profile.ts")).runProfileBench,
