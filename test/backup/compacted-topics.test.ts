@@ -1,5 +1,5 @@
-// A backup has the keys that the node had at one moment, whatever the node removes from its log
-// before or meanwhile. The node is a real one on the simulator's clock and disk.
+// Backups of a node without an archive. Such releases remove records from their log, which these tests
+// imitate by emptying the frames that a real node sends.
 
 import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
@@ -24,6 +24,7 @@ import {
 import { decodeBatch, draftOf } from "../../src/base/record-batch.ts";
 import { TOPIC_SETTINGS, type TopicChange } from "../../src/base/topics.ts";
 import { restore } from "../../src/cli/storage/restore.ts";
+import { compactedFrame, withFrame } from "../../src/log/format/frame.ts";
 import { BackupCheck } from "../../src/offline/backup-check.ts";
 import { BACKUP_MANIFEST_FILE } from "../../src/offline/backup-manifest.ts";
 import { BackupRequests } from "../../src/service/backup-requests.ts";
@@ -42,17 +43,20 @@ let store: MemoryStore;
 let bucket: BackupBucket;
 /** The last entry that the bucket had, for each stream that was opened. */
 let streams: number[];
+/** The offsets of the topic whose records are removed. */
+let removed: number[];
 let serial = 0;
 /** The time that appends propose. */
 let now: WallMs;
 
 beforeEach(() => {
   now = 5 as WallMs;
-  const logSizes = { compactRecordsMin: 1, readBytesMax: 1024 };
-  node = runAlone({ options: { segmentBytesMax: 4096, cleanAfter: millis(100), logSizes } });
+  const logSizes = { readBytesMax: 1024 };
+  node = runAlone({ options: { segmentBytesMax: 4096, logSizes } });
   store = new MemoryStore();
   bucket = new BackupBucket(store, null);
   streams = [];
+  removed = [];
 });
 
 function append(draft: Draft, place = {}): void {
@@ -94,9 +98,10 @@ function begin(cleanup?: "compact" | "delete"): void {
   fill();
 }
 
-/** Gives the node time to remove the record, and then its deletion. */
+/** Removes the record, and then its deletion. */
 function deleteApple(): void {
   put("apple", "");
+  removed = [1, 2];
   for (const value of ["3", "4", "5"]) {
     put("pear", value);
     fill();
@@ -104,12 +109,23 @@ function deleteApple(): void {
   }
 }
 
+function ask(request: object): ReturnType<typeof node.ask> {
+  const answer = node.ask(request);
+  if (answer.kind !== "backup-part" || answer.part.kind !== "entries") return answer;
+  const entries = answer.part.entries.map((entry) =>
+    removed.includes(entry.partition?.offset ?? -1)
+      ? withFrame(entry, compactedFrame(entry.frame, 0))
+      : entry,
+  );
+  return { ...answer, part: { kind: "entries", entries } };
+}
+
 /** `atFile` is called after each file of a stream, with their number so far. */
 function take(atFile: (files: number, name: string) => void = () => undefined) {
   const release = (requestId: RequestId) => void node.host.offer({ kind: "cancel", requestId });
   const asked = { status: () => node.host.status(), release };
   const requests = new BackupRequests(
-    { ...asked, ask: async (_: unknown, request: object) => node.ask(request) },
+    { ...asked, ask: async (_: unknown, request: object) => ask(request) },
     { refusal: () => null },
     millis(1000),
     SEGMENT_BYTES,
@@ -220,37 +236,6 @@ test("a backup gives up if it is broken off each time that it reads the log agai
   await expect(take(breaks)).rejects.toThrow("broken off");
 });
 
-describe("while a backup is read, the node keeps", () => {
-  /** Makes the log longer than what the node reads ahead. */
-  function beginLate(cleanup?: "compact" | "delete"): void {
-    fill(600);
-    begin(cleanup);
-  }
-
-  test("a record that is replaced after its end", async () => {
-    beginLate();
-    await take((files) => files === 1 && deleteApple());
-    expect(await restoredKeys()).toEqual({ fig: "1", apple: APPLE });
-    node.wait(5000);
-    await take();
-    expect(await restoredKeys()).toEqual({ fig: "1", pear: "5" });
-  });
-
-  test("the records of a topic that is deleted after its end", async () => {
-    beginLate("delete");
-    const large = "x".repeat(1500);
-    put("plum", large);
-    fill();
-    await take((files) => {
-      if (files !== 1) return;
-      change({ kind: "delete", name: "prices" });
-      fill();
-      node.wait(2000);
-    });
-    expect(await restoredKeys()).toEqual({ fig: "1", apple: APPLE, plum: large });
-  });
-});
-
 describe("an empty node", () => {
   async function load(): Promise<number> {
     const directory = path.join(folder, `n${++serial}`);
@@ -311,6 +296,7 @@ describe("a restore to a time", () => {
     const { timestamp, index: commitIndex } = await logEnd();
     const until = new Date(timestamp).toISOString();
     now = (timestamp + 1) as WallMs;
+    removed = [0, 1, 2, 3];
     after();
     fill();
     node.wait(5000);

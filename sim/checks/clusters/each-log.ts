@@ -14,6 +14,8 @@ import { clusterPlansOf } from "../../plan/plan.ts";
 import type { CrashKind, CrashLoss } from "../../world/disk-view.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
+import { ClientHistory } from "../history/client-history.ts";
+import type { CommittedBatches } from "../history/committed-records.ts";
 import { firstOf } from "../violation.ts";
 
 export type LogCheckers = readonly [GroundTruth, ...Observer[]];
@@ -21,6 +23,9 @@ export type LogCheckers = readonly [GroundTruth, ...Observer[]];
 interface CheckedLog {
   readonly founding: Founding;
   readonly truth: GroundTruth;
+  readonly history: ClientHistory | undefined;
+  /** Its records when a restore ended it. */
+  batches?: CommittedBatches | undefined;
   readonly checkers: Observers;
 }
 
@@ -92,6 +97,7 @@ export class EachLog extends Checker {
 
   /** The operator has decided to lose what the backup does not contain. */
   clusterRestored(_node: Computer, nodes: readonly Computer[]): void {
+    for (const log of this.#logs.values()) log.batches = log.history?.batches();
     for (const node of nodes) this.#joined.delete(node);
   }
 
@@ -155,7 +161,8 @@ export class EachLog extends Checker {
   #open(founding: Founding): CheckedLog {
     const { stage } = this;
     const all = this.#makeCheckers();
-    const log = { founding, truth: all[0], checkers: new Observers(all, 0) };
+    const history = all.find((each) => each instanceof ClientHistory);
+    const log = { founding, history, truth: all[0], checkers: new Observers(all, 0) };
     const asMember = (node: Computer): Computer => this.#asMember(node);
     // A membership may name a node that has not joined yet.
     for (const node of stage.nodes) log.truth.meet(asMember(node));
@@ -179,7 +186,7 @@ export class EachLog extends Checker {
   }
 
   /** A restored log begins with a checkpoint of entries that the former cluster has committed. */
-  #inherit({ founding: { madeOf, founder }, truth }: CheckedLog): void {
+  #inherit({ founding: { madeOf, founder }, truth, history }: CheckedLog): void {
     const node = this.stage.nodes.find(({ name }) => name === founder);
     const former = madeOf === null ? undefined : this.#logs.get(madeOf.founding);
     if (node === undefined || former === undefined) return;
@@ -189,6 +196,7 @@ export class EachLog extends Checker {
       truth.safety.wrote(node.member, head);
       truth.committed.extend(head, node.member, head.term);
     }
+    history?.inherit(former.batches ?? new Map());
   }
 
   /** The computer with the name that its cluster uses for it. The same object each time. */

@@ -12,7 +12,7 @@ import { checkGroupWork } from "../answers/groups.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 import { checkBackups } from "./backups.ts";
-import { CommittedRecords, UNREADABLE } from "./committed-records.ts";
+import { type CommittedBatches, CommittedRecords, UNREADABLE } from "./committed-records.ts";
 import { checkCursors } from "./cursors.ts";
 import { checkFences } from "./fences.ts";
 import { checkHistory, type PartitionLog, type Poll } from "./history.ts";
@@ -34,6 +34,15 @@ export class ClientHistory extends Checker {
     this.#values = values;
     this.#records = new CommittedRecords(truth.committed, values);
     truth.listen(() => this.#records);
+  }
+
+  /** The committed records so far, for a cluster that is restored from this one. */
+  batches(): CommittedBatches {
+    return this.#records.byIndex(this.stage.nodes.map(({ name }) => this.#truth.diskOf(name)));
+  }
+
+  inherit(batches: CommittedBatches): void {
+    this.#records.inherit(batches);
   }
 
   offered(_node: Computer, request: ClientRequest): void {

@@ -32,6 +32,12 @@ export class CommittedRecords {
     this.#values = values;
   }
 
+  /** A restored log has the committed entries of a former one. */
+  inherit(former: CommittedBatches): void {
+    for (const [index, records] of former)
+      if (index <= this.#committed.lastIndex) this.#records.set(index, records);
+  }
+
   /** An entry is about to be removed from a disk. */
   leaves(head: EntryHead, frame: Uint8Array): void {
     const { index, term, isCompacted } = head;
