@@ -119,8 +119,12 @@ export class Uploads implements Duty {
     to: MemberId,
     { kind, after: before, last }: TransferMessage,
   ): FrameSource | null {
-    if (kind === "open-snapshot") return this.#snapshots.takeFrames(now, to, last);
     const { log, checkpoints } = this.#context.replica;
+    if (kind === "open-snapshot") {
+      // The receiver refuses a checkpoint that is older than a merge, as after a newer one was lost.
+      if (log.summary.asOf > last) checkpoints.take();
+      return this.#snapshots.takeFrames(now, to, last);
+    }
     // A refill serves entries that are still in the log here.
     if (kind === "open-start" && log.start.index <= Math.max(before, log.origin.index)) return null;
     const isLost = log.archiveGaps.some((gap) => gap.after < last && before < gap.last);
