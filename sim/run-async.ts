@@ -10,6 +10,7 @@ import type { OwnMachine } from "./observe/machine-watch.ts";
 import type { Observer } from "./observe/observer.ts";
 import type { Plan } from "./plan/plan.ts";
 import { ConsumerGroup } from "./programs/consumer-group.ts";
+import { KafkaGroup } from "./programs/kafka/kafka-group.ts";
 import { KafkaProducer } from "./programs/kafka/kafka-producer.ts";
 import { KafkaReader } from "./programs/kafka/kafka-reader.ts";
 import { Producer } from "./programs/producer.ts";
@@ -57,6 +58,8 @@ export function preparePrograms(plan: Plan, values = PLAIN_VALUES): PreparedProg
       programs.set(name, (env) => new KafkaProducer(env, planned, LAST_CLIENT - nth, served).run());
     else if (planned.kind === "kafka-reader")
       programs.set(name, (env) => new KafkaReader(env, planned, served).run());
+    else if (planned.kind === "kafka-group")
+      programs.set(name, (env) => new KafkaGroup(env, planned, name).run());
     else {
       const group = groups.get(topic) ?? new ConsumerGroup(topic, served);
       groups.set(topic, group);

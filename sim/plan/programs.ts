@@ -60,6 +60,14 @@ export const program = z.discriminatedUnion("kind", [
   }),
   /** Each time it fetches from all partitions. After healing it reads them to their ends. */
   z.strictObject({ kind: z.literal("kafka-reader"), ...common }),
+  /** A classic group that runs from the start. Each time one member ends, and another process begins. */
+  z.strictObject({
+    kind: z.literal("kafka-group"),
+    ...common,
+    members: z.int().min(1).default(3),
+    staticMembers: count.default(1),
+    sessionMs: z.int().min(1000).default(1500),
+  }),
 ]);
 
 /** A program that uses the client library. */

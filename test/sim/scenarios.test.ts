@@ -27,6 +27,9 @@ const DIRECTORY = new URL("../../scenarios/", import.meta.url);
 /** Counts what nodes answer to the client library. */
 class LibraryAnswers implements Observer {
   handovers = 0;
+  /** Of classic groups: the generations that members have joined, and who answered heartbeats. */
+  readonly joined: number[] = [];
+  readonly coordinators = new Set<string>();
   duplicates = 0;
   readonly faults: string[] = [];
   compactedReads = 0;
@@ -36,8 +39,10 @@ class LibraryAnswers implements Observer {
     if (answer.requestId < REQUEST_IDS) return;
     if (answer.kind === "fault") this.faults.push(answer.fault.code);
     if (answer.kind === "appended" && answer.duplicate) this.duplicates++;
-    if (answer.kind === "group-member" && answer.answer.kind === "assigned")
-      this.handovers += answer.answer.givesUp.length;
+    const told = answer.kind === "group-member" ? answer.answer : null;
+    if (told?.kind === "assigned") this.handovers += told.givesUp.length;
+    if (told?.kind === "joined") this.joined.push(told.generation);
+    if (told?.kind === "alive") this.coordinators.add(name);
     const results =
       answer.kind === "fetched-partitions" ? answer.parts.map(({ result }) => result) : [answer];
     const entries = results.flatMap((result) => ("entries" in result ? result.entries : []));
@@ -609,6 +614,15 @@ const OCCURRED: Readonly<
   },
   "consumers-hang-and-are-cut-off": ({ library }) => {
     expect(library.faults).toContain("unknown-member");
+  },
+  "kafka-group-rebalances-through-failovers": ({ library }) => {
+    expect(library.coordinators.size).toBeGreaterThan(1);
+    expect(new Set(library.joined).size).toBeGreaterThan(2);
+  },
+  "kafka-group-stays-through-failovers": ({ library }) => {
+    expect(library.coordinators.size).toBeGreaterThan(1);
+    expect(library.joined.length).toBeGreaterThan(3);
+    expect(new Set(library.joined).size).toBe(1);
   },
   "static-consumer-restarts-during-a-failover": ({ library }) => {
     expect(library.faults).toContain("instance-replaced");

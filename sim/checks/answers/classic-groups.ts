@@ -114,6 +114,8 @@ export class ClassicGroups extends Checker {
       return `generation ${number} has the protocol ${protocol?.name}`;
     if (answer.kind === "joined") return this.#compareMembers(answer, committed);
     if (answer.kind !== "synced") return null;
+    // Members on Kafka connections check their assignments themselves.
+    if (this.#joins.get(request.member)?.clientId !== undefined) return null;
     // The first member may have assigned to the former id of a static member.
     if (answer.assignment.length === 0 && request.instance !== null) return null;
     const assigned = assignmentOf(number, request.member, request.instance);

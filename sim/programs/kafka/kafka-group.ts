@@ -1,0 +1,265 @@
+// Members of a classic group that join, leave, die and restart on Kafka connections. Each commits its
+// generation as the offset of its partitions, so stored offsets must never go back. Whatever breaks:
+//
+// - a member gets what the leading member has assigned to it, and only errors that clients survive;
+// - a new owner reads every offset that was acknowledged before;
+// - once the faults are over, all members settle in one generation.
+
+import { decodeTopicLists, encodeTopicLists } from "../../../src/base/consumer-protocol.ts";
+import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
+import {
+  FindCoordinator,
+  Heartbeat,
+  JoinGroup,
+  LeaveGroup,
+  OffsetCommit,
+  OffsetFetch,
+  SyncGroup,
+} from "../../../src/kafka/protocol/group-apis.ts";
+import type { DecodedOf } from "../../../src/kafka/protocol/schema.ts";
+import type { ProgramOf } from "../../plan/programs.ts";
+import { type Environment, sleep } from "../program-host.ts";
+import { repeat, report, topicOf } from "../schedule.ts";
+import { KafkaClient } from "./kafka-client.ts";
+import type { KafkaSocket } from "./kafka-socket.ts";
+
+const HEARTBEAT_MS = 200;
+const REBALANCE_MS = 800;
+const BACKOFF_MS = 50;
+
+interface Member {
+  readonly instance: string | null;
+  socket: KafkaSocket | null;
+  id: string;
+  /** When it first joined with this id. The group cannot have expired since. */
+  joinedAt: number | null;
+  /** Null: it has to join. */
+  joined: DecodedOf<typeof JoinGroup.response> | null;
+  /** Null: it has to ask for its assignment. */
+  owned: readonly number[] | null;
+  /** The last generation in which it has committed after the faults. */
+  settledIn: number | null;
+  /** Its process ends before its next request, and another one starts. */
+  isDoomed: boolean;
+}
+
+const NEW_PROCESS = {
+  id: "",
+  joinedAt: null,
+  joined: null,
+  owned: null,
+  settledIn: null,
+  isDoomed: false,
+};
+
+export class KafkaGroup {
+  readonly #environment: Environment;
+  readonly #planned: ProgramOf<"kafka-group">;
+  readonly #groupId: string;
+  readonly #topic: string;
+  readonly #members: readonly Member[];
+  #partitions = 0;
+  /** By generation and the name of a member. */
+  readonly #assigned = new Map<string, readonly number[]>();
+  /** By partition: an acknowledged commit. */
+  readonly #committed = new Map<number, { readonly offset: number; readonly sentAt: number }>();
+  #isSettled = false;
+
+  constructor(environment: Environment, planned: ProgramOf<"kafka-group">, name: string) {
+    this.#environment = environment;
+    this.#planned = planned;
+    this.#groupId = name;
+    this.#topic = topicOf(planned);
+    this.#members = Array.from({ length: planned.members }, (_, nth) => {
+      return {
+        instance: nth < planned.staticMembers ? `static-${nth}` : null,
+        socket: null,
+        ...NEW_PROCESS,
+      };
+    });
+  }
+
+  async run(): Promise<void> {
+    const restarts = repeat(this.#environment, this.#planned, () => {
+      this.#environment.prng.pick(this.#members).isDoomed = true;
+    });
+    const client = new KafkaClient(this.#environment, this.#topic);
+    if ((await client.leader()) === null) return;
+    client.disconnect();
+    this.#partitions = client.partitions;
+    await Promise.all([restarts, ...this.#members.map((member) => this.#live(member))]);
+  }
+
+  async #live(member: Member): Promise<void> {
+    while (!this.#isSettled) {
+      const { socket, joined, owned } = member;
+      if (socket?.isOpen !== true) await this.#findCoordinator(member);
+      else if (member.isDoomed) await this.#restart(member, socket);
+      else if (joined === null) await this.#join(member, socket);
+      else if (owned === null) await this.#sync(member, socket, joined);
+      else await this.#work(member, socket, owned);
+    }
+    member.socket?.close();
+  }
+
+  async #findCoordinator(member: Member): Promise<void> {
+    const { context, prng, dialKafka } = this.#environment;
+    await sleep(BACKOFF_MS);
+    const any = dialKafka(prng.pick(context.computers).address);
+    const found = await any?.send(FindCoordinator, { key: this.#groupId }, 500, 3);
+    any?.close();
+    if (found?.errorCode === ERROR.none) member.socket = dialKafka(`${found.host}:${found.port}`);
+  }
+
+  async #restart(member: Member, socket: KafkaSocket): Promise<void> {
+    const leaves = member.instance === null && this.#environment.prng.chance(2, 3);
+    if (leaves)
+      await socket.send(LeaveGroup, { groupId: this.#groupId, members: [{ memberId: member.id }] });
+    socket.close();
+    Object.assign(member, NEW_PROCESS);
+  }
+
+  #senderOf({ id, instance, joined }: Member): {
+    groupId: string;
+    memberId: string;
+    groupInstanceId: string | null;
+    generationId: number;
+  } {
+    return {
+      groupId: this.#groupId,
+      memberId: id,
+      groupInstanceId: instance,
+      generationId: joined?.generationId ?? -1,
+    };
+  }
+
+  async #join(member: Member, socket: KafkaSocket): Promise<void> {
+    const { prng, stage } = this.#environment;
+    const metadata = encodeTopicLists("subscription", new Map([[this.#topic, []]]));
+    const terms = {
+      sessionTimeoutMs: this.#planned.sessionMs,
+      rebalanceTimeoutMs: REBALANCE_MS,
+      protocolType: "consumer",
+      protocols: [{ name: "turns", metadata }],
+    };
+    const joined = await socket.send(
+      JoinGroup,
+      { ...this.#senderOf(member), ...terms },
+      2 * REBALANCE_MS,
+      prng.pick([5, 9]),
+    );
+    if (joined?.errorCode === ERROR.memberIdRequired) member.id = joined.memberId;
+    else if (this.#isSuccess(member, joined)) {
+      Object.assign(member, { id: joined.memberId, joined, owned: null });
+      member.joinedAt ??= stage.now;
+    }
+  }
+
+  async #sync(
+    member: Member,
+    socket: KafkaSocket,
+    { generationId, members, skipAssignment }: NonNullable<Member["joined"]>,
+  ): Promise<void> {
+    const sorted = skipAssignment
+      ? []
+      : members.toSorted((a, b) => (a.memberId < b.memberId ? -1 : 1));
+    const assignments = sorted.map(({ memberId, groupInstanceId }, nth) => {
+      // Partitions move with each generation.
+      const share = [...Array(this.#partitions).keys()].filter(
+        (at) => (at + generationId) % members.length === nth,
+      );
+      this.#assigned.set(`${generationId} ${groupInstanceId ?? memberId}`, share);
+      return {
+        memberId,
+        assignment: encodeTopicLists("assignment", new Map([[this.#topic, share]])),
+      };
+    });
+    const synced = await socket.send(
+      SyncGroup,
+      { ...this.#senderOf(member), assignments },
+      2 * REBALANCE_MS,
+      4,
+    );
+    // Clients join again after any failure of SyncGroup.
+    if (!this.#isSuccess(member, synced)) {
+      member.joined = null;
+      return;
+    }
+    member.owned = decodeTopicLists("assignment", synced.assignment)?.get(this.#topic) ?? [];
+    const share = this.#assigned.get(`${generationId} ${member.instance ?? member.id}`);
+    if (share?.join() === member.owned.join()) return;
+    const first = `${member.id} gets [${member.owned}] in generation ${generationId}`;
+    report(this.#environment, "group-told", first, `it was assigned [${share}]`);
+  }
+
+  /** Reads its offsets, sends a heartbeat, and commits. */
+  async #work(member: Member, socket: KafkaSocket, owned: readonly number[]): Promise<void> {
+    const { context, stage } = this.#environment;
+    const [sender, name, known] = [this.#senderOf(member), this.#topic, new Map(this.#committed)];
+    const fetched = await socket.send(
+      OffsetFetch,
+      { ...sender, topics: [{ name, partitionIndexes: owned }] },
+      500,
+      7,
+    );
+    if (!this.#isSuccess(member, fetched)) return;
+    if (!this.#isSuccess(member, await socket.send(Heartbeat, sender, 500))) return;
+    for (const { partitionIndex, committedOffset } of fetched.topics[0]?.partitions ?? []) {
+      const { offset = -1, sentAt = 0 } = known.get(partitionIndex) ?? {};
+      if (committedOffset >= offset || sentAt < (member.joinedAt ?? 0)) continue;
+      const first = `${member.id} reads offset ${committedOffset} for partition ${partitionIndex}`;
+      report(this.#environment, "group-fenced", first, `offset ${offset} was acknowledged before`);
+    }
+    await sleep(HEARTBEAT_MS);
+    const commit = { offset: sender.generationId, sentAt: stage.now };
+    const partitions = owned.map((partitionIndex) => ({
+      partitionIndex,
+      committedOffset: commit.offset,
+      committedLeaderEpoch: 1,
+    }));
+    const stored = await socket.send(
+      OffsetCommit,
+      { ...sender, generationIdOrMemberEpoch: commit.offset, topics: [{ name, partitions }] },
+      500,
+    );
+    if (owned.length > 0 && !this.#isSuccess(member, stored?.topics[0]?.partitions[0] ?? null))
+      return;
+    for (const partition of owned) this.#committed.set(partition, commit);
+    if (context.isClosing) member.settledIn = commit.offset;
+    const settled = this.#members.filter(({ settledIn }) => settledIn === commit.offset);
+    const isCovered = settled.flatMap((each) => each.owned ?? []).length === this.#partitions;
+    this.#isSettled ||= isCovered && settled.length === this.#members.length;
+  }
+
+  /** Reacts to an error as clients do. Null is a connection that has closed. */
+  #isSuccess<Response extends { readonly errorCode: number }>(
+    member: Member,
+    response: Response | null,
+  ): response is Response {
+    switch (response?.errorCode ?? ERROR.notCoordinator) {
+      case ERROR.none:
+        return true;
+      case ERROR.notCoordinator:
+      case ERROR.coordinatorNotAvailable:
+        member.socket?.close();
+        break;
+      case ERROR.rebalanceInProgress:
+      case ERROR.illegalGeneration:
+        member.joined = null;
+        break;
+      // A static member is fenced by its own join that arrives late, and is then restarted.
+      case ERROR.fencedInstanceId:
+      case ERROR.unknownMemberId:
+        Object.assign(member, NEW_PROCESS);
+        break;
+      default:
+        report(
+          this.#environment,
+          "refusal-true",
+          `${member.id} gets error ${response?.errorCode}`,
+          "its request is valid",
+        );
+    }
+    return false;
+  }
+}
