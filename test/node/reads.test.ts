@@ -40,7 +40,9 @@ function asked(within?: number, topic?: TopicPlace): Reads {
   raft = new Asked();
   output = new OutputDraft();
   const committedPartition = ({ name }: TopicPlace) =>
-    name === "orders" ? PARTITION : { fault: { code: "unknown-topic", topic: name } as Fault };
+    ({ orders: PARTITION, default: { endOffset: end } })[name] ?? {
+      fault: { code: "unknown-topic", topic: name } as Fault,
+    };
   const state = { topics: { committedPartition } } as unknown as State;
   const replica = { findReadIndex: raft.findReadIndex, self, state };
   const reads = new Reads(replica, output, () => NOT_LEADER);
@@ -58,22 +60,22 @@ function found(readIndex: number): void {
 
 test("a read is answered once this member has committed as far as it must", () => {
   const reads = asked(1000);
-  reads.committed(index(9), end);
+  reads.committed(index(9));
   expect(answers()).toEqual([]);
   found(10);
-  reads.committed(index(9), end);
+  reads.committed(index(9));
   expect(answers()).toEqual([]);
-  reads.committed(index(10), end);
-  reads.committed(index(11), end);
+  reads.committed(index(10));
+  reads.committed(index(11));
   expect(answers()).toEqual([{ kind: "tail", requestId, endOffset: end }]);
 });
 
 test("the end of a partition is answered no sooner", () => {
   const reads = asked(1000, { name: "orders", partition: 0 });
   found(10);
-  reads.committed(index(9), end);
+  reads.committed(index(9));
   expect(answers()).toEqual([]);
-  reads.committed(index(10), end);
+  reads.committed(index(10));
   expect(answers()).toEqual([{ kind: "tail", requestId, endOffset: PARTITION.endOffset }]);
 });
 
@@ -105,7 +107,7 @@ test("a compacted entry from a peer refuses the backups that have not begun, and
     reads.request(at(100), { kind: "begin-backup", requestId: id, within: 1000 as Micros });
   }
   raft.indexes[2]?.then({ kind: "ready", readId: 0, readIndex: index(10) }, at(100));
-  reads.committed(index(10), end);
+  reads.committed(index(10));
   reads.refuseBackups();
   const fault = { code: "not-serving", state: "mending" };
   expect(answers()).toMatchObject([waiting, confirmed].map((id) => ({ requestId: id, fault })));

@@ -64,7 +64,7 @@ export class Retention implements Duty {
     this.#replica = replica;
     this.#clocks = clocks;
     this.#notice = notice;
-    this.#topics = new TopicRetention(replica);
+    this.#topics = new TopicRetention(replica, options.retentionMs);
   }
 
   get deadline(): Instant {
@@ -103,7 +103,7 @@ export class Retention implements Duty {
     const isLeader = this.#replica.raft?.role === "leader";
     if (isLeader && this.#clocks.hasChanged) this.#followClocks();
     const hasLimits = bytesMax !== null || ageMsMax !== null;
-    const hasTopics = this.#replica.state.topics.isUsed;
+    const hasTopics = this.#replica.state.topics.isUsed || this.#topics.sweepsDefault;
     // A leader may lose its leadership and the only entries of topics in the same turn.
     if (!hasTopics) this.#topics.stop();
     if (!hasLimits && !hasTopics) return;

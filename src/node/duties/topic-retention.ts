@@ -4,6 +4,7 @@
 
 import { controlDraft, trimOf } from "../../base/control.ts";
 import type { Draft } from "../../base/entry.ts";
+import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
   after,
   earlier,
@@ -19,7 +20,7 @@ import {
   type Term,
   type WallMs,
 } from "../../base/ids.ts";
-import { PARTITIONS_MAX } from "../../base/topics.ts";
+import { DEFAULT_TOPIC, PARTITIONS_MAX } from "../../base/topics.ts";
 import type { PartitionExcess, PartitionLimits } from "../../log/retention/retention.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { State } from "../../state/state.ts";
@@ -64,6 +65,7 @@ export interface RetainedLog extends Pick<Replica, "state" | "stepLog" | "propos
 
 export class TopicRetention {
   readonly #replica: RetainedLog;
+  readonly #nodeAgeMs: number | null;
   /** When the next sweep begins. */
   #next: Instant = NEVER;
   /** The topics that this sweep has not reached, the next one last, and when it continues. */
@@ -78,7 +80,9 @@ export class TopicRetention {
   /** The log is still searching, or proposed trims are not decided yet. */
   #isBusy = false;
 
-  constructor(replica: RetainedLog) {
+  /** `nodeAgeMs` is the node's own age limit, which is that of `default`. */
+  constructor(replica: RetainedLog, nodeAgeMs: number | null = null) {
+    this.#nodeAgeMs = nodeAgeMs;
     this.#replica = replica;
   }
 
@@ -121,10 +125,12 @@ export class TopicRetention {
       this.#changedIndex = topicsChangedIndex;
       this.#next = isLeader ? now : NEVER;
     }
+    if (isLeader && this.#next === NEVER && this.sweepsDefault) this.#next = now;
     if (now < this.deadline) return false;
     const begins = this.#left.length === 0;
     if (begins) {
       this.#left = this.#replica.state.topics.limited.toReversed();
+      if (this.sweepsDefault) this.#left.push(this.#topic(DEFAULT_TOPIC) as Topic);
       this.#next = this.#nextLook(now);
     }
     this.#sliceAt = after(now, SLICE_PAUSE);
@@ -137,13 +143,24 @@ export class TopicRetention {
     return begins;
   }
 
+  /** A merged file has old and new records, so its own age would let the old ones stay. */
+  get sweepsDefault(): boolean {
+    return this.#nodeAgeMs !== null && this.#replica.state.featureLevel >= ARCHIVE_LEVEL;
+  }
+
+  #topic(name: string): Topic | null {
+    const topic = this.#replica.state.topics.get(name);
+    if (topic?.name !== DEFAULT_TOPIC) return topic;
+    return { ...topic, settings: { ...topic.settings, retentionMs: this.#nodeAgeMs } };
+  }
+
   #hasCommitted(term: Term): boolean {
     return this.#replica.state.committed.term === term;
   }
 
   #nextLook(now: Instant): Instant {
-    const { committed, topics } = this.#replica.state;
-    const { limited } = topics;
+    const { committed } = this.#replica.state;
+    const limited = this.#left;
     if (limited.length === 0) return NEVER;
     // Only committed records are trimmed, so the others are checked later.
     const again = committed.index < this.#sealedIndex ? after(now, PAUSE_LEAST) : NEVER;
@@ -159,7 +176,7 @@ export class TopicRetention {
   #takeSlice(): Topic[] {
     const slice: Topic[] = [];
     for (let room = PARTITIONS_MAX; this.#left.length > 0; this.#left.pop()) {
-      const topic = this.#replica.state.topics.get((this.#left.at(-1) as Topic).name);
+      const topic = this.#topic((this.#left.at(-1) as Topic).name);
       if (topic === null || topic.settings.cleanup === "compact") continue;
       room -= topic.partitions.length;
       if (room < 0 && slice.length > 0) break;

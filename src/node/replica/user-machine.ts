@@ -2,6 +2,7 @@
 // each checkpoint, and restores it from snapshots.
 
 import type { Instant } from "../../base/ids.ts";
+import { DEFAULT_TOPIC } from "../../base/topics.ts";
 import type { LogOpened } from "../../log/protocol.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { NodeContext } from "../context.ts";
@@ -12,6 +13,7 @@ import { Applier, type MachineFailed } from "./applier.ts";
 
 export class UserMachine {
   readonly applier: Applier;
+  readonly #topics: readonly string[];
   readonly #replica: Replica;
   readonly #output: OutputDraft;
 
@@ -19,6 +21,7 @@ export class UserMachine {
     machine: StateMachine,
     { options, replica, output, lifecycle, packing }: NodeContext,
   ) {
+    this.#topics = machine.topics ?? [DEFAULT_TOPIC];
     this.#replica = replica;
     this.#output = output;
     // The machine misses an entry from here on, so the node stops.
@@ -39,8 +42,22 @@ export class UserMachine {
 
   /** Whether the archive and the log have every record that the machine applies. */
   get #isUntrimmed(): boolean {
-    const { log, state } = this.#replica;
-    return log.origin.index === 0 && !log.lacksStart && state.startOffset === 0;
+    const { log } = this.#replica;
+    return log.origin.index === 0 && !log.lacksStart && this.#areTopicsWhole;
+  }
+
+  /** A topic whose settings have changed may have been compacted before. */
+  get #areTopicsWhole(): boolean {
+    const { topics } = this.#replica.state;
+    return this.#topics
+      .flatMap((name) => topics.get(name) ?? [])
+      .every((topic) => {
+        const isGapless =
+          topic.settings.cleanup === "delete" && topic.changedIndex === topic.createdIndex;
+        return (
+          isGapless && topic.partitions.every((id) => topics.committedRecords(id).startOffset === 0)
+        );
+      });
   }
 
   onTopicsChanged(): void {
@@ -52,7 +69,7 @@ export class UserMachine {
     const { state } = this.#replica;
     const { index } = state.committed;
     if (this.applier.maybeRestore(index, state.takeMachine())) return;
-    if (state.startOffset === 0 && this.#replica.log.hasFramesFor(index)) return;
+    if (this.#areTopicsWhole && this.#replica.log.hasFramesFor(index)) return;
     this.#output.notice("error", "machine-left-behind", { index, why: MACHINE_LOST });
     this.applier.stop();
   }

@@ -2,7 +2,7 @@
 // applied, and the answer waits here until it has. With a time limit, any member keeps asking the
 // leader until then. Without one, only the leader accepts the request.
 
-import type { ClientRequest, TopicPlace } from "../../base/client-requests.ts";
+import { type ClientRequest, DEFAULT_PLACE, type TopicPlace } from "../../base/client-requests.ts";
 import type { Fault } from "../../base/faults.ts";
 import {
   after,
@@ -11,7 +11,6 @@ import {
   type LogIndex,
   type MemberId,
   NEVER,
-  type Offset,
   type RequestId,
 } from "../../base/ids.ts";
 import { takeAll } from "../../base/machine.ts";
@@ -25,8 +24,8 @@ export type ReadIndexRequest = Extract<ClientRequest, { kind: "check-tail" | "be
 interface Waiting {
   /** The purpose of the index: to answer with the end of the log, or to begin a backup. */
   readonly of: "tail" | "backup";
-  /** The partition whose end is the answer; absent: the default topic. */
-  readonly topic?: TopicPlace;
+  /** The partition whose end is the answer. */
+  readonly topic: TopicPlace;
   readonly deadline: Instant;
   /** Null until Raft has found it. */
   readIndex: LogIndex | null;
@@ -60,9 +59,8 @@ export class Reads implements Duty {
     const { requestId, within } = request;
     const deadline = within === undefined ? NEVER : after(now, within);
     const of = request.kind === "check-tail" ? "tail" : "backup";
-    const topic = request.kind === "check-tail" ? request.topic : undefined;
-    const place = topic === undefined ? {} : { topic };
-    const waiting: Waiting = { of, deadline, readIndex: null, ...place };
+    const topic = (request.kind === "check-tail" ? request.topic : null) ?? DEFAULT_PLACE;
+    const waiting: Waiting = { of, deadline, readIndex: null, topic };
     this.#waiting.set(requestId, waiting);
     this.#replica.findReadIndex(now, deadline, (verdict) => {
       if (this.#waiting.get(requestId) !== waiting) return;
@@ -81,14 +79,13 @@ export class Reads implements Duty {
     return this.#waiting.size > 0;
   }
 
-  /** Entries up to `index` are committed here; the records end at `endOffset`. */
-  committed(index: LogIndex, endOffset: Offset): void {
+  /** Entries up to `index` are committed here. */
+  committed(index: LogIndex): void {
     for (const [requestId, { of, readIndex, topic }] of this.#waiting) {
       if (readIndex === null || readIndex > index) continue;
       this.#waiting.delete(requestId);
       if (of === "backup") this.#confirmed.push(requestId);
-      else if (topic !== undefined) this.#answerFor(requestId, topic);
-      else this.#output.answer({ kind: "tail", requestId, endOffset });
+      else this.#answerFor(requestId, topic);
     }
   }
 

@@ -133,8 +133,7 @@ export class Requests implements Duty {
 
   advance(now: Instant): void {
     const { replica, reads, backups } = this.#parts;
-    const { index, endOffset } = replica.state.committed;
-    reads.committed(index, endOffset);
+    reads.committed(replica.state.committed.index);
     for (const id of reads.takeConfirmed()) backups.begin(now, id);
   }
 
