@@ -23,6 +23,9 @@ export const KAFKA_PREFIX_BYTES = 21;
 export const KAFKA_HEAD_BYTES = 40;
 export const COMPRESSION = { none: 0, gzip: 1, snappy: 2, lz4: 3, zstd: 4 } as const;
 
+/** The most records and headers of a batch together. Conversion needs objects for each of them. */
+export const KAFKA_ITEMS_MAX = 262_144;
+
 const MAGIC = 2;
 /** The offset and the length itself, which the length does not count. */
 const LENGTH_END = 12;
@@ -173,6 +176,12 @@ export function checkKafkaBatch(
   }
   if (count === 0 || count !== head.count || count !== head.lastOffsetDelta + 1) {
     return invalid(`the batch has ${count} records, which is none or not what its header says`);
+  }
+  if (count + cursor.headerCount > KAFKA_ITEMS_MAX) {
+    return {
+      refusal: "too-large",
+      what: `a batch has at most ${KAFKA_ITEMS_MAX} records and headers`,
+    };
   }
   const rawLength = KAFKA_HEAD_BYTES + plain.length;
   return {
@@ -344,6 +353,8 @@ class RecordCursor extends FieldReader {
   offsetDelta = 0;
   /** Key, value and headers together. */
   contentBytes = 0;
+  /** Of all records so far. */
+  headerCount = 0;
   keyLength = 0;
   #keyEnd = 0;
   #valueLength = 0;
@@ -370,6 +381,7 @@ class RecordCursor extends FieldReader {
     this.#valueLength = this.#passField();
     this.#valueEnd = this.at;
     let left = this.#int32();
+    this.headerCount += left;
     for (; left > 0 && this.ok; left--) {
       const nameLength = this.#passField();
       if (nameLength < 0) return false;

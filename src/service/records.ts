@@ -65,7 +65,7 @@ export function* recordsInParts(
       return;
     }
     if (part.length === 0) part = records;
-    else part.push(...records);
+    else for (const record of records) part.push(record);
     bytes += length;
   }
   if (part.length > 0) yield part;

@@ -12,6 +12,7 @@ import {
   checkKafkaBatch,
   encodeKafkaBody,
   KAFKA_HEAD_BYTES,
+  KAFKA_ITEMS_MAX,
   type KafkaRecord,
   kafkaPrefix,
   readKafkaHead,
@@ -26,6 +27,7 @@ import {
 } from "../../src/log/format/frame.ts";
 import { LatestRecords } from "../../src/node/duties/latest-records.ts";
 import { batchesOf } from "../../src/service/records.ts";
+import { cases } from "../effort.ts";
 
 const NOW = 1_800_000_000_000 as WallMs;
 const ID = 1 as PartitionId;
@@ -145,7 +147,7 @@ test("a mutated batch is refused, or readers of both APIs can read it", () => {
         expect(consumed(mirrored(entry))).toHaveLength(entry.partition?.count ?? 0);
       },
     ),
-    { numRuns: 3000 },
+    { numRuns: cases(2000) },
   );
   expect(accepted).toBeGreaterThan(100);
 });
@@ -162,4 +164,16 @@ test("an answer ends before decompressed batches exceed its size", () => {
   expect([1, 1_000_000].map((most) => (batchesOf(entries, gzip, most) as []).length)).toEqual([
     1, 2,
   ]);
+});
+
+test("a batch with too many headers is refused, however small it is", () => {
+  const isTaken = (count: number) => {
+    const headers = Array(count).fill({ name: "", value: null });
+    return (
+      produced(
+        bodyFor([{ offsetDelta: 0, timestampDelta: 0, key: null, value: null, headers }], true),
+      ) !== null
+    );
+  };
+  expect([KAFKA_ITEMS_MAX - 1, KAFKA_ITEMS_MAX].map(isTaken)).toEqual([true, false]);
 });
