@@ -6,6 +6,7 @@ import type { Answer, ClientRequest, TopicPlace } from "../../src/base/client-re
 import { controlDraft } from "../../src/base/control.ts";
 import type { Entry } from "../../src/base/entry.ts";
 import type { Fault, FaultCode } from "../../src/base/faults.ts";
+import { KAFKA_LEVEL } from "../../src/base/features.ts";
 import type { Micros, Offset, WallMs } from "../../src/base/ids.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
 import { TOPIC_SETTINGS, type TopicChange, type TopicSettings } from "../../src/base/topics.ts";
@@ -14,7 +15,7 @@ import type { PlannedTopicTask } from "../plan/topic-operations.ts";
 import type { RequestMaker } from "./client-path.ts";
 import type { Call, Outcome, Question, RecordId } from "./history.ts";
 import { ATTEMPT_MICROS, type Caller, RETRY_FAULTS } from "./sim-caller.ts";
-import { packedDraft, recordsIn } from "./sim-packing.ts";
+import { inKafkaFormat, packedDraft, recordsIn } from "./sim-packing.ts";
 import { keyedRecordOf, newRecordOf, recordIdOf } from "./sim-record.ts";
 
 type Planned<Kind extends PlannedTopicTask["kind"]> = Extract<PlannedTopicTask, { kind: Kind }>;
@@ -41,6 +42,7 @@ interface AppendUnderWay {
   readonly bytes: number;
   readonly isKeyed: boolean;
   readonly isPacked: boolean;
+  readonly isKafka: boolean;
   readonly sequence: Sequence | null;
   /** An earlier request may have appended the records already. */
   isUncertain: boolean;
@@ -114,7 +116,10 @@ export class ClientTopics {
     const place =
       partition === null ? { name, partition, hash: prng.below(1000) } : { name, partition };
     const isKeyed = isCompacted(name) && planned.keyless !== true;
-    const form = { bytes, isKeyed, isPacked: planned.packed === true };
+    // Compaction, repair and backups meet both formats in one partition.
+    const level = this.#caller.believedLeader().host?.status().featureLevel ?? 0;
+    const isKafka = level >= KAFKA_LEVEL && (records[0] ?? 0) % 3 === 1;
+    const form = { bytes, isKeyed, isKafka, isPacked: planned.packed === true };
     this.#tryAppend({ call, question, place, ...form, sequence, isUncertain: false, then });
   }
 
@@ -135,7 +140,8 @@ export class ClientTopics {
     const facts = { isKeyed, recordBytes: Math.max(...sizes) };
     const make: RequestMaker = (requestId, wall) => {
       const plain = draftOf(values, wall, question);
-      const draft = append.isPacked ? packedDraft(plain) : plain;
+      const own = append.isPacked ? packedDraft(plain) : plain;
+      const draft = append.isKafka ? inKafkaFormat(plain, append.isPacked) : own;
       return { kind: "append", requestId, draft, topic, expectedEndOffset, ...fence, ...facts };
     };
     call.attempts++;

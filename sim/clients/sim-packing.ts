@@ -1,14 +1,11 @@
 // Compression in a run: gzip streams of stored blocks (RFC 1951 and 1952), which the client library
 // can read. Real compression would differ between versions of zlib, and the page has none.
 
+import { encodeKafkaBody, KAFKA_HEAD_BYTES } from "../../src/base/kafka-batch.ts";
+import { concat } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { concatInSlab } from "../../src/base/encoding/slab.ts";
-import {
-  type Draft,
-  type EntryHead,
-  FRAME_HEADER_BYTES,
-  GZIP_CODEC,
-} from "../../src/base/entry.ts";
+import { type Draft, type EntryHead, FRAME_HEADER_BYTES, GZIP_CODEC, KAFKA_CODEC } from "../../src/base/entry.ts";
 import { recordsOfBody } from "../../src/base/entry-records.ts";
 import type { RecordView } from "../../src/base/record-batch.ts";
 import { crc32 } from "../../src/gossip/codec/packet-codec.ts";
@@ -51,6 +48,23 @@ export function packedDraft(draft: Draft): Draft {
   const bytes = new Uint8Array(FRAME_HEADER_BYTES + body.length);
   bytes.set(body, FRAME_HEADER_BYTES);
   return { ...draft, codec: GZIP_CODEC, bodyCrc: crc32c(body), bytes };
+}
+
+/** The same records and producer with a Kafka batch as the body. Empty values become null. */
+export function inKafkaFormat(draft: Draft, isPacked: boolean): Draft {
+  const records = recordsIn(draft.bytes, 0).map((each) => ({
+    ...each,
+    value: each.value.length > 0 ? each.value : null,
+  }));
+  const plain = encodeKafkaBody(records, 0, { compression: Number(isPacked) });
+  const [head, rest] = [plain.subarray(0, KAFKA_HEAD_BYTES), plain.subarray(KAFKA_HEAD_BYTES)];
+  const bytes = concat([
+    new Uint8Array(FRAME_HEADER_BYTES),
+    head,
+    isPacked ? SIM_PACKING.pack(rest) : rest,
+  ]);
+  const bodyCrc = crc32c(bytes, 0, FRAME_HEADER_BYTES);
+  return { ...draft, codec: KAFKA_CODEC, rawLength: plain.length, bodyCrc, bytes };
 }
 
 /** The records of a frame or a draft; none if they cannot be read. */
