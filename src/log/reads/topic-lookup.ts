@@ -2,7 +2,13 @@
 // otherwise in its file, of which only a few blocks are read. A file that cannot be used is
 // reported like a wrong index, and the caller has both rebuilt from the store.
 
-import type { LogIndex, Offset, PartitionId, Position } from "../../base/ids.ts";
+import {
+  DEFAULT_PARTITION,
+  type LogIndex,
+  type Offset,
+  type PartitionId,
+  type Position,
+} from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
 import { attempt, type Flow } from "../flow.ts";
 import {
@@ -54,7 +60,8 @@ export class TopicLookup {
 
   /** What `segment` has of a partition; null if nothing. */
   *partOf(segment: Segment, id: PartitionId): Flow<PartitionPart | null> {
-    if (!segment.hasTopics) return null;
+    // The records of partition 0 are in the segment's index, not in its topic table.
+    if (!segment.hasTopics || id === DEFAULT_PARTITION) return null;
     const extent =
       segment.topics === null ? yield* this.#filed(segment, id) : segment.topics.of(id);
     return extent === null ? null : { segment, extent };

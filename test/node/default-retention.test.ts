@@ -1,0 +1,47 @@
+// The sweep of retention includes `default` once files can be merged.
+
+import { expect, test } from "vitest";
+import { controlDraft } from "../../src/base/control.ts";
+import { type Draft, headOf } from "../../src/base/entry.ts";
+import {
+  DEFAULT_PARTITION,
+  type Instant,
+  type LogIndex,
+  type Offset,
+  type Term,
+  type WallMs,
+} from "../../src/base/ids.ts";
+import { draftOf } from "../../src/base/record-batch.ts";
+import { TopicRetention } from "../../src/node/duties/topic-retention.ts";
+import { State } from "../../src/state/state.ts";
+
+test("the node's age limit is applied to archived records of default", () => {
+  const [now, time, term] = [0 as Instant, 0 as WallMs, 1 as Term];
+  const state = State.empty(1);
+  const searches: unknown[] = [];
+  const append = (draft: Draft) => {
+    state.append(headOf(draft, (state.end.index + 1) as LogIndex, term, state.end));
+    state.commit(state.end.index, () => undefined);
+  };
+  const retention = new TopicRetention(
+    {
+      state,
+      raft: { role: "leader", term },
+      stepLog: (_, event) => void searches.push(event),
+      propose: (_, draft) => append(draft),
+    },
+    5000,
+  );
+  append(draftOf([{ value: Uint8Array.of(1) }], time));
+  retention.advance(now, true, time, () => true);
+  expect(searches).toEqual([]);
+  append(controlDraft({ kind: "feature-level", level: 2 }, time));
+  retention.advance(now, true, time, () => true);
+  expect(searches).toMatchObject([
+    { partitions: [{ partition: 0, ageMsMax: 5000, bytesMax: null }] },
+  ]);
+  retention.found(now, [
+    { partition: DEFAULT_PARTITION, startOffset: 1 as Offset, keptFrom: state.end.index },
+  ]);
+  expect(state.startOffset).toBe(1);
+});
