@@ -62,6 +62,10 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     load: async () => (await import("./topics.ts")).runTopicsBench,
     parts: async () => Object.keys((await import("./topics.ts")).TOPICS_PARTS),
   },
+  state: {
+    what: "topics, partitions and producers at their limits: the longest steps",
+    load: async () => sized((await import("./state.ts")).runStateBench),
+  },
   groups: {
     what: "consumer groups at their limits: the leader's longest steps",
     load: async () => sized((await import("./groups.ts")).runGroupsBench),

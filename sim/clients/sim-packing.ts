@@ -1,12 +1,18 @@
 // Compression in a run: gzip streams of stored blocks (RFC 1951 and 1952), which the client library
 // can read. Real compression would differ between versions of zlib, and the page has none.
 
-import { encodeKafkaBody, KAFKA_HEAD_BYTES } from "../../src/base/kafka-batch.ts";
 import { concat } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { concatInSlab } from "../../src/base/encoding/slab.ts";
-import { type Draft, type EntryHead, FRAME_HEADER_BYTES, GZIP_CODEC, KAFKA_CODEC } from "../../src/base/entry.ts";
+import {
+  type Draft,
+  type EntryHead,
+  FRAME_HEADER_BYTES,
+  GZIP_CODEC,
+  KAFKA_CODEC,
+} from "../../src/base/entry.ts";
 import { recordsOfBody } from "../../src/base/entry-records.ts";
+import { encodeKafkaBody, KAFKA_HEAD_BYTES } from "../../src/base/kafka-batch.ts";
 import type { RecordView } from "../../src/base/record-batch.ts";
 import { crc32 } from "../../src/gossip/codec/packet-codec.ts";
 import type { Packing } from "../../src/ports/packing.ts";

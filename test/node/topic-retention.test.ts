@@ -35,6 +35,10 @@ const replica = {
         const all = { ...TOPIC_SETTINGS, ...settings };
         return [{ partitions, changedIndex: settingsIndex, settings: all }];
       },
+      get(): unknown {
+        return this.limited[0];
+      },
+      placeOf: () => ({ topic: "t" }),
       isChanging: () => isChanging,
       committedRecords: (id: number) => ({ startOffset: 0, endOffset: id === 3 ? 0 : 10 * id }),
     },

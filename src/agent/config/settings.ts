@@ -235,6 +235,15 @@ function amount(
   return setting(name, argument, what, schema, standard);
 }
 
+/** Also takes -1, "unlimited" or a huge number, which leave the setting unset. */
+function orUnlimited([name, limit]: [string, Setting]): [string, Setting] {
+  const unset = (value: unknown) => {
+    const isUnlimited = value === "unlimited" || Number(value) === -1 || Number(value) >= 1e15;
+    return isUnlimited ? undefined : value;
+  };
+  return [name, { ...limit, schema: z.preprocess(unset, limit.schema.optional()) }];
+}
+
 /** A setting that is one of several words. */
 function choice(name: string, argument: string, words: string[], standard: string) {
   const what = `${words.slice(0, -1).join(", ")} or ${words.at(-1)}`;
@@ -314,8 +323,10 @@ export const SETTINGS: ReadonlyMap<string, Setting> = new Map([
     [65_536, 1_073_741_824],
     64 * 1024 * 1024,
   ),
-  amount("retention-bytes", "BYTES", "remove old segments beyond this size [never]", [65_536]),
-  amount("retention-ms", "MS", "remove segments older than this [never]", [1000]),
+  orUnlimited(
+    amount("retention-bytes", "BYTES", "remove old segments beyond this size [never]", [65_536]),
+  ),
+  orUnlimited(amount("retention-ms", "MS", "remove segments older than this [never]", [1000])),
   setting(
     "backup-to",
     "ADDRESS",
