@@ -616,6 +616,7 @@ export const FUZZER_NAMES = [
   "applier",
   "clocks",
   "digests",
+  "archive",
 ] as const;
 export type FuzzerName = (typeof FUZZER_NAMES)[number];
 

@@ -158,6 +158,7 @@ export const WEIGHTS = {
   "fuzz-applier":               [   25,   50,   0,    0,      0,        0,        0,       0,   0],
   "fuzz-clocks":                [   22,   44,   0,    0,      0,        0,        0,       0,   0],
   "fuzz-digests":               [   24,   48,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-archive":               [   15,   30,   0,    0,      0,        0,        0,       0,   0],
 } as const satisfies Record<string, { readonly length: 9 }>;
 export type RowName = keyof typeof WEIGHTS;
 

@@ -6,6 +6,7 @@ import { Prng } from "../../src/base/prng.ts";
 import type { Finding } from "../checks/violation.ts";
 import type { Observer, Stage } from "../observe/observer.ts";
 import { type FuzzerName, fuzzersOf } from "../plan/plan.ts";
+import { ArchiveRun } from "./archive/archive-run.ts";
 import { GroupsRun } from "./groups/groups-run.ts";
 import { LogRun } from "./log/log-run.ts";
 import { ApplierRun } from "./node/applier-run.ts";
@@ -44,6 +45,7 @@ export const FUZZERS: Readonly<Record<FuzzerName, Fuzzer>> = {
   compaction: ["compaction", (prng) => new CompactionRun(prng)],
   log: ["the log", (prng) => new LogRun(prng)],
   "log-faults": ["the log on a bad disk", (prng) => new LogRun(prng, "faults")],
+  archive: ["the archive", (prng) => new ArchiveRun(prng)],
   leader: ["the leader of Raft", (prng) => new LeaderRun(prng)],
   changes: ["the part that changes members", (prng) => new ChangesRun(prng)],
   links: ["the network of links", several(4, LinksRun)],

@@ -10,4 +10,4 @@ export const ARCHIVE_LEVEL = 2;
 /** The highest level that this release supports. */
 export const FEATURE_LEVEL_MAX: number = ARCHIVE_LEVEL;
 /** The level that a cluster reaches unless its operator holds it back. */
-export const FEATURE_LEVEL_DEFAULT: number = KAFKA_LEVEL;
+export const FEATURE_LEVEL_DEFAULT: number = ARCHIVE_LEVEL;

@@ -71,7 +71,6 @@ import { Refill, type RefilledStart, type RefillParts } from "./repair/refill.ts
 import { Scrub } from "./repair/scrub.ts";
 import { replaceFile } from "./replace-file.ts";
 import { NO_REPORT, Reports } from "./reports.ts";
-import { Cleaner } from "./retention/cleaner.ts";
 import { type Retained, type RetentionLimits, retained } from "./retention/retention.ts";
 import { knownTrim, NO_TOPICS, notedIn, type Trimmed } from "./retention/trimmed.ts";
 import type { Segment } from "./segment.ts";
@@ -108,7 +107,6 @@ interface Opened {
   readonly refill: Refill;
   readonly space: DiskSpace;
   readonly scrub: Scrub;
-  readonly cleaner: Cleaner;
   readonly archive: Archive;
   readonly merger: Merger;
   readonly reception: Reception;
@@ -289,8 +287,8 @@ export class Log implements Machine<LogEvent, LogOutput> {
       backlogBytes: opened?.writer.backlogBytes ?? 0,
       isReserved: opened?.space.isReserved ?? false,
       scrub: opened?.scrub.status ?? NEVER_SCRUBBED,
-      freedBytes: this.freedBytes,
-      cleanPasses: this.cleanPasses,
+      freedBytes: opened?.archive.freedBytes ?? 0,
+      cleanPasses: opened?.merger.passes ?? 0,
       droppedCheckpoints: opened?.maintenance.droppedCheckpoints ?? 0,
       lastRebuilt: opened?.reader.lastRebuilt ?? null,
       corrupt: [
@@ -306,7 +304,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
   /** Null unless the log is open. */
   memory(): LogMemory | null {
     if (this.#opened === null || this.#state !== "open") return null;
-    const { segments, termRuns, hardState, writer, reader, cleaner, maintenance } = this.#opened;
+    const { segments, termRuns, hardState, writer, reader, maintenance } = this.#opened;
     const { checkpoints, work, isPinned, trimmed } = maintenance.memory();
     const writing = !writer.idle || writer.backlogBytes !== 0;
     return {
@@ -319,7 +317,6 @@ export class Log implements Machine<LogEvent, LogOutput> {
       work: {
         writing,
         reading: !reader.idle,
-        cleaning: cleaner.isRunning,
         merging: this.isMerging,
         ...work,
       },
@@ -420,40 +417,13 @@ export class Log implements Machine<LogEvent, LogOutput> {
     return this.#opened?.scrub.passes ?? 0;
   }
 
-  /** Whether the last `clean` is in progress. */
-  get isCleaning(): boolean {
-    return this.#opened?.cleaner.isRunning ?? false;
-  }
-
-  /** How often `clean` has come to the end of the log. */
-  get cleanPasses(): number {
-    return (this.#opened?.cleaner.passes ?? 0) + (this.#opened?.merger.passes ?? 0);
-  }
-
-  /**
-   * Up to this entry the last pass of `clean` has removed every record that is not needed; or 0.
-   */
-  get cleanedTo(): LogIndex {
-    return this.#opened?.cleaner.cleanedTo ?? NO_INDEX;
-  }
-
-  /** Whether the last pass of `clean` skipped a segment, as it does on a full disk. */
-  get isCleaningUnfinished(): boolean {
-    return this.#opened?.cleaner.isUnfinished ?? false;
-  }
-
-  /** Bytes of records that `clean` has freed since the start. */
-  get freedBytes(): number {
-    return (this.#opened?.cleaner.freedBytes ?? 0) + (this.#opened?.archive.freedBytes ?? 0);
-  }
-
   /** Whether there is anything to scrub. */
   get hasSealed(): boolean {
     const opened = this.#opened;
     return opened !== null && (opened.segments.first.isReleased || opened.archive.files.length > 0);
   }
 
-  /** Whether a checkpoint is needed to remove trimmed files, or to restore a corrupt entry. */
+  /** Whether a checkpoint is needed to remove trimmed files, or for a snapshot. */
   get awaitsCheckpoint(): boolean {
     return this.#opened?.maintenance.awaitsCheckpoint ?? false;
   }
@@ -588,7 +558,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
     const isLeft = directory.hasOldSegments && directory.missing === null;
     const oldSegments = isLeft ? segments.first.before : null;
     const kept = { checkpoints, mutex, catalogue, incoming, refill, trimmed, oldSegments };
-    const known = { start, startMoved, isAmidCopies: () => cleaner.isAmidCopies };
+    const known = { start, startMoved };
     const maintenance: Maintenance = new Maintenance({ ...shared, ...kept, ...known });
     const writer = new Writer({
       ...shared,
@@ -609,9 +579,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
       this.#markDifference({ first: baseIndex, last: lastIndex });
     const scanning = { identity, chunkBytes: options.sizes?.scanChunkBytes };
     const scrub = new Scrub({ ...scanning, ...shared, damaged, differs });
-    const moved = (segment: Segment) => forgetCopied(segment, resident, reader);
-    const cleaner = new Cleaner({ ...shared, ...kept, moved, damaged, copied: ends.topicsRebuilt });
-    const machines = { writer, reader, maintenance, incoming, refill, space, scrub, cleaner };
+    const machines = { writer, reader, maintenance, incoming, refill, space, scrub };
     const stored = { identity, segments, corruptEntries, resident, termRuns, hardState };
     const archiving = archivingOf(
       { ...shared, ...begins, checkpoints, damaged },
@@ -936,38 +904,26 @@ function archivingOf(
   return { archive: parts.archive, merger, reception };
 }
 
-/**
- * A frame of another length does not fit into its place, so the segment is copied. That needs a
- * segment that has ended and that a checkpoint covers. Without appends neither would ever happen,
- * so each frame that comes too early starts the next of these steps.
- */
+/** A frame of another length does not fit into its place. The archive repairs it after adoption. */
 function restore(
-  { corruptEntries, segments, space, writer, maintenance, cleaner }: Opened,
+  { corruptEntries, maintenance }: Opened,
   event: Extract<LogEvent, { kind: "fill" }>,
 ): void {
   const corrupt = corruptEntries.at(event.index);
   if (corrupt === null) return;
-  const { head, segment } = corrupt;
-  const fits = isFrameOf(head, event.frame);
-  if (!fits && !segment.isReleased) keepSubstitute(corrupt, event.frame);
-  if (fits) maintenance.handle(event);
-  else if (segment.isReleased) cleaner.restore(event);
-  // There is no room for the copy, and a new segment would take what is left for trims.
-  else if (space.isFull) return;
-  else if (segment === segments.active) writer.roll();
-  else maintenance.prepareCopy(segment);
+  if (isFrameOf(corrupt.head, event.frame)) maintenance.handle(event);
+  else keepSubstitute(corrupt, event.frame);
 }
 
 /** Passes an event to the part of the log that handles it. A closed log ignores these events. */
 function passOn(
-  { refill, reader, cleaner, scrub, writer, merger, reception, incoming, maintenance }: Opened,
+  { refill, reader, scrub, writer, merger, reception, incoming, maintenance }: Opened,
   event: Extract<
     LogEvent,
     {
       kind:
         | "refill"
         | "retain"
-        | "clean"
         | "scrub"
         | "prioritize"
         | "check-sizes"
@@ -986,9 +942,6 @@ function passOn(
       break;
     case "retain":
       reader.retain(event);
-      break;
-    case "clean":
-      cleaner.clean(event);
       break;
     case "roll":
       writer.roll();
@@ -1058,13 +1011,4 @@ function* closeDirectory(parts: Opened, commitIndex: LogIndex): Flow<void> {
     // Nothing is lost: the next opening recovers as after a crash.
     if (!isFull(thrown)) throw thrown;
   }
-}
-
-/**
- * A copy has replaced a segment. The cache still has the removed records: a reader would get a
- * deleted key from there, and not its deletion, once that is removed.
- */
-function forgetCopied({ lastIndex }: Segment, resident: ResidentTail, reader: Reader): void {
-  resident.evict(lastIndex, 0);
-  reader.segmentsChanged();
 }

@@ -91,8 +91,6 @@ export interface MaintenanceParts {
    * are none.
    */
   readonly oldSegments: LogPoint | null;
-  /** Whether the catalogue would soon be invalid again. */
-  readonly isAmidCopies: () => boolean;
   /** Called when the log begins later than before: entries before `start` can no longer be read. */
   readonly startMoved: (start: LogPoint) => void;
   readonly failed: (error: DiskError) => void;
@@ -118,10 +116,8 @@ export class Maintenance {
   #oldSegments: LogPoint | null;
   /** Something was requested since the flow last checked. */
   #hasWork = false;
-  /** A segment with a corrupt entry cannot be copied before the next checkpoint. */
+  /** The newest checkpoint is corrupt, or too old for a snapshot. */
   #isCheckpointWanted = false;
-  /** Such a segment needs no further checkpoint, but its index is still in memory. */
-  #isReleaseWanted = false;
   /**
    * The number of installations that are requested but not complete. Until then no other work is
    * worth doing.
@@ -192,7 +188,7 @@ export class Maintenance {
     return this.#parts.checkpoints.droppedCount;
   }
 
-  /** Whether a trim or a corrupt entry waits for a checkpoint, and none was requested. */
+  /** Whether a trim or a snapshot waits for a checkpoint, and none was requested. */
   get awaitsCheckpoint(): boolean {
     if (this.#isCheckpointWanted) return true;
     if (!isBeyond(this.#trimmed, this.#asked)) return false;
@@ -233,18 +229,6 @@ export class Maintenance {
       if (yield* restoreEntry(corrupt, frame)) corruptEntries.forget((filled) => filled === index);
     }
     this.#parts.mutex.unlock();
-  }
-
-  /**
-   * Works towards releasing a segment that has ended, because the cleaner copies no others. Its
-   * checkpoint may be older than its end, or the checkpoint or its index may have found no room.
-   */
-  prepareCopy({ lastIndex }: Segment): void {
-    if (lastIndex > this.#newestIndex) this.#isCheckpointWanted = true;
-    else {
-      this.#isReleaseWanted = true;
-      this.#maybeWork();
-    }
   }
 
   /** Removes segments with only trimmed records, now or once a checkpoint allows it. */
@@ -373,8 +357,7 @@ export class Maintenance {
       if (this.#installing === 0) yield* this.#removeRemains();
       if (this.#installing === 0) yield* this.#removeSurplus();
       if (checkpoint !== null && this.#start !== start) yield* this.#maybeWriteAgain(checkpoint);
-      if (this.#installing === 0 && !this.#parts.isAmidCopies())
-        yield* this.#parts.catalogue.update();
+      if (this.#installing === 0) yield* this.#parts.catalogue.update();
       if (this.#installing === 0) yield* this.#saveCaches();
     }
     this.#isWorking = false;
@@ -385,8 +368,7 @@ export class Maintenance {
   *#saveCaches(): Flow<void> {
     const { segments, checkpoints } = this.#parts;
     const { newestIndex } = checkpoints;
-    if (this.#isReleaseWanted || segments.ended.some(({ hasIndexFile }) => !hasIndexFile)) {
-      this.#isReleaseWanted = false;
+    if (segments.ended.some(({ hasIndexFile }) => !hasIndexFile)) {
       yield* saveIndexes(segments.ended, newestIndex);
       segments.release(newestIndex);
     }

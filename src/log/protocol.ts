@@ -166,22 +166,6 @@ export type LogEvent =
       readonly partitions: readonly PartitionLimits[];
       readonly now: WallMs;
     }
-  /**
-   * Free the space of records of topics that no reader can get any more, in segments that a
-   * checkpoint covers. It copies segments of about `bytesMax` bytes, and continues with the next
-   * ones the next time. The host decides how often. Ignored if the newest durable checkpoint is
-   * before the entry `at`.
-   */
-  | {
-      readonly kind: "clean";
-      /** The entry as of which `startOf` holds. */
-      readonly at: LogIndex;
-      /** The first record of a partition that stays; null if the partition was deleted. */
-      readonly startOf: (partition: PartitionId) => Offset | null;
-      /** Which records of compacted topics are replaced by later ones; absent: none. */
-      readonly compaction?: Compaction;
-      readonly bytesMax: number;
-    }
   /** End the active segment, unless it is empty. */
   | { readonly kind: "roll" }
   /** Move the segments up to this entry to the archive, as far as a checkpoint covers them. */
@@ -231,7 +215,7 @@ export type LogEvent =
    * The committed frame of a corrupt entry; it must match the entry's header exactly, unless
    * compaction has removed other records from it (isVersionOf in corrupt-entries.ts). Ignored if
    * the entry is no longer corrupt. An entry that is still in `Log.corruptEntries` afterwards was
-   * not restored, and the host gives the frame again: a compacted one may be needed several times.
+   * not restored, and the host gives the frame again.
    */
   | { readonly kind: "fill"; readonly index: LogIndex; readonly frame: FrozenBytes }
   /** Entries that a peer has sent for `Log.wanted`. */
@@ -521,9 +505,9 @@ export interface LogStatus {
   /** Whether the reserve for a full disk exists. */
   readonly isReserved: boolean;
   readonly scrub: ScrubStatus;
-  /** Freed since the start by copying segments without the records that nobody needs. */
+  /** Freed since the start by deleting and merging archive files. */
   readonly freedBytes: number;
-  /** How often `clean` has come to the end of the log. */
+  /** How often `merge` has gone through the archive. */
   readonly cleanPasses: number;
   /** The first entry of the last segment whose index or topic file a read found wrong; or null. */
   readonly lastRebuilt: LogIndex | null;

@@ -59,14 +59,6 @@ export class Segments {
     });
   }
 
-  /** Puts another segment with the same entries in the place of a sealed one. */
-  replace(old: Segment, segment: Segment): void {
-    const at = this.#list.indexOf(old);
-    assert(at >= 0 && old !== this.active, "only a sealed segment is replaced", old.baseIndex);
-    assert(segment.lastIndex === old.lastIndex, "a copy has all entries", segment.lastIndex);
-    this.#list[at] = segment;
-  }
-
   /** Adds segments at the front; they end where the first one begins. */
   prepend(segments: readonly Segment[]): void {
     const last = segments.at(-1);

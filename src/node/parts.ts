@@ -5,7 +5,6 @@ import { nameOf } from "../base/cluster-members.ts";
 import type { LogOpened } from "../log/protocol.ts";
 import type { NodeContext } from "./context.ts";
 import { Archiving } from "./duties/archiving.ts";
-import { Cleaning } from "./duties/cleaning.ts";
 import { DiskGuard } from "./duties/disk-guard.ts";
 import type { Duty } from "./duties/duties.ts";
 import { LogClock } from "./duties/log-clock.ts";
@@ -58,7 +57,7 @@ export function buildParts(
   opened: LogOpened,
   backup: BackupFinding | null,
 ): Parts {
-  const { options, replica, clocks, output, packing } = context;
+  const { options, replica, clocks, output } = context;
   const { electionTimeoutMax: timeout } = options;
   const notice = output.notice.bind(output);
   const links: Links = buildLinks(context, {
@@ -111,7 +110,6 @@ export function buildParts(
     new LogClock(replica, clocks, notice),
     admin,
     groups,
-    new Cleaning(replica, links, notice, packing, options.cleanAfter, options.logSizes),
     new Archiving(context, links),
     new CopiedLog(options.isCopy === true, replica, links, output),
     new MajorityWatch(replica, links, output),

@@ -68,13 +68,6 @@ export interface Place {
   readonly partition: number;
 }
 
-interface Trim {
-  readonly index: LogIndex;
-  readonly id: PartitionId;
-  /** The first offset before the trim. */
-  readonly startOffset: Offset;
-}
-
 export class TopicState {
   readonly #history: History;
   readonly #groups: GroupTable;
@@ -91,13 +84,8 @@ export class TopicState {
   readonly #nextPartition: Versioned<number>;
   /** The last entry since the start that created, configured or deleted a topic. */
   readonly #changedIndex: Versioned<LogIndex>;
-  /** Committed trims and deletions after the index of the last `startsAsOf`. */
-  #trims: Trim[] = [];
-  /** Where their partitions began before them. */
-  #earlierStarts = new Map<PartitionId, Offset>();
   /** The sums of the committed end offsets and start offsets of all partitions. */
   readonly totals = { recordsAppended: 0, recordsTrimmed: 0 };
-  #trimCount = 0;
   #lastTrimIndex = NO_INDEX;
 
   /** `pages` are those of a checkpoint. */
@@ -204,26 +192,9 @@ export class TopicState {
     return this.#changedIndex.committed;
   }
 
-  /** How many trims and deletions of partitions were committed since the start. */
-  get trimCount(): number {
-    return this.#trimCount;
-  }
-
-  /** The index of the last of them; 0 if there was none. */
+  /** The last committed trim or deletion of a partition since the start; 0 if there was none. */
   get lastTrimIndex(): LogIndex {
     return this.#lastTrimIndex;
-  }
-
-  /**
-   * Returns where the records of each partition began after the committed entry at `index`, which
-   * may be released; null if the partition was deleted. The result stays valid until the next call,
-   * which must be for the same index or a later one.
-   */
-  startsAsOf(index: LogIndex): (partition: PartitionId) => Offset | null {
-    this.#trims = this.#trims.filter((trim) => trim.index > index);
-    const earlier = new Map(this.#trims.toReversed().map((trim) => [trim.id, trim.startOffset]));
-    this.#earlierStarts = earlier;
-    return (id) => earlier.get(id) ?? this.#partitions.committed(id)?.startOffset ?? null;
   }
 
   // ---- as of any entry that was not released ----
@@ -414,12 +385,7 @@ export class TopicState {
   }
 
   #noteTrim(id: PartitionId, index: LogIndex): void {
-    const startOffset = this.#partitions.committed(id)?.startOffset;
-    if (startOffset === undefined) return;
-    this.#trims.push({ index, id, startOffset });
-    this.#trimCount++;
-    this.#lastTrimIndex = index;
-    if (!this.#earlierStarts.has(id)) this.#earlierStarts.set(id, startOffset);
+    if (this.#partitions.committed(id)?.startOffset !== undefined) this.#lastTrimIndex = index;
   }
 
   #setTopic(topic: Topic): void {

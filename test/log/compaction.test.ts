@@ -11,7 +11,6 @@ import {
   type Entry,
   FRAME_HEADER_BYTES,
   headOf,
-  isEmptied,
   LOG_START,
   type LogPoint,
   pointAfter,
@@ -118,9 +117,8 @@ function latestIn(entries: readonly Entry[], deletionsBefore = 0): LatestRecords
 }
 
 function compact(driver: LogDriver, compaction: LatestRecords): LogDriver {
-  const at = driver.log.status().end.index;
-  const startOf = () => 0 as Offset;
-  driver.step({ kind: "clean", at, startOf, compaction, bytesMax: 1_000_000 });
+  driver.step({ kind: "adopt", upTo: driver.log.status().end.index });
+  driver.run().step({ kind: "merge", generation: 0, compaction, time: 0 as WallMs, deadMsMax: 0 });
   return driver;
 }
 
@@ -167,10 +165,6 @@ describe("compaction", () => {
               const later = stays.filter(({ offset }) => offset >= from - 1);
               expect(recordsFrom(again, partition, Math.max(0, from - 1))).toEqual(later);
             }
-            const all = again.allEntries();
-            expect(all.map(({ bodyCrc }) => bodyCrc)).toEqual(
-              entries.map(({ bodyCrc }) => bodyCrc),
-            );
           }
         },
       ),
@@ -190,11 +184,11 @@ describe("compaction", () => {
     const before = driver.log.status().storeBytes;
     compact(driver, latestIn(entries)).run();
     expect(driver.log.status().storeBytes).toBeLessThan(before / 2);
-    expect(driver.log.cleanedTo).toBe(sealedEnd(driver));
-    expect(driver.allEntries().filter((entry) => !isEmptied(entry)).length).toBeLessThan(20);
+    expect(driver.log.compactedTo).toBe(sealedEnd(driver));
+    expect(recordsFrom(driver, 1, 0).length).toBeLessThan(20);
     const copies = driver.disk.performed.length;
-    compact(driver, latestIn(entries)).run();
-    expect(driver.disk.performed.slice(copies).some(({ kind }) => kind === "rename")).toBe(false);
+    compact(driver, latestIn(entries.slice(-5))).run();
+    expect(driver.disk.performed.slice(copies).some(({ kind }) => kind === "create")).toBe(false);
   });
 
   test("reads the same after a crash at any operation", () => {
@@ -259,7 +253,7 @@ describe("a corrupt entry of a compacted topic", () => {
   const entries = entriesOf(updates);
   const options = { ...SMALL, mayRepair: () => true, mayRepairOnline: () => true };
 
-  /** A log in which one byte of the bodies of two entries has changed. */
+  /** A log in which one byte of the bodies of these entries has changed. */
   function rotten(driver: LogDriver, indexes: readonly number[]): LogDriver {
     const frames = driver.allEntries().filter(({ index }) => indexes.includes(index));
     const image = new Map(driver.disk.killImage());
@@ -275,98 +269,14 @@ describe("a corrupt entry of a compacted topic", () => {
     return reopened(image, options);
   }
 
-  test.each([
-    ["that a peer has compacted", false, true],
-    ["that this node has compacted", true, false],
-  ])("is restored with a frame %s", (_, isOwn, isTheirs) => {
-    const [own, theirs] = [isOwn, isTheirs].map((isCompacted) => {
-      const driver = written(entries);
-      return isCompacted ? compact(driver, latestIn(entries)).run() : driver;
-    }) as [LogDriver, LogDriver];
-    const partial = (isOwn ? own : theirs).allEntries().filter((entry) => {
-      return entry.isCompacted === true && !isEmptied(entry);
-    });
-    const pair = partial.slice(0, 2).map(({ index }) => index);
-    expect(pair).toHaveLength(2);
-    const driver = rotten(own, pair);
-    const peer = theirs.allEntries();
-    expect(driver.log.corruptEntries.map(({ head }) => head.index)).toEqual(pair);
-    for (const [nth, index] of pair.entries()) {
-      const { frame } = peer[index - 1] as Entry;
-      driver.step({ kind: "fill", index, frame });
-      driver.run();
-      expect(driver.log.corruptEntries.map(({ head }) => head.index)).toEqual(pair.slice(nth + 1));
-    }
-    // The next opening need not read all segments.
-    expect([...driver.disk.killImage().keys()]).toContain("catalogue");
-    for (const again of [driver, reopened(driver.disk.killImage(), SMALL)]) {
-      const found = again.allEntries();
-      expect(found).toHaveLength(entries.length);
-      for (const index of pair) expect(found[index - 1]?.frame).toEqual(peer[index - 1]?.frame);
-    }
-  });
-
-  describe("in a segment that cannot be copied yet", () => {
-    /** Only entries that a checkpoint covers stay in the log when they are corrupt. */
-    function rottenAt(index: number, checkpointAt: number): LogDriver {
-      const driver = openedLog(SMALL);
-      for (const entry of entries) driver.write({ entries: [entry] });
-      driver.checkpoint(pointAfter(entries[checkpointAt - 1] as Entry)).run();
-      const damaged = rotten(driver, [index]);
-      expect(damaged.log.corruptEntries).toMatchObject([{ segment: { isReleased: false } }]);
-      return damaged;
-    }
-
-    const emptied = (index: number) => compactedFrame((entries[index - 1] as Entry).frame, 0, null);
-
-    function fill(driver: LogDriver, index: number): void {
-      driver.step({ kind: "fill", index: index as LogIndex, frame: emptied(index) });
-    }
-
-    /** As a node without appends: it repeats the frame, and takes checkpoints that are awaited. */
-    function repair(driver: LogDriver, index: number): LogDriver {
-      for (let nth = 0; nth < 3; nth++) {
-        fill(driver, index);
-        driver.run();
-        if (driver.log.awaitsCheckpoint) driver.checkpoint(driver.log.status().end).run();
-      }
-      return driver;
-    }
-
-    function expectRestored(driver: LogDriver, index: number): void {
-      expect(driver.log.corruptEntries).toEqual([]);
-      expect(driver.log.awaitsCheckpoint).toBe(false);
-      const frames = entries.map((entry) => (entry.index === index ? emptied(index) : entry.frame));
-      for (const again of [driver, reopened(driver.disk.killImage(), SMALL)]) {
-        const found = again.allEntries().map(({ frame }) => crc32c(frame));
-        expect(found).toEqual(frames.map((frame) => crc32c(frame)));
-      }
-    }
-
-    test.each([
-      ["the last segment, all of which a checkpoint covers", 59, 60],
-      ["the last segment, with entries after the checkpoint", 59, 59],
-      ["an earlier segment, with entries after the checkpoint", 2, 2],
-    ])("is restored without further appends: %s", (_, index, checkpointAt) => {
-      expectRestored(repair(rottenAt(index, checkpointAt), index), index);
-    });
-
-    test("can be read before the checkpoint, which may wait for a state machine", () => {
-      const driver = rottenAt(59, 59);
-      fill(driver, 59);
-      expect(driver.run().allEntries()[58]?.frame).toEqual(emptied(59));
-      expect(driver.log.corruptEntries).toHaveLength(1);
-    });
-
-    test("ends the last segment once, however often the frame comes", () => {
-      const driver = rottenAt(59, 59);
-      const { segments } = driver.log.status();
-      for (let nth = 0; nth < 3; nth++) {
-        fill(driver, 59);
-        fill(driver, 59);
-        driver.run();
-      }
-      expect(driver.log.status().segments).toBe(segments + 1);
-    });
+  test("is read as a peer has compacted it, and becomes a gap of the archive", () => {
+    const { index, frame } = entries[2] as Entry;
+    const driver = rotten(written(entries), [index]);
+    const compacted = compactedFrame(frame, 0, null);
+    driver.step({ kind: "fill", index, frame: compacted });
+    expect(driver.entriesFrom(index)[0]?.frame).toEqual(compacted);
+    driver.step({ kind: "adopt", upTo: driver.log.status().end.index });
+    expect(driver.run().log.corruptEntries).toEqual([]);
+    expect(driver.log.archiveGaps).toEqual([{ after: index - 1, last: index }]);
   });
 });

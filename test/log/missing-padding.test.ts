@@ -58,13 +58,14 @@ describe.each([1, PADDING])("a sealed store that lacks %i bytes of padding", (by
     }
   });
 
-  test("is cleaned like a store with padding", () => {
+  test("is adopted like a store with padding", () => {
     const [short, whole] = [bytes, 0].map((missing) => {
       const driver = sealedWithout(missing);
       const at = driver.log.status().end.index;
-      driver.step({ kind: "clean", at, startOf: () => null, bytesMax: 1_000_000 });
-      expect(driver.run().log.freedBytes).toBeGreaterThan(0);
-      return driver.disk.killImage().get(STORE);
+      driver.step({ kind: "adopt", upTo: at });
+      driver.run().step({ kind: "scrub", bytesMax: 1e6 });
+      expect(driver.run().log.status()).toMatchObject({ archive: { files: 2 }, corrupt: [] });
+      return driver.read({ kind: "kept", after: LOG_START.index });
     });
     expect(short).toEqual(whole);
   });

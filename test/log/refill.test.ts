@@ -14,7 +14,7 @@ import {
   pointAfter,
 } from "../../src/base/entry.ts";
 import type { Founding } from "../../src/base/founding.ts";
-import type { LogIndex, Offset, OpId, PartitionId, WallMs } from "../../src/base/ids.ts";
+import type { LogIndex, Offset, PartitionId, WallMs } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { baseOfStore, checkpointFile, HARD_STATE_FILE } from "../../src/log/format/file-names.ts";
 import { decodeHardState, encodeSlot, SLOT_POSITIONS } from "../../src/log/format/hard-state.ts";
@@ -300,17 +300,6 @@ test("a refill removes the segment that it had begun if the peers have trimmed i
   refill(driver, whole.entries, begins);
   expect(driver.log.lacksStart).toBe(false);
   expect([...driver.disk.killImage().keys()].filter((file) => file.endsWith(".tmp"))).toEqual([]);
-});
-
-test("a refill that is given up leaves the copy that the cleaner is writing", () => {
-  const driver = reopened(without(whole.image, digitsOf(stores[1] as string)), WITH_PEERS);
-  const file = `${stores[3]}.tmp`;
-  driver.disk.submit({ kind: "create", file, opId: 1_000_000 as OpId });
-  driver.disk.performNext(file);
-  driver.trim((whole.starts[2] as LogPoint).endOffset).run();
-  expect([...driver.disk.killImage().keys()].filter((name) => name.endsWith(".tmp"))).toEqual([
-    file,
-  ]);
 });
 
 test("a refill removes the topic file of a segment that it reads again", () => {

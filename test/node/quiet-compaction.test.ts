@@ -37,16 +37,21 @@ function fill(): void {
 }
 
 /** What a reader gets, as "key:value". */
-function records(): string[] {
-  const answer = node.ask({ kind: "fetch", ...PLACE, from: 0, bytesMax: 65_536, wait: false });
+function records(from = 0): string[] {
+  const answer = node.ask({ kind: "fetch", ...PLACE, from, bytesMax: 65_536, wait: false });
   if (!("entries" in answer)) throw new Error(JSON.stringify(answer));
+  const last = answer.entries.at(-1)?.partition;
+  if (last === undefined) return [];
   return answer.entries
     .flatMap((entry) => (isEmptied(entry) ? [] : (decodeBatch(bodyOf(entry)) ?? [])))
-    .map(({ key, value }) => `${decodeUtf8(key ?? new Uint8Array())}:${decodeUtf8(value)}`);
+    .map(({ key, value }) => `${decodeUtf8(key ?? new Uint8Array())}:${decodeUtf8(value)}`)
+    .concat(records(last.offset + last.count));
 }
 
 beforeEach(() => {
-  node = runAlone({ options: { segmentBytesMax: 4096, cleanAfter: millis(PATIENCE_MS) } });
+  node = runAlone({
+    options: { featureLevelMax: 2, segmentBytesMax: 4096, cleanAfter: millis(PATIENCE_MS) },
+  });
   const settings = { ...TOPIC_SETTINGS, cleanup: "compact", tombstoneMs: 100 } as const;
   const change = { kind: "create", name: "prices", partitions: 1, settings } as const;
   append(controlDraft({ kind: "topic", change }, NOW));
@@ -65,14 +70,7 @@ function expectIdle(): void {
   expect(passes).toBe(0);
 }
 
-test("records that were compacted in the active segment go when it is full", () => {
-  node.wait(10 * PATIENCE_MS);
-  // With this entry, a checkpoint covers all records even if the node takes none while it is idle.
-  append(draftOf([{ value: new Uint8Array(1) }], NOW));
-  node.wait(DAY_MS);
-  expect(records()).toEqual(["fig:1", "apple:2", "apple:", "pear:3"]);
-  expectIdle();
-  fill();
+test("a deleted key goes although the active segment never fills", () => {
   node.wait(3 * DAY_MS);
   expect(records()).toEqual(["fig:1", "pear:3"]);
   expectIdle();

@@ -68,7 +68,7 @@ test.each([
   ["the log", 0],
   ["a checkpoint", 12],
 ])("Space is freed after a restart, if the trim is in %s", (_, later) => {
-  const node = startNode({ segmentBytesMax: 3072 });
+  const node = startNode({ featureLevelMax: 2, segmentBytesMax: 3072 });
   node.append(two());
   for (let n = 0; n < 30; n++) node.append(two(), { topic });
   node.append(trim(60), { topic });
@@ -80,7 +80,7 @@ test.each([
 });
 
 test("An idle node without peers frees the space of trimmed records", () => {
-  const node = startNode({ segmentBytesMax: 3072 });
+  const node = startNode({ featureLevelMax: 2, segmentBytesMax: 3072 });
   // This record keeps the files, so only cleaning can free space.
   node.append(two());
   for (let n = 0; n < 30; n++) node.append(two(), { topic });
@@ -92,23 +92,17 @@ test("An idle node without peers frees the space of trimmed records", () => {
   expect(node.host.log().cleanPasses).toBe(cleanPasses);
 });
 
-test("Records that are trimmed in the active segment are cleaned once it is sealed", () => {
-  const node = startNode({ segmentBytesMax: 8192 });
+test("Records that are trimmed in the active segment leave the disk without further appends", () => {
+  const node = startNode({ featureLevelMax: 2, segmentBytesMax: 8192 });
   const rest = () => node.timeline.advanceTo(node.timeline.now + 300_000_000);
   // This record keeps the files, so only cleaning can free space.
   node.append(two());
   for (let n = 0; n < 4; n++) node.append(two(), { topic });
   expect(node.append(trim(8), { topic })).toMatchObject({ kind: "appended" });
   rest();
-  expect([node.host.status().disk.segments, node.host.log().freedBytes]).toEqual([1, 0]);
-  for (let n = 0; n < 20; n++) node.append(two());
   rest();
-  const { freedBytes, cleanPasses } = node.host.log();
+  const { freedBytes } = node.host.log();
   expect(freedBytes).toBeGreaterThanOrEqual(4 * 200);
-  // Later segments have no trimmed records.
-  for (let n = 0; n < 60; n++) node.append(two());
-  rest();
-  expect(node.host.log().cleanPasses).toBe(cleanPasses);
 });
 
 test("A log with an empty topic drops all files that the default topic does not need", () => {

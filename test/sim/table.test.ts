@@ -28,8 +28,6 @@ function released(name: string): Plan {
 test("every row fits into some plan", () => {
   const plans = PROFILES.flatMap((profile) => plansOf(profile, profile === "swarm" ? 400 : 5));
   const drawn = new Set(plans.flatMap(rowsOf));
-  // These need a feature level that is not the default.
-  for (const name of ["archived-snapshot", "archive-repair", "old-directory"]) drawn.add(name);
   expect(Object.keys(WEIGHTS).filter((name) => !drawn.has(name))).toEqual([]);
 });
 

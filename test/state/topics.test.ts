@@ -106,30 +106,6 @@ describe("the entries that topics need", () => {
   });
 });
 
-test("where partitions began at a checkpoint stays known while they are trimmed and deleted", () => {
-  const state = State.empty(10);
-  const trim = (startOffset: number) =>
-    propose(
-      state,
-      control({ kind: "trim", startOffset, partition: { id: 1, keptFrom: 0 } } as never),
-    );
-  create(state, "a");
-  propose(state, records(state, "a", 0, { count: 9 }));
-  trim(2);
-  state.commit(state.end.index, ignore);
-  const { index } = state.end;
-  trim(4);
-  state.commit(state.end.index, ignore);
-  const startOf = state.topics.startsAsOf(index);
-  expect(startOf(1 as never)).toBe(2);
-  trim(6);
-  change(state, { kind: "delete", name: "a" });
-  state.commit(state.end.index, ignore);
-  expect(startOf(1 as never)).toBe(2);
-  expect(state.topics.startsAsOf((index + 1) as LogIndex)(1 as never)).toBe(4);
-  expect(state.topics.startsAsOf(state.end.index)(1 as never)).toBeNull();
-});
-
 test("A checkpoint without kept records says so about its own entries only", () => {
   const state = State.empty(10);
   create(state, "a");

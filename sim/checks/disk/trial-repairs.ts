@@ -4,7 +4,7 @@
 // its damaged disk.
 
 import { decodeControl } from "../../../src/base/control.ts";
-import { EMPTY_BYTES, equalBytes, freeze } from "../../../src/base/encoding/bytes.ts";
+import { freeze } from "../../../src/base/encoding/bytes.ts";
 import { type Entry, FRAME_HEADER_BYTES, isEmptied } from "../../../src/base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
@@ -16,17 +16,14 @@ import {
   sealFile,
   topicFile,
 } from "../../../src/log/format/file-names.ts";
-import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../../../src/log/format/frame.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../src/log/format/segment-header.ts";
-import type { Compaction, LogOpened, LogOptions } from "../../../src/log/protocol.ts";
+import type { LogOpened, LogOptions } from "../../../src/log/protocol.ts";
 import { isTrimmed, mayDrop, trimmedIn } from "../../../src/log/retention/trimmed.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import { type ScannedEntry, type ScannedStore, scanStore } from "./scanned-store.ts";
 import { Contradiction, TrialLog } from "./trial-log.ts";
 
 const READS = 7;
-/** A frame ends its segment, the next one asks for a checkpoint, and the third one is used. */
-const FILLS_MAX = 3;
 const ALL_BYTES = 1 << 30;
 const HARMS = [
   "none",
@@ -63,8 +60,6 @@ interface Harm {
   readonly store: Store;
   /** The first entry that it strikes. */
   readonly target: ScannedEntry;
-  /** Peers have compacted that entry, even if a checkpoint does not cover its segment here. */
-  readonly isCompacted?: boolean;
 }
 
 /** Tries `times` kinds of damage, each on a copy of its own. Throws a Contradiction. */
@@ -103,21 +98,6 @@ export function tryRepair(
     const target = pickOftenAtEnds(targets, prng);
     tryHarm(original, { how, store, target }, prng);
   }
-  tryCompacted(original, prng.fork(`compacted ${entries.at(-1)?.index}`), times / 2);
-}
-
-/** Corrupt records of topics meet compaction here and on peers, which other damage seldom does. */
-function tryCompacted(original: Original, prng: Prng, times: number): void {
-  const having = original.stores.filter((store) => store.entries.some(hasTopicRecords));
-  for (let left = having.length === 0 ? 0 : times; left > 0; left--) {
-    const store = pickOftenAtEnds(having, prng);
-    const target = pickOftenAtEnds(store.entries.filter(hasTopicRecords), prng);
-    tryHarm(original, { how: "body", store, target, isCompacted: true }, prng);
-  }
-}
-
-function hasTopicRecords({ entry }: { readonly entry: Entry }): boolean {
-  return entry.partition !== undefined && !isEmptied(entry);
 }
 
 function tryHarm(original: Original, harm: Harm, prng: Prng): void {
@@ -173,8 +153,6 @@ class Repair {
   readonly #prng: Prng;
   /** The entries that the log has or lacks. */
   #entries: Entry[];
-  /** The last checkpoint that the repair has taken. */
-  #checkpointIndex = 0;
 
   constructor(original: Original, harm: Harm, prng: Prng) {
     this.#original = original;
@@ -204,8 +182,7 @@ class Repair {
       return;
     }
     // The log knows its corrupt entries now, and reads must not pass them.
-    if (this.#harm.isCompacted === true) this.#read(copy, true);
-    this.#restore(copy, opened);
+    this.#restore(copy);
     if (!this.#refill(copy)) return;
     const { state, corrupt } = copy.log.status();
     if (state !== "open" || corrupt.length > 0)
@@ -217,7 +194,7 @@ class Repair {
   /** A leader sends the lost entries again, and may replace earlier ones that no checkpoint has. */
   #writeAgain(copy: TrialLog, { checkpoint, end }: LogOpened): void {
     const { entries: all } = this.#original;
-    const covered = Math.max(checkpoint?.at.index ?? 0, this.#checkpointIndex);
+    const covered = checkpoint?.at.index ?? 0;
     const keptIndex = Math.max(covered, copy.log.startsAfter);
     const places = all.filter(({ index }) => index > keptIndex && index <= end.index + 1);
     if (places.length === 0) return;
@@ -271,36 +248,22 @@ class Repair {
     return this.#entries[index - (this.#entries[0]?.index ?? 0)];
   }
 
-  /** Compaction or retention comes to the damage before any reader. */
+  /** Retention comes to the damage before any reader. */
   #meetDamage(copy: TrialLog): void {
     const partition = this.#harm.store.entries.find(({ entry }) => entry.partition)?.entry
       .partition;
     if (partition === undefined) return;
     const [startOffset, since] = [0 as Offset, 1 as LogIndex];
-    if (this.#prng.chance(1, 2)) {
-      const limits = {
-        partition: partition.id,
-        startOffset,
-        since,
-        bytesMax: null,
-        ageMsMax: null,
-      };
-      const outputs = copy.run({ kind: "retain", partitions: [limits], now: 0 as WallMs });
-      if (outputs.flatMap(({ excess }) => excess).length !== 1)
-        throw new Contradiction("a search for old records of a topic gets no answer");
-      return;
-    }
-    const compaction: Compaction = {
-      mayShorten: (id, offset, endOffset) =>
-        id === partition.id && offset <= partition.offset && partition.offset < endOffset,
-      remainsOf: ({ index }, body) => {
-        const frame = this.#entryAt(index)?.frame.subarray(FRAME_HEADER_BYTES) ?? body;
-        if (equalBytes(frame, body)) return "all";
-        throw new Contradiction(`compaction gets the corrupt body of entry ${index}`);
-      },
+    const limits = {
+      partition: partition.id,
+      startOffset,
+      since,
+      bytesMax: null,
+      ageMsMax: null,
     };
-    const startOf = () => startOffset;
-    copy.run({ kind: "clean", at: since, startOf, compaction, bytesMax: ALL_BYTES });
+    const outputs = copy.run({ kind: "retain", partitions: [limits], now: 0 as WallMs });
+    if (outputs.flatMap(({ excess }) => excess).length !== 1)
+      throw new Contradiction("a search for old records of a topic gets no answer");
   }
 
   #read(copy: TrialLog, mayFail: boolean): void {
@@ -318,29 +281,11 @@ class Repair {
     }
   }
 
-  /** A peer may have compacted an entry of a topic. Then its segment has to be copied. */
-  #restore(copy: TrialLog, { checkpoint }: LogOpened): void {
-    for (const { head, segment } of copy.log.corruptEntries.slice()) {
-      const entry = this.#entryAt(head.index) as Entry;
-      const mayShrink = segment.isReleased && hasTopicRecords({ entry });
-      const isCompacted = this.#harm.isCompacted ?? (mayShrink && this.#prng.chance(1, 2));
-      const frame = isCompacted ? compactedFrame(entry.frame, 0, null) : entry.frame;
-      const decoded = decodeFrame(frame, 0, FRAME_LIMITS);
-      if (decoded.kind === "entry") this.#entries[this.#entries.indexOf(entry)] = decoded.entry;
-      const fills = isCompacted && !segment.isReleased ? FILLS_MAX : 1;
-      for (let nth = 0; nth < fills; nth++) {
-        copy.run({ kind: "fill", index: head.index, frame });
-        if (fills > 1) this.#maybeCheckpoint(copy, checkpoint);
-      }
+  #restore(copy: TrialLog): void {
+    for (const { head } of copy.log.corruptEntries.slice()) {
+      const { index, frame } = this.#entryAt(head.index) as Entry;
+      copy.run({ kind: "fill", index, frame });
     }
-  }
-
-  /** The log reads only the trims in a state, so an older state serves. */
-  #maybeCheckpoint(copy: TrialLog, newest: LogOpened["checkpoint"]): void {
-    if (!copy.log.awaitsCheckpoint) return;
-    const { end: at } = copy.log.status();
-    copy.run({ kind: "checkpoint", at, state: newest?.state ?? EMPTY_BYTES });
-    this.#checkpointIndex = at.index;
   }
 
   /** False if the entries are trimmed meanwhile, or the original did not have them either. */

@@ -7,7 +7,7 @@ import { membershipOf } from "../../../src/base/cluster-members.ts";
 import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../../src/base/encoding/crc32c.ts";
 import { LOG_START, type LogPoint, type LogWrite } from "../../../src/base/entry.ts";
-import type { LogIndex, Offset, PartitionId, Term } from "../../../src/base/ids.ts";
+import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { CheckpointHeader } from "../../../src/log/format/checkpoint.ts";
 import { digestAfter, NO_DIGEST } from "../../../src/log/format/digest.ts";
@@ -126,8 +126,7 @@ export class LogRun {
     else if (what < 150) this.#search();
     else if (what < 158) this.#commit();
     else if (what < 166) this.#checkpoint();
-    else if (what < 169) this.#trim();
-    else if (what < 172) this.#clean();
+    else if (what < 172) this.#trim();
     else if (what < 174) this.#pin();
     else if (what < 176) host.step({ kind: "scrub", bytesMax: 2000 });
     else if (what < 177) host.step({ kind: "check-sizes" });
@@ -230,20 +229,6 @@ export class LogRun {
     const trim = trimOf(this.#model.entries, this.#model.decided);
     this.#asked.trim = trim;
     this.#host.step({ kind: "trim", before: trim.offset, keptFrom: trim.keptFrom });
-  }
-
-  #clean(): void {
-    this.#checkpoint();
-    const { committed, starts } = this.#model.decided;
-    const startOf = (id: PartitionId) => starts.get(id) ?? (0 as Offset);
-    // Trims are not entries here, so any durable checkpoint may count as one that knows of them.
-    const at = this.#writes.isInstalling ? committed : (1 as LogIndex);
-    this.#host.step({ kind: "clean", at, startOf, bytesMax: this.#prng.pick([1, 1e6]) });
-    // A copy is short, so a trim would hardly ever meet one.
-    if (this.#prng.chance(1, 2)) return;
-    this.#host.work(this.#prng.below(20));
-    this.#trim();
-    this.#checkpoint();
   }
 
   #pin(): void {

@@ -223,7 +223,7 @@ export class CompactionRun {
     this.#looks.clear();
   }
 
-  /** Begins, continues or ends a pass, as cleaning.ts does. False if there is nothing to do. */
+  /** Begins, continues or ends a pass, as archiving.ts does. False if there is nothing to do. */
   #work(): boolean {
     const { instant, state } = this.#log;
     const pass = this.#pass;

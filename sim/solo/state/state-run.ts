@@ -17,6 +17,7 @@ import type { LogIndex, PartitionId, Term, WallMs } from "../../../src/base/ids.
 import type { Prng } from "../../../src/base/prng.ts";
 import { ALL_PARTITIONS_MAX, TOPIC_SETTINGS } from "../../../src/base/topics.ts";
 import { keptFromIn, startOffsetIn } from "../../../src/state/checkpoint.ts";
+import { startsIn } from "../../../src/state/starts.ts";
 import { type Admission, encodeStateAt, State } from "../../../src/state/state.ts";
 import { difference, partsOf } from "../../checks/state/replayed-state.ts";
 import { RECENT_ENTRIES, StateModel } from "../../checks/state/state-model.ts";
@@ -49,8 +50,6 @@ export class StateRun {
   /** The state was released up to this entry, and has started after that one. */
   #kept = 0;
   #started = 0;
-  /** The last index that `startsAsOf` was called for. */
-  #cleaned = 0;
   #term = 2 ** 33;
   #time = WALL_AT_START_MS;
 
@@ -83,7 +82,7 @@ export class StateRun {
       this.#time -= prng.pick(LEAPS_MS);
       const draft = clockDraft(this.#time as WallMs);
       if (draft.timestamp < this.#state.end.timestamp) this.#append(draft);
-    } else if (what === 15) this.#checkStarts(prng.between(this.#cleaned, committed));
+    } else if (what === 15) this.#checkStarts(committed);
     else if (what === 16) this.#askForTooMany();
     else if (what === 17) this.#stream(prng.between(6, 12));
     if (what < 16 ? prng.chance(2, 3) : what === 16) this.#look();
@@ -194,7 +193,6 @@ export class StateRun {
 
   #commit(index: number): void {
     const { topics } = this.#state;
-    let { trimCount } = topics;
     this.#state.commit(index as LogIndex, (head, before) => {
       const { tables } = this.#committed;
       const isNext = head === this.#log[tables.index] && before.index === tables.index;
@@ -206,10 +204,9 @@ export class StateRun {
         control?.kind === "trim" &&
         (!control.partition || tables.partitions.has(control.partition.id));
       const isLess = isTrim || tables.partitions.size < sizeBefore;
-      demandSame("a new trim", topics.trimCount > trimCount, isLess);
+      demandSame("a new trim", topics.lastTrimIndex === head.index, isLess);
       if (control?.kind === "topic")
         demandSame("changedIndex", topics.topicsChangedIndex, head.index);
-      ({ trimCount } = topics);
     });
   }
 
@@ -248,13 +245,12 @@ export class StateRun {
     for (const head of this.#log.slice(index)) state.append(head);
     this.#state = state;
     this.#committed = model;
-    this.#kept = this.#started = this.#cleaned = index;
+    this.#kept = this.#started = index;
   }
 
-  /** The cleaner may remove what was trimmed up to a checkpoint, and nothing later. */
+  /** The archive may remove what was trimmed up to a checkpoint, and nothing later. */
   #checkStarts(index: number): void {
-    this.#cleaned = index;
-    const startOf = this.#state.topics.startsAsOf(index as LogIndex);
+    const startOf = startsIn(this.#state.encodeCommitted());
     this.#commit(this.#log.length);
     for (const [id, { startOffset }] of this.#modelAt(index).tables.partitions)
       demandSame("an earlier start", startOf(id as PartitionId), startOffset);

@@ -27,7 +27,7 @@ export interface CorruptEntry {
   readonly segment: Segment;
   readonly position: Position;
   /**
-   * A peer's version of another length, which reads return until the segment is copied. The copy
+   * A peer's version of another length, which reads return until the segment is archived. That
    * waits for a checkpoint, and that waits until a user's state machine has read this entry.
    */
   substitute?: Entry;

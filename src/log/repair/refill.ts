@@ -191,7 +191,6 @@ export class Refill {
   *#removeRemains(through: LogPoint): Flow<void> {
     const { mutex } = this.#parts;
     yield* mutex.lock();
-    // The cleaner gives its copies of later segments such names, too.
     yield* remove((file) => (baseOfUnfinished(file) ?? Infinity) <= through.index);
     yield* removeSegments((base) => base <= through.index);
     mutex.unlock();

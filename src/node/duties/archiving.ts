@@ -88,7 +88,7 @@ export class Archiving implements Duty {
   /** Trims alone keep a log in proportion if it has nothing but records of the default topic. */
   get #isNeeded(): boolean {
     const { state, log } = this.#context.replica;
-    if (state.featureLevel < ARCHIVE_LEVEL) return false;
+    if (state.featureLevel < ARCHIVE_LEVEL) return state.topics.compacted.length > 0;
     if (state.topics.isUsed || log.origin.index < log.start.index) return true;
     const { start, sealedEnd } = log;
     return sealedEnd.index - start.index > 2 * Math.max(0, sealedEnd.endOffset - start.endOffset);
@@ -113,7 +113,11 @@ export class Archiving implements Duty {
       this.#mergedTo = null;
     }
     if (log.isMerging) return;
-    if (this.#phase === "resting") this.#adopt(now);
+    // Without an archive it reports that it has compacted nothing, so others keep their tombstones.
+    if (this.#context.replica.state.featureLevel < ARCHIVE_LEVEL) {
+      this.#compacting.begin(now, NO_INDEX);
+      this.#rest(now);
+    } else if (this.#phase === "resting") this.#adopt(now);
     else if (this.#phase === "merging") this.#finish(now);
     else if (this.#phase === "adopting") this.#choose(now);
     else if (!this.#compacting.isRead) this.#readKeys(now);

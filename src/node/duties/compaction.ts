@@ -1,5 +1,5 @@
 // Compacts topics: finds the latest record of each key by reading the partitions that have changed
-// enough, and lets the log remove the others (cleaning.ts). Each node does it for itself, so a
+// enough, and lets the log remove the others (archiving.ts). Each node does it for itself, so a
 // reader may get a replaced record from one node and not from another.
 //
 // A record without a value deletes its key. If such a record were removed while another node still

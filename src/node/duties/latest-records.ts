@@ -1,5 +1,5 @@
 // The latest record of each key in some partitions, up to one entry of the log. From this the log
-// knows which records are replaced, and removes them (src/log/retention/cleaner.ts).
+// knows which records are replaced, and removes them (src/log/archive/merger.ts).
 //
 // A tombstone deletes its key. Such a record is removed, too, once no node or reader
 // needs it (compaction.ts). The last record of a partition always stays, so that a reader finds
