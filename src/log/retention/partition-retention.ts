@@ -109,7 +109,8 @@ function* lastExpired(
     const index = Math.floor((last.index + high) / 2) as LogIndex;
     // A trim or the archive may take the segment meanwhile.
     if (index < segments.first.baseIndex) return extent.before.index;
-    const timestamp = yield* lookup.timestampOf(index);
+    // While a snapshot is installed, the log ends behind its segments.
+    const timestamp = index > segments.active.lastIndex ? now : yield* lookup.timestampOf(index);
     if (isYoung(timestamp)) high = index;
     else last = { ...last, index, timestamp };
   }
