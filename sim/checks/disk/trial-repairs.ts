@@ -5,7 +5,7 @@
 
 import { decodeControl } from "../../../src/base/control.ts";
 import { freeze } from "../../../src/base/encoding/bytes.ts";
-import { type Entry, FRAME_HEADER_BYTES, isEmptied } from "../../../src/base/entry.ts";
+import { type Entry, FRAME_HEADER_BYTES } from "../../../src/base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import {
