@@ -60,6 +60,8 @@ export const program = z.discriminatedUnion("kind", [
   }),
   /** Each time it fetches from all partitions. After healing it reads them to their ends. */
   z.strictObject({ kind: z.literal("kafka-reader"), ...common }),
+  /** Each time it creates a new topic through one broker, and asks another for its topics. */
+  z.strictObject({ kind: z.literal("kafka-admin"), ...common }),
   /** A classic group that runs from the start. Each time one member ends, and another process begins. */
   z.strictObject({
     kind: z.literal("kafka-group"),

@@ -103,7 +103,7 @@ async function createMissing(
   await Promise.all(
     missing.map((name) =>
       changeTopic(
-        { kind: "create", isCaseSensitive: true, name, partitions: 1, settings: TOPIC_SETTINGS },
+        { kind: "create", name, partitions: 1, settings: TOPIC_SETTINGS, isCaseSensitive: true },
         call,
       ),
     ),

@@ -34,6 +34,8 @@ export class Forwarding implements Duty {
   readonly #sent = new Map<string, { readonly requestId: RequestId; readonly due: Instant }>();
   /** On the leader. Their request ids are negative, unlike those of its own clients. */
   readonly #received = new Map<RequestId, { readonly from: MemberId; readonly id: string }>();
+  /** The latest changes from followers, so that a duplicated message has no effect. */
+  readonly #seen: string[] = [];
   #lastId = 0;
 
   constructor(context: NodeContext, links: Links, append: Append) {
@@ -70,6 +72,9 @@ export class Forwarding implements Duty {
     if (message.kind !== "forward-request") return;
     const { replica, clocks } = this.#context;
     if (!replica.state.membership.members.some(({ id }) => id === from)) return;
+    const key = `${from}/${message.id}`;
+    if (this.#seen.includes(key)) return;
+    if (this.#seen.push(key) > SENT_MAX) this.#seen.shift();
     const requestId = --this.#lastId as RequestId;
     this.#received.set(requestId, { from, id: message.id });
     const wall = clocks.own(now) ?? replica.state.end.timestamp;

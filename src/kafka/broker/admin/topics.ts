@@ -69,7 +69,7 @@ async function createTopics(
     const result = validateOnly
       ? OK
       : await changeTopic(
-          { kind: "create", isCaseSensitive: true, name, partitions, settings },
+          { kind: "create", name, partitions, settings, isCaseSensitive: true },
           call,
         );
     if (result !== OK) return result;
