@@ -49,6 +49,8 @@ const DRIFT_FACTOR = 1.2;
 const LATENESS_MICROS = 10_000;
 /** Much longer than a group gathers changes, or waits before it proposes again. */
 const IDLE_MICROS_MAX = 2_000_000;
+/** How long a follower may wait for the answer to a change that it passed to the leader. */
+const FORWARDED_MICROS_MAX = 10_000_000;
 /** A longer time between two turns of a leader is a pause of its process. */
 const TURN_GAP_MICROS_MAX = 100_000;
 
@@ -123,6 +125,8 @@ export class OpenRequests extends Checker {
   #whyDue({ request, idleMicros }: Open, waited: number, raft: RaftStatus | null): string | null {
     // A backup that was confirmed in the node's last moment still reads the disk.
     if (raft === null) return request.kind === "begin-backup" ? null : "does not serve";
+    const isForwarded = raft.role !== "leader" && raft.leader !== null && mayForward(request);
+    if (isForwarded && waited <= FORWARDED_MICROS_MAX) return null;
     if (raft.role !== "leader" && needsLeader(request)) return `is ${raft.role}`;
     if (idleMicros > IDLE_MICROS_MAX && needsOnlyCommit(request))
       return `leads, and has had nothing to wait for during ${Math.round(idleMicros / 1000)} ms`;
@@ -168,6 +172,10 @@ function needsLeader(request: Request): boolean {
   return request.kind === "append" || request.kind === "group-member";
 }
 
+function mayForward(request: Request): boolean {
+  return request.kind === "append" && request.mayForward === true;
+}
+
 function needsOnlyCommit(request: Request): boolean {
   if (request.kind === "group-member") return request.request.kind === "leave";
   return request.kind === "append";
@@ -193,12 +201,12 @@ function timeLimitOf(request: Request, electionTimeoutMaxMs: number): number | n
   }
 }
 
-/** These wait for new records, for members of a group, or for a node that may never come. */
+/** These wait for new records, for members of a group, or for a node or message that may never come. */
 function mayOutlastRecovery(request: Request): boolean {
   if (request.kind === "fetch") return request.wait;
   if (request.kind === "fetch-partitions") return request.parts.every(({ wait }) => wait);
   if (request.kind === "group-member") return request.request.kind !== "leave";
-  return request.kind === "change-membership";
+  return request.kind === "change-membership" || mayForward(request);
 }
 
 function describe(request: Request): string {

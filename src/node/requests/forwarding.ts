@@ -36,6 +36,8 @@ export class Forwarding implements Duty {
   readonly #received = new Map<RequestId, { readonly from: MemberId; readonly id: string }>();
   /** The latest changes from followers, so that a duplicated message has no effect. */
   readonly #seen: string[] = [];
+  /** The leader that has the changes in `#sent`. */
+  #leader: MemberId | null = null;
   #lastId = 0;
 
   constructor(context: NodeContext, links: Links, append: Append) {
@@ -62,6 +64,7 @@ export class Forwarding implements Duty {
     // Request ids begin again after a restart.
     const id = `${start}/${requestId}`;
     if (!this.#send(leader, { kind: "forward-request", id, change: control.change })) return false;
+    this.advance();
     this.#sent.set(id, { requestId, due: after(now, TIMEOUT) });
     duties.wake();
     return true;
@@ -91,6 +94,13 @@ export class Forwarding implements Duty {
     }
     this.#received.delete(answer.requestId);
     this.#send(origin.from, { kind: "forward-reply", id: origin.id, answer });
+  }
+
+  /** A deposed leader may never answer. */
+  advance(): void {
+    const leader = this.#context.replica.raft?.leader ?? null;
+    if (leader !== this.#leader) this.alarm(NEVER);
+    this.#leader = leader;
   }
 
   alarm(now: Instant): void {
