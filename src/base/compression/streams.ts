@@ -73,6 +73,10 @@ export class Output {
   /** Repeats the bytes from `distance` before the end. They may overlap the new ones. */
   copy(distance: number, length: number): void {
     check(distance > 0 && distance <= this.length - this.windowStart);
+    if (distance === 1 && length > LOOP_BYTES_MAX) {
+      this.fill(this.bytes[this.length - 1] as number, length);
+      return;
+    }
     let to = this.#extend(length);
     let from = to - distance;
     const { bytes, length: end } = this;
