@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
 import type { Entry, PartitionSpan } from "../../src/base/entry.ts";
 import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../src/base/kafka-batch.ts";
-import type { Call } from "../../src/kafka/broker/handler.ts";
+import type { Call, Handler } from "../../src/kafka/broker/handler.ts";
 import { FETCH_HANDLERS } from "../../src/kafka/broker/records/fetch.ts";
 import type { Fetch } from "../../src/kafka/protocol/record-apis.ts";
 import type { ResponseOf } from "../../src/kafka/protocol/schema.ts";
@@ -40,7 +40,7 @@ test.each([
   const partitions = [{ partition: 0, currentLeaderEpoch: -1, fetchOffset, partitionMaxBytes: 1 }];
   const request = { maxBytes: 1, minBytes: 0, topics: [{ topic: "keys", partitions }] };
   const call = { service, caller: new Caller("root"), packing: GZIP_PACKING } as Call;
-  const { responses } = (await FETCH_HANDLERS[0]?.handle(request as never, call)) as ResponseOf<
+  const { responses } = (await (FETCH_HANDLERS[0] as Handler).handle(request as never, call)) as ResponseOf<
     typeof Fetch
   >;
   const batch = Buffer.concat(responses?.[0]?.partitions?.[0]?.records as Uint8Array[]);
