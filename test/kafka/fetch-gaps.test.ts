@@ -40,9 +40,10 @@ test.each([
   const partitions = [{ partition: 0, currentLeaderEpoch: -1, fetchOffset, partitionMaxBytes: 1 }];
   const request = { maxBytes: 1, minBytes: 0, topics: [{ topic: "keys", partitions }] };
   const call = { service, caller: new Caller("root"), packing: GZIP_PACKING } as Call;
-  const { responses } = (await (FETCH_HANDLERS[0] as Handler).handle(request as never, call)) as ResponseOf<
-    typeof Fetch
-  >;
+  const { responses } = (await (FETCH_HANDLERS[0] as Handler).handle(
+    request as never,
+    call,
+  )) as ResponseOf<typeof Fetch>;
   const batch = Buffer.concat(responses?.[0]?.partitions?.[0]?.records as Uint8Array[]);
   expect({
     offset: batch.readUInt32BE(4),

@@ -33,6 +33,8 @@ class LibraryAnswers implements Observer {
   duplicates = 0;
   readonly faults: string[] = [];
   compactedReads = 0;
+  /** Answers with records of several partitions. */
+  joinedReads = 0;
   readonly readFrom: string[] = [];
 
   answered({ name }: Computer, answer: Answer): void {
@@ -46,6 +48,7 @@ class LibraryAnswers implements Observer {
     const results =
       answer.kind === "fetched-partitions" ? answer.parts.map(({ result }) => result) : [answer];
     const entries = results.flatMap((result) => ("entries" in result ? result.entries : []));
+    if (results.filter((result) => "entries" in result).length > 1) this.joinedReads++;
     if (entries.length > 0) this.readFrom.push(name);
     if (entries.some(({ isCompacted }) => isCompacted)) this.compactedReads++;
   }
@@ -630,6 +633,10 @@ const OCCURRED: Readonly<
   "consumer-reads-from-a-removed-node": ({ library }) => {
     expect(library.readFrom.some((name) => name !== "n0")).toBe(true);
     expect(library.readFrom.at(-1)).toBe("n0");
+  },
+  "many-partitions-lose-leaders": ({ library }) => {
+    expect(library.joinedReads).toBeGreaterThan(0);
+    expect(library.duplicates).toBeGreaterThan(1);
   },
   "corrupt-entry-is-replaced": (_, { marks }) => {
     expect(marks["corrupt-truncated"]).toBe(1);
