@@ -61,6 +61,7 @@ function worthMerging(
     const isNeeded = usage.isDue || isSparse(usage);
     liveBytes += usage.liveBytes;
     if (waiting.includes(usage) || (count > 1 && (usage.isApart || liveBytes > bytesMax))) break;
+    if (usage.isExpiring && !isNeeded) break;
     if (!isNeeded) passenger = Math.max(passenger, usage.liveBytes);
     if (!usage.isDue) gain += usage.file.bytes - 2 * usage.liveBytes;
     // Joining at least doubles a file, so no record is copied more than a few times.

@@ -4,11 +4,11 @@
 // restart never asks for a record that is gone.
 
 import { assert } from "../../base/assert.ts";
-import { bodyOf, type Entry, type EntryHead, spanOf } from "../../base/entry.ts";
+import { bodyOf, type Entry, type EntryHead } from "../../base/entry.ts";
 import { type LogIndex, NO_INDEX, type Offset, type PartitionId } from "../../base/ids.ts";
 import type { Checkpoints } from "../checkpoints.ts";
 import { type DiskSpace, isFull } from "../disk-space.ts";
-import { DiskError, type Flow, type FlowRunner, perform } from "../flow.ts";
+import { DiskError, type Flow, type FlowRunner } from "../flow.ts";
 import { checkpointFile } from "../format/file-names.ts";
 import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../format/frame.ts";
 import type { LogEvent } from "../protocol.ts";
@@ -18,6 +18,7 @@ import { bytesOf } from "./archive.ts";
 import { ifReadable, Unreadable } from "./file-reader.ts";
 import type { ArchiveFile } from "./manifest.ts";
 import { planMerges, type Usage } from "./merge-plan.ts";
+import { readRows } from "./reads.ts";
 import { type FileWriter, isLive, removeFiles } from "./runs.ts";
 import {
   type CompactionMark,
@@ -26,7 +27,7 @@ import {
   withMarks,
   withRemovals,
 } from "./summary.ts";
-import { CLOCKS } from "./table.ts";
+import { CLOCKS, type Extent } from "./table.ts";
 
 export interface MergerParts extends AdoptionParts {
   readonly runner: FlowRunner;
@@ -161,11 +162,11 @@ export class Merger {
   *#measure(file: ArchiveFile, startOf: StartOf, request?: Request): Flow<Measure> {
     const { reader } = this.#parts.archive;
     const found = { liveBytes: 0, hasDead: false, isExpiring: true, hasReplaced: false };
-    let otherBytes = 0;
+    const controls: Extent[] = [];
     for (const extent of yield* reader.extents(file)) {
       const { id, offset, endOffset, bytes } = extent;
       if (id >= CLOCKS) {
-        otherBytes += bytes;
+        controls.push(extent);
         continue;
       }
       const start = startOf(id) ?? endOffset;
@@ -182,23 +183,32 @@ export class Merger {
     found.isExpiring &&= found.liveBytes > 0;
     // A damaged file cannot be copied, and is not worth a repair once its records are gone.
     const isDamaged = reader.damage.some((damage) => damage.file.id === file.id);
-    if (found.liveBytes > 0 || !isDamaged) {
-      const isMuch = request !== undefined && !isDamaged && otherBytes > file.bytes / 8;
-      found.liveBytes += isMuch
-        ? yield* this.#liveControlBytes(file, startOf, request)
-        : otherBytes;
+    const hasRecords = found.liveBytes > 0;
+    for (const extent of isDamaged ? [] : controls) {
+      const isLittle = hasRecords && extent.bytes < file.bytes / 8;
+      found.liveBytes += isLittle
+        ? extent.bytes
+        : yield* this.#neededBytes(file, extent, startOf, request);
     }
     return found;
   }
 
-  /** The table does not say which control entries are still needed. */
-  *#liveControlBytes(file: ArchiveFile, startOf: StartOf, request: Request): Flow<number> {
+  /** The table does not say which control entries are still needed, so they are read. */
+  *#neededBytes(
+    file: ArchiveFile,
+    extent: Extent,
+    startOf: StartOf,
+    request?: Request,
+  ): Flow<number> {
+    const { archive, options } = this.#parts;
+    const limits = { lastIndex: file.last.index, bytesMax: archive.runBytes };
     let bytes = 0;
-    const isWanted = (head: EntryHead) => spanOf(head) === null && isNeeded(head, startOf, request);
-    yield* this.#readAll(file, isWanted, (entries) => {
-      for (const { frame } of entries) bytes += frame.length;
-      return perform();
-    });
+    for (let nth = 0; nth < extent.rows; ) {
+      const entries = yield* readRows(archive, { file, extent, nth }, limits, options.sizes ?? {});
+      for (const entry of entries)
+        if (isNeeded(entry, startOf, request)) bytes += entry.frame.length;
+      nth += entries.length;
+    }
     return bytes;
   }
 
@@ -311,11 +321,11 @@ export class Merger {
 /** The changes of a deleted topic stay this long, for a restore to a time before the deletion. */
 const DELETED_TOPIC_MS = 7 * 24 * 3_600_000;
 
-function isNeeded(head: EntryHead, startOf: StartOf, { time }: Request): boolean {
-  if (head.control?.kind !== "topic") return isLive(head, startOf);
+function isNeeded(head: EntryHead, startOf: StartOf, request?: Request): boolean {
+  if (head.control?.kind !== "topic" || request === undefined) return isLive(head, startOf);
   return (
     startOf.topics?.has(head.control.change.name) !== false ||
-    time - head.timestamp < DELETED_TOPIC_MS
+    request.time - head.timestamp < DELETED_TOPIC_MS
   );
 }
 

@@ -145,7 +145,7 @@ export class FileWriter {
     const position = this.#writtenBytes as Position;
     const bytes = new Uint8Array(this.#waitingBytes + FRAME_ALIGNMENT);
     let at = 0;
-    for (const entry of this.#waiting.sort((a, b) => partitionOf(a) - partitionOf(b))) {
+    for (const entry of this.#waiting.sort((a, b) => (listedAs(a) ?? 0) - (listedAs(b) ?? 0))) {
       bytes.set(entry.frame, at);
       this.#table.add(entry, position + at, bytes, at);
       at += paddedLength(entry.frame.length);

@@ -1,0 +1,146 @@
+// What the archive costs and how soon it frees space, on a node with the simulator's clock and disk.
+
+import { expect, test } from "vitest";
+import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
+import type { SimDisk } from "../../sim/world/sim-disk.ts";
+import { controlDraft } from "../../src/base/control.ts";
+import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
+import type { Draft } from "../../src/base/entry.ts";
+import { ARCHIVE_LEVEL } from "../../src/base/features.ts";
+import { millis, type WallMs } from "../../src/base/ids.ts";
+import { draftOf } from "../../src/base/record-batch.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../src/base/topics.ts";
+import type { NodeOptions } from "../../src/node/protocol.ts";
+import { runAlone } from "./lone-node.ts";
+
+const ROUND_MS = 500;
+const SEGMENT_BYTES = 16_384;
+
+function start(topics: Record<string, Partial<TopicSettings>>, more: Partial<NodeOptions> = {}) {
+  const disks: SimDisk[] = [];
+  const node = runAlone({
+    options: {
+      featureLevelMax: ARCHIVE_LEVEL,
+      segmentBytesMax: SEGMENT_BYTES,
+      indexEntriesMax: 64,
+      reserveEntriesBytes: 8192,
+      cleanAfter: millis(ROUND_MS),
+      ...more,
+    },
+    wrap: (disk) => {
+      disks.push(disk as SimDisk);
+      return disk;
+    },
+  });
+  const disk = disks[0] as SimDisk;
+  const time = () => Math.floor(WALL_AT_START_MS + node.timeline.now / 1000) as WallMs;
+  const append = (draft: Draft, place = {}) => {
+    expect(node.ask({ kind: "append", draft, expectedEndOffset: null, ...place }).kind).toBe(
+      "appended",
+    );
+  };
+  for (const [name, own] of Object.entries(topics)) {
+    const change = {
+      kind: "create",
+      name,
+      partitions: 1,
+      settings: { ...TOPIC_SETTINGS, ...own },
+    } as const;
+    append(controlDraft({ kind: "topic", change }, time()));
+  }
+  const files = () =>
+    [...disk.readImage()]
+      .filter(([name]) => name !== "reserve")
+      .map(([, bytes]) => Buffer.from(bytes));
+  return {
+    ...node,
+    disk,
+    files,
+    bytes: () => files().reduce((sum, { length }) => sum + length, 0),
+    /** How many records of a topic are anywhere on the disk. */
+    stored: (name: string) =>
+      Buffer.concat(files()).toString("latin1").split(`<${name}>`).length - 1,
+    rounds: (count: number) => node.wait(count * ROUND_MS),
+    remove: (name: string) =>
+      append(controlDraft({ kind: "topic", change: { kind: "delete", name } }, time())),
+    put(name: string, count = 1) {
+      const value = encodeUtf8(`<${name}>`.padEnd(900));
+      for (let n = 0; n < count; n++)
+        append(draftOf([{ value }], time()), { topic: { name, partition: 0 } });
+    },
+  };
+}
+
+test.each([15, 150])(
+  "files follow the live records, with %i expired ones between them",
+  (count) => {
+    const node = start({ quiet: {}, busy: { retentionMs: 2000 } });
+    for (let n = 0; n < 12; n++) {
+      node.put("quiet");
+      node.put("busy", count);
+      node.rounds(2);
+    }
+    node.rounds(30);
+    expect(node.stored("quiet")).toBe(12);
+    expect(node.bytes()).toBeLessThan(2 * 12_000 + 2 * SEGMENT_BYTES);
+    expect(node.files().length).toBeLessThan(20);
+    const { archive, freedBytes } = node.host.log();
+    expect(archive.copiedBytes).toBeLessThan(freedBytes);
+  },
+);
+
+test("records that expire with their neighbours are not copied", () => {
+  const node = start({ quiet: {}, busy: { retentionMs: 8000 } });
+  node.put("quiet");
+  let filesMax = 0;
+  for (let n = 0; n < 60; n++) {
+    node.put("busy", 7);
+    node.rounds(1);
+    filesMax = Math.max(filesMax, node.host.log().archive.files);
+  }
+  node.rounds(40);
+  expect(filesMax).toBeGreaterThan(4);
+  expect(node.stored("busy")).toBe(0);
+  expect(node.host.log().archive.copiedBytes).toBeLessThan(SEGMENT_BYTES / 2);
+});
+
+test("a deleted topic leaves a dense file by its deadline, which a restart does not extend", () => {
+  const node = start({ kept: {}, secret: {} });
+  node.put("kept", 12);
+  node.put("secret");
+  node.remove("secret");
+  node.rounds(1000);
+  expect(node.stored("secret")).toBe(1);
+  node.restart();
+  node.rounds(460);
+  expect([node.stored("kept"), node.stored("secret")]).toEqual([12, 0]);
+});
+
+test("size limits count archived records", () => {
+  const node = start({ limited: { retentionBytes: 40_000 } }, { retentionBytes: 200_000 });
+  for (const name of ["limited", "default"]) {
+    for (let n = 0; n < 30; n++) {
+      node.put(name, 10);
+      node.rounds(1);
+    }
+  }
+  node.rounds(20);
+  expect(node.stored("limited")).toBeGreaterThanOrEqual(39);
+  expect(node.stored("limited")).toBeLessThan(70);
+  expect(node.host.log().storeBytes).toBeGreaterThan(120_000);
+  expect(node.host.log().storeBytes).toBeLessThan(200_000 + 4 * SEGMENT_BYTES);
+});
+
+test("deleting a topic frees a full disk, although every file has a record that stays", () => {
+  const node = start({ quiet: {}, busy: {} });
+  for (let n = 0; n < 10; n++) {
+    node.put("quiet");
+    node.put("busy", 13);
+  }
+  node.rounds(5);
+  node.disk.fill(0, 1);
+  node.remove("busy");
+  node.rounds(60);
+  expect([node.stored("quiet"), node.stored("busy")]).toEqual([10, 0]);
+  node.put("quiet", 20);
+});
