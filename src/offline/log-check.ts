@@ -304,7 +304,8 @@ function describeCorrupt({ index, kind, offset, count }: EntryHead): string {
 
 /** Every start writes these files. */
 function isRoutine(file: string): boolean {
-  const isOfEach = file === HARD_STATE_FILE || file.startsWith(MANIFEST_FILE);
+  const isOfEach =
+    [HARD_STATE_FILE, ...ARCHIVE_MANIFESTS].includes(file) || file.startsWith(MANIFEST_FILE);
   const isCache = file.startsWith(CATALOGUE_FILE) || baseOfTopics(file) !== null;
   return isOfEach || isCache || baseOfSeal(file) !== null;
 }

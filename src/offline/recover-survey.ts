@@ -119,9 +119,8 @@ async function surveyAs(
     const found = { directory, identity, member, term: hardState.term, end, membership };
     const { corruptEntries } = log;
     const { missing, base } = opened;
-    const hasArchive = (await readdir(directory)).some((file) =>
-      ARCHIVE_MANIFESTS.includes(file as never),
-    );
+    const names = await readdir(directory);
+    const hasArchive = ARCHIVE_MANIFESTS.some((name) => names.includes(name));
     let hasGaps = false;
     for await (const { lost } of hasArchive
       ? framesOf(log, { after: log.summary.origin.index, last: base.index })

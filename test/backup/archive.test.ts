@@ -3,6 +3,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
+import type { SimDisk } from "../../sim/world/sim-disk.ts";
 import { encodeObject } from "../../src/backup/bucket-manifest.ts";
 import { loadBackup } from "../../src/backup/load-backup.ts";
 import type { Founding } from "../../src/base/founding.ts";
@@ -12,7 +13,9 @@ import { type RestoreFlags, restore, verifyBackup } from "../../src/cli/storage/
 import { checkLog } from "../../src/offline/log-check.ts";
 import { withLogFiles } from "../../src/offline/log-files.ts";
 import { NOTHING_KNOWN } from "../../src/service/backup-files.ts";
+import type { StateMachine } from "../../src/state/state-machine.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
+import { runAlone } from "../node/lone-node.ts";
 import { ArchivedNode, addressOf, clientOf, recordsOf } from "./archived-node.ts";
 import { BUCKET, serveS3 } from "./s3-server.ts";
 
@@ -71,6 +74,27 @@ describe("a backup", () => {
     await node.backUp();
     expect(node.sent[0]).toBeLessThan(7000);
     expect((await restored()).records["orders"]).toEqual([...FIRST.orders, ...MANY, "c=3"]);
+  });
+
+  test("is continued by a member with an older checkpoint", async () => {
+    const records = [...MANY.slice(0, 10), `z=${"z".repeat(2850)}`];
+    // Equal nodes with equal requests have equal logs.
+    const [ahead, behind] = [300, 0].map((waitMs) => {
+      const member = new ArchivedNode(home, node.store);
+      member.create("orders");
+      member.put("orders", ...records.slice(0, -1));
+      member.churn();
+      member.put("orders", ...records.slice(-1));
+      member.trim("orders", 1);
+      member.node.wait(waitMs);
+      return member;
+    }) as [ArchivedNode, ArchivedNode];
+    const first = (await ahead.backUp(undefined, 0)).backup;
+    behind.put("default", "d=1");
+    const second = (await behind.backUp(undefined, 0)).backup;
+    expect(second.files[1]?.end.index).toBeLessThan(first.files[1]?.end.index ?? 0);
+    expect(second.files[3]?.object).toBe(first.files[3]?.object);
+    expect((await restored()).records).toEqual({ orders: records.slice(1), default: ["d=1"] });
   });
 
   test("begins anew when most of the last one is trimmed", async () => {
@@ -245,6 +269,39 @@ describe("a restore to an archived time", () => {
     node.put("orders", "c=3", "d=4");
     const { until } = await later(() => node.trim("orders", before));
     expect(await restored({ until, allowMissing: true })).toMatchObject(expected);
+  });
+
+  test("lets a state machine replay the records, unless they are trimmed", async () => {
+    let applied = 0;
+    const machine: StateMachine = {
+      apply: () => void applied++,
+      snapshot: () => Uint8Array.of(applied),
+      restore: ([count = 0]) => {
+        applied = count;
+      },
+    };
+    node = new ArchivedNode(home, node.store, { machine });
+    node.put("default", "a=1", "b=2");
+    const { until } = await later(() => node.put("default", "c=3"));
+    const { into, identity } = await restore(BUCKET, newPath(), { until });
+    const image = new Map(
+      readdirSync(into)
+        .filter((name) => !name.startsWith("."))
+        .map((name) => [name, new Uint8Array(readFileSync(path.join(into, name)))]),
+    );
+    applied = 0;
+    runAlone({
+      machine,
+      options: { clusterId: identity.clusterId, featureLevelMax: 2 },
+      wrap: (disk) => {
+        (disk as SimDisk).replace(image);
+        return disk;
+      },
+    });
+    expect(applied).toBe(2);
+    node.trim("default", 1);
+    const trimmed = await later(() => node.put("default", "d=4"));
+    await expect(restored({ until: trimmed.until })).rejects.toMatchObject({ exitCode: 64 });
   });
 
   test("lets no consumer skip a record", async () => {

@@ -28,22 +28,25 @@ import { type CairnClient, connect } from "../../src/client/client.ts";
 import type { KnownBackup } from "../../src/service/backup-files.ts";
 import { BackupRequests } from "../../src/service/backup-requests.ts";
 import { killNode, startNode } from "../../src/testing/test-node.ts";
-import { runAlone } from "../node/lone-node.ts";
+import { type LoneNode, runAlone } from "../node/lone-node.ts";
 import { MemoryStore } from "./memory-store.ts";
 
 const FILE_BYTES = 3000;
 
 export class ArchivedNode {
-  readonly store = new MemoryStore();
-  readonly bucket = new BackupBucket(this.store, null);
+  readonly store: MemoryStore;
+  readonly bucket: BackupBucket;
   readonly node: ReturnType<typeof runAlone>;
   /** The bytes that the node sent for the last backup, one number for each stream. */
   sent: number[] = [];
   #disk!: SimDisk;
 
-  constructor(address: string) {
+  constructor(address: string, store = new MemoryStore(), more: LoneNode = {}) {
+    this.store = store;
+    this.bucket = new BackupBucket(store, null);
     const sizes = { segmentBytesMax: 4096, logSizes: { compactRecordsMin: 1, readBytesMax: 1024 } };
     this.node = runAlone({
+      ...more,
       options: {
         ...sizes,
         address,
@@ -119,8 +122,9 @@ export class ArchivedNode {
   }
 
   /** `atFile` is called after each file that the node sends. If it throws, the backup continues. */
-  backUp(atFile: (name: string) => void = () => undefined) {
-    this.store.nowMs = Date.parse(this.time());
+  backUp(atFile: (name: string) => void = () => undefined, waitMs = 2000) {
+    this.node.wait(waitMs);
+    this.store.nowMs = this.#now;
     this.sent = [];
     return takeBackup({
       bucket: this.bucket,
