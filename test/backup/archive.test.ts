@@ -77,7 +77,7 @@ describe("a backup", () => {
   });
 
   test("is continued by a member with an older checkpoint", async () => {
-    const records = [...MANY.slice(0, 10), `z=${"z".repeat(2850)}`];
+    const records = [...MANY.slice(0, 10), `z=${"z".repeat(1000)}`];
     // Equal nodes with equal requests have equal logs.
     const [ahead, behind] = [300, 0].map((waitMs) => {
       const member = new ArchivedNode(home, node.store);

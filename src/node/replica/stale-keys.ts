@@ -55,6 +55,9 @@ export class StaleKeys implements Duty {
 
   onControlEntry({ kind }: EntryHead): void {
     if (kind !== "membership") return;
+    // A restored or recovered node begins a cluster, and has nobody to catch up with.
+    if (this.#isListed && this.#replica.state.committedMembership.members.length === 1)
+      this.#wasMember = false;
     if (this.#isListed && !this.#isMember && this.#wasMember) this.#returned(new Map());
     this.#isMember = this.#isListed;
     this.#wasMember ||= this.#isMember;
