@@ -121,8 +121,8 @@ export class ConsumerGroup {
         if (!context.isClosing) await this.#work(environment, planned, isFirst ? line : null);
         isFirst = false;
         if (loop.signal.aborted && ends !== "abort") break;
-        if (watchesLost && batch.lost.aborted) continue;
-        this.#finish(environment, member, batch);
+        if (watchesLost && batch.lost.aborted) this.#checkLoss(environment, member, batch);
+        else this.#finish(environment, member, batch);
       }
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
@@ -162,6 +162,12 @@ export class ConsumerGroup {
       report(environment, "group-overlaps", first, "it had lost the partition before");
     if (former?.lost?.aborted !== false || former.member === member) return;
     report(environment, "group-overlaps", first, `${former.member.name} still holds the partition`);
+  }
+
+  #checkLoss(environment: Environment, member: Member, { partition }: GroupBatch): void {
+    if (environment.stage.now >= member.safeUntil) return;
+    const first = `${member.name} has lost ${this.#topic}/${partition} in the middle of a batch`;
+    report(environment, "group-repeats", first, "no session has timed out");
   }
 
   #checkBatch(environment: Environment, { partition, records }: GroupBatch): void {
