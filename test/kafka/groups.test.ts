@@ -4,6 +4,7 @@
 import { expect, test } from "vitest";
 import { decodeTopicLists, encodeTopicLists } from "../../src/base/consumer-protocol.ts";
 import { decodeGroupChange, encodeGroupChange, type GroupChange } from "../../src/base/groups.ts";
+import type { Instant, WallMs } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { Call } from "../../src/kafka/broker/handler.ts";
 import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
@@ -51,6 +52,7 @@ async function start(level?: number) {
       service,
       caller: new Caller(subject),
       clientHost: "127.0.0.1",
+      clock: { now: () => 0 as Instant, wall: () => 0 as WallMs },
       random: () => prng.uint32(),
     };
     const reply = await run(
