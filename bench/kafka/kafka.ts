@@ -140,6 +140,8 @@ async function measure(brokers: Brokers, ask: Ask, size: Size): Promise<Readings
   const memory = brokers.addresses.map((address) => anonymousMegabytes(brokers.pidOf(address)));
   readings.add("memory of the largest node afterwards", Math.max(...memory), "MB");
   await ask("delete", "plain-1000");
+  // Kafka deletes in the background, which must not delay its failover.
+  await sleep(5 * ms);
 
   const [leader = ""] = await ask("create", "failover-1", 1);
   const [[, , longestMs]] = await Promise.all([

@@ -8,6 +8,7 @@ import { CONVERSATIONS } from "./conversations.ts";
 import { differences, Transcript } from "./transcript.ts";
 
 const PRODUCED = "responses.sequences.partitionResponses.0";
+const HAS_START = ["responses.wrong.partitionResponses.0.logStartOffset: -1, 0"];
 
 /** By request: "field: Kafka's value, Cairn's value". docs/kafka.md has a row for each. */
 const DOCUMENTED: Record<string, readonly string[]> = {
@@ -19,6 +20,10 @@ const DOCUMENTED: Record<string, readonly string[]> = {
   ],
   // A negative offset deletes the committed one.
   "OffsetFetch: all of alone": ["groups.alone.topics.wrong.partitions.0.errorCode: 0, undefined"],
+  "Produce: cut off": HAS_START,
+  "Produce: magic 1": HAS_START,
+  "Produce: no bytes": HAS_START,
+  "Produce: two batches": HAS_START,
   "Produce: no gzip": ["responses.wrong.partitionResponses.0.errorCode: -1, 87"],
   "Produce: an unknown producer, not from 0": [`${PRODUCED}.errorCode: 0, 45`],
   "Produce: the first again": [`${PRODUCED}.errorCode: 45, 0`],
