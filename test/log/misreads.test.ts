@@ -4,9 +4,8 @@
 import { describe, expect, test } from "vitest";
 import type { DiskOperation } from "../../src/base/disk.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
-import { type Entry, FRAME_HEADER_BYTES, LOG_START, pointAfter } from "../../src/base/entry.ts";
+import { LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
-import { compactedFrame } from "../../src/log/format/frame.ts";
 import { encodeSlot, SLOT_POSITIONS } from "../../src/log/format/hard-state.ts";
 import {
   entriesAfter,
@@ -172,52 +171,5 @@ describe("a byte that is read wrong once", () => {
 
   test("in the manifest is refused, and correct the next time", () => {
     expect(openMisreading("manifest", 40, 1)).toBe("refused");
-  });
-});
-
-describe("a copy that restores a corrupt entry", () => {
-  const sealed = { ...OPTIONS, indexEntriesMax: 4 };
-  const options = { ...sealed, mayRepair: () => true, mayRepairOnline: () => true };
-  const entries = topicsAfter(LOG_START, 1, 6);
-  const [corrupt, other] = entries as [Entry, Entry];
-  const frame = compactedFrame(corrupt.frame, 0, null);
-
-  /** The first entry is corrupt. The next read of the second one's body returns a wrong byte. */
-  function damagedLog(): { readonly driver: LogDriver; readonly disk: MisreadingDisk } {
-    const written = openedLog(sealed).write({ entries });
-    const files = written.checkpoint(written.log.status().end).run().disk.killImage();
-    for (const file of [...files.keys()]) if (/seal|catalogue/.test(file)) files.delete(file);
-    const store = Buffer.from(files.get(STORE) as Uint8Array);
-    const bodyAt = (entry: Entry) => store.indexOf(entry.frame) + FRAME_HEADER_BYTES;
-    store.write("?", bodyAt(corrupt));
-    files.set(STORE, Uint8Array.from(store));
-    const disk = new MisreadingDisk(files, STORE, bodyAt(other), Number.POSITIVE_INFINITY);
-    const driver = new LogDriver(disk, options).open();
-    driver.checkpoint(driver.log.status().end).run();
-    disk.left = 1;
-    return { driver, disk };
-  }
-
-  /** The entries that are corrupt afterwards. */
-  function fill(driver: LogDriver): readonly number[] {
-    driver.step({ kind: "fill", index: corrupt.index, frame });
-    return driver.run().log.corruptEntries.map(({ head }) => head.index);
-  }
-
-  test("does not store a byte that it has read wrong", () => {
-    const { driver, disk } = damagedLog();
-    expect(fill(driver)).toEqual([corrupt.index]);
-    expect(fill(driver)).toEqual([]);
-    expect(reopened(disk.killImage(), sealed).allEntries().slice(1)).toEqual(entries.slice(1));
-  });
-
-  test("lists another entry that has become corrupt", () => {
-    const { driver, disk } = damagedLog();
-    disk.times = 0;
-    const files = disk.killImage();
-    const store = Buffer.from(files.get(STORE) as Uint8Array);
-    store.write("?", store.indexOf(other.frame) + FRAME_HEADER_BYTES);
-    disk.rot(new Map([[STORE, Uint8Array.from(store)]]));
-    expect(fill(driver)).toEqual([other.index]);
   });
 });

@@ -33,7 +33,7 @@ function memberOf({
   const membership = membershipOf(ids.map((id) => ({ id, address: "" })));
   const topics = {
     keptFrom,
-    lastKeptFrom: keptFrom,
+    keptFromAt: () => keptFrom,
     infos: () => [{ partitions: [{ id: 1 }] }],
     needsEntriesUpTo: () => true,
     committedRecords: () => ({ endOffset: 9 }),
@@ -45,7 +45,7 @@ function memberOf({
   const here = {
     ...log,
     self,
-    log: { start, lacksStart: false },
+    log: { origin: start, lacksStart: false },
     trims: { announced },
     raft,
     state,

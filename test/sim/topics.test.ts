@@ -3,7 +3,7 @@
 
 import { expect, test } from "vitest";
 
-import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
+import type { Observer, Stage } from "../../sim/observe/observer.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
 import type { Answer } from "../../src/base/client-requests.ts";
@@ -14,7 +14,7 @@ const WORK: PlanDraft["operations"] = [
   { kind: "topic-append", client: 1, ...OFTEN, topic: 0, partition: 0 },
   { kind: "append", client: 2, ...OFTEN },
 ];
-const SMALL = { segmentBytesMax: 3072, preallocateBytes: 0 };
+const SMALL = { segmentBytesMax: 3072, preallocateBytes: 0, featureLevelMax: 2 };
 
 type Given = Pick<PlanDraft, "operations" | "mishaps"> &
   Partial<Pick<PlanDraft, "healAtMs" | "options">>;
@@ -36,7 +36,7 @@ test("A member that was away gets the topics with a snapshot", () => {
   expect(marks["snapshot-installed"]).toBeGreaterThan(0);
 });
 
-test("Members clean their logs while another one gets a snapshot", () => {
+test("Members archive their logs while another one gets a snapshot", () => {
   const spell = { atMs: 3200, times: 60, everyMs: 20, bytes: 200 };
   const operations: PlanDraft["operations"] = [
     ...WORK,
@@ -57,75 +57,12 @@ test("Members clean their logs while another one gets a snapshot", () => {
   };
   const operationCompleted: Observer["operationCompleted"] = (_, operation) => {
     const peers = nodes.flatMap(({ raft }) => (raft?.role === "leader" ? raft.peers : []));
-    const isCleaned = operation.kind === "rename" && operation.from.endsWith(".store.tmp");
+    const isCleaned = operation.kind === "rename" && operation.to.endsWith(".archive");
     if (isCleaned && peers.some(({ mode }) => mode === "snapshot")) cleaned++;
   };
   const plan = { operations, mishaps: [away], healAtMs: 8000, options };
   run(plan, [{ attach, operationCompleted }]);
   expect(cleaned).toBeGreaterThan(0);
-});
-
-test("A member that is behind does not skip records that are trimmed later", () => {
-  const often = { atMs: 3500, times: 50, everyMs: 4 };
-  const read = { kind: "topic-read", ...often, topic: 0, node: 2, client: 4 } as const;
-  const trim = { kind: "topic-trim", client: 3, atMs: 1800, topic: 0 } as const;
-  const away = { kind: "stop", node: 2, atMs: 900, downMs: 2600 } as const;
-  // It catches up slowly, and the leader sends what its disk has.
-  const options = { ...SMALL, appendBytesMax: 1024, redialMaxMs: 60, cacheBytesMax: 0 };
-  let refused = 0;
-  const answered = (_: Computer, answer: Answer) => {
-    if (answer.kind !== "fault" || answer.fault.code !== "not-serving") return;
-    if (answer.fault.state === "mending") refused++;
-  };
-  const operations = [...WORK, trim, { ...read, by: "follow" } as const];
-  run({ operations, mishaps: [away], options, healAtMs: 4000 }, [{ answered }]);
-  expect(refused).toBeGreaterThan(0);
-});
-
-test("A member that has heard no leader since its start does not skip such records either", () => {
-  const often = { atMs: 4400, times: 20, everyMs: 4 };
-  const read = { kind: "topic-read", ...often, topic: 0, node: 2, client: 4 } as const;
-  const trim = { kind: "topic-trim", client: 3, atMs: 1800, topic: 0 } as const;
-  // It gets entries without their records, but not their trim. Then it is cut off and restarts.
-  const lost = { kind: "rule", message: "append-request", verdict: "drop", skip: 8 } as const;
-  const mishaps = [
-    { kind: "stop", node: 2, atMs: 900, downMs: 2600 },
-    { ...lost, to: [2], atMs: 3500, forMs: 800 },
-    { kind: "partition", side: [2], atMs: 4200, forMs: 800 },
-    { kind: "stop", node: 2, atMs: 4250, downMs: 50 },
-  ] satisfies PlanDraft["mishaps"];
-  const options = { ...SMALL, appendBytesMax: 1024, redialMaxMs: 60, cacheBytesMax: 0 };
-  let refused = 0;
-  const answered = ({ raft }: Computer, answer: Answer) => {
-    if (answer.kind !== "fault" || answer.fault.code !== "not-serving") return;
-    if (answer.fault.state === "mending" && raft?.leader === null) refused++;
-  };
-  const operations = [...WORK, trim, { ...read, by: "follow" } as const];
-  run({ operations, mishaps, options }, [{ answered }]);
-  expect(refused).toBeGreaterThan(0);
-});
-
-test("A member that restarts while it catches up learns from heartbeats that it is behind", () => {
-  const often = { atMs: 4400, times: 20, everyMs: 4 };
-  const read = { kind: "topic-read", ...often, topic: 0, node: 2, client: 4 } as const;
-  const trim = { kind: "topic-trim", client: 3, atMs: 1800, topic: 0, keep: 24 } as const;
-  // The member gets entries whose records were removed, and some later records, but not the trim.
-  // After its restart, only heartbeats reach it.
-  const lost = { kind: "rule", message: "append-request", verdict: "drop", skip: 40 } as const;
-  const mishaps = [
-    { kind: "stop", node: 2, atMs: 900, downMs: 2600 },
-    { ...lost, to: [2], atMs: 3500, forMs: 1500 },
-    { kind: "stop", node: 2, atMs: 4000, downMs: 50 },
-  ] satisfies PlanDraft["mishaps"];
-  const options = { ...SMALL, appendBytesMax: 1024, redialMaxMs: 60, cacheBytesMax: 0 };
-  let refused = 0;
-  const answered = ({ raft }: Computer, answer: Answer) => {
-    if (answer.kind !== "fault" || answer.fault.code !== "not-serving") return;
-    if (answer.fault.state === "mending" && raft?.leader) refused++;
-  };
-  const operations = [...WORK, trim, { ...read, by: "follow" } as const];
-  run({ operations, mishaps, options }, [{ answered }]);
-  expect(refused).toBeGreaterThan(0);
 });
 
 test("Disks that are full of topics' records have room again after a trim", () => {

@@ -175,7 +175,7 @@ export class DiskWatch {
         break;
       case "rename": {
         const moved = this.#files.get(operation.from);
-        // The cleaner replaces a store by a copy without the records that nobody can get.
+        // A refill replaces a store, and an adoption takes one away.
         this.#tellReplaced(operation.to);
         if (isArchiveFile(operation.to)) this.#tellReplaced(operation.from);
         const replaced = this.#files.get(operation.to);

@@ -5,7 +5,7 @@ import type { Answer } from "../../../src/base/client-requests.ts";
 import { type DiskOperation, type DiskResult, isReadOnly } from "../../../src/base/disk.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
-import { RESERVE_FILE, TEMPORARY_SUFFIX } from "../../../src/log/format/file-names.ts";
+import { RESERVE_FILE } from "../../../src/log/format/file-names.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
@@ -87,10 +87,6 @@ export class PoisonedNodes extends Checker {
   ): boolean {
     // A node that needs space removes the reserve without checking that it exists.
     if (code === "ENOENT" && fileOf(operation) === RESERVE_FILE) return true;
-    // The cleaner removes what an earlier copy of a segment may have left, without checking that it
-    // exists.
-    const isCopy = fileOf(operation).endsWith(`.store${TEMPORARY_SUFFIX}`);
-    if (code === "ENOENT" && operation.kind === "unlink" && isCopy) return true;
     if (code === "ENOENT") return this.#uncreatedOf(node)?.files.has(fileOf(operation)) === true;
     if (code !== "ENOSPC" || !NEED_ROOM.has(operation.kind)) return false;
     if (operation.kind === "create") this.#noteUncreated(node, operation.file);
