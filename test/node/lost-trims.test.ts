@@ -34,7 +34,7 @@ function memberOf({
   const topics = {
     keptFrom,
     keptFromAt: () => keptFrom,
-    infos: () => [{ partitions: [{ id: 1 }] }],
+    all: [{ partitions: [1] }],
     needsEntriesUpTo: () => true,
     committedRecords: () => ({ endOffset: 9 }),
   };
