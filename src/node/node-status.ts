@@ -56,7 +56,15 @@ export function nodeStatus(parts: StatusParts, now: Instant): NodeStatus {
 function diskStatus({ replica, digests, lifecycle, duties }: StatusParts): DiskStatus {
   const { room, segments, storeBytes, isReserved, scrub } = replica.log.status();
   const damage = lifecycle.damage ?? duties.trouble;
-  return { room, segments, storeBytes, isReserved, scrub, digests, damage };
+  return {
+    room: duties.lacksRoom ? "full" : room,
+    segments,
+    storeBytes,
+    isReserved,
+    scrub,
+    digests,
+    damage,
+  };
 }
 
 /** The answer of a node that does not lead: the leader, as far as this node knows. */

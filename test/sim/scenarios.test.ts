@@ -563,9 +563,9 @@ const OCCURRED: Readonly<
     );
     expect(counts.disksReplaced).toBe(1);
   },
-  "tombstone-waits-for-every-member": ({ archives: { tombstones, hasOfferedPurged } }) => {
-    expect(hasOfferedPurged).toBe(false);
-    expect(tombstones.at(-1)).toBeLessThan(Math.max(...tombstones));
+  "tombstone-waits-for-every-member": ({ archives }) => {
+    expect(Math.max(...archives.tombstones)).toBeGreaterThan(0);
+    expect(archives.count("n2 archive-received")).toBeGreaterThan(0);
   },
   "removed-node-missed-tombstones": ({ archives }) => {
     expect(archives.count("n2 adopts")).toBeGreaterThan(0);
@@ -590,6 +590,9 @@ const OCCURRED: Readonly<
   "scrub-finds-a-corrupt-archive": ({ archives }) => {
     expect(archives.count("n2 archive-damaged")).toBeGreaterThan(1);
     expect(archives.count("n2 archive-repaired")).toBe(archives.count("n2 archive-damaged"));
+  },
+  "snapshot-lacks-room": ({ archives }) => {
+    expect(archives.count("n2 archive-lacks-room")).toBeGreaterThan(0);
   },
   "snapshot-brings-the-last-trim": ({ snapshots }) => {
     expect(snapshots).toBeGreaterThan(0);

@@ -20,6 +20,8 @@ export interface Duty {
   readonly awaitsEntries?: boolean;
   /** What the node's status should tell an operator; null when all is well. */
   readonly trouble?: string | null;
+  /** Whether it cannot go on until the disk has more room, although the log may have enough. */
+  readonly lacksRoom?: boolean;
 
   /** The log is open, and the node begins to serve. */
   start?(now: Instant): void;
@@ -70,6 +72,10 @@ export class Duties {
   /** That of the first duty that has any. */
   get trouble(): string | null {
     return this.#duties.find(({ trouble }) => trouble != null)?.trouble ?? null;
+  }
+
+  get lacksRoom(): boolean {
+    return this.#duties.some(({ lacksRoom }) => lacksRoom === true);
   }
 
   start(now: Instant, duties: readonly Duty[]): void {

@@ -40,6 +40,8 @@ export class Downloads implements Duty {
   /** Counts failed repairs, so that every member is asked for every gap. */
   #turn = 0;
   #hasGaps = false;
+  /** A download has failed for lack of room, and its frames are still needed. */
+  lacksRoom = false;
 
   constructor(context: NodeContext, links: Links, send: SendTransfer) {
     this.#context = context;
@@ -92,7 +94,7 @@ export class Downloads implements Duty {
     ended: DownloadEnded,
   ): void {
     const { replica } = this.#context;
-    if (replica.log.room === "full" || this.#last?.lackedRoom === true) {
+    if (replica.log.room === "full" || this.lacksRoom) {
       replica.stepLog(now, { kind: "free", at: at.index, startOf: startsIn(state) });
     }
     const cluster = (replica.founding ?? this.#links.foundingOf(from))?.id ?? "";
@@ -107,13 +109,17 @@ export class Downloads implements Duty {
       this.#running = null;
       const { outcome, bytes, options, lackedRoom } = download;
       const facts = { peer: nameOf(options.from), to: options.range.last, bytes };
+      const wasLacking = this.lacksRoom;
+      this.lacksRoom = outcome !== "done" && (wasLacking || lackedRoom);
       if (outcome === "done") this.#context.output.notice("info", "archive-received", facts);
-      else if (lackedRoom) this.#context.output.notice("warn", "archive-lacks-room", facts);
+      else if (lackedRoom && !wasLacking)
+        this.#context.output.notice("warn", "archive-lacks-room", facts);
       ended(now, outcome === "done");
     }
     const { log, state } = this.#context.replica;
     const gaps = state.latestFeatureLevel < ARCHIVE_LEVEL ? [] : log.archiveGaps;
     this.#report(gaps.filter((gap) => !this.#isStartOfLog(gap)));
+    if (gaps.length === 0 && log.incomingIndex === NO_INDEX) this.lacksRoom = false;
     if (gaps.length === 0) this.#repairAt = NEVER;
     else if (this.#repairAt === NEVER) this.#repairAt = now;
     if (this.#running === null && now >= this.#repairAt) this.#repair(now, gaps);
