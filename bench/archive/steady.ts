@@ -2,7 +2,7 @@
 // everything, a compacted one, and a group that commits. Only the light topic should cost more over time.
 
 import { randomBytes } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import type { CairnClient } from "../../src/client/client.ts";
 import { type Bed, residentMiB } from "../cluster-bed.ts";
 import { checked } from "../cluster-run.ts";
@@ -21,7 +21,8 @@ const MEASURES = [
 
 interface Sample extends Record<(typeof MEASURES)[number][0], number> {
   readonly minute: number;
-  /** Bytes that merges have written since the last sample. */
+  /** How much all files have grown since the last sample, and those that merges write. */
+  readonly written: number;
   readonly merged: number;
   /** The latencies of appends since then. */
   readonly ms: readonly number[];
@@ -34,24 +35,23 @@ export function measureSteadyLoad(sizes: ArchiveSizes): Promise<Row[]> {
     const samples: Sample[] = [];
     const sample = samplerOf(bed, name);
     const timer = setInterval(() => samples.push({ ...sample(), ms: ms.splice(0) }), SAMPLE_MS);
-    const before = writtenBytes(bed.cairn.pidOf(name));
     const appended = await load(client, sizes, ms).finally(() => clearInterval(timer));
-    const written = writtenBytes(bed.cairn.pidOf(name)) - before;
     const panels = MEASURES.map(([what, unit]) => ({
       title: `The leader's ${what}${what === unit ? "" : `, ${unit}`}`,
       points: samples.map((one) => [one.minute, one[what]] as const),
     }));
     writeFileSync(sizes.plot, plot(panels, sizes.minutes));
     process.stderr.write(`the plot is in ${sizes.plot}\n`);
-    return rowsOf(samples, appended, written);
+    return rowsOf(samples, appended);
   });
 }
 
-function rowsOf(samples: readonly Sample[], appended: number, written: number): Row[] {
+function rowsOf(samples: readonly Sample[], appended: number): Row[] {
   const third = (nth: number) =>
     samples.slice((nth * samples.length) / 3, ((nth + 1) * samples.length) / 3);
   const p99 = (isMerging: boolean) =>
     p99Of(samples.filter(({ merged }) => merged > 0 === isMerging).flatMap(({ ms }) => ms));
+  const written = samples.reduce((sum, one) => sum + one.written, 0);
   const merged = samples.reduce((sum, one) => sum + one.merged, 0);
   return [
     ...MEASURES.map(([what, unit]) => {
@@ -65,7 +65,12 @@ function rowsOf(samples: readonly Sample[], appended: number, written: number): 
         peak(1),
       );
     }),
-    row("topics", "steady load: written for each byte appended", written / appended, "B"),
+    row(
+      "topics",
+      "steady load: file bytes written for each byte appended",
+      written / appended,
+      "B",
+    ),
     row("topics", "steady load: of that, by merges", merged / appended, "B"),
     row(
       "topics",
@@ -124,28 +129,22 @@ function samplerOf({ folder, cairn }: Bed, member: string): () => Omit<Sample, "
   const sizes = new Map<string, number>();
   return () => {
     const files = filesIn(folder, member);
-    let merged = 0;
+    let [written, merged] = [0, 0];
     for (const { name, ino, birthtimeMs, size } of files) {
       const id = `${ino} ${birthtimeMs}`;
-      if (name.endsWith(".archive")) merged += Math.max(0, size - (sizes.get(id) ?? 0));
+      const grown = Math.max(0, size - (sizes.get(id) ?? 0));
+      written += grown;
+      if (name.endsWith(".archive")) merged += grown;
       sizes.set(id, size);
     }
     const minute = (performance.now() - begun) / 60_000;
     return {
       minute,
+      written,
       merged,
       disk: mibOf(files),
       files: files.length,
       memory: residentMiB(cairn.pidOf(member)),
     };
   };
-}
-
-/** What the kernel has written for a process, in whole pages; NaN if it does not say. */
-function writtenBytes(pid: number): number {
-  try {
-    return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, "utf8"))?.[1]);
-  } catch {
-    return Number.NaN;
-  }
 }
