@@ -173,7 +173,7 @@ const VERSION = 1;
 const KINDS = ["generation", "commit", "delete", "delete-offsets"] as const;
 const LAYOUTS = ["assigned", "classic", "detailed", "former"] as const;
 /** Added to the count of offsets that have leader epochs. */
-const WITH_EPOCHS = 2 ** 24;
+const WITH_EPOCHS = 1 << 24;
 
 export function encodeGroupChange(change: GroupChange): FrozenBytes {
   assert(faultOfGroupName(change.group) === null, "a group has a name", change.group);

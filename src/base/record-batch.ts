@@ -27,7 +27,7 @@ export interface RecordExtras {
 }
 
 /** Kafka's format doubles the difference of two times, which must stay a safe integer. */
-export const CREATED_MS_MAX: number = 2 ** 52 - 1;
+export const CREATED_MS_MAX: number = 0xf_ffff_ffff_ffff;
 
 /** Whether the record deletes its key in a compacted topic. */
 export function isTombstone({ value, isNull }: RecordView): boolean {
@@ -79,7 +79,7 @@ export interface ProducerStamp {
 }
 
 /** Producers from this id on are Kafka's, and follow its rules. Cairn's clients draw lower ids. */
-export const KAFKA_PRODUCER_MIN: number = 2 ** 48;
+export const KAFKA_PRODUCER_MIN: number = 0x1_0000_0000_0000;
 
 const NO_PRODUCER: ProducerStamp = { producerId: 0, epoch: 0, sequence: 0 };
 

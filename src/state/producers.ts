@@ -32,7 +32,7 @@ export const PRODUCER_IDLE_MS = 3_600_000;
 /** The same for one of Kafka's, which stops retrying earlier and can continue after its removal. */
 export const KAFKA_PRODUCER_IDLE_MS = 300_000;
 /** The sequences of Kafka's producers wrap to 0 here. */
-const KAFKA_SEQUENCES = 2 ** 31;
+const KAFKA_SEQUENCES = 0x8000_0000;
 /** How many producers partition 0 remembers. All members must have the same limit. */
 export const PRODUCERS_MAX = 10_000;
 /** The same for all other partitions together. */

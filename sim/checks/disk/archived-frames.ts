@@ -2,8 +2,15 @@
 // the tables, so a bug in them is not repeated here.
 
 import { viewOf } from "../../../src/base/encoding/bytes.ts";
+import type { EntryHead } from "../../../src/base/entry.ts";
 import { decodeFrame, FRAME_LIMITS, FRAME_VERSION } from "../../../src/log/format/frame.ts";
-import type { Framed } from "./watched-file.ts";
+
+/** The place of an entry in its file. */
+export interface Framed {
+  readonly head: EntryHead;
+  readonly position: number;
+  readonly end: number;
+}
 
 export function isArchiveFile(file: string): boolean {
   return file.endsWith(".archive");

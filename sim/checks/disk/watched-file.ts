@@ -2,17 +2,12 @@
 
 import { freeze } from "../../../src/base/encoding/bytes.ts";
 import { allocateInSlab } from "../../../src/base/encoding/slab.ts";
-import type { EntryHead, LogPoint } from "../../../src/base/entry.ts";
+import type { LogPoint } from "../../../src/base/entry.ts";
 import { type Checkpoint, decodeCheckpoint } from "../../../src/log/format/checkpoint.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../src/log/format/segment-header.ts";
-import { framesIn } from "./archived-frames.ts";
+import { type Framed, framesIn } from "./archived-frames.ts";
 
-/** The place of an entry in its file. */
-export interface Framed {
-  readonly head: EntryHead;
-  readonly position: number;
-  readonly end: number;
-}
+export type { Framed };
 
 export class WatchedFile {
   bytes: Uint8Array = new Uint8Array(0);

@@ -2,7 +2,7 @@
 // credential, and so fails at the same step as a wrong password.
 
 import { createHash, createHmac, randomBytes, timingSafeEqual } from "node:crypto";
-import type { Passwords, SaslExchange, SaslStep } from "../../ports/passwords.ts";
+import type { Passwords, SaslExchange, SaslStep } from "../../kafka/broker/passwords.ts";
 import {
   type Credential,
   deriveCredential,

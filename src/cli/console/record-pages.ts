@@ -45,7 +45,7 @@ function rowOf(record: TopicRecord): RecordRow {
     offset,
     timestampMs,
     key: key === undefined ? null : shown(key),
-    value: shown(record.value),
+    value: record.isNull === true ? null : shown(record.value),
     headers: headers.map(({ name, value }) => ({ name, value: shown(value) })),
   };
 }

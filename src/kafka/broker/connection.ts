@@ -3,7 +3,6 @@
 
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { type Instant, millis } from "../../base/ids.ts";
-import type { Passwords } from "../../ports/passwords.ts";
 import { Caller } from "../../service/caller.ts";
 import { ApiVersions } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";
@@ -12,6 +11,7 @@ import { MalformedMessage, Reader, Writer } from "../protocol/wire.ts";
 import type { Budget } from "./budget.ts";
 import { Frames } from "./frames.ts";
 import { type BrokerContext, Disconnect, type Handler } from "./handler.ts";
+import type { Passwords } from "./passwords.ts";
 import { Session, versionsOf } from "./session.ts";
 
 /** Requests up to this size need no budget. It is also the limit before authentication. */

@@ -1,11 +1,11 @@
 // Who a connection's client is, and the APIs that it may call before that is known: ApiVersions and
 // SASL. A client is known by its certificate or by a password.
 
-import type { Login, Passwords, SaslExchange } from "../../ports/passwords.ts";
 import { ApiVersions, SaslAuthenticate, SaslHandshake } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";
 import type { Api, ResponseOf } from "../protocol/schema.ts";
 import { type Handler, serve } from "./handler.ts";
+import type { Login, Passwords, SaslExchange } from "./passwords.ts";
 
 const SOFTWARE_NAME = /^[a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?$/;
 

@@ -22,7 +22,7 @@ export const BLOCK_SLOTS = 100;
 export const BLOCK_BYTES = CRC_BYTES + BLOCK_SLOTS * SLOT_BYTES;
 
 /** Entries without records are listed under ids that no partition has. Reads by time need these. */
-export const CLOCKS = (2 ** 32) as PartitionId;
+export const CLOCKS = 0x1_0000_0000 as PartitionId;
 /** Changes of topics, fences and trims, which a restore to an earlier time needs. */
 export const CHANGES = (CLOCKS + 1) as PartitionId;
 

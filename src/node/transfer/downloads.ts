@@ -177,7 +177,7 @@ export class Downloads implements Duty {
   #begin(now: Instant, what: Omit<DownloadOptions, "id" | "timeout">, ended: DownloadEnded): void {
     this.stop();
     const { options, replica } = this.#context;
-    const own = { id: this.#prng.between(1, 2 ** 31), timeout: options.electionTimeoutMin };
+    const own = { id: this.#prng.between(1, 0x8000_0000), timeout: options.electionTimeoutMin };
     this.#last = new Download(now, { ...what, ...own }, replica, this.#send);
     this.#running = { download: this.#last, ended };
   }

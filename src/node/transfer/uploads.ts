@@ -107,7 +107,7 @@ export class Uploads implements Duty {
     const lease = source && this.#pins.lease(now, () => this.#refuse(upload));
     if (source === null || lease === null) return undefined;
     known?.lease.release();
-    const ids = { download, upload: this.#prng.between(1, 2 ** 31) };
+    const ids = { download, upload: this.#prng.between(1, 0x8000_0000) };
     const idle = { sent: last, last, inFlight: [], window: 0, isReading: false, expiresAt: now };
     const upload: Upload = { ...source, ...idle, to, ids, lease };
     this.#uploads.set(to, upload);
