@@ -220,6 +220,7 @@ function onNodes(plan: Plan, kept: readonly number[]): Row {
     outside: plan.outside.flatMap((row) => moved(row, placeOf)),
     wallAheadMs: of(plan.wallAheadMs),
     driftPpm: of(plan.driftPpm),
+    ...(plan.upgradeAtMs === undefined ? {} : { upgradeAtMs: of(plan.upgradeAtMs) }),
   };
 }
 
@@ -289,6 +290,8 @@ export function withLessSettling(plan: Plan): Row[] {
   if (recoversIdle !== undefined) waits.unshift(probedAtOnce);
   const { hasTrials, ...withoutTrials } = plan;
   if (hasTrials !== undefined) waits.unshift(withoutTrials);
+  const { upgradeAtMs, ...upgraded } = plan;
+  if (upgradeAtMs !== undefined) waits.unshift(upgraded);
   const { hasMachine, ...withoutMachine } = plan;
   if (hasMachine !== undefined) waits.unshift(withoutMachine);
   const { groupsEmptyFirst, ...joiningAtOnce } = plan;
