@@ -57,7 +57,7 @@ test("a cluster with many topics comes back from its scheduled backups", async (
     await client.createTopic("t7");
   });
   await run(`produce --topic t7 ${at}`, "one\ntwo\n");
-  await run(`groups reset billing --topic t7 --to 1 --yes ${at}`);
+  await run(`groups reset billing --topic t7 --to 1 --create --yes ${at}`);
   // The topic `default` is as old as its cluster, so it differs.
   const described = () =>
     withClient(target, {}, async (client) => [

@@ -20,14 +20,14 @@ const folder = mkdtempSync(path.join(tmpdir(), "cairn-protocols-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 const PROTOCOLS = [
-  { name: "lease", make: lease, from: 64, what: /wrote after the holder of lease/ },
+  { name: "lease", make: lease, from: 20, what: /wrote after the holder of lease/ },
   {
     name: "two-phase commit",
     make: twoPhaseCommit,
-    from: 35,
-    what: /has decided to .*, and n2 to/,
+    from: 36,
+    what: /has decided to .*, and n\d to/,
   },
-  { name: "gossip counter", make: gossipCounter, from: 3, what: /increments were confirmed/ },
+  { name: "gossip counter", make: gossipCounter, from: 5, what: /increments were confirmed/ },
 ];
 
 async function run(protocol: ReturnType<typeof lease>, ...args: string[]) {

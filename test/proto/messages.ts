@@ -5,6 +5,7 @@ import type { Prng } from "../../src/base/prng.ts";
 import * as admin from "../../src/proto/cairn-admin.ts";
 import * as appends from "../../src/proto/cairn-append.ts";
 import * as cursors from "../../src/proto/cairn-cursors.ts";
+import { fetchRequest } from "../../src/proto/cairn-fetch.ts";
 import * as groups from "../../src/proto/cairn-groups.ts";
 import * as reads from "../../src/proto/cairn-read.ts";
 import * as topics from "../../src/proto/cairn-topics.ts";
@@ -57,6 +58,8 @@ export const DECODERS: Readonly<Record<string, (bytes: Uint8Array) => unknown>> 
   "log.v1.ConsumeRequest": book.decodeConsumeRequest,
   "cairn.v1.AppendRequest": appends.decodeAppendRequest,
   "cairn.v1.AppendResponse": appends.decodeAppendResponse,
+  "cairn.v1.AppendBatchesRequest": appends.appendBatchesRequest.decode,
+  "cairn.v1.FetchRequest": fetchRequest.decode,
   "cairn.v1.ReadRequest": reads.decodeReadRequest,
   "cairn.v1.ReadResponse": reads.decodeReadResponse,
   "cairn.v1.CommitCursorRequest": cursors.commitCursorRequest.decode,
