@@ -248,7 +248,8 @@ export class Log implements Machine<LogEvent, LogOutput> {
         if (this.#state === "open") this.#state = "closing";
         break;
       default:
-        if (this.#state === "open" && this.#opened !== null) passOn(this.#opened, event);
+        if (this.#state === "open" && this.#opened !== null)
+          passOn(this.#opened, event, this.#cuts);
     }
     this.#settle();
   }
@@ -935,13 +936,14 @@ function passOn(
         | "forget-received";
     }
   >,
+  cuts: PendingCuts,
 ): void {
   switch (event.kind) {
     case "refill":
       refill.supply(event.supply);
       break;
     case "retain":
-      reader.retain(event);
+      reader.retain(event, cuts.bound(writer.durable.index, writer.persistedId));
       break;
     case "roll":
       writer.roll();

@@ -58,7 +58,12 @@ export const DECODERS: Readonly<Record<string, (bytes: Uint8Array) => unknown>> 
   "log.v1.ConsumeRequest": book.decodeConsumeRequest,
   "cairn.v1.AppendRequest": appends.decodeAppendRequest,
   "cairn.v1.AppendResponse": appends.decodeAppendResponse,
-  "cairn.v1.AppendBatchesRequest": appends.appendBatchesRequest.decode,
+  "cairn.v1.AppendBatchesRequest": (bytes) => {
+    const request = appends.appendBatchesRequest.decode(bytes);
+    return "appends" in request
+      ? request.appends.map((each) => appends.decodeAppendRequest(each))
+      : request;
+  },
   "cairn.v1.FetchRequest": fetchRequest.decode,
   "cairn.v1.ReadRequest": reads.decodeReadRequest,
   "cairn.v1.ReadResponse": reads.decodeReadResponse,

@@ -97,7 +97,9 @@ test("topics have limits of their own, which the next leader applies, too", () =
   let starts: readonly number[] = [];
   const answered: Observer["answered"] = (_, answer) => {
     if (answer.kind !== "topics") return;
-    starts = answer.topics.map(({ partitions }) => partitions[0]?.startOffset ?? 0);
+    starts = answer.topics
+      .filter(({ name }) => name !== "default")
+      .map(({ partitions }) => partitions[0]?.startOffset ?? 0);
   };
   expect(runPlan(plan, [{ answered }]).violation).toBeNull();
   expect(Math.min(...starts)).toBeGreaterThan(20);

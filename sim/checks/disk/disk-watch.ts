@@ -247,6 +247,9 @@ export class DiskWatch {
         this.#write(file, 0, [bytes]);
       }
     }
+    // A listener may have asked for the hard state before its file was back.
+    this.#slotStates = [];
+    this.#slots = null;
     this.#tellDestroyed(stores);
     this.#watchCut();
     this.#certainIndex = NO_INDEX;

@@ -4,6 +4,8 @@
 import type { DiskOperation } from "../../../src/base/disk.ts";
 import type { EntryHead } from "../../../src/base/entry.ts";
 import { ARCHIVE_LEVEL } from "../../../src/base/features.ts";
+import { HARD_STATE_FILE } from "../../../src/log/format/file-names.ts";
+import { decodeHardState } from "../../../src/log/format/hard-state.ts";
 import { splitSections } from "../../../src/state/sections.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
@@ -48,6 +50,11 @@ export class FeatureLevels extends Checker {
     const { featureLevel = 0 } = this.#truth.diskOf(node.name).noted ?? {};
     // The disk of a node that is down is being read again, in any order.
     if (featureLevel >= level || node.raft === null) return;
+    // So is the disk of a node that has just joined one of several clusters.
+    const stored = decodeHardState(
+      node.disk.writtenImage().get(HARD_STATE_FILE) ?? new Uint8Array(),
+    );
+    if ("state" in stored && (stored.state.featureLevel ?? 0) >= level) return;
     const first = `${node.name} writes ${what}, which needs feature level ${level}`;
     this.fail("level-agreed", node, first, `its hard state has level ${featureLevel}`);
   }

@@ -32,18 +32,20 @@ interface SearchedLog {
   readonly lookup: Lookup;
   readonly archive: Archive;
   readonly end: LogPoint;
+  /** Later entries may leave their segment during the search, so it can miss their records. */
+  readonly durableIndex: LogIndex;
 }
 
 /** Goes from the newest segment to the oldest, as far as partitions have records. */
 export function* excessOf(
   wanted: readonly PartitionLimits[],
   now: WallMs,
-  { segments, topics, lookup, archive, end }: SearchedLog,
+  { segments, topics, lookup, archive, end, durableIndex }: SearchedLog,
 ): Flow<readonly PartitionExcess[]> {
   const list = segments.spanning(1 as LogIndex, segments.active.lastIndex);
   const extents = segments.extents(end);
   const found: PartitionExcess[] = [];
-  const next = (segments.active.lastIndex + 1) as LogIndex;
+  const next = (Math.min(segments.active.lastIndex, durableIndex) + 1) as LogIndex;
   const expired = new Map<number | null, number>([[null, 0]]);
   for (const { ageMsMax } of wanted) {
     if (ageMsMax === null || expired.has(ageMsMax)) continue;
