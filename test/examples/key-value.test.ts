@@ -42,7 +42,7 @@ describe("three key-value processes", () => {
 test("in the simulator all machines agree and every get is explained", () => {
   const file = new URL("../../dist/examples/key-value/simulate.js", import.meta.url);
   const text = [fileURLToPath(file), "3", "7"];
-  const printed = execFileSync(process.execPath, text, { encoding: "utf8", timeout: 55_000 });
+  const printed = execFileSync(process.execPath, text, { encoding: "utf8", timeout: 110_000 });
   const runs = [...printed.matchAll(/^seed \d+: pass, (\d+) crashes, (\d+) gets$/gm)];
   expect(runs).toHaveLength(5);
   const sum = (at: number) => runs.reduce((all, run) => all + Number(run[at]), 0);

@@ -28,9 +28,11 @@ function leaderWith(full: Fault | null, startOffset = 0) {
       membership: { voters: ["a", "b", "c"] },
       end: { timestamp: 0, index: 20 },
       committed: { index: 0 },
-      startOffsetAt: () => startOffset,
       admit: () => ({ kind: "new" }),
-      topics: { lastPartition: () => found },
+      topics: {
+        lastPartition: ({ name }: { name: string }) =>
+          name === "default" ? { ...found, id: 0, startOffset } : found,
+      },
     },
     settleEvents: () => {},
     read: log.read,

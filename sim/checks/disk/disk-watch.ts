@@ -248,7 +248,6 @@ export class DiskWatch {
       }
     }
     // A listener may have asked for the hard state before its file was back.
-    this.#slotStates = [];
     this.#slots = null;
     this.#tellDestroyed(stores);
     this.#watchCut();

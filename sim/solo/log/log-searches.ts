@@ -113,5 +113,7 @@ function dueStart(entries: Entries, { ends, now }: Search, limits: PartitionLimi
     if (young === undefined || young.index > newest) return true;
     return bytesMax !== null && bytesOf(own.filter(({ index }) => index > last)) >= bytesMax;
   });
-  return endOf(own, id, Math.max(end ?? 0, (young?.index ?? 1) - 1));
+  // Entries can leave the active segment during the search. The next search finds them.
+  const expired = Math.min((young?.index ?? 1) - 1, ends.at(-2) ?? 0);
+  return endOf(own, id, Math.max(end ?? 0, expired));
 }
