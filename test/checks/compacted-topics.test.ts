@@ -26,7 +26,10 @@ test("key-stays-deleted and compaction-keeps can fail", () => {
   const all = keyed([1, 7], [1], [2, 7], [3, 7]);
   const faultOf = (endOffset: number, ...offsets: number[]) => {
     let now = 0 as Instant;
-    const checker = new CompactedTopics({ lastIndex: 3 } as CommittedLog, () => now);
+    const checker = new CompactedTopics(
+      { lastIndex: 3, heads: [] } as unknown as CommittedLog,
+      () => now,
+    );
     for (const { draft } of all) {
       checker.asked({ kind: "append", topic: {}, draft } as unknown as ClientRequest);
     }

@@ -8,7 +8,8 @@ import { mustFail } from "./finished-run.ts";
 
 mustFail((truth) => new Progress(truth), {
   divergence: (r) => r.commit({}),
-  "records-held": (r) => r.set(r.leader.host, { log: () => ({ startOffset: 1 }) }),
+  "records-held": (r) =>
+    r.set(r.leader.host, { log: () => ({ startIndex: r.truth.committed.lastIndex }) }),
   "work-ends": (r) => r.set(r.leader.host, { status: () => ({ disk: { damage: "recovering" } }) }),
   "scrub-goes-on": (r) => r.event("recovered"),
   "log-time-right": (r) => r.set(r.stage, { now: -1e12 }),
@@ -28,6 +29,8 @@ mustFail((truth) => new BoundedDisk(truth), {
   "space-freed": (r) =>
     r
       .set(r.stage, { nodes: [r.leader] })
+      .set(r.truth.diskOf(r.leader.name), { noted: { featureLevel: 2 } })
+      .set(r.stage.plan.options, { segmentBytesMax: 1 })
       .control("topic", { change: { kind: "delete", name: r.topic } })
       .event("nodeStarted"),
   "no-leftovers": (r) => r.set(r.leader.disk, { files: ["catalogue.tmp"] }),
