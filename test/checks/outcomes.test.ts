@@ -26,13 +26,15 @@ mustFail((truth) => new BoundedDisk(truth), {
       change: { kind: "configure", name: r.topic, settings: { retentionBytes: 1 } },
     }),
   // A restart does not excuse this one.
-  "space-freed": (r) =>
-    r
+  "space-freed": (r) => {
+    Object.defineProperty(r.truth.diskOf(r.leader.name), "noted", { value: { featureLevel: 2 } });
+    return r
       .set(r.stage, { nodes: [r.leader] })
-      .set(r.truth.diskOf(r.leader.name), { noted: { featureLevel: 2 } })
+
       .set(r.stage.plan.options, { segmentBytesMax: 1 })
       .control("topic", { change: { kind: "delete", name: r.topic } })
-      .event("nodeStarted"),
+      .event("nodeStarted");
+  },
   "no-leftovers": (r) => r.set(r.leader.disk, { files: ["catalogue.tmp"] }),
 });
 
