@@ -22,7 +22,7 @@ export async function runConsole(flags: OutputFlags & { readonly port?: string }
   const output = new Output();
   await output.line(flags.json === true ? JSON.stringify({ url }) : url);
   await output.flush();
-  printNote("Whoever opens this address acts with your certificate. Ctrl-C stops the console.");
+  printNote("Anyone with this address acts with your certificate. Ctrl-C stops the console.");
   await stopped;
   close();
 }
