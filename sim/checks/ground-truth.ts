@@ -4,12 +4,12 @@
 // that read it.
 
 import { assert } from "../../src/base/assert.ts";
-import type { ClientRequest } from "../../src/base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX, type NodeId, type Term } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { HARD_STATE_FILE } from "../../src/log/format/file-names.ts";
+import type { ClientRequest } from "../../src/ports/client-requests.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
 import type { Computer, Stage } from "../observe/observer.ts";

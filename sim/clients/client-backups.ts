@@ -1,11 +1,11 @@
 // Takes a backup as a simulated client: requests it part by part from one node, writes the same
 // files as the service, and reads them back as `cairn restore` does.
 
-import type { BackupBegun, BackupPart } from "../../src/base/client-requests.ts";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import type { EntryHead } from "../../src/base/entry.ts";
 import type { LogIndex, Micros, RequestId } from "../../src/base/ids.ts";
 import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
+import type { BackupBegun, BackupPart } from "../../src/ports/client-requests.ts";
 import {
   BackupDamage,
   type BackupOwner,

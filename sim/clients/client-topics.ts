@@ -2,14 +2,19 @@
 // they create, delete and trim what others write and read. Appends are in the history; all other
 // answers are checked when a node gives them (sim/checks/answers).
 
-import type { Answer, ClientRequest, TopicPlace } from "../../src/base/client-requests.ts";
 import { controlDraft } from "../../src/base/control.ts";
 import type { Entry } from "../../src/base/entry.ts";
 import type { Fault, FaultCode } from "../../src/base/faults.ts";
 import { KAFKA_LEVEL } from "../../src/base/features.ts";
 import type { Micros, Offset, WallMs } from "../../src/base/ids.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
-import { TOPIC_SETTINGS, type TopicChange, type TopicSettings } from "../../src/base/topics.ts";
+import {
+  TOPIC_SETTINGS,
+  type TopicChange,
+  type TopicPlace,
+  type TopicSettings,
+} from "../../src/base/topics.ts";
+import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { PlannedTopicTask } from "../plan/topic-operations.ts";
 import type { RequestMaker } from "./client-path.ts";

@@ -1,7 +1,6 @@
 // The history of a run: every call of every client, with its outcome. Checkers compare it with the
 // committed log.
 
-import type { CursorInfo, PartitionPlace } from "../../src/base/client-requests.ts";
 import type { EntryHead, LogPoint } from "../../src/base/entry.ts";
 import type { FaultCode } from "../../src/base/faults.ts";
 import {
@@ -13,8 +12,9 @@ import {
   type RequestId,
   type Term,
 } from "../../src/base/ids.ts";
-import type { ReadFrom, ReadRequest } from "../../src/base/rpc-messages.ts";
 import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
+import type { CursorInfo, PartitionPlace } from "../../src/ports/client-requests.ts";
+import type { ReadFrom, ReadRequest } from "../../src/proto/rpc-messages.ts";
 
 /** Identifies one record of the run. */
 export type RecordId = number;

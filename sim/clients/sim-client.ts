@@ -1,11 +1,11 @@
 // A simulated client. It follows the script in the plan, one call at a time, and records each call
 // in the history. Appends are here; reads, cursors, fences and streams have files of their own.
 
-import type { Answer } from "../../src/base/client-requests.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { Micros, Offset } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
+import type { Answer } from "../../src/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
 import { isTopicTask } from "../plan/topic-operations.ts";

@@ -1,8 +1,9 @@
 // Reads every partition of every topic on one node after healing, from its start to its end. The
 // answers are checked in sim/checks/answers; this class makes sure that they come.
 
-import type { Answer, TopicInfo, TopicPlace } from "../../src/base/client-requests.ts";
 import type { Offset } from "../../src/base/ids.ts";
+import type { TopicInfo, TopicPlace } from "../../src/base/topics.ts";
+import type { Answer } from "../../src/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import { type ClientTopics, endOf } from "./client-topics.ts";
 import type { ClientContext } from "./sim-caller.ts";

@@ -2,7 +2,6 @@
 // anew at each start. sim/cluster/faults.ts decides when a node dies.
 
 import { assert } from "../../src/base/assert.ts";
-import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import { nameOf as nameOfMember } from "../../src/base/cluster-members.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { Founding } from "../../src/base/founding.ts";
@@ -19,6 +18,7 @@ import type {
   NodeOptions,
   Stopped,
 } from "../../src/node/protocol.ts";
+import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import type { CrashPoint, CrashPoints } from "../../src/ports/crash-points.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import { SIM_PACKING } from "../clients/sim-packing.ts";

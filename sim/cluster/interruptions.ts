@@ -1,8 +1,8 @@
 // Strikes a node while a request of a chosen kind waits there. Most requests wait for milliseconds,
 // so faults at fixed times hardly ever meet the rare kinds.
 
-import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import type { RequestId } from "../../src/base/ids.ts";
+import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import type { Computer, Observer } from "../observe/observer.ts";
 import type { PlannedMishap } from "../plan/plan.ts";
 

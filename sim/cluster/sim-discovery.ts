@@ -2,7 +2,6 @@
 // src/service/gossip/membership-api.ts and src/service/gossip/discovery-loop.ts, but without promises.
 
 import { type Address, describeAddress } from "../../src/base/address.ts";
-import type { Answer, MembershipChange } from "../../src/base/client-requests.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import type { Instant, Micros, NodeId, RequestId } from "../../src/base/ids.ts";
 import { millis } from "../../src/base/ids.ts";
@@ -16,6 +15,7 @@ import {
   ownTags,
 } from "../../src/node/membership/discovery.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
+import type { Answer, MembershipChange } from "../../src/ports/client-requests.ts";
 import type { Telemetry } from "../../src/ports/telemetry.ts";
 import { GossipHost } from "../../src/service/gossip/gossip-host.ts";
 import {

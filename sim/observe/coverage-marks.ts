@@ -2,7 +2,6 @@
 // there finds no bugs there. Each has a name, its coverage mark. sim/checks/non-vacuity.ts says how
 // many runs must reach each.
 
-import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import { isJoint, isVoterIn, type Membership, nameOf } from "../../src/base/cluster-members.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
@@ -17,6 +16,7 @@ import {
 } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
+import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
 import type { Call, History, RecordId } from "../clients/history.ts";

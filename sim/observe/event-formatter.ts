@@ -1,11 +1,11 @@
 // Describes every event of a run in one line. Comparisons of runs and trace files use these lines;
 // sim/observe/trace.ts has a shorter form for people.
 
-import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import type { Instant, NodeId } from "../../src/base/ids.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
+import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import { describeMessage } from "../../src/raft/describe.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";

@@ -1,7 +1,6 @@
 // What a run shows to its checkers, and to observers that you pass to `runPlan`. Observers see
 // everything and change nothing: the digest of a run is the same with and without them.
 
-import type { Answer, ClientRequest, MembershipChange } from "../../src/base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import type { Instant, LogIndex, NodeId } from "../../src/base/ids.ts";
@@ -10,6 +9,7 @@ import type { GossipStatus } from "../../src/gossip/protocol.ts";
 import type { DiscoveryView } from "../../src/node/membership/discovery.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
+import type { Answer, ClientRequest, MembershipChange } from "../../src/ports/client-requests.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
 import type { Call, History } from "../clients/history.ts";

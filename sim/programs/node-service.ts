@@ -15,13 +15,13 @@ import {
   UnreadAnswers,
 } from "../../src/adapters/grpc/grpc-methods.ts";
 import { grpcStatusOf } from "../../src/adapters/grpc/grpc-status.ts";
-import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import { millis, type RequestId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { CLUSTER_METADATA } from "../../src/base/rpc-messages.ts";
 import { DEFAULT_TOPIC } from "../../src/base/topics.ts";
 import { Broker, type BrokerLimits } from "../../src/kafka/broker/broker.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
+import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
+import { CLUSTER_METADATA } from "../../src/proto/rpc-messages.ts";
 import { Caller } from "../../src/service/caller.ts";
 import { LogService } from "../../src/service/log-service.ts";
 import { SIM_PACKING } from "../clients/sim-packing.ts";

@@ -7,7 +7,6 @@
 
 import { setImmediate } from "node:timers/promises";
 import type { Client } from "@grpc/grpc-js";
-import type { Answer } from "../../src/base/client-requests.ts";
 import { type Instant, NEVER } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import {
@@ -17,6 +16,7 @@ import {
   connect,
 } from "../../src/client/client.ts";
 import { ProgramTime } from "../../src/client/client-time.ts";
+import type { Answer } from "../../src/ports/client-requests.ts";
 import type { ClientContext } from "../clients/sim-caller.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import { addressOf } from "../world/server.ts";

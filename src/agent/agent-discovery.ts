@@ -5,13 +5,13 @@ import path from "node:path";
 
 import { GossipKeyring } from "../adapters/gossip/gossip-keyring.ts";
 import { SharedInterval } from "../adapters/shared-interval.ts";
-import type { MembershipChange, NodeStatus } from "../base/client-requests.ts";
 import type { Fault } from "../base/faults.ts";
 import { millis } from "../base/ids.ts";
 import { CommandError, describeError, EXIT } from "../console/exit.ts";
 import { tagsMismatch } from "../node/membership/candidates.ts";
 import type { DiscoveryOptions } from "../node/membership/discovery.ts";
 import type { NodeHost } from "../node/ports.ts";
+import type { MembershipChange, NodeStatus } from "../ports/client-requests.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import { DiscoveryLoop, firstTags } from "../service/gossip/discovery-loop.ts";

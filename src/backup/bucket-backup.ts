@@ -17,7 +17,6 @@ import type { StoredObject } from "../adapters/object-store.ts";
 import { concat, type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
 import { type Entry, isSamePoint, LOG_START, type LogPoint, pointAfter } from "../base/entry.ts";
 import { type LogIndex, NO_INDEX } from "../base/ids.ts";
-import type { BackupHead } from "../base/rpc-messages.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
 import {
   type ArchiveSummary,
@@ -34,6 +33,7 @@ import {
   SEGMENT_HEADER_BYTES,
 } from "../log/format/segment-header.ts";
 import type { ArchivedFile } from "../offline/backup-archive.ts";
+import type { BackupHead } from "../proto/rpc-messages.ts";
 import {
   BACKUP_STORE_BYTES,
   BackupDamage,

@@ -30,11 +30,11 @@ import {
   decodeBatch,
   isTombstone,
   KAFKA_PRODUCER_MIN,
+  type ReadBatch,
   type RecordView,
   timeOf,
   withRecords,
 } from "./record-batch.ts";
-import type { ReadBatch } from "./rpc-messages.ts";
 
 /** The port Packing. */
 interface Gzip {

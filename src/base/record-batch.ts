@@ -350,3 +350,14 @@ function readHeader(reader: FieldReader): RecordHeader | null {
   if (!reader.ok || name === null) return null;
   return isNull ? { name, value, isNull } : { name, value };
 }
+
+/** One entry of the log with records. */
+export interface ReadBatch {
+  /** The offset of the first record in it, which may be before the requested offset. */
+  readonly offset: number;
+  readonly count: number;
+  readonly timestampMs: number;
+  /** 0: `body` is an encoded RecordBatch; 1: it is a gzip stream of one. */
+  readonly codec: number;
+  readonly body: Uint8Array;
+}

@@ -2,7 +2,7 @@
 // that entries of the log make. src/state/topic-state.ts applies them.
 
 import { decodeUtf8, encodeUtf8 } from "./encoding/utf8.ts";
-import { isCount, type Offset, type PartitionId } from "./ids.ts";
+import { isCount, type Offset, type PartitionId, type WallMs } from "./ids.ts";
 
 /**
  * What happens to old records: removal by age and size, removal of older values of a key, or both.
@@ -204,4 +204,38 @@ function settingsOf(json: unknown): Partial<TopicSettings> | null {
     given.map((name) => [name, (json as Record<string, unknown>)[name]]),
   ) as Partial<TopicSettings>;
   return faultOfTopicSettings(settings) === null ? settings : null;
+}
+
+/** A partition of a topic, as a client names it. */
+export interface TopicPlace {
+  readonly name: string;
+  /** Ordinal from 0. Null for an append: `hash` modulo the number of partitions. */
+  readonly partition: number | null;
+  readonly hash?: number;
+  /** Only the topic with this id, not another one of the same name. */
+  readonly id?: number;
+}
+
+/** A topic as clients see it. */
+export interface TopicInfo {
+  readonly name: string;
+  /** Differs from that of every earlier topic with the same name. 0: the default topic. */
+  readonly id: number;
+  /** By ordinal. */
+  readonly partitions: readonly PartitionInfo[];
+  readonly settings: TopicSettings;
+  /** In log time. */
+  readonly createdAt: WallMs;
+}
+
+/** Where the readable records of a partition begin and end. */
+export interface RecordBounds {
+  readonly startOffset: Offset;
+  /** Exclusive. */
+  readonly endOffset: Offset;
+}
+
+export interface PartitionInfo extends RecordBounds {
+  /** Its number in the log; 0 for the default topic. */
+  readonly id: PartitionId;
 }

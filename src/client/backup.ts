@@ -2,8 +2,8 @@
 // file, and the number of files at the end.
 
 import { crc32c } from "../base/encoding/crc32c.ts";
-import type { BackupFile, BackupHead } from "../base/rpc-messages.ts";
 import { backupRequest, backupResponse } from "../proto/cairn-admin.ts";
+import type { BackupFile, BackupHead } from "../proto/rpc-messages.ts";
 import type { Channel } from "./connection/channel.ts";
 import { CairnError } from "./errors.ts";
 

@@ -2,14 +2,6 @@
 // answers them, and whether they may be repeated. client.ts makes them.
 
 import type { NewRecord } from "../base/record-batch.ts";
-import type {
-  ReadFrom,
-  ReadRequest,
-  ReadResponse,
-  TopicRequest,
-  TopicTarget,
-  TrimPartitionRequest,
-} from "../base/rpc-messages.ts";
 import {
   type AdminChange,
   type AdminEvent,
@@ -61,6 +53,14 @@ import {
 } from "../proto/cairn-topics.ts";
 import { Malformed } from "../proto/fields.ts";
 import { EMPTY_MESSAGE } from "../proto/log-v1.ts";
+import type {
+  ReadFrom,
+  ReadRequest,
+  ReadResponse,
+  TopicRequest,
+  TopicTarget,
+  TrimPartitionRequest,
+} from "../proto/rpc-messages.ts";
 import type { Channel } from "./connection/channel.ts";
 import { beyondEnd, CairnError, remedyOf, unsent } from "./errors.ts";
 

@@ -87,7 +87,6 @@ import { LogReads, type ReadOptions, readPlan } from "./reads/log-reads.ts";
 import type { LogRecord } from "./reads/reader.ts";
 import { type Topic, type TopicOptions, Topics } from "./topics.ts";
 
-export type { BackupHead } from "../base/rpc-messages.ts";
 export type { TopicSettings } from "../base/topics.ts";
 export type {
   AdminChange as MembershipChange,
@@ -99,6 +98,7 @@ export type {
 } from "../proto/cairn-admin.ts";
 export type { Cursor } from "../proto/cairn-cursors.ts";
 export type { PartitionBounds, TopicDescription } from "../proto/cairn-topics.ts";
+export type { BackupHead } from "../proto/rpc-messages.ts";
 export type { AppendOptions, ProducerCounts } from "./appends/producer.ts";
 export type {
   PartitionAppend,

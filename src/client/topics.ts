@@ -1,7 +1,6 @@
 // Topics for programs: creates, configures, lists and deletes them, and appends to and reads from
 // one of them. topic-appends.ts and log-reads.ts join the partitions.
 
-import type { TopicTarget } from "../base/rpc-messages.ts";
 import {
   faultOfTopicSettings,
   TOPIC_SETTINGS,
@@ -9,6 +8,7 @@ import {
   withUnlimited,
 } from "../base/topics.ts";
 import type { TopicDescription } from "../proto/cairn-topics.ts";
+import type { TopicTarget } from "../proto/rpc-messages.ts";
 import { unlessAborted } from "./abort-signals.ts";
 import { appendOptions } from "./appends/producer.ts";
 import {

@@ -12,7 +12,6 @@ import { splitAddress } from "../agent/config/member-names.ts";
 import { NodeAssembly } from "../agent/node-assembly.ts";
 import { checkPeerCertificate, type TlsPems } from "../agent/security/tls-files.ts";
 import { finishSettingAside, setLogAside } from "../agent/superseded-log.ts";
-import type { NodeStatus } from "../base/client-requests.ts";
 import type { Notice } from "../base/notice.ts";
 import { within } from "../client/abort-signals.ts";
 import {
@@ -26,9 +25,9 @@ import {
 import { describeError } from "../console/exit.ts";
 import type { Stopped } from "../node/protocol.ts";
 import { finishRestore } from "../offline/new-directory.ts";
+import type { NodeStatus } from "../ports/client-requests.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 
-export type { NodeStatus } from "../base/client-requests.ts";
 export type { FrozenBytes } from "../base/encoding/bytes.ts";
 export type { EntryHead } from "../base/entry.ts";
 export type { Notice } from "../base/notice.ts";
@@ -41,6 +40,7 @@ export {
   type RecordToAppend,
 } from "../client/client.ts";
 export type { Stopped, StopReason } from "../node/protocol.ts";
+export type { NodeStatus } from "../ports/client-requests.ts";
 export type { StateMachine } from "../state/state-machine.ts";
 export type { Place } from "../state/topic-state.ts";
 

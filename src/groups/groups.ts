@@ -3,7 +3,6 @@
 // committed against the last one (src/state/groups.ts).
 
 import type { Fault } from "../base/faults.ts";
-import type { GroupAnswer, GroupDescription, GroupRequest } from "../base/group-requests.ts";
 import {
   faultOfGroupName,
   type Generation,
@@ -14,6 +13,7 @@ import {
 import { after, type Instant, isCount, millis, NEVER, type RequestId } from "../base/ids.ts";
 import { type Machine, takeAll } from "../base/machine.ts";
 import { Deadlines } from "./deadlines.ts";
+import type { GroupAnswer, GroupDescription, GroupRequest } from "./group-requests.ts";
 import type { GroupHost, LedGroup } from "./host.ts";
 import { MemberAssignedGroup } from "./member-assigned.ts";
 import type { GroupEvent, GroupLog, GroupOptions, GroupOutput } from "./protocol.ts";

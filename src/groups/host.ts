@@ -2,9 +2,9 @@
 // common.
 
 import type { Fault } from "../base/faults.ts";
-import type { GroupAnswer, GroupDescription, GroupRequest } from "../base/group-requests.ts";
 import type { Generation } from "../base/groups.ts";
 import type { Instant, RequestId } from "../base/ids.ts";
+import type { GroupAnswer, GroupDescription, GroupRequest } from "./group-requests.ts";
 import type { GroupLog, GroupOptions } from "./protocol.ts";
 
 export interface GroupHost {

@@ -10,15 +10,6 @@
 
 import { EMPTY_BYTES, type FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
-import type {
-  ClassicHeartbeatRequest,
-  ClassicJoinRequest,
-  ClassicSyncRequest,
-  GroupDescription,
-  GroupRequest,
-  LeaveRequest,
-  Timeouts,
-} from "../base/group-requests.ts";
 import {
   type ClassicDetails,
   type Generation,
@@ -37,6 +28,15 @@ import {
   NEVER,
   type RequestId,
 } from "../base/ids.ts";
+import type {
+  ClassicHeartbeatRequest,
+  ClassicJoinRequest,
+  ClassicSyncRequest,
+  GroupDescription,
+  GroupRequest,
+  LeaveRequest,
+  Timeouts,
+} from "./group-requests.ts";
 import { type GroupHost, type LedGroup, RETRY_MS } from "./host.ts";
 import {
   chooseProtocol,

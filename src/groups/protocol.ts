@@ -1,10 +1,10 @@
 // The interface of the machine of consumer groups: events and output. Types only. The requests of
-// members and their answers are in src/base/group-requests.ts.
+// members and their answers are in src/groups/group-requests.ts.
 
 import type { Fault } from "../base/faults.ts";
-import type { GroupAnswer, GroupRequest } from "../base/group-requests.ts";
 import type { Generation, GroupChange } from "../base/groups.ts";
 import type { Micros, PartitionId, RequestId, Term } from "../base/ids.ts";
+import type { GroupAnswer, GroupRequest } from "./group-requests.ts";
 
 export interface GroupOptions {
   /**

@@ -5,15 +5,6 @@
 
 import { EMPTY_BYTES } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
-import type {
-  Assigned,
-  GroupDescription,
-  GroupRequest,
-  HeartbeatRequest,
-  JoinRequest,
-  LeaveRequest,
-  Timeouts,
-} from "../base/group-requests.ts";
 import type { Generation, GroupFault, GroupMember } from "../base/groups.ts";
 import { GROUP_MEMBERS_MAX, isSameList } from "../base/groups.ts";
 import {
@@ -27,6 +18,15 @@ import {
   type RequestId,
 } from "../base/ids.ts";
 import { assignPartitions } from "./assignment.ts";
+import type {
+  Assigned,
+  GroupDescription,
+  GroupRequest,
+  HeartbeatRequest,
+  JoinRequest,
+  LeaveRequest,
+  Timeouts,
+} from "./group-requests.ts";
 import { type GroupHost, type LedGroup, RETRY_MS, TOO_LARGE } from "./host.ts";
 
 interface Member extends Timeouts {

@@ -1,12 +1,13 @@
 // Runs one node on its ports: a mailbox for what comes in, and the execution of what the node puts
 // out. Production and simulation both use createNode; nothing differs between them from here on.
 
-import type { ClientRequest, NodeStatus, TopicPlace } from "../base/client-requests.ts";
 import type { DiskResult } from "../base/disk.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
 import { type LinkId, NEVER, type OpId } from "../base/ids.ts";
+import type { TopicPlace } from "../base/topics.ts";
 import type { LogStatus } from "../log/protocol.ts";
+import type { ClientRequest, NodeStatus } from "../ports/client-requests.ts";
 import type { ClockInbox } from "../ports/clock.ts";
 import type { DiskInbox } from "../ports/disk.ts";
 import type { NetworkInbox } from "../ports/network.ts";

@@ -3,8 +3,8 @@
 // operations are under way.
 
 import { assert } from "../base/assert.ts";
-import type { ClientRequest } from "../base/client-requests.ts";
 import type { RequestId } from "../base/ids.ts";
+import type { ClientRequest } from "../ports/client-requests.ts";
 import type { NodeEvent } from "./protocol.ts";
 
 /** In the order in which they are taken. */

@@ -1,12 +1,12 @@
 // The status of a node: its members, its leader, and why it does not serve.
 
 import { unreachable } from "../base/assert.ts";
-import type { DiskStatus, MemberInfo, NodeStatus } from "../base/client-requests.ts";
 import { nameOf } from "../base/cluster-members.ts";
 import type { SegmentDigest } from "../base/entry.ts";
 import type { Damage, Fault } from "../base/faults.ts";
 import { type Instant, NO_INDEX, NO_TERM, type NodeId } from "../base/ids.ts";
 import type { Identity, OpenRefusal } from "../log/protocol.ts";
+import type { DiskStatus, MemberInfo, NodeStatus } from "../ports/client-requests.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
 import type { NodeContext } from "./context.ts";
 import { addressNow, membersOf, unfoundedMembers } from "./membership/members.ts";

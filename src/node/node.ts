@@ -9,7 +9,6 @@
 // is a duty (duties/duties.ts). Production and simulation run the node with create-node.ts.
 
 import { assert, unreachable } from "../base/assert.ts";
-import type { ClientRequest, NodeStatus, TopicPlace } from "../base/client-requests.ts";
 import { hexOf } from "../base/encoding/bytes.ts";
 import type { EntryHead, EntryKind, LogPoint } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
@@ -17,7 +16,9 @@ import type { Founding } from "../base/founding.ts";
 import { earlier, type Instant, type MemberId, NEVER, type OpId, type Term } from "../base/ids.ts";
 import type { Machine } from "../base/machine.ts";
 import type { Prng } from "../base/prng.ts";
+import type { TopicPlace } from "../base/topics.ts";
 import type { LogOpened, LogOutput, LogStatus } from "../log/protocol.ts";
+import type { ClientRequest, NodeStatus } from "../ports/client-requests.ts";
 import type { CrashPoints } from "../ports/crash-points.ts";
 import type { Packing } from "../ports/packing.ts";
 import type { RaftOutput, RaftStatus } from "../raft/protocol.ts";

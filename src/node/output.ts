@@ -1,8 +1,8 @@
 // Collects the output of one turn.
 
-import type { Answer } from "../base/client-requests.ts";
 import type { DiskOperation } from "../base/disk.ts";
 import type { Notice } from "../base/notice.ts";
+import type { Answer } from "../ports/client-requests.ts";
 import type { LinksOutput } from "./peers/links.ts";
 import type { Dial, LinkClose, LinkSend, NodeOutput, Stopped } from "./protocol.ts";
 

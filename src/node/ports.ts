@@ -1,11 +1,12 @@
 // The ports of a node, and what its service can call. Production (src/main.ts) and simulation
 // (sim/world.ts) share these types.
 
-import type { ClientRequest, NodeStatus, TopicPlace } from "../base/client-requests.ts";
 import type { Fault } from "../base/faults.ts";
 import type { Instant } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
+import type { TopicPlace } from "../base/topics.ts";
 import type { LogStatus } from "../log/protocol.ts";
+import type { ClientRequest, NodeStatus } from "../ports/client-requests.ts";
 import type { Clients } from "../ports/clients.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { CrashPoints } from "../ports/crash-points.ts";

@@ -1,13 +1,13 @@
 // Everything that goes into a node and comes out of it, as data. A recording is a list of these
 // events, and a replay compares these outputs.
 
-import type { Answer, ClientRequest } from "../base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../base/disk.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Founding } from "../base/founding.ts";
 import type { LinkId, LogIndex, Micros, NodeId, OpId, WallMs } from "../base/ids.ts";
 import type { LogSizes } from "../base/log-sizes.ts";
 import type { Notice } from "../base/notice.ts";
+import type { Answer, ClientRequest } from "../ports/client-requests.ts";
 import type { Lane } from "../ports/network.ts";
 import type { RaftOptions } from "../raft/protocol.ts";
 

@@ -1,6 +1,6 @@
 // Receives a node's answers to clients: the service in production, the workload in the simulator.
 
-import type { Answer } from "../base/client-requests.ts";
+import type { Answer } from "./client-requests.ts";
 
 export interface Clients {
   /** Called exactly once for each accepted request. */

@@ -10,10 +10,10 @@
 import { putVarint, varintLength } from "../base/encoding/varint.ts";
 import { FRAME_HEADER_BYTES } from "../base/entry.ts";
 import { BATCH_TAGS, type EncodedBatch } from "../base/record-batch.ts";
-import type { AppendRequest } from "../base/rpc-messages.ts";
 import { APPEND_RECORDS_MAX, decodeAppendRequest, RECORD_TAGS } from "./cairn-append.ts";
 import { Malformed, putLength, putUint, uintLength } from "./fields.ts";
 import { HEADER_NAME, HEADER_VALUE } from "./record-headers.ts";
+import type { AppendRequest } from "./rpc-messages.ts";
 
 /**
  * The room that a request should have before it. A row of the table is up to four bytes longer than

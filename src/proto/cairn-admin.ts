@@ -3,7 +3,6 @@
 
 import { MEMBERS_MAX } from "../base/cluster-members.ts";
 import { encodeUtf8 } from "../base/encoding/utf8.ts";
-import type { BackupFile, BackupHead } from "../base/rpc-messages.ts";
 import { Malformed } from "./fields.ts";
 import {
   bool,
@@ -21,6 +20,7 @@ import {
   uint,
   uint32,
 } from "./message.ts";
+import type { BackupFile, BackupHead } from "./rpc-messages.ts";
 
 /** A member of the cluster. */
 export interface AdminMember {

@@ -4,7 +4,6 @@
 import { encodeUtf8 } from "../base/encoding/utf8.ts";
 import { putVarint, varintLength } from "../base/encoding/varint.ts";
 import { type NewRecord, putNumber, type RecordHeader, withExtras } from "../base/record-batch.ts";
-import type { AppendRequest, TopicTarget } from "../base/rpc-messages.ts";
 import { DEFAULT_TOPIC } from "../base/topics.ts";
 import {
   bytesLength,
@@ -25,6 +24,7 @@ import {
   uint32,
 } from "./message.ts";
 import { headersLength, putHeaders, readHeader } from "./record-headers.ts";
+import type { AppendRequest, TopicTarget } from "./rpc-messages.ts";
 import { FAILURE, type Failure } from "./rpc-status.ts";
 
 export interface AppendResponse {

@@ -1,11 +1,5 @@
 // The messages of proto/cairn/v1/log.proto about cursors and the fence, for both ends.
 
-import type {
-  CommitCursorRequest,
-  DeleteCursorRequest,
-  FenceRequest,
-  NamedRequest,
-} from "../base/rpc-messages.ts";
 import { NAMED_REQUEST } from "./cairn-read.ts";
 import { Malformed } from "./fields.ts";
 import {
@@ -19,6 +13,12 @@ import {
   uint,
   uint32,
 } from "./message.ts";
+import type {
+  CommitCursorRequest,
+  DeleteCursorRequest,
+  FenceRequest,
+  NamedRequest,
+} from "./rpc-messages.ts";
 
 const COMMIT_CURSOR = message<{
   name: string;

@@ -1,6 +1,5 @@
 // FetchRequest and FetchResponse of proto/cairn/v1/log.proto, for both ends.
 
-import type { FetchRequest, ReadResponse, Subscription } from "../base/rpc-messages.ts";
 import {
   decodeReadResponse,
   NAMED_REQUEST,
@@ -17,6 +16,7 @@ import {
   uintLength,
 } from "./fields.ts";
 import { type Codec, message, nested, optional, repeated, text, uint, uint32 } from "./message.ts";
+import type { FetchRequest, ReadResponse, Subscription } from "./rpc-messages.ts";
 import { FAILURE, type Failure } from "./rpc-status.ts";
 
 /** The most subscriptions that one request adds, and the most that it removes. */

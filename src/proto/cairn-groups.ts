@@ -1,14 +1,5 @@
 // The messages of proto/cairn/v1/groups.proto, for both ends.
 
-import type {
-  CommitOffsetsRequest,
-  CommittedOffset,
-  HeartbeatRequest,
-  JoinGroupRequest,
-  LeaveGroupRequest,
-  ListGroupsRequest,
-  TopicPartition,
-} from "../base/rpc-messages.ts";
 import { NAMED_REQUEST } from "./cairn-read.ts";
 import {
   type Codec,
@@ -21,6 +12,15 @@ import {
   uint,
   uint32,
 } from "./message.ts";
+import type {
+  CommitOffsetsRequest,
+  CommittedOffset,
+  HeartbeatRequest,
+  JoinGroupRequest,
+  LeaveGroupRequest,
+  ListGroupsRequest,
+  TopicPartition,
+} from "./rpc-messages.ts";
 
 /**
  * More than any member can own or commit. Lists in requests are checked against it before they are

@@ -4,14 +4,7 @@
 import { concat } from "../base/encoding/bytes.ts";
 import { encodeUtf8 } from "../base/encoding/utf8.ts";
 import { putVarint, varintLength } from "../base/encoding/varint.ts";
-import { decodeBatch, type RecordView } from "../base/record-batch.ts";
-import type {
-  Consistency,
-  ReadBatch,
-  ReadFrom,
-  ReadRequest,
-  ReadResponse,
-} from "../base/rpc-messages.ts";
+import { decodeBatch, type ReadBatch, type RecordView } from "../base/record-batch.ts";
 import { targetOf } from "./cairn-append.ts";
 import {
   bytesLength,
@@ -23,6 +16,7 @@ import {
   uintLength,
 } from "./fields.ts";
 import { single, text } from "./message.ts";
+import type { Consistency, ReadFrom, ReadRequest, ReadResponse } from "./rpc-messages.ts";
 
 /** By their numbers on the wire; 0, unspecified, is local. */
 const CONSISTENCIES: readonly Consistency[] = ["local", "local", "leader", "linearizable"];

@@ -1,6 +1,5 @@
 // The messages of proto/cairn/v1/topics.proto, for both ends.
 
-import type { NamedRequest, TopicRequest, TrimPartitionRequest } from "../base/rpc-messages.ts";
 import type { Cleanup, TopicSettings } from "../base/topics.ts";
 import { NAMED_REQUEST } from "./cairn-read.ts";
 import type { MessageReader } from "./fields.ts";
@@ -17,6 +16,7 @@ import {
   uint,
   uint32,
 } from "./message.ts";
+import type { NamedRequest, TopicRequest, TrimPartitionRequest } from "./rpc-messages.ts";
 
 /** By their numbers on the wire; 0 is unspecified. */
 const CLEANUPS: readonly (Cleanup | undefined)[] = [

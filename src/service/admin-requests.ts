@@ -1,9 +1,9 @@
 // Requests of operators: the state of this member, changes of the cluster, and its gossip.
 // log-service.ts passes the requests to the node.
 
-import type { MembershipChange, NodeStatus } from "../base/client-requests.ts";
 import type { Fault } from "../base/faults.ts";
 import { type Micros, millis, type NodeId, type Offset } from "../base/ids.ts";
+import type { MembershipChange, NodeStatus } from "../ports/client-requests.ts";
 import { type Access, ADMIN, DESCRIBE, type Need } from "./access.ts";
 import type { Caller } from "./caller.ts";
 import {

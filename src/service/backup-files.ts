@@ -8,7 +8,6 @@
 // space: a segment file begins with its header, each frame begins at a multiple of 8, and the last
 // one ends the file.
 
-import type { BackupBase, BackupBegun, BackupPart } from "../base/client-requests.ts";
 import { type FrozenBytes, viewOf } from "../base/encoding/bytes.ts";
 import { crc32c } from "../base/encoding/crc32c.ts";
 import {
@@ -21,7 +20,6 @@ import {
   pointAfter,
 } from "../base/entry.ts";
 import type { LogIndex } from "../base/ids.ts";
-import type { BackupFile } from "../base/rpc-messages.ts";
 import { type ArchiveSummary, decodeSummary, type IndexRange } from "../log/archive/summary.ts";
 import {
   type Checkpoint,
@@ -35,6 +33,8 @@ import {
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
 } from "../log/format/segment-header.ts";
+import type { BackupBase, BackupBegun, BackupPart } from "../ports/client-requests.ts";
+import type { BackupFile } from "../proto/rpc-messages.ts";
 
 /** A segment file ends with the entry that makes it this large. */
 export const BACKUP_STORE_BYTES = 16 * 1024 * 1024;

@@ -2,12 +2,12 @@
 // it into files (backup-files.ts). Meanwhile the node keeps trimmed entries for it
 // (src/node/requests/backups.ts), which are released however the stream ends.
 
-import type { BackupBegun, NodeStatus } from "../base/client-requests.ts";
 import { concat } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
 import type { Micros, RequestId } from "../base/ids.ts";
-import type { BackupFile, BackupHead } from "../base/rpc-messages.ts";
 import { BACKUP_PATIENCE } from "../node/requests/backups.ts";
+import type { BackupBegun, NodeStatus } from "../ports/client-requests.ts";
+import type { BackupFile, BackupHead } from "../proto/rpc-messages.ts";
 import { type Access, ADMIN } from "./access.ts";
 import {
   BACKUP_STORE_BYTES,

@@ -16,8 +16,8 @@ import {
   type NewRecord,
   type RecordView,
 } from "../base/record-batch.ts";
-import type { AppendRequest } from "../base/rpc-messages.ts";
 import type { Packing } from "../ports/packing.ts";
+import type { AppendRequest } from "../proto/rpc-messages.ts";
 
 export interface BatchBounds {
   /** The largest record: its value, key and headers together. */

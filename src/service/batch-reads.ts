@@ -1,12 +1,13 @@
 // Reads of whole batches: where they begin, how fresh they must be, how long they wait, and streams
 // of them. log-service.ts checks access and passes the requests to the node.
 
-import type { PartitionEntries, RecordBounds, TopicPlace } from "../base/client-requests.ts";
 import type { Entry } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import { millis, type Offset, type WallMs } from "../base/ids.ts";
-import type { ReadFrom, ReadRequest, ReadResponse } from "../base/rpc-messages.ts";
+import type { RecordBounds, TopicPlace } from "../base/topics.ts";
+import type { PartitionEntries } from "../ports/client-requests.ts";
 import type { Packing } from "../ports/packing.ts";
+import type { ReadFrom, ReadRequest, ReadResponse } from "../proto/rpc-messages.ts";
 import type { Caller } from "./caller.ts";
 import { type Faulted, faultOf, type NodeRequests } from "./node-requests.ts";
 import { batchesOf } from "./records.ts";

@@ -1,19 +1,19 @@
 // Requests about cursors and the fence. Each cursor has its own access right. log-service.ts passes
 // the requests to the node.
 
-import type { CursorInfo } from "../base/client-requests.ts";
 import { CURSOR_NAME_BYTES_MAX } from "../base/control.ts";
 import { utf8Length } from "../base/encoding/utf8.ts";
 import type { Control } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import type { Offset } from "../base/ids.ts";
+import type { CursorInfo } from "../ports/client-requests.ts";
 import type {
   CommitCursorRequest,
   DeleteCursorRequest,
   FenceRequest,
   NamedRequest,
   TopicTarget,
-} from "../base/rpc-messages.ts";
+} from "../proto/rpc-messages.ts";
 import { type Access, cursorNeed, needFor } from "./access.ts";
 import type { Caller } from "./caller.ts";
 import {

@@ -1,18 +1,18 @@
 // A stream that reads many partitions. The client adds and removes subscriptions, and grants the
 // bytes that it has room for. The stream has one fetch at the node at a time, for all of them.
 
-import type { Answer, FetchedPart, FetchPart, PartitionEntries } from "../base/client-requests.ts";
 import { type Entry, partitionOf } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import { NEVER, type Offset, type RequestId } from "../base/ids.ts";
+import type { ReadBatch } from "../base/record-batch.ts";
+import { DEFAULT_TOPIC } from "../base/topics.ts";
+import type { Answer, FetchedPart, FetchPart, PartitionEntries } from "../ports/client-requests.ts";
 import type {
   Consistency,
   FetchRequest,
-  ReadBatch,
   ReadResponse,
   Subscription,
-} from "../base/rpc-messages.ts";
-import { DEFAULT_TOPIC } from "../base/topics.ts";
+} from "../proto/rpc-messages.ts";
 import { type Access, topicNeed } from "./access.ts";
 import { Caller } from "./caller.ts";
 import { faultOf, type NodeRequests } from "./node-requests.ts";

@@ -2,9 +2,9 @@
 // entry. Consensus, the log and the followers then do their work once for all of them. No record
 // waits for others: the node would not have seen it before its turn anyway.
 
-import type { Answer } from "../base/client-requests.ts";
 import type { Offset } from "../base/ids.ts";
 import { draftOf } from "../base/record-batch.ts";
+import type { Answer } from "../ports/client-requests.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Caller } from "./caller.ts";
 import type { Respond } from "./in-flight.ts";

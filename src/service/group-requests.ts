@@ -2,19 +2,19 @@
 // the right to consume as the group, and to consume each topic. log-service.ts passes the requests
 // to the node.
 
-import type { Answer, GroupInfo, PartitionPlace, TopicPlace } from "../base/client-requests.ts";
 import type { Fault } from "../base/faults.ts";
-import type { GroupRequest } from "../base/group-requests.ts";
 import { faultOfGroupName, faultOfOffsets, type GroupOffset } from "../base/groups.ts";
 import { type Micros, millis, type Offset, type PartitionId } from "../base/ids.ts";
+import { faultOfTopicName, type TopicPlace } from "../base/topics.ts";
+import type { GroupRequest } from "../groups/group-requests.ts";
+import type { Answer, GroupInfo, PartitionPlace } from "../ports/client-requests.ts";
 import type {
   CommitOffsetsRequest,
   HeartbeatRequest,
   JoinGroupRequest,
   LeaveGroupRequest,
   ListGroupsRequest,
-} from "../base/rpc-messages.ts";
-import { faultOfTopicName } from "../base/topics.ts";
+} from "../proto/rpc-messages.ts";
 import { type Access, groupNeed, topicNeed } from "./access.ts";
 import type { Caller } from "./caller.ts";
 import { type Done, doneIf, type Faulted, faultOf, type NodeRequests } from "./node-requests.ts";

@@ -7,10 +7,10 @@
 // that sends much is slowed down, not refused.
 
 import { assert } from "../base/assert.ts";
-import type { Answer, ClientRequest } from "../base/client-requests.ts";
 import type { Fault } from "../base/faults.ts";
 import type { Instant, RequestId } from "../base/ids.ts";
 import type { NodeHost } from "../node/ports.ts";
+import type { Answer, ClientRequest } from "../ports/client-requests.ts";
 
 export interface InFlightBounds {
   /** Requests without an answer. As many more may wait for records. */

@@ -1,24 +1,23 @@
 // The service behind the gRPC and REST servers: checks access first, then the request, and asks the
 // node (node-requests.ts). It has no transport and no timers.
 
+import type { Fault } from "../base/faults.ts";
+import { after, type Instant, type Micros, millis, type Offset } from "../base/ids.ts";
+import { DEFAULT_TOPIC, type TopicPlace } from "../base/topics.ts";
+import type { NodeHost } from "../node/ports.ts";
+import type { Authorizer } from "../ports/authorizer.ts";
 import type {
   Answer,
   MemberInfo,
   MembershipChange,
   NodeStatus,
   PartitionEntries,
-  TopicPlace,
-} from "../base/client-requests.ts";
-import type { Fault } from "../base/faults.ts";
-import { after, type Instant, type Micros, millis, type Offset } from "../base/ids.ts";
-import type { AppendRequest, ReadRequest, TopicTarget } from "../base/rpc-messages.ts";
-import { DEFAULT_TOPIC } from "../base/topics.ts";
-import type { NodeHost } from "../node/ports.ts";
-import type { Authorizer } from "../ports/authorizer.ts";
+} from "../ports/client-requests.ts";
 import type { Clients } from "../ports/clients.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Packing } from "../ports/packing.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
+import type { AppendRequest, ReadRequest, TopicTarget } from "../proto/rpc-messages.ts";
 import { Access, DESCRIBE, type Need, needFor, PRODUCE } from "./access.ts";
 import { AdminRequests } from "./admin-requests.ts";
 import { BackupRequests } from "./backup-requests.ts";

@@ -3,21 +3,16 @@
 // checked before a request comes here.
 
 import { assert } from "../base/assert.ts";
-import type {
-  Answer,
-  ClientRequest,
-  NodeStatus,
-  PartitionInfo,
-  TopicPlace,
-} from "../base/client-requests.ts";
-import { DEFAULT_PLACE } from "../base/client-requests.ts";
 import { controlDraft } from "../base/control.ts";
 import type { Control, Draft } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import { after, type Instant, type Micros, millis, type RequestId } from "../base/ids.ts";
-import type { Consistency } from "../base/rpc-messages.ts";
+import type { PartitionInfo, TopicPlace } from "../base/topics.ts";
 import type { NodeHost } from "../node/ports.ts";
+import type { Answer, ClientRequest, NodeStatus } from "../ports/client-requests.ts";
+import { DEFAULT_PLACE } from "../ports/client-requests.ts";
 import type { Clock } from "../ports/clock.ts";
+import type { Consistency } from "../proto/rpc-messages.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import { type Access, needFor } from "./access.ts";
 import { isDraft } from "./batch-admission.ts";

@@ -1,8 +1,8 @@
 // A stream of appends: many are in flight, the responses come in the order of the requests, and the
 // first failure ends it. Back-pressure works in both directions.
 
-import type { Answer } from "../base/client-requests.ts";
 import type { Fault } from "../base/faults.ts";
+import type { Answer } from "../ports/client-requests.ts";
 import type { Respond } from "./in-flight.ts";
 
 /** Receives the responses of a stream. */

@@ -2,8 +2,8 @@
 // leader, and has everything that was committed when it began to follow it. It is checked in the
 // same way as a linearizable read.
 
-import type { NodeStatus } from "../base/client-requests.ts";
 import { type Micros, millis } from "../base/ids.ts";
+import type { NodeStatus } from "../ports/client-requests.ts";
 
 /** The time for one attempt to catch up. */
 export const CATCH_UP: Micros = millis(5000);

@@ -3,8 +3,13 @@
 import { type Entry, spanOf } from "../base/entry.ts";
 import { cairnBatchOf, recordsIn } from "../base/entry-records.ts";
 import type { Fault } from "../base/faults.ts";
-import { type RecordExtras, type RecordHeader, timeOf, withExtras } from "../base/record-batch.ts";
-import type { ReadBatch } from "../base/rpc-messages.ts";
+import {
+  type ReadBatch,
+  type RecordExtras,
+  type RecordHeader,
+  timeOf,
+  withExtras,
+} from "../base/record-batch.ts";
 import type { Packing } from "../ports/packing.ts";
 
 /** All bytes are views of the entry's frame, or of its decompressed body. */

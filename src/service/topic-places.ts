@@ -1,11 +1,11 @@
 // Translates the topic and partition of a request for the node.
 
-import { DEFAULT_PLACE, type TopicPlace } from "../base/client-requests.ts";
 import type { Fault } from "../base/faults.ts";
 import { murmur2 } from "../base/partitioner.ts";
 import type { NewRecord } from "../base/record-batch.ts";
-import type { AppendRequest, TopicTarget } from "../base/rpc-messages.ts";
-import { DEFAULT_TOPIC } from "../base/topics.ts";
+import { DEFAULT_TOPIC, type TopicPlace } from "../base/topics.ts";
+import { DEFAULT_PLACE } from "../ports/client-requests.ts";
+import type { AppendRequest, TopicTarget } from "../proto/rpc-messages.ts";
 
 /** The partition that a request names; the first one of the topic if it names none. */
 export function placeOf(topic: TopicTarget | undefined): TopicPlace {

@@ -1,19 +1,19 @@
 // Requests about topics: create, configure, delete and list. A client needs a right for the topic,
 // and sees only the topics that it may use. log-service.ts passes the requests to the node.
 
-import type { TopicInfo } from "../base/client-requests.ts";
 import type { Fault } from "../base/faults.ts";
 import type { Offset, WallMs } from "../base/ids.ts";
-import type { NamedRequest, TopicRequest, TrimPartitionRequest } from "../base/rpc-messages.ts";
 import {
   faultOfTopicName,
   faultOfTopicSettings,
   PARTITIONS_MAX,
   TOPIC_SETTINGS,
   type TopicChange,
+  type TopicInfo,
   warningsOfSettings,
   withUnlimited,
 } from "../base/topics.ts";
+import type { NamedRequest, TopicRequest, TrimPartitionRequest } from "../proto/rpc-messages.ts";
 import { type Access, topicNeed } from "./access.ts";
 import type { Caller } from "./caller.ts";
 import {

@@ -1,7 +1,6 @@
 // The topics of the log: their settings, and where the records of each partition begin and end.
 // Readers get the committed topics. Appends and changes are checked against the latest ones.
 
-import type { PartitionInfo, TopicInfo, TopicPlace } from "../base/client-requests.ts";
 import {
   type Control,
   type EntryHead,
@@ -18,7 +17,14 @@ import {
   type Offset,
   type PartitionId,
 } from "../base/ids.ts";
-import { ALL_PARTITIONS_MAX, type TopicChange, type TopicSettings } from "../base/topics.ts";
+import {
+  ALL_PARTITIONS_MAX,
+  type PartitionInfo,
+  type TopicChange,
+  type TopicInfo,
+  type TopicPlace,
+  type TopicSettings,
+} from "../base/topics.ts";
 import { assertFits } from "./contradiction.ts";
 import type { GroupTable } from "./groups.ts";
 import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";

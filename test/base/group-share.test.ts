@@ -1,7 +1,7 @@
 // What a member of a consumer group works on after each answer.
 
 import { expect, test } from "vitest";
-import { GroupShare, type ShareAnswer } from "../../src/base/group-share.ts";
+import { GroupShare, type ShareAnswer } from "../../src/client/groups/group-share.ts";
 
 const answer = (
   generation: number,

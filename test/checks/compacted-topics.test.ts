@@ -5,10 +5,10 @@ import { CompactedTopics } from "../../sim/checks/answers/compacted-topics.ts";
 import { findReplaced } from "../../sim/checks/disk/reported-progress.ts";
 import type { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
 import type { PartitionModel } from "../../sim/checks/state/topic-model.ts";
-import type { ClientRequest } from "../../src/base/client-requests.ts";
 import type { Entry } from "../../src/base/entry.ts";
 import type { Instant, WallMs } from "../../src/base/ids.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
+import type { ClientRequest } from "../../src/ports/client-requests.ts";
 import { N1 } from "./cluster.ts";
 
 /** Entries from index 1 on, each with one record of a key; no value deletes the key. */

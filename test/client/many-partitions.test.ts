@@ -2,8 +2,8 @@
 // a partition by the server.
 
 import { expect, test } from "vitest";
-import { DEFAULT_PLACE } from "../../src/base/client-requests.ts";
-import type { AppendRequest, FetchRequest } from "../../src/base/rpc-messages.ts";
+import { DEFAULT_PLACE } from "../../src/ports/client-requests.ts";
+import type { AppendRequest, FetchRequest } from "../../src/proto/rpc-messages.ts";
 import { Caller } from "../../src/service/caller.ts";
 import { AppendPlaces } from "../../src/service/topic-places.ts";
 import { until } from "../service/stock-client.ts";

@@ -4,7 +4,7 @@
 import { describe, expect, test } from "vitest";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import type { ClassicJoinRequest, GroupAnswer } from "../../src/base/group-requests.ts";
+import type { ClassicJoinRequest, GroupAnswer } from "../../src/groups/group-requests.ts";
 import { Leader } from "./machine.ts";
 
 const bytes = (text: string) => freeze(encodeUtf8(text));

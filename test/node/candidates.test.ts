@@ -1,8 +1,6 @@
 // Which nodes found a cluster, and which membership change is next, as tables of gossip and log.
 
 import { describe, expect, test } from "vitest";
-
-import type { MemberInfo } from "../../src/base/client-requests.ts";
 import type { Founding } from "../../src/base/founding.ts";
 import type { NodeId, WallMs } from "../../src/base/ids.ts";
 import {
@@ -16,6 +14,7 @@ import {
   tagsMismatch,
   tagsOf,
 } from "../../src/node/membership/candidates.ts";
+import type { MemberInfo } from "../../src/ports/client-requests.ts";
 
 const CLUSTER = "00112233445566778899aabbccddeeff";
 const SIDE = { clusterId: CLUSTER, founding: null, joinsAny: false };

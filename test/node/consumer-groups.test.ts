@@ -4,10 +4,10 @@ import { expect, test } from "vitest";
 import { controlDraft } from "../../src/base/control.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import type { Control } from "../../src/base/entry.ts";
-import type { GroupRequest } from "../../src/base/group-requests.ts";
 import type { Instant, Offset, PartitionId, RequestId, WallMs } from "../../src/base/ids.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
 import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
+import type { GroupRequest } from "../../src/groups/group-requests.ts";
 import { runAlone } from "./lone-node.ts";
 
 /** The request for an entry with this content. */

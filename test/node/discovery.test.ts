@@ -2,8 +2,6 @@
 // alone removes no member.
 
 import { expect, test } from "vitest";
-
-import type { MemberInfo, NodeStatus } from "../../src/base/client-requests.ts";
 import {
   type Member,
   type MemberProcess,
@@ -14,6 +12,7 @@ import type { Instant, LogIndex, MemberId, NodeId, WallMs } from "../../src/base
 import { millis } from "../../src/base/ids.ts";
 import { type Seen, tagsOf } from "../../src/node/membership/candidates.ts";
 import { Discovery, type DiscoveryView, ownTags } from "../../src/node/membership/discovery.ts";
+import type { MemberInfo, NodeStatus } from "../../src/ports/client-requests.ts";
 
 const CLUSTER = "00112233445566778899aabbccddeeff";
 const SIDE = { clusterId: CLUSTER, founding: null, joinsAny: false };

@@ -3,13 +3,13 @@
 import { SimClock, SimWall } from "../../sim/world/sim-clock.ts";
 import { SimDisk } from "../../sim/world/sim-disk.ts";
 import { Timeline } from "../../sim/world/timeline.ts";
-import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import { millis, type NodeId, type RequestId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { createNode } from "../../src/node/create-node.ts";
 import type { NodeHost, Recorder } from "../../src/node/ports.ts";
 import type { NodeOptions } from "../../src/node/protocol.ts";
+import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import type { Disk } from "../../src/ports/disk.ts";
 import type { StateMachine } from "../../src/state/state-machine.ts";
 import { SETTINGS } from "./node-options.ts";

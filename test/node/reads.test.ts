@@ -2,7 +2,6 @@
 // deadline passes.
 
 import { expect, test } from "vitest";
-import type { TopicPlace } from "../../src/base/client-requests.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import {
   type Instant,
@@ -14,6 +13,7 @@ import {
   type PartitionId,
   type RequestId,
 } from "../../src/base/ids.ts";
+import type { TopicPlace } from "../../src/base/topics.ts";
 import { OutputDraft } from "../../src/node/output.ts";
 import { Reads } from "../../src/node/requests/reads.ts";
 import type { State } from "../../src/state/state.ts";

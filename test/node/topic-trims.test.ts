@@ -3,12 +3,12 @@
 
 import { expect, test } from "vitest";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
-import type { ClientRequest } from "../../src/base/client-requests.ts";
 import { controlDraft } from "../../src/base/control.ts";
 import type { Draft } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
 import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
+import type { ClientRequest } from "../../src/ports/client-requests.ts";
 import type { Disk } from "../../src/ports/disk.ts";
 import { State } from "../../src/state/state.ts";
 import { runAlone } from "./lone-node.ts";

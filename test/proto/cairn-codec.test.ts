@@ -3,7 +3,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { encodeBatch } from "../../src/base/record-batch.ts";
-import type { ReadRequest } from "../../src/base/rpc-messages.ts";
 import {
   type AdminChange,
   type AdminQuery,
@@ -29,6 +28,7 @@ import {
   recordsOfBatch,
 } from "../../src/proto/cairn-read.ts";
 import { Malformed } from "../../src/proto/fields.ts";
+import type { ReadRequest } from "../../src/proto/rpc-messages.ts";
 import {
   blobs,
   newRecords,

@@ -3,7 +3,6 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { AppendRequest } from "../../src/base/rpc-messages.ts";
 import {
   decodeAppendRequest,
   decodeAppendResponse,
@@ -17,6 +16,7 @@ import {
   encodeConsumeResponse,
   encodeProduceResponse,
 } from "../../src/proto/log-v1.ts";
+import type { AppendRequest } from "../../src/proto/rpc-messages.ts";
 import { rpcStatus, type StatusDetail } from "../../src/proto/rpc-status.ts";
 import { cases } from "../effort.ts";
 import {

@@ -3,12 +3,12 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import type { BackupBase, BackupPart } from "../../src/base/client-requests.ts";
 import { concat, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
-import type { BackupFile } from "../../src/base/rpc-messages.ts";
+import type { BackupBase, BackupPart } from "../../src/ports/client-requests.ts";
+import type { BackupFile } from "../../src/proto/rpc-messages.ts";
 import { BackupDamage, BackupReader, BackupWriter } from "../../src/service/backup-files.ts";
 import { entryAfter } from "../log/driver.ts";
 

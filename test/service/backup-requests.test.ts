@@ -6,7 +6,7 @@ import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
-import type { BackupHead } from "../../src/base/rpc-messages.ts";
+import type { BackupHead } from "../../src/proto/rpc-messages.ts";
 import { BackupReader } from "../../src/service/backup-files.ts";
 import {
   BACKUP_PART_BYTES,

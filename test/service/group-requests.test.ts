@@ -1,8 +1,8 @@
 // Rights, offsets and lag of consumer groups, with a real node behind the service.
 
 import { expect, onTestFinished, test } from "vitest";
-import type { TopicPartition } from "../../src/base/rpc-messages.ts";
 import { connect } from "../../src/client/client.ts";
+import type { TopicPartition } from "../../src/proto/rpc-messages.ts";
 import { Caller } from "../../src/service/caller.ts";
 import type { Membership } from "../../src/service/group-requests.ts";
 import { startCluster } from "../../src/testing/test-cluster.ts";

@@ -9,7 +9,7 @@ import type { Fault } from "../../src/base/faults.ts";
 import type { Instant, Micros, NodeId, Offset, WallMs } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { encodeBatch, type NewRecord } from "../../src/base/record-batch.ts";
-import type { AppendRequest } from "../../src/base/rpc-messages.ts";
+import type { AppendRequest } from "../../src/proto/rpc-messages.ts";
 import { Caller } from "../../src/service/caller.ts";
 import { LogService, type LogServiceOptions } from "../../src/service/log-service.ts";
 import { ProduceStream } from "../../src/service/produce-stream.ts";

@@ -2,15 +2,6 @@
 // usual checks to a log in memory, and a script makes requests fail. `cluster.leader` sets the
 // leader.
 
-import type {
-  Answer,
-  BackupPart,
-  ClientRequest,
-  CursorInfo,
-  NodeStatus,
-  TopicInfo,
-  TopicPlace,
-} from "../../src/base/client-requests.ts";
 import { draftIn } from "../../src/base/control.ts";
 import {
   type Entry,
@@ -32,11 +23,19 @@ import type {
   WallMs,
 } from "../../src/base/ids.ts";
 import { decodeBatch } from "../../src/base/record-batch.ts";
+import type { TopicInfo, TopicPlace } from "../../src/base/topics.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
 import type { ReadFrom } from "../../src/log/protocol.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import { Fetches } from "../../src/node/requests/fetches.ts";
 import type { FetchSource } from "../../src/node/requests/partition-scan.ts";
+import type {
+  Answer,
+  BackupPart,
+  ClientRequest,
+  CursorInfo,
+  NodeStatus,
+} from "../../src/ports/client-requests.ts";
 import type { Clients } from "../../src/ports/clients.ts";
 import { CATCH_UP } from "../../src/service/readiness.ts";
 import { State } from "../../src/state/state.ts";

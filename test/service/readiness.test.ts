@@ -1,7 +1,6 @@
 import { beforeEach, expect, test } from "vitest";
-
-import type { NodeStatus } from "../../src/base/client-requests.ts";
 import type { NodeId } from "../../src/base/ids.ts";
+import type { NodeStatus } from "../../src/ports/client-requests.ts";
 import { Readiness } from "../../src/service/readiness.ts";
 
 const leader = "n1" as NodeId;

@@ -6,7 +6,7 @@ import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
 import { partitionOfKey } from "../../src/base/partitioner.ts";
-import type { AppendRequest, ReadRequest, TopicTarget } from "../../src/base/rpc-messages.ts";
+import type { AppendRequest, ReadRequest, TopicTarget } from "../../src/proto/rpc-messages.ts";
 import { Caller } from "../../src/service/caller.ts";
 import { LogService } from "../../src/service/log-service.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";

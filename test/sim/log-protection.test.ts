@@ -11,7 +11,6 @@ import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { type RunReport, runPlan } from "../../sim/run.ts";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
 import { World } from "../../sim/world.ts";
-import type { Answer, ClientRequest } from "../../src/base/client-requests.ts";
 import { controlDraft } from "../../src/base/control.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
@@ -22,6 +21,7 @@ import { baseOfStore } from "../../src/log/format/file-names.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
 import type { LogStatus } from "../../src/log/protocol.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
+import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 
 const APPENDS: PlanDraft["operations"] = [
   { kind: "append", client: 0, atMs: 600, times: 200, everyMs: 20, records: 3, bytes: 200 },

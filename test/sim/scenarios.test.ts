@@ -11,7 +11,6 @@ import { decodePlan, type Plan } from "../../sim/plan/plan.ts";
 import { REQUEST_IDS } from "../../sim/programs/node-service.ts";
 import type { RunReport } from "../../sim/run.ts";
 import { runPlanAsync } from "../../sim/run-async.ts";
-import type { Answer } from "../../src/base/client-requests.ts";
 import type { DiskOperation } from "../../src/base/disk.ts";
 import { concat } from "../../src/base/encoding/bytes.ts";
 import type { EntryHead } from "../../src/base/entry.ts";
@@ -21,6 +20,7 @@ import { decodeFrame, FRAME_LIMITS, paddedLength } from "../../src/log/format/fr
 import { TRANSFER } from "../../src/node/peers/wire/transfer-wire.ts";
 import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
+import type { Answer } from "../../src/ports/client-requests.ts";
 
 const DIRECTORY = new URL("../../scenarios/", import.meta.url);
 

@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 import type { Observer, Stage } from "../../sim/observe/observer.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import type { Answer } from "../../src/base/client-requests.ts";
+import type { Answer } from "../../src/ports/client-requests.ts";
 
 const OFTEN = { atMs: 800, times: 60, everyMs: 30, bytes: 200 };
 const WORK: PlanDraft["operations"] = [

@@ -1,16 +1,16 @@
 // Checks the answers to members that assign partitions themselves: they name a committed
 // generation, pass on what the members have sent, and remove no member before its time.
 
-import type { Answer, ClientRequest } from "../../../src/base/client-requests.ts";
 import { equalBytes } from "../../../src/base/encoding/bytes.ts";
+import type { Generation } from "../../../src/base/groups.ts";
+import type { Instant } from "../../../src/base/ids.ts";
 import type {
   ClassicJoinRequest,
   ClassicSyncRequest,
   GroupAnswer,
   GroupRequest,
-} from "../../../src/base/group-requests.ts";
-import type { Generation } from "../../../src/base/groups.ts";
-import type { Instant } from "../../../src/base/ids.ts";
+} from "../../../src/groups/group-requests.ts";
+import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import { assignmentOf } from "../../clients/classic-member.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

@@ -2,7 +2,6 @@
 // that a later one replaces, or that deleted their key long ago; and a deleted key never comes
 // back.
 
-import type { ClientRequest } from "../../../src/base/client-requests.ts";
 import { nameOf } from "../../../src/base/cluster-members.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { Entry, EntryHead } from "../../../src/base/entry.ts";
@@ -11,6 +10,7 @@ import { decodeFrame, FRAME_LIMITS } from "../../../src/log/format/frame.ts";
 import { isFrameType } from "../../../src/node/peers/wire/frame-wire.ts";
 import { isRefillType } from "../../../src/node/peers/wire/refill-wire.ts";
 import { decodeMessage } from "../../../src/node/peers/wire/wire.ts";
+import type { ClientRequest } from "../../../src/ports/client-requests.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import { describePartition, type PartitionModel, type TopicBatch } from "../state/topic-model.ts";

@@ -1,9 +1,13 @@
 // Checks that a change of members is answered as done only when a committed membership has it,
 // that the leader notes whom an operator has removed, and that it knows its members.
 
-import type { Answer, ClientRequest, MembershipChange } from "../../../src/base/client-requests.ts";
 import { isJoint, type Membership, nameOf } from "../../../src/base/cluster-members.ts";
 import type { MemberId, NodeId, RequestId } from "../../../src/base/ids.ts";
+import type {
+  Answer,
+  ClientRequest,
+  MembershipChange,
+} from "../../../src/ports/client-requests.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

@@ -1,16 +1,16 @@
 // Checks what nodes answer about consumer groups, when they answer, and at the end what the members
 // have processed: each partition has one owner in a generation, and no record was skipped.
 
+import type { Fault } from "../../../src/base/faults.ts";
+import type { GroupChange } from "../../../src/base/groups.ts";
+import type { NodeId, PartitionId } from "../../../src/base/ids.ts";
+import type { Assigned } from "../../../src/groups/group-requests.ts";
 import type {
   Answer,
   ClientRequest,
   GroupInfo,
   PartitionPlace,
-} from "../../../src/base/client-requests.ts";
-import type { Fault } from "../../../src/base/faults.ts";
-import type { Assigned } from "../../../src/base/group-requests.ts";
-import type { GroupChange } from "../../../src/base/groups.ts";
-import type { NodeId, PartitionId } from "../../../src/base/ids.ts";
+} from "../../../src/ports/client-requests.ts";
 import type { Call, Question } from "../../clients/history.ts";
 import { describeCall } from "../history/client-log.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";

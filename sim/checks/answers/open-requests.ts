@@ -1,9 +1,9 @@
 // Checks that a running node answers each request that it took, once and in time, whatever its
 // kind. Clients repeat requests that get no answer, so no other checker notices a forgotten one.
 
-import type { Answer, ClientRequest } from "../../../src/base/client-requests.ts";
 import type { Instant, RequestId } from "../../../src/base/ids.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";
+import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

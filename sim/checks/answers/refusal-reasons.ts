@@ -3,13 +3,13 @@
 // Clients repeat such requests or give up, so no other checker notices that the reason was false.
 // refusals.ts checks the reasons that rest on the log.
 
-import type { Answer, ClientRequest } from "../../../src/base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
 import type { Fault } from "../../../src/base/faults.ts";
 import type { NodeId, RequestId } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
 import { indexOfIncoming } from "../../../src/log/format/file-names.ts";
 import { DISK_FULL, ENTRY_REPAIRED, LOG_REPLACED } from "../../../src/node/requests/backups.ts";
+import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

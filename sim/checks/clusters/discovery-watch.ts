@@ -2,11 +2,15 @@
 // and only a member itself raises its incarnation. After healing, all running members know which
 // members are alive. sim/world.ts sets the time for that.
 
-import type { Answer, ClientRequest, MembershipChange } from "../../../src/base/client-requests.ts";
 import { nameOf } from "../../../src/base/cluster-members.ts";
 import type { Instant, NodeId, RequestId } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
 import type { DiscoveryView } from "../../../src/node/membership/discovery.ts";
+import type {
+  Answer,
+  ClientRequest,
+  MembershipChange,
+} from "../../../src/ports/client-requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 

@@ -2,7 +2,6 @@
 // rebuilds an index, or gets an entry or a snapshot again. That would hide code which writes or
 // reads the wrong bytes.
 
-import type { Answer, ClientRequest } from "../../../src/base/client-requests.ts";
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
@@ -12,6 +11,7 @@ import type { LogStatus } from "../../../src/log/protocol.ts";
 import { isFrameType } from "../../../src/node/peers/wire/frame-wire.ts";
 import { decodeMessage } from "../../../src/node/peers/wire/wire.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";
+import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

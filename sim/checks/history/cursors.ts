@@ -2,8 +2,8 @@
 // a client asked and from where the client expected it, and reads return a position that is as
 // fresh as required. The model here shares no code with src/state.
 
-import type { CursorInfo } from "../../../src/base/client-requests.ts";
 import type { EntryHead } from "../../../src/base/entry.ts";
+import type { CursorInfo } from "../../../src/ports/client-requests.ts";
 import type { Call, Facts, Question } from "../../clients/history.ts";
 import { printOf } from "../raft/lineage.ts";
 import { type Finding, violated } from "../violation.ts";

@@ -2,7 +2,6 @@
 // nobody can read. This compares the files with the committed log, so it does not matter when a
 // record was trimmed, or how often the node has restarted since.
 
-import type { Answer, ClientRequest } from "../../../src/base/client-requests.ts";
 import { type EntryHead, FRAME_HEADER_BYTES, spanOf } from "../../../src/base/entry.ts";
 import { ARCHIVE_LEVEL } from "../../../src/base/features.ts";
 import type { RequestId } from "../../../src/base/ids.ts";
@@ -15,6 +14,7 @@ import {
   storeFile,
   TEMPORARY_SUFFIX,
 } from "../../../src/log/format/file-names.ts";
+import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { clockErrorMs } from "../retention/retention.ts";

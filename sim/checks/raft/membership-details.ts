@@ -1,7 +1,6 @@
 // Checks what a membership has besides its voters: a step must keep the cluster's identity, the
 // removals of operators and the addresses, and gives a vote only to a member that is to get one.
 
-import type { MembershipChange } from "../../../src/base/client-requests.ts";
 import {
   isJoint,
   isVoterIn,
@@ -11,6 +10,7 @@ import {
   nameOf,
 } from "../../../src/base/cluster-members.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
+import type { MembershipChange } from "../../../src/ports/client-requests.ts";
 
 /** What the step changes without a reason; null if there is nothing. */
 export function findUnasked(

@@ -3,7 +3,6 @@
 // an entry of its own term, and overlapping majorities. A node must use the last membership in its
 // log, committed or not.
 
-import type { MembershipChange } from "../../../src/base/client-requests.ts";
 import { isVoterIn, type Membership, nameOf } from "../../../src/base/cluster-members.ts";
 import type { EntryHead } from "../../../src/base/entry.ts";
 import {
@@ -13,6 +12,7 @@ import {
   type NodeId,
   type Term,
 } from "../../../src/base/ids.ts";
+import type { MembershipChange } from "../../../src/ports/client-requests.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Report } from "../violation.ts";
 import type { CommittedLog } from "./committed-log.ts";

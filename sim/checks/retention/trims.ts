@@ -3,10 +3,10 @@
 // trim was requested by a client or follows from a limit. A leader may announce a trim to members
 // with full disks before it is committed, and other members may get their logs from those.
 
-import type { ClientRequest } from "../../../src/base/client-requests.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { EntryHead, LogPoint } from "../../../src/base/entry.ts";
 import { type LogIndex, NO_INDEX, type NodeId, type Offset } from "../../../src/base/ids.ts";
+import type { ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";

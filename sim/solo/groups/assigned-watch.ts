@@ -1,15 +1,15 @@
 // Checks a group whose partitions the server assigns, in the solo run of groups: who is a member
 // and for how long, what each one owns, and that the leader does its part in time.
 
+import type { Generation } from "../../../src/base/groups.ts";
+import type { PartitionId } from "../../../src/base/ids.ts";
 import type {
   Assigned,
   GroupRequest,
   HeartbeatRequest,
   JoinRequest,
   Timeouts,
-} from "../../../src/base/group-requests.ts";
-import type { Generation } from "../../../src/base/groups.ts";
-import type { PartitionId } from "../../../src/base/ids.ts";
+} from "../../../src/groups/group-requests.ts";
 import { GROUP_OPTIONS } from "../../../src/groups/groups.ts";
 import { demand, demandSame } from "../expectations.ts";
 import {

@@ -2,12 +2,12 @@
 // and for how long, when all have to join again, and what is passed on to them.
 
 import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/encoding/bytes.ts";
+import type { Generation, ProtocolOffer } from "../../../src/base/groups.ts";
 import type {
   ClassicJoinRequest,
   GroupRequest,
   Timeouts,
-} from "../../../src/base/group-requests.ts";
-import type { Generation, ProtocolOffer } from "../../../src/base/groups.ts";
+} from "../../../src/groups/group-requests.ts";
 import { GROUP_OPTIONS } from "../../../src/groups/groups.ts";
 import { demand, demandSame } from "../expectations.ts";
 import {

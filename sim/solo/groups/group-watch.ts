@@ -1,14 +1,14 @@
 // What the run of consumer groups and the watchers of its two kinds of groups know of each other.
 
+import type { Generation } from "../../../src/base/groups.ts";
+import type { PartitionId } from "../../../src/base/ids.ts";
+import type { Prng } from "../../../src/base/prng.ts";
 import type {
   GroupAnswer,
   GroupDescription,
   GroupRequest,
   Timeouts,
-} from "../../../src/base/group-requests.ts";
-import type { Generation } from "../../../src/base/groups.ts";
-import type { PartitionId } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
+} from "../../../src/groups/group-requests.ts";
 import { demandSame } from "../expectations.ts";
 
 /** A generation that could not be proposed is tried again after this time. */

@@ -3,14 +3,14 @@
 // Now and then all behave, and then each group must settle.
 
 import { EMPTY_BYTES } from "../../../src/base/encoding/bytes.ts";
+import { type Generation, GROUP_MEMBERS_MAX } from "../../../src/base/groups.ts";
+import type { Instant, PartitionId, RequestId, Term } from "../../../src/base/ids.ts";
+import type { Prng } from "../../../src/base/prng.ts";
 import type {
   ClassicJoinRequest,
   GroupRequest,
   JoinRequest,
-} from "../../../src/base/group-requests.ts";
-import { type Generation, GROUP_MEMBERS_MAX } from "../../../src/base/groups.ts";
-import type { Instant, PartitionId, RequestId, Term } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
+} from "../../../src/groups/group-requests.ts";
 import { GROUP_OPTIONS, Groups } from "../../../src/groups/groups.ts";
 import type { GroupEvent } from "../../../src/groups/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";

@@ -1,7 +1,6 @@
 // Runs the backups of a node alone. The log grows and is trimmed, and answers late, while clients
 // read, cancel and fall silent. A backup that reaches its end must be a complete copy.
 
-import type { Answer, BackupBase, BackupPart } from "../../../src/base/client-requests.ts";
 import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../../src/base/encoding/crc32c.ts";
 import { type Entry, pointAfter } from "../../../src/base/entry.ts";
@@ -14,6 +13,7 @@ import {
   Backups,
   DISK_FULL,
 } from "../../../src/node/requests/backups.ts";
+import type { Answer, BackupBase, BackupPart } from "../../../src/ports/client-requests.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 

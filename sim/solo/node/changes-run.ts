@@ -3,7 +3,6 @@
 // answered truly, in time and not too soon. Now and then all is calm, and the leader must complete
 // the automatic changes although nothing else happens.
 
-import type { Answer, MembershipChange } from "../../../src/base/client-requests.ts";
 import {
   type Member,
   type Membership,
@@ -29,6 +28,7 @@ import { Changes } from "../../../src/node/membership/changes.ts";
 import { OutputDraft } from "../../../src/node/output.ts";
 import type { Greeting } from "../../../src/node/peers/links.ts";
 import type { Then } from "../../../src/node/replica/pending.ts";
+import type { Answer, MembershipChange } from "../../../src/ports/client-requests.ts";
 import type { MembershipTarget, Refusal, Verdict } from "../../../src/raft/protocol.ts";
 import { demand } from "../expectations.ts";
 

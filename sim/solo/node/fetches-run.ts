@@ -2,7 +2,6 @@
 // and while the log reads for them. A reader must not miss a record without being told, and must
 // not wait for a record that is there.
 
-import { type Answer, DEFAULT_PLACE } from "../../../src/base/client-requests.ts";
 import { controlDraft } from "../../../src/base/control.ts";
 import { type Entry, pointAfter } from "../../../src/base/entry.ts";
 import type { Fault } from "../../../src/base/faults.ts";
@@ -12,6 +11,7 @@ import type { LogRead, ReadFrom } from "../../../src/log/protocol.ts";
 import { byIndexOfDefault } from "../../../src/log/reads/reader.ts";
 import { Fetches, type FetchRequest } from "../../../src/node/requests/fetches.ts";
 import type { FetchSource } from "../../../src/node/requests/partition-scan.ts";
+import { type Answer, DEFAULT_PLACE } from "../../../src/ports/client-requests.ts";
 import { answerOf } from "../../checks/disk/trial-log.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";

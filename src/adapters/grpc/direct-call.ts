@@ -9,7 +9,7 @@ import type {
 } from "node:http2";
 import { TLSSocket } from "node:tls";
 import { Metadata, status as Status } from "@grpc/grpc-js";
-import { CLUSTER_METADATA } from "../../base/rpc-messages.ts";
+import { CLUSTER_METADATA } from "../../proto/rpc-messages.ts";
 import type { Caller } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
 import { callerOf } from "./grpc-gate.ts";

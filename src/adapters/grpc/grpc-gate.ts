@@ -15,7 +15,7 @@ import type {
 import { trace } from "@opentelemetry/api";
 import { assert } from "../../base/assert.ts";
 import { millis } from "../../base/ids.ts";
-import { CLUSTER_METADATA } from "../../base/rpc-messages.ts";
+import { CLUSTER_METADATA } from "../../proto/rpc-messages.ts";
 import { Caller, type CallOrigin, type CallSpan } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
 import { subjectOf } from "../subject.ts";

@@ -1,14 +1,13 @@
 // The gRPC methods: they decode requests, call the service, and encode its answers. They also pass
 // on cancellation and back-pressure.
 
+import type { Fault } from "../../base/faults.ts";
 import type {
   CursorInfo,
   DiskStatus,
   GroupInfo,
   MembershipChange,
-} from "../../base/client-requests.ts";
-import type { Fault } from "../../base/faults.ts";
-import type { AppendRequest, ReadResponse } from "../../base/rpc-messages.ts";
+} from "../../ports/client-requests.ts";
 import { decodeAppendInPlace } from "../../proto/append-in-place.ts";
 import * as messages from "../../proto/cairn-admin.ts";
 import {
@@ -35,6 +34,7 @@ import {
   putConsumeResponse,
 } from "../../proto/log-v1.ts";
 import { emptyMessage } from "../../proto/message.ts";
+import type { AppendRequest, ReadResponse } from "../../proto/rpc-messages.ts";
 import type { AdminRequests } from "../../service/admin-requests.ts";
 import type { KnownBackup } from "../../service/backup-files.ts";
 import type { Caller } from "../../service/caller.ts";

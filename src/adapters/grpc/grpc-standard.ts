@@ -7,7 +7,7 @@ import type { Server } from "@grpc/grpc-js";
 import type { PackageDefinition } from "@grpc/proto-loader";
 import { ReflectionService } from "@grpc/reflection";
 import { HealthImplementation } from "grpc-health-check";
-import type { NodeStatus } from "../../base/client-requests.ts";
+import type { NodeStatus } from "../../ports/client-requests.ts";
 import { Malformed } from "../../proto/fields.ts";
 import { bytes, message, repeated } from "../../proto/message.ts";
 import { SharedInterval } from "../shared-interval.ts";

@@ -1,10 +1,10 @@
 // The REST endpoints of topics: finds the partition that a request means. rest-server.ts answers.
 
-import type { PartitionInfo, TopicInfo } from "../../base/client-requests.ts";
 import type { Fault } from "../../base/faults.ts";
 import { partitionOfKey } from "../../base/partitioner.ts";
 import type { NewRecord } from "../../base/record-batch.ts";
-import type { TopicTarget } from "../../base/rpc-messages.ts";
+import type { PartitionInfo, TopicInfo } from "../../base/topics.ts";
+import type { TopicTarget } from "../../proto/rpc-messages.ts";
 import type { Caller } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
 import { isFault, malformed, numberOf } from "./rest-requests.ts";

@@ -2,9 +2,9 @@
 // its gossip. They have the same sources as `cairn status` and `cairn members`.
 
 import { Counter, Gauge, type Registry } from "prom-client";
-import type { DiskStatus, NodeStatus } from "../../base/client-requests.ts";
 import { nameOf } from "../../base/cluster-members.ts";
 import type { NodeHost } from "../../node/ports.ts";
+import type { DiskStatus, NodeStatus } from "../../ports/client-requests.ts";
 
 /** The state of gossip. */
 export interface GossipStatus {

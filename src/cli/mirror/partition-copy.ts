@@ -9,7 +9,6 @@
 // so a crash in between repeats records of that batch, in order, and never loses one.
 
 import { createHash } from "node:crypto";
-import { NO_SEQUENCE } from "../../base/rpc-messages.ts";
 import { DEFAULT_TOPIC } from "../../base/topics.ts";
 import {
   CairnError,
@@ -20,6 +19,7 @@ import {
   type TopicDescription,
 } from "../../client/client.ts";
 import { CommandError } from "../../console/exit.ts";
+import { NO_SEQUENCE } from "../../proto/rpc-messages.ts";
 import { batchesOf } from "./batches.ts";
 import type { Origins } from "./origins.ts";
 import type { Positions } from "./positions.ts";

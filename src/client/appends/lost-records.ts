@@ -4,9 +4,9 @@
 
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import type { NewRecord } from "../../base/record-batch.ts";
-import { NO_SEQUENCE, type TopicTarget } from "../../base/rpc-messages.ts";
 import { recordsOfBatch } from "../../proto/cairn-read.ts";
 import { Malformed } from "../../proto/fields.ts";
+import { NO_SEQUENCE, type TopicTarget } from "../../proto/rpc-messages.ts";
 import { appendAsCall, type Call, checkTailCall, readBatchCall } from "../calls.ts";
 import type { Routes } from "../connection/routes.ts";
 import { CairnError, remedyOf } from "../errors.ts";

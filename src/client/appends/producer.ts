@@ -8,8 +8,8 @@
 
 import { gzipSync } from "node:zlib";
 import { encodeBatch, type NewRecord } from "../../base/record-batch.ts";
-import type { TopicTarget } from "../../base/rpc-messages.ts";
 import { type AppendResponse, encodeAppendRequest } from "../../proto/cairn-append.ts";
+import type { TopicTarget } from "../../proto/rpc-messages.ts";
 import { onAbort } from "../abort-signals.ts";
 import { callOptions, maybeCount, maybeText } from "../arguments.ts";
 import type { AppendResult } from "../calls.ts";

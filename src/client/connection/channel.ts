@@ -15,10 +15,10 @@ import {
 } from "@grpc/grpc-js";
 import { assert } from "../../base/assert.ts";
 import { certificatePem } from "../../base/encoding/pem.ts";
-import { CLUSTER_METADATA } from "../../base/rpc-messages.ts";
 import { type AppendResponse, decodeAppendResponse } from "../../proto/cairn-append.ts";
 import { Malformed } from "../../proto/fields.ts";
 import { EMPTY_MESSAGE, getServersResponse, type Server } from "../../proto/log-v1.ts";
+import { CLUSTER_METADATA } from "../../proto/rpc-messages.ts";
 import { aborted, isAborted, onAbort, unlessAborted } from "../abort-signals.ts";
 import { type AppendAttempt, AppendCalls } from "../appends/append-calls.ts";
 import { type AppendCall, AppendStreams } from "../appends/append-stream.ts";

@@ -2,12 +2,12 @@
 // batches to the program, and commits its progress. A partition is given up only after its batch has
 // come back and is committed.
 
-import type { ShareChange } from "../../base/group-share.ts";
 import { COMMIT_OFFSETS_MAX } from "../../base/groups.ts";
 import { aborted, isAborted, onAbort, unlessAborted, within } from "../abort-signals.ts";
 import { CairnError } from "../errors.ts";
 import type { ReadRecord } from "../reads/reader.ts";
 import { GroupSession, type MemberTerms, TIMEOUT_MS_MIN } from "./group-session.ts";
+import type { ShareChange } from "./group-share.ts";
 import type { GroupCalls, GroupPartition, GroupReader, MemberClock } from "./member-ports.ts";
 
 /** Records that the program works on. */

@@ -2,9 +2,9 @@
 // it may work. The lease runs from when an answered request was sent, so it ends before the server
 // gives the partitions to others.
 
-import { GroupShare, type ShareChange } from "../../base/group-share.ts";
 import { isAborted } from "../abort-signals.ts";
 import { CairnError, remedyOf } from "../errors.ts";
+import { GroupShare, type ShareChange } from "./group-share.ts";
 import type {
   GroupCalls,
   GroupMemberId,

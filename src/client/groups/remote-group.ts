@@ -1,7 +1,6 @@
 // The ports of a group's member in a real process: the calls of proto/cairn/v1/groups.proto, process
 // warnings, and the system's clock.
 
-import type { CommittedOffset } from "../../base/rpc-messages.ts";
 import {
   commitOffsetsRequest,
   heartbeatRequest,
@@ -12,6 +11,7 @@ import {
   type MembershipResponse,
   membershipResponse,
 } from "../../proto/cairn-groups.ts";
+import type { CommittedOffset } from "../../proto/rpc-messages.ts";
 import { type Call, callOf } from "../calls.ts";
 import { type ClientTime, TIMER_MS_MAX } from "../client-time.ts";
 import { CairnError } from "../errors.ts";

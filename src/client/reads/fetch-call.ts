@@ -2,16 +2,16 @@
 // same requests are served by a ReadStream for each partition.
 
 import type { ClientReadableStream, ServiceError } from "@grpc/grpc-js";
+import { DEFAULT_TOPIC } from "../../base/topics.ts";
+import { decodeFetchResponse, fetchRequest } from "../../proto/cairn-fetch.ts";
+import { decodeReadResponse, encodeReadRequest } from "../../proto/cairn-read.ts";
+import { Malformed } from "../../proto/fields.ts";
 import type {
   FetchRequest,
   ReadResponse,
   Subscription,
   TopicTarget,
-} from "../../base/rpc-messages.ts";
-import { DEFAULT_TOPIC } from "../../base/topics.ts";
-import { decodeFetchResponse, fetchRequest } from "../../proto/cairn-fetch.ts";
-import { decodeReadResponse, encodeReadRequest } from "../../proto/cairn-read.ts";
-import { Malformed } from "../../proto/fields.ts";
+} from "../../proto/rpc-messages.ts";
 import { readBatchCall } from "../calls.ts";
 import type { Channel } from "../connection/channel.ts";
 import { CairnError, errorOfFailure, isUnimplemented } from "../errors.ts";

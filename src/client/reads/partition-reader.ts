@@ -1,9 +1,9 @@
 // Reads any number of partitions over one stream, each offset once and ascending, with one budget
 // of memory. When the stream breaks or stalls, it continues at the next offsets on another server.
 
-import type { FetchRequest, ReadResponse, Subscription } from "../../base/rpc-messages.ts";
 import { DEFAULT_TOPIC } from "../../base/topics.ts";
 import { CHANGES_MAX } from "../../proto/cairn-fetch.ts";
+import type { FetchRequest, ReadResponse, Subscription } from "../../proto/rpc-messages.ts";
 import { unlessAborted } from "../abort-signals.ts";
 import type { ClientTime } from "../client-time.ts";
 import type { Channel } from "../connection/channel.ts";

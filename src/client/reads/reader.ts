@@ -2,12 +2,12 @@
 
 import { gunzipSync } from "node:zlib";
 import {
+  type ReadBatch,
   type RecordExtras,
   type RecordHeader,
   timeOf,
   withExtras,
 } from "../../base/record-batch.ts";
-import type { ReadBatch } from "../../base/rpc-messages.ts";
 import { recordsOfBatch } from "../../proto/cairn-read.ts";
 import { Malformed } from "../../proto/fields.ts";
 

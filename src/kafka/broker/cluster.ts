@@ -2,10 +2,11 @@
 // leader of every partition and the coordinator of every group.
 
 import { splitHostPort } from "../../base/address.ts";
-import type { NodeStatus, TopicInfo } from "../../base/client-requests.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { encodeUtf8 } from "../../base/encoding/utf8.ts";
 import { type Micros, millis } from "../../base/ids.ts";
+import type { TopicInfo } from "../../base/topics.ts";
+import type { NodeStatus } from "../../ports/client-requests.ts";
 import { type Call, Disconnect } from "./handler.ts";
 
 /** Longer than an election, and shorter than the timeouts of clients. */

@@ -1,7 +1,6 @@
 // Metadata and DescribeCluster: the brokers, and the topics that a client may see.
 
-import type { TopicInfo } from "../../base/client-requests.ts";
-import { faultOfTopicName, TOPIC_SETTINGS } from "../../base/topics.ts";
+import { faultOfTopicName, TOPIC_SETTINGS, type TopicInfo } from "../../base/topics.ts";
 import { type Action, ADMIN, DESCRIBE, topicNeed } from "../../service/access.ts";
 import { DescribeCluster, Metadata } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";

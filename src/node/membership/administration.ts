@@ -1,11 +1,11 @@
 // Requests of operators that only the leader accepts: membership changes and leadership transfers.
 // The steps of a membership change are in changes.ts.
 
-import type { ClientRequest } from "../../base/client-requests.ts";
 import { nameOf } from "../../base/cluster-members.ts";
 import type { EntryHead } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { Instant, MemberId, NodeId, RequestId } from "../../base/ids.ts";
+import type { ClientRequest } from "../../ports/client-requests.ts";
 import type { TransferVerdict } from "../../raft/protocol.ts";
 import { OldLogs } from "../before-archive/old-logs.ts";
 import type { NodeContext } from "../context.ts";

@@ -2,7 +2,6 @@
 // again after every step. A new node is a learner first, and becomes a voter in a step of its own
 // when Raft finds that it has caught up.
 
-import type { ClientRequest } from "../../base/client-requests.ts";
 import {
   instanceOf,
   isVoterIn,
@@ -14,6 +13,7 @@ import {
 } from "../../base/cluster-members.ts";
 import type { Founding } from "../../base/founding.ts";
 import type { MemberId, NodeId } from "../../base/ids.ts";
+import type { ClientRequest } from "../../ports/client-requests.ts";
 import type { MembershipTarget } from "../../raft/protocol.ts";
 import type { Greeting } from "../peers/links.ts";
 

@@ -4,7 +4,6 @@
 // disk is automatically replaced by the new instance at its address (docs/design.md). Which changes
 // are safe is decided by Raft.
 
-import type { ClientRequest } from "../../base/client-requests.ts";
 import { isJoint, type Membership, NO_MEMBERS, nameOf } from "../../base/cluster-members.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { Founding } from "../../base/founding.ts";
@@ -18,6 +17,7 @@ import {
   type NodeId,
   type RequestId,
 } from "../../base/ids.ts";
+import type { ClientRequest } from "../../ports/client-requests.ts";
 import type { MembershipTarget, Verdict } from "../../raft/protocol.ts";
 import type { AnswerOutput } from "../output.ts";
 import type { Greeting } from "../peers/links.ts";

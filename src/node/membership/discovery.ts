@@ -3,11 +3,11 @@
 // src/service/gossip/discovery-loop.ts, or the simulator, passes the results to gossip and to the node.
 // The rules are in candidates.ts.
 
-import type { MembershipChange, NodeStatus } from "../../base/client-requests.ts";
 import { instanceOf, nameOf } from "../../base/cluster-members.ts";
 import type { Fault } from "../../base/faults.ts";
 import { after, type Instant, type Micros, millis, type NodeId } from "../../base/ids.ts";
 import type { Notice } from "../../base/notice.ts";
+import type { MembershipChange, NodeStatus } from "../../ports/client-requests.ts";
 import type { RaftStatus } from "../../raft/protocol.ts";
 import type { Finding, MemberAddress } from "../protocol.ts";
 import {

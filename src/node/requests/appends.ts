@@ -3,7 +3,6 @@
 // answered exactly once.
 
 import { assert } from "../../base/assert.ts";
-import { type Answer, type ClientRequest, DEFAULT_PLACE } from "../../base/client-requests.ts";
 import { draftIn, isClientControl, makesRoom } from "../../base/control.ts";
 import { type Draft, FRAME_HEADER_BYTES } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
@@ -16,6 +15,7 @@ import {
   type RequestId,
   type Term,
 } from "../../base/ids.ts";
+import { type Answer, type ClientRequest, DEFAULT_PLACE } from "../../ports/client-requests.ts";
 import type { Verdict } from "../../raft/protocol.ts";
 import type { AcceptedBatch } from "../../state/recent-batches.ts";
 import type { FoundPartition } from "../../state/topic-state.ts";

@@ -11,7 +11,6 @@
 // A trim that is committed meanwhile applies to all readers at once, but this member keeps the
 // files until the backup has them. It merges no archive files either.
 
-import type { BackupBase, BackupPart, ClientRequest } from "../../base/client-requests.ts";
 import { instanceOf } from "../../base/cluster-members.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import type { LogPoint } from "../../base/entry.ts";
@@ -31,6 +30,7 @@ import { type ArchiveSummary, encodeSummary, type StartOf } from "../../log/arch
 import { checkpointFile } from "../../log/format/file-names.ts";
 import type { LogBase, LogOutput, LogRead } from "../../log/protocol.ts";
 import { mayDrop, NO_TOPICS, type Trimmed } from "../../log/retention/trimmed.ts";
+import type { BackupBase, BackupPart, ClientRequest } from "../../ports/client-requests.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { OutputDraft } from "../output.ts";
 import type { Replica } from "../replica.ts";

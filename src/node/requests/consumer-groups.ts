@@ -4,9 +4,9 @@
 import { controlDraft } from "../../base/control.ts";
 import type { Fault } from "../../base/faults.ts";
 import { KAFKA_LEVEL } from "../../base/features.ts";
-import type { GroupAnswer, GroupDescription, GroupRequest } from "../../base/group-requests.ts";
 import { CONSUMER_TYPE, type Generation, type GroupCommit } from "../../base/groups.ts";
 import type { Instant, LogIndex, NodeId, RequestId, Term } from "../../base/ids.ts";
+import type { GroupAnswer, GroupDescription, GroupRequest } from "../../groups/group-requests.ts";
 import { Groups } from "../../groups/groups.ts";
 import { TOO_LARGE } from "../../groups/host.ts";
 import type { GroupOutput } from "../../groups/protocol.ts";

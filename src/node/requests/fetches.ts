@@ -4,13 +4,6 @@
 // A partition at its end costs nothing until an entry for it is committed. The others are read one
 // after the other, each with the bytes that the earlier ones have left.
 
-import {
-  type Answer,
-  type ClientRequest,
-  DEFAULT_PLACE,
-  type FetchedPart,
-  type FetchPart,
-} from "../../base/client-requests.ts";
 import { type EntryHead, FRAME_HEADER_BYTES, partitionOf } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import {
@@ -21,6 +14,13 @@ import {
   type PartitionId,
   type RequestId,
 } from "../../base/ids.ts";
+import {
+  type Answer,
+  type ClientRequest,
+  DEFAULT_PLACE,
+  type FetchedPart,
+  type FetchPart,
+} from "../../ports/client-requests.ts";
 import type { AnswerOutput } from "../output.ts";
 import { type FetchSource, PartitionScan, type ScanResult } from "./partition-scan.ts";
 

@@ -2,7 +2,6 @@
 // but Kafka's ask any broker to create or configure a topic. The follower has checked the client's
 // rights. A change is sent once, and its outcome is unknown if no answer comes.
 
-import type { Answer } from "../../base/client-requests.ts";
 import { controlDraft } from "../../base/control.ts";
 import { KAFKA_LEVEL } from "../../base/features.ts";
 import {
@@ -14,6 +13,7 @@ import {
   NEVER,
   type RequestId,
 } from "../../base/ids.ts";
+import type { Answer } from "../../ports/client-requests.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Links } from "../peers/links.ts";

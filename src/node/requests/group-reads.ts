@@ -1,15 +1,15 @@
 // What clients and metrics read about consumer groups and their partitions. Any member answers, from
 // its committed state.
 
+import { CONSUMER_TYPE } from "../../base/groups.ts";
+import type { PartitionId } from "../../base/ids.ts";
+import type { GroupDescription } from "../../groups/group-requests.ts";
 import type {
   Answer,
   ClientRequest,
   GroupInfo,
   PartitionPlace,
-} from "../../base/client-requests.ts";
-import type { GroupDescription } from "../../base/group-requests.ts";
-import { CONSUMER_TYPE } from "../../base/groups.ts";
-import type { PartitionId } from "../../base/ids.ts";
+} from "../../ports/client-requests.ts";
 import type { GroupView } from "../../state/groups.ts";
 import type { State } from "../../state/state.ts";
 

@@ -1,11 +1,11 @@
 // Reads one partition for a fetch: finds the next committed entries in the log, and tells a gap that
 // compaction has left from records that were trimmed or that this node lacks.
 
-import type { FetchPart, PartitionEntries } from "../../base/client-requests.ts";
 import { type Entry, type PartitionSpan, pointAfter, spanOf } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { Instant, LogIndex, Offset, PartitionId } from "../../base/ids.ts";
 import type { LogRead, ReadFrom } from "../../log/protocol.ts";
+import type { FetchPart, PartitionEntries } from "../../ports/client-requests.ts";
 import type { FoundPartition, TopicState } from "../../state/topic-state.ts";
 import type { Replica } from "../replica.ts";
 

@@ -2,7 +2,6 @@
 // applied, and the answer waits here until it has. With a time limit, any member keeps asking the
 // leader until then. Without one, only the leader accepts the request.
 
-import { type ClientRequest, DEFAULT_PLACE, type TopicPlace } from "../../base/client-requests.ts";
 import type { Fault } from "../../base/faults.ts";
 import {
   after,
@@ -14,6 +13,8 @@ import {
   type RequestId,
 } from "../../base/ids.ts";
 import { takeAll } from "../../base/machine.ts";
+import type { TopicPlace } from "../../base/topics.ts";
+import { type ClientRequest, DEFAULT_PLACE } from "../../ports/client-requests.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { AnswerOutput } from "../output.ts";
 import type { Replica } from "../replica.ts";

@@ -1,7 +1,6 @@
 // Gives each request of a client to the part that answers it, or refuses it when this node cannot.
 
 import { unreachable } from "../../base/assert.ts";
-import type { Answer, ClientRequest } from "../../base/client-requests.ts";
 import type { Draft, EntryHead } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import { KAFKA_LEVEL } from "../../base/features.ts";
@@ -14,6 +13,7 @@ import {
   type RequestId,
 } from "../../base/ids.ts";
 import { hasKafkaSettings } from "../../base/topics.ts";
+import type { Answer, ClientRequest } from "../../ports/client-requests.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Administration, AdminRequest } from "../membership/administration.ts";
 import type { OutputDraft } from "../output.ts";

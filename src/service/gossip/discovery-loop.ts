@@ -1,11 +1,11 @@
 // Connects a node with its gossip in production: passes the state of each to the other, and reports
 // the results of membership changes. The decisions are made in src/node/membership/discovery.ts.
 
-import type { MembershipChange } from "../../base/client-requests.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { Discovery, type DiscoveryOptions, ownTags } from "../../node/membership/discovery.ts";
 import type { NodeHost } from "../../node/ports.ts";
+import type { MembershipChange } from "../../ports/client-requests.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Member, Membership } from "./membership-api.ts";

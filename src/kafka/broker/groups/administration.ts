@@ -1,10 +1,10 @@
 // DescribeGroups, ListGroups and DeleteGroups. Groups of Cairn's own client appear as classic groups
 // of consumers, so that Kafka's tools show their members and lag.
 
-import type { GroupInfo } from "../../../base/client-requests.ts";
 import { decodeTopicLists, encodeTopicLists } from "../../../base/consumer-protocol.ts";
-import type { GroupDescription } from "../../../base/group-requests.ts";
 import { CONSUMER_TYPE } from "../../../base/groups.ts";
+import type { GroupDescription } from "../../../groups/group-requests.ts";
+import type { GroupInfo } from "../../../ports/client-requests.ts";
 import { groupNeed } from "../../../service/access.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { DeleteGroups, DescribeGroups, ListGroups } from "../../protocol/group-apis.ts";

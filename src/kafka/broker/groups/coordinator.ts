@@ -1,9 +1,9 @@
 // Raft's leader coordinates all groups. FindCoordinator names it, and the other handlers of groups
 // share the checks and error codes of this file.
 
-import type { Answer } from "../../../base/client-requests.ts";
 import type { Fault, FaultCode } from "../../../base/faults.ts";
 import { faultOfGroupName } from "../../../base/groups.ts";
+import type { Answer } from "../../../ports/client-requests.ts";
 import { groupNeed } from "../../../service/access.ts";
 import { faultOf } from "../../../service/node-requests.ts";
 import { ERROR } from "../../protocol/error-codes.ts";

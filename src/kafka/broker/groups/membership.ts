@@ -1,8 +1,8 @@
 // JoinGroup, SyncGroup, Heartbeat and LeaveGroup. src/groups/member-assigned.ts decides about them.
 
 import { freeze } from "../../../base/encoding/bytes.ts";
-import type { GroupAnswer, GroupRequest } from "../../../base/group-requests.ts";
 import { faultOfGroupName, SESSION_MS_MAX, SESSION_MS_MIN } from "../../../base/groups.ts";
+import type { GroupAnswer, GroupRequest } from "../../../groups/group-requests.ts";
 import { faultOf, NO_TIMEOUT } from "../../../service/node-requests.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { Heartbeat, JoinGroup, LeaveGroup, SyncGroup } from "../../protocol/group-apis.ts";

@@ -1,7 +1,6 @@
 // OffsetCommit, OffsetFetch and OffsetDelete. As in Kafka, each partition has its own result, and an
 // offset may lie beyond the end of its partition.
 
-import type { GroupInfo } from "../../../base/client-requests.ts";
 import { utf8Length } from "../../../base/encoding/utf8.ts";
 import { KAFKA_LEVEL } from "../../../base/features.ts";
 import {
@@ -13,6 +12,7 @@ import {
   OFFSET_METADATA_BYTES_MAX,
 } from "../../../base/groups.ts";
 import { isCount, type Offset, type PartitionId } from "../../../base/ids.ts";
+import type { GroupInfo } from "../../../ports/client-requests.ts";
 import { topicNeed } from "../../../service/access.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { OffsetCommit, OffsetDelete, OffsetFetch } from "../../protocol/group-apis.ts";

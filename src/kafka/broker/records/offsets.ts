@@ -1,8 +1,8 @@
 // ListOffsets, OffsetForLeaderEpoch and DeleteRecords. Consumers move their position by these
 // answers, so a majority confirms the leader first.
 
-import type { TopicPlace } from "../../../base/client-requests.ts";
 import type { Fault } from "../../../base/faults.ts";
+import type { TopicPlace } from "../../../base/topics.ts";
 import { topicNeed } from "../../../service/access.ts";
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";

@@ -1,8 +1,8 @@
 // What the handlers of records share: whether a client may use a partition on this member, and
 // Kafka's code for each fault.
 
-import type { TopicPlace } from "../../../base/client-requests.ts";
 import type { Fault, FaultCode } from "../../../base/faults.ts";
+import type { TopicPlace } from "../../../base/topics.ts";
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { Call } from "../handler.ts";

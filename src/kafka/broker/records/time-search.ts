@@ -2,12 +2,12 @@
 // times of appends. But a record is at most `aheadMsMax` ahead of its append, so a search of a long
 // partition begins that much before the wanted time, and reads on from there.
 
-import type { TopicPlace } from "../../../base/client-requests.ts";
 import { type Entry, spanOf } from "../../../base/entry.ts";
 import { maxTimestampOf, recordsIn } from "../../../base/entry-records.ts";
 import type { Fault } from "../../../base/faults.ts";
 import type { Offset, WallMs } from "../../../base/ids.ts";
 import { timeOf } from "../../../base/record-batch.ts";
+import type { TopicPlace } from "../../../base/topics.ts";
 import { faultOf } from "../../../service/node-requests.ts";
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import type { Call } from "../handler.ts";

@@ -1,9 +1,9 @@
 // A topic change that a follower passes to the leader, and the leader's answer (forwarding.ts).
 // They are rare, so their fields are JSON, as the change is in the log.
 
-import type { Answer } from "../../../base/client-requests.ts";
 import { decodeUtf8, encodeUtf8 } from "../../../base/encoding/utf8.ts";
 import { type TopicChange, topicChangeOf } from "../../../base/topics.ts";
+import type { Answer } from "../../../ports/client-requests.ts";
 import { beginHead, type RouteBytes, sealHead } from "./head.ts";
 
 export type ForwardMessage =

@@ -1,8 +1,8 @@
 // Requests of clients, and some answers of the service. The codecs (src/proto), the service and the
 // client share these types.
 
-import type { EncodedBatch, NewRecord } from "./record-batch.ts";
-import type { TopicSettings } from "./topics.ts";
+import type { EncodedBatch, NewRecord, ReadBatch } from "../base/record-batch.ts";
+import type { TopicSettings } from "../base/topics.ts";
 
 /**
  * A metadata key and HTTP header. In answers it has the id of the server's cluster, in calls that
@@ -169,17 +169,6 @@ export interface ReadRequest {
   readonly consistency: Consistency;
   /** Where the read ends, exclusive; null for no end. */
   readonly endOffset: number | null;
-}
-
-/** One entry of the log with records. */
-export interface ReadBatch {
-  /** The offset of the first record in it, which may be before the requested offset. */
-  readonly offset: number;
-  readonly count: number;
-  readonly timestampMs: number;
-  /** 0: `body` is an encoded RecordBatch; 1: it is a gzip stream of one. */
-  readonly codec: number;
-  readonly body: Uint8Array;
 }
 
 export interface ReadResponse {

@@ -4,10 +4,10 @@
 // Kafka's classic protocol choose one member that assigns them, and the server passes on what that
 // member says. A group is of the kind of its first member, until it is empty.
 
-import type { FrozenBytes } from "./encoding/bytes.ts";
-import type { Fault } from "./faults.ts";
-import type { MemberProtocol, ProtocolOffer } from "./groups.ts";
-import type { PartitionId } from "./ids.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
+import type { Fault } from "../base/faults.ts";
+import type { MemberProtocol, ProtocolOffer } from "../base/groups.ts";
+import type { PartitionId } from "../base/ids.ts";
 
 export interface Timeouts {
   /** A member that was silent for this long is removed. */

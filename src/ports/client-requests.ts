@@ -1,12 +1,11 @@
 // Requests of clients to a node and the answers, as plain data. The gRPC and REST servers translate
 // them from and to their protocols; simulated clients use them directly.
 
-import type { FrozenBytes } from "./encoding/bytes.ts";
-import type { Draft, Entry, LogPoint } from "./entry.ts";
-import type { Fault } from "./faults.ts";
-import type { Founding } from "./founding.ts";
-import type { GroupAnswer, GroupDescription, GroupRequest } from "./group-requests.ts";
-import type { MemberProtocol } from "./groups.ts";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
+import type { Draft, Entry, LogPoint } from "../base/entry.ts";
+import type { Fault } from "../base/faults.ts";
+import type { Founding } from "../base/founding.ts";
+import type { MemberProtocol } from "../base/groups.ts";
 import type {
   Instant,
   LogIndex,
@@ -17,18 +16,15 @@ import type {
   RequestId,
   Term,
   WallMs,
-} from "./ids.ts";
-import { DEFAULT_TOPIC, type TopicSettings } from "./topics.ts";
-
-/** A partition of a topic, as a client names it. */
-export interface TopicPlace {
-  readonly name: string;
-  /** Ordinal from 0. Null for an append: `hash` modulo the number of partitions. */
-  readonly partition: number | null;
-  readonly hash?: number;
-  /** Only the topic with this id, not another one of the same name. */
-  readonly id?: number;
-}
+} from "../base/ids.ts";
+import {
+  DEFAULT_TOPIC,
+  type PartitionInfo,
+  type RecordBounds,
+  type TopicInfo,
+  type TopicPlace,
+} from "../base/topics.ts";
+import type { GroupAnswer, GroupDescription, GroupRequest } from "../groups/group-requests.ts";
 
 /** What a request means that names no topic. */
 export const DEFAULT_PLACE: TopicPlace = { name: DEFAULT_TOPIC, partition: 0 };
@@ -326,30 +322,6 @@ export type BackupPart =
   | { readonly kind: "entries"; readonly entries: readonly Entry[] }
   /** The backup is complete, and its files are released. */
   | { readonly kind: "end" };
-
-/** A topic as clients see it. */
-export interface TopicInfo {
-  readonly name: string;
-  /** Differs from that of every earlier topic with the same name. 0: the default topic. */
-  readonly id: number;
-  /** By ordinal. */
-  readonly partitions: readonly PartitionInfo[];
-  readonly settings: TopicSettings;
-  /** In log time. */
-  readonly createdAt: WallMs;
-}
-
-/** Where the readable records of a partition begin and end. */
-export interface RecordBounds {
-  readonly startOffset: Offset;
-  /** Exclusive. */
-  readonly endOffset: Offset;
-}
-
-export interface PartitionInfo extends RecordBounds {
-  /** Its number in the log; 0 for the default topic. */
-  readonly id: PartitionId;
-}
 
 /** A partition of a topic by its number in the log, and by the topic. */
 export interface PartitionPlace {
