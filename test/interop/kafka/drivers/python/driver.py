@@ -2,6 +2,7 @@ import select
 import sys
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from copier import copy
 
 mode, brokers, topic, first, second = sys.argv[1:]
 
@@ -53,4 +54,9 @@ def consume():
     consumer.close()
 
 
-produce() if mode == "produce" else consume()
+if mode == "produce":
+    produce()
+elif mode == "copy":
+    copy(brokers, topic, first)
+else:
+    consume()
