@@ -1,5 +1,6 @@
 // Draws a plan from a seed. Each seed has only a few rows of the table (sim/plan/table.ts), because
-// a run with everything at once hides what single faults show (swarm testing).
+// a run with everything at once hides what single faults show (swarm testing). Each row draws from
+// random streams named after it, so a new row changes only the plans that have it.
 //
 //   | bootstrap | scene | scene | random faults | ending | healing, audits, fuzzers
 //               : . . . . . . . |   workloads   |
@@ -118,7 +119,7 @@ class Planner {
   drawFaults(fromMs: number, toMs: number, intensity: number): PlanDraft["mishaps"] {
     const [names, forMs] = [this.#mix(FAULTS, intensity), toMs - fromMs];
     for (const fault of this.#drawRows("faults", FAULTS, names, ["random faults"], forMs))
-      this.#place(fault, fromMs + this.#prng.between(forMs >> 3, forMs - (forMs >> 2)), toMs - 1);
+      this.#place(fault, fromMs + fault.prng.between(forMs >> 3, forMs - (forMs >> 2)), toMs - 1);
     return this.#faults;
   }
 
@@ -126,9 +127,8 @@ class Planner {
   #count(name: RowName, intensity = 1): number {
     const weight = weightOf(name, this.#profile);
     const uncertain = weight % 100;
-    return Math.floor(
-      (weight - uncertain + uncertain * intensity + this.#prng.below(1000) / 10) / 100,
-    );
+    const luck = this.#prng.fork(`count of ${name}`).below(1000) / 10;
+    return Math.floor((weight - uncertain + uncertain * intensity + luck) / 100);
   }
 
   #choose<Name extends RowName>(rows: Record<Name, unknown>, intensity = 1): Name[] {
@@ -137,7 +137,10 @@ class Planner {
   }
 
   #mix<Name extends RowName>(rows: Record<Name, unknown>, intensity = 1): Name[] {
-    return this.#prng.shuffled(this.#choose(rows, intensity));
+    return this.#choose(rows, intensity)
+      .map((name) => ({ name, rank: this.#prng.fork(`rank of ${name}`).uint32() }))
+      .sort((one, other) => one.rank - other.rank)
+      .map(({ name }) => name);
   }
 
   /** The scripts of those rows that fit into the plan. */
@@ -150,7 +153,7 @@ class Planner {
   ): Script[] {
     if (traits.some((trait) => this.#decisions.excluded.has(trait))) return [];
     return names.flatMap((name, nth) => {
-      const prng = this.#prng.fork(`${name} ${nth}`);
+      const prng = this.#prng.fork(`${name} ${nth - names.indexOf(name)}`);
       const script = new Script(prng, this.#decisions, forMs, this.#follower);
       script.claim(...traits);
       if (traits.includes("scene")) script.send(-100, { kind: "transfer", to: script.leader });

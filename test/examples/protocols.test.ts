@@ -20,14 +20,13 @@ const folder = mkdtempSync(path.join(tmpdir(), "cairn-protocols-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 const PROTOCOLS = [
-  { name: "lease", make: lease, from: 20, what: /wrote after the holder of lease/ },
+  { name: "lease", make: lease, what: /wrote after the holder of lease/ },
   {
     name: "two-phase commit",
     make: twoPhaseCommit,
-    from: 36,
     what: /has decided to .*, and n\d to/,
   },
-  { name: "gossip counter", make: gossipCounter, from: 5, what: /increments were confirmed/ },
+  { name: "gossip counter", make: gossipCounter, what: /increments were confirmed/ },
 ];
 
 async function run(protocol: ReturnType<typeof lease>, ...args: string[]) {
@@ -36,16 +35,16 @@ async function run(protocol: ReturnType<typeof lease>, ...args: string[]) {
   return { exit, lines, last: (start: string) => lines.findLast((line) => line.startsWith(start)) };
 }
 
-describe.each(PROTOCOLS)("$name", ({ name, make, from, what }) => {
+describe.each(PROTOCOLS)("$name", ({ name, make, what }) => {
   const protocol = make(false) as ReturnType<typeof lease>;
 
   test("has a bug that is found, shrunk, and repeated", async () => {
     const out = path.join(folder, `${name}.json`);
-    const found = await run(protocol, "--from", String(from), "--seeds", "1", "--out", out);
+    const found = await run(protocol, "--seeds", "200", "--out", out);
     expect(found.exit).toBeGreaterThan(0);
     expect(found.last("FAIL")).toMatch(what);
     const small = decodePlan(readFileSync(out, "utf8"));
-    const { mishaps, operations } = drawProtocolPlan(String(from), protocol.processes);
+    const { mishaps, operations } = drawProtocolPlan(small.seed, protocol.processes);
     expect(small.mishaps.length + small.operations.length).toBeLessThan(
       mishaps.length + operations.length,
     );

@@ -1,10 +1,12 @@
 // What the table of weights draws, and that the plan files of the last release still run.
 
 import { readFileSync } from "node:fs";
+import { isDeepStrictEqual } from "node:util";
 import { expect, test } from "vitest";
 import { describePlan } from "../../sim/observe/report.ts";
 import { decodePlan, FUZZER_NAMES, fuzzersOf, type Plan } from "../../sim/plan/plan.ts";
 import { PROFILES, type Profile } from "../../sim/plan/profiles.ts";
+import { FAULTS } from "../../sim/plan/rows/faults.ts";
 import { drawSeed, drawUnmixedPlan } from "../../sim/plan/swarm.ts";
 import { WEIGHTS } from "../../sim/plan/table.ts";
 import { runPlan } from "../../sim/run.ts";
@@ -38,7 +40,18 @@ test("most default seeds have topics, and most have the client library", () => {
   );
   expect(withTopics.length).toBeGreaterThan(100);
   const kinds = plans.map(({ programs = [] }) => new Set(programs.map(({ kind }) => kind)));
-  expect(kinds.filter(({ size }) => size === 3).length).toBeGreaterThan(100);
+  expect(kinds.filter(({ size }) => size >= 3).length).toBeGreaterThan(100);
+});
+
+test("a row changes only the plans that have it", () => {
+  const before = plansOf("quick", 40);
+  const { clog } = FAULTS;
+  Reflect.deleteProperty(FAULTS, "clog");
+  const after = plansOf("quick", 40);
+  FAULTS.clog = clog;
+  const changed = before.filter((plan, seed) => !isDeepStrictEqual(plan, after[seed]));
+  expect(changed).not.toEqual([]);
+  expect(changed).toEqual(before.filter((plan) => rowsOf(plan).includes("clog")));
 });
 
 test("calm plans have no faults", () => {
