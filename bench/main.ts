@@ -32,7 +32,7 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     parts: async () => (await import("./cluster.ts")).CLUSTER_PARTS,
   },
   kafka: {
-    what: "the Kafka listener beside Apache Kafka; needs Java, Maven, 25 minutes and 20 GB",
+    what: "the Kafka listener beside Apache Kafka; needs Java, Maven, 20 minutes and 20 GB",
     load: async () => (await import("./kafka/kafka.ts")).runKafkaBench,
     hasLong: true,
     parts: async () => (await import("./kafka/kafka.ts")).KAFKA_PARTS,
