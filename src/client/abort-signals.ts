@@ -87,3 +87,23 @@ export async function within<Result>(
     settled?.();
   }
 }
+
+/**
+ * A controller that is also aborted with `given`, and by these signals of the process. It then stops
+ * listening, so a second Ctrl-C ends the process at once.
+ */
+export function stopperOf(
+  given: AbortSignal | undefined,
+  processSignals: readonly string[],
+): AbortController {
+  const stop = new AbortController();
+  const abort = () => stop.abort();
+  const settled = given && onAbort(given, abort);
+  for (const name of processSignals) process.on(name, abort);
+  onAbort(stop.signal, () => {
+    settled?.();
+    for (const name of processSignals) process.off(name, abort);
+  });
+  if (isAborted(given)) abort();
+  return stop;
+}

@@ -17,27 +17,39 @@ import { TIMER_MS_MAX } from "./client-time.ts";
 import type { ClientCredentials, CredentialsSource } from "./connection/channel.ts";
 import { CairnError } from "./errors.ts";
 import type { GossipQuery } from "./gossip-events.ts";
+import { warnOfUnknown } from "./options.ts";
 import type { ProfileOptions } from "./profile.ts";
+import { withTraceHeaders } from "./record-traces.ts";
 
 /** A record to append; text is sent as UTF-8. */
-export interface RecordToAppend extends RecordExtras {
+export interface RecordInput extends RecordExtras {
   /** Null is short for an empty value with `isNull: true`. */
   readonly value: Uint8Array | string | null;
+  readonly key?: Uint8Array | string | undefined;
+  /** A list can have a name twice. In an object, undefined values are left out. */
+  readonly headers?:
+    | readonly {
+        readonly name: string;
+        readonly value: Uint8Array | string | null;
+        readonly isNull?: boolean;
+      }[]
+    | Readonly<Record<string, Uint8Array | string | null | undefined>>;
+}
+
+/** A `RecordInput` without nulls, whose headers are a list. */
+export interface RecordToAppend extends RecordExtras {
+  readonly value: Uint8Array | string;
   readonly key?: Uint8Array | string;
-  readonly headers?: readonly {
-    readonly name: string;
-    readonly value: Uint8Array | string | null;
-    readonly isNull?: boolean;
-  }[];
+  readonly headers?: readonly { readonly name: string; readonly value: Uint8Array | string }[];
 }
 
 /** Throws for wrong records before they are joined with other appends. */
-export function recordsOf(call: string, records: readonly RecordToAppend[]): NewRecord[] {
+export function recordsOf(call: string, records: readonly RecordInput[]): NewRecord[] {
   if (!Array.isArray(records)) throw wrong(call, "a list of records", records);
   const all = new Array<NewRecord>(records.length);
   // Not `map`, which skips the gaps of a sparse array.
   for (let at = 0; at < all.length; at++) {
-    const record: RecordToAppend = records[at];
+    const record: RecordInput = records[at];
     // PERF: valid records need no text that names their place.
     const { value, key, headers, isNull, createdMs } = record ?? {};
     const isPlain = isTextOrBytes(value) && (headers ?? isNull ?? createdMs) === undefined;
@@ -45,7 +57,7 @@ export function recordsOf(call: string, records: readonly RecordToAppend[]): New
     else if (isPlain && isTextOrBytes(key)) all[at] = { value: encoded(value), key: encoded(key) };
     else all[at] = recordOf(`${call}: record ${at}`, record);
   }
-  return all;
+  return withTraceHeaders(all);
 }
 
 /** Empty bytes need a closer look: their memory may have been transferred. */
@@ -57,7 +69,7 @@ function encoded(value: string | Uint8Array): Uint8Array {
   return typeof value === "string" ? Buffer.from(value) : value;
 }
 
-function recordOf(place: string, record: RecordToAppend): NewRecord {
+function recordOf(place: string, record: RecordInput): NewRecord {
   if (typeof record !== "object" || record === null) throw wrong(place, "{ value }", record);
   const key = record.key ?? undefined;
   const headers = record.headers ?? undefined;
@@ -66,19 +78,25 @@ function recordOf(place: string, record: RecordToAppend): NewRecord {
   if (createdMs !== undefined && !(isCount(createdMs) && createdMs <= CREATED_MS_MAX)) {
     throw wrong(`${place}: createdMs`, "whole milliseconds since 1970", createdMs);
   }
-  if (headers !== undefined && !Array.isArray(headers)) {
-    throw wrong(`${place}: headers`, "a list of { name, value }", headers);
-  }
   // PERF: an object that begins with a spread and then grows gets a hidden class of its own.
   return {
     value,
     ...(isNull === undefined ? {} : { isNull }),
     ...(createdMs === undefined ? {} : { createdMs }),
     ...(key === undefined ? {} : { key: bytesOf(`${place}: key`, key) }),
-    ...(headers === undefined
-      ? {}
-      : { headers: Array.from(headers, (header) => headerOf(`${place}: headers`, header)) }),
+    ...(headers === undefined ? {} : { headers: headersOf(`${place}: headers`, headers) }),
   };
+}
+
+function headersOf(place: string, headers: object): RecordHeader[] {
+  if (Array.isArray(headers)) return Array.from(headers, (header) => headerOf(place, header));
+  // A Map or the Headers of `fetch` would look like an empty object.
+  if (typeof headers !== "object" || Symbol.iterator in headers) {
+    throw wrong(place, "a plain object or a list of { name, value }", headers);
+  }
+  return Object.entries(headers)
+    .filter(([, value]) => value !== undefined)
+    .map(([name, value]) => ({ name, ...nullableOf(`${place}: ${name}`, { value }) }));
 }
 
 function headerOf(place: string, header: { name: string; value: unknown }): RecordHeader {
@@ -102,7 +120,7 @@ function nullableOf(
 }
 
 /** Views other than Uint8Array are taken as their bytes in memory. */
-function bytesOf(place: string, value: unknown): Uint8Array {
+export function bytesOf(place: string, value: unknown): Uint8Array {
   if (typeof value === "string") return Buffer.from(value);
   const buffer = ArrayBuffer.isView(value) ? value.buffer : value;
   // Not `instanceof`: test runners such as Jest have classes of their own.
@@ -129,9 +147,11 @@ function isDetached(buffer: ArrayBufferLike): boolean {
 export function callOptions<Options extends { readonly signal?: AbortSignal }>(
   call: string,
   options: Options,
+  known: readonly (keyof Options & string)[] = [],
 ): Options {
   const given: Options = options ?? {};
   if (typeof given !== "object") throw wrong(call, "options", options);
+  warnOfUnknown(call, given, known);
   const signal = given.signal ?? undefined;
   if (signal !== undefined && typeof signal.addEventListener !== "function") {
     throw wrong(`${call}: signal`, "an AbortSignal, such as `controller.signal`", signal);
@@ -214,7 +234,7 @@ export function oneOf<Word extends string>(
 const CONSISTENCIES = ["local", "leader", "linearizable"] as const;
 
 export function readCursorOptions(call: string, options: ReadCursorOptions): ReadCursorOptions {
-  const given = callOptions(call, options);
+  const given = callOptions(call, options, ["consistency"]);
   const { consistency } = given;
   if (consistency !== undefined) oneOf(`${call}: consistency`, CONSISTENCIES, consistency);
   return given;
@@ -331,6 +351,13 @@ export function optionsOf<Options extends object>(
   defaults: Options,
   given: Partial<Options>,
 ): Options {
+  warnOfUnknown("connect", given, [
+    "addresses",
+    "credentials",
+    "profile",
+    "cluster",
+    ...Object.keys(defaults),
+  ]);
   const options = { ...defaults };
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || !Object.hasOwn(defaults, name)) continue;
@@ -348,7 +375,7 @@ export function optionsOf<Options extends object>(
   return options;
 }
 
-function wrong(place: string, expected: string, value: unknown): CairnError {
+export function wrong(place: string, expected: string, value: unknown): CairnError {
   const isPlain = value === null || !["object", "function", "symbol"].includes(typeof value);
   const json = isPlain ? `${JSON.stringify(value, noBigInt)}` : null;
   // Wrong values are often long texts.

@@ -36,7 +36,7 @@ import {
   optionsOf,
   producerPosition,
   profileOptions,
-  type RecordToAppend,
+  type RecordInput,
   readCursorOptions,
   recordsOf,
   text,
@@ -83,9 +83,10 @@ import { ConsumerGroup, describeGroups, type GroupDescription } from "./groups/g
 import { flattened, leavable } from "./leavable.ts";
 import { OrderedCalls } from "./ordered-calls.ts";
 import { fromProfile, type ProfileOptions } from "./profile.ts";
-import { LogReads, type ReadOptions, readPlan } from "./reads/log-reads.ts";
+import { LogReads, READ_OPTIONS, type ReadOptions, readPlan } from "./reads/log-reads.ts";
 import type { LogRecord } from "./reads/reader.ts";
-import { type Topic, type TopicOptions, Topics } from "./topics.ts";
+import { type CreateTopicOptions, type Topic, type TopicOptions, Topics } from "./topics.ts";
+import { TypedTopic, type TypedTopicOptions } from "./typed-topic.ts";
 
 export type { TopicSettings } from "../base/topics.ts";
 export type {
@@ -105,7 +106,7 @@ export type {
   TopicAppendOptions,
   TopicAppendResult,
 } from "./appends/topic-appends.ts";
-export type { RecordToAppend } from "./arguments.ts";
+export type { RecordInput, RecordToAppend } from "./arguments.ts";
 export type { BackupEvent, KnownBackup } from "./backup.ts";
 export type {
   AppendResult,
@@ -118,15 +119,25 @@ export { CairnError, type CairnErrorCode, type LogBounds } from "./errors.ts";
 export type { GossipEvent, GossipQuery } from "./gossip-events.ts";
 export type { ConsumerGroup, GroupDescription, GroupPosition } from "./groups/group-calls.ts";
 export type { ConsumeOptions, GroupBatch } from "./groups/group-consumer.ts";
+export type { Delivery, Handler, WorkOptions } from "./groups/worker-options.ts";
 export type { ReadOptions } from "./reads/log-reads.ts";
 export type { LogRecord, ReadRecord } from "./reads/reader.ts";
 export type {
+  CreateTopicOptions,
   PartitionOptions,
   Topic,
   TopicOptions,
   TopicReadOptions,
   TopicRecord,
 } from "./topics.ts";
+export type {
+  Codec,
+  Schema,
+  TypedRecord,
+  TypedRecordInput,
+  TypedTopic,
+  TypedTopicOptions,
+} from "./typed-topic.ts";
 export { fromProfile, type ProfileOptions };
 
 export interface ConnectOptions {
@@ -285,7 +296,7 @@ export class CairnClient {
    * log.
    */
   async append(
-    records: readonly RecordToAppend[],
+    records: readonly RecordInput[],
     options: AppendOptions = {},
   ): Promise<AppendResult> {
     // PERF: it costs about a fifth of an append that is sent together with others.
@@ -305,7 +316,7 @@ export class CairnClient {
    */
   async appendAs(
     producer: ProducerPosition,
-    records: readonly RecordToAppend[],
+    records: readonly RecordInput[],
     options: CallOptions = {},
   ): Promise<AppendResult> {
     const place = producerPosition(producer);
@@ -320,7 +331,9 @@ export class CairnClient {
    * stop, leave the loop or abort the signal.
    */
   read(options: ReadOptions = {}): AsyncGenerator<LogRecord, void, undefined> {
-    return flattened(leavable(options, "read", (signal) => this.#read(options, signal)));
+    return flattened(
+      leavable(options, "read", (signal) => this.#read(options, signal), READ_OPTIONS),
+    );
   }
 
   async *#read(
@@ -349,6 +362,7 @@ export class CairnClient {
     return new ConsumerGroup(name, {
       time: this.#time,
       reads: this.#reads,
+      topics: this.#topics,
       call: (call) => this.#call(call),
     });
   }
@@ -382,7 +396,12 @@ export class CairnClient {
   ): Promise<void> {
     text("commitCursor: name", name);
     const place = count("commitCursor: offset", offset);
-    const { expected, signal, anyOffset, ttlMs: ttl } = callOptions("commitCursor", options);
+    const {
+      expected,
+      signal,
+      anyOffset,
+      ttlMs: ttl,
+    } = callOptions("commitCursor", options, ["expected", "anyOffset", "ttlMs"]);
     const ttlMs = maybeCount("commitCursor: ttlMs", ttl) ?? 0;
     // Null means that there must be no cursor.
     const at = expected === null ? null : maybeCount("commitCursor: expected", expected);
@@ -414,7 +433,7 @@ export class CairnClient {
     options: CallOptions & { readonly expected?: number } = {},
   ): Promise<void> {
     text("deleteCursor: name", name);
-    const { expected, signal } = callOptions("deleteCursor", options);
+    const { expected, signal } = callOptions("deleteCursor", options, ["expected"]);
     const place = maybeCount("deleteCursor: expected", expected);
     return this.#call(deleteCursorCall(name, place, signal));
   }
@@ -428,7 +447,7 @@ export class CairnClient {
     options: CallOptions & { readonly expected?: string } = {},
   ): Promise<void> {
     text("fence: token", token);
-    const { expected, signal } = callOptions("fence", options);
+    const { expected, signal } = callOptions("fence", options, ["expected"]);
     return this.#call(fenceCall(token, maybeText("fence: expected", expected), signal));
   }
 
@@ -442,19 +461,27 @@ export class CairnClient {
     return (await this.#call(call)).startOffset;
   }
 
+  /** A topic whose values are encoded by a codec, JSON by default, and checked by a schema. */
+  topic<Value, Input = Value>(
+    name: string,
+    options: TypedTopicOptions<Value, Input>,
+  ): TypedTopic<Value, Input>;
   /**
    * A topic, to append to it and read it. It need not exist yet. The same name always returns the
    * same object.
    */
-  topic(name: string): Topic {
-    return this.#topics.get(name);
+  topic(name: string): Topic;
+  topic(name: string, options?: TypedTopicOptions<unknown>): Topic | TypedTopic<unknown> {
+    const topic = this.#topics.get(name);
+    // As a callback of `map`, it gets an index.
+    return typeof options === "object" && options !== null ? new TypedTopic(topic, options) : topic;
   }
 
   /**
    * Creates a topic. Rejects with "topic-exists" if there is one with this name, or one that
    * differs only by case. Requires the action `admin`, as do changes and deletion.
    */
-  async createTopic(name: string, options: TopicOptions = {}): Promise<void> {
+  async createTopic(name: string, options: CreateTopicOptions = {}): Promise<void> {
     await this.#topics.create(name, options);
   }
 
@@ -493,7 +520,7 @@ export class CairnClient {
 
   /** Makes another voter the leader: the member `to`, or by default the most caught-up one. */
   async transferLeadership(options: CallOptions & { readonly to?: string } = {}): Promise<void> {
-    const { to, signal } = callOptions("transferLeadership", options);
+    const { to, signal } = callOptions("transferLeadership", options, ["to"]);
     await this.#call(transferCall(maybeText("transferLeadership: to", to), signal));
     await this.#routes.leaderChanged();
   }
@@ -516,7 +543,7 @@ export class CairnClient {
     options: CallOptions & { readonly prune?: boolean } = {},
   ): Promise<void> {
     text("forceLeave: name", name);
-    const { prune, signal } = callOptions("forceLeave", options);
+    const { prune, signal } = callOptions("forceLeave", options, ["prune"]);
     const given = { name, prune: flag("forceLeave: prune", prune, false) };
     return this.#call(forceLeaveCall(given, signal));
   }
@@ -590,9 +617,8 @@ export class CairnClient {
   backup(
     options: CallOptions & { readonly known?: KnownBackup } = {},
   ): AsyncGenerator<BackupEvent, void, undefined> {
-    return leavable(options, "backup", (signal) => {
-      return this.#backup(signal, knownBackup(options?.known));
-    });
+    const begin = (signal: AbortSignal) => this.#backup(signal, knownBackup(options?.known));
+    return leavable(options, "backup", begin, ["known"]);
   }
 
   async *#backup(

@@ -9,10 +9,11 @@ import { errorFor } from "./errors.ts";
  * A generator's own `return` waits for the next value, which may never come at the end of a log, so
  * that a destroyed `Readable.from(generator)` would stay open.
  */
-export function leavable<Value>(
-  options: { readonly signal?: AbortSignal },
+export function leavable<Value, Options extends { readonly signal?: AbortSignal }>(
+  options: Options,
   call: string,
   begin: (signal: AbortSignal) => AsyncGenerator<Value, void, undefined>,
+  known: readonly (keyof Options & string)[] = [],
 ): AsyncGenerator<Value, void, undefined> {
   const left = new AbortController();
   let inner: AsyncGenerator<Value, void, undefined> | null = null;
@@ -20,7 +21,7 @@ export function leavable<Value>(
   let settled: () => void = () => undefined;
   const begun = () => {
     if (inner !== null) return inner;
-    const { signal: given } = callOptions(call, options);
+    const { signal: given } = callOptions(call, options, known);
     const leave = () => left.abort(given?.reason);
     if (given?.aborted === true) leave();
     else if (given !== undefined) settled = onAbort(given, leave);

@@ -10,7 +10,7 @@ import {
 import type { TopicDescription } from "../proto/cairn-topics.ts";
 import type { TopicTarget } from "../proto/rpc-messages.ts";
 import { unlessAborted } from "./abort-signals.ts";
-import { appendOptions } from "./appends/producer.ts";
+import { APPEND_OPTIONS, appendOptions } from "./appends/producer.ts";
 import {
   type TopicAppendOptions,
   type TopicAppendPorts,
@@ -20,10 +20,11 @@ import {
 import {
   callOptions,
   count,
+  flag,
   maybeCount,
   maybeText,
   producerPosition,
-  type RecordToAppend,
+  type RecordInput,
   recordsOf,
   text,
 } from "./arguments.ts";
@@ -41,7 +42,13 @@ import {
 } from "./calls.ts";
 import { CairnError, callSite, errorFor } from "./errors.ts";
 import { flattened, leavable } from "./leavable.ts";
-import { type Discovery, type LogReads, type ReadOptions, readPlan } from "./reads/log-reads.ts";
+import {
+  type Discovery,
+  type LogReads,
+  READ_OPTIONS,
+  type ReadOptions,
+  readPlan,
+} from "./reads/log-reads.ts";
 import type { LogRecord } from "./reads/reader.ts";
 
 interface Abortable {
@@ -54,6 +61,11 @@ export interface TopicOptions extends Abortable {
   readonly partitions?: number;
   /** Settings that are left out have their default, or stay as they are. */
   readonly settings?: Partial<TopicSettings>;
+}
+
+export interface CreateTopicOptions extends TopicOptions {
+  /** If the topic exists, leave it as it is and succeed. That needs no right to create it. */
+  readonly ifMissing?: boolean;
 }
 
 export interface PartitionOptions extends Abortable {
@@ -82,6 +94,13 @@ export interface TopicPorts extends Omit<TopicAppendPorts, "describe"> {
   call<Result>(call: Call<Result>): Promise<Result>;
 }
 
+export const TOPIC_READ_OPTIONS: readonly (keyof TopicReadOptions)[] = [
+  "partition",
+  ...READ_OPTIONS,
+];
+const TOPIC_APPEND_OPTIONS = ["partition", ...APPEND_OPTIONS] as const;
+const TOPIC_OPTIONS = ["partitions", "settings"] as const;
+
 /** How often a read that follows all partitions looks for new ones. */
 const NEW_PARTITIONS_MS = 5_000;
 
@@ -107,7 +126,7 @@ export class Topic {
    * may be in the log, and `isOutcomeUnknown` of the error is true.
    */
   async append(
-    records: readonly RecordToAppend[],
+    records: readonly RecordInput[],
     options: TopicAppendOptions = {},
   ): Promise<TopicAppendResult> {
     const site = callSite();
@@ -115,7 +134,10 @@ export class Topic {
       const given = recordsOf("append", records);
       const partition = maybeCount("append: partition", options?.partition);
       const place = partition === undefined ? {} : { partition };
-      return await this.#appends.append(given, { ...appendOptions(options), ...place });
+      return await this.#appends.append(given, {
+        ...appendOptions(options, TOPIC_APPEND_OPTIONS),
+        ...place,
+      });
     } catch (error) {
       throw errorFor(site, error);
     }
@@ -127,7 +149,7 @@ export class Topic {
    */
   async appendAs(
     producer: ProducerPosition,
-    records: readonly RecordToAppend[],
+    records: readonly RecordInput[],
     options: PartitionOptions = {},
   ): Promise<TopicAppendResult[number]> {
     const place = producerPosition(producer);
@@ -143,7 +165,9 @@ export class Topic {
    * "topic-deleted" if the topic is deleted meanwhile, also if another one has its name then.
    */
   read(options: TopicReadOptions = {}): AsyncGenerator<TopicRecord, void, undefined> {
-    return flattened(leavable(options, "read", (signal) => this.#read(options, signal)));
+    return flattened(
+      leavable(options, "read", (signal) => this.#read(options, signal), TOPIC_READ_OPTIONS),
+    );
   }
 
   async *#read(
@@ -233,16 +257,17 @@ export class Topic {
   ): Promise<void> {
     text("fence: token", token);
     const expected = maybeText("fence: expected", options?.expected);
-    const { signal, target } = await this.#partition("fence", options);
+    const { signal, target } = await this.#partition("fence", options, "expected");
     return this.#ports.call(fenceCall(token, expected, signal, target));
   }
 
   /** The partition that a call is for: the given one, or the only one of the topic. */
-  async #partition(
+  async #partition<Options extends PartitionOptions>(
     call: string,
-    options: PartitionOptions,
+    options: Options,
+    ...others: (keyof Options & string)[]
   ): Promise<{ readonly signal: AbortSignal | undefined; readonly target: TopicTarget }> {
-    const { signal, partition: given } = callOptions(call, options);
+    const { signal, partition: given } = callOptions(call, options, ["partition", ...others]);
     const partition = maybeCount(`${call}: partition`, given);
     if (partition !== undefined) return { signal, target: this.#target(partition) };
     const rest = signal === undefined ? {} : { signal };
@@ -300,15 +325,22 @@ export class Topics {
     return topic;
   }
 
-  async create(name: string, options: TopicOptions): Promise<void> {
-    const { signal, ...request } = topicRequest("createTopic", name, options);
+  async create(name: string, options: CreateTopicOptions): Promise<void> {
+    const given = callOptions("createTopic", options, [...TOPIC_OPTIONS, "ifMissing"]);
+    const ifMissing = flag("createTopic: ifMissing", given.ifMissing, false);
+    const { signal, ...request } = topicRequest("createTopic", name, given);
+    const describe = () => this.describe(name, signal === undefined ? {} : { signal });
     try {
       warn(name, await this.#ports.call(createTopicCall(request, signal)));
     } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+      const exists = error.code === "topic-exists" && error.facts["existing"] === name;
+      if (ifMissing && exists) return;
+      if (ifMissing && error.code === "permission-denied" && (await describe().catch(() => null)))
+        return;
       // An attempt that got no answer may have created it.
-      const isOurs = error instanceof CairnError && error.isOutcomeUnknown;
-      if (!isOurs || error.code !== "topic-exists" || error.facts["existing"] !== name) throw error;
-      const { partitions, settings } = await this.describe(name, options);
+      if (!exists || !error.isOutcomeUnknown) throw error;
+      const { partitions, settings } = await describe();
       const wanted = { ...TOPIC_SETTINGS, ...request.settings };
       const isSame = Object.entries(wanted).every(([key, value]) => {
         return settings[key as keyof TopicSettings] === value;
@@ -318,7 +350,8 @@ export class Topics {
   }
 
   async configure(name: string, options: TopicOptions): Promise<void> {
-    const { signal, ...request } = topicRequest("configureTopic", name, options);
+    const given = callOptions("configureTopic", options, TOPIC_OPTIONS);
+    const { signal, ...request } = topicRequest("configureTopic", name, given);
     warn(name, await this.#ports.call(configureTopicCall(request, signal)));
   }
 
@@ -351,7 +384,7 @@ function warn(topic: string, { warnings }: { readonly warnings: readonly string[
 }
 
 function topicRequest(call: string, name: string, options: TopicOptions) {
-  const { signal, partitions, settings } = callOptions(call, options);
+  const { signal, partitions, settings } = options;
   const given = withUnlimited(settings ?? {});
   const unknown = Object.keys(given).find((key) => !Object.hasOwn(TOPIC_SETTINGS, key));
   const known = Object.keys(TOPIC_SETTINGS).join(", ");

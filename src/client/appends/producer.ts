@@ -61,6 +61,8 @@ export interface AppendOptions {
   readonly signal?: AbortSignal;
 }
 
+export const APPEND_OPTIONS = ["expectedEndOffset", "fencingToken"] as const;
+
 /** Counts since the client was created. */
 export interface ProducerCounts {
   /** Attempts whose outcome was not known when they ended. */
@@ -522,8 +524,11 @@ function inDoubt(error: CairnError): CairnError {
 }
 
 /** The checked options of an append. */
-export function appendOptions(options: AppendOptions): AppendOptions {
-  const given = callOptions("append", options);
+export function appendOptions<Options extends AppendOptions>(
+  options: Options,
+  known: readonly (keyof Options & string)[] = APPEND_OPTIONS,
+): AppendOptions {
+  const given = callOptions("append", options, known);
   const { expectedEndOffset, fencingToken, signal } = given;
   // PERF: most appends have no condition.
   if (expectedEndOffset === undefined && fencingToken === undefined) return given;

@@ -8,12 +8,23 @@ import {
   listGroupsRequest,
   listGroupsResponse,
 } from "../../proto/cairn-groups.ts";
-import { callOptions, maybeCount, maybeText, oneOf, text, texts } from "../arguments.ts";
+import { stopperOf } from "../abort-signals.ts";
+import { callOptions, maybeCount, oneOf, text, texts, wrong } from "../arguments.ts";
 import { callOf, listTopicsCall, readBatchCall } from "../calls.ts";
 import { beyondEnd, CairnError, type LogBounds } from "../errors.ts";
 import { leavable } from "../leavable.ts";
 import type { LogRecord } from "../reads/reader.ts";
-import { type ConsumeOptions, consumeGroup, type GroupBatch } from "./group-consumer.ts";
+import type { Topic, TopicRecord } from "../topics.ts";
+import { type TypedRecord, TypedTopic } from "../typed-topic.ts";
+import { type DeadLetters, openDeadLetters } from "./dead-letters.ts";
+import {
+  CONSUME_OPTIONS,
+  type ConsumeOptions,
+  consumeGroup,
+  type GroupBatch,
+  termsOf,
+} from "./group-consumer.ts";
+import { GroupMember } from "./group-member.ts";
 import {
   GROUPS,
   type GroupClient,
@@ -23,6 +34,8 @@ import {
   offsetsOf,
   RemoteGroup,
 } from "./remote-group.ts";
+import { Worker } from "./worker.ts";
+import { type Handler, WORK_OPTIONS, type WorkOptions, workPolicy } from "./worker-options.ts";
 
 /** Processes that share the partitions of topics. */
 export class ConsumerGroup {
@@ -44,22 +57,63 @@ export class ConsumerGroup {
     topics: readonly string[],
     options: ConsumeOptions = {},
   ): AsyncGenerator<GroupBatch<LogRecord>, void, undefined> {
-    return leavable(options, "consume", (signal) => {
-      const { instance, sessionTimeoutMs, rebalanceTimeoutMs, batchRecordsMax } = options ?? {};
-      const given = {
-        instance: maybeText("consume: instance", instance),
-        sessionTimeoutMs: maybeCount("consume: sessionTimeoutMs", sessionTimeoutMs),
-        rebalanceTimeoutMs: maybeCount("consume: rebalanceTimeoutMs", rebalanceTimeoutMs),
-        batchRecordsMax: maybeCount("consume: batchRecordsMax", batchRecordsMax),
-      };
-      const { ifTrimmed = "earliest" } = options ?? {};
-      oneOf("consume: ifTrimmed", ["earliest", "latest", "error"], ifTrimmed);
-      const calls = new RemoteGroup(this.#client, this.name, ifTrimmed);
+    const begin = (signal: AbortSignal) => {
+      const given = { ...options, signal };
+      const calls = new RemoteGroup(this.#client, this.name, "consume", given);
       const wanted = texts("consume: topics", topics);
       void this.#warnOfMissing(wanted, signal);
-      const clock = memberClock(this.#client.time);
-      return consumeGroup(calls, clock, this.name, wanted, { ...given, signal });
-    });
+      return consumeGroup(calls, memberClock(this.#client.time), this.name, wanted, given);
+    };
+    return leavable(options, "consume", begin, CONSUME_OPTIONS);
+  }
+
+  /**
+   * Calls `handler` for each record of these topics, together with all other processes of the group,
+   * and commits the record when the handler has returned. Resolves after a stop. Rejects with the
+   * handler's error if a record still fails after its retries and there is no `deadLetter` topic.
+   */
+  work(
+    topics: string | Topic | readonly (string | Topic)[],
+    handler: Handler<TopicRecord>,
+    options?: WorkOptions,
+  ): Promise<void>;
+  work<Value, Input>(
+    topics: TypedTopic<Value, Input> | readonly TypedTopic<Value, Input>[],
+    handler: Handler<TypedRecord<Value>>,
+    options?: WorkOptions,
+  ): Promise<void>;
+  async work(topics: unknown, handler: Handler<never>, options: WorkOptions = {}): Promise<void> {
+    const { name: group } = this;
+    const sources = [topics].flat();
+    const names = sources.map((source) => text("work: topics", (source as Topic)?.name ?? source));
+    if (typeof handler !== "function") throw wrong("work: handler", "a function", handler);
+    const policy = workPolicy(options);
+    const { deadLetter, stopOn } = policy;
+    if (names.some((name) => name === deadLetter)) {
+      throw wrong("work: deadLetter", "a topic that the worker does not read", deadLetter);
+    }
+    const { recordsMax, ...terms } = termsOf("work", group, names, options);
+    const calls = new RemoteGroup(this.#client, group, "work", options);
+    const typed = sources.filter((source) => source instanceof TypedTopic);
+    const clock = memberClock(this.#client.time);
+    const stop = stopperOf(callOptions("work", options, WORK_OPTIONS).signal, stopOn);
+    let deadLetters: DeadLetters | null = null;
+    try {
+      if (deadLetter !== undefined)
+        deadLetters = await openDeadLetters(this.#client, group, deadLetter, stop.signal);
+    } catch (error) {
+      if (stop.signal.aborted) return;
+      stop.abort();
+      throw error;
+    }
+    void this.#warnOfMissing(names, stop.signal);
+    await new Worker({
+      ...{ group, clock, policy, recordsMax, deadLetters, stop },
+      member: new GroupMember(calls, clock, terms),
+      handler: handler as Handler<unknown>,
+      decoders: new Map(typed.map((topic) => [topic.name, topic])),
+      warn: (what) => calls.emitWarning("CAIRN_HANDLER_FAILED", what),
+    }).run();
   }
 
   /** A group waits for topics that do not exist yet, which may be a typing error. */

@@ -1,8 +1,10 @@
 // The loop of a consumer: gives the program one batch after the other. The offsets of a batch are
 // committed once the program asks for the next one. group-member.ts does the work.
 
+import { maybeCount, maybeText } from "../arguments.ts";
 import type { ReadRecord } from "../reads/reader.ts";
 import { GroupMember } from "./group-member.ts";
+import type { MemberTerms } from "./group-session.ts";
 import type { GroupCalls, MemberClock } from "./member-ports.ts";
 
 export interface ConsumeOptions {
@@ -26,7 +28,39 @@ export interface ConsumeOptions {
    * "offset-out-of-range". The first two emit a process warning, CAIRN_RECORDS_MISSED.
    */
   readonly ifTrimmed?: "earliest" | "latest" | "error" | undefined;
+  /**
+   * Where to begin in a partition in which the group has committed nothing: at its first record
+   * (default), or where it ended when this process joined.
+   */
+  readonly from?: "earliest" | "latest" | undefined;
   readonly signal?: AbortSignal;
+}
+
+export const CONSUME_OPTIONS = [
+  "from",
+  "instance",
+  "sessionTimeoutMs",
+  "rebalanceTimeoutMs",
+  "batchRecordsMax",
+  "ifTrimmed",
+] as const;
+
+/** Checks the options and fills in their defaults. */
+export function termsOf(
+  call: string,
+  group: string,
+  topics: readonly string[],
+  options: ConsumeOptions,
+): MemberTerms & { readonly recordsMax: number } {
+  const countOf = (name: keyof ConsumeOptions) => maybeCount(`${call}: ${name}`, options[name]);
+  return {
+    group,
+    topics,
+    instance: maybeText(`${call}: instance`, options.instance) ?? null,
+    sessionTimeoutMs: countOf("sessionTimeoutMs") ?? 30_000,
+    rebalanceTimeoutMs: countOf("rebalanceTimeoutMs") ?? 300_000,
+    recordsMax: Math.max(1, countOf("batchRecordsMax") ?? 500),
+  };
 }
 
 /** Consecutive records of one partition. */
@@ -53,14 +87,8 @@ export async function* consumeGroup<Item extends ReadRecord>(
   topics: readonly string[],
   options: ConsumeOptions = {},
 ): AsyncGenerator<GroupBatch<Item>, void, undefined> {
-  const member = new GroupMember(calls, clock, {
-    group,
-    topics,
-    instance: options.instance ?? null,
-    sessionTimeoutMs: options.sessionTimeoutMs ?? 30_000,
-    rebalanceTimeoutMs: options.rebalanceTimeoutMs ?? 300_000,
-  });
-  const recordsMax = Math.max(1, options.batchRecordsMax ?? 500);
+  const { recordsMax, ...terms } = termsOf("consume", group, topics, options);
+  const member = new GroupMember(calls, clock, terms);
   try {
     for (;;) {
       const batch = await member.take(recordsMax, options.signal);

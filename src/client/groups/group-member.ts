@@ -15,8 +15,12 @@ export interface LentBatch<Item> {
   readonly place: GroupPartition;
   readonly records: readonly Item[];
   readonly lost: AbortSignal;
+  /** Aborted when the partition is lost, or another member waits for it. */
+  readonly recalled: AbortSignal;
   /** Commits that the records before this offset are finished. */
   advance(next: number): void;
+  /** The program is not stuck: the batch's timeout begins again, after this pause. */
+  extend(pauseMs: number): void;
   /** The program does no more work on the batch. */
   release(): void;
 }
@@ -25,10 +29,20 @@ export interface LentBatch<Item> {
 interface Work {
   readonly place: GroupPartition;
   readonly over: AbortController;
+  /** Aborted when the partition is not read any more. */
+  readonly recall: AbortController;
   /** The offset after the last record that the program has finished; null if there was none. */
   done: number | null;
   /** What the server has stored, as far as this member knows. */
   committed: number | null;
+}
+
+/** A batch that the program has. */
+interface Loan {
+  readonly work: Work;
+  cancelTimeout(): void;
+  /** Its partition is not read until the batch is back; see `#waitForRecords`. */
+  isPaused: boolean;
 }
 
 /** A commit is refused with these when the member's partitions have changed. */
@@ -40,6 +54,8 @@ const OUTDATED: ReadonlySet<string> = new Set([
 const OUTDATED_PAUSE_MS = 50;
 /** How long the last commit and leaving the group may take. */
 const FAREWELL_MS = 5_000;
+/** How long partitions that are being worked on may fill the read-ahead while others wait. */
+const STARVED_MS = 1_000;
 
 export class GroupMember<Item extends ReadRecord> {
   readonly #calls: GroupCalls<Item>;
@@ -49,10 +65,8 @@ export class GroupMember<Item extends ReadRecord> {
   readonly #reader: GroupReader<Item>;
   /** By the partition's id. */
   readonly #work = new Map<number, Work>();
-  /** Partitions of which the program has a batch, each with the function that cancels its timeout. */
-  readonly #lent = new Map<Work, () => void>();
-  /** Partitions that others wait for. They are not read any more. */
-  readonly #ending = new Set<Work>();
+  /** By the partition's id. The program has at most one batch of a partition. */
+  readonly #lent = new Map<number, Loan>();
   /** Owned partitions with progress to commit. */
   readonly #uncommitted = new Set<Work>();
   /** Partitions that were lost before their commit, by id; see `#resume`. */
@@ -84,7 +98,7 @@ export class GroupMember<Item extends ReadRecord> {
     });
   }
 
-  /** Waits for the next batch. The partitions take turns. */
+  /** Waits for the next batch. The partitions take turns. Only one call may wait at a time. */
   async take(recordsMax: number, signal: AbortSignal | undefined): Promise<LentBatch<Item>> {
     // A program that never awaits anything else would keep the heartbeats from running.
     if (this.#session.isOverdue) await this.#clock.pause(1);
@@ -92,14 +106,11 @@ export class GroupMember<Item extends ReadRecord> {
       if (this.#failure !== null) throw this.#failure;
       if (signal !== undefined && isAborted(signal)) throw aborted(signal);
       this.#session.checkLease();
-      // Only a program that asks for work gets partitions again.
-      this.#session.resume();
-      const polled = this.#reader.poll(recordsMax);
+      // Only a program that has returned its batches and asks for work gets partitions again.
+      if (this.#lent.size === 0) this.#session.resume();
+      const polled = this.#reader.poll(recordsMax, this.#lent);
       if (polled === null) {
-        const woken = new Promise<void>((wake) => {
-          this.#wake = wake;
-        });
-        await unlessAborted(woken, signal);
+        await this.#waitForRecords(signal);
       } else if ("records" in polled) {
         return this.#lend(this.#work.get(polled.id) as Work, polled.records);
       } else if (polled.error.code !== "topic-deleted" && polled.error.code !== "unknown-topic") {
@@ -109,9 +120,28 @@ export class GroupMember<Item extends ReadRecord> {
     }
   }
 
+  /**
+   * All partitions share the read-ahead, so a slow one can fill it and starve the others. Its records
+   * are then dropped, and read again when its batch is back.
+   */
+  async #waitForRecords(signal: AbortSignal | undefined): Promise<void> {
+    const woken = new Promise<void>((wake) => {
+      this.#wake = wake;
+    });
+    const makeRoom = () => {
+      for (const [id, loan] of this.#lent) {
+        loan.isPaused = !loan.work.recall.signal.aborted;
+        if (loan.isPaused) this.#reader.remove(id);
+      }
+      this.#wake();
+    };
+    const cancel = this.#reader.isFull ? this.#clock.alarm(STARVED_MS, makeRoom) : undefined;
+    await unlessAborted(woken, signal).finally(cancel);
+  }
+
   /** Commits finished work, and releases the partitions at once for the other members. */
   async leave(): Promise<void> {
-    for (const cancelTimeout of this.#lent.values()) cancelTimeout();
+    for (const loan of this.#lent.values()) loan.cancelTimeout();
     await within(FAREWELL_MS, undefined, async (late) => {
       onAbort(late, () => this.#over.abort());
       await this.#commits;
@@ -127,20 +157,33 @@ export class GroupMember<Item extends ReadRecord> {
   }
 
   #lend(work: Work, records: readonly Item[]): LentBatch<Item> {
-    const { place, over } = work;
-    const cancelTimeout = this.#clock.alarm(this.#batchTimeoutMs, () => {
+    const { place, over, recall } = work;
+    let timedFrom = this.#clock.now();
+    const checkTimeout = () => {
+      const leftMs = timedFrom + this.#batchTimeoutMs - this.#clock.now();
+      if (leftMs > 0) {
+        loan.cancelTimeout = this.#clock.alarm(leftMs, checkTimeout);
+        return;
+      }
       const limit = `rebalanceTimeoutMs (${this.#batchTimeoutMs})`;
-      const why = `a batch of ${place.topic}/${place.partition} has taken longer than ${limit}`;
+      const why = `the work on ${place.topic}/${place.partition} has taken longer than ${limit}`;
       this.#session.withdraw(why, this.#over.signal);
-    });
-    this.#lent.set(work, cancelTimeout);
+    };
+    const cancelTimeout = this.#clock.alarm(this.#batchTimeoutMs, checkTimeout);
+    const loan: Loan = { work, cancelTimeout, isPaused: false };
+    this.#lent.set(place.id, loan);
     const release = () => {
-      cancelTimeout();
-      this.#lent.delete(work);
+      loan.cancelTimeout();
+      this.#lent.delete(place.id);
+      if (loan.isPaused && !recall.signal.aborted) this.#reader.add({ ...place, from: work.done });
       this.#maybeEnd(work);
+      this.#wake();
     };
     const advance = (next: number) => this.#advance(work, next);
-    return { place, records, lost: over.signal, advance, release };
+    const extend = (pauseMs: number) => {
+      timedFrom = this.#clock.now() + pauseMs;
+    };
+    return { place, records, lost: over.signal, recalled: recall.signal, advance, extend, release };
   }
 
   // ---- partitions ----
@@ -151,12 +194,13 @@ export class GroupMember<Item extends ReadRecord> {
     for (const work of workOf(lost)) this.#drop(work);
     const added = new Set(begins);
     for (const place of places.filter(({ id }) => added.has(id))) {
-      this.#work.set(place.id, { place, over: new AbortController(), done: null, committed: null });
+      const [over, recall] = [new AbortController(), new AbortController()];
+      this.#work.set(place.id, { place, over, recall, done: null, committed: null });
     }
     if (added.size > 0) void this.#begin(workOf(begins));
     for (const work of workOf(ends)) {
       this.#reader.remove(work.place.id);
-      this.#ending.add(work);
+      work.recall.abort();
       this.#maybeEnd(work);
     }
   }
@@ -166,7 +210,11 @@ export class GroupMember<Item extends ReadRecord> {
     while (owned().length > 0) {
       try {
         const offsets = await this.#calls.committed(this.#session.id.group, this.#over.signal);
-        for (const work of owned()) this.#resume(work, offsets.get(work.place.id) ?? null);
+        const fresh = added.map(({ place }) => place).filter(({ id }) => !offsets.has(id));
+        const starts = await this.#calls.starts?.(fresh, this.#over.signal);
+        for (const work of owned()) {
+          this.#resume(work, offsets.get(work.place.id) ?? null, starts?.get(work.place.id));
+        }
         return;
       } catch (error) {
         if (owned().length > 0) await this.#session.mayRetry("read its offsets", error);
@@ -179,12 +227,14 @@ export class GroupMember<Item extends ReadRecord> {
    * partitions before it can commit. If it gets one back and nobody has committed since, it continues
    * after its finished work: otherwise it would get the same batch again and again.
    */
-  #resume(work: Work, committed: number | null): void {
+  #resume(work: Work, committed: number | null, start: number | undefined): void {
     const former = this.#abandoned.get(work.place.id);
     this.#abandoned.delete(work.place.id);
     work.committed = committed;
     work.done = committed;
     if (former?.committed === committed) this.#advance(work, former.done);
+    // Without this commit, a restart would skip what has arrived in the meantime.
+    else if (start !== undefined) this.#advance(work, start);
     this.#reader.add({ ...work.place, from: work.done });
   }
 
@@ -193,8 +243,8 @@ export class GroupMember<Item extends ReadRecord> {
    * server has changed its mind meanwhile, its next answer begins the partition again.
    */
   #maybeEnd(work: Work): void {
-    if (!this.#ending.has(work)) return;
-    if (this.#lent.has(work) || this.#uncommitted.has(work)) return;
+    if (!work.recall.signal.aborted || work.over.signal.aborted) return;
+    if (this.#lent.get(work.place.id)?.work === work || this.#uncommitted.has(work)) return;
     this.#drop(work);
     this.#session.release(work.place.id);
   }
@@ -202,10 +252,10 @@ export class GroupMember<Item extends ReadRecord> {
   #drop(work: Work): void {
     const { id } = work.place;
     this.#work.delete(id);
-    this.#ending.delete(work);
     this.#reader.remove(id);
     if (this.#uncommitted.delete(work)) this.#abandoned.set(id, work);
     work.over.abort();
+    work.recall.abort();
   }
 
   #dropAll(): void {

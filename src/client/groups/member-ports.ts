@@ -64,6 +64,11 @@ export interface GroupCalls<Item extends ReadRecord = ReadRecord> {
   ): Promise<void>;
   /** The group's committed offsets, by the partition's id. */
   committed(group: string, signal: AbortSignal): Promise<ReadonlyMap<number, number>>;
+  /** Where to begin in partitions without a committed offset, by id. Default: the first record. */
+  starts?(
+    places: readonly GroupPartition[],
+    signal: AbortSignal,
+  ): Promise<ReadonlyMap<number, number>>;
   /** Opens the reader of all partitions. It calls `onReady` when `poll` may have something. */
   open(onReady: () => void): GroupReader<Item>;
   /** Tells the operator of something that does not end the loop. */
@@ -71,12 +76,15 @@ export interface GroupCalls<Item extends ReadRecord = ReadRecord> {
 }
 
 export interface GroupReader<Item> {
+  /** Whether nothing more arrives until something is polled or removed. */
+  readonly isFull?: boolean;
   /** `from` is null for the first record. */
   add(partition: GroupPartition & { readonly from: number | null }): void;
   remove(id: number): void;
-  /** The next records of any partition. An error removes its partition. */
+  /** The next records of any partition that is not busy. An error removes its partition. */
   poll(
     recordsMax: number,
+    busy: { has(id: number): boolean },
   ):
     | { readonly id: number; readonly records: readonly Item[] }
     | { readonly id: number; readonly error: CairnError }

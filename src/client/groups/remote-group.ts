@@ -11,16 +11,21 @@ import {
   type MembershipResponse,
   membershipResponse,
 } from "../../proto/cairn-groups.ts";
+import type { TopicDescription } from "../../proto/cairn-topics.ts";
 import type { CommittedOffset } from "../../proto/rpc-messages.ts";
+import { oneOf } from "../arguments.ts";
 import { type Call, callOf } from "../calls.ts";
 import { type ClientTime, TIMER_MS_MAX } from "../client-time.ts";
 import { CairnError } from "../errors.ts";
 import type { LogReads } from "../reads/log-reads.ts";
 import type { ReaderOptions } from "../reads/partition-reader.ts";
 import type { LogRecord } from "../reads/reader.ts";
+import type { Topics } from "../topics.ts";
+import type { ConsumeOptions } from "./group-consumer.ts";
 import type {
   GroupCalls,
   GroupMemberId,
+  GroupPartition,
   GroupReader,
   MemberClock,
   OwnedPartitions,
@@ -30,6 +35,7 @@ import type {
 export interface GroupClient {
   readonly time: ClientTime;
   readonly reads: LogReads;
+  readonly topics: Topics;
   call<Result>(call: Call<Result>): Promise<Result>;
 }
 
@@ -59,16 +65,24 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
   readonly #client: GroupClient;
   readonly #group: string;
   readonly #ifTrimmed: ReaderOptions["ifTrimmed"];
+  /** The topics before the first join, by id. Empty unless the group begins at their ends. */
+  #topicsAtStart: ReadonlyMap<number, TopicDescription> | null;
   /** By the warning's code. */
   readonly #quietUntil = new Map<string, number>();
 
-  constructor(client: GroupClient, group: string, ifTrimmed: ReaderOptions["ifTrimmed"]) {
+  constructor(client: GroupClient, group: string, call: string, options: ConsumeOptions) {
+    const { from = "earliest", ifTrimmed = "earliest" } = options;
     this.#client = client;
     this.#group = group;
-    this.#ifTrimmed = ifTrimmed;
+    this.#ifTrimmed = oneOf(`${call}: ifTrimmed`, ["earliest", "latest", "error"], ifTrimmed);
+    const isAtEnd = oneOf(`${call}: from`, ["earliest", "latest"], from) === "latest";
+    this.#topicsAtStart = isAtEnd ? null : new Map();
   }
 
   async join(call: Parameters<GroupCalls["join"]>[0], signal: AbortSignal) {
+    this.#topicsAtStart ??= new Map(
+      (await this.#client.topics.list({ signal })).map((topic) => [topic.id, topic]),
+    );
     const request = joinGroupRequest.encode(wireOf(call));
     const rest = { signal, ...LEADER };
     const path = `${GROUPS}/JoinGroup`;
@@ -106,6 +120,23 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
   async committed(group: string, signal: AbortSignal): Promise<ReadonlyMap<number, number>> {
     const offsets = await offsetsOf(this.#client, group, signal);
     return new Map(offsets.map(({ partition, offset }) => [partition?.id ?? 0, offset]));
+  }
+
+  /** Topics and partitions that were created after the start are read from their first record. */
+  async starts(
+    places: readonly GroupPartition[],
+    signal: AbortSignal,
+  ): Promise<Map<number, number>> {
+    const atStart = this.#topicsAtStart;
+    if (places.length === 0 || !atStart?.size) return new Map();
+    const now = await this.#client.topics.list({ signal });
+    const bounds = new Map(now.map(({ name, id }) => [name, atStart.get(id)?.partitions]));
+    return new Map(
+      places.map(({ id, topic, partition }) => [
+        id,
+        bounds.get(topic)?.[partition]?.endOffset ?? 0,
+      ]),
+    );
   }
 
   emitWarning(code: string, what: string): void {

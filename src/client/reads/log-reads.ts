@@ -41,6 +41,15 @@ export interface ReadOptions {
   readonly onBeyondEnd?: (bounds: LogBounds) => void;
 }
 
+export const READ_OPTIONS = [
+  "from",
+  "fromTime",
+  "follow",
+  "limit",
+  "ifTrimmed",
+  "onBeyondEnd",
+] as const;
+
 /** The checked options of a read. */
 export interface ReadPlan {
   readonly from: number | null;

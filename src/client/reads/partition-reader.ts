@@ -110,6 +110,11 @@ export class PartitionReader {
     return this.#bySubscription.size === 0 && this.#ahead.isEmpty;
   }
 
+  /** Whether the server gets no more credit until something is polled or removed. */
+  get isFull(): boolean {
+    return AHEAD_BYTES - this.#ahead.bytes < AHEAD_BYTES / 4;
+  }
+
   add(read: PartitionRead): void {
     const { id, from, partition, end = null, isLabelled = true } = read;
     if (this.#closed.signal.aborted) return;
@@ -131,9 +136,9 @@ export class PartitionReader {
     this.#unsubscribe(reading);
   }
 
-  /** Null if nothing has arrived. An error removes its partition. */
-  poll(recordsMax: number): Polled | null {
-    const polled = this.#ahead.take(recordsMax);
+  /** Null if nothing has arrived, except for `busy` reads. An error removes its partition. */
+  poll(recordsMax: number, busy?: { has(id: number): boolean }): Polled | null {
+    const polled = this.#ahead.take(recordsMax, busy);
     // The time that the program takes is not the server's.
     if (polled !== null) this.#failedAt = null;
     if (polled !== null && "error" in polled) this.remove(polled.id);

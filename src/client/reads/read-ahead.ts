@@ -26,14 +26,20 @@ interface Item {
   /** The first batch may begin before this offset. */
   readonly from: number;
   records: LogRecord[];
-  /** The size of the response that this is the last item of; else 0. */
+  readonly response: Response;
+}
+
+/** Its items are views of one buffer, which is held until the last of them is taken. */
+interface Response {
   bytes: number;
+  items: number;
 }
 
 export class ReadAhead {
   /** The size of the responses that are held. */
   bytes = 0;
   readonly #items: Item[] = [];
+  #arriving: Response = { bytes: 0, items: 0 };
 
   get isEmpty(): boolean {
     return this.#items.length === 0;
@@ -41,25 +47,32 @@ export class ReadAhead {
 
   push(origin: Origin, content: readonly ReadBatch[] | CairnError, from = 0): void {
     const own = content instanceof Error ? content : content.toReversed();
-    this.#items.push({ origin, content: own, from, records: [], bytes: 0 });
+    this.#items.push({ origin, content: own, from, records: [], response: this.#arriving });
+    this.#arriving.items++;
   }
 
-  /** Counts a response until everything that was pushed so far is taken. */
+  /** Counts a response until everything that was pushed from it is taken. */
   hold(bytes: number): void {
-    const last = this.#items.at(-1);
-    if (last === undefined) return;
-    last.bytes += bytes;
+    if (this.#arriving.items === 0) return;
+    this.#arriving.bytes = bytes;
+    this.#arriving = { bytes: 0, items: 0 };
     this.bytes += bytes;
   }
 
-  take(recordsMax: number): Polled | null {
-    for (let [item] = this.#items; item !== undefined; [item] = this.#items) {
-      const { origin, content } = item;
+  /** Passes over the reads whose ids are in `busy`. */
+  take(recordsMax: number, busy?: { has(id: number): boolean }): Polled | null {
+    for (let at = 0; at < this.#items.length; ) {
+      const item = this.#items[at] as Item;
+      const { origin, content, response } = item;
+      if (!origin.isRemoved && busy?.has(origin.id)) {
+        at++;
+        continue;
+      }
       const taken = origin.isRemoved ? [] : takeFrom(item, recordsMax);
       if (taken instanceof Error) origin.isRemoved = true;
       if (origin.isRemoved || item.records.length + (content as ReadBatch[]).length === 0) {
-        this.#items.shift();
-        this.bytes -= item.bytes;
+        this.#items.splice(at, 1);
+        if (--response.items === 0) this.bytes -= response.bytes;
       }
       if (taken instanceof Error) return { id: origin.id, error: taken };
       if (taken.length > 0) return { id: origin.id, records: taken };

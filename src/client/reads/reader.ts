@@ -49,8 +49,7 @@ class ReceivedRecord implements LogRecord {
   }
 
   text(): string {
-    const { buffer, byteOffset, byteLength } = this.value;
-    return Buffer.from(buffer, byteOffset, byteLength).toString();
+    return textOf(this.value);
   }
 
   json<Value = unknown>(): Value {
@@ -60,6 +59,15 @@ class ReceivedRecord implements LogRecord {
       throw new SyntaxError(`record ${this.offset}: ${(error as Error).message}`, { cause: error });
     }
   }
+}
+
+/** The headers as UTF-8 text. If a name occurs twice, the last value counts. */
+export function headerTexts({ headers = [] }: ReadRecord): Record<string, string> {
+  return Object.fromEntries(headers.map(({ name, value }) => [name, textOf(value)]));
+}
+
+export function textOf({ buffer, byteOffset, byteLength }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, byteLength).toString();
 }
 
 type Received = { -readonly [Name in keyof ReceivedRecord]: ReceivedRecord[Name] };
