@@ -77,8 +77,6 @@ restore:
   from: ""
   # Only records up to this time, such as 2026-01-31T12:00:00Z.
   until: ""
-  # Restore even if the backups lack some records of that time.
-  allowMissing: false
 
 # As in a pod's spec, for example for NODE_EXTRA_CA_CERTS and its file.
 extraEnv: []

@@ -8,9 +8,9 @@
 // A node with an archive sends its checkpoint, the live frames that the bucket lacks, and the entries
 // after the checkpoint. It sends all frames if the earlier ones cannot be continued (continuedPart).
 //
-// A node without one may be of a release that removes tombstones from its log without a trace. So
-// its segments are continued only up to the first record of a topic. They end where they did before,
-// so that only those that have changed are uploaded.
+// A node without one sends the entries that the bucket lacks. Releases before the archive removed
+// tombstones from their log, while the bucket may still have the values. So a backup that meets an
+// entry which they have compacted goes back to the first record of a topic.
 
 import { createHash } from "node:crypto";
 import type { StoredObject } from "../adapters/object-store.ts";
@@ -103,7 +103,8 @@ export async function takeBackup(options: BucketBackupOptions): Promise<TakenBac
   // Each failed attempt must get further than the last one.
   for (let failedAt = 0; ; ) {
     try {
-      return await run.attempt();
+      const taken = await run.attempt();
+      if (taken !== null) return taken;
     } catch (error) {
       const isFurther = run.receivedIndex > failedAt;
       if (!isFurther || !options.mayContinue(error)) throw error;
@@ -135,6 +136,10 @@ class BackupRun {
   #lastIndexMin = 0;
   /** The end of the last segment or file with frames that a node has sent. */
   receivedIndex = 0;
+  /** The files up to this entry are not from the current stream. */
+  #knownIndex = 0;
+  /** The current stream has an entry from which an earlier release removed records. */
+  #isRewritten = false;
   /** The summary of the frames among the files; null without an archive. */
   #summary: ArchiveSummary | null = null;
   /** The entries that were received after the last file, and the size of their segment. */
@@ -179,10 +184,20 @@ class BackupRun {
     if (this.#summary === null) this.#files = [];
   }
 
+  get #mayLackTombstone(): boolean {
+    if (!this.#isRewritten || this.#summary !== null) return false;
+    const files = this.#files;
+    const compacts = files.some((file) => file.compacts) || this.#entries.some(makesCompacted);
+    return compacts && files.some((file) => file.hasTopics && file.end.index <= this.#knownIndex);
+  }
+
   /** Leaves out the files that a new stream cannot continue. */
   #goBack(): void {
+    const isStale = this.#mayLackTombstone;
     const first = this.#files.findIndex((file) => {
-      return !file.isFull || (this.#summary === null ? file.hasTopics !== false : isSegment(file));
+      // Releases without `hasTopics` may have missed a tombstone.
+      if (!file.isFull || file.hasTopics === undefined) return true;
+      return this.#summary === null ? isStale && file.hasTopics : isSegment(file);
     });
     if (first === -1) return;
     for (const { end } of this.#files.splice(first)) this.#ends.add(end.index);
@@ -203,11 +218,14 @@ class BackupRun {
     return isUsable ? files : [];
   }
 
-  async attempt(): Promise<TakenBackup> {
+  /** Null if it must go back, which needs a new stream. */
+  async attempt(): Promise<TakenBackup | null> {
     const { bucket, open, now, random, received } = this.#options;
     this.#timeMs = now();
     this.#head = null;
     this.#goBack();
+    this.#knownIndex = lastIndexOf(this.#files);
+    this.#isRewritten = false;
     this.#takeEntries();
     let parts: Uint8Array[] = [];
     let summary: ArchivedFile | null = null;
@@ -220,6 +238,7 @@ class BackupRun {
         const file = { name: message.file.name, bytes: freeze(concat(parts)) };
         if (file.name.endsWith(".summary")) summary = file;
         else await this.#take(file, summary);
+        if (this.#mayLackTombstone) return null;
         parts = [];
       }
     }
@@ -250,6 +269,7 @@ class BackupRun {
 
   /** Stores the progress of this backup. If it is interrupted, the next one continues there. */
   async #note(): Promise<void> {
+    if (this.#mayLackTombstone) return;
     await Promise.all(this.#uploads);
     const { bucket } = this.#options;
     const text = encodeObject(this.#manifest(), bucket.keys?.first ?? null);
@@ -336,6 +356,7 @@ class BackupRun {
     const { segmentBytes = BACKUP_STORE_BYTES } = this.#options;
     for (const entry of this.#entriesIn(name, bytes)) {
       this.#entries.push(entry);
+      this.#isRewritten ||= entry.isCompacted === true;
       this.#entriesBytes += paddedLength(entry.frame.length);
       const isFull = this.#entriesBytes >= segmentBytes || this.#ends.has(entry.index);
       if (isFull) await this.#endSegment(true);
@@ -381,7 +402,8 @@ class BackupRun {
     }
     const file = await this.#upload(storeFile((before.index + 1) as LogIndex), bytes, {
       end: pointAfter(last),
-      isFull,
+      // Otherwise the next backup would meet the compacted entry, and go back again.
+      isFull: isFull || entries.some(({ isCompacted }) => isCompacted),
       hasTopics: entries.some(hasTopicRecords),
       compacts: entries.some(makesCompacted),
     });

@@ -900,7 +900,6 @@ function addRestore(root: Command): void {
         "cluster id. DIR is filled only if the whole backup is intact.",
     )
     .option("--until <TIME>", "only records up to this time, such as 2026-01-31T12:00:00Z")
-    .addOption(rare("--allow-missing", "with --until: trim partitions that lack records"))
     .addOption(rare("--if-empty", "do nothing if DIR has a log"))
     .addOption(rare("--if-node <NAME>", "do nothing unless --node-name is NAME"))
     .option("--node-name <NAME>", "the node's name [as in the backup; required for tar]")

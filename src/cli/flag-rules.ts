@@ -38,7 +38,6 @@ const RULES: readonly Rule[] = [
     isIgnored: isLocalBackup,
     why: "applies only to an s3:// address",
   },
-  { flags: ["--allow-missing"], isIgnored: ({ has }) => !has("--until"), why: "needs --until" },
   { flags: ["--if-node"], isIgnored: ({ has }) => !has("--node-name"), why: "needs --node-name" },
   {
     flags: ["--as", "--certs-dir"],

@@ -33,8 +33,9 @@ export type TakeContent = (content: BackupContent) => Promise<void>;
 export interface OlderBackup {
   /** The entries up to this one are from it; 0 if none are. */
   readonly index: number;
+  readonly address?: string | undefined;
   /** Reads it, if the newer backup has archived the entries after it. Returns its last state. */
-  readonly read?: (take: TakeContent) => Promise<State>;
+  readonly read?: ((take: TakeContent) => Promise<State>) | undefined;
 }
 
 /** Adjacent records of a partition that were removed, wholly or in part. */

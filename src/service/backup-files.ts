@@ -39,7 +39,15 @@ import type { BackupFile } from "../proto/rpc-messages.ts";
 /** A segment file ends with the entry that makes it this large. */
 export const BACKUP_STORE_BYTES = 16 * 1024 * 1024;
 
-export const BACKUP_FILE_NAME = /^\d{20}(\.(summary|checkpoint|store)|-\d{20}\.frames)$/;
+export const BACKUP_FILE_NAME =
+  /^(\d{20}(\.(summary|checkpoint|store)|-\d{20}\.frames)|[a-z-]+\.txt)$/;
+
+/**
+ * An empty first file for clients that cannot read the cluster's formats. A program that only stores
+ * the files gets a whole backup. An old `cairn backup` stops at it and prints its name, where it
+ * would otherwise report corruption.
+ */
+export const UPGRADE_FILE = "upgrade-this-cairn-command-to-back-up-the-upgraded-cluster.txt";
 
 const digits = (index: number) => String(index).padStart(20, "0");
 
@@ -268,6 +276,7 @@ export class BackupReader {
    * result consists of views of `bytes`.
    */
   read(name: string, bytes: FrozenBytes): BackupContent {
+    if (name === UPGRADE_FILE) return { kind: "entries", entries: [] };
     const isFirst = !this.#hasAny;
     if (isFirst && name.endsWith(".summary")) {
       const summary = decodeSummary(bytes);

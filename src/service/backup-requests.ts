@@ -16,6 +16,7 @@ import {
   continuedPart,
   type KnownBackup,
   NOTHING_KNOWN,
+  UPGRADE_FILE,
 } from "./backup-files.ts";
 import type { Caller } from "./caller.ts";
 import { faultOf, type NodeRequests } from "./node-requests.ts";
@@ -23,10 +24,10 @@ import { faultOf, type NodeRequests } from "./node-requests.ts";
 /** The size of one request to the node, and approximately of one message. */
 export const BACKUP_PART_BYTES = 256 * 1024;
 
-/** Such a client would store the checkpoint without the records before it. */
+/** Such a client would combine the files with its earlier ones, and lose records. */
 const OLD_CLIENT: Fault = {
   code: "malformed",
-  what: "this member has an archive, which needs version 2 of backups: upgrade the client",
+  what: "this client is too old to continue a backup of a member with an archive: upgrade it",
 };
 
 /** One head, then for each file its bytes followed by its name, and an end. */
@@ -78,8 +79,9 @@ export class BackupRequests {
     if (begun.kind !== "backup-begun") return faultOf(begun);
     const { requestId: backupId, backup } = begun;
     try {
-      if (backup.summary !== undefined && (known.version ?? 2) < 2) return OLD_CLIENT;
-      return await this.#send(caller, sink, backupId, backup, continuedPart(backup, known));
+      const isIncremental = known.baseIndex > 0 || known.lastIndex > 0;
+      if (backup.summary !== undefined && isOld(known) && isIncremental) return OLD_CLIENT;
+      return await this.#send(caller, sink, backupId, backup, known);
     } finally {
       this.#node.release(backupId);
     }
@@ -90,14 +92,20 @@ export class BackupRequests {
     sink: BackupSink,
     backupId: RequestId,
     backup: BackupBegun,
-    known: KnownBackup,
+    asked: KnownBackup,
   ): Promise<Fault | null> {
-    const head = headOf(backup, known, this.#node.status());
-    if (head === null) return { code: "not-serving", state: "stopping" };
+    const status = this.#node.status();
+    if (status === null) return { code: "not-serving", state: "stopping" };
+    const known = continuedPart(backup, asked);
+    const head = headOf(backup, known, status);
     await sink.write({ kind: "head", head });
     const writer = new BackupWriter(head, backup, this.#storeBytes, known);
     const skips = skipsOf(backup, known);
     let files = 0;
+    if (isOld(asked) && status.featureLevel > 0) {
+      await sink.write({ kind: "file", file: { name: UPGRADE_FILE, length: 0, crc: 0 } });
+      files++;
+    }
     for (let isDone = false; !isDone; ) {
       if (caller.isGone) return { code: "cancelled" };
       const part = {
@@ -122,6 +130,8 @@ export class BackupRequests {
   }
 }
 
+const isOld = ({ version = 2 }: KnownBackup): boolean => version < 2;
+
 /**
  * The last known entry is read once more, because it contains the position that the next one
  * follows.
@@ -135,12 +145,7 @@ function skipsOf({ base }: BackupBegun, { baseIndex, lastIndex, framesIndex }: K
   return { skips: { base: isBaseKnown, entriesBefore: lastIndex } };
 }
 
-function headOf(
-  backup: BackupBegun,
-  known: KnownBackup,
-  status: NodeStatus | null,
-): BackupHead | null {
-  if (status === null) return null;
+function headOf(backup: BackupBegun, known: KnownBackup, status: NodeStatus): BackupHead {
   const { base, cut, startOffset, term, instanceId, hasMachine, bytes } = backup;
   const { name: node, clusterId, members } = status;
   const address = members.find(({ id }) => id === node)?.address ?? "";

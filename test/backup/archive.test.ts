@@ -1,18 +1,18 @@
 // Backups, restores and recoveries of a node whose older records are in its archive.
 
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
 import { encodeObject } from "../../src/backup/bucket-manifest.ts";
 import { loadBackup } from "../../src/backup/load-backup.ts";
 import type { Founding } from "../../src/base/founding.ts";
-import type { NodeId, Offset, PartitionId } from "../../src/base/ids.ts";
+import type { LogIndex, NodeId, Offset, PartitionId } from "../../src/base/ids.ts";
 import { recover } from "../../src/cli/storage/recover.ts";
 import { type RestoreFlags, restore, verifyBackup } from "../../src/cli/storage/restore.ts";
 import { checkLog } from "../../src/offline/log-check.ts";
 import { withLogFiles } from "../../src/offline/log-files.ts";
-import { NOTHING_KNOWN } from "../../src/service/backup-files.ts";
+import { type KnownBackup, NOTHING_KNOWN, UPGRADE_FILE } from "../../src/service/backup-files.ts";
 import type { StateMachine } from "../../src/state/state-machine.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { runAlone } from "../node/lone-node.ts";
@@ -141,8 +141,16 @@ describe("a backup", () => {
     expect((await restored()).records["orders"]).toEqual([...FIRST.orders, ...MANY]);
   });
 
-  test("is refused to a client that knows no archive", async () => {
-    await expect(node.stream({ ...NOTHING_KNOWN, version: 0 }).next()).rejects.toMatchObject({
+  test("is whole for a client that knows no archive, which cannot continue one", async () => {
+    const old = { ...NOTHING_KNOWN, version: 0 };
+    const namesOf = async (known: KnownBackup) => {
+      const names: string[] = [];
+      for await (const part of node.stream(known))
+        if (part.kind === "file") names.push(part.file.name);
+      return names;
+    };
+    expect(await namesOf(old)).toEqual([UPGRADE_FILE, ...(await namesOf(NOTHING_KNOWN))]);
+    await expect(namesOf({ ...old, lastIndex: 5 as LogIndex })).rejects.toMatchObject({
       code: "malformed",
     });
   });
@@ -226,16 +234,13 @@ describe("a restore to an archived time", () => {
   });
 
   test.each(mistakes)(
-    "undoes a %s with the older backup, and refuses without",
+    "undoes a %s with the older backup, and names the loss without",
     async (_, mistake) => {
       await node.backUp();
       node.put("default", "d=2");
       const { until, newer } = await later(mistake);
       expect((await restored({ until })).records).toEqual({ ...FIRST, default: ["d=1", "d=2"] });
-      const into = newPath();
-      await expect(restore(newer, into, { until })).rejects.toThrow("orders");
-      expect(existsSync(into)).toBe(false);
-      const { missing, records } = await restored({ until, allowMissing: true }, newer);
+      const { missing, records } = await restored({ until }, newer);
       expect([missing, records["orders"]]).toMatchObject([[orders], undefined]);
     },
   );
@@ -268,7 +273,7 @@ describe("a restore to an archived time", () => {
     await node.backUp();
     node.put("orders", "c=3", "d=4");
     const { until } = await later(() => node.trim("orders", before));
-    expect(await restored({ until, allowMissing: true })).toMatchObject(expected);
+    expect(await restored({ until })).toMatchObject(expected);
   });
 
   test("lets a state machine replay the records, unless they are trimmed", async () => {

@@ -1,7 +1,7 @@
 // Backups of a node without an archive. Such releases remove records from their log, which these tests
 // imitate by emptying the frames that a real node sends.
 
-import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
 import { messagesOf } from "../../src/agent/agent-backups.ts";
@@ -193,8 +193,9 @@ describe("a deletion that comes and goes", () => {
     const kept = first.backup.files.filter(({ object }) => objects.has(object));
     expect(files).toBe(backup.files.length - kept.length);
     // The segments before the first record of a topic are not read again.
+    expect(streams.at(-1)).toBeGreaterThan(10);
+    await take();
     expect(streams).toHaveLength(1);
-    expect(streams[0]).toBeGreaterThan(10);
   });
 
   test("while a backup is interrupted is not missed", async () => {
@@ -224,6 +225,17 @@ describe("a deletion that comes and goes", () => {
     expect((await take()).files).toBe(0);
     expect(await restoredKeys()).toEqual({ fig: "1", pear: "5" });
   });
+});
+
+test.each([
+  ["compact", fill],
+  ["delete", deleteApple],
+] as const)("the records of a topic with cleanup %s are sent once", async (cleanup, act) => {
+  begin(cleanup);
+  const { backup } = await take();
+  act();
+  await take();
+  expect(streams).toEqual([backup.files.findLast(({ isFull }) => isFull)?.end.index]);
 });
 
 test("a backup gives up if it is broken off each time that it reads the log again", async () => {
@@ -320,7 +332,7 @@ describe("a restore to a time", () => {
       commitIndex,
       true,
     ]);
-    const alone = await restore(newer, `${into}-alone`, { until, allowMissing: true });
+    const alone = await restore(newer, `${into}-alone`, { until });
     expect(alone.missing).toMatchObject([
       { topic: "default", startOffset: 0 },
       { ...prices, startOffset: 0, endOffset: 2 },
@@ -336,10 +348,10 @@ describe("a restore to a time", () => {
       put("plum", PLUM);
       put("plum", PLUM);
     }, remove);
-    await expect(restore(BUCKET, into, { until })).rejects.toThrow(older);
-    expect(existsSync(into)).toBe(false);
-    const { missing } = await restore(BUCKET, into, { until, allowMissing: true });
-    expect(missing).toEqual([{ ...prices, startOffset: 2, endOffset: 4 }]);
+    expect(await restore(BUCKET, into, { until })).toMatchObject({
+      older,
+      missing: [{ ...prices, startOffset: 2, endOffset: 4 }],
+    });
     await restore(older, `${into}-older`, {});
     expect(contains(`${into}-older`, APPLE)).toBe(true);
   });

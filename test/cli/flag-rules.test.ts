@@ -25,7 +25,6 @@ test.each([
   ["backup --to dir", "--s3-endpoint url"],
   ["backup verify dir", "--key-file k"],
   ["restore a.tar dir", "--s3-credentials-dir c"],
-  ["restore s3://b/p dir --key-file k", "--allow-missing"],
   ["restore a dir --if-empty", "--if-node n1"],
   ["status --tls-cert-file c", "--as ann"],
   ["topics list --tls-cert-file c", "--certs-dir d"],

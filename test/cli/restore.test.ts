@@ -204,7 +204,7 @@ describe("with a time limit", () => {
 
   test("a backup becomes a log that ends there", async () => {
     const backup = backupOf(11);
-    const { point } = await restore(stand(backup), into, { until: timeOf(24), allowMissing: true });
+    const { point } = await restore(stand(backup), into, { until: timeOf(24) });
     expect(point).toEqual(pointAt(backup.entries, 25));
   });
 

@@ -24,9 +24,6 @@
 {{- if and $restore.from (eq (trimSuffix "/" ($restore.from | default "")) (trimSuffix "/" .Values.backups.to)) }}
 {{- fail "backups.to: a restored cluster is a new one, and needs another path than restore.from" }}
 {{- end }}
-{{- if and $restore.allowMissing (not $restore.until) }}
-{{- fail "restore.allowMissing: needs restore.until" }}
-{{- end }}
 {{- $gossip := .Values.gossip | default dict }}
 {{- if and $gossip.keySecret (not (include "cairn.gossipSecret" .)) }}
 {{- fail "gossip.keySecret: has no effect with gossip.encrypt=false or the setting gossip-keyring-file" }}

@@ -82,9 +82,6 @@ spec:
             {{- with .Values.restore.until }}
             - {{ printf "--until=%s" . | quote }}
             {{- end }}
-            {{- if .Values.restore.allowMissing }}
-            - --allow-missing
-            {{- end }}
             {{- if hasPrefix "s3://" .Values.restore.from }}
             {{- if .Values.backups.keySecret }}
             - --key-file=/backup-key/keys

@@ -35,7 +35,6 @@ import { type BucketFlags, withBucket } from "./bucket.ts";
 
 export interface RestoreFlags extends BucketFlags {
   readonly until?: string;
-  readonly allowMissing?: boolean;
   readonly ifEmpty?: boolean;
   readonly ifNode?: string;
   readonly nodeName?: string;
@@ -96,19 +95,19 @@ function withSource<Result>(
     if (bucket.keys !== null && keyIds.some((id) => id !== bucket.keys?.first.id)) {
       printNote(`this backup needs the keys ${keyIds.join(", ")}; ${bucket.keys.describe()}`);
     }
-    const { olderIndex: index = 0, earlier } = backup;
+    const { olderIndex: index = 0, older: address, earlier } = backup;
     const reader = (of: BackupSource) => async (take: TakeContent) => {
       return (await readAll(of, "restored", take)).check.state;
     };
-    const older =
-      earlier === undefined ? { index } : { index, read: reader(bucketSource(bucket, earlier)) };
+    const older = { index, address, read: earlier && reader(bucketSource(bucket, earlier)) };
     return use(bucketSource(bucket, backup), older).catch((error: unknown) => {
       if (!(error instanceof CommandError) || backup.older === undefined) throw error;
-      const hint = `the last backup before that time is ${backup.older}`;
-      throw new CommandError([...error.lines, hint], error.exitCode);
+      throw new CommandError([...error.lines, olderHint(backup.older)], error.exitCode);
     });
   });
 }
+
+const olderHint = (address: string): string => `the last backup before that time is ${address}`;
 
 export async function runRestore(
   from: string,
@@ -128,6 +127,8 @@ export interface Restored extends VerifiedBackup, Omit<Losses, "trims"> {
   readonly end: NewEnd;
   /** After the last restored entry. */
   readonly point: LogPoint;
+  /** The address of the last backup before `--until`. */
+  readonly older: string | undefined;
 }
 
 /** Throws a CommandError that says what is wrong with the backup. Then nothing is created. */
@@ -177,14 +178,6 @@ async function fill(
   const { manifest, check } = whole;
   const { point } = cut ?? check;
   const { trims, ...losses } = (await cut?.end(check)) ?? { ...noLosses(), trims: check.trims };
-  const { missing } = losses;
-  if (missing.length > 0 && flags.allowMissing !== true) {
-    throw new CommandError([
-      "--until: records of that time are missing; they were removed before the backup was taken:",
-      ...missing.map(describeGap),
-      "restore an older backup, or add --allow-missing to let these partitions begin after them",
-    ]);
-  }
   await log.appendControls(trims);
   const term = (Math.max(manifest.term, manifest.lastTerm) + 1) as Term;
   const address = flags.address ?? manifest.address;
@@ -201,7 +194,8 @@ async function fill(
   const isWhole = point.index === at.index;
   const isKnown = isWhole && !manifest.hasMachine && at.index > manifest.baseIndex;
   const checkpoint = isKnown ? { at, state: check.state.encodeCommitted() } : null;
-  return { ...whole, end: { term, address, record, checkpoint }, point, ...losses };
+  const end = { term, address, record, checkpoint };
+  return { ...whole, end, point, older: older.address, ...losses };
 }
 
 function describeGap({ topic, partition, startOffset, endOffset }: Gap): string {
@@ -219,7 +213,7 @@ function warnOf(losses: Omit<Losses, "trims">): void {
   const { missing, doubtful, compacted, rewound, reconfigured } = losses;
   const indented = (name: string) => `  ${name}`;
   warn(
-    "these records are missing, and their partitions begin after them",
+    "these records of that time are missing; they were removed before the backup was taken",
     missing.map(describeGap),
   );
   warn(
@@ -279,6 +273,7 @@ async function printRestored(
   const facts = { directory: into, ...end.record, entries, bytes, address: end.address };
   if (check.missing !== null) printNote(`warning: ${check.missing}; all others are here`);
   warnOf(losses);
+  if (losses.missing.length > 0 && losses.older !== undefined) printNote(olderHint(losses.older));
   if (isWhole && (untilOf(flags.until) ?? 0) > Math.max(Date.parse(time), timestamp)) {
     printNote(`warning: the backup is of ${time}; records from then to ${flags.until} are missing`);
   }
