@@ -3,6 +3,7 @@
 
 import { EMPTY_BYTES } from "./encoding/bytes.ts";
 import { crc32c } from "./encoding/crc32c.ts";
+import { allocateInSlab } from "./encoding/slab.ts";
 import {
   bodyOf,
   type Draft,
@@ -52,7 +53,7 @@ function rawBytesMax({ isCompacted, rawLength }: EntryHead): number {
 /** An entry for a batch of a Kafka producer. It copies the body. */
 export function kafkaDraft(batch: CheckedKafkaBatch, timestamp: WallMs): Draft {
   const { head, body, maxTimestamp } = batch;
-  const bytes = new Uint8Array(FRAME_HEADER_BYTES + body.length);
+  const bytes = allocateInSlab(FRAME_HEADER_BYTES + body.length);
   bytes.set(body, FRAME_HEADER_BYTES);
   // Searches by time rely on the head, so it is corrected, as Kafka does.
   const isRight = head.maxTimestamp === maxTimestamp && !head.isLogAppendTime;

@@ -137,8 +137,9 @@ class Queue {
     const event = this.#items[this.#from];
     assert(event !== undefined, "an empty queue has nothing to take");
     this.#from++;
-    if (this.#from === this.#items.length) {
-      this.#items = [];
+    // A queue that never runs empty must also let go of the events that were taken.
+    if (2 * this.#from >= this.#items.length) {
+      this.#items = this.#items.slice(this.#from);
       this.#from = 0;
     }
     return event;

@@ -12,6 +12,7 @@
 
 import { assert } from "../base/assert.ts";
 import { type Membership, memberId, NO_MEMBERS } from "../base/cluster-members.ts";
+import { Slabs } from "../base/encoding/slab.ts";
 import {
   type Draft,
   type Entry,
@@ -131,6 +132,8 @@ export class Replica implements Storage {
   #writeIdBase = 0;
   /** The kind of events that Raft got since its output was last taken; see `consult`. */
   #pendingKind: "nothing" | "proposals" | "events" = "nothing";
+  /** A cached entry must not keep the memory of other drafts alive, which may have been refused. */
+  readonly #frames = new Slabs();
   readonly #syncTimes = new SyncTimes();
   /** Requests to the log and to Raft that have no result yet. */
   readonly #pending = new Pending();
@@ -471,7 +474,7 @@ export class Replica implements Storage {
       startOffset: (index) => this.#state.startOffsetAt(index),
       keptFrom: (index) => this.#state.keptFromAt(index),
       prng: this.#prng,
-      seal: sealFrame,
+      seal: (head, bytes) => sealFrame(head, this.#frames.adopt(bytes)),
     };
   }
 

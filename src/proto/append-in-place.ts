@@ -7,6 +7,7 @@
 // It reads records in the form that protobuf libraries write. Any other request, and a malformed
 // one, goes to decodeAppendRequest. Both give the same body (test/proto/append-in-place.test.ts).
 
+import { allocateInSlab } from "../base/encoding/slab.ts";
 import { putVarint, varintLength } from "../base/encoding/varint.ts";
 import { FRAME_HEADER_BYTES } from "../base/entry.ts";
 import { BATCH_TAGS, type EncodedBatch } from "../base/record-batch.ts";
@@ -228,7 +229,7 @@ function recordsWithRoom(bytes: Uint8Array, room: number, end: number, length: n
   if (room > 0 && length <= room + end && length >= FILLED_MIN * buffer.byteLength) {
     return new Uint8Array(buffer, byteOffset - room, room + end);
   }
-  const memory = new Uint8Array(Math.max(length, end));
+  const memory = allocateInSlab(Math.max(length, end));
   memory.set(bytes.subarray(0, end), memory.length - end);
   return memory;
 }

@@ -71,6 +71,11 @@ export class InFlight {
     return this.#bounds.requestsMax - (this.#size - this.#idle);
   }
 
+  /** Whether clients that can be slowed down should leave the remaining room to others. */
+  get isCrowded(): boolean {
+    return 2 * this.room < this.#bounds.requestsMax;
+  }
+
   nextId(): RequestId {
     return this.#nextId++ as RequestId;
   }
@@ -147,7 +152,7 @@ export class InFlight {
   answer(answer: Answer): void {
     const waiting = this.#forget(answer.requestId);
     waiting?.respond?.(answer);
-    this.#passQueued();
+    if (this.#queued.size > 0) this.#passQueued();
   }
 
   /** Answers with `fault` now, and makes the node drop the request. */

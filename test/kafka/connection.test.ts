@@ -34,8 +34,10 @@ function setUp(handlerMs = 0) {
       calls.set(Number(call.caller.origin.requestId), { ...call, resolve }),
     );
   let now = 0;
+  const inFlight = { isCrowded: false };
   const broker = new Broker(
     {
+      service: { node: { inFlight } },
       clock: { now: () => now + 1000 * handlerMs * calls.size },
       after: (_: number, task: () => void) => timers.push(task),
     } as unknown as BrokerContext,
@@ -51,6 +53,7 @@ function setUp(handlerMs = 0) {
   return {
     calls,
     timers,
+    inFlight,
     begun: () => [...calls.keys()],
     complete(id: number, reply: object | null = {}) {
       calls.get(id)?.resolve(reply);
@@ -111,6 +114,29 @@ test("slow requests leave the event loop to others in between", () => {
   expect(begun()).toEqual([1]);
   timers.shift()?.();
   expect(begun()).toEqual([1, 2]);
+});
+
+test("only appends wait while the node is crowded", () => {
+  const { open, begun, timers, inFlight } = setUp();
+  inFlight.isCrowded = true;
+  open([produce(1)]);
+  open([frameOf(Fetch, 2)]);
+  inFlight.isCrowded = false;
+  timers.shift()?.();
+  expect(begun()).toEqual([2, 1]);
+});
+
+test.each([7, 50, 5000])("chunks of %i bytes may all arrive in the same memory", async (size) => {
+  const { open, begun, complete } = setUp();
+  const bytes = concat([produce(1, 6000), frameOf(Fetch, 2), produce(3, 100), produce(4, 20_000)]);
+  const { connection } = open([]);
+  for (let at = 0; at < bytes.length; at += size) {
+    const chunk = bytes.slice(at, at + size);
+    connection.received(chunk);
+    chunk.fill(0xff);
+  }
+  for (const id of [1, 2]) await complete(id);
+  expect(begun()).toEqual([1, 2, 3, 4]);
 });
 
 test("hanging up cancels a fetch, but none of the appends that were sent", async () => {

@@ -191,3 +191,11 @@ test("epochs are checked, and none ends before a consumer's position", async () 
     { errorCode: ERROR.unknownLeaderEpoch },
   ]);
 });
+
+test("pipelined requests with more batches than the node takes at once are all accepted", async () => {
+  await cluster.client.createTopic("wide", { partitions: 1000 });
+  const batches = Array.from({ length: 1000 }, () => batchOf([1]));
+  const rounds = Array.from({ length: 10 }, (_, round) => round);
+  const offsets = await Promise.all(rounds.map(() => produce("wide", ...batches)));
+  expect(offsets.flatMap((each) => [...new Set(each)])).toEqual(rounds);
+});

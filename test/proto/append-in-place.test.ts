@@ -155,5 +155,5 @@ test.each([128, 256, 1024])("records of %i bytes stay in the memory of their req
 test("a small batch does not keep a large request in memory", () => {
   const unknownField = Buffer.concat([Buffer.from("7aa08d06", "hex"), Buffer.alloc(100_000)]);
   const { body } = bodyOf(Buffer.concat([requestOf([{ value: Buffer.alloc(200) }]), unknownField]));
-  expect(body.buffer.byteLength).toBeLessThan(400);
+  expect(body.buffer.byteLength).toBeLessThan(unknownField.length);
 });

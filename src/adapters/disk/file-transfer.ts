@@ -6,6 +6,7 @@ import { read, readSync, writev } from "node:fs";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { promisify } from "node:util";
 import type { FileRange } from "../../base/disk.ts";
+import { joinedIfSmall } from "../small-parts.ts";
 import type { DirectReads } from "./direct-io.ts";
 
 const readAsync = promisify(read);
@@ -129,7 +130,7 @@ export async function writeFully(
   parts: readonly Uint8Array[],
   write: WriteSome = writeByPool,
 ): Promise<void> {
-  let rest = parts.filter((part) => part.length > 0);
+  let rest = joinedIfSmall(parts).filter((part) => part.length > 0);
   let at = position;
   while (rest.length > 0) {
     const written = await write(fd, rest, at);

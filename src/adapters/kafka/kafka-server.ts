@@ -8,8 +8,10 @@ import type { Transport } from "../../kafka/broker/connection.ts";
 import type { BrokerContext } from "../../kafka/broker/handler.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { listenOn } from "../listening.ts";
+import { readInto } from "../peers/socket-reads.ts";
 import { RefusalLog } from "../refusal-log.ts";
 import { SharedInterval } from "../shared-interval.ts";
+import { joinedIfSmall } from "../small-parts.ts";
 import { subjectOf } from "../subject.ts";
 import { type ServerTls, TlsAcceptor } from "../tls-acceptor.ts";
 import { type Observers, watcherOf } from "./request-watcher.ts";
@@ -22,6 +24,8 @@ const EXPIRE_EVERY_MS = 1000;
 const KEEPALIVE_MS = 30_000;
 /** How long a closed connection may take to deliver its last responses. */
 const LINGER_MS = 2000;
+/** All connections are read into this. Each copies what it needs before the next read. */
+const CHUNK = new Uint8Array(64 * 1024);
 
 export interface KafkaServerOptions {
   readonly host: string;
@@ -117,10 +121,14 @@ export class KafkaServer {
     const client = { host: socket.remoteAddress ?? "", port: socket.remotePort ?? 0, subject };
     const connection = this.#broker.accept(client, transportOf(socket));
     socket.allowHalfOpen = true;
-    socket.on("data", (chunk: Buffer) => connection.received(chunk));
     socket.on("drain", () => connection.drained());
     socket.on("end", () => connection.ended());
     socket.on("close", () => connection.close());
+    // PERF: Kafka's Java client sends two TLS records for each partition of a request.
+    const filled = (_: Uint8Array, count: number) => connection.received(CHUNK.subarray(0, count));
+    if (socket.readableLength === 0 && readInto(socket, { space: () => CHUNK, filled }))
+      socket.resume();
+    else socket.on("data", (chunk: Buffer) => connection.received(chunk));
   }
 
   #refuse(why: string, remote: string | null): void {
@@ -137,7 +145,7 @@ function transportOf(socket: Socket): Transport {
         socket.cork();
         process.nextTick(flush);
       }
-      for (const part of parts) socket.write(part);
+      for (const part of joinedIfSmall(parts)) socket.write(part);
       return !socket.writableNeedDrain;
     },
     setPaused: (isPaused) => (isPaused ? socket.pause() : socket.resume()),

@@ -9,6 +9,7 @@ import type { Socket } from "node:net";
 
 import { assert } from "../../base/assert.ts";
 import type { FrozenBytes } from "../../base/encoding/bytes.ts";
+import { joinedIfSmall } from "../small-parts.ts";
 import { LENGTH_BYTES, LinkDecoder } from "./link-decoder.ts";
 import { readInto } from "./socket-reads.ts";
 
@@ -31,8 +32,6 @@ const CLOSE_MS = 1000;
 /** A refused frame is offered again at once a few times, then at this interval. */
 const OFFERS_AT_ONCE = 4;
 const OFFER_AGAIN_MS = 2;
-/** Copying so few bytes takes less time than a write with several parts. */
-const JOINED_BYTES_MAX = 2048;
 const KEEP_ALIVE = new Uint8Array(LENGTH_BYTES);
 
 export class PeerLink {
@@ -168,12 +167,8 @@ export class PeerLink {
     this.#gathered = [];
     this.#gatheredBytes = 0;
     if (bytes === 0 || this.#socket.destroyed) return;
-    if (bytes <= JOINED_BYTES_MAX) {
-      this.#socket.write(Buffer.concat(parts, bytes));
-      return;
-    }
     this.#socket.cork();
-    for (const part of parts) this.#socket.write(part);
+    for (const part of joinedIfSmall(parts)) this.#socket.write(part);
     this.#socket.uncork();
   }
 

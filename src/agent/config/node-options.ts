@@ -71,8 +71,9 @@ export function nodeOptionsOf(config: AgentConfig): NodeOptions {
     cacheBytesMax: 32 * MIB,
     recordBytesMax: config.recordBytesMax,
     batchBytesMax: batchBytesMax(config),
-    mailboxEventsMax: 1024,
-    turnEventsMax: 128,
+    // One call can bring a batch for each of thousands of partitions.
+    mailboxEventsMax: Math.max(1024, config.limits.requests),
+    turnEventsMax: 512,
     requestsWaitingMax: config.limits.requests,
     producersMax: PRODUCERS_MAX,
     snapshotBytesMax: 1024 * MIB,

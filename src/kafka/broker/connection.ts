@@ -18,6 +18,8 @@ import { Session, versionsOf } from "./session.ts";
 const SMALL_BYTES = 16 * 1024;
 /** Small requests can decompress to many bytes. After this time the node gets a turn. */
 const BUSY_MAX = millis(20);
+/** How long a producer waits while the node has many appends in progress. */
+const CROWDED_WAIT_MS = 10;
 
 export interface ConnectionLimits {
   readonly requestBytesMax: number;
@@ -105,11 +107,9 @@ export class Connection {
     shared.connections.add(this);
   }
 
-  /** The chunk must not change afterwards. */
+  /** The caller may use the chunk's memory again afterwards. */
   received(chunk: Uint8Array): void {
-    if (this.#state !== "open") return;
-    this.#frames.push(chunk);
-    this.#advance();
+    if (this.#state === "open" && this.#frames.push(chunk)) this.#advance();
   }
 
   drained(): void {
@@ -163,7 +163,7 @@ export class Connection {
       this.#next ??= this.#receive();
       if (this.#next === null || !this.#maybeBegin(this.#next)) break;
       this.#next = null;
-      if (clock.now() - begunAt > BUSY_MAX) this.#yield();
+      if (clock.now() - begunAt > BUSY_MAX) this.#yield(0);
     }
     const isPaused = this.#frames.hasBacklog;
     const isExhausted = this.#state === "ended" && this.#next === null && !isPaused;
@@ -173,9 +173,9 @@ export class Connection {
     this.#transport.setPaused(isPaused);
   };
 
-  #yield(): void {
+  #yield(ms: number): void {
     this.#isYielding = true;
-    this.#shared.context.after(0, () => {
+    this.#shared.context.after(ms, () => {
       this.#isYielding = false;
       this.#advance();
     });
@@ -202,11 +202,16 @@ export class Connection {
   }
 
   #maybeBegin(frame: Uint8Array): boolean {
-    const { limits, budget } = this.#shared;
+    const { limits, budget, context } = this.#shared;
     const handler = this.#session.handlerOf(((frame[0] ?? 0) << 8) | (frame[1] ?? 0));
     const isPipelined = handler?.isPipelined === true;
     const runningMax = isPipelined && this.#running[0]?.isPipelined ? limits.pipelinedMax : 1;
     if (this.#isCongested || this.#running.length >= runningMax) return false;
+    // A refused batch would make the producer's later ones fail, too.
+    if (isPipelined && context.service.node.inFlight.isCrowded) {
+      this.#yield(CROWDED_WAIT_MS);
+      return false;
+    }
     const running: Running = { isPipelined, caller: null, outcome: null };
     this.#running.push(running);
     const reserved = this.#reserved;

@@ -1,7 +1,8 @@
-// Cuts a connection's bytes into frames, each preceded by its size. A frame within one chunk is a
-// view of it. For others, memory grows with the bytes that arrive, not with the declared size.
+// Cuts a connection's bytes into frames, each preceded by its size. The memory of a frame grows with
+// the bytes that arrive, not with the declared size.
 
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
+import { allocateInSlab, concatInSlab } from "../../base/encoding/slab.ts";
 
 /** A partial frame takes at most this multiple of what has arrived. */
 const GROWTH = 16;
@@ -20,11 +21,19 @@ export class Frames {
     return this.#chunks.length > 0;
   }
 
-  /** The chunk must not change afterwards. */
-  push(chunk: Uint8Array): void {
-    // PERF: views of a Buffer are slower to create.
-    if (chunk.length > 0)
-      this.#chunks.push(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length));
+  /** Copies the chunk. False if it only continues a frame that `take` has begun. */
+  push(chunk: Uint8Array): boolean {
+    if (this.#filled === 0 || this.hasBacklog) {
+      if (chunk.length > 0) this.#chunks.push(concatInSlab([chunk]));
+      return true;
+    }
+    const missing = this.#size - this.#filled;
+    if (chunk.length <= missing) this.#fill(chunk);
+    else {
+      this.#fill(chunk.subarray(0, missing));
+      this.#chunks.push(concatInSlab([chunk.subarray(missing)]));
+    }
+    return chunk.length >= missing;
   }
 
   /** The size of the next frame; null until it has arrived. */
@@ -45,22 +54,24 @@ export class Frames {
     while (this.#filled < size) {
       if (!this.hasBacklog) return null;
       const piece = this.#consume(size - this.#filled);
-      const filled = this.#filled + piece.length;
-      if (piece.length === size) this.#partial = piece;
-      else {
-        if (filled > this.#partial.length) {
-          const larger = new Uint8Array(Math.min(size, GROWTH * filled));
-          larger.set(this.#partial);
-          this.#partial = larger;
-        }
-        this.#partial.set(piece, this.#filled);
-      }
-      this.#filled = filled;
+      if (piece.length < size) this.#fill(piece);
+      else [this.#partial, this.#filled] = [piece, size];
     }
     const frame = this.#partial;
     this.#partial = EMPTY_BYTES;
     this.#size = this.#sizeBytes = this.#filled = 0;
     return frame;
+  }
+
+  #fill(piece: Uint8Array): void {
+    const filled = this.#filled + piece.length;
+    if (filled > this.#partial.length) {
+      const larger = allocateInSlab(Math.min(this.#size, GROWTH * filled));
+      larger.set(this.#partial);
+      this.#partial = larger;
+    }
+    this.#partial.set(piece, this.#filled);
+    this.#filled = filled;
   }
 
   #consume(bytesMax: number): Uint8Array {

@@ -206,7 +206,9 @@ export function decodeFrame(
   const frame = freeze(bytes.subarray(at, end));
   const { kind } = decoded.head;
   const control =
-    kind === "records" ? null : decodeControl(kind, frame.subarray(FRAME_HEADER_BYTES));
+    kind === "records" || kind === "topic-records"
+      ? null
+      : decodeControl(kind, frame.subarray(FRAME_HEADER_BYTES));
   if (control === "malformed") return malformed(`the body of a ${kind} entry`);
   const entry = withFrame(decoded.head, frame);
   return {
