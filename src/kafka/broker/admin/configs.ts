@@ -10,18 +10,18 @@ import {
   DescribeConfigs,
   IncrementalAlterConfigs,
 } from "../../protocol/topic-apis.ts";
-import { type Catalogue, currentTopics } from "../cluster.ts";
-import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
+import type { Catalogue } from "../cluster.ts";
+import type { Call, Handler, Reply } from "../handler.ts";
 import {
   changeTopic,
-  OK,
   REPEATED,
   type Result,
-  refusalOfAdmin,
   refusalOfName,
   refused,
   resultOf,
   resultsOf,
+  serveWithTopics,
+  topicToChange,
   unknownTopic,
 } from "./results.ts";
 import {
@@ -53,10 +53,10 @@ type Defaults = Readonly<Record<string, number>>;
 type Alteration = Item<RequestOf<typeof IncrementalAlterConfigs>["resources"]>;
 
 export const CONFIG_HANDLERS: readonly Handler[] = [
-  serve(DescribeConfigs, describeConfigs),
-  serve(IncrementalAlterConfigs, (request, call) => alterConfigs(request, [], call)),
+  serveWithTopics(DescribeConfigs, namesIn, describeConfigs),
+  serveWithTopics(IncrementalAlterConfigs, namesIn, alterConfigs),
   // The older API replaces the whole configuration.
-  serve(AlterConfigs, ({ resources: given, validateOnly }, call) => {
+  serveWithTopics(AlterConfigs, namesIn, ({ resources: given, validateOnly }, known, call) => {
     const resources = given.map(({ configs, ...resource }) => {
       return {
         ...resource,
@@ -64,9 +64,13 @@ export const CONFIG_HANDLERS: readonly Handler[] = [
       };
     });
     const resets = [...TOPIC_CONFIGS.keys()].map((name) => ({ name, value: null }));
-    return alterConfigs({ resources, validateOnly }, resets, call);
+    return alterConfigs({ resources, validateOnly }, known, call, resets);
   }),
 ];
+
+function namesIn({ resources }: { readonly resources: readonly Resource[] }): string[] {
+  return resources.map(({ resourceName }) => resourceName);
+}
 
 /** The defaults that depend on the cluster. */
 export function defaultsOf({ service }: Call): Defaults {
@@ -126,15 +130,11 @@ function brokerConfigsOf(
   }));
 }
 
-async function describeConfigs(
+function describeConfigs(
   { resources, includeSynonyms }: RequestOf<typeof DescribeConfigs>,
+  known: Catalogue,
   call: Call,
-): Promise<Reply<typeof DescribeConfigs>> {
-  const known = await currentTopics(
-    call,
-    resources.map(({ resourceName }) => resourceName),
-  );
-  if (known instanceof Disconnect) return known;
+): Reply<typeof DescribeConfigs> {
   const defaults = defaultsOf(call);
   const describe = ({ resourceType, resourceName: name }: Resource): Described[] | Result => {
     if (resourceType === BROKER) return brokerConfigsOf(name, known, defaults, call);
@@ -166,14 +166,10 @@ async function describeConfigs(
 
 async function alterConfigs(
   { resources, validateOnly }: RequestOf<typeof IncrementalAlterConfigs>,
-  resets: ConfigValues,
+  known: Catalogue,
   call: Call,
+  resets: ConfigValues = [],
 ): Promise<Reply<typeof IncrementalAlterConfigs>> {
-  const known = await currentTopics(
-    call,
-    resources.map(({ resourceName }) => resourceName),
-  );
-  if (known instanceof Disconnect) return known;
   const nameOf = ({ resourceType, resourceName }: Resource): Resource => ({
     resourceType,
     resourceName,
@@ -187,16 +183,17 @@ async function alterConfigs(
           ERROR.invalidRequest,
           "only topics can be configured here; agents have their own settings",
         );
-      const refusal = refusalOfAdmin(name, call);
-      const topic = known.topics.get(name);
-      if (refusal !== null || topic === undefined) return refusal ?? unknownTopic(name);
+      const topic = topicToChange(name, known, call);
+      if ("errorCode" in topic) return topic;
       const values = valuesAfter(configs, topic.settings);
       if ("errorCode" in values) return values;
       const settings = settingsOf([...resets, ...values]);
       if (typeof settings === "string") return refused(ERROR.invalidConfig, settings);
-      return validateOnly
-        ? OK
-        : changeTopic({ kind: "configure", name, partitions: null, settings }, call);
+      return changeTopic(
+        { kind: "configure", name, partitions: null, settings },
+        call,
+        validateOnly,
+      );
     },
   );
   return { responses };

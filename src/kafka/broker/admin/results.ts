@@ -1,11 +1,13 @@
-// The result of an administrative request for one topic or broker.
+// What administrative requests share: they act on current topics, and have a result for each.
 
 import type { Fault, FaultCode } from "../../../base/faults.ts";
-import { faultOfTopicName, type TopicChange } from "../../../base/topics.ts";
+import { faultOfTopicName, type TopicChange, type TopicInfo } from "../../../base/topics.ts";
 import { topicNeed } from "../../../service/access.ts";
 import { statusOf } from "../../../service/fault-status.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
-import type { Call } from "../handler.ts";
+import type { Api, RequestOf } from "../../protocol/schema.ts";
+import { type Catalogue, currentTopics } from "../cluster.ts";
+import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
 
 export interface Result {
   readonly errorCode: number;
@@ -31,6 +33,18 @@ const CODES: Readonly<Partial<Record<FaultCode, number>>> = {
   "disk-full": ERROR.kafkaStorageError,
   "outcome-unknown": ERROR.requestTimedOut,
 };
+
+/** The handler also gets the current topics that the request names, or all for null. */
+export function serveWithTopics<Of extends Api>(
+  api: Of,
+  namesIn: (request: RequestOf<Of>) => readonly string[] | null,
+  handle: (request: RequestOf<Of>, known: Catalogue, call: Call) => Reply<Of> | Promise<Reply<Of>>,
+): Handler {
+  return serve(api, async (request, call) => {
+    const known = await currentTopics(call, namesIn(request));
+    return known instanceof Disconnect ? known : handle(request, known, call);
+  });
+}
 
 export function refused(errorCode: number, message: string): Result {
   return { errorCode, errorMessage: message.slice(0, MESSAGE_LENGTH_MAX) };
@@ -58,7 +72,17 @@ export function refusalOfAdmin(name: string, { service, caller }: Call): Result 
   return fault && resultOf(fault);
 }
 
-export async function changeTopic(change: TopicChange, { service, caller }: Call): Promise<Result> {
+/** The topic, if it exists and the client may change it. */
+export function topicToChange(name: string, known: Catalogue, call: Call): TopicInfo | Result {
+  return refusalOfAdmin(name, call) ?? known.topics.get(name) ?? unknownTopic(name);
+}
+
+export async function changeTopic(
+  change: TopicChange,
+  { service, caller }: Call,
+  validateOnly = false,
+): Promise<Result> {
+  if (validateOnly) return OK;
   const answer = await service.topics.change(caller, change, { mayForward: true });
   return answer.kind === "fault" ? resultOf(answer.fault) : OK;
 }

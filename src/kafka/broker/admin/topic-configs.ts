@@ -126,6 +126,9 @@ export const TOPIC_CONFIGS: ReadonlyMap<string, Config> = new Map(
   }),
 );
 
+/** Kafka 4 has removed these. MirrorMaker copies them from older clusters, so they are ignored. */
+const RETIRED = ["message.format.version", "message.downconversion.enable"];
+
 /** Null returns a setting to its default. */
 export type ConfigValues = readonly { readonly name: string; readonly value: string | null }[];
 
@@ -133,6 +136,7 @@ export type ConfigValues = readonly { readonly name: string; readonly value: str
 export function settingsOf(values: ConfigValues): Partial<TopicSettings> | string {
   const settings: Record<string, unknown> = {};
   for (const { name, value } of values) {
+    if (RETIRED.includes(name)) continue;
     const config = TOPIC_CONFIGS.get(name);
     if (config === undefined) return `Unknown topic config name: ${name}`;
     const text = value?.trim() ?? null;

@@ -5,8 +5,8 @@ import { isPartitionCount, PARTITIONS_MAX, TOPIC_SETTINGS } from "../../../base/
 import { ERROR } from "../../protocol/error-codes.ts";
 import { type Item, NO_UUID, type RequestOf } from "../../protocol/schema.ts";
 import { CreatePartitions, CreateTopics, DeleteTopics } from "../../protocol/topic-apis.ts";
-import { type Cluster, currentTopics, topicIdOf, topicsById } from "../cluster.ts";
-import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
+import { type Catalogue, type Cluster, currentTopics, topicIdOf, topicsById } from "../cluster.ts";
+import { type Call, Disconnect, type Handler, type Reply } from "../handler.ts";
 import { defaultsOf, topicConfigsOf } from "./configs.ts";
 import {
   changeTopic,
@@ -17,7 +17,8 @@ import {
   refused,
   resultOf,
   resultsOf,
-  unknownTopic,
+  serveWithTopics,
+  topicToChange,
 } from "./results.ts";
 import { settingsOf } from "./topic-configs.ts";
 
@@ -35,21 +36,29 @@ const WRONG_ASSIGNMENT = refused(
 );
 
 export const TOPIC_HANDLERS: readonly Handler[] = [
-  serve(CreateTopics, createTopics),
-  serve(CreatePartitions, createPartitions),
-  serve(DeleteTopics, deleteTopics),
+  serveWithTopics(CreateTopics, namesIn, createTopics),
+  serveWithTopics(CreatePartitions, namesIn, createPartitions),
+  serveWithTopics(DeleteTopics, namesToDelete, deleteTopics),
 ];
+
+function namesIn({ topics }: { readonly topics: readonly { readonly name: string }[] }): string[] {
+  return topics.map(({ name }) => name);
+}
+
+/** An id may be that of any topic. */
+function namesToDelete({ topics, topicNames }: RequestOf<typeof DeleteTopics>): string[] | null {
+  const names = topics.flatMap(({ name }) => name ?? []);
+  return names.length === topics.length ? [...names, ...topicNames] : null;
+}
 
 const byName = ({ name }: { readonly name: string }): { name: string } => ({ name });
 
 async function createTopics(
   { topics, validateOnly }: RequestOf<typeof CreateTopics>,
+  known: Catalogue,
   call: Call,
 ): Promise<Reply<typeof CreateTopics>> {
-  const names = topics.map(({ name }) => name);
-  const before = await currentTopics(call, names);
-  if (before instanceof Disconnect) return before;
-  const { cluster } = before;
+  const { cluster } = known;
   const defaults = defaultsOf(call);
   const results = await resultsOf(topics, byName, async (topic) => {
     const { name } = topic;
@@ -57,7 +66,7 @@ async function createTopics(
       return refused(ERROR.policyViolation, "too many topics in one request");
     const refusal = refusalOfAdmin(name, call) ?? refusalOfName(name);
     if (refusal !== null) return refusal;
-    if (before.topics.has(name))
+    if (known.topics.has(name))
       return resultOf({ code: "topic-exists", topic: name, existing: name });
     const given = topic.configs.some(({ value }) => value === null)
       ? "a value is null"
@@ -66,12 +75,11 @@ async function createTopics(
     const partitions = partitionsOf(topic, cluster);
     if (typeof partitions !== "number") return partitions;
     const settings = { ...TOPIC_SETTINGS, ...given };
-    const result = validateOnly
-      ? OK
-      : await changeTopic(
-          { kind: "create", name, partitions, settings, isCaseSensitive: true },
-          call,
-        );
+    const result = await changeTopic(
+      { kind: "create", name, partitions, settings, isCaseSensitive: true },
+      call,
+      validateOnly,
+    );
     if (result !== OK) return result;
     return {
       ...OK,
@@ -81,10 +89,7 @@ async function createTopics(
     };
   });
   const created = results.filter(({ errorCode }) => errorCode === ERROR.none);
-  const after = await currentTopics(
-    call,
-    created.map(({ name }) => name),
-  );
+  const after = await currentTopics(call, namesIn({ topics: created }));
   return {
     topics: results.map((result) => {
       const topic = after instanceof Disconnect ? undefined : after.topics.get(result.name);
@@ -126,17 +131,13 @@ function areKnown(
 
 async function createPartitions(
   { topics, validateOnly }: RequestOf<typeof CreatePartitions>,
+  known: Catalogue,
   call: Call,
 ): Promise<Reply<typeof CreatePartitions>> {
-  const known = await currentTopics(
-    call,
-    topics.map(({ name }) => name),
-  );
-  if (known instanceof Disconnect) return known;
   const results = await resultsOf(topics, byName, ({ name, count, assignments }) => {
-    const refusal = refusalOfAdmin(name, call);
-    const before = known.topics.get(name)?.partitions.length;
-    if (refusal !== null || before === undefined) return refusal ?? unknownTopic(name);
+    const topic = topicToChange(name, known, call);
+    if ("errorCode" in topic) return topic;
+    const before = topic.partitions.length;
     if (count <= before)
       return refused(ERROR.invalidPartitions, `the topic already has ${before} partitions`);
     if (!isPartitionCount(count)) return WRONG_COUNT;
@@ -145,21 +146,21 @@ async function createPartitions(
       (assignments.length !== count - before || !areKnown(assignments, known.cluster))
     )
       return WRONG_ASSIGNMENT;
-    return validateOnly
-      ? OK
-      : changeTopic({ kind: "configure", name, partitions: count, settings: {} }, call);
+    return changeTopic(
+      { kind: "configure", name, partitions: count, settings: {} },
+      call,
+      validateOnly,
+    );
   });
   return { results };
 }
 
 async function deleteTopics(
   { topics, topicNames }: RequestOf<typeof DeleteTopics>,
+  known: Catalogue,
   call: Call,
 ): Promise<Reply<typeof DeleteTopics>> {
   const asked = [...topics, ...topicNames.map((name) => ({ name, topicId: NO_UUID }))];
-  const names = asked.flatMap(({ name }) => name ?? []);
-  const known = await currentTopics(call, names.length === asked.length ? names : null);
-  if (known instanceof Disconnect) return known;
   const byId = topicsById(known);
   const responses = await resultsOf(
     asked,
@@ -169,11 +170,9 @@ async function deleteTopics(
         return refused(ERROR.invalidRequest, "expected either a name or an id");
       const name = given ?? byId.get(topicId)?.name;
       if (name === undefined) return refused(ERROR.unknownTopicId, "no topic has this id");
-      const refusal = refusalOfAdmin(name, call);
+      const topic = topicToChange(name, known, call);
       // The message would reveal the name that belongs to an id.
-      if (refusal !== null) return given === null ? { ...refusal, errorMessage: null } : refusal;
-      const topic = known.topics.get(name);
-      if (topic === undefined) return unknownTopic(name);
+      if ("errorCode" in topic) return given === null ? { ...topic, errorMessage: null } : topic;
       return {
         ...(await changeTopic({ kind: "delete", name }, call)),
         name,
