@@ -19,6 +19,7 @@ import { millis, type RequestId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { DEFAULT_TOPIC } from "../../src/base/topics.ts";
 import { Broker, type BrokerLimits } from "../../src/kafka/broker/broker.ts";
+import { TimeIndex } from "../../src/kafka/broker/records/time-index.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import { CLUSTER_METADATA } from "../../src/proto/rpc-messages.ts";
@@ -121,6 +122,7 @@ export class NodeService {
         service,
         clock,
         packing: SIM_PACKING,
+        times: new TimeIndex(),
         createsTopics: false,
         random: () => prng.uint32(),
         after: (ms, task) => this.#after(ms, task),

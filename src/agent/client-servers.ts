@@ -84,6 +84,7 @@ export class ClientServers implements CertificateUser {
       ...this.#parts,
       service: this.#service,
       hasRoom,
+      dataDir: this.#config.dataDir,
     });
     await this.#kafka.server.listen().catch((error: Error) => {
       throw Object.assign(new CommandError(`kafka-addr: ${error.message}`), { cause: error.cause });

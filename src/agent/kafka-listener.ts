@@ -10,7 +10,7 @@ import type { Limits } from "./config/limits.ts";
 import { Reloader, type ReloadSource } from "./security/reload.ts";
 import { readUsers } from "./security/users-file.ts";
 
-type Parts = Pick<KafkaServerOptions, "tls" | "telemetry" | "observers" | "hasRoom"> &
+type Parts = Pick<KafkaServerOptions, "tls" | "telemetry" | "observers" | "hasRoom" | "dataDir"> &
   Pick<BrokerContext, "service" | "clock">;
 
 export class KafkaListener {

@@ -167,14 +167,6 @@ test("offsets are found by the records' own times, also after a deletion within 
   expect(await fetchFrom("times", [1])).toEqual([ERROR.offsetOutOfRange]);
 });
 
-test("a search of a long partition finds a record that is ahead of its append", async () => {
-  await cluster.client.createTopic("long");
-  const soon = Date.now() + 3_000_000;
-  for (const times of [[5, soon], Array(12_000).fill(9), [soon - 1]])
-    await produce("long", batchOf(times));
-  expect(await offsetsAt("long", soon - 1, -3, 2 * soon)).toEqual([1, 1, -1]);
-});
-
 test("epochs are checked, and none ends before a consumer's position", async () => {
   await cluster.client.createTopic("epochs");
   const [{ term }] = await cluster.client.topic("epochs").append([{ value: "a" }]);

@@ -2,10 +2,12 @@
 
 import { randomInt } from "node:crypto";
 import { createServer, type Server, type Socket } from "node:net";
+import path from "node:path";
 import type { TLSSocket } from "node:tls";
 import { Broker, type BrokerLimits } from "../../kafka/broker/broker.ts";
 import type { Transport } from "../../kafka/broker/connection.ts";
 import type { BrokerContext } from "../../kafka/broker/handler.ts";
+import { TimeIndex } from "../../kafka/broker/records/time-index.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { listenOn } from "../listening.ts";
 import { readInto } from "../peers/socket-reads.ts";
@@ -16,6 +18,7 @@ import { subjectOf } from "../subject.ts";
 import { type ServerTls, TlsAcceptor } from "../tls-acceptor.ts";
 import { type Observers, watcherOf } from "./request-watcher.ts";
 import { Sasl } from "./sasl.ts";
+import { TimeIndexer } from "./time-indexer.ts";
 import type { Users } from "./users.ts";
 
 /** The subject of all clients of a plaintext listener. */
@@ -30,6 +33,7 @@ const CHUNK = new Uint8Array(64 * 1024);
 export interface KafkaServerOptions {
   readonly host: string;
   readonly port: number;
+  readonly dataDir: string;
   readonly tls: ServerTls | null;
   /** With users, clients need no certificate. */
   readonly users: (() => Users) | null;
@@ -43,25 +47,32 @@ export interface KafkaServerOptions {
 export class KafkaServer {
   readonly #options: KafkaServerOptions;
   readonly #broker: Broker;
+  readonly #indexer: TimeIndexer;
   readonly #server: Server;
   readonly #acceptor: TlsAcceptor | null;
   readonly #refusals: RefusalLog;
   readonly #expiring: SharedInterval;
   readonly #sockets = new Set<Socket>();
 
-  constructor(context: Omit<BrokerContext, "after" | "random">, options: KafkaServerOptions) {
+  constructor(
+    given: Omit<BrokerContext, "after" | "random" | "times">,
+    options: KafkaServerOptions,
+  ) {
     const { tls, users, limits, telemetry, observers } = options;
     this.#options = options;
     this.#refusals = new RefusalLog(telemetry);
-    this.#broker = new Broker({ ...context, after, random: () => randomInt(2 ** 32) }, limits, {
+    const context = { ...given, after, random: () => randomInt(2 ** 32), times: new TimeIndex() };
+    const failed = (error: unknown): void => {
+      const facts = { stack: (error as Error).stack ?? String(error) };
+      telemetry.notice({ level: "error", what: "kafka-request-failed", facts });
+    };
+    this.#indexer = new TimeIndexer(context, path.join(options.dataDir, "time-index"), failed);
+    this.#broker = new Broker(context, limits, {
       passwords: users && new Sasl(users),
       watcher: observers && watcherOf(observers),
       disconnected: ({ host, subject }, why) =>
         this.#refusals.warn("kafka-connection-closed", { remote: host, subject, why }),
-      failed(error) {
-        const facts = { stack: (error as Error).stack ?? String(error) };
-        telemetry.notice({ level: "error", what: "kafka-request-failed", facts });
-      },
+      failed,
     });
     this.#acceptor =
       tls &&
@@ -102,6 +113,7 @@ export class KafkaServer {
     });
     await new Promise((resolve) => this.#server.close(resolve));
     cancel();
+    await this.#indexer.close();
   }
 
   #admit(socket: Socket): void {

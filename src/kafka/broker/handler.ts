@@ -6,12 +6,14 @@ import type { Packing } from "../../ports/packing.ts";
 import type { Caller } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
 import type { Api, RequestOf, ResponseOf } from "../protocol/schema.ts";
+import type { TimeIndex } from "./records/time-index.ts";
 
 /** What all handlers of a broker share. */
 export interface BrokerContext {
   readonly service: LogService;
   readonly clock: Pick<Clock, "now" | "wall">;
   readonly packing: Packing;
+  readonly times: TimeIndex;
   /** Whether Metadata creates the topics that it is asked for. */
   readonly createsTopics: boolean;
   /** Runs `task` after a delay, unless the returned function is called first. */

@@ -1,17 +1,15 @@
-// Finds a record by its own time. Such times are in no order, and the log has an index only of the
-// times of appends. But a record is at most `aheadMsMax` ahead of its append, so a search of a long
-// partition begins that much before the wanted time, and reads on from there.
+// Finds a record by its own time. A search reads the blocks that the index (time-index.ts) cannot
+// rule out, and then the records that are not indexed yet. It adds those, so none is searched twice.
 
 import { type Entry, spanOf } from "../../../base/entry.ts";
 import { maxTimestampOf, recordsIn } from "../../../base/entry-records.ts";
 import type { Fault } from "../../../base/faults.ts";
-import type { Offset, WallMs } from "../../../base/ids.ts";
+import type { Offset } from "../../../base/ids.ts";
 import { timeOf } from "../../../base/record-batch.ts";
-import type { TopicPlace } from "../../../base/topics.ts";
+import type { PartitionInfo, TopicPlace } from "../../../base/topics.ts";
 import { faultOf } from "../../../service/node-requests.ts";
-import type { FoundPartition } from "../../../state/topic-state.ts";
 import type { Call } from "../handler.ts";
-import { aheadMsMax } from "./partitions.ts";
+import type { PartitionTimes } from "./time-index.ts";
 
 export interface TimedOffset {
   readonly offset: number;
@@ -19,91 +17,122 @@ export interface TimedOffset {
   readonly leaderEpoch: number;
 }
 
+export type SearchContext = Pick<Call, "service" | "caller" | "packing" | "times">;
+
+/** Gets an entry with its highest time. True ends the read. */
+type Visit = (entry: Entry, time: number) => boolean;
+
 const NONE: TimedOffset = { offset: -1, timestamp: -1, leaderEpoch: -1 };
-/** A partition of up to this many records is searched from its start. */
-const SHORT_RECORDS_MAX = 10_000;
+const READ_BYTES = 512 * 1024;
+/** After this many uncompressed bytes the node gets a turn. */
+const TURN_BYTES = 8 * READ_BYTES;
+/** An entry takes about as long to find and check as this many bytes. */
+const ENTRY_BYTES = 1024;
 
 export class TimeSearch {
-  readonly #call: Call;
+  readonly #context: SearchContext;
   readonly #topic: TopicPlace;
-  readonly #partition: FoundPartition;
+  readonly #partition: PartitionInfo;
+  readonly #times: PartitionTimes;
 
-  constructor(call: Call, topic: TopicPlace, partition: FoundPartition) {
-    this.#call = call;
+  constructor(context: SearchContext, topic: TopicPlace, partition: PartitionInfo) {
+    this.#context = context;
     this.#topic = topic;
     this.#partition = partition;
+    this.#times = context.times.of(partition.id);
   }
 
   /** The first record with this time or a later one. */
-  async first(time: number): Promise<TimedOffset | Fault> {
+  async first(wanted: number): Promise<TimedOffset | Fault> {
     let found = NONE;
-    const fault = await this.#scan(this.#startFor(time), (entry) => {
-      if (maxTimestampOf(entry, this.#call.packing) < time) return false;
-      found = this.#recordsOf(entry).find(({ timestamp }) => timestamp >= time) ?? NONE;
+    const visit: Visit = (entry, time) => {
+      if (time >= wanted)
+        found = this.#recordsOf(entry).find(({ timestamp }) => timestamp >= wanted) ?? NONE;
       return found !== NONE;
-    });
-    return fault ?? found;
+    };
+    for (let from: number | Fault = this.#partition.startOffset; found === NONE; ) {
+      if (typeof from !== "number") return from;
+      from = this.#times.skipEarlier(from, wanted);
+      if (from >= this.#partition.endOffset) break;
+      from = await this.#read(from, visit);
+    }
+    return found;
   }
 
   /** The first record with the highest time. */
   async latest(): Promise<TimedOffset | Fault> {
     const { startOffset, endOffset } = this.#partition;
     let highest = -1;
-    const visit = (entry: Entry) => {
-      const isPartlyTrimmed = (spanOf(entry) ?? entry).offset < startOffset;
-      if (!isPartlyTrimmed) highest = Math.max(highest, maxTimestampOf(entry, this.#call.packing));
+    const visit: Visit = (entry, time) => {
+      const { offset } = spanOf(entry) ?? entry;
+      if (time <= highest || offset >= endOffset) return false;
+      if (offset >= startOffset && entry.isCompacted !== true) highest = time;
       else
         for (const { timestamp } of this.#recordsOf(entry)) highest = Math.max(highest, timestamp);
       return false;
     };
-    // The last batch shows how far back a higher time can be.
-    const last = { from: Math.max(startOffset, endOffset - 1) as Offset };
-    const fault =
-      (await this.#scan(last, visit)) ?? (await this.#scan(this.#startFor(highest), visit));
-    return fault ?? (highest < 0 ? NONE : this.first(highest));
-  }
-
-  #startFor(time: number): Start {
-    const { startOffset: from, endOffset } = this.#partition;
-    const notBefore = Math.min(
-      time - aheadMsMax(this.#partition),
-      Number.MAX_SAFE_INTEGER,
-    ) as WallMs;
-    return endOffset - from <= SHORT_RECORDS_MAX || notBefore <= 0 ? { from } : { from, notBefore };
-  }
-
-  /** Visits entries until `visit` returns true, or the partition ends. */
-  async #scan(start: Start, visit: (entry: Entry) => boolean): Promise<Fault | null> {
-    const { service, caller } = this.#call;
-    const { id: partition, endOffset } = this.#partition;
-    const bytesMax = service.options.fetchBytesMax;
-    for (let next = start; next.from < endOffset; ) {
-      const answer = await service.node.ask(caller, {
-        kind: "fetch",
-        topic: this.#topic,
-        partition,
-        ...next,
-        bytesMax,
-        wait: false,
-      });
-      if (answer.kind === "fetched") {
-        if (answer.entries.some(visit)) break;
-        const last = answer.entries.at(-1) as Entry;
-        const { offset, count } = spanOf(last) ?? last;
-        next = { from: (offset + count) as Offset };
-        continue;
+    // The record that gave a block its time may be gone.
+    const blocks = this.#times.blocks.sort((a, b) => b.time - a.time);
+    for (const block of [
+      { from: this.#times.endOffset, to: endOffset, time: Infinity },
+      ...blocks,
+    ]) {
+      for (
+        let from = Math.max(block.from, startOffset);
+        from < Math.min(block.to, endOffset) && highest < block.time;
+      ) {
+        const next = await this.#read(from, visit);
+        if (typeof next !== "number") return next;
+        from = next;
       }
+    }
+    return highest < 0 ? NONE : this.first(highest);
+  }
+
+  /** Adds the entries of one read to the index. False at the end of the partition, or on a fault. */
+  async indexMore(): Promise<boolean> {
+    const { startOffset, endOffset } = this.#partition;
+    const next = await this.#read(Math.max(startOffset, this.#times.endOffset), () => false);
+    return typeof next === "number" && next < endOffset;
+  }
+
+  /** Returns where to continue. All records before `from` must be indexed or trimmed. */
+  async #read(from: number, visit: Visit): Promise<number | Fault> {
+    const { service, caller, packing } = this.#context;
+    if (caller.isGone) return { code: "cancelled" };
+    const { id: partition, endOffset } = this.#partition;
+    const part = {
+      topic: this.#topic,
+      partition,
+      from: from as Offset,
+      bytesMax: READ_BYTES,
+      isolation: "uncommitted",
+    } as const;
+    const answer = await service.node.ask(caller, { kind: "fetch", ...part, wait: false });
+    if (answer.kind !== "fetched") {
       const fault = faultOf(answer);
       if (fault.code !== "offset-out-of-range") return fault;
-      if (fault.offset >= fault.startOffset) break;
-      next = { from: fault.startOffset };
+      // A trim has removed the next records, or compaction the last ones.
+      const next = fault.offset < fault.startOffset ? fault.startOffset : endOffset;
+      this.#times.add(next, -1, 0);
+      return next;
     }
-    return null;
+    let next = from;
+    let unpackedBytes = 0;
+    for (const entry of answer.entries) {
+      const { offset, count } = spanOf(entry) ?? entry;
+      const time = maxTimestampOf(entry, packing);
+      next = offset + count;
+      this.#times.add(next, time, ENTRY_BYTES + entry.bodyLength);
+      unpackedBytes += entry.rawLength;
+      if (visit(entry, time) || unpackedBytes > TURN_BYTES) break;
+    }
+    return next;
   }
 
   #recordsOf(entry: Entry): TimedOffset[] {
     const { offset: first } = spanOf(entry) ?? entry;
-    return (recordsIn(entry, this.#call.packing) ?? [])
+    return (recordsIn(entry, this.#context.packing) ?? [])
       .map((record) => ({
         offset: first + record.offsetDelta,
         timestamp: timeOf(record, entry.timestamp),
@@ -111,9 +140,4 @@ export class TimeSearch {
       }))
       .filter(({ offset }) => offset >= this.#partition.startOffset);
   }
-}
-
-interface Start {
-  readonly from: Offset;
-  readonly notBefore?: WallMs;
 }
