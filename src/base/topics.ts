@@ -46,13 +46,6 @@ export const PARTITIONS_MAX = 1000;
 /** The most partitions of all topics in a cluster together. */
 export const ALL_PARTITIONS_MAX = 200_000;
 
-/** The first record of a partition that is kept; null if the partition was deleted. */
-export interface StartOf {
-  (partition: PartitionId): Offset | null;
-  /** The names of the topics that exist, if they are known. */
-  readonly topics?: ReadonlySet<string>;
-}
-
 /** What an entry of the log changes about a topic. */
 export type TopicChange =
   | {

@@ -25,6 +25,7 @@ import {
   NEVER,
   NO_INDEX,
   NO_TERM,
+  type Offset,
   type OpId,
   type Term,
   type WallMs,
@@ -32,10 +33,16 @@ import {
 } from "../base/ids.ts";
 import { type Machine, takeAll } from "../base/machine.ts";
 import { Archive } from "./archive/archive.ts";
+import type { Absence } from "./archive/manifest.ts";
 import { Merger, type MergerParts } from "./archive/merger.ts";
 import { Reception } from "./archive/reception.ts";
 import { withArchived } from "./archive/retention.ts";
-import { type ArchiveSummary, EMPTY_SUMMARY, type IndexRange } from "./archive/summary.ts";
+import {
+  type ArchiveSummary,
+  EMPTY_SUMMARY,
+  type IndexRange,
+  type StartOf,
+} from "./archive/summary.ts";
 import { Checkpoints } from "./checkpoints.ts";
 import { DiskSpace, isFull, removeReserve } from "./disk-space.ts";
 import { type DiskError, type Flow, FlowRunner, Mutex, perform } from "./flow.ts";
@@ -248,8 +255,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
         if (this.#state === "open") this.#state = "closing";
         break;
       default:
-        if (this.#state === "open" && this.#opened !== null)
-          passOn(this.#opened, event, this.#cuts);
+        if (this.#state === "open" && this.#opened !== null) passOn(this.#opened, event);
     }
     this.#settle();
   }
@@ -355,6 +361,25 @@ export class Log implements Machine<LogEvent, LogOutput> {
   /** The log position before the active segment. */
   get sealedEnd(): LogPoint {
     return this.#opened?.segments.active.before ?? LOG_START;
+  }
+
+  get absence(): Absence | undefined {
+    return this.#opened?.archive.absence;
+  }
+
+  /** The first record of `default` that is in a segment's file, trimmed or not. */
+  get storedOffset(): Offset {
+    return this.#opened?.segments.first.baseOffset ?? LOG_START.endOffset;
+  }
+
+  /** Whether the active segment has records that are trimmed or deleted. */
+  hasDeadTail(startOf: StartOf): boolean {
+    return this.#opened?.segments.active.hasDead(startOf) ?? false;
+  }
+
+  /** Why an adoption or a merge has failed since the last call; or null. */
+  takeMergeFault(): Fault | null {
+    return this.#opened?.merger.takeFault() ?? null;
   }
 
   /** How often the archive has taken frames from peers. */
@@ -918,13 +943,14 @@ function restore(
 
 /** Passes an event to the part of the log that handles it. A closed log ignores these events. */
 function passOn(
-  { refill, reader, scrub, writer, merger, reception, incoming, maintenance }: Opened,
+  { refill, reader, scrub, writer, merger, reception, incoming, maintenance, archive }: Opened,
   event: Extract<
     LogEvent,
     {
       kind:
         | "refill"
         | "retain"
+        | "absence"
         | "scrub"
         | "prioritize"
         | "check-sizes"
@@ -936,14 +962,17 @@ function passOn(
         | "forget-received";
     }
   >,
-  cuts: PendingCuts,
 ): void {
   switch (event.kind) {
     case "refill":
       refill.supply(event.supply);
       break;
     case "retain":
-      reader.retain(event, cuts.bound(writer.durable.index, writer.persistedId));
+      reader.retain(event);
+      break;
+    case "absence":
+      archive.noteAbsence(event.absence);
+      maintenance.cachesChanged();
       break;
     case "roll":
       writer.roll();

@@ -18,7 +18,7 @@ import { crc32c } from "../base/encoding/crc32c.ts";
 import type { LogPoint } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import type { LogIndex } from "../base/ids.ts";
-import type { Archive } from "./archive/archive.ts";
+import { type Archive, ifRoom } from "./archive/archive.ts";
 import { FROM_ZERO } from "./archive/merger.ts";
 import type { Checkpoints } from "./checkpoints.ts";
 import { type DiskSpace, isFull } from "./disk-space.ts";
@@ -297,7 +297,7 @@ export class Maintenance {
     if (waiting !== null && !this.#isWorking && this.#freesSegment(waiting.at)) this.#maybeWork();
   }
 
-  /** Saves seals and tables of topic records that are only in memory. */
+  /** Saves what is only in memory, such as seals and tables of topic records. */
   cachesChanged(): void {
     this.#maybeWork();
   }
@@ -346,6 +346,7 @@ export class Maintenance {
     yield* this.#parts.mutex.lock();
     while (this.#hasWork && this.#installing === 0) {
       this.#hasWork = false;
+      yield* ifRoom(this.#parts.archive.saveAbsence());
       const checkpoint = this.#nextCheckpoint;
       if (checkpoint !== null) yield* this.#writeCheckpoint(checkpoint);
       if (this.#parts.space.isFull) yield* this.#maybeNoteTrim();
@@ -389,9 +390,13 @@ export class Maintenance {
 
   *#writeCheckpoint(checkpoint: Checkpoint): Flow<void> {
     if (this.#nextCheckpoint === checkpoint) this.#nextCheckpoint = null;
-    const { options, checkpoints, segments, hardState } = this.#parts;
+    const { options, checkpoints, segments, hardState, archive } = this.#parts;
     const { at, state } = checkpoint;
-    const write = () => replaceFile(checkpointFile(at.index), encodeCheckpoint(checkpoint));
+    const write = function* (): Flow<void> {
+      // A start would no longer replay the entry that ended the absence.
+      yield* archive.saveAbsence();
+      yield* replaceFile(checkpointFile(at.index), encodeCheckpoint(checkpoint));
+    };
     try {
       // The reserve is used only for a checkpoint after which a segment can be removed. Otherwise
       // waiting entries would take the space that a trim needs.

@@ -15,6 +15,7 @@ import type { Damage, Fault } from "../base/faults.ts";
 import type { Founding } from "../base/founding.ts";
 import type { LogIndex, NodeId, Offset, OpId, PartitionId, WallMs, WriteId } from "../base/ids.ts";
 import type { LogSizes } from "../base/log-sizes.ts";
+import type { Absence } from "./archive/manifest.ts";
 import type { ArchiveSummary, CompactionMark, IndexRange, StartOf } from "./archive/summary.ts";
 import type { Checkpoint, CheckpointHeader } from "./format/checkpoint.ts";
 import type { PartitionExcess, PartitionLimits } from "./retention/retention.ts";
@@ -183,6 +184,8 @@ export type LogEvent =
       /** A file that is mostly live is copied once it has had dead records for this long. */
       readonly deadMsMax: number;
     }
+  /** Remember an absence across restarts, or forget it. */
+  | { readonly kind: "absence"; readonly absence: Absence | undefined }
   /** Record how far partitions are compacted. */
   | {
       readonly kind: "compacted";

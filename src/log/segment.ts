@@ -3,7 +3,14 @@
 
 import { assert } from "../base/assert.ts";
 import type { EntryHead, LogPoint, TermRun } from "../base/entry.ts";
-import type { LogIndex, Offset, Position, WallMs } from "../base/ids.ts";
+import {
+  DEFAULT_PARTITION,
+  type LogIndex,
+  type Offset,
+  type Position,
+  type WallMs,
+} from "../base/ids.ts";
+import type { StartOf } from "../base/start-of.ts";
 import { digestAfter, NO_DIGEST } from "./format/digest.ts";
 import { indexFile, sealFile, storeFile, topicFile } from "./format/file-names.ts";
 import { IndexTable } from "./format/index-file.ts";
@@ -107,6 +114,14 @@ export class Segment {
   /** Whether it has records of any topic; those of the default topic end at `endOffset`. */
   hasRecords(endOffset: Offset): boolean {
     return this.hasTopics || this.baseOffset < endOffset;
+  }
+
+  /** Whether it has records that are trimmed or deleted. Its topic table must be in memory. */
+  hasDead(startOf: StartOf): boolean {
+    if (this.baseOffset < (startOf(DEFAULT_PARTITION) ?? 0)) return true;
+    return (this.topics?.list() ?? []).some(
+      ([id, { offset }]) => offset < (startOf(id) ?? Infinity),
+    );
   }
 
   /** Log time of its first entry; of the entry before it if it is empty. */

@@ -68,7 +68,9 @@ export function buildParts(
   const bootstrap = new Bootstrap(context, links, backup);
   const level = new FeatureLevel(context, links);
   const standing = standingOf(context, links, bootstrap, level);
-  const admin = new Administration(context, links, bootstrap, standing.notLeader);
+  const admin = new Administration(context, links, bootstrap, standing.notLeader, (peer) =>
+    transfer.uploads.sentTo(peer),
+  );
   const comparison = new LogComparison(context, links);
   const entryRepair = new EntryRepair(replica, links, output, timeout);
   const diskGuard = new DiskGuard(replica, output);

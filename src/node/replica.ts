@@ -162,7 +162,7 @@ export class Replica implements Storage {
     const repair = { mayRepairOnline, replaysRecords: hasMachine };
     this.#log = new Log(logOptionsOf(options, instanceId, repair));
     const taken = () => listener.checkpointTaken();
-    this.staleKeys = new StaleKeys(this, options.cleanAfter);
+    this.staleKeys = new StaleKeys(this);
     this.checkpoints = new Checkpoints(this, options.segmentBytesMax, taken);
   }
 

@@ -191,6 +191,19 @@ describe("the limits of a partition", () => {
     }
   });
 
+  test("spare entries that a full disk takes out of their segment during the search", () => {
+    const driver = written(0, 1, { ...SMALL, segmentBytesMax: 9000 });
+    const more = topicsAfter(driver.log.status().end, 1, 3);
+    driver.disk.room = 0;
+    driver.submit({ entries: more });
+    expect(driver.log.status().writtenIndex).toBe(93);
+    // The partition's entries up to 88 are too old. Its next one is 91.
+    const found = excessOf(driver, { ageMsMax: 11 }, 100);
+    expect(driver.log.status().writtenIndex).toBe(90);
+    expect(more[0]?.partition).toMatchObject({ id: 2, offset: found?.startOffset });
+    expect(found?.keptFrom).toBe(91);
+  });
+
   test("let all records go once they are too old", () => {
     const driver = written(0, 1);
     const last = ofPartition(2).at(-1)?.partition;

@@ -7,7 +7,7 @@ import { controlDraft } from "../../src/base/control.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import type { Draft } from "../../src/base/entry.ts";
 import { ARCHIVE_LEVEL } from "../../src/base/features.ts";
-import { millis, type WallMs } from "../../src/base/ids.ts";
+import { millis, type Offset, type WallMs } from "../../src/base/ids.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../src/base/topics.ts";
 import type { NodeOptions } from "../../src/node/protocol.ts";
@@ -56,6 +56,9 @@ function start(topics: Record<string, Partial<TopicSettings>>, more: Partial<Nod
     ...node,
     disk,
     files,
+    append,
+    time,
+    logged: (event: string) => node.notices.filter(({ what }) => what === event).length,
     bytes: () => files().reduce((sum, { length }) => sum + length, 0),
     /** How many records of a topic are anywhere on the disk. */
     stored: (name: string) =>
@@ -63,10 +66,12 @@ function start(topics: Record<string, Partial<TopicSettings>>, more: Partial<Nod
     rounds: (count: number) => node.wait(count * ROUND_MS),
     remove: (name: string) =>
       append(controlDraft({ kind: "topic", change: { kind: "delete", name } }, time())),
-    put(name: string, count = 1) {
+    put(name: string, count = 1, key?: string) {
       const value = encodeUtf8(`<${name}>`.padEnd(900));
       for (let n = 0; n < count; n++)
-        append(draftOf([{ value }], time()), { topic: { name, partition: 0 } });
+        append(draftOf([key === undefined ? { value } : { key: encodeUtf8(key), value }], time()), {
+          topic: { name, partition: 0 },
+        });
     },
   };
 }
@@ -143,4 +148,80 @@ test("deleting a topic frees a full disk, although every file has a record that 
   node.rounds(60);
   expect([node.stored("quiet"), node.stored("busy")]).toEqual([10, 0]);
   node.put("quiet", 20);
+});
+
+test("trims of older segments do not cut the log into small files, which would be joined", () => {
+  const node = start({ slow: { retentionMs: 100 * ROUND_MS } });
+  for (let n = 0; n < 100; n++) {
+    node.put("slow");
+    node.rounds(4);
+  }
+  expect(node.stored("slow")).toBeLessThan(50);
+  expect(node.host.log().archive.copiedBytes).toBe(0);
+});
+
+test("trimmed records leave a log that has only the default topic and never fills a segment", () => {
+  const node = start({});
+  node.put("default", 10);
+  node.append(controlDraft({ kind: "trim", startOffset: 2 as Offset }, node.time()));
+  node.rounds(1400);
+  expect(node.host.log().archive.files).toBe(0);
+  node.rounds(1550);
+  expect(node.stored("default")).toBe(8);
+});
+
+test("records reach compactAfterMs while nothing is written", () => {
+  const node = start({ keys: { cleanup: "compact", compactAfterMs: 100 * ROUND_MS } });
+  node.put("keys", 3, "key");
+  node.rounds(95);
+  expect(node.stored("keys")).toBe(3);
+  node.rounds(20);
+  expect(node.stored("keys")).toBe(1);
+});
+
+test.each(["default", "quiet"])("replaced fences of %s leave the disk after a week", (name) => {
+  const hourMs = 3_600_000;
+  const slow = {
+    heartbeatInterval: millis(hourMs / 10),
+    electionTimeoutMin: millis(hourMs / 2),
+    electionTimeoutMax: millis(hourMs),
+  };
+  const node = start({ quiet: {} }, { cleanAfter: millis(120_000), ...slow });
+  node.put(name);
+  for (let n = 0; n < 256; n++) {
+    const fence = controlDraft({ kind: "fence", token: `<fence>${n}` }, node.time());
+    node.append(fence, { topic: { name, partition: 0 } });
+  }
+  node.wait(6 * 24 * hourMs);
+  expect(node.stored("fence")).toBeGreaterThanOrEqual(256);
+  node.wait(4 * 24 * hourMs);
+  expect(node.stored("fence")).toBeLessThan(70);
+  expect(node.stored(name)).toBe(1);
+});
+
+test("a compaction that finds no room is reported, and repeated without new records", () => {
+  const node = start({ keys: { cleanup: "compact", compactAfterMs: 20 * ROUND_MS } });
+  for (let n = 0; n < 41; n++) node.put("keys", 1, `key ${Math.min(n, 39)}`);
+  node.rounds(15);
+  node.disk.fill(0, 1);
+  node.rounds(30);
+  expect(node.logged("merge-failed")).toBeGreaterThan(0);
+  expect(node.stored("keys")).toBe(41);
+  node.disk.free();
+  node.rounds(70);
+  expect(node.stored("keys")).toBe(40);
+});
+
+test("a merge reports a corrupt record, and keeps its file", () => {
+  const node = start({ quiet: {}, busy: {} }, { scrubEvery: millis(1e9) });
+  node.put("quiet", 2);
+  node.put("busy", 20);
+  node.rounds(5);
+  const file = node.disk.files.find((name) => name.endsWith(".archive")) ?? "";
+  const at = Buffer.from(node.disk.contentOf(file).read).indexOf("<quiet>");
+  node.disk.forge(file, at + 20, Uint8Array.of(1));
+  node.remove("busy");
+  node.rounds(20);
+  expect([node.logged("archive-damaged"), node.logged("merge-failed")]).toEqual([1, 1]);
+  expect(node.stored("quiet")).toBe(2);
 });

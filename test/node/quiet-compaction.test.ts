@@ -64,10 +64,10 @@ beforeEach(() => {
 });
 
 function expectIdle(): void {
-  const finish = vi.spyOn(Compacting.prototype, "finish");
+  const read = vi.spyOn(Compacting.prototype, "read");
   node.wait(2 * DAY_MS);
-  const passes = finish.mock.calls.length;
-  finish.mockRestore();
+  const passes = read.mock.calls.length;
+  read.mockRestore();
   expect(passes).toBe(0);
 }
 

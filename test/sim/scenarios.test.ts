@@ -575,6 +575,10 @@ const OCCURRED: Readonly<
     expect(archives.tombstones).toContain(0);
     expect(archives.count("n2 not-serving")).toBeGreaterThan(0);
   },
+  "returned-node-restarts": ({ archives }) => {
+    expect(archives.tombstones).toContain(0);
+    expect(archives.count("n2 log-opened")).toBe(2);
+  },
   "repair-from-a-peer-that-is-ahead": ({ archives }) => {
     expect(archives.count("offer")).toBeGreaterThan(archives.count("n2 request") + 1);
     expect(archives.count("n2 archive-repaired")).toBe(1);

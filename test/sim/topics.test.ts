@@ -98,3 +98,29 @@ test("Members compact a topic at different times, and deleted keys do not come b
   run({ operations, mishaps, healAtMs: 14_000 }, [{ answered }]);
   expect(compacted).toBeGreaterThan(0);
 });
+
+test("Adding a member waits for a snapshot that takes most of a minute", () => {
+  const operations: PlanDraft["operations"] = [
+    { kind: "create-topic", client: 0, atMs: 500, topic: 0 },
+    { kind: "remove-member", client: 0, atMs: 600, node: 2 },
+    { kind: "topic-append", client: 1, atMs: 900, topic: 0, partition: 0, bytes: 700, times: 200 },
+    { kind: "add-member", client: 0, atMs: 5000, node: 2 },
+  ];
+  const slow = { kind: "slow-disk", node: 2, files: ".archive", times: 1100 } as const;
+  const events: string[] = [];
+  let [now, receivedAt] = [() => 0, 0];
+  const observer: Observer = {
+    attach: (stage) => {
+      now = () => stage.now;
+    },
+    answered: (_, answer) => void (answer.kind === "fault" && events.push(answer.fault.code)),
+    noticed: (_, { what }) => {
+      if (what === "archive-received") receivedAt = now();
+    },
+  };
+  const mishaps = [{ ...slow, atMs: 4000, forMs: 40_000 }];
+  const { marks } = run({ operations, mishaps, healAtMs: 46_000 }, [observer]);
+  expect(receivedAt).toBeGreaterThan(37_000_000);
+  expect(events).not.toContain("change-refused");
+  expect(marks["learner-promoted"]).toBeGreaterThan(0);
+});

@@ -106,9 +106,9 @@ export class CompactedTopics {
     }
   }
 
-  /** A node starts. It forgets that it was added again, and its disk may have gone back in time. */
+  /** A node starts. Its disk may have gone back in time. */
   started(node: NodeId, isDiskOlder: boolean): void {
-    if (isDiskOlder || this.#wasRemoved(node, 0)) this.#unaware.add(node);
+    if (isDiskOlder) this.#unaware.add(node);
   }
 
   /** Whether the node was no member at the entry `index`, or at a later one. */
@@ -256,7 +256,9 @@ export class CompactedTopics {
   #isTooYoung(placed: Placed | null, compactAfterMs: number): boolean {
     if (placed === null || compactAfterMs === 0 || this.#committed.hasSetBack) return false;
     const time = this.#committed.at(this.#committed.lastIndex)?.timestamp ?? 0;
-    return placed.batch.timestamp > time - compactAfterMs;
+    // While log time stands still, nodes count by their own clocks, which may be fast.
+    const sinceMs = (1.1 * (this.#now() - placed.sentAt)) / 1000;
+    return time - placed.batch.timestamp + sinceMs < compactAfterMs;
   }
 
   /** A restored cluster has batches that were sent to the former one. */

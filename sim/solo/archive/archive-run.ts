@@ -5,7 +5,7 @@
 import { membershipOf } from "../../../src/base/cluster-members.ts";
 import { type LogIndex, NO_INDEX, type WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { StartOf } from "../../../src/base/topics.ts";
+import type { StartOf } from "../../../src/base/start-of.ts";
 import { isLive } from "../../../src/log/archive/runs.ts";
 import { ARCHIVE_MANIFESTS, idOfArchived } from "../../../src/log/format/file-names.ts";
 import type { FramesTarget } from "../../../src/log/protocol.ts";

@@ -10,7 +10,7 @@ import {
   type PartitionId,
 } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { StartOf } from "../../../src/base/topics.ts";
+import type { StartOf } from "../../../src/base/start-of.ts";
 import type { Compaction } from "../../../src/log/protocol.ts";
 import { type Decided, type Entries, LogModel, PARTITIONS, stateOf } from "../log/log-model.ts";
 

@@ -203,7 +203,9 @@ export class LogRun {
   #search(): void {
     if (this.#searches.isBusy) return;
     const mayLead = this.#writes.keptIndex === Number.POSITIVE_INFINITY && !this.#lacksStart;
-    this.#host.step(this.#searches.draw(this.#prng, this.#ends, mayLead));
+    this.#host.step(
+      this.#searches.draw(this.#prng, this.#ends, this.#host.log.durableIndex, mayLead),
+    );
   }
 
   /** Only durable entries are committed, so that no crash takes a decision back. */

@@ -22,6 +22,7 @@ interface Search {
   readonly now: WallMs;
   /** The last entry of each segment when the search began. */
   readonly ends: readonly LogIndex[];
+  readonly durableIndex: LogIndex;
   /** The term in which the node leads; null if it does not. Only a leader uses the result. */
   readonly term: number | null;
 }
@@ -38,7 +39,7 @@ export class LogSearches {
     return this.#search !== null;
   }
 
-  draw(prng: Prng, ends: readonly LogIndex[], mayLead: boolean): LogEvent {
+  draw(prng: Prng, ends: readonly LogIndex[], durableIndex: LogIndex, mayLead: boolean): LogEvent {
     const { entries, decided, time, term } = this.#model;
     const now = (time + prng.pick([0, 5000])) as WallMs;
     const drawEnd = () => prng.pick(prng.chance(1, 2) ? ends.slice(-2) : ends);
@@ -55,7 +56,7 @@ export class LogSearches {
       };
     });
     const isLeader = mayLead && pointAt(entries).term === term;
-    this.#search = { partitions, now, ends, term: isLeader ? term : null };
+    this.#search = { partitions, now, ends, durableIndex, term: isLeader ? term : null };
     return { kind: "retain", partitions, now };
   }
 
@@ -102,7 +103,11 @@ function demandHarmless(
 }
 
 /** The records before this offset are too old, or in segments that exceed the size limit. */
-function dueStart(entries: Entries, { ends, now }: Search, limits: PartitionLimits): number {
+function dueStart(
+  entries: Entries,
+  { ends, durableIndex, now }: Search,
+  limits: PartitionLimits,
+): number {
   const { partition: id, bytesMax, ageMsMax } = limits;
   const written = ends.at(-1) ?? 0;
   const own = entries.filter(({ partition, index }) => partition?.id === id && index <= written);
@@ -113,7 +118,7 @@ function dueStart(entries: Entries, { ends, now }: Search, limits: PartitionLimi
     if (young === undefined || young.index > newest) return true;
     return bytesMax !== null && bytesOf(own.filter(({ index }) => index > last)) >= bytesMax;
   });
-  // Entries can leave the active segment during the search. The next search finds them.
-  const expired = Math.min((young?.index ?? 1) - 1, ends.at(-2) ?? 0);
+  // A full disk takes entries that are not durable out of their segment.
+  const expired = Math.min((young?.index ?? 1) - 1, durableIndex);
   return endOf(own, id, Math.max(end ?? 0, expired));
 }

@@ -17,6 +17,7 @@ import type { Reports } from "../reports.ts";
 import { isTrimmed, mayDrop, type Trimmed } from "../retention/trimmed.ts";
 import { type ArchiveDamage, FileReader } from "./file-reader.ts";
 import {
+  type Absence,
   type ArchiveFile,
   type ArchiveManifest,
   filesOf,
@@ -60,6 +61,8 @@ export class Archive {
   #installing: LogIndex | null = null;
   /** After a failed commit it is unknown which manifest counts, so no other may follow. */
   #failure: DiskError | null = null;
+  /** A change that counts already, and is written before the next checkpoint. */
+  #unsaved: Pick<ArchiveManifest, "absence"> | null = null;
   /** How often frames of another copy were added. They may be less compacted. */
   generation = 0;
   /** Since the start. */
@@ -130,6 +133,22 @@ export class Archive {
   get summary(): ArchiveSummary {
     const summary = { ...this.#manifest.summary, origin: this.origin };
     return this.#next === null ? summary : joined(summary, this.#next.summary);
+  }
+
+  get absence(): Absence | undefined {
+    return (this.#unsaved ?? this.#manifest).absence;
+  }
+
+  noteAbsence(absence: Absence | undefined): void {
+    // An installation records one of its own.
+    if (absence !== undefined || !this.isInstalling) this.#unsaved = { absence };
+  }
+
+  /** The caller holds the mutex. */
+  *saveAbsence(): Flow<void> {
+    const unsaved = this.#unsaved;
+    if (unsaved !== null) yield* this.commit(unsaved);
+    if (this.#unsaved === unsaved) this.#unsaved = null;
   }
 
   /** What peers must send again. */
@@ -226,6 +245,7 @@ export class Archive {
 
   beginInstall({ index }: LogPoint): void {
     this.generation++;
+    if (this.#unsaved?.absence === undefined) this.#unsaved = null;
     this.#installing = this.hasFramesFor(index) ? index : null;
   }
 

@@ -60,6 +60,14 @@ export interface Staged {
   readonly files: readonly ArchiveFile[];
 }
 
+/** Members may have dropped tombstones without waiting for this node (stale-keys.ts). */
+export interface Absence {
+  /** It ended with this entry. */
+  readonly index: LogIndex;
+  /** Whether a snapshot's summary has said which tombstones. */
+  readonly hasSummary: boolean;
+}
+
 export interface ArchiveManifest {
   /** The log continues after this point, unless a trim has gone further. */
   readonly end: LogPoint;
@@ -67,6 +75,7 @@ export interface ArchiveManifest {
   /** Ascending. No record between two files is kept. */
   readonly files: readonly ArchiveFile[];
   readonly staged: Staged | null;
+  readonly absence?: Absence | undefined;
 }
 
 export const NO_ARCHIVE: ArchiveManifest = {
@@ -89,13 +98,17 @@ export function installedAt(manifest: ArchiveManifest, at: LogPoint): ArchiveMan
   const { staged, end, files, summary } = manifest;
   if (end.index === at.index) return manifest;
   if (!isStagedFor(staged, at.index)) return NO_ARCHIVE;
+  // A snapshot may hide a removal. A restore has no cluster.
+  const hasSummary = manifest.absence?.hasSummary ?? true;
+  const absence = staged.cluster === undefined ? undefined : { index: at.index, hasSummary };
   if (staged.after === 0)
-    return { end: at, summary: staged.summary, files: staged.files, staged: null };
+    return { end: at, summary: staged.summary, files: staged.files, staged: null, absence };
   return {
     end: at,
     summary: joined(summary, staged.summary),
     files: [...files, ...staged.files],
     staged: null,
+    absence,
   };
 }
 

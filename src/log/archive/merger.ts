@@ -5,6 +5,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { bodyOf, type Entry, type EntryHead } from "../../base/entry.ts";
+import type { Fault } from "../../base/faults.ts";
 import { type LogIndex, NO_INDEX, type Offset, type PartitionId } from "../../base/ids.ts";
 import type { Checkpoints } from "../checkpoints.ts";
 import { type DiskSpace, isFull } from "../disk-space.ts";
@@ -15,7 +16,7 @@ import type { LogEvent } from "../protocol.ts";
 import { readCheckpoint } from "../recovery/checkpoint-files.ts";
 import { type AdoptionParts, adoptFirst } from "./adoption.ts";
 import { bytesOf } from "./archive.ts";
-import { ifReadable, Unreadable } from "./file-reader.ts";
+import { Unreadable } from "./file-reader.ts";
 import type { ArchiveFile } from "./manifest.ts";
 import { planMerges, type Usage } from "./merge-plan.ts";
 import { readRows } from "./reads.ts";
@@ -53,6 +54,7 @@ export class Merger {
   readonly #parts: MergerParts;
   #running = 0;
   #starts: Starts | null = null;
+  #fault: Fault | null = null;
   passes = 0;
   /** The last pass has removed all replaced records up to this entry. */
   cleanedTo = NO_INDEX;
@@ -67,6 +69,23 @@ export class Merger {
     return this.#running > 0;
   }
 
+  takeFault(): Fault | null {
+    const fault = this.#fault;
+    this.#fault = null;
+    return fault;
+  }
+
+  /** False if the disk is full or something cannot be read. A later pass tries again. */
+  *#ifPossible<Result>(flow: Flow<Result>): Flow<Result | false> {
+    try {
+      return yield* flow;
+    } catch (thrown) {
+      if (!isFull(thrown) && !(thrown instanceof Unreadable)) throw thrown;
+      if (!this.#parts.archive.isFrozen) this.#fault = (thrown as DiskError).fault;
+      return false;
+    }
+  }
+
   step(event: MergerEvent): void {
     this.#parts.runner.start(this.#run(event), this.#parts.failed);
   }
@@ -76,7 +95,7 @@ export class Merger {
     if (event.kind === "adopt") yield* this.adopt(event.upTo);
     else if (event.kind === "merge") yield* this.#pass(event);
     else if (event.kind === "free") yield* this.#dropDead(event);
-    else yield* ifPossible(this.#parts.archive.locked(() => this.#mark(event)));
+    else yield* this.#ifPossible(this.#parts.archive.locked(() => this.#mark(event)));
     this.#running--;
   }
 
@@ -86,7 +105,7 @@ export class Merger {
     if ((segments.endOfFirst?.index ?? Infinity) > upTo) return;
     const starts = yield* this.#newestStarts();
     if (starts === null) return;
-    const adopt = () => ifPossible(adoptFirst(this.#parts, upTo, starts));
+    const adopt = () => this.#ifPossible(adoptFirst(this.#parts, upTo, starts));
     while (yield* archive.preparing.around(adopt));
   }
 
@@ -121,14 +140,14 @@ export class Merger {
     if (starts === null || archive.isFrozen) return;
     const { index: end } = this.#parts.start();
     const measures = yield* this.#dropDead(starts, request);
-    yield* ifPossible(archive.locked(() => this.#noteDead(measures, request)));
+    yield* this.#ifPossible(archive.locked(() => this.#noteDead(measures, request)));
     let isClean = archive.files.every(({ id }) => measures.has(id)) && !this.#parts.lacksStart();
     let isDone = isClean;
     const usages = archive.files.map((file) => this.#usageOf(file, measures.get(file.id), request));
     for (const group of planMerges(usages, options.segmentBytesMax)) {
       if (
         yield* archive.preparing.around(() =>
-          ifPossible(this.#mergeWithRoom(group, starts, request)),
+          this.#ifPossible(this.#mergeWithRoom(group, starts, request)),
         )
       )
         continue;
@@ -148,8 +167,8 @@ export class Merger {
     // A state says nothing about the partitions that were created after it.
     for (const file of archive.files.filter(({ last }) => last.index <= starts.at)) {
       if (archive.isFrozen) break;
-      const measure = yield* ifReadable(this.#measure(file, starts.startOf, request));
-      if (measure !== null) measures.set(file.id, measure);
+      const measure = yield* this.#ifPossible(this.#measure(file, starts.startOf, request));
+      if (measure !== false) measures.set(file.id, measure);
     }
     yield* archive.locked(function* () {
       const dead = archive.files.filter(({ id }) => measures.get(id)?.liveBytes === 0);
@@ -318,15 +337,12 @@ export class Merger {
   }
 }
 
-/** The changes of a deleted topic stay this long, for a restore to a time before the deletion. */
-const DELETED_TOPIC_MS = 7 * 24 * 3_600_000;
+/** Replaced fences and the changes of deleted topics stay this long, for a restore to their time. */
+const OBSOLETE_MS = 7 * 24 * 3_600_000;
 
 function isNeeded(head: EntryHead, startOf: StartOf, request?: Request): boolean {
-  if (head.control?.kind !== "topic" || request === undefined) return isLive(head, startOf);
-  return (
-    startOf.topics?.has(head.control.change.name) !== false ||
-    request.time - head.timestamp < DELETED_TOPIC_MS
-  );
+  const isOld = request !== undefined && request.time - head.timestamp >= OBSOLETE_MS;
+  return isLive(head, startOf) && !(isOld && startOf.isObsolete?.(head) === true);
 }
 
 export const FROM_ZERO: StartOf = () => 0 as Offset;
@@ -347,14 +363,4 @@ function compacted(
   const decoded = decodeFrame(compactedFrame(entry.frame, 0, remains), 0, FRAME_LIMITS);
   assert(decoded.kind === "entry", "a compacted frame is a frame", decoded.kind);
   return decoded.entry;
-}
-
-/** False also if the disk is full or something cannot be read. A later pass tries again. */
-function* ifPossible(flow: Flow<boolean>): Flow<boolean> {
-  try {
-    return yield* flow;
-  } catch (thrown) {
-    if (isFull(thrown) || thrown instanceof Unreadable) return false;
-    throw thrown;
-  }
 }

@@ -149,7 +149,9 @@ export class Reception {
       return null;
     const isUseful = range.after > Math.max(archive.origin.index, summary.origin.index);
     const isKept = isUseful && mayJoin(archive.summary, summary, range);
-    return { at, cluster, summary, after: isKept ? range.after : NO_INDEX, last: at.index };
+    // The sender also leaves out what its checkpoint has trimmed.
+    const sent = cluster === undefined ? summary : { ...summary, asOf: at.index };
+    return { at, cluster, summary: sent, after: isKept ? range.after : NO_INDEX, last: at.index };
   }
 
   #planRepair(
@@ -190,8 +192,10 @@ export class Reception {
     if (!isSameKind || old.cluster !== plan.cluster) return null;
     if (plan.at !== null && old.summary.asOf > plan.last) return null;
     const { through, files, writer } = old;
+    const asOf = Math.max(old.summary.asOf, plan.summary.asOf) as LogIndex;
     const isSame =
-      through === old.after || equalBytes(encodeSummary(old.summary), encodeSummary(plan.summary));
+      through === old.after ||
+      equalBytes(encodeSummary({ ...old.summary, asOf }), encodeSummary(plan.summary));
     if (isSame) return { ...plan, through, files, writer };
     if (!mayJoin(old.summary, plan.summary, { after: through, last: plan.last })) return null;
     return { ...plan, through, files, writer, summary: joined(old.summary, plan.summary) };

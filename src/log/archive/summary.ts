@@ -4,7 +4,7 @@
 import { decodeUtf8, encodeUtf8 } from "../../base/encoding/utf8.ts";
 import { LOG_START, type LogPoint } from "../../base/entry.ts";
 import { isCount, type LogIndex, NO_INDEX, type PartitionId } from "../../base/ids.ts";
-import type { StartOf } from "../../base/topics.ts";
+import type { StartOf } from "../../base/start-of.ts";
 
 /** The entries after `after`, up to and including `last`. */
 export interface IndexRange {

@@ -176,11 +176,14 @@ export class Reader {
   }
 
   /** Searches for records of partitions that exceed their limits. */
-  retain({ partitions, now }: Extract<LogEvent, { kind: "retain" }>, durableIndex: LogIndex): void {
-    const { runner, segments, archive, end, reports } = this.#parts;
+  retain({ partitions, now }: Extract<LogEvent, { kind: "retain" }>): void {
+    const { runner, segments, archive, end, durable, reports } = this.#parts;
     const search = (watch: Watch) => {
       const parts = { segments, archive, lookup: this.#lookup, topics: this.#topics, end: end() };
-      return whileUnchanged(excessOf(partitions, now, { ...parts, durableIndex }), watch);
+      return whileUnchanged(
+        excessOf(partitions, now, { ...parts, durableIndex: durable() }),
+        watch,
+      );
     };
     const flow = function* (this: Reader): Flow<void> {
       const found = yield* this.#persistently(search);

@@ -32,7 +32,7 @@ interface SearchedLog {
   readonly lookup: Lookup;
   readonly archive: Archive;
   readonly end: LogPoint;
-  /** Later entries may leave their segment during the search, so it can miss their records. */
+  /** A full disk takes later entries out of their segment for a while, so the search can miss them. */
   readonly durableIndex: LogIndex;
 }
 

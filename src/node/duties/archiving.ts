@@ -11,6 +11,7 @@ import {
   millis,
   NEVER,
   NO_INDEX,
+  type PartitionId,
 } from "../../base/ids.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import { startsIn } from "../../state/starts.ts";
@@ -24,7 +25,7 @@ import type { Duty } from "./duties.ts";
 const ROUND: Micros = millis(60_000);
 /** How often within a round the duty looks whether the log has finished a step. */
 const POLLS = 60;
-/** The active segment is sealed after this many rounds in which it may have had dead records. */
+/** The active segment is sealed after this many rounds in which it has had dead records. */
 const SEAL_ROUNDS = 5;
 /** A file that is mostly live is copied once it has had dead records for this many rounds. */
 const DEAD_ROUNDS = 1440;
@@ -53,6 +54,10 @@ export class Archiving implements Duty {
   #generation = 0;
   /** The archive's end at the last merge; null if another merge is needed anyway. */
   #mergedTo: LogIndex | null = null;
+  /** The first segment, which begins at `offset`, has had trimmed records of `default` for too long. */
+  #trimmed = { offset: 0, overdueAt: NEVER };
+  #passAt = 0 as Instant;
+  #hasFailed = false;
 
   constructor(context: NodeContext, links: Ways) {
     const { replica, options, output, packing } = context;
@@ -69,7 +74,8 @@ export class Archiving implements Duty {
   }
 
   get deadline(): Instant {
-    return this.#next;
+    const isOff = this.#phase === "resting" && this.#next === NEVER;
+    return isOff ? this.#trimmed.overdueAt : this.#next;
   }
 
   get awaitsEntries(): boolean {
@@ -81,15 +87,22 @@ export class Archiving implements Duty {
   }
 
   advance(now: Instant): void {
-    if (this.#phase === "resting" && this.#next === NEVER && this.#isNeeded)
+    const { state, log } = this.#context.replica;
+    const { storedOffset: offset } = log;
+    if (state.startOffset <= offset || state.featureLevel < ARCHIVE_LEVEL)
+      this.#trimmed.overdueAt = NEVER;
+    else if (this.#trimmed.offset !== offset || this.#trimmed.overdueAt === NEVER)
+      this.#trimmed = { offset, overdueAt: after(now, (DEAD_ROUNDS * this.#round) as Micros) };
+    if (this.#phase === "resting" && this.#next === NEVER && this.#isNeeded(now))
       this.#next = after(now, this.#round);
   }
 
   /** Trims alone keep a log in proportion if it has nothing but records of the default topic. */
-  get #isNeeded(): boolean {
+  #isNeeded(now: Instant): boolean {
     const { state, log } = this.#context.replica;
     if (state.featureLevel < ARCHIVE_LEVEL) return state.topics.compacted.length > 0;
     if (state.topics.isUsed || log.origin.index < log.start.index) return true;
+    if (now >= this.#trimmed.overdueAt) return true;
     const { start, sealedEnd } = log;
     return sealedEnd.index - start.index > 2 * Math.max(0, sealedEnd.endOffset - start.endOffset);
   }
@@ -164,8 +177,10 @@ export class Archiving implements Duty {
     const { replica } = this.#context;
     const { log, state } = replica;
     const { index: sealedIndex } = log.sealedEnd;
+    const startOf = (id: PartitionId) =>
+      state.topics.placeOf(id) === null ? null : state.topics.committedRecords(id).startOffset;
     const hasWork =
-      this.#lastTrimIndex > sealedIndex ||
+      (this.#lastTrimIndex > sealedIndex && log.hasDeadTail(startOf)) ||
       log.corruptEntries.some(({ head }) => head.index > sealedIndex) ||
       state.topics.compacted.some(({ partitions }) =>
         partitions.some((id) => state.topics.committedRecords(id).changedIndex > sealedIndex),
@@ -182,7 +197,12 @@ export class Archiving implements Duty {
     const isCompacting = this.#compacting.begin(now, log.start.index);
     const hasChanged =
       this.#mergedTo !== log.start.index || log.mergedAt < Math.max(this.#lastTrimIndex, 1);
-    const isDue = this.#context.clocks.time(now) - log.deadSince >= this.#deadMsMax;
+    // Old fences become dead without any entry.
+    const deadMs = Math.max(
+      this.#context.clocks.time(now) - log.deadSince,
+      (now - this.#passAt) / 1000,
+    );
+    const isDue = deadMs >= this.#deadMsMax;
     const hasFiles = log.origin.index < log.start.index;
     if (isCompacting || (hasFiles && (hasChanged || isDue))) this.#phase = "reading";
     else this.#rest(now);
@@ -204,6 +224,7 @@ export class Archiving implements Duty {
     const { replica, clocks } = this.#context;
     const { latest: compaction, deletionsBefore } = this.#compacting;
     this.#phase = "merging";
+    this.#passAt = now;
     this.#mergedTo = replica.log.start.index;
     const times = { time: clocks.time(now), deadMsMax: this.#deadMsMax };
     replica.stepLog(now, {
@@ -222,15 +243,24 @@ export class Archiving implements Duty {
 
   #rest(now: Instant): void {
     this.#phase = "resting";
-    this.#next = this.#isNeeded ? after(now, this.#round) : NEVER;
+    this.#next = this.#isNeeded(now) ? after(now, this.#round) : NEVER;
     this.#report(now);
+    const { replica, output } = this.#context;
+    replica.staleKeys.review(now);
+    const fault = replica.log.takeMergeFault();
+    if (fault !== null && !this.#hasFailed)
+      output.notice("warn", "merge-failed", { why: fault.code });
+    this.#hasFailed = fault !== null;
   }
 
   /** Tells the archive and the other members how far this node has compacted. */
   #report(now: Instant): void {
     const { replica } = this.#context;
-    const { progress } = this.#compacting;
     const known = new Map(replica.log.summary.marks.map(({ id, cleanTo }) => [id, cleanTo]));
+    // After a start, only the archive knows.
+    const progress = this.#compacting.progress.map(
+      ([id, through]) => [id, Math.max(through, known.get(id) ?? 0) as LogIndex] as const,
+    );
     const marks = progress
       .filter(([id, cleanTo]) => cleanTo > (known.get(id) ?? 0))
       .map(([id, cleanTo]) => ({ id, cleanTo, purgedTo: NO_INDEX }));

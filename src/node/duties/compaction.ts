@@ -45,6 +45,8 @@ const WAIT_FOR_RECORDS = 5;
  * record is enough.
  */
 const WAIT_FOR_KEYS = 1440;
+/** A pass that has failed is repeated after a pause, which doubles up to this multiple of the patience. */
+const RETRY_WAIT_MAX = 60;
 
 /** What is known of a partition. */
 interface Known {
@@ -55,6 +57,8 @@ interface Known {
   readonly found: Found;
   /** Among the entries before this one, no record is left that another of them replaces. */
   readonly through: LogIndex;
+  /** The pause after a failure, in multiples of the patience; 0 if the last pass succeeded. */
+  readonly retryWait: number;
   /** The last compaction ended here, because the keys did not fit into memory; else null. */
   readonly rest: { readonly from: Offset; readonly found: Found } | null;
 }
@@ -93,15 +97,15 @@ interface Chosen {
   lastIndex: LogIndex;
   /** The last of them with records of this partition. */
   lastRead: LogIndex;
-  /** "rest": more is left for the next time. */
-  state: "reading" | "whole" | "rest" | "failed";
+  /** "held": the next records may not be compacted yet. "rest": their keys did not fit. */
+  state: "reading" | "whole" | "held" | "rest" | "failed";
 }
 
 interface Job {
   readonly latest: LatestRecords;
   /** The entry up to which a checkpoint covers the log. */
   readonly upTo: LogIndex;
-  /** Log time at the beginning. */
+  /** Log time at the beginning, plus the time for which it has stood still. */
   readonly time: WallMs;
   /** The last entry that had changed a topic. */
   readonly changedIndex: LogIndex;
@@ -113,7 +117,8 @@ interface Job {
 export interface CompactedLog
   extends Pick<Replica, "state" | "self" | "isBehind" | "read" | "propose"> {
   readonly raft: Pick<Raft, "role" | "leader"> | null;
-  readonly staleKeys?: Pick<Replica["staleKeys"], "has">;
+  readonly staleKeys?: Pick<Replica["staleKeys"], "has" | "caughtUp">;
+  readonly logTimeSince?: Instant;
 }
 
 export class Compacting {
@@ -173,7 +178,7 @@ export class Compacting {
 
   /** Chooses the partitions that are worth it; false if there are none. */
   begin(now: Instant, upTo: LogIndex = NO_LIMIT): boolean {
-    const { state } = this.#replica;
+    const { state, logTimeSince = now } = this.#replica;
     const topics = state.topics.compacted;
     if (topics.length === 0) this.reset();
     const ids = new Set(topics.flatMap(({ partitions }) => partitions));
@@ -183,10 +188,13 @@ export class Compacting {
       topic.partitions.flatMap((id) => this.#choose(now, topic, id, upTo) ?? []),
     );
     if (waiting.length === 0) return false;
+    // Not all may fit into memory, so those that have waited longest come first.
+    const since = ({ id }: Chosen) => this.#known.get(id)?.at ?? now;
+    waiting.sort((a, b) => since(a) - since(b));
     this.#job = {
       latest: new LatestRecords(this.#packing, this.#sizes.blockRecords),
       upTo: NO_INDEX,
-      time: state.committed.timestamp,
+      time: (state.committed.timestamp + Math.floor((now - logTimeSince) / 1000)) as WallMs,
       changedIndex: state.topics.topicsChangedIndex,
       waiting,
       read: [],
@@ -210,7 +218,11 @@ export class Compacting {
       changes > 0 &&
       changes >= found.keys * (1 - waited / WAIT_FOR_KEYS) &&
       changes >= (this.#sizes.compactRecordsMin ?? RECORDS_MIN) * (1 - waited / WAIT_FOR_RECORDS);
-    const isUrgent = known.through < upTo && this.#replica.staleKeys?.has(id) === true;
+    const mayCatchUp = known.through < upTo || known.end >= endOffset;
+    const isUrgent =
+      known.retryWait > 0
+        ? waited >= known.retryWait
+        : mayCatchUp && this.#replica.staleKeys?.has(id) === true;
     if (!isEnough && !isUrgent && rest === null) return null;
     const from = Math.max(rest?.from ?? 0, startOffset) as Offset;
     const unread = { end: from, lastIndex: NO_INDEX, lastRead: NO_INDEX };
@@ -295,16 +307,21 @@ export class Compacting {
         through: earlierOf(cleanTo, rest?.found.through),
         lastRead: Math.max(lastRead, rest?.found.lastRead ?? 0) as LogIndex,
       };
+      const hasFailed = state === "failed" || found.through < lastIndex;
+      const retryWait = hasFailed ? Math.min(2 * before.retryWait + 1, RETRY_WAIT_MAX) : 0;
       if (state === "rest") this.#known.set(id, { ...before, rest: { from: end, found } });
       else if (state === "failed") {
         const unread = { ...before.found, lastRead: NO_INDEX };
-        this.#known.set(id, { ...before, at: now, end, found: unread, rest: null });
+        this.#known.set(id, { ...before, at: now, end, found: unread, retryWait, rest: null });
         const place = this.#replica.state.topics.placeOf(id);
-        const why = "this node cannot read its records; it is tried again when there are new ones";
+        const why = "this node cannot read its records; it is tried again later";
         this.#notice("warn", "compaction-failed", { ...place, offset: end, why });
       } else {
         const through = Math.max(before.through, found.through) as LogIndex;
-        this.#known.set(id, { at: now, end, found, through, rest: null });
+        this.#known.set(id, { at: now, end, found, through, retryWait, rest: null });
+        const { endOffset } = this.#replica.state.topics.committedRecords(id);
+        if (!hasFailed && (state === "held" || end >= endOffset))
+          this.#replica.staleKeys?.caughtUp(id);
         if (rest === null && topic.settings.cleanup === "compact") this.#trim(now, job, id);
       }
     }
@@ -352,7 +369,7 @@ const NOTHING: Found = {
 };
 
 function firstSight(at: Instant, end: Offset): Known {
-  return { at, end, found: NOTHING, through: NO_INDEX, rest: null };
+  return { at, end, found: NOTHING, through: NO_INDEX, retryWait: 0, rest: null };
 }
 
 function earlierOf(index: LogIndex, other = index): LogIndex {
@@ -368,7 +385,10 @@ function take(
 ): Chosen["state"] {
   const youngest = job.time - chosen.topic.settings.compactAfterMs;
   for (const entry of entries) {
-    if (entry.timestamp > youngest) return "whole";
+    if (entry.timestamp > youngest) {
+      chosen.lastIndex = (entry.index - 1) as LogIndex;
+      return "held";
+    }
     if (!job.latest.add(entry)) return "failed";
     chosen.end = endOf(entry);
     chosen.lastIndex = entry.index;

@@ -38,6 +38,7 @@ export type AdminRequest = Extract<
 export class Administration implements Duty {
   readonly #output: AnswerOutput;
   readonly #notLeader: () => Fault;
+  readonly #framesSentTo: (peer: MemberId) => number;
   readonly #bootstrap: Bootstrap;
   readonly #replica: Replica;
   readonly #links: Links;
@@ -50,7 +51,9 @@ export class Administration implements Duty {
     links: Links,
     bootstrap: Bootstrap,
     notLeader: () => Fault,
+    framesSentTo: (peer: MemberId) => number,
   ) {
+    this.#framesSentTo = framesSentTo;
     this.#output = output;
     this.#notLeader = notLeader;
     this.#bootstrap = bootstrap;
@@ -116,6 +119,10 @@ export class Administration implements Duty {
       refusalAt,
       startOf,
       hindranceOf: (entrant) => this.#oldLogs.hindranceOf(now, entrant, links),
+      copiedTo: (learner) => {
+        const match = raft.status().peers.find(({ peer }) => peer === learner)?.matchIndex ?? 0;
+        return Math.max(match, this.#framesSentTo(learner));
+      },
       newFounding,
       notLeader: this.#notLeader,
       propose: (target, then) => this.#replica.proposeMembership(now, target, then),

@@ -59,6 +59,8 @@ export interface ChangeView {
   readonly startOf: (member: MemberId) => number;
   /** As OldLogs.hindranceOf. */
   readonly hindranceOf: (entrant: MemberId) => ChangeStep | null;
+  /** The index up to which a learner has been given entries, or the frames of a snapshot. */
+  readonly copiedTo?: (learner: MemberId) => number;
   /** Makes an identity for a log that has none. */
   readonly newFounding: () => Founding;
   readonly propose: (target: MembershipTarget, then: Then<Verdict>) => void;
@@ -76,6 +78,8 @@ interface Operation {
   isProposed: boolean;
   nextTry: Instant;
   giveUpAt: Instant;
+  /** The sum of `copiedTo` for the learners that it promotes. */
+  copied: number;
   /** What it waits for, in words for the operator. */
   waitsFor: string;
 }
@@ -201,12 +205,27 @@ export class Changes {
         this.#wait(now, current, step.what);
         return;
       case "propose":
+        this.#followCopy(now, current, step.target, view);
         current.isBegun = true;
         current.isProposed = true;
         view.propose(step.target, (verdict, then) => {
           this.#decided(then, current, verdict, view.notLeader());
         });
     }
+  }
+
+  /** A large archive takes long to copy. An operator's change waits for it, unless it blocks another. */
+  #followCopy(
+    now: Instant,
+    current: Operation,
+    { voters }: MembershipTarget,
+    view: ChangeView,
+  ): void {
+    const promoted = voters.filter(({ id }) => view.membership.learners.includes(id));
+    const copied = promoted.reduce((sum, { id }) => sum + (view.copiedTo?.(id) ?? 0), 0);
+    if (copied <= current.copied || current.requestId === null || this.#waiting.length > 0) return;
+    current.copied = copied;
+    current.giveUpAt = after(now, PATIENCE);
   }
 
   #wait(now: Instant, current: Operation, what: string): void {
@@ -327,6 +346,7 @@ function operation(requestId: RequestId | null, change: Change, now: Instant): O
     isProposed: false,
     nextTry: now,
     giveUpAt,
+    copied: 0,
     waitsFor: "",
   };
 }

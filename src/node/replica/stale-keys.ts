@@ -1,51 +1,68 @@
 // Members do not wait for a removed node before they drop tombstones. When it is added again, it
 // may have a key's value and its tombstone while they have neither. A reader that got the value here
 // and then moved to another member would never see the deletion. So the node serves a compacted
-// partition only once it has compacted as far as the others.
+// partition only once it has compacted as far as the others. The log remembers that across restarts.
 
 import type { EntryHead } from "../../base/entry.ts";
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
-import {
-  type Instant,
-  type LogIndex,
-  type MemberId,
-  type Micros,
-  millis,
-  type PartitionId,
-} from "../../base/ids.ts";
+import type { Instant, LogIndex, MemberId, PartitionId } from "../../base/ids.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
 import type { Storage } from "./storage.ts";
-
-/** It serves after this many rounds anyway: a full disk or a new setting can prevent compaction. */
-const ROUNDS_MAX = 30;
 
 type Here = Storage & { readonly self: MemberId | null };
 
 export class StaleKeys implements Duty {
   readonly #replica: Here;
-  readonly #waitMax: number;
-  #until = 0;
   #isMember = false;
   #wasMember = false;
-  /** How far the others have compacted. Null after a snapshot, whose summary is more exact. */
-  #reported: Map<PartitionId, LogIndex> | null = null;
-  #addedIndex = 0;
+  /** How far each member had compacted at its first report after the absence. */
+  readonly #reported = new Map<MemberId, Map<PartitionId, LogIndex>>();
+  readonly #caughtUp = new Set<PartitionId>();
 
-  constructor(replica: Here, round: Micros = millis(60_000)) {
+  constructor(replica: Here) {
     this.#replica = replica;
-    this.#waitMax = ROUNDS_MAX * round;
   }
 
   /** Whether reads of this compacted partition must go to another member. */
   has(id: PartitionId): boolean {
-    const { now, log, state } = this.#replica;
-    if (now >= this.#until) return false;
+    const { log, state } = this.#replica;
+    const { absence } = log;
+    if (absence === undefined || this.#caughtUp.has(id)) return false;
     const { startOffset, endOffset, keptFrom, changedIndex } = state.topics.committedRecords(id);
     const { cleanTo = 0, purgedTo = 0 } = log.summary.marks.find((mark) => mark.id === id) ?? {};
-    const others = this.#reported === null ? purgedTo : (this.#reported.get(id) ?? Infinity);
-    const needed = Math.min(others, changedIndex, this.#addedIndex);
+    const others = absence.hasSummary ? purgedTo : this.#furthestReport(id);
+    const needed = Math.min(others, this.#isBack ? changedIndex : Infinity, absence.index);
     return startOffset < endOffset && keptFrom <= needed && cleanTo < needed;
+  }
+
+  #furthestReport(partition: PartitionId): number {
+    const { state, self } = this.#replica;
+    const others = state.committedMembership.members.filter(({ id }) => id !== self);
+    return Math.max(
+      0,
+      ...others.map(({ id }) => this.#reported.get(id)?.get(partition) ?? Infinity),
+    );
+  }
+
+  /** This node has compacted all of a partition that any member may compact. */
+  caughtUp(id: PartitionId): void {
+    if (this.#isBack) this.#caughtUp.add(id);
+  }
+
+  /** Forgets the absence once no partition is withheld. */
+  review(now: Instant): void {
+    if (!this.#isBack) return;
+    const { compacted } = this.#replica.state.topics;
+    if (compacted.some(({ partitions }) => partitions.some((id) => this.has(id)))) return;
+    this.#replica.stepLog(now, { kind: "absence", absence: undefined });
+    this.#reset();
+  }
+
+  /** After a start, the state may be older than the absence. */
+  get #isBack(): boolean {
+    const { log, state } = this.#replica;
+    return state.committed.index >= (log.absence?.index ?? Infinity);
   }
 
   start(): void {
@@ -53,36 +70,36 @@ export class StaleKeys implements Duty {
     this.#wasMember = this.#isMember || this.#replica.state.committed.index > 0;
   }
 
-  onControlEntry({ kind }: EntryHead): void {
+  onControlEntry({ kind, index }: EntryHead): void {
     if (kind !== "membership") return;
+    const { state, now, log } = this.#replica;
     // A restored or recovered node begins a cluster, and has nobody to catch up with.
-    if (this.#isListed && this.#replica.state.committedMembership.members.length === 1)
-      this.#wasMember = false;
-    if (this.#isListed && !this.#isMember && this.#wasMember) this.#returned(new Map());
+    if (this.#isListed && state.committedMembership.members.length === 1) this.#wasMember = false;
+    const hasReturned = this.#isListed && !this.#isMember && this.#wasMember;
     this.#isMember = this.#isListed;
     this.#wasMember ||= this.#isMember;
+    if (!hasReturned || state.featureLevel < ARCHIVE_LEVEL) return;
+    if (state.topics.compacted.length === 0 || index <= (log.absence?.index ?? 0)) return;
+    this.#reset();
+    this.#replica.stepLog(now, { kind: "absence", absence: { index, hasSummary: false } });
   }
 
-  /** A snapshot may hide a removal, or be older than the entry that adds this node. */
+  /** The log records the absence itself. A snapshot may be older than the entry that adds this node. */
   onSnapshot(): void {
-    this.#returned(null);
+    this.#reset();
     this.#isMember = this.#isListed;
     this.#wasMember = this.#isMember;
   }
 
-  onMessage(_now: Instant, _from: MemberId, payload: PeerPayload): void {
-    if (payload.kind !== "compacted") return;
-    for (const [id, index] of payload.message.partitions) {
-      if (this.#reported?.has(id) === false) this.#reported.set(id, index);
-    }
+  onMessage(_now: Instant, from: MemberId, payload: PeerPayload): void {
+    if (payload.kind !== "compacted" || this.#replica.log.absence === undefined) return;
+    const earlier = this.#reported.get(from) ?? [];
+    this.#reported.set(from, new Map([...payload.message.partitions, ...earlier]));
   }
 
-  #returned(reported: Map<PartitionId, LogIndex> | null): void {
-    const { state, now } = this.#replica;
-    if (state.featureLevel < ARCHIVE_LEVEL) return;
-    this.#reported = reported;
-    this.#addedIndex = state.committed.index;
-    this.#until = now + this.#waitMax;
+  #reset(): void {
+    this.#reported.clear();
+    this.#caughtUp.clear();
   }
 
   get #isListed(): boolean {

@@ -80,7 +80,7 @@ export class PartitionScan {
     const found = this.find();
     if ("code" in found) return found;
     if (read.kind === "failed") return this.#failed(read.fault, found);
-    if (found.isCompacted && this.#source.staleKeys?.has(found.id))
+    if (!found.isGapless && this.#source.staleKeys?.has(found.id))
       return { code: "not-serving", state: "mending" };
     const { startOffset, endOffset } = found;
     const from = this.#skipTrimmed(this.#from ?? startOffset, found);

@@ -72,6 +72,12 @@ export class Uploads implements Duty {
     return due;
   }
 
+  /** The index up to which frames were sent to a peer that is downloading; else 0. */
+  sentTo(peer: MemberId): number {
+    const upload = this.#uploads.get(peer);
+    return upload === undefined || upload.window === 0 ? 0 : upload.sent;
+  }
+
   alarm(now: Instant): void {
     for (const upload of this.#uploads.values()) if (upload.expiresAt <= now) this.#refuse(upload);
   }

@@ -1,0 +1,11 @@
+// What the state tells the archive about the entries that it still needs.
+
+import type { EntryHead } from "./entry.ts";
+import type { Offset, PartitionId } from "./ids.ts";
+
+/** The first record of a partition that is kept; null if the partition was deleted. */
+export interface StartOf {
+  (partition: PartitionId): Offset | null;
+  /** Whether an entry is a fence that was replaced, or a change of a topic that was deleted. */
+  readonly isObsolete?: (head: EntryHead) => boolean;
+}
