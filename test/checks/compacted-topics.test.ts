@@ -2,14 +2,18 @@
 
 import { expect, test } from "vitest";
 import { CompactedTopics } from "../../sim/checks/answers/compacted-topics.ts";
-import { findReplaced } from "../../sim/checks/disk/reported-progress.ts";
+import { ReportedProgress } from "../../sim/checks/disk/reported-progress.ts";
 import type { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
 import type { PartitionModel } from "../../sim/checks/state/topic-model.ts";
+import { concat } from "../../src/base/encoding/bytes.ts";
 import type { Entry } from "../../src/base/entry.ts";
-import type { Instant, WallMs } from "../../src/base/ids.ts";
+import type { Instant, LogIndex, PartitionId, WallMs } from "../../src/base/ids.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
+import { encodeCompacted } from "../../src/node/peers/wire/compaction-wire.ts";
+import { type Route, RouteBytes } from "../../src/node/peers/wire/head.ts";
 import type { ClientRequest } from "../../src/ports/client-requests.ts";
 import { N1 } from "./cluster.ts";
+import { mustFail } from "./finished-run.ts";
 
 /** Entries from index 1 on, each with one record of a key; no value deletes the key. */
 function keyed(...records: readonly (readonly [key: number, ...value: number[]])[]) {
@@ -50,8 +54,12 @@ test("key-stays-deleted and compaction-keeps can fail", () => {
   expect(faultOf(4, 3)).toBe("compaction-keeps");
 });
 
-test("compaction-done can fail", () => {
-  const entries = keyed([1, 7], [1, 8]).map((each) => each.entry);
-  expect(findReplaced(entries, { offset: 0, index: 1 })).not.toBeNull();
-  expect(findReplaced(entries, { offset: 0, index: 2 })).toBeNull();
+mustFail(() => new ReportedProgress(), {
+  "compaction-done": (r) => {
+    const route = new RouteBytes({ clusterId: "0".repeat(32), from: "a", to: "b" } as Route);
+    const partitions = [[1 as PartitionId, 3 as LogIndex]] as const;
+    r.sends(null, concat(encodeCompacted(route, { kind: "compacted", partitions })))
+      .asks({ kind: "fetch" })
+      .answers({ kind: "fetched", entries: keyed([1, 7], [1, 8]).map(({ entry }) => entry) });
+  },
 });

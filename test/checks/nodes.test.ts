@@ -8,6 +8,7 @@ import { RefusalReasons } from "../../sim/checks/answers/refusal-reasons.ts";
 import { RetriedAppends } from "../../sim/checks/answers/retried-appends.ts";
 import { DiscoveryWatch } from "../../sim/checks/clusters/discovery-watch.ts";
 import { DamagedStarts } from "../../sim/checks/disk/damaged-starts.ts";
+import { FeatureLevels } from "../../sim/checks/disk/feature-levels.ts";
 import { LogComparisons } from "../../sim/checks/disk/log-comparisons.ts";
 import { PoisonedNodes } from "../../sim/checks/disk/poisoned-nodes.ts";
 import { ReportedDamage } from "../../sim/checks/disk/reported-damage.ts";
@@ -121,7 +122,8 @@ mustFail((truth) => new ClientHistory(truth, PLAIN_VALUES), {
 
 mustFail(() => new OpenRequests(), {
   "answered-once": (r) => r.asks(REMOVAL).answers(DONE).answers(DONE),
-  "request-answered": (r) => r.asks({ kind: "append", draft: {} }).turn({ role: "follower" }),
+  "request-answered": (r) =>
+    r.asks({ kind: "append", draft: {}, mayForward: true }).turn({ role: "follower" }),
 });
 
 mustFail((truth) => new Limits(truth), {
@@ -187,6 +189,10 @@ mustFail(() => new ReportedProgress(), {
     completes(r, { kind: "write-at", file: incomingFile(9 as LogIndex), position: 99, parts: [] }),
 });
 
+mustFail((truth) => new FeatureLevels(truth), {
+  "level-agreed": (r) => r.event("operationSubmitted", { kind: "rename", to: "1.archive" }),
+});
+
 mustFail(() => new LogComparisons(), {
   "logs-compared": (r) =>
     r
@@ -204,7 +210,16 @@ mustFail(() => ({}), {
 });
 
 mustFail(() => new RefusalReasons(), {
-  "refusal-true": (r) => r.asks(TAIL).answers(refusal("disk-full")),
+  // An earlier snapshot is no excuse.
+  "refusal-true": (r) =>
+    completes(r.set(r.leader.disk, { isBusy: false }), {
+      kind: "sync",
+      file: incomingFile(9 as LogIndex),
+    })
+      .turn()
+      .set(r.stage, { now: r.stage.now + 1 })
+      .asks({ kind: "fetch" })
+      .answers({ kind: "fault", fault: { code: "not-serving", state: "mending" } }),
 });
 mustFail(() => new ReportedDamage(), { "damage-real": (r) => r.answers(refusal("damaged")) });
 mustFail(() => new CompletedChanges(), { "change-true": (r) => r.asks(REMOVAL).answers(DONE) });

@@ -1,9 +1,12 @@
 // Checks that a running node answers each request that it took, once and in time, whatever its
 // kind. Clients repeat requests that get no answer, so no other checker notices a forgotten one.
 
-import type { Instant, RequestId } from "../../../src/base/ids.ts";
+import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
+import type { Instant, NodeId, RequestId } from "../../../src/base/ids.ts";
+import { FORWARD } from "../../../src/node/peers/wire/forward-wire.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";
 import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
+import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
@@ -26,6 +29,7 @@ interface Life {
   /** Reads of records. Most of them wait for long, so they are not checked in each turn. */
   readonly fetches: Map<RequestId, Open>;
   lastTurnAt: Instant;
+  forwardedAt?: Instant;
 }
 
 const ANSWER_KINDS: Readonly<Record<Request["kind"], Answer["kind"]>> = {
@@ -86,6 +90,7 @@ export class OpenRequests extends Checker {
     for (const open of life.open.values()) {
       if (isIdle && open.takenAt !== null) open.idleMicros += gap;
       open.takenAt ??= now;
+      if (this.#mayAwaitLeader(node, open)) continue;
       const why = this.#whyDue(open, now - open.takenAt, node.raft);
       if (why !== null) this.#report(node, why, open);
     }
@@ -116,17 +121,27 @@ export class OpenRequests extends Checker {
       for (const each of [...open.values(), ...fetches.values()]) {
         if (each.offeredAt >= (this.#recoveredAt ?? 0) || mayOutlastRecovery(each.request))
           continue;
+        if (this.#mayAwaitLeader(node, each)) continue;
         this.#report(node, "is a member of a cluster that has recovered and is idle", each);
       }
     }
+  }
+
+  frameSent(from: Computer, _to: NodeId, _lane: Lane, frame: FrozenBytes): void {
+    if (frame[1] === FORWARD) this.#lifeOf(from).forwardedAt = this.#now;
+  }
+
+  /** The follower was seen to pass a change on, and that message or its answer may be lost. */
+  #mayAwaitLeader(node: Computer, { request, offeredAt, takenAt }: Open): boolean {
+    if (!mayForward(request) || node.raft?.role !== "follower") return false;
+    const isSent = (this.#lifeOf(node).forwardedAt ?? -1) >= offeredAt;
+    return isSent && this.#now - (takenAt ?? offeredAt) <= FORWARDED_MICROS_MAX;
   }
 
   /** Why the request must have its answer by now; null if it may wait. */
   #whyDue({ request, idleMicros }: Open, waited: number, raft: RaftStatus | null): string | null {
     // A backup that was confirmed in the node's last moment still reads the disk.
     if (raft === null) return request.kind === "begin-backup" ? null : "does not serve";
-    const isForwarded = raft.role !== "leader" && raft.leader !== null && mayForward(request);
-    if (isForwarded && waited <= FORWARDED_MICROS_MAX) return null;
     if (raft.role !== "leader" && needsLeader(request)) return `is ${raft.role}`;
     if (idleMicros > IDLE_MICROS_MAX && needsOnlyCommit(request))
       return `leads, and has had nothing to wait for during ${Math.round(idleMicros / 1000)} ms`;
@@ -201,12 +216,12 @@ function timeLimitOf(request: Request, electionTimeoutMaxMs: number): number | n
   }
 }
 
-/** These wait for new records, for members of a group, or for a node or message that may never come. */
+/** These wait for new records, for members of a group, or for a node that may never come. */
 function mayOutlastRecovery(request: Request): boolean {
   if (request.kind === "fetch") return request.wait;
   if (request.kind === "fetch-partitions") return request.parts.every(({ wait }) => wait);
   if (request.kind === "group-member") return request.request.kind !== "leave";
-  return request.kind === "change-membership" || mayForward(request);
+  return request.kind === "change-membership";
 }
 
 function describe(request: Request): string {

@@ -43,6 +43,8 @@ interface Life {
   /** An operation other than a write or a sync has failed. */
   hasFailedRead: boolean;
   hasSnapshot: boolean;
+  /** When its disk became idle after the last snapshot; Infinity until then. */
+  installedAt: number;
   /** A leader has sent it an entry from which records were removed. */
   hasCompacted: boolean;
   /** When it last answered a request of its backup; null while it makes none. */
@@ -62,6 +64,7 @@ export class RefusalReasons extends Checker {
       failures: 0,
       hasFailedRead: false,
       hasSnapshot: false,
+      installedAt: -1,
       hasCompacted: false,
       backupAnsweredAt: null,
     };
@@ -100,8 +103,18 @@ export class RefusalReasons extends Checker {
       life.failures++;
       if (result.code !== "ENOENT") this.#incomplete.add(node);
       life.hasFailedRead ||= operation.kind !== "write-at" && operation.kind !== "sync";
-    } else if (operation.kind === "sync" && !life.hasSnapshot)
-      life.hasSnapshot = indexOfIncoming(operation.file) !== null;
+    } else if (operation.kind === "sync" && indexOfIncoming(operation.file) !== null) {
+      life.hasSnapshot = true;
+      life.installedAt = Infinity;
+    }
+  }
+
+  afterTurn({ place, disk, host }: Computer): void {
+    const life = this.#lives[place];
+    if (life?.installedAt !== Infinity || disk.isBusy) return;
+    const hasMail = Object.values(host?.mail() ?? {}).some((count) => count > 0);
+    if (!hasMail && disk.files.every((file) => indexOfIncoming(file) === null))
+      life.installedAt = this.stage.now;
   }
 
   offered({ place, raft }: Computer, request: ClientRequest): void {
@@ -169,11 +182,11 @@ export class RefusalReasons extends Checker {
     return this.#incomplete.has(node) || isDamaged || hasLied || hasMisread;
   }
 
-  #contradictMending({ request }: Open, life: Life, node: Computer): string | null {
+  #contradictMending({ request, offeredAt }: Open, life: Life, node: Computer): string | null {
     // A node that is behind may lack records of topics.
     if (request.kind === "fetch" && request.topic !== undefined) return null;
     // The frames of a snapshot become readable a moment after its state.
-    if (request.kind.startsWith("fetch") && life.hasSnapshot) return null;
+    if (request.kind.startsWith("fetch") && offeredAt <= life.installedAt) return null;
     // The leader may have removed these records because of entries after the backup's end.
     if (request.kind === "begin-backup" && (life.hasCompacted || life.hasSnapshot)) return null;
     return this.#mayBeIncomplete(node) ? null : "its log is complete";

@@ -6,6 +6,7 @@ import { type Entry, isEmptied } from "../../../src/base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { LogOpened, ReadFrom } from "../../../src/log/protocol.ts";
+import { framesIn, isArchiveFile } from "./archived-frames.ts";
 import { QuickLog } from "./quick-log.ts";
 
 /** A log on a copy has done what it must not. The message says what. */
@@ -45,11 +46,11 @@ export class TrialLog extends QuickLog {
       if (mayFail && read.fault.code !== "offset-out-of-range") return;
       throw new Contradiction(`${asked} fails: ${JSON.stringify(read.fault)}`);
     }
-    // `entries` has no archived ones, and those may have the same time.
-    const [first] = read.entries;
-    const isArchived = first !== undefined && first.index < (entries[0]?.index ?? 0);
-    if (isArchived && "at" in from && first.timestamp >= from.at) return;
-    const readable = kept.filter(({ index }) => index <= lastIndex);
+    // Archived entries may have the same time. Which of them are left is the archive's choice.
+    const archived = read.entries.filter(
+      (entry) => "at" in from && entry.index < (entries[0]?.index ?? 0) && this.#hasArchived(entry),
+    );
+    const readable = [...archived, ...kept].filter(({ index }) => index <= lastIndex);
     const expected = answerOf(readable, from).slice(0, Math.max(1, read.entries.length));
     const isRight =
       expected.length === read.entries.length &&
@@ -57,6 +58,16 @@ export class TrialLog extends QuickLog {
     if (isRight) return;
     const [got, due] = [read.entries, expected].map((all) => all.map(({ index }) => index).join());
     throw new Contradiction(`${asked} returns the entries [${got}] instead of [${due}]`);
+  }
+
+  #hasArchived({ frame }: Entry): boolean {
+    return [...this.disk.writtenImage()].some(
+      ([file, bytes]) =>
+        isArchiveFile(file) &&
+        framesIn(bytes).some(({ position, end }) =>
+          equalBytes(bytes.subarray(position, end), frame),
+        ),
+    );
   }
 }
 
