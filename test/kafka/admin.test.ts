@@ -63,6 +63,13 @@ test("a follower names every broker, the leader, and a topic that was just creat
   expect(topics).toMatchObject([{ partitions: [partition, partition] }]);
 });
 
+test("a topic that is mirrored from Kafka 3 loses only the settings that Kafka has retired", async () => {
+  await create("mirrored", {
+    configs: listOf({ "message.format.version": "3.0", "segment.ms": "9" }),
+  });
+  expect(await overridesOf("mirrored")).toEqual({ "segment.ms": "9" });
+});
+
 test("members whose names end alike have different ids", () => {
   const ids = brokerIdsOf(["old-1", "new-1", "cairn-0", "oak", "oak", "elm"]);
   expect(new Set(ids.values()).size).toBe(5);

@@ -5,7 +5,6 @@ import { beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../../src/base/kafka-batch.ts";
 import { DescribeGroups, OffsetFetch } from "../../../src/kafka/protocol/group-apis.ts";
 import { Fetch } from "../../../src/kafka/protocol/record-apis.ts";
-import { CreateTopics } from "../../../src/kafka/protocol/topic-apis.ts";
 import { Running } from "../../e2e/program.ts";
 import { until } from "../../until.ts";
 import { requireDriver, useCluster } from "./cluster.ts";
@@ -84,8 +83,7 @@ const produce = (from: number, count: number) =>
 
 async function createTopic(numPartitions: number): Promise<void> {
   topic = `topic-${++topicCount}`;
-  const topics = [{ name: topic, numPartitions, replicationFactor: -1 }];
-  await until(async () => (await cluster.ask(CreateTopics, { topics })).topics[0]?.errorCode === 0);
+  await cluster.createTopic(topic, numPartitions);
 }
 
 async function batchAt(fetchOffset: number) {

@@ -6,6 +6,7 @@ import { cairnBrokers, driverFolder, forAll } from "../../../bench/kafka/brokers
 import { writeProfile } from "../../../src/cli/profile.ts";
 import { Metadata } from "../../../src/kafka/protocol/cluster-apis.ts";
 import type { Api, GivenOf } from "../../../src/kafka/protocol/schema.ts";
+import { CreateTopics } from "../../../src/kafka/protocol/topic-apis.ts";
 import { useFolder, useProgram } from "../../e2e/program.ts";
 import { RawClient } from "../../kafka/raw-client.ts";
 import { until } from "../../until.ts";
@@ -31,10 +32,13 @@ export function requireDriver(name: string, skip: TestContext["skip"]): string {
   }
 }
 
-export async function useCluster() {
+export async function useCluster(electionTimeoutMs = 1000, ...flags: string[]) {
   useProgram();
   const folder = useFolder();
-  const brokers = await cairnBrokers(path.join(folder, ".cairn"), 1000, ["--kafka-plaintext"]);
+  const brokers = await cairnBrokers(path.join(folder, ".cairn"), electionTimeoutMs, [
+    "--kafka-plaintext",
+    ...flags,
+  ]);
   await writeProfile(path.join(folder, ".cairn/profile.yaml"), brokers.cluster.profile());
 
   const leader = () =>
@@ -47,7 +51,28 @@ export async function useCluster() {
   const ask = async <Of extends Api>(api: Of, request: GivenOf<Of["request"]>) =>
     send(await leader(), api, request);
 
+  /** SIGKILL. The node starts again once another one leads. */
+  async function killLeader(): Promise<void> {
+    const address = await leader();
+    await brokers.kill(address);
+    await leader();
+    await brokers.start(address);
+  }
+
+  async function createTopic(name: string, numPartitions: number): Promise<void> {
+    const topics = [{ name, numPartitions, replicationFactor: -1 }];
+    await until(async () => (await ask(CreateTopics, { topics })).topics[0]?.errorCode === 0);
+  }
+
   beforeAll(async () => void (await forAll(brokers, "start").then(leader)));
   afterAll(() => forAll(brokers, "kill"));
-  return { ...brokers, folder, leader, ask };
+  return {
+    ...brokers,
+    bootstrap: brokers.addresses.join(),
+    folder,
+    leader,
+    ask,
+    killLeader,
+    createTopic,
+  };
 }

@@ -1,8 +1,10 @@
 // The Kafka listener of a real agent, with certificates, passwords, access rules and metrics.
 // kafkajs is the other side of SASL.
 
-import { writeFileSync } from "node:fs";
+import { once } from "node:events";
+import { cpSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
+import { connect } from "node:tls";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { findFreePorts } from "../../../src/cli/dev/free-ports.ts";
 import {
@@ -25,10 +27,12 @@ import { type Pems, TestCertificates } from "../../service/test-certificates.ts"
 import { until } from "../../until.ts";
 
 const PASSWORD = "pä ss,=word";
+const CONNECTIONS_MAX = 40;
 const kafkajs = fetchTool("kafka", "kafkajs");
 const cwd = useFolder();
 useProgram();
 
+const [rpc = 0, ...ports] = await findFreePorts(3);
 let certificates: TestCertificates;
 let root: Pems;
 let agent: Running;
@@ -38,6 +42,12 @@ let metrics: string;
 const plainToken = (user: string, actsAs = "") => Buffer.from(`${actsAs}\0${user}\0${PASSWORD}`);
 const listed = async (client: RawClient) =>
   (await client.send(Metadata, { topics: null })).topics.map(({ name }) => name);
+
+/** Null if the agent refuses the connection. */
+async function served(tls: Pems): Promise<RawClient | null> {
+  const client = new RawClient(address, tls);
+  return (await listed(client).catch(() => null)) && client;
+}
 
 async function logIn(authBytes: Buffer, tls: object = { ca: root.ca }): Promise<RawClient> {
   const client = new RawClient(address, tls);
@@ -50,12 +60,12 @@ beforeAll(async () => {
   certificates = await TestCertificates.create();
   await certificates.server();
   root = await certificates.client("root");
-  const [rpc, ...ports] = await findFreePorts(3);
   [address = "", metrics = ""] = ports.map((port) => `127.0.0.1:${port}`);
   writeFileSync(`${cwd}/policy.csv`, "p, root, *, admin\np, ann, topic/ann-*, produce\n");
   await cairn(["users", "add", "ann"], { cwd, input: `${PASSWORD}\n` });
   const flags = `--bootstrap --node-name server --data-dir data --rpc-port ${rpc} --metrics-addr ${metrics}
-    --acl-policy-file policy.csv --kafka-addr ${address} --kafka-users-file users.txt --kafka-auto-create-topics`;
+    --acl-policy-file policy.csv --kafka-addr ${address} --kafka-users-file users.txt --kafka-auto-create-topics
+    --limits connections=${CONNECTIONS_MAX}`;
   agent = start(["agent", "--certs-dir", certificates.directory, ...flags.split(/\s+/)], { cwd });
   await agent.says(/became-leader/);
   const topics = ["ann-orders", "secret"].map((name) => ({
@@ -142,6 +152,39 @@ test("removing a user closes its connections", async () => {
   await cairn(["users", "remove", "ann"], { cwd });
   await client.closed;
   await expect(listed(await logIn(plainToken("ann")))).rejects.toThrow();
+});
+
+test("Kafka and gRPC share the limit on connections, and a closed one makes room", async () => {
+  const admitted: RawClient[] = [];
+  for (let nth = 0; nth <= CONNECTIONS_MAX; nth++) {
+    const client = await served(root);
+    if (client !== null) admitted.push(client);
+  }
+  expect(admitted.length).toBeGreaterThan(0);
+  expect(await served(root)).toBeNull();
+  const handshake = async () => {
+    const socket = connect({ host: "127.0.0.1", port: rpc, ALPNProtocols: ["h2"], ...root });
+    await once(socket, "secureConnect").finally(() => socket.destroy());
+  };
+  await expect(handshake()).rejects.toThrow();
+  for (const client of admitted) {
+    expect(await listed(client)).toContain("secret");
+    client.close();
+  }
+  await until(() => served(root));
+  await handshake();
+});
+
+test("new certificates apply to new connections, and open ones stay", async () => {
+  const open = await until(() => served(root));
+  const next = await TestCertificates.create();
+  onTestFinished(() => next.remove());
+  await next.server();
+  const nextRoot = await next.client("root");
+  cpSync(next.directory, certificates.directory, { recursive: true });
+  await until(() => served(nextRoot));
+  expect(await served({ ...root, ca: nextRoot.ca })).toBeNull();
+  expect(await listed(open)).toContain("secret");
 });
 
 test("the agent stops cleanly with open connections, and has logged no password", async () => {

@@ -1,27 +1,12 @@
 import { once } from "node:events";
 import { createInterface } from "node:readline";
-import * as zstd from "@bokuweb/zstd-wasm";
-import kafkajs from "kafkajs";
-import snappy from "kafkajs-snappy";
-import lz4 from "lz4-napi";
+import { Kafka } from "./codecs.mjs";
 
 const [mode, brokers, topic, first, second] = process.argv.slice(2);
 const CODECS = ["none", "gzip", "snappy", "lz4", "zstd"];
 
-// kafkajs has only gzip built in.
-const plugin = (pack, unpack) => () => ({
-  compress: async ({ buffer }) => Buffer.from(await pack(buffer)),
-  decompress: async (buffer) => Buffer.from(await unpack(buffer)),
-});
-await zstd.init();
-Object.assign(kafkajs.CompressionCodecs, {
-  2: snappy,
-  3: plugin(lz4.compressFrame, lz4.decompressFrame),
-  4: plugin(zstd.compress, zstd.decompress),
-});
-
 const logCreator = () => (entry) => console.error(JSON.stringify(entry.log));
-const kafka = new kafkajs.Kafka({ brokers: brokers.split(","), logCreator });
+const kafka = new Kafka({ brokers: brokers.split(","), logCreator });
 
 async function produce() {
   const acks = Number(second);
