@@ -107,6 +107,7 @@ export class ConsumerGroup {
       instance: isStatic ? name.replaceAll(" ", "-") : undefined,
       sessionTimeoutMs: sessionMs,
       rebalanceTimeoutMs: rebalanceMs,
+      batchTimeoutMs: rebalanceMs,
       batchRecordsMax: prng.pick([3, 20, 500]),
       signal: loop.signal,
     });

@@ -4,7 +4,7 @@ import type { GroupDescription, GroupPosition } from "../client/client.ts";
 import { CairnError } from "../client/errors.ts";
 import { type ConfirmFlags, confirm } from "../console/confirm.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
-import { grouped, paint, printResult } from "../console/terminal.ts";
+import { grouped, paint, printNote, printResult } from "../console/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 import { type Place, placeOf } from "./records/consume.ts";
@@ -35,17 +35,21 @@ export async function runGroupReset(name: string, flags: ResetFlags): Promise<vo
   await confirm(`Reset ${what}?`, `this sets ${what}`, flags);
   const to = place === "begin" ? "earliest" : place === "end" ? "latest" : place;
   const group = await withClient(findTarget(flags), {}, async (client) => {
-    if (flags.create !== true) await client.group(name).describe().catch(suggestCreate);
-    await client.group(name).reset(topic, to);
+    const reset = (create: boolean) => client.group(name).reset(topic, to, { create });
+    await reset(flags.create === true).catch(async (error) => {
+      if (!(error instanceof CairnError) || error.code !== "group-not-found") throw error;
+      const { code, message, facts } = error;
+      // Scripts from before --create rely on a reset to create their groups.
+      if (flags.yes !== true)
+        throw new CairnError(code, `${message}; to create it, add --create`, { facts });
+      await reset(true);
+      printNote(
+        `warning: the group ${name} did not exist and was created; add --create if that is intended`,
+      );
+    });
     return client.group(name).describe();
   });
   await printResult(flags, group, drawGroup(group));
-}
-
-function suggestCreate(error: unknown): never {
-  if (!(error instanceof CairnError) || error.code !== "group-not-found") throw error;
-  const message = `${error.message}; to create it, add --create`;
-  throw new CairnError(error.code, message, { facts: error.facts });
 }
 
 export async function runGroupDelete(name: string, flags: OutputFlags & ConfirmFlags) {

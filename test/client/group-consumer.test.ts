@@ -301,7 +301,7 @@ describe("a consumer", () => {
 
   test("that stops in a lost batch gets the batch again", async () => {
     const server = start();
-    const one = consumer(server, { rebalanceTimeoutMs: 1000 });
+    const one = consumer(server, { batchTimeoutMs: 1000 });
     const stall = async ({ lost }: GroupBatch) => {
       if (one.seen.length === 2) await server.until(() => lost.aborted || undefined);
     };
@@ -325,14 +325,23 @@ describe("a consumer", () => {
 
   test.each([undefined, "static"])("whose handler hangs owns nothing (%s)", async (instance) => {
     const server = start();
-    const [one, other] = [
-      consumer(server, { rebalanceTimeoutMs: 1000, instance }),
-      consumer(server),
-    ];
+    const [one, other] = [consumer(server, { batchTimeoutMs: 1000, instance }), consumer(server)];
     void one.work(() => new Promise(() => undefined));
     void other.work().catch(() => undefined);
     await server.until(isFinished(server));
     expect(one.seen).toHaveLength(2);
+    expect(other.seen.toSorted()).toEqual(everything.toSorted());
+  });
+
+  test("whose batch is slow keeps its partitions, with a warning, until another one waits", async () => {
+    const server = start();
+    const one = consumer(server, { rebalanceTimeoutMs: 1000 });
+    void one.work(() => new Promise(() => undefined));
+    await server.until(() => one.calls.warnings[3]);
+    expect(new Set(one.calls.warnings)).toEqual(new Set(["CAIRN_GROUP_STALLED"]));
+    const other = consumer(server);
+    void other.work().catch(() => undefined);
+    await server.until(isFinished(server));
     expect(other.seen.toSorted()).toEqual(everything.toSorted());
   });
 

@@ -30,7 +30,7 @@ export function apiOf(monitor: Monitor): Api {
     async append({ topic, key, value }) {
       await client.topic(topic).append([key === "" ? { value } : { key, value }]);
     },
-    resetGroup: ({ name, topic, to }) => client.group(name).reset(topic, to),
+    resetGroup: ({ name, topic, to }) => client.group(name).reset(topic, to, { create: false }),
   };
 }
 

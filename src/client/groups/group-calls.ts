@@ -5,8 +5,6 @@ import {
   commitOffsetsRequest,
   deleteGroupRequest,
   type GroupDescription as ListedGroup,
-  listGroupsRequest,
-  listGroupsResponse,
 } from "../../proto/cairn-groups.ts";
 import { stopperOf } from "../abort-signals.ts";
 import { callOptions, maybeCount, oneOf, text, texts, wrong } from "../arguments.ts";
@@ -29,6 +27,7 @@ import {
   GROUPS,
   type GroupClient,
   LEADER,
+  listGroupsCall,
   memberClock,
   nothing,
   offsetsOf,
@@ -117,18 +116,17 @@ export class ConsumerGroup {
   }
 
   /** A group waits for topics that do not exist yet, which may be a typing error. */
-  async #warnOfMissing(topics: readonly string[], signal: AbortSignal): Promise<void> {
-    try {
-      const known = await this.#client.call(listTopicsCall("", signal));
-      const names = new Set(known.topics.map(({ name }) => name));
-      const missing = topics.filter((topic) => !names.has(topic)).join(", ");
-      if (missing === "") return;
-      const what = `the group ${this.name} waits for topics that do not exist yet: ${missing}`;
-      process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_TOPIC_MISSING" });
-    } catch (error) {
-      // The calls of the member report what is wrong.
-      if (!(error instanceof CairnError)) throw error;
+  async #warnOfMissing(topics: readonly string[], signal?: AbortSignal): Promise<void> {
+    const missing: string[] = [];
+    for (const topic of topics) {
+      const code = await codeOfFailure(this.#client.call(listTopicsCall(topic, signal)));
+      if (code === "unknown-topic") missing.push(topic);
+      // The other calls of the group report what is wrong.
+      else if (code !== null) return;
     }
+    if (missing.length === 0) return;
+    const what = `the group ${this.name} waits for topics that do not exist yet: ${missing.join(", ")}`;
+    process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_TOPIC_MISSING" });
   }
 
   /** Its members, and where it is. Rejects with "group-not-found" if there is no such group. */
@@ -141,14 +139,18 @@ export class ConsumerGroup {
   /**
    * Sets where the group continues in all partitions of a topic: at an offset, at the first record
    * of a time or later, at the first record that was not trimmed, or at the end. Rejects with
-   * "group-in-use" while the group has members.
+   * "group-in-use" while the group has members. If the group does not exist, `create` says whether
+   * to create it or to reject with "group-not-found". By default it is created with a process warning.
    */
   async reset(
     topic: string,
     to: number | Date | "earliest" | "latest",
-    options: { readonly signal?: AbortSignal } = {},
+    options: { readonly create?: boolean; readonly signal?: AbortSignal } = {},
   ): Promise<void> {
-    const { signal } = callOptions("reset", options);
+    const { signal } = callOptions("reset", options, ["create"]);
+    const create = options?.create;
+    if (create !== undefined && typeof create !== "boolean")
+      throw wrong("reset: create", "a boolean", create);
     const name = text("reset: topic", topic);
     const place = typeof to === "number" ? maybeCount("reset: to", to) : to;
     if (typeof to !== "number" && !(to instanceof Date))
@@ -172,7 +174,13 @@ export class ConsumerGroup {
         return offset;
       }),
     );
-    return this.#commit(name, offsets, signal);
+    const find = () => this.#client.call(listGroupsCall(this.name, null, signal));
+    if (create === false) await find();
+    const isNew = create === undefined && (await codeOfFailure(find())) === "group-not-found";
+    await this.#commit(name, offsets, signal);
+    if (!isNew) return;
+    const what = `reset has created the group ${this.name}; pass { create: true } if that is intended`;
+    process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_GROUP_CREATED" });
   }
 
   /**
@@ -194,7 +202,8 @@ export class ConsumerGroup {
 
   /**
    * What was committed: the next offset of each partition, as `read({ from })` takes it. Partitions
-   * without a committed offset are read from their first record.
+   * without a committed offset are read from their first record. A topic that does not exist has
+   * none, and causes a process warning.
    */
   async committed(
     topic: string,
@@ -206,6 +215,7 @@ export class ConsumerGroup {
     for (const { partition, offset } of await offsetsOf(this.#client, this.name, signal)) {
       if (partition?.topic === name) next[partition.partition] = offset;
     }
+    if (next.length === 0) await this.#warnOfMissing([name], signal);
     return Array.from(next);
   }
 
@@ -230,6 +240,17 @@ export class ConsumerGroup {
     const request = deleteGroupRequest.encode({ group: this.name });
     const rest = { signal, leader: true, isRepeatable: false };
     return this.#client.call(callOf(`${GROUPS}/DeleteGroup`, request, nothing, rest));
+  }
+}
+
+/** Null if the call succeeds. */
+async function codeOfFailure(call: Promise<unknown>): Promise<string | null> {
+  try {
+    await call;
+    return null;
+  } catch (error) {
+    if (error instanceof CairnError) return error.code;
+    throw error;
   }
 }
 
@@ -267,11 +288,7 @@ export async function describeGroups(
   const groups: ListedGroup[] = [];
   let from = "";
   do {
-    const request = listGroupsRequest.encode({ name, consistency: "linearizable", from });
-    const rest = { signal, ...LEADER, isRead: true } as const;
-    const page = await client.call(
-      callOf(`${GROUPS}/ListGroups`, request, listGroupsResponse.decode, rest),
-    );
+    const page = await client.call(listGroupsCall(name, from, signal));
     groups.push(...page.groups);
     from = page.next;
   } while (from !== "");

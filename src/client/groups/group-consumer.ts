@@ -16,10 +16,12 @@ export interface ConsumeOptions {
   /** A process that sends nothing for this long loses its partitions. Default 30,000. */
   readonly sessionTimeoutMs?: number | undefined;
   /**
-   * How long the program may work on a batch. After that the process owns no partitions until it
-   * asks for the next batch. Default 300,000.
+   * How long the program may go on with a batch once another process waits for a partition of this
+   * one. After that it owns no partitions until it asks for the next batch. Default 300,000.
    */
   readonly rebalanceTimeoutMs?: number | undefined;
+  /** The same limit while nobody waits. Default: none for `consume`, `rebalanceTimeoutMs` for `work`. */
+  readonly batchTimeoutMs?: number | undefined;
   /** The most records of a batch. Default 500. */
   readonly batchRecordsMax?: number | undefined;
   /**
@@ -41,6 +43,7 @@ export const CONSUME_OPTIONS = [
   "instance",
   "sessionTimeoutMs",
   "rebalanceTimeoutMs",
+  "batchTimeoutMs",
   "batchRecordsMax",
   "ifTrimmed",
 ] as const;
@@ -53,12 +56,14 @@ export function termsOf(
   options: ConsumeOptions,
 ): MemberTerms & { readonly recordsMax: number } {
   const countOf = (name: keyof ConsumeOptions) => maybeCount(`${call}: ${name}`, options[name]);
+  const rebalanceTimeoutMs = countOf("rebalanceTimeoutMs") ?? 300_000;
   return {
     group,
     topics,
     instance: maybeText(`${call}: instance`, options.instance) ?? null,
     sessionTimeoutMs: countOf("sessionTimeoutMs") ?? 30_000,
-    rebalanceTimeoutMs: countOf("rebalanceTimeoutMs") ?? 300_000,
+    rebalanceTimeoutMs,
+    batchTimeoutMs: countOf("batchTimeoutMs") ?? (call === "work" ? rebalanceTimeoutMs : Infinity),
     recordsMax: Math.max(1, countOf("batchRecordsMax") ?? 500),
   };
 }

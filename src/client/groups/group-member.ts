@@ -41,6 +41,8 @@ interface Work {
 interface Loan {
   readonly work: Work;
   cancelTimeout(): void;
+  /** When another member began to wait for a partition of this one; Infinity if none has. */
+  awaitedFrom: number;
   /** Its partition is not read until the batch is back; see `#waitForRecords`. */
   isPaused: boolean;
 }
@@ -61,6 +63,7 @@ export class GroupMember<Item extends ReadRecord> {
   readonly #calls: GroupCalls<Item>;
   readonly #clock: MemberClock;
   readonly #batchTimeoutMs: number;
+  readonly #rebalanceTimeoutMs: number;
   readonly #session: GroupSession;
   readonly #reader: GroupReader<Item>;
   /** By the partition's id. */
@@ -80,7 +83,8 @@ export class GroupMember<Item extends ReadRecord> {
   constructor(calls: GroupCalls<Item>, clock: MemberClock, terms: MemberTerms) {
     this.#calls = calls;
     this.#clock = clock;
-    this.#batchTimeoutMs = Math.max(terms.rebalanceTimeoutMs, TIMEOUT_MS_MIN);
+    this.#batchTimeoutMs = Math.max(terms.batchTimeoutMs, TIMEOUT_MS_MIN);
+    this.#rebalanceTimeoutMs = Math.max(terms.rebalanceTimeoutMs, TIMEOUT_MS_MIN);
     this.#reader = calls.open(() => this.#wake());
     this.#session = new GroupSession(calls, clock, terms, {
       assigned: (change, places) => this.#assigned(change, places),
@@ -160,17 +164,36 @@ export class GroupMember<Item extends ReadRecord> {
     const { place, over, recall } = work;
     let timedFrom = this.#clock.now();
     const checkTimeout = () => {
-      const leftMs = timedFrom + this.#batchTimeoutMs - this.#clock.now();
-      if (leftMs > 0) {
-        loan.cancelTimeout = this.#clock.alarm(leftMs, checkTimeout);
+      const now = this.#clock.now();
+      const batchEnd = timedFrom + this.#batchTimeoutMs;
+      const end = Math.min(
+        batchEnd,
+        Math.max(timedFrom, loan.awaitedFrom) + this.#rebalanceTimeoutMs,
+      );
+      const slow = `the work on ${place.topic}/${place.partition} has taken ${Math.round(now - timedFrom)} ms`;
+      if (now >= end) {
+        const limit =
+          end === batchEnd
+            ? `batchTimeoutMs is ${this.#batchTimeoutMs}`
+            : `rebalanceTimeoutMs is ${this.#rebalanceTimeoutMs}`;
+        this.#session.withdraw(`${slow}, and ${limit}`, this.#over.signal);
         return;
       }
-      const limit = `rebalanceTimeoutMs (${this.#batchTimeoutMs})`;
-      const why = `the work on ${place.topic}/${place.partition} has taken longer than ${limit}`;
-      this.#session.withdraw(why, this.#over.signal);
+      if (end === Infinity)
+        this.#calls.emitWarning(
+          "CAIRN_GROUP_STALLED",
+          `may be stuck: ${slow}; set batchTimeoutMs to limit that`,
+        );
+      loan.cancelTimeout = this.#clock.alarm(
+        Math.min(end - now, this.#rebalanceTimeoutMs),
+        checkTimeout,
+      );
     };
-    const cancelTimeout = this.#clock.alarm(this.#batchTimeoutMs, checkTimeout);
-    const loan: Loan = { work, cancelTimeout, isPaused: false };
+    const cancelTimeout = this.#clock.alarm(
+      Math.min(this.#batchTimeoutMs, this.#rebalanceTimeoutMs),
+      checkTimeout,
+    );
+    const loan: Loan = { work, cancelTimeout, awaitedFrom: Infinity, isPaused: false };
     this.#lent.set(place.id, loan);
     const release = () => {
       loan.cancelTimeout();
@@ -198,6 +221,8 @@ export class GroupMember<Item extends ReadRecord> {
       this.#work.set(place.id, { place, over, recall, done: null, committed: null });
     }
     if (added.size > 0) void this.#begin(workOf(begins));
+    for (const loan of ends.length > 0 ? this.#lent.values() : [])
+      loan.awaitedFrom = Math.min(loan.awaitedFrom, this.#clock.now());
     for (const work of workOf(ends)) {
       this.#reader.remove(work.place.id);
       work.recall.abort();

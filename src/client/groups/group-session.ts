@@ -19,6 +19,7 @@ export interface MemberTerms {
   readonly topics: readonly string[];
   readonly sessionTimeoutMs: number;
   readonly rebalanceTimeoutMs: number;
+  readonly batchTimeoutMs: number;
 }
 
 export interface SessionListener {

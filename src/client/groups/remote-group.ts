@@ -3,6 +3,7 @@
 
 import {
   commitOffsetsRequest,
+  type GroupDescription,
   heartbeatRequest,
   joinGroupRequest,
   leaveGroupRequest,
@@ -39,16 +40,24 @@ export interface GroupClient {
   call<Result>(call: Call<Result>): Promise<Result>;
 }
 
+/** One group, or with an empty name the page of all that begins at `from`. */
+export function listGroupsCall(
+  name: string,
+  from: string | null,
+  signal?: AbortSignal,
+): Call<{ readonly groups: readonly GroupDescription[]; readonly next: string }> {
+  const request = listGroupsRequest.encode({ name, consistency: "linearizable", from });
+  const rest = { signal, ...LEADER, isRead: true } as const;
+  return callOf(`${GROUPS}/ListGroups`, request, listGroupsResponse.decode, rest);
+}
+
 /** What a group has committed; nothing if it does not exist. */
 export async function offsetsOf(
   client: Pick<GroupClient, "call">,
   name: string,
   signal?: AbortSignal,
 ): Promise<readonly CommittedOffset[]> {
-  const request = listGroupsRequest.encode({ name, consistency: "linearizable", from: null });
-  const rest = { signal, ...LEADER, isRead: true } as const;
-  const call = callOf(`${GROUPS}/ListGroups`, request, listGroupsResponse.decode, rest);
-  const { groups } = await client.call(call).catch((error) => {
+  const { groups } = await client.call(listGroupsCall(name, null, signal)).catch((error) => {
     if (error instanceof CairnError && error.code === "group-not-found") return { groups: [] };
     throw error;
   });
