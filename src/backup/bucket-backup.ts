@@ -228,7 +228,7 @@ class BackupRun {
     this.#isRewritten = false;
     this.#takeEntries();
     let parts: Uint8Array[] = [];
-    let summary: ArchivedFile | null = null;
+    const beforeBase: ArchivedFile[] = [];
     for await (const message of open(this.#known())) {
       if (message.kind === "head") await this.#began(message.head);
       else if (message.kind === "bytes") {
@@ -236,8 +236,8 @@ class BackupRun {
         if (this.#head !== null) await received?.(message.bytes.length, this.#head);
       } else if (message.kind === "file") {
         const file = { name: message.file.name, bytes: freeze(concat(parts)) };
-        if (file.name.endsWith(".summary")) summary = file;
-        else await this.#take(file, summary);
+        if (/\.(summary|earlier)$/.test(file.name)) beforeBase.push(file);
+        else await this.#take(file, beforeBase);
         if (this.#mayLackTombstone) return null;
         parts = [];
       }
@@ -254,12 +254,13 @@ class BackupRun {
     return { key, backup, ...this.#written };
   }
 
-  /** `summary` is the first file of the stream if the node has an archive. */
-  async #take({ name, bytes }: ArchivedFile, summary: ArchivedFile | null): Promise<void> {
+  /** `beforeBase` has the summary and the earlier checkpoints if the node has an archive. */
+  async #take({ name, bytes }: ArchivedFile, beforeBase: readonly ArchivedFile[]): Promise<void> {
     // This member has not archived anything yet, unlike the last one.
-    if (summary === null && this.#summary !== null) [this.#files, this.#summary] = [[], null];
+    if (beforeBase.length === 0 && this.#summary !== null)
+      [this.#files, this.#summary] = [[], null];
     try {
-      if (name.endsWith(".checkpoint")) await this.#takeBase(name, bytes, summary);
+      if (name.endsWith(".checkpoint")) await this.#takeBase(name, bytes, beforeBase);
       else if (name.endsWith(".frames")) await this.#takeFrames(name, bytes);
       else await this.#takeSegment(name, bytes);
     } catch (error) {
@@ -282,7 +283,9 @@ class BackupRun {
     const lastIndex = lastIndexOf(files);
     if (this.#summary === null)
       return { baseIndex: (baseOf({ files })?.index ?? 0) as LogIndex, lastIndex };
-    const framesBytes = files.slice(2).reduce((sum, { bytes }) => sum + bytes, 0);
+    const framesBytes = files
+      .filter(({ name }) => rangeOfFrames(name) !== null)
+      .reduce((sum, { bytes }) => sum + bytes, 0);
     return { ...NOTHING_KNOWN, framesIndex: lastIndex, framesBytes };
   }
 
@@ -305,7 +308,11 @@ class BackupRun {
    * The node has trimmed its log, which now begins after this checkpoint. Earlier segments are left
    * out. If the node trimmed segments that the bucket does not have, no segment remains.
    */
-  async #takeBase(name: string, bytes: Uint8Array, summary: ArchivedFile | null): Promise<void> {
+  async #takeBase(
+    name: string,
+    bytes: Uint8Array,
+    [summary, ...earlier]: readonly ArchivedFile[],
+  ): Promise<void> {
     const checkpoint = decodeCheckpoint(freeze(bytes));
     if (checkpoint === null) throw new CommandError(`${name}: it cannot be read`);
     const { at, state } = checkpoint;
@@ -313,13 +320,17 @@ class BackupRun {
     const facts = { end: at, isFull: true, hasTopics: false, compacts };
     const later = this.#files.filter((file) => isSegment(file) && file.end.index > at.index);
     const base = await this.#upload(name, bytes, facts);
-    if (summary === null) this.#files = [base, ...later];
-    else await this.#takeSummary(summary, base);
+    if (summary === undefined) this.#files = [base, ...later];
+    else await this.#takeSummary(summary, earlier, base);
     this.#noted = Math.min(this.#noted, this.#files.length);
   }
 
   /** Keeps the earlier frames between the node's origin and its base, if it continues them. */
-  async #takeSummary({ name, bytes }: ArchivedFile, base: BucketFile): Promise<void> {
+  async #takeSummary(
+    { name, bytes }: ArchivedFile,
+    earlier: readonly ArchivedFile[],
+    base: BucketFile,
+  ): Promise<void> {
     const theirs = decodeSummary(bytes);
     if (theirs === null) throw new CommandError(`${name}: it cannot be read`);
     const own = this.#headNow().framesIndex > 0 ? this.#summary : null;
@@ -335,8 +346,10 @@ class BackupRun {
         Math.max(range.after, summary.origin.index) < Math.min(range.last, end.index);
       return isNeeded ? { ...file, end } : [];
     });
-    const first = await this.#upload(name, encodeSummary(summary), { ...ARCHIVED, end });
-    [this.#files, this.#summary] = [[first, base, ...frames], summary];
+    const first: BucketFile[] = [];
+    for (const file of [{ name, bytes: encodeSummary(summary) }, ...earlier])
+      first.push(await this.#upload(file.name, file.bytes, { ...ARCHIVED, end }));
+    [this.#files, this.#summary] = [[...first, base, ...frames], summary];
   }
 
   async #takeFrames(name: string, bytes: FrozenBytes): Promise<void> {

@@ -1,6 +1,7 @@
 // The checkpoints of a directory, and which of them are needed: the newest one, for the next
 // opening; and for each segment the first one at or after its start, because the log can begin
-// there once everything before it is trimmed. maintenance.ts writes and removes the files.
+// there once everything before it is trimmed. A few from the time of the archive stay as well, for a
+// restore to that time. maintenance.ts writes and removes the files.
 
 import { assert } from "../base/assert.ts";
 import type { LogPoint } from "../base/entry.ts";
@@ -8,6 +9,8 @@ import { type LogIndex, NO_INDEX } from "../base/ids.ts";
 import type { Flow } from "./flow.ts";
 import { pointOf } from "./recovery/checkpoint-files.ts";
 import { mayDrop, type Trimmed } from "./retention/trimmed.ts";
+
+const EARLIER_MAX = 8;
 
 export class Checkpoints {
   /** Indexes of the checkpoints that are durable under their names, ascending. */
@@ -80,10 +83,10 @@ export class Checkpoints {
 
   /**
    * Forgets the checkpoints that are not needed while segments begin after `starts`, and returns
-   * them.
+   * them. Those in `earlier` stay too.
    */
-  takeSurplus(starts: readonly LogIndex[]): readonly LogIndex[] {
-    const needed = new Set<LogIndex>([this.newestIndex]);
+  takeSurplus(starts: readonly LogIndex[], earlier: readonly LogIndex[] = []): readonly LogIndex[] {
+    const needed = new Set<LogIndex>([...earlier, this.newestIndex]);
     // Both lists ascend. Before the very first entry there is no state to keep.
     let at = 0;
     for (const start of starts) {
@@ -95,6 +98,25 @@ export class Checkpoints {
     for (const index of surplus) this.#points.delete(index);
     this.#indexes = this.#indexes.filter((index) => needed.has(index));
     return surplus;
+  }
+
+  /**
+   * At most `countMax` checkpoints before `end`, from the last one at or before `origin` on. The older
+   * they are, the further apart:   | o       o    o  o o |
+   */
+  thinned(origin: LogIndex, end: LogIndex, countMax: number): readonly LogIndex[] {
+    const first = this.#indexes.findLast((index) => index <= origin) ?? NO_INDEX;
+    const all = this.#indexes.filter((index) => index >= first && index < end);
+    // After an upgrade there is one for each segment.
+    const kept = all.filter((_, nth) => nth % Math.ceil(all.length / 64) === 0);
+    while (kept.length > Math.min(countMax, EARLIER_MAX)) {
+      // The gap that each would leave, which matters less with age.
+      const costs = kept.map(
+        (index, nth) => ((kept[nth + 1] ?? end) - (kept[nth - 1] ?? 0)) / Math.sqrt(end - index),
+      );
+      kept.splice(costs.indexOf(Math.min(...costs)), 1);
+    }
+    return kept;
   }
 
   /** How many checkpoints could not be read since the start. */

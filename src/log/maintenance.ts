@@ -18,7 +18,7 @@ import { crc32c } from "../base/encoding/crc32c.ts";
 import type { LogPoint } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import type { LogIndex } from "../base/ids.ts";
-import { type Archive, ifRoom } from "./archive/archive.ts";
+import { type Archive, bytesOf, ifRoom } from "./archive/archive.ts";
 import { FROM_ZERO } from "./archive/merger.ts";
 import type { Checkpoints } from "./checkpoints.ts";
 import { type DiskSpace, isFull } from "./disk-space.ts";
@@ -103,6 +103,8 @@ export class Maintenance {
   #start: LogPoint;
   #newestIndex: LogIndex;
   #nextCheckpoint: Checkpoint | null = null;
+  /** The size of the last checkpoint since the opening. */
+  #stateBytes = 0;
   #trimmed = UNTRIMMED;
   /** What is trimmed according to the newest durable checkpoint and the hard state. */
   #known: Trimmed;
@@ -203,6 +205,7 @@ export class Maintenance {
     assert(index >= this.#newestIndex, "checkpoint went back", index, this.#newestIndex);
     this.#newestIndex = index;
     this.#nextCheckpoint = checkpoint;
+    this.#stateBytes = checkpoint.state.length;
     this.#isCheckpointWanted = false;
     this.#asked = trimmedIn(this.#parts.options, checkpoint.state);
     this.#maybeWork();
@@ -539,10 +542,22 @@ export class Maintenance {
     // Peers receive the checkpoint at the start of the log, so it is kept even if the first segment
     // begins before it.
     const starts = segments.startIndexes.map((index) => later(index, this.#start.index));
-    const surplus = checkpoints.takeSurplus(starts);
+    const surplus = checkpoints.takeSurplus(starts, this.#earlier);
     if (surplus.length === 0) return;
     // If a crash undoes a removal, the file is removed again later.
     yield* perform(...surplus.map((index) => unlink(checkpointFile(index))));
+  }
+
+  /** The checkpoints before the log that stay. They take little room, and none on a full disk. */
+  get #earlier(): readonly LogIndex[] {
+    const { archive, checkpoints, options, space } = this.#parts;
+    if (!archive.precedesLog || space.isFull || space.lacksReserve) return [];
+    const bytesMax = Math.max(options.segmentBytesMax / 2, bytesOf(archive.files) / 16);
+    return checkpoints.thinned(
+      archive.origin.index,
+      this.#start.index,
+      bytesMax / this.#stateBytes,
+    );
   }
 
   /** Replaces the whole log by the checkpoint received at `at`; returns when that is durable. */
@@ -594,7 +609,18 @@ export class Maintenance {
     const { at, state } = checkpoint;
     if (archive.summary.asOf > this.#newestIndex) this.#isCheckpointWanted = true;
     const base = { at, stateBytes: state.length, stateCrc: crc32c(state) };
-    const frames = { summary: archive.summary, startOf: options.startsIn?.(state) ?? FROM_ZERO };
+    const earlier: CheckpointHeader[] = [];
+    // After the first checkpoint in the log, the entries give every state.
+    const first = checkpoints.list().find((index) => index >= this.#start.index) ?? at.index;
+    for (const index of [...this.#earlier, first]) {
+      const header = index < at.index ? yield* ifIntact(index, options) : null;
+      if (header !== null) earlier.push(header);
+    }
+    const frames = {
+      summary: archive.summary,
+      startOf: options.startsIn?.(state) ?? FROM_ZERO,
+      earlier,
+    };
     reports.next.bases.push({ kind: "base", readId, base, frames });
     return true;
   }
@@ -661,6 +687,15 @@ function* saveTopics(segments: Segments): Flow<void> {
     }
     segment.hasTopicFile = true;
     segment.topics = null;
+  }
+}
+
+function* ifIntact(index: LogIndex, { sizes }: LogOptions): Flow<CheckpointHeader | null> {
+  try {
+    return yield* verifyCheckpoint(checkpointFile(index), sizes);
+  } catch (thrown) {
+    if (thrown instanceof DiskError) return null;
+    throw thrown;
   }
 }
 

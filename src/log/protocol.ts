@@ -379,7 +379,12 @@ export type LogBase =
       readonly readId: number;
       readonly base: CheckpointHeader;
       /** With an archive, this is the newest checkpoint, and the kept frames up to it belong to it. */
-      readonly frames?: { readonly summary: ArchiveSummary; readonly startOf: StartOf };
+      readonly frames?: {
+        readonly summary: ArchiveSummary;
+        readonly startOf: StartOf;
+        /** Older checkpoints, ascending, for a restore to their time. */
+        readonly earlier?: readonly CheckpointHeader[];
+      };
     }
   /** The frames that the archive still wants; null once all are durable. */
   | { readonly kind: "frames"; readonly readId: number; readonly wanted: IndexRange | null }

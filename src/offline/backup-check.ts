@@ -75,10 +75,11 @@ export class BackupCheck {
   /** Checks the next file; throws a CommandError that names the wrong byte. */
   file(name: string, bytes: FrozenBytes): BackupContent {
     const content = this.#read(name, bytes);
-    if (content.kind === "checkpoint") {
+    if ("checkpoint" in content) {
       const { at, state } = content.checkpoint;
       const restored = State.restore(PRODUCERS_MAX, at, state);
       if (restored === null) throw new CommandError(`${name}: its state cannot be read`);
+      // The base follows the earlier ones.
       this.#state = restored;
       this.#base = at;
       this.#baseTrims = trimsOfAll(restored);

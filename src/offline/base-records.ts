@@ -2,7 +2,7 @@
 // trim them. Otherwise files were lost, and a new cluster must trim them or readers would wait.
 
 import { trimOf } from "../base/control.ts";
-import { type Control, type EntryHead, partitionOf, spanOf } from "../base/entry.ts";
+import { type Control, type EntryHead, isEmptied, partitionOf, spanOf } from "../base/entry.ts";
 import type { LogIndex, Offset, PartitionId } from "../base/ids.ts";
 import type { State } from "../state/state.ts";
 
@@ -26,7 +26,7 @@ export class FrameRuns {
   add(heads: readonly EntryHead[]): void {
     for (const head of heads) {
       const span = spanOf(head);
-      if (span === null) continue;
+      if (span === null || isEmptied(head)) continue;
       const { id, offset, count } = span;
       const run = this.#runs.get(id);
       if (run?.end === offset) run.end += count;

@@ -26,7 +26,7 @@ export class LogCopy {
     if (content.kind === "summary") this.#summary = content.summary;
     else if (content.kind === "checkpoint") await this.#begin(content.checkpoint);
     else if (content.kind === "frames") await this.#add(content.entries, content.through);
-    else {
+    else if (content.kind === "entries") {
       const { entries } = content;
       const levels = entries.flatMap(({ control }) =>
         control?.kind === "feature-level" ? control.level : [],

@@ -22,6 +22,8 @@ export interface Losses {
   readonly rewound: string[];
   /** The topics whose settings of that time are unknown. They have later ones. */
   readonly reconfigured: string[];
+  /** The last time before the cut at which consumers are known exactly. */
+  exactUntil?: string;
   /** They let the partitions begin after `missing`, since readers would wait for those records. */
   readonly trims: Control[];
 }

@@ -9,7 +9,6 @@
 import { trimOf } from "../base/control.ts";
 import {
   type Entry,
-  isEmptied,
   LOG_START,
   type LogPoint,
   partitionOf,
@@ -25,7 +24,7 @@ import { PRODUCERS_MAX } from "../state/producers.ts";
 import { State } from "../state/state.ts";
 import type { BackupCheck } from "./backup-check.ts";
 import { type Gap, type Losses, noLosses } from "./losses.ts";
-import { Rewind } from "./rewind.ts";
+import { Rewind, stateOf } from "./rewind.ts";
 
 export type TakeContent = (content: BackupContent) => Promise<void>;
 
@@ -51,6 +50,7 @@ export class PointInTime {
   readonly #older: OlderBackup;
   readonly #write: TakeContent;
   #summary: ArchiveSummary | null = null;
+  readonly #checkpoints: Checkpoint[] = [];
   #rewind: Rewind | null = null;
   readonly #removed = new Map<PartitionId, Removed[]>();
   #state = State.empty(PRODUCERS_MAX);
@@ -73,6 +73,7 @@ export class PointInTime {
   async take(content: BackupContent): Promise<void> {
     if ("entries" in content) this.#noteRecords(content.entries);
     if (content.kind === "summary") this.#summary = content.summary;
+    else if (content.kind === "earlier") this.#checkpoints.push(content.checkpoint);
     else if (content.kind === "checkpoint") await this.#begin(content.checkpoint);
     else if (this.#rewind !== null) {
       if (content.kind === "frames") await this.#writeFrames(this.#rewind.take(content.entries));
@@ -97,19 +98,20 @@ export class PointInTime {
   }
 
   async #begin(checkpoint: Checkpoint): Promise<void> {
-    const { at, state } = checkpoint;
+    const { at } = checkpoint;
     const summary = this.#summary;
     const first = (summary?.origin ?? at).timestamp;
     if (first > this.#untilMs && this.#older.read === undefined) {
       const what = `the backup begins with the log of ${new Date(first).toISOString()}`;
       throw new CommandError(`--until: ${what}; an older backup may have more`, EXIT.usage);
     }
-    // BackupCheck has read the same bytes.
-    this.#state = State.restore(PRODUCERS_MAX, at, state) as State;
+    this.#state = stateOf(checkpoint);
     this.#base = at;
     if (summary !== null && at.timestamp > this.#untilMs)
       return this.#beginRewind(summary, checkpoint);
-    if (summary !== null) await this.#write({ kind: "summary", summary });
+    // The entries that `asOf` refers to may be cut off.
+    if (summary !== null)
+      await this.#write({ kind: "summary", summary: { ...summary, asOf: at.index } });
     await this.#write({ kind: "checkpoint", checkpoint });
   }
 
@@ -118,19 +120,19 @@ export class PointInTime {
     const summary = { ...newer, origin: LOG_START, asOf: checkpoint.at.index, marks: [] };
     await this.#write({ kind: "summary", summary });
     await this.#write({ kind: "checkpoint", checkpoint });
-    const earlier = await this.#older.read?.(async (content) => {
-      if ("entries" in content)
-        await this.#writeFrames(
-          content.entries.filter((entry) => spanOf(entry) !== null && !isEmptied(entry)),
-        );
+    const older = await this.#older.read?.(async (content) => {
+      if (content.kind === "checkpoint") this.#checkpoints.push(content.checkpoint);
+      if ("entries" in content) await this.#writeFrames(content.entries);
     });
-    const origin = earlier === undefined ? newer.origin : LOG_START;
-    this.#rewind = new Rewind(
-      this.#untilMs,
-      origin,
-      earlier ?? State.empty(PRODUCERS_MAX),
-      this.#state,
-    );
+    const all = this.#checkpoints.sort((a, b) => a.at.index - b.at.index);
+    // Log time may have been set back. The cut is where it first passes the limit.
+    const after = all.findIndex(({ at }) => at.timestamp > this.#untilMs);
+    this.#rewind = new Rewind(this.#untilMs, {
+      older: older ?? State.empty(PRODUCERS_MAX),
+      checkpoints: after === -1 ? all : all.slice(0, after),
+      origin: newer.origin,
+      later: this.#state,
+    });
   }
 
   async #writeFrames(entries: readonly Entry[]): Promise<void> {

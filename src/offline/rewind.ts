@@ -1,15 +1,18 @@
-// Restores to a time before the base checkpoint of a backup with an archive. The entries of that time
-// are gone, so the state is derived from the archived frames and from the states on both sides:
+// Restores to a time before the base checkpoint of a backup with an archive:
 //
-//   earlier state | frames ... cut ... frames | later state
+//   earlier state | entries | frames ... cut ... frames | later state
 //
-// The earlier state is that of an older backup, or empty. The result keeps the index of the later
-// one, as if the entries after the cut had changed nothing.
+// The earlier state is the last one before the cut that any backup has. Entries are applied to it for
+// as long as none is missing. If they reach the cut, the result is exact. Otherwise it is derived from
+// the frames and from both states. It keeps the index of the later one, as if the entries after the
+// cut had changed nothing.
 
-import { EMPTY_BYTES } from "../base/encoding/bytes.ts";
+import { trimOf } from "../base/control.ts";
+import { EMPTY_BYTES, type FrozenBytes } from "../base/encoding/bytes.ts";
 import {
   type Entry,
   type EntryHead,
+  isEmptied,
   type LogPoint,
   partitionOf,
   pointAfter,
@@ -19,19 +22,32 @@ import { DEFAULT_PARTITION, type LogIndex, type Offset, type PartitionId } from 
 import type { TopicSettings } from "../base/topics.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
 import type { Checkpoint } from "../log/format/checkpoint.ts";
-import { encodeStateAt, type State, type StateAt } from "../state/state.ts";
+import { decodeEarlierMachine, encodeEarlierMachine } from "../state/earlier-machine.ts";
+import { PRODUCERS_MAX } from "../state/producers.ts";
+import { encodeStateAt, State, type StateAt } from "../state/state.ts";
 import { firstKept, type Partition, type Topic } from "../state/topic.ts";
 import { pagesOf } from "../state/topic-pages.ts";
 import type { Losses } from "./losses.ts";
 
+export interface RewindSources {
+  /** The state at the end of an older backup, whose records are restored first; or an empty one. */
+  readonly older: State;
+  /** Those of both backups before the cut, ascending. */
+  readonly checkpoints: readonly Checkpoint[];
+  /** The newer backup has nothing up to here. */
+  readonly origin: LogPoint;
+  readonly later: State;
+}
+
 /** What the frames say about a partition. */
 interface Traced {
-  /** At the cut, as far as it is known. */
+  /** The last trim and fence between the earlier state and the cut. */
   startOffset: Offset;
+  fence: string | null;
+  /** The end of the records before the cut that the backups have. */
   endOffset: Offset;
-  fence: string;
-  /** The records before the cut that a trim has removed, and those that compaction has. */
-  trimmed: Range | null;
+  /** The records before the cut that a trim or deletion has removed, and those that compaction has. */
+  readonly trimmed: Range[];
   compacted: Range | null;
   /** The first record after the cut. */
   nextOffset: Offset | null;
@@ -46,22 +62,30 @@ interface Range {
 
 export class Rewind {
   readonly #untilMs: number;
+  readonly #sources: RewindSources;
   readonly #earlier: State;
   readonly #later: State;
-  readonly #origin: LogPoint;
   readonly #traced = new Map<PartitionId, Traced>();
-  /** The entries that create, configure and delete topics, on both sides of the cut. */
+  /** The entries after the earlier state that create, configure and delete topics. */
   readonly #changes: EntryHead[] = [];
   #point: LogPoint;
   #isOver = false;
+  /** The earlier state is the one at the cut. */
+  #isExact = false;
 
-  /** Neither backup has anything up to `origin`. */
-  constructor(untilMs: number, origin: LogPoint, earlier: State, later: State) {
+  constructor(untilMs: number, sources: RewindSources) {
+    const { older, checkpoints, origin, later } = sources;
+    const last = checkpoints.at(-1);
+    const isNewer = last !== undefined && last.at.index > older.committed.index;
     this.#untilMs = untilMs;
-    this.#origin = origin;
-    this.#earlier = earlier;
+    this.#sources = sources;
+    this.#earlier = stateOf(
+      isNewer ? last : { at: older.committed, state: older.encodeCommitted() },
+    );
     this.#later = later;
-    this.#point = this.#hasEarlier ? earlier.committed : origin;
+    const { committed } = this.#earlier;
+    this.#point =
+      origin.timestamp <= untilMs && origin.index > committed.index ? origin : committed;
   }
 
   /** After the last entry before the cut that is known. */
@@ -69,60 +93,72 @@ export class Rewind {
     return this.#point;
   }
 
-  get #hasEarlier(): boolean {
-    return this.#earlier.committed.index > 0;
-  }
-
-  /** Returns the frames between the earlier state and the cut. */
+  /** Returns the frames between the older backup and the cut. */
   take(entries: readonly Entry[]): Entry[] {
     return entries.filter((entry) => {
-      if (entry.index <= this.#point.index) return false;
-      this.#isOver ||= entry.timestamp > this.#untilMs;
-      if (!this.#isOver) this.#point = pointAfter(entry);
-      this.#trace(entry);
+      if (entry.index <= this.#sources.older.committed.index) return false;
+      if (entry.index > this.#point.index) this.#advance(entry);
+      if (!isEmptied(entry)) this.#traceRecords(entry);
       return !this.#isOver;
     });
   }
 
-  #trace(entry: Entry): void {
-    const { control } = entry;
-    if (control?.kind === "topic") {
-      // The frame would keep its whole file in memory.
-      const { frame: _, ...head } = entry;
-      this.#changes.push(head);
-    }
-    const span = spanOf(entry);
-    const traced = this.#tracedOf(partitionOf(entry));
-    if (this.#isOver) {
-      traced.nextOffset ??= span?.offset ?? null;
+  #advance(entry: Entry): void {
+    const earlier = this.#earlier;
+    const isNext = entry.index === earlier.committed.index + 1;
+    this.#isOver ||= entry.timestamp > this.#untilMs;
+    this.#isExact ||= isNext && this.#isOver;
+    if (!this.#isOver) this.#point = pointAfter(entry);
+    if (isNext && !this.#isOver) {
+      earlier.append(entry);
+      earlier.commit(entry.index, () => undefined);
+      earlier.release(entry.index);
+    } else this.#traceChange(entry);
+  }
+
+  /** Only the head is kept: the frame would keep its whole file in memory. */
+  #traceChange({ frame: _, ...head }: Entry): void {
+    const { control } = head;
+    const traced = this.#tracedOf(partitionOf(head));
+    if (control?.kind === "topic") this.#changes.push(head);
+    else if (this.#isOver) {
       traced.isTrimmedLater ||= control?.kind === "trim";
       traced.isFencedLater ||= control?.kind === "fence";
     } else if (control?.kind === "fence") traced.fence = control.token;
     else if (control?.kind === "trim")
       traced.startOffset = higher(traced.startOffset, control.startOffset);
-    else if (span !== null) {
-      const { id, offset } = span;
-      const before = traced.endOffset;
-      traced.endOffset = (offset + span.count) as Offset;
-      const isTrimmed = before < (recordsOf(this.#later, id)?.startOffset ?? Infinity);
-      const cause = isTrimmed ? "trimmed" : "compacted";
-      if (offset > before) traced[cause] = widened(traced[cause], before, offset);
-      if (entry.isCompacted) traced.compacted = widened(traced.compacted, offset, traced.endOffset);
+  }
+
+  #traceRecords(entry: Entry): void {
+    const span = spanOf(entry);
+    if (span === null) return;
+    const { id, offset, count } = span;
+    const traced = this.#tracedOf(id);
+    if (this.#isOver) {
+      traced.nextOffset ??= offset;
+      return;
     }
+    const before = traced.endOffset;
+    traced.endOffset = (offset + count) as Offset;
+    if (offset > before) {
+      const isTrimmed = before < (recordsOf(this.#later, id)?.startOffset ?? Infinity);
+      if (isTrimmed) traced.trimmed.push({ startOffset: before, endOffset: offset });
+      else traced.compacted = widened(traced.compacted, before, offset);
+    }
+    if (entry.isCompacted) traced.compacted = widened(traced.compacted, offset, traced.endOffset);
   }
 
   #tracedOf(id: PartitionId): Traced {
-    const known = this.#traced.get(id);
-    if (known !== undefined) return known;
-    const { startOffset, endOffset, fence } = this.#earlier.topics.committedRecords(id);
-    const nothing = {
-      trimmed: null,
+    const traced = this.#traced.get(id) ?? {
+      startOffset: 0 as Offset,
+      fence: null,
+      endOffset: this.#sources.older.topics.committedRecords(id).endOffset,
+      trimmed: [],
       compacted: null,
       nextOffset: null,
       isTrimmedLater: false,
       isFencedLater: false,
     };
-    const traced = { startOffset, endOffset, fence, ...nothing };
     this.#traced.set(id, traced);
     return traced;
   }
@@ -141,29 +177,34 @@ export class Rewind {
         partitions.set(id, this.#partition(topic, ordinal, losses));
       }
     }
-    const { startOffset, endOffset, fence } = partitions.get(DEFAULT_PARTITION) as Partition;
+    const { endOffset, fence } = partitions.get(DEFAULT_PARTITION) as Partition;
     const at = { ...later.at, endOffset, timestamp: this.#point.timestamp };
     let keptFrom = (at.index + 1) as LogIndex;
     for (const [id, partition] of partitions) {
       if (id !== DEFAULT_PARTITION && firstKept(partition) < keptFrom)
         keptFrom = partition.keptFrom;
     }
-    const producersOf = ({ producers }: Pick<StateAt, "producers">) =>
-      producers.filter(({ batches }) => batches.every(({ index }) => index <= this.#point.index));
-    const pages = pagesOf(topics, partitions);
+    const nearest = this.#isExact ? earlier : later;
+    const producersOf = (producers: StateAt["producers"] = []) =>
+      producers.filter(({ partition, batches }) =>
+        batches.every(({ offset }) => offset < (partitions.get(partition)?.endOffset ?? 0)),
+      );
+    // Only a topic that was never changed is expected to have no gaps.
+    const lacking = new Set(losses.missing.map(({ topic }) => topic));
+    const marked = topics.map((topic) =>
+      lacking.has(topic.name) ? { ...topic, changedIndex: at.index } : topic,
+    );
+    const pages = pagesOf(marked, partitions);
+    const { machine, startOffset } = this.#machine(topics, partitions, losses);
     const state: StateAt = {
       ...later,
-      ...{ at, startOffset, fence, producers: producersOf(later) },
-      ...this.#consumers(earlier, later, partitions, losses),
-      topics: {
-        nextPartition,
-        pages,
-        keptFrom,
-        producers: producersOf(later.topics ?? { producers: [] }),
-      },
+      ...{ at, startOffset, fence, producers: producersOf(nearest.producers) },
+      ...this.#consumers(earlier, nearest, partitions, losses),
+      topics: { nextPartition, pages, keptFrom, producers: producersOf(nearest.topics?.producers) },
     };
-    this.#checkMachine(startOffset);
-    return { at, state: encodeStateAt(state, EMPTY_BYTES) };
+    if (!this.#isExact && earlier.at.index > 0)
+      losses.exactUntil = new Date(earlier.at.timestamp).toISOString();
+    return { at, state: encodeStateAt(state, machine) };
   }
 
   /** The topics at the cut. The arguments are the next partition ids of the two states. */
@@ -176,7 +217,7 @@ export class Rewind {
     const before = this.#changes.filter((change) => change.index <= index);
     const { topics, nextId } = replayed(known, before, isComplete ? firstId : endId);
     for (const topic of this.#later.topics.all) {
-      if (topic.createdIndex > index) continue;
+      if (topic.createdIndex > index && topic.createdAt > this.#untilMs) continue;
       const then = topics.get(topic.name);
       const isChanged = topic.changedIndex > index && then?.createdIndex === topic.createdIndex;
       const partitions = topic.partitions.slice(0, then?.partitions.length);
@@ -202,38 +243,66 @@ export class Rewind {
 
   #partition({ name, partitions, settings }: Topic, ordinal: number, losses: Losses): Partition {
     const id = partitions[ordinal] as PartitionId;
+    const { index } = this.#point;
     const later = recordsOf(this.#later, id);
-    const earlier = this.#hasEarlier ? recordsOf(this.#earlier, id) : null;
     const traced = this.#tracedOf(id);
-    // Without any trace, the last trim was before the origin.
-    const isSettled = later !== null && earlier === null && !traced.isTrimmedLater;
-    let startOffset = isSettled ? later.startOffset : traced.startOffset;
-    const endOffset = higher(traced.endOffset, startOffset);
-    const report = (kind: "missing" | "doubtful" | "compacted", range: Range | null) => {
-      if (range === null || range.endOffset <= startOffset) return;
-      const from = higher(range.startOffset, startOffset);
-      losses[kind].push({ topic: name, partition: ordinal, ...range, startOffset: from });
+    const then = this.#recordsThen(id);
+    const report = (kind: "missing" | "doubtful" | "compacted", from = 0, endOffset = 0) => {
+      const startOffset = Math.max(from, then.startOffset);
+      if (startOffset < endOffset)
+        losses[kind].push({ topic: name, partition: ordinal, startOffset, endOffset });
     };
     // Compaction also trims, once the first records are replaced.
-    const onlyCompacts = settings.cleanup === "compact";
-    const isChanged = earlier !== null || (later?.changedIndex ?? Infinity) > this.#point.index;
-    report(onlyCompacts ? "compacted" : "missing", traced.trimmed);
-    if (!onlyCompacts) startOffset = higher(startOffset, traced.trimmed?.endOffset ?? startOffset);
-    if (isChanged) report("compacted", traced.compacted);
-    // These records are gone, and with them their times.
-    const rest = {
-      startOffset: endOffset,
-      endOffset: traced.nextOffset ?? later?.endOffset ?? (Infinity as Offset),
+    const onlyCompacts = settings.cleanup === "compact" && later !== null;
+    const gaps = traced.trimmed.filter((gap) => gap.endOffset > then.startOffset);
+    report(onlyCompacts ? "compacted" : "missing", gaps[0]?.startOffset, gaps.at(-1)?.endOffset);
+    const hasOlder = this.#sources.older.committed.index > 0;
+    if (hasOlder || (later?.changedIndex ?? Infinity) > index)
+      report("compacted", traced.compacted?.startOffset, traced.compacted?.endOffset);
+
+    const isEmpty = traced.endOffset <= then.startOffset;
+    const isCompacted = onlyCompacts || traced.endOffset >= (later?.startOffset ?? Infinity);
+    const kind = isCompacted ? "compacted" : "missing";
+    // The records up to here are gone, and with them their times.
+    const next = this.#isExact
+      ? then.endOffset
+      : (traced.nextOffset ?? later?.endOffset ?? Infinity);
+    const isDoubtful = !isCompacted && !isEmpty && traced.endOffset === then.endOffset;
+    report(isDoubtful ? "doubtful" : kind, traced.endOffset, next);
+
+    // Readers pass over a gap in a topic, but not in `default`. They would wait at one at the end.
+    const skipped = gaps.findLast(
+      (gap) => id === DEFAULT_PARTITION || gap.startOffset <= then.startOffset,
+    );
+    return {
+      startOffset: isEmpty ? then.endOffset : (skipped?.endOffset ?? then.startOffset),
+      endOffset: isEmpty ? then.endOffset : traced.endOffset,
+      keptFrom: 1 as LogIndex,
+      fence: then.fence,
+      fenceIndex: index,
+      changedIndex: index,
     };
-    if (rest.endOffset > endOffset) {
-      const isCompacted = later !== null && (onlyCompacts || endOffset >= later.startOffset);
-      const hasNothing = earlier === null && startOffset === endOffset;
-      report(isCompacted ? "compacted" : hasNothing ? "missing" : "doubtful", rest);
-    }
-    const { index } = this.#point;
-    const keptFrom = (this.#origin.index + 1) as LogIndex;
-    const fence = traced.isFencedLater || later === null ? traced.fence : later.fence;
-    return { startOffset, endOffset, keptFrom, fence, fenceIndex: index, changedIndex: index };
+  }
+
+  /** A partition at the cut, as far as it is known. Both offsets may have been higher. */
+  #recordsThen(id: PartitionId): Pick<Partition, "startOffset" | "endOffset" | "fence"> {
+    const earlier = this.#earlier.topics.committedRecords(id);
+    if (this.#isExact) return earlier;
+    const traced = this.#tracedOf(id);
+    // An archive has the last trim and the last fence since its origin.
+    const later =
+      this.#sources.origin.timestamp <= this.#untilMs ? recordsOf(this.#later, id) : null;
+    const startOffset =
+      later === null || traced.isTrimmedLater
+        ? higher(earlier.startOffset, traced.startOffset)
+        : later.startOffset;
+    const fence =
+      later === null || traced.isFencedLater ? (traced.fence ?? earlier.fence) : later.fence;
+    return {
+      startOffset,
+      endOffset: higher(higher(earlier.endOffset, traced.endOffset), startOffset),
+      fence,
+    };
   }
 
   /**
@@ -274,15 +343,55 @@ export class Rewind {
     return { cursors, groups };
   }
 
-  /** The state of a user's machine at the cut is unknown, so it must replay all records. */
-  #checkMachine(startOffset: Offset): void {
-    if (startOffset === 0 || this.#later.takeMachine().length === 0) return;
-    const time = new Date(this.#later.committed.timestamp).toISOString();
-    const what = `the backup has the state machine as of ${time}, and its first records are trimmed`;
-    throw new CommandError(`--until: ${what}; restore an older backup`, EXIT.usage);
+  /**
+   * A user's machine returns to its last checkpoint, and applies the records from there. So `default`
+   * begins there too, and a new entry trims it.
+   */
+  #machine(
+    topics: readonly Topic[],
+    partitions: ReadonlyMap<PartitionId, Partition>,
+    losses: Losses,
+  ): { machine: FrozenBytes; startOffset: Offset } {
+    const { startOffset } = partitions.get(DEFAULT_PARTITION) as Partition;
+    if (this.#later.takeMachine().length === 0) return { machine: EMPTY_BYTES, startOffset };
+    const checkpoint = this.#sources.checkpoints.findLast((each) => {
+      const saved = stateOf(each).takeMachine();
+      return saved.length > 0 && decodeEarlierMachine(saved) === null;
+    });
+    const from = checkpoint === undefined ? State.empty(PRODUCERS_MAX) : stateOf(checkpoint);
+    // The older backup has every entry after its own checkpoint.
+    const firstOffset = checkpoint === undefined ? this.#sources.older.startOffset : 0;
+    const isWhole = (id: PartitionId) => {
+      const { trimmed, compacted, endOffset } = this.#tracedOf(id);
+      const applied = from.topics.committedRecords(id).endOffset;
+      const start =
+        id === DEFAULT_PARTITION ? firstOffset : (partitions.get(id)?.startOffset ?? Infinity);
+      const lackedTo = Math.max(start, trimmed.at(-1)?.endOffset ?? 0, compacted?.endOffset ?? 0);
+      const end = partitions.get(id)?.endOffset ?? 0;
+      return lackedTo <= applied && Math.max(applied, endOffset) === end;
+    };
+    if (!isWhole(DEFAULT_PARTITION)) {
+      const what =
+        "the state machine needs records of that time that were trimmed before the backup";
+      throw new CommandError(
+        `--until: ${what}; choose a later time or an older backup`,
+        EXIT.usage,
+      );
+    }
+    const lacking = [...from.topics.all, ...topics].filter(
+      (topic) => !topic.partitions.every(isWhole),
+    );
+    const { index, endOffset } = from.committed;
+    if (startOffset > endOffset) losses.trims.push(trimOf(DEFAULT_PARTITION, startOffset, index));
+    const lacks = lacking.map(({ name }) => name);
+    const machine = encodeEarlierMachine({ index, lacks, saved: from.takeMachine() });
+    return { machine, startOffset: Math.min(startOffset, endOffset) as Offset };
   }
 }
 
+/** BackupCheck has read the same bytes. */
+export const stateOf = ({ at, state }: Checkpoint): State =>
+  State.restore(PRODUCERS_MAX, at, state) as State;
 const higher = (one: Offset, other: Offset): Offset => (one > other ? one : other);
 const committedOf = (state: State): StateAt => state.stateAt(state.committed.index);
 const nextPartitionOf = ({ topics }: StateAt): number => topics?.nextPartition ?? 1;

@@ -1,8 +1,9 @@
 // Writes and reads the files of a backup: the base checkpoint, if there is one, and the entries
 // after it in segment files of about the same size. src/offline/backup-manifest.ts lists them.
-// A backup of a node with an archive also has its summary, and the live frames before the base:
+// A backup of a node with an archive also has its summary, some earlier checkpoints, and the frames
+// before the base:
 //
-//   900.summary  900.checkpoint  1-400.frames  401-900.frames  901.store  950.store
+//   900.summary  500.earlier  900.checkpoint  1-400.frames  401-900.frames  901.store  950.store
 //
 // They have the format of a data directory (docs/formats.md) without markers and preallocated
 // space: a segment file begins with its header, each frame begins at a multiple of 8, and the last
@@ -22,6 +23,7 @@ import {
 import type { LogIndex } from "../base/ids.ts";
 import { type ArchiveSummary, decodeSummary, type IndexRange } from "../log/archive/summary.ts";
 import {
+  CHECKPOINT_HEADER_BYTES,
   type Checkpoint,
   decodeCheckpoint,
   encodeCheckpointHeader,
@@ -40,7 +42,7 @@ import type { BackupFile } from "../proto/rpc-messages.ts";
 export const BACKUP_STORE_BYTES = 16 * 1024 * 1024;
 
 export const BACKUP_FILE_NAME =
-  /^(\d{20}(\.(summary|checkpoint|store)|-\d{20}\.frames)|[a-z-]+\.txt)$/;
+  /^(\d{20}(\.(summary|earlier|checkpoint|store)|-\d{20}\.frames)|[a-z-]+\.txt)$/;
 
 /**
  * An empty first file for clients that cannot read the cluster's formats. A program that only stores
@@ -50,6 +52,7 @@ export const BACKUP_FILE_NAME =
 export const UPGRADE_FILE = "upgrade-this-cairn-command-to-back-up-the-upgraded-cluster.txt";
 
 const digits = (index: number) => String(index).padStart(20, "0");
+const earlierFile = (index: number) => `${digits(index)}.earlier`;
 
 /** The range of a file with frames; null for other files. */
 export function rangeOfFrames(name: string): IndexRange | null {
@@ -128,6 +131,8 @@ export class BackupWriter {
   #point: LogPoint;
   /** The end of the last complete file with frames. */
   #framesIndex = 0;
+  /** Those whose state is not complete yet. */
+  readonly #checkpoints: BackupBase[];
   #pieces: BackupPiece[] = [];
   #name: string | null = null;
   #length = 0;
@@ -136,7 +141,11 @@ export class BackupWriter {
   /** With `known`, files are written only for what comes after an earlier backup. */
   constructor(
     owner: BackupOwner,
-    { base, summary }: Pick<BackupBegun, "base" | "summary">,
+    {
+      base,
+      summary,
+      earlier = [],
+    }: Pick<BackupBegun, "base" | "summary"> & { earlier?: readonly BackupBase[] },
     storeBytes = BACKUP_STORE_BYTES,
     known: KnownBackup = NOTHING_KNOWN,
   ) {
@@ -151,20 +160,34 @@ export class BackupWriter {
       this.#begin(`${digits(this.#point.index)}.summary`, summary);
       this.#close();
     }
-    if (base !== null && base.at.index > known.baseIndex) {
-      this.#begin(checkpointFile(base.at.index), encodeCheckpointHeader(base));
-    }
+    this.#checkpoints = base !== null && base.at.index > known.baseIndex ? [...earlier, base] : [];
+    this.#beginCheckpoint();
   }
 
   /** Frames are not copied. */
   take(part: BackupPart): readonly BackupPiece[] {
-    if (part.kind === "state") this.#put(part.bytes);
+    if (part.kind === "state") this.#addState(part.bytes);
     else if (part.kind === "frames") this.#addFrames(part.entries, part.through);
     else if (part.kind === "entries") for (const entry of part.entries) this.#append(entry);
     else this.#close();
     const pieces = this.#pieces;
     this.#pieces = [];
     return pieces;
+  }
+
+  #beginCheckpoint(): void {
+    const [next] = this.#checkpoints;
+    if (next === undefined) return;
+    const name = next === this.#base ? checkpointFile(next.at.index) : earlierFile(next.at.index);
+    this.#begin(name, encodeCheckpointHeader(next));
+  }
+
+  #addState(bytes: Uint8Array): void {
+    this.#put(bytes);
+    if (this.#length < CHECKPOINT_HEADER_BYTES + (this.#checkpoints[0]?.stateBytes ?? 0)) return;
+    this.#close();
+    this.#checkpoints.shift();
+    this.#beginCheckpoint();
   }
 
   #append(entry: Entry): void {
@@ -228,6 +251,8 @@ export class BackupWriter {
 /** The content of a file. */
 export type BackupContent =
   | { readonly kind: "summary"; readonly summary: ArchiveSummary }
+  /** Only a restore to a time needs it. */
+  | { readonly kind: "earlier"; readonly checkpoint: Checkpoint }
   /** Entries before the base, ascending, with gaps. The next ones come after `through`. */
   | { readonly kind: "frames"; readonly entries: readonly Entry[]; readonly through: LogIndex }
   | { readonly kind: "checkpoint"; readonly checkpoint: Checkpoint }
@@ -284,8 +309,14 @@ export class BackupReader {
       this.#framesIndex = summary.origin.index;
       return { kind: "summary", summary };
     }
-    this.#hasAny = true;
     const checkpoint = isFirst ? decodeCheckpoint(bytes) : null;
+    if (
+      this.#framesIndex !== null &&
+      checkpoint !== null &&
+      name === earlierFile(checkpoint.at.index)
+    )
+      return { kind: "earlier", checkpoint };
+    this.#hasAny = true;
     if (checkpoint !== null && name === checkpointFile(checkpoint.at.index)) {
       this.#point = checkpoint.at;
       this.#baseIndex = checkpoint.at.index;

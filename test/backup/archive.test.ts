@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "nod
 import path from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
-import { encodeObject } from "../../src/backup/bucket-manifest.ts";
+import { baseOf, encodeObject } from "../../src/backup/bucket-manifest.ts";
 import { loadBackup } from "../../src/backup/load-backup.ts";
 import type { Founding } from "../../src/base/founding.ts";
 import type { LogIndex, NodeId, Offset, PartitionId } from "../../src/base/ids.ts";
@@ -65,8 +65,8 @@ describe("a backup", () => {
     node.put("orders", ...MANY);
     node.churn();
     let files = 0;
-    await node.backUp(() => {
-      if (++files === 7) throw new Error("broken off");
+    await node.backUp((name) => {
+      if (name.endsWith(".frames") && ++files === 5) throw new Error("broken off");
     });
     expect(node.sent[1]).toBeLessThan(node.sent[0] ?? 0);
     node.put("orders", "c=3");
@@ -92,8 +92,11 @@ describe("a backup", () => {
     const first = (await ahead.backUp(undefined, 0)).backup;
     behind.put("default", "d=1");
     const second = (await behind.backUp(undefined, 0)).backup;
-    expect(second.files[1]?.end.index).toBeLessThan(first.files[1]?.end.index ?? 0);
-    expect(second.files[3]?.object).toBe(first.files[3]?.object);
+    expect(baseOf(second)?.index).toBeLessThan(baseOf(first)?.index ?? 0);
+    const [own, continued] = [first, second].map(
+      ({ files }) => files.filter(({ name }) => name.endsWith(".frames"))[1]?.object,
+    );
+    expect(continued).toBe(own ?? null);
     expect((await restored()).records).toEqual({ orders: records.slice(1), default: ["d=1"] });
   });
 
@@ -118,7 +121,10 @@ describe("a backup", () => {
         node.node.wait(200_000);
       };
       let files = 0;
-      await node.backUp(() => when === "during one" && ++files === 5 && deleteApple());
+      await node.backUp(
+        (name) =>
+          when === "during one" && name.endsWith(".frames") && ++files === 3 && deleteApple(),
+      );
       if (when === "between two") {
         deleteApple();
         await node.backUp();
@@ -159,7 +165,7 @@ describe("a backup", () => {
     node.put("orders", ...MANY.slice(0, 12));
     node.churn();
     const { key, backup } = await node.backUp();
-    for (const left of backup.files) {
+    for (const left of backup.files.filter(({ name }) => !name.endsWith(".earlier"))) {
       const files = backup.files.filter((file) => file !== left);
       await node.store.put(key, Buffer.from(encodeObject({ ...backup, files }, null)));
       await expect(verifyBackup(BUCKET), left.name).rejects.toThrow();
@@ -245,6 +251,21 @@ describe("a restore to an archived time", () => {
     },
   );
 
+  test.each(mistakes)("undoes a %s exactly with a backup taken soon after", async (_, mistake) => {
+    node.put("orders", "c=3");
+    consume(1);
+    const until = node.time();
+    consume(0);
+    mistake();
+    node.node.wait(110);
+    const { backup } = await node.backUp(undefined, 0);
+    expect(baseOf(backup)?.timestamp).toBeGreaterThan(Date.parse(until));
+    const { client, ...result } = await restored({ until });
+    const records = { ...FIRST, orders: [...FIRST.orders, "c=3"] };
+    expect(result).toMatchObject({ records, missing: [], doubtful: [], rewound: [] });
+    expect(await client.group("g").committed("orders")).toEqual([1]);
+  });
+
   test("is refused before the first record", async () => {
     await node.backUp();
     await expect(restored({ until: "2001-01-01T00:00:00Z" })).rejects.toMatchObject({
@@ -267,60 +288,85 @@ describe("a restore to an archived time", () => {
   });
 
   test.each([
-    [3, { missing: [{ ...orders, startOffset: 2, endOffset: 3 }], records: { orders: ["d=4"] } }],
+    [
+      3,
+      {
+        missing: [{ ...orders, startOffset: 2, endOffset: 3 }],
+        records: { orders: [...FIRST.orders, "d=4"] },
+      },
+    ],
     [4, { doubtful: [{ ...orders, startOffset: 2, endOffset: 4 }], records: FIRST }],
   ])("names the records that are in neither backup: trim before %i", async (before, expected) => {
     await node.backUp();
-    node.put("orders", "c=3", "d=4");
+    node.put("orders", `c=${"3".repeat(3000)}`, "d=4");
     const { until } = await later(() => node.trim("orders", before));
     expect(await restored({ until })).toMatchObject(expected);
   });
 
-  test("lets a state machine replay the records, unless they are trimmed", async () => {
-    let applied = 0;
-    const machine: StateMachine = {
-      apply: () => void applied++,
-      snapshot: () => Uint8Array.of(applied),
-      restore: ([count = 0]) => {
-        applied = count;
-      },
+  test.each([0, 1, 3])(
+    "has the state machine of that time, with %i records trimmed",
+    async (trimmed) => {
+      let applied = 0;
+      const machine: StateMachine = {
+        apply: () => void applied++,
+        snapshot: () => Uint8Array.of(applied),
+        restore: ([count = 0]) => {
+          applied = count;
+        },
+      };
+      node = new ArchivedNode(home, node.store, { machine });
+      node.create("orders");
+      node.put("orders", "a=first");
+      node.put("default", "a=1", "b=2");
+      if (trimmed > 0) node.churn();
+      node.put("default", "c=3", "d=4");
+      if (trimmed === 3) await node.backUp();
+      if (trimmed > 0) node.trim("default", trimmed);
+      const { until } = await later(() => node.put("default", "e=5"));
+      const { into, identity } = await restore(BUCKET, newPath(), { until });
+      const image = new Map(
+        readdirSync(into)
+          .filter((name) => !name.startsWith("."))
+          .map((name) => [name, new Uint8Array(readFileSync(path.join(into, name)))]),
+      );
+      applied = 0;
+      const { host } = runAlone({
+        machine,
+        options: { clusterId: identity.clusterId, featureLevelMax: 2 },
+        wrap: (disk) => {
+          (disk as SimDisk).replace(image);
+          return disk;
+        },
+      });
+      expect([applied, host.status().startOffset]).toEqual([4, trimmed]);
+    },
+  );
+
+  test("is refused if a state machine would skip records", async () => {
+    const machine = {
+      apply: () => undefined,
+      snapshot: () => Uint8Array.of(1),
+      restore: () => undefined,
     };
     node = new ArchivedNode(home, node.store, { machine });
+    node.create("orders");
+    node.put("orders", "a=first");
     node.put("default", "a=1", "b=2");
-    const { until } = await later(() => node.put("default", "c=3"));
-    const { into, identity } = await restore(BUCKET, newPath(), { until });
-    const image = new Map(
-      readdirSync(into)
-        .filter((name) => !name.startsWith("."))
-        .map((name) => [name, new Uint8Array(readFileSync(path.join(into, name)))]),
-    );
-    applied = 0;
-    runAlone({
-      machine,
-      options: { clusterId: identity.clusterId, featureLevelMax: 2 },
-      wrap: (disk) => {
-        (disk as SimDisk).replace(image);
-        return disk;
-      },
-    });
-    expect(applied).toBe(2);
-    node.trim("default", 1);
-    const trimmed = await later(() => node.put("default", "d=4"));
-    await expect(restored({ until: trimmed.until })).rejects.toMatchObject({ exitCode: 64 });
+    const { until } = await later(() => node.trim("default", 1));
+    await expect(restore(BUCKET, newPath(), { until })).rejects.toThrow("state machine");
   });
 
   test("lets no consumer skip a record", async () => {
     consume(1);
+    node.churn();
     await node.backUp();
+    consume(1);
     const { until, newer } = await later(() => [node.put("default", "d=2"), consume(2)]);
-    for (const [from, offset] of [
-      [BUCKET, 1],
-      [newer, 0],
-    ] as const) {
+    for (const from of [BUCKET, newer]) {
       const { client, rewound } = await restored({ until }, from);
       expect(rewound).toHaveLength(2);
-      expect((await client.fetchCursor("reader")).offset).toBe(offset);
-      expect(await client.group("g").committed("orders")).toEqual([offset]);
+      expect((await client.fetchCursor("reader")).offset).toBe(1);
+      expect(await client.group("g").committed("orders")).toEqual([1]);
     }
   });
 

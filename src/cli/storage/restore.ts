@@ -210,7 +210,7 @@ function warnOf(losses: Omit<Losses, "trims">): void {
   const warn = (what: string, lines: readonly string[]) => {
     if (lines.length > 0) printNote([`warning: ${what}:`, ...lines].join("\n"));
   };
-  const { missing, doubtful, compacted, rewound, reconfigured } = losses;
+  const { missing, doubtful, compacted, rewound, reconfigured, exactUntil } = losses;
   const indented = (name: string) => `  ${name}`;
   warn(
     "these records of that time are missing; they were removed before the backup was taken",
@@ -222,6 +222,8 @@ function warnOf(losses: Omit<Losses, "trims">): void {
   );
   warn("compaction may have removed values or tombstones of that time", compacted.map(describeGap));
   warn("these consumers are restored to an earlier position", rewound.map(indented));
+  if (rewound.length > 0 && exactUntil !== undefined)
+    printNote(`to have no record processed twice, restore with --until ${exactUntil}`);
   warn("these topics have the settings of a later time", reconfigured.map(indented));
 }
 

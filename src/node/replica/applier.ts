@@ -21,6 +21,7 @@ import { withRecords } from "../../base/record-batch.ts";
 import type { IndexRange } from "../../log/archive/summary.ts";
 import type { LogOpened, LogRead } from "../../log/protocol.ts";
 import type { Packing } from "../../ports/packing.ts";
+import { decodeEarlierMachine } from "../../state/earlier-machine.ts";
 import { checkBytes, checkNothing, type StateMachine } from "../../state/state-machine.ts";
 import type { Place, TopicState } from "../../state/topic-state.ts";
 import type { ReadPlace } from "../replica.ts";
@@ -47,6 +48,8 @@ export class Applier {
   /** The partitions that the machine gets. Deleted ones stay, because it may be behind. */
   readonly #places = new Map<PartitionId, Place | undefined>();
   #appliedIndex: LogIndex = NO_INDEX;
+  /** Up to this entry it catches up with a restored checkpoint, which keeps all its records. */
+  #restoredIndex = NO_INDEX;
   #isReading = false;
   #isStopped = false;
   #isWaiting = false;
@@ -100,6 +103,9 @@ export class Applier {
     if (this.#isStopped || this.#againAt !== NEVER) return null;
     this.#skipping = false;
     this.#isReading = true;
+    // The origin may have passed files without such records.
+    const passed = Math.min(archived?.after ?? NO_INDEX, this.#restoredIndex);
+    this.#appliedIndex = Math.max(this.#appliedIndex, passed) as LogIndex;
     const after = this.#appliedIndex;
     const isArchived = archived !== undefined && after >= archived.after && after < archived.last;
     return {
@@ -165,6 +171,12 @@ export class Applier {
    * machine, because the entries before it are no longer there.
    */
   maybeRestore(at: LogIndex, saved: FrozenBytes): boolean {
+    const earlier = decodeEarlierMachine(saved);
+    if (earlier !== null) {
+      if (earlier.lacks.some((topic) => this.#machine.topics?.includes(topic))) return false;
+      this.#restoredIndex = at;
+      return earlier.saved.length === 0 || this.maybeRestore(earlier.index, earlier.saved);
+    }
     if (saved[0] !== SAVED_VERSION) return false;
     if (!this.#call("restore", () => this.#machine.restore(saved.subarray(1) as FrozenBytes)))
       return true;

@@ -6,7 +6,9 @@
 //   2. the log is pinned from its first entry on, so that base and entries belong together
 //   3. each request gets the next part, and the pin moves on to the entries after it
 //
-// With an archive the base is the newest checkpoint, and the live frames before it follow its state.
+// With an archive the base is the newest checkpoint. Earlier ones precede it, and the frames before it
+// follow. These include what is trimmed or deleted but still on disk, so that a backup that is taken
+// soon after a mistake can undo it.
 //
 // A trim that is committed meanwhile applies to all readers at once, but this member keeps the
 // files until the backup has them. It merges no archive files either.
@@ -28,7 +30,7 @@ import {
 } from "../../base/ids.ts";
 import { type ArchiveSummary, encodeSummary, type StartOf } from "../../log/archive/summary.ts";
 import { checkpointFile } from "../../log/format/file-names.ts";
-import type { LogBase, LogOutput, LogRead } from "../../log/protocol.ts";
+import type { LogBase, LogOutput, LogRead, ReadFrom } from "../../log/protocol.ts";
 import { mayDrop, NO_TOPICS, type Trimmed } from "../../log/retention/trimmed.ts";
 import type { BackupBase, BackupPart, ClientRequest } from "../../ports/client-requests.ts";
 import type { Duty } from "../duties/duties.ts";
@@ -65,16 +67,13 @@ interface Session {
   /** What is trimmed at `cut`. The backup needs all other records. */
   trimmed: Trimmed;
   readonly endsAt: Instant;
-  /**
-   * The checkpoint at the start of the log; null until the log has named it, and if the log begins
-   * with its first entry.
-   */
-  base: BackupBase | null;
-  /** Bytes of the base's state that were read, and their checksum. */
+  /** The checkpoints that are still to be read; the base is the last one. */
+  checkpoints: BackupBase[];
+  /** Bytes of the first one's state that were read, and their checksum. */
   position: number;
   crc: number;
   /** The frames up to `after` were read. Null without an archive. */
-  frames: { after: LogIndex; readonly startOf: StartOf } | null;
+  frames: { after: LogIndex; readonly last: LogIndex; readonly startOf: StartOf } | null;
   /** The next entry to read. */
   next: LogIndex;
   /** The request to answer; null while the client has not asked for more. */
@@ -133,7 +132,7 @@ export class Backups implements Duty {
     const { cut, trimmed } = this.#committed();
     const next = (this.#replica.log.startsAfter + 1) as LogIndex;
     const endsAt = after(now, BACKUP_TIME_MAX);
-    const place = { base: null, frames: null, position: 0, crc: 0, next, asked: id };
+    const place = { checkpoints: [], frames: null, position: 0, crc: 0, next, asked: id };
     const session: Session = { id, cut, trimmed, endsAt, ...place, deadline: NEVER };
     this.#session = session;
     this.#touch(now, session);
@@ -165,20 +164,20 @@ export class Backups implements Duty {
     this.#touch(now, session);
     const { frames } = session;
     if (skips !== undefined) {
-      if (skips.base) session.position = session.base?.stateBytes ?? 0;
+      if (skips.base) session.checkpoints = [];
       session.next = Math.max(session.next, skips.entriesBefore) as LogIndex;
       if (frames !== null) frames.after = Math.max(frames.after, skips.framesTo ?? 0) as LogIndex;
     }
-    const { base, position, next, cut } = session;
-    if (base !== null && position < base.stateBytes) {
-      const length = Math.min(bytesMax, base.stateBytes - position);
-      const place = { index: base.at.index, position, length };
+    const { position, next, cut } = session;
+    const [checkpoint] = session.checkpoints;
+    if (checkpoint !== undefined) {
+      const length = Math.min(bytesMax, checkpoint.stateBytes - position);
+      const place = { index: checkpoint.at.index, position, length };
       this.#replica.readBasePart(now, place, (read, then) => {
         this.#hasReadBase(then, session, requestId, read);
       });
-    } else if (base !== null && frames !== null && frames.after < base.at.index) {
-      const from = { kind: "kept", after: frames.after, startOf: frames.startOf } as const;
-      this.#replica.read(now, { from, lastIndex: base.at.index, bytesMax }, (read, then) => {
+    } else if (frames !== null && frames.after < frames.last) {
+      this.#readFrames(now, frames, bytesMax, (read, then) => {
         this.#hasRead(then, session, requestId, read);
       });
     } else if (next <= cut.index) {
@@ -190,6 +189,29 @@ export class Backups implements Duty {
       this.#answer(now, session, { kind: "end" });
       this.#release("read to its end");
     }
+  }
+
+  /** Reads all that this member has. If that is damaged, the live frames are enough. */
+  #readFrames(
+    now: Instant,
+    { after, last, startOf }: NonNullable<Session["frames"]>,
+    bytesMax: number,
+    then: (read: LogRead, now: Instant) => void,
+  ): void {
+    const replica = this.#replica;
+    const { startsAfter } = replica.log;
+    const isArchived = after < startsAfter;
+    const lastIndex = isArchived && startsAfter < last ? startsAfter : last;
+    const from: ReadFrom = isArchived
+      ? { kind: "kept", after }
+      : { kind: "index", index: (after + 1) as LogIndex };
+    replica.read(now, { from, lastIndex, bytesMax }, (read, later) => {
+      const through =
+        read.kind === "failed" ? undefined : (read.through ?? read.entries.at(-1)?.index);
+      if (read.kind !== "failed" && through !== undefined) then({ ...read, through }, later);
+      else
+        replica.read(later, { from: { kind: "kept", after, startOf }, lastIndex, bytesMax }, then);
+    });
   }
 
   #hasRead(now: Instant, session: Session, asked: RequestId, read: LogRead): void {
@@ -257,13 +279,14 @@ export class Backups implements Duty {
     }
     const startOffset = trimmed.offset;
     const { self, raft, hasMachine } = this.#replica;
-    session.base = base;
+    const earlier = found?.frames?.earlier ?? [];
+    session.checkpoints = base === null ? [] : [...earlier, base];
     session.asked = null;
     this.#touch(now, session);
     const term = Math.max(raft?.term ?? 0, cut.term) as Term;
     const instanceId = self === null ? "" : instanceOf(self);
     const bytes = this.#replica.log.status().storeBytes + (base?.stateBytes ?? 0);
-    const archive = summary === null ? {} : { summary: encodeSummary(summary) };
+    const archive = summary === null ? {} : { summary: encodeSummary(summary), earlier };
     const backup = { base, cut, startOffset, term, instanceId, hasMachine, bytes, ...archive };
     this.#output.answer({ kind: "backup-begun", requestId: id, backup });
   }
@@ -274,21 +297,24 @@ export class Backups implements Duty {
     const { summary } = frames;
     // The checkpoint may have been taken after the backup began.
     Object.assign(session, this.#committed());
-    session.frames = { startOf: frames.startOf, after: summary.origin.index };
+    session.frames = { startOf: frames.startOf, after: summary.origin.index, last: base.at.index };
     session.next = (base.at.index + 1) as LogIndex;
     return { ...summary, asOf: Math.max(summary.asOf, base.at.index) as LogIndex };
   }
 
   #answerState(now: Instant, session: Session, bytes: BackupBytes): void {
-    const { base } = session;
+    const { at, stateBytes, stateCrc } = session.checkpoints[0] as BackupBase;
     session.position += bytes.length;
     session.crc = crc32c(bytes, session.crc);
-    const isDone = base !== null && session.position >= base.stateBytes;
-    if (bytes.length === 0 || (isDone && session.crc !== base.stateCrc)) {
-      const file = checkpointFile(base?.at.index ?? session.cut.index);
-      const what = "the base checkpoint is not what it was";
-      this.#end({ code: "damaged", file, position: session.position, what }, what);
-    } else this.#answer(now, session, { kind: "state", bytes });
+    const { position, crc } = session;
+    if (bytes.length === 0 || (position >= stateBytes && crc !== stateCrc)) {
+      const what = "the checkpoint has changed since it was verified";
+      this.#end({ code: "damaged", file: checkpointFile(at.index), position, what }, what);
+      return;
+    }
+    if (position >= stateBytes)
+      Object.assign(session, { checkpoints: session.checkpoints.slice(1), position: 0, crc: 0 });
+    this.#answer(now, session, { kind: "state", bytes });
   }
 
   #answer(now: Instant, session: Session, part: BackupPart): void {
