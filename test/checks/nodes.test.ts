@@ -123,7 +123,14 @@ mustFail((truth) => new ClientHistory(truth, PLAIN_VALUES), {
 mustFail(() => new OpenRequests(), {
   "answered-once": (r) => r.asks(REMOVAL).answers(DONE).answers(DONE),
   "request-answered": (r) =>
-    r.asks({ kind: "append", draft: {}, mayForward: true }).turn({ role: "follower" }),
+    r
+      .asks({ kind: "append", draft: {}, mayForward: true })
+      .turn({ role: "follower" })
+      .set(r.stage, { now: r.stage.now + 11e6 })
+      .event("recovered")
+      .set(r.follower, { raft: { ...r.leader.raft, role: "leader" } })
+      .set(r.leader.disk, { isBusy: false })
+      .event("atEnd"),
 });
 
 mustFail((truth) => new Limits(truth), {
