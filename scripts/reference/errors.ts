@@ -24,6 +24,8 @@ export const ERRORS: Readonly<Record<CairnErrorCode, string>> = {
   "sequence-gap": "Send the batch with the sequence `facts.expected` first.",
   "duplicate-forgotten": "The batch is already stored, at an offset no longer remembered.",
   "producer-fenced": "A higher epoch of this producer has written. Stop this process.",
+  "unknown-producer": "The transactional id has expired, or the cluster was restored.",
+  "transaction-state": "The transaction is not open, or has ended the other way.",
   "fenced-off": "Another writer has set its fencing token.",
   "end-offset-mismatch": "The partition does not end at the expected offset.",
   "cursor-mismatch": "The cursor is not at the expected offset.",

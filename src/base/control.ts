@@ -8,6 +8,7 @@
 //            u8 version = 2, u32 partition, token in UTF-8
 //   topic:   u8 version = 1, the change as JSON in UTF-8 (topics.ts)
 //   group:   see groups.ts
+//   transaction: see transactions.ts
 //   digest:  u8 version = 1, u64 firstIndex, u64 lastIndex, u32 digest
 //   feature-level: u8 version = 1, u8 level
 
@@ -27,6 +28,7 @@ import {
   type WallMs,
 } from "./ids.ts";
 import { decodeTopicChange, encodeTopicChange } from "./topics.ts";
+import { decodeTransactionChange, encodeTransactionChange } from "./transactions.ts";
 
 /** For the name of a cursor and for a fencing token. */
 export const CURSOR_NAME_BYTES_MAX = 255;
@@ -56,6 +58,10 @@ export function decodeControl(kind: EntryKind, body: Uint8Array): Control | null
     }
     case "group": {
       const change = decodeGroupChange(body);
+      return change === null ? "malformed" : { kind, change };
+    }
+    case "transaction": {
+      const change = decodeTransactionChange(body);
       return change === null ? "malformed" : { kind, change };
     }
     case "feature-level":
@@ -154,6 +160,8 @@ export function encodeControl(control: Control): FrozenBytes {
       return freeze(Uint8Array.of(1, control.level));
     case "group":
       return encodeGroupChange(control.change);
+    case "transaction":
+      return encodeTransactionChange(control.change);
     case "topic": {
       const change = encodeTopicChange(control.change);
       const body = new Uint8Array(1 + change.length);
@@ -178,7 +186,7 @@ function encodeTrim({ startOffset, partition }: Extract<Control, { kind: "trim" 
 
 /** Whether clients may append entries of this kind. */
 export function isClientControl(kind: EntryKind): boolean {
-  return ["cursor", "fence", "trim", "topic", "group"].includes(kind);
+  return ["cursor", "fence", "trim", "topic", "group", "transaction"].includes(kind);
 }
 
 /** Whether an entry removes records. It is accepted and written even if the disk is full. */

@@ -178,7 +178,14 @@ export function kafkaBatchOf(
     }),
   );
   if (records === undefined) return null;
-  const body = encodeKafkaBody(records, entry.timestamp, { lastOffsetDelta: count - 1 });
+  const body = encodeKafkaBody(records, entry.timestamp, {
+    lastOffsetDelta: count - 1,
+    ...(entry.transaction && {
+      isTransactional: true,
+      producerId: entry.producerId,
+      epoch: entry.epoch,
+    }),
+  });
   return [kafkaPrefix(body, offset, entry.term), body];
 }
 

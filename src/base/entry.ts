@@ -16,6 +16,7 @@ import {
   type WriteId,
 } from "./ids.ts";
 import type { TopicChange } from "./topics.ts";
+import type { Outcome, TransactionChange } from "./transactions.ts";
 
 export type EntryKind =
   | "noop"
@@ -42,6 +43,8 @@ export type EntryKind =
   | "topic"
   /** A change of a consumer group. */
   | "group"
+  /** A change of a transaction or its producer. */
+  | "transaction"
   /** Only on the disk of one node, never part of the log. */
   | "marker"
   /**
@@ -77,6 +80,7 @@ export type Control =
     }
   | { readonly kind: "topic"; readonly change: TopicChange }
   | { readonly kind: "group"; readonly change: GroupChange }
+  | { readonly kind: "transaction"; readonly change: TransactionChange }
   | { readonly kind: "feature-level"; readonly level: number }
   | ({ readonly kind: "digest" } & SegmentDigest);
 
@@ -86,6 +90,8 @@ export interface PartitionTrim {
   /** Entries before this one have no record that the partition keeps. */
   readonly keptFrom: LogIndex;
 }
+
+export type TransactionPart = "records" | Outcome;
 
 /** The records of an entry. */
 export interface PartitionSpan {
@@ -134,6 +140,8 @@ export interface EntryHead {
   readonly count: number;
   /** Only for "topic-records". */
   readonly partition?: PartitionSpan;
+  /** Only for "topic-records": a batch of a transaction, or the marker of its outcome. */
+  readonly transaction?: TransactionPart;
   /** Log time: the leader's wall clock, but never less than before, except in a "clock" entry. */
   readonly timestamp: WallMs;
   readonly bodyLength: number;
@@ -155,6 +163,11 @@ export interface EntryHead {
   readonly remainsCrc?: number;
   /** The decoded body, for the kinds that `Control` has. */
   readonly control?: Control;
+}
+
+/** Whether the entry is the marker of a transaction. It takes an offset, but has no user's record. */
+export function isMarker({ transaction }: Pick<EntryHead, "transaction">): boolean {
+  return transaction === "commit" || transaction === "abort";
 }
 
 /** Whether no record is left. */
@@ -190,6 +203,7 @@ export interface Draft {
   readonly count: number;
   /** Only for "topic-records". */
   readonly partition?: PartitionSpan;
+  readonly transaction?: TransactionPart;
   /** A trim that goes no further than one in the log, so it makes no room. */
   readonly isRepeated?: boolean;
   /** The feature level that the body needs. Absent: 0. */
@@ -335,6 +349,7 @@ export function headOf(draft: Draft, index: LogIndex, term: Term, end: LogPoint)
     sequence: draft.sequence,
     ...(draft.control === undefined ? {} : { control: draft.control }),
     ...(draft.partition === undefined ? {} : { partition: draft.partition }),
+    ...(draft.transaction === undefined ? undefined : { transaction: draft.transaction }),
   };
 }
 

@@ -3,6 +3,7 @@
 
 import type { GroupFault } from "./groups.ts";
 import type { LogIndex, NodeId, Offset } from "./ids.ts";
+import type { TransactionFault } from "./transactions.ts";
 
 export type Fault =
   /** Only the leader can do this. `leader` is a hint, with its address if known. */
@@ -57,6 +58,7 @@ export type Fault =
   /** The request needs this feature level. These members lack it, hold it back or are down. */
   | { readonly code: "feature-unavailable"; readonly level: number; readonly nodes: string }
   | GroupFault
+  | TransactionFault
   | { readonly code: "record-too-large"; readonly bytes: number; readonly bytesMax: number }
   | { readonly code: "malformed"; readonly what: string }
   | {

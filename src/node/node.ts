@@ -420,7 +420,9 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
 function isOfRecords(event: NodeEvent): boolean {
   if (event.kind !== "request") return event.kind === "disk-done" || event.kind === "link-frame";
   const { request } = event;
-  if (request.kind === "append") return isRecords(request.draft.kind);
+  // A batch that opens a transaction starts its timeout.
+  if (request.kind === "append")
+    return isRecords(request.draft.kind) && request.transaction === undefined;
   return request.kind === "fetch" || request.kind === "fetch-partitions";
 }
 

@@ -10,6 +10,7 @@ import type { Duty } from "./duties/duties.ts";
 import { LogClock } from "./duties/log-clock.ts";
 import { Retention } from "./duties/retention.ts";
 import { Scrub } from "./duties/scrub.ts";
+import { Transactions } from "./duties/transactions.ts";
 import { Administration } from "./membership/administration.ts";
 import { AdmissionWatch } from "./membership/admission-watch.ts";
 import { Bootstrap } from "./membership/bootstrap.ts";
@@ -112,6 +113,7 @@ export function buildParts(
     new LogClock(replica, clocks, notice),
     admin,
     groups,
+    new Transactions(context, diskGuard),
     new Archiving(context, links),
     new CopiedLog(options.isCopy === true, replica, links, output),
     new MajorityWatch(replica, links, output),

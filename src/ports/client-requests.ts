@@ -24,6 +24,13 @@ import {
   type TopicInfo,
   type TopicPlace,
 } from "../base/topics.ts";
+import type {
+  AbortedRange,
+  PendingOffsets,
+  ProducerEpoch,
+  TransactionCondition,
+  TransactionPhase,
+} from "../base/transactions.ts";
 import type { GroupAnswer, GroupDescription, GroupRequest } from "../groups/group-requests.ts";
 
 /** What a request means that names no topic. */
@@ -41,12 +48,19 @@ export interface FetchPart {
   readonly bytesMax: number;
   /** Whether it waits at the end of the partition; otherwise `from` is out of range there. */
   readonly wait: boolean;
+  /**
+   * Absent: only records of no transaction or a committed one, up to the stable offset. "stable":
+   * all entries up to there. "uncommitted": all entries.
+   */
+  readonly isolation?: "stable" | "uncommitted";
 }
 
 /** Entries with records of one partition, and its committed bounds on this node. */
 export interface PartitionEntries extends RecordBounds {
   /** The first may begin before the requested offset. */
   readonly entries: readonly Entry[];
+  /** With the isolation "stable": the aborted ranges that these entries are in. */
+  readonly aborted?: readonly AbortedRange[];
 }
 
 export interface FetchedPart {
@@ -71,6 +85,7 @@ export type ClientRequest =
       readonly recordBytes?: number;
       /** False: a record has no key, which compacted topics refuse. */
       readonly isKeyed?: boolean;
+      readonly transaction?: TransactionCondition;
       /** A follower may pass this topic change to the leader. */
       readonly mayForward?: boolean;
       /** Append only if the log ends exactly here. Null: in any case. */
@@ -129,6 +144,15 @@ export type ClientRequest =
       readonly kind: "read-partitions";
       readonly requestId: RequestId;
       readonly partitions: readonly (PartitionId | TopicPlace)[];
+    }
+  /** Reads committed transactional ids from this node's log. Null: all, or all open ones. */
+  | {
+      readonly kind: "read-transactions";
+      readonly requestId: RequestId;
+      readonly ids: readonly string[] | null;
+      readonly isOpen?: boolean;
+      /** Only those with pending offsets of this group. */
+      readonly group?: string;
     }
   /** Reads committed cursors from this node's log. Null: all of them. */
   | {
@@ -228,6 +252,13 @@ export type Answer =
       readonly duplicate: boolean;
       /** When the entry was durable on the leader's disk; null if other nodes were faster. */
       readonly durableAt: Instant | null;
+      /** After a change of a transaction: what its producer uses from now on. */
+      readonly producer?: ProducerEpoch | undefined;
+    }
+  | {
+      readonly kind: "transactions";
+      readonly requestId: RequestId;
+      readonly transactions: readonly TransactionInfo[];
     }
   | {
       readonly kind: "fetched-partitions";
@@ -357,6 +388,18 @@ export interface GroupInfo {
   })[];
   /** The log time of its last change. */
   readonly timestamp: WallMs;
+}
+
+/** A transactional id and its last transaction, as clients see them. */
+export interface TransactionInfo extends ProducerEpoch {
+  readonly id: string;
+  readonly phase: TransactionPhase;
+  readonly timeoutMs: number;
+  /** The log time at which the phase began. */
+  readonly timestamp: WallMs;
+  /** Of an open transaction. The first offset is null until it has records there. */
+  readonly partitions: readonly (PartitionPlace & { readonly firstOffset: Offset | null })[];
+  readonly offsets: readonly PendingOffsets[];
 }
 
 /** The position of a consumer. */

@@ -147,6 +147,13 @@ const CURSORS = "cursor/";
 const TOPICS = "topic/";
 /** Prefix of the objects that are consumer groups: `group/NAME`. */
 const GROUPS = "group/";
+/** Prefix of the objects that are transactional ids: `transaction/ID`. */
+const TRANSACTIONS = "transaction/";
+
+/** The right to use a transactional id, and so to fence its other producers. */
+export function transactionNeed(id: string): Need {
+  return { object: `${TRANSACTIONS}${id}`, action: "produce" };
+}
 
 export function cursorNeed(name: string): Need {
   return { object: `${CURSORS}${name}`, action: "consume" };
@@ -174,8 +181,10 @@ export function faultOfRule(object: string | null, action: string): string | nul
     return begin.startsWith(kind) || (begin !== object && kind.startsWith(begin));
   };
   if (isPartOf(TOPICS)) return null;
+  if (isPartOf(TRANSACTIONS))
+    return action === "produce" ? null : `transactions only need the action produce, not ${action}`;
   if (!isPartOf(CURSORS) && !isPartOf(GROUPS)) {
-    const known = `${WHOLE_LOG} is the log, ${[TOPICS, GROUPS, CURSORS].join("NAME, ")}NAME its parts`;
+    const known = `${WHOLE_LOG} is the log, ${[TOPICS, GROUPS, CURSORS, TRANSACTIONS].join("NAME, ")}NAME its parts`;
     return `the object "${object}" does not exist; ${known}`;
   }
   const kind = isPartOf(CURSORS) ? "cursors" : "consumer groups";

@@ -81,6 +81,11 @@ const table: Table = {
     code: GRPC.failedPrecondition,
     message: `producer epoch ${epoch} is fenced by epoch ${currentEpoch}`,
   }),
+  "unknown-producer": ({ transactionalId: id }) => ({
+    code: GRPC.failedPrecondition,
+    message: `the transactional id ${id} has expired or has another producer`,
+  }),
+  "transaction-state": ({ what }) => ({ code: GRPC.failedPrecondition, message: what }),
   "duplicate-forgotten": ({ sequence }) => ({
     code: GRPC.alreadyExists,
     message: `sequence ${sequence} is in the log already, too long ago to know its offset`,
@@ -258,6 +263,8 @@ export const HTTP_STATUS: Readonly<Record<FaultCode, number>> = {
   "offset-out-of-range": 404,
   "sequence-gap": 409,
   "producer-fenced": 409,
+  "unknown-producer": 409,
+  "transaction-state": 409,
   "duplicate-forgotten": 409,
   "end-offset-mismatch": 409,
   "fenced-off": 409,

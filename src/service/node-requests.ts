@@ -8,6 +8,7 @@ import type { Control, Draft } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import { after, type Instant, type Micros, millis, type RequestId } from "../base/ids.ts";
 import type { PartitionInfo, TopicPlace } from "../base/topics.ts";
+import { faultOfChange, type ProducerChange, type ProducerEpoch } from "../base/transactions.ts";
 import type { NodeHost } from "../node/ports.ts";
 import type { Answer, ClientRequest, NodeStatus } from "../ports/client-requests.ts";
 import { DEFAULT_PLACE } from "../ports/client-requests.ts";
@@ -154,6 +155,25 @@ export class NodeRequests {
     const request = { kind: "append", draft, expectedEndOffset: null, ...conditions } as const;
     const answer = await this.ask(caller, request);
     return doneIf(answer, "appended");
+  }
+
+  /** Changes a transaction. Returns the epoch that its producer uses from now on. */
+  async transact(
+    caller: Caller,
+    change: ProducerChange,
+    isImplicit = true,
+  ): Promise<ProducerEpoch | Fault> {
+    const what = faultOfChange(change);
+    if (what !== null) return { code: "malformed", what };
+    const draft = controlDraft({ kind: "transaction", change }, this.#clock.wall());
+    const transaction = { id: change.id, isImplicit };
+    const answer = await this.ask(caller, {
+      kind: "append",
+      draft,
+      expectedEndOffset: null,
+      transaction,
+    });
+    return (answer.kind === "appended" ? answer.producer : null) ?? faultOf(answer);
   }
 
   /** The end of a partition. Waits for the leader until the client's deadline, if it has one. */

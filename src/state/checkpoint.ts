@@ -30,6 +30,11 @@ import { joinSections, type Sections, splitSections } from "./sections.ts";
 import { NEW_PARTITION } from "./topic.ts";
 import type { DecodedPage } from "./topic-pages.ts";
 import { decodeTopics, encodeTopics, type TopicsCheckpoint } from "./topics-checkpoint.ts";
+import {
+  decodeTransactions,
+  encodeTransactions,
+  type TransactionsCheckpoint,
+} from "./transactions/checkpoint.ts";
 
 /** Written for a log that has never had a topic, so that releases before topics can read it. */
 const VERSION = 2;
@@ -59,21 +64,23 @@ export interface CheckpointState {
   readonly topics: TopicsCheckpoint | null;
   /** Sorted by name; none without `topics`. */
   readonly groups: readonly GroupWithOffsets[];
+  readonly transactions: TransactionsCheckpoint;
   /** The state of the user's state machine; empty if there is none. */
   readonly machine: FrozenBytes;
 }
 
 export function encodeCheckpoint(state: CheckpointState): FrozenBytes {
-  const sections: Sections = {};
+  const sections: Sections = { transactions: encodeTransactions(state.transactions) };
   return joinSections(state.featureLevel, sections, encodeCore(state));
 }
 
 /** Null if the version is unknown or the bytes are invalid. */
 export function decodeCheckpoint(bytes: FrozenBytes): CheckpointState | null {
-  const { featureLevel, core } = splitSections(bytes);
+  const { featureLevel, sections, core } = splitSections(bytes);
   const state = decodeCore(core);
-  if (state === null) return null;
-  return { ...state, featureLevel };
+  const transactions = decodeTransactions(sections.transactions);
+  if (state === null || transactions === null) return null;
+  return { ...state, featureLevel, transactions };
 }
 
 /** What a checkpoint has at every feature level. */

@@ -168,6 +168,11 @@ export class GroupTable {
     return { code: "overloaded", what: "consumer groups", retryAfterMs: 1000 };
   }
 
+  /** The same for a commit and its offsets, whoever makes it. */
+  checkRoomFor(commit: GroupCommit, now: WallMs): Fault | null {
+    return this.#faultOfRoom(commit, this.#live(commit.group, now), now);
+  }
+
   #faultOf(change: GroupChange, stored: Stored | null): GroupFault | null {
     const generation = stored?.group.generation ?? NO_GENERATION;
     if (change.kind === "commit") return faultOfCommit(change, generation);
@@ -187,7 +192,8 @@ export class GroupTable {
     const full = this.checkRoom(change.group, now);
     if (full !== null) return full;
     const committed = change.kind === "commit" ? change.offsets : [];
-    const room = this.#offsetsMax - this.#offsetCount.latest;
+    // Pending offsets of transactions take their room later, and so can exceed the limit.
+    const room = Math.max(0, this.#offsetsMax - this.#offsetCount.latest);
     // PERF: offsets that replace others need no room, but they are only counted if room is scarce.
     if (committed.length <= room) return null;
     const added = committed.filter(({ partition }) => stored?.offsets.get(partition) === undefined);

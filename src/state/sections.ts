@@ -19,9 +19,9 @@ const VERSION = 4;
 const HEAD_BYTES = 12;
 const SECTION_HEAD_BYTES = 8;
 /** A section's tag is its position here, so new names go to the end. */
-const NAMES = ["users"] as const;
+const NAMES = ["transactions"] as const;
 
-export type Sections = Partial<Record<(typeof NAMES)[number], Uint8Array>>;
+export type Sections = Partial<Record<(typeof NAMES)[number], Uint8Array | undefined>>;
 
 export interface SplitCheckpoint {
   readonly featureLevel: number;

@@ -1,4 +1,4 @@
-// The state that results from the log: topics, producers, cursors, consumer groups and members.
+// The state that results from the log: topics, producers, cursors, groups, transactions and members.
 //
 // It includes uncommitted entries. So a leader checks an append against everything that may still
 // be committed before it, and each check is done only once. The node reports what was appended,
@@ -11,6 +11,7 @@ import {
   brokenLink,
   type Control,
   type EntryHead,
+  isMarker,
   LOG_START,
   type LogPoint,
   partitionOf,
@@ -25,6 +26,7 @@ import {
   type PartitionId,
   type WallMs,
 } from "../base/ids.ts";
+import type { TransactionCondition } from "../base/transactions.ts";
 import {
   type CheckpointState,
   decodeCheckpoint,
@@ -40,6 +42,8 @@ import type { AcceptedBatch } from "./recent-batches.ts";
 import type { DecodedPage } from "./topic-pages.ts";
 import { type PartitionConditions, type TopicRefusal, TopicState } from "./topic-state.ts";
 import { decodePages } from "./topics-checkpoint.ts";
+import { NO_TRANSACTIONS } from "./transactions/checkpoint.ts";
+import { TransactionTable } from "./transactions/transactions.ts";
 
 /** The leader's decision about an append before it is proposed. */
 export type Admission =
@@ -56,10 +60,12 @@ export type Admission =
 export interface Conditions extends PartitionConditions {
   /** For a cursor: commit only if it is here now; null: if it does not exist. Absent: always. */
   readonly expectedCursor?: Offset | null;
+  readonly transaction?: TransactionCondition;
 }
 
 export interface Proposed extends ProducerAppend {
   readonly control?: Control;
+  readonly transaction?: EntryHead["transaction"];
 }
 
 /** The state after an entry. The user's state machine adds its part before it is encoded. */
@@ -76,6 +82,7 @@ interface Limits extends GroupLimits {
 export class State {
   readonly topics: TopicState;
   readonly groups: GroupTable;
+  readonly transactions: TransactionTable;
   readonly #history: History;
   /** Those of partition 0 and all others: the format gives each a limit and a list of its own. */
   readonly #producers: readonly [ProducerTable, ProducerTable];
@@ -107,10 +114,14 @@ export class State {
     this.#history = history;
     this.groups = new GroupTable(history, limits, from.groups);
     const nextPartition = from.topics?.nextPartition ?? 1;
-    this.topics = new TopicState(history, this.groups, nextPartition, [
-      defaultPage(from, at),
-      ...pages,
-    ]);
+    this.topics = new TopicState(
+      history,
+      this.groups,
+      nextPartition,
+      [defaultPage(from, at), ...pages],
+      from.transactions.ranges,
+    );
+    this.transactions = new TransactionTable(history, this.topics, this.groups, from.transactions);
     this.#producers = [
       new ProducerTable(history, limits.producersMax, from.producers),
       new ProducerTable(history, TOPIC_PRODUCERS_MAX, from.topics?.producers ?? []),
@@ -136,6 +147,7 @@ export class State {
       cursors: [],
       topics: null,
       groups: [],
+      transactions: NO_TRANSACTIONS,
       machine: EMPTY_BYTES,
     };
     return new State({ ...groups, producersMax, cursorsMax }, LOG_START, nothing, []);
@@ -242,6 +254,12 @@ export class State {
   /** Decides whether an entry may be proposed now. Changes nothing. */
   admit(append: Proposed, conditions: Conditions): Admission {
     const partition = partitionOf(append);
+    if (append.transaction !== undefined) {
+      const { transaction } = conditions;
+      assert(transaction !== undefined, "a batch of a transaction comes with its id");
+      const fault = this.transactions.checkRecords(append, partition, transaction);
+      if (fault !== null) return { kind: "refused", fault, dependsOn: this.#end.index };
+    }
     if (append.producerId !== 0) {
       const verdict = this.#producersOf(partition).check(append, this.#isDeleted);
       if (verdict.kind !== "new") return verdict;
@@ -254,7 +272,7 @@ export class State {
 
   #checkChange(
     { control, timestamp }: Proposed,
-    { expectedCursor }: Conditions,
+    { expectedCursor, transaction }: Conditions,
   ): TopicRefusal | null {
     if (control?.kind === "topic")
       return this.topics.checkTopic(control.change, this.#level.latest);
@@ -262,6 +280,8 @@ export class State {
     let fault: Fault | null = null;
     if (control?.kind === "cursor") fault = this.#cursors.check(control, expectedCursor, now);
     if (control?.kind === "group") fault = this.groups.check(control.change, now);
+    if (control?.kind === "transaction" && "by" in control.change)
+      fault = this.transactions.check(control.change, transaction?.isImplicit ?? true, now);
     // The reason may be an entry that deleted the cursor or group, or the log time.
     return fault === null ? null : { fault, dependsOn: this.#end.index };
   }
@@ -274,12 +294,15 @@ export class State {
     const broken = brokenLink(this.#end, head);
     assertFits(broken === null, "an appended entry follows the last one", head.index, broken);
     this.#history.begin(head.index);
-    if (head.producerId !== 0) this.#producersOf(partitionOf(head)).accept(head);
+    if (head.producerId !== 0 && !isMarker(head)) this.#producersOf(partitionOf(head)).accept(head);
     const span = spanOf(head);
     if (head.control !== undefined) this.#apply(head.control, head);
-    else if (span !== null) this.topics.append(span, head.index);
+    else if (span !== null) {
+      this.topics.append(span, head.index);
+      if (head.transaction !== undefined) this.transactions.append(head, span);
+    } else if (head.kind === "recovered") this.transactions.restart(head);
     else if (head.kind === "clock") {
-      for (const table of [...this.#producers, this.#cursors, this.groups])
+      for (const table of [...this.#producers, this.#cursors, this.groups, this.transactions])
         table.setBack(head.timestamp);
     }
     this.#tail.push(head);
@@ -297,6 +320,10 @@ export class State {
         break;
       case "topic":
         this.topics.change(control.change, head);
+        if (control.change.kind === "delete") this.transactions.topicDeleted();
+        break;
+      case "transaction":
+        this.transactions.accept(control.change, head);
         break;
       case "group":
         this.groups.accept(control.change, index, timestamp);
@@ -382,6 +409,7 @@ export class State {
       cursors: this.#cursors.at(index),
       topics: topics.nextPartition === 1 && groups.length === 0 ? null : topics,
       groups,
+      transactions: this.transactions.checkpointed(index),
     };
   }
 

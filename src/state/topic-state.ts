@@ -31,12 +31,15 @@ import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
 import { NEW_PARTITION, type Partition, type Topic } from "./topic.ts";
 import { type DecodedPage, TopicPages } from "./topic-pages.ts";
 import type { TopicsCheckpoint } from "./topics-checkpoint.ts";
+import { type PartitionRanges, TransactionRanges } from "./transactions/ranges.ts";
 
 /** A partition that a client has named. */
 export interface FoundPartition extends PartitionInfo {
   readonly kind: "partition";
   /** Its number in the topic, from 0. */
   readonly ordinal: number;
+  /** Where the oldest open transaction begins; else the end. Never before the start. */
+  readonly stableOffset: Offset;
   /** No entry before this one has a record that is not trimmed. */
   readonly keptFrom: LogIndex;
   /** All trimmed records were replaced by later ones, so a reader can skip them without a loss. */
@@ -75,6 +78,7 @@ export interface Place {
 }
 
 export class TopicState {
+  readonly ranges: TransactionRanges;
   readonly #history: History;
   readonly #groups: GroupTable;
   readonly #topics: VersionedMap<string, Topic>;
@@ -100,7 +104,9 @@ export class TopicState {
     groups: GroupTable,
     nextPartition: number,
     pages: readonly DecodedPage[],
+    ranges: readonly PartitionRanges[],
   ) {
+    this.ranges = new TransactionRanges(history, ranges);
     this.#history = history;
     this.#groups = groups;
     this.#topics = new VersionedMap(history);
@@ -230,6 +236,10 @@ export class TopicState {
     return this.#nextPartition.latest > 1 || this.#groups.size > 0;
   }
 
+  exists(id: PartitionId): boolean {
+    return this.#places.get(id) !== undefined;
+  }
+
   /** Whether a partition may have records in the entries up to `index` that no entry trims. */
   needsEntriesUpTo(id: PartitionId, index: LogIndex): boolean {
     const { startOffset, endOffset, keptFrom } = this.recordsAt(id);
@@ -336,6 +346,7 @@ export class TopicState {
   trim(id: PartitionId, trim: Extract<Control, { kind: "trim" }>, index: LogIndex): void {
     const before = this.#partitions.get(id);
     if (before === undefined) return;
+    this.ranges.trim(id, trim.startOffset);
     this.#setPartition(id, before, {
       ...before,
       startOffset: Math.max(before.startOffset, trim.startOffset) as Offset,
@@ -416,6 +427,7 @@ export class TopicState {
     for (const id of topic.partitions) {
       this.#places.delete(id);
       this.#partitions.delete(id);
+      this.ranges.delete(id);
     }
     this.#pages.topicDeleted(topic);
     this.#groups.forget(topic.partitions);
@@ -465,12 +477,14 @@ export class TopicState {
       return { fault: { code: "malformed", what }, dependsOn };
     }
     const { startOffset, endOffset, keptFrom } = this.recordsAt(id, index);
+    const open = this.ranges.firstOpen(id, index);
     const isCompacted = cleanup === "compact";
     return {
       kind: "partition",
       id,
       ordinal,
       startOffset,
+      stableOffset: open === null ? endOffset : (Math.max(startOffset, open.firstOffset) as Offset),
       endOffset,
       keptFrom,
       isCompacted,

@@ -63,6 +63,7 @@ const kinds = fc.constantFrom(
         "topic",
         "group",
         "feature-level",
+        "transaction",
       ].includes(kind),
   ),
 );

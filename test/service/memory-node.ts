@@ -358,6 +358,7 @@ export class MemoryNode implements NodeHost {
       case "group-member":
       case "read-groups":
       case "read-partitions":
+      case "read-transactions":
         // Nobody is a member here.
         this.#refuse(request.requestId, { code: "group-not-found", group: "" });
         return;

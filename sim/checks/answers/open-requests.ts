@@ -36,6 +36,7 @@ const ANSWER_KINDS: Readonly<Record<Request["kind"], Answer["kind"]>> = {
   "group-member": "group-member",
   "read-groups": "groups",
   "read-partitions": "partitions",
+  "read-transactions": "transactions",
   "read-cursors": "cursors",
   "check-tail": "tail",
   "change-membership": "done",
@@ -193,6 +194,7 @@ function timeLimitOf(request: Request, electionTimeoutMaxMs: number): number | n
     case "read-topics":
     case "read-groups":
     case "read-partitions":
+    case "read-transactions":
     case "read-cursors":
       return 0;
     case "check-tail":

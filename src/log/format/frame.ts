@@ -18,6 +18,8 @@
 // Records of topics are entries of the kind "topic-records". Their field at 40 is the offset of the
 // next record of the default topic, as in a control entry.
 //
+// Bits 3-4 of their flags are 1 in a transaction, 2 for its abort marker and 3 for its commit marker.
+//
 // A compacted frame has lost its body, or some of its records. What is left is a batch with fewer
 // records, whose checksum is at 60. The other fields stay, the checksum of the original
 // body included.
@@ -51,9 +53,12 @@ export const FRAME_ALIGNMENT = 8;
 export const FRAME_BODY_BYTES_MAX = 256 * 1024 * 1024;
 
 const CODEC_MASK = 0x07;
+const TRANSACTION_MASK = 0x18;
+const TRANSACTION_SHIFT = 3;
+const TRANSACTION_PARTS = [undefined, "records", "abort", "commit"] as const;
 const FLAG_COMPACTED = 0x40;
 const FLAG_CRITICAL = 0x80;
-const FLAGS_KNOWN = CODEC_MASK | FLAG_COMPACTED | FLAG_CRITICAL;
+const FLAGS_KNOWN = CODEC_MASK | TRANSACTION_MASK | FLAG_COMPACTED | FLAG_CRITICAL;
 const UNSIGNED_32_MAX = 0xffff_ffff;
 
 /** The code of each kind on disk. 0 is never used, so that zeros are not a frame. */
@@ -75,6 +80,7 @@ export const KIND_CODES: Readonly<Record<Exclude<EntryKind, "unknown">, number>>
   group: 16,
   // Not 9, which releases without levels reserve for it and would ignore.
   "feature-level": 17,
+  transaction: 18,
   marker: 127,
 };
 
@@ -127,6 +133,8 @@ export function sealFrame(head: EntryHead, bytes: Uint8Array): FrozenBytes {
   HEADER[0] = FRAME_VERSION;
   HEADER[1] = kindCode(head.kind);
   HEADER[2] = head.codec | (head.critical ? FLAG_CRITICAL : 0);
+  if (head.transaction !== undefined)
+    HEADER[2] |= TRANSACTION_PARTS.indexOf(head.transaction) << TRANSACTION_SHIFT;
   HEADER[3] = FRAME_HEADER_BYTES;
   HEADER_VIEW.setUint32(4, head.bodyLength);
   HEADER_VIEW.setUint32(12, head.bodyCrc);
@@ -227,7 +235,7 @@ export function isBodyWhole(bytes: Uint8Array, at: number, head: EntryHead): boo
 
 /** Written out: spreading a head takes V8 a microsecond, which is most of the time of decoding. */
 export function withFrame(head: EntryHead, frame: FrozenBytes): Entry {
-  const entry: Entry & Compacted & { partition?: PartitionSpan } = {
+  const entry: Entry & Compacted & OfTopic = {
     kind: head.kind,
     codec: head.codec,
     critical: head.critical,
@@ -246,6 +254,7 @@ export function withFrame(head: EntryHead, frame: FrozenBytes): Entry {
     frame,
   };
   if (head.partition !== undefined) entry.partition = head.partition;
+  if (head.transaction !== undefined) entry.transaction = head.transaction;
   if (head.isCompacted === true) entry.isCompacted = true;
   if (head.remainsCrc !== undefined) entry.remainsCrc = head.remainsCrc;
   return entry;
@@ -310,14 +319,24 @@ function checkedHead(
   if (kind !== undefined && codec > KAFKA_CODEC) return unsupported(`codec ${codec}`);
   if (code === 0) return malformed("kind is 0");
   const hasPartition = view.getUint32(at + 76) !== 0 || getU64(view, at + 88) !== 0;
-  if ((flags & ~FLAGS_KNOWN) !== 0 || (hasPartition && kind !== "topic-records")) {
+  const transaction = TRANSACTION_PARTS[(flags & TRANSACTION_MASK) >> TRANSACTION_SHIFT];
+  if (
+    (flags & ~FLAGS_KNOWN) !== 0 ||
+    ((hasPartition || transaction !== undefined) && kind !== "topic-records")
+  ) {
     return malformed("reserved bits are set");
   }
   const head = readHead(view, at, kind ?? "unknown", codec, critical);
+  if (transaction !== undefined) head.transaction = transaction;
   if (isCompacted) readCompacted(head);
   const what = brokenHead(head, limits);
   if (what !== null) return malformed(what);
   return { kind: "head", head, length: FRAME_HEADER_BYTES + head.bodyLength };
+}
+
+interface OfTopic {
+  partition?: PartitionSpan;
+  transaction?: EntryHead["transaction"];
 }
 
 interface Compacted {
@@ -339,9 +358,9 @@ function readHead(
   kind: EntryKind,
   codec: number,
   critical: boolean,
-): EntryHead & Compacted {
+): EntryHead & Compacted & OfTopic {
   const isOfTopic = kind === "topic-records";
-  const head: EntryHead & Compacted & { partition?: PartitionSpan } = {
+  const head: EntryHead & Compacted & OfTopic = {
     kind,
     codec,
     critical,

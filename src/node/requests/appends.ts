@@ -10,15 +10,17 @@ import {
   DEFAULT_PARTITION,
   type Instant,
   type LogIndex,
+  NEVER,
   NO_TERM,
   type Offset,
   type RequestId,
   type Term,
 } from "../../base/ids.ts";
+import type { ProducerEpoch } from "../../base/transactions.ts";
 import { type Answer, type ClientRequest, DEFAULT_PLACE } from "../../ports/client-requests.ts";
 import type { Verdict } from "../../raft/protocol.ts";
 import type { AcceptedBatch } from "../../state/recent-batches.ts";
-import type { FoundPartition } from "../../state/topic-state.ts";
+import type { FoundPartition, TopicRefusal } from "../../state/topic-state.ts";
 import type { Clocks } from "../duties/clocks.ts";
 import type { DiskGuard } from "../duties/disk-guard.ts";
 import type { AnswerOutput } from "../output.ts";
@@ -43,10 +45,10 @@ interface Waiter {
 }
 
 export class Appends {
-  /** Trims for which the log is being read, and what they are answered if leadership is lost. */
+  /** Requests that wait for a read of the log or of Raft, and their answer if leadership is lost. */
   readonly #searching = new Map<RequestId, () => Fault>();
-  /** Proposed, without a verdict. */
-  readonly #proposed = new Set<RequestId>();
+  /** Proposed, without a verdict. A change of a transaction has the epoch for its answer. */
+  readonly #proposed = new Map<RequestId, ProducerEpoch | undefined>();
   readonly #waiters = new Map<RequestId, Waiter>();
   readonly #options: NodeOptions;
   readonly #replica: Replica;
@@ -129,14 +131,41 @@ export class Appends {
       this.#duplicate(requestId, admission.batch, ordinal, commitIndex);
     } else if (admission.kind === "refused") {
       const { fault, dependsOn } = admission;
-      this.#refuseAfter(requestId, fault, dependsOn, commitIndex, notLeader());
+      if (draft.kind === "transaction" || draft.transaction !== undefined)
+        this.#refuseAsLeader(now, requestId, admission, notLeader);
+      else this.#refuseAfter(requestId, fault, dependsOn, commitIndex, notLeader());
     } else {
-      this.#proposed.add(requestId);
+      this.#proposed.set(requestId, undefined);
       const offset = draft.control === undefined ? endOffset : null;
       replica.propose(now, draft, (verdict) => {
         this.#decided(requestId, verdict, notLeader, ordinal, offset);
       });
+      if (draft.control?.kind === "transaction")
+        this.#noteProducer(requestId, draft.control.change.id);
     }
+  }
+
+  /** The answer has the epoch that this entry has left. A later one may be another producer's. */
+  #noteProducer(requestId: RequestId, id: string): void {
+    const holder = this.#replica.state.transactions.latest(id);
+    if (holder !== null)
+      this.#proposed.set(requestId, { producerId: holder.producerId, epoch: holder.epoch });
+  }
+
+  /** A deposed leader lacks the latest epochs, and its refusal would stop a healthy producer. */
+  #refuseAsLeader(
+    now: Instant,
+    requestId: RequestId,
+    { fault, dependsOn }: TopicRefusal,
+    notLeader: () => Fault,
+  ): void {
+    this.#searching.set(requestId, notLeader);
+    this.#replica.findReadIndex(now, NEVER, ({ kind }) => {
+      if (!this.#searching.delete(requestId)) return;
+      const { index } = this.#replica.state.committed;
+      if (kind === "ready") this.#refuseAfter(requestId, fault, dependsOn, index, notLeader());
+      else this.refuse(requestId, notLeader());
+    });
   }
 
   /**
@@ -243,6 +272,7 @@ export class Appends {
     partition: number,
     first: Offset | null,
   ): void {
+    const producer = this.#proposed.get(requestId);
     if (!this.#proposed.delete(requestId)) return;
     switch (verdict.kind) {
       case "committed": {
@@ -258,6 +288,7 @@ export class Appends {
           term,
           durableAt,
           duplicate: false,
+          producer,
         });
         return;
       }
@@ -290,7 +321,8 @@ export class Appends {
 
   /** The node stops: no verdict will come. */
   abandon(): void {
-    for (const requestId of this.#proposed) this.refuse(requestId, { code: "outcome-unknown" });
+    for (const requestId of this.#proposed.keys())
+      this.refuse(requestId, { code: "outcome-unknown" });
     this.#proposed.clear();
     this.leadershipLost();
   }

@@ -27,6 +27,7 @@ import type { Fetches, FetchRequest } from "./fetches.ts";
 import type { Forwarding } from "./forwarding.ts";
 import { groupsAnswer, partitionsAnswer } from "./group-reads.ts";
 import type { ReadIndexRequest, Reads } from "./reads.ts";
+import { transactionsAnswer } from "./transaction-reads.ts";
 
 /**
  * For this long after a read, the log counts as being read, because the client will probably read
@@ -99,7 +100,8 @@ export class Requests implements Duty {
         return;
       case "read-groups":
       case "read-partitions":
-        this.#readForGroups(request);
+      case "read-transactions":
+        this.#readState(request);
         return;
       case "read-topics":
         this.#readTopics(request.requestId, request.names);
@@ -193,6 +195,7 @@ export class Requests implements Duty {
     const { standing, replica, groups } = this.#parts;
     if (replica.raft?.role !== "leader") return null;
     if (featureLevel !== undefined) return standing.featureFault(featureLevel);
+    if (control?.kind === "transaction") return standing.featureFault(KAFKA_LEVEL);
     if (control?.kind !== "topic" && control?.kind !== "group") return null;
     // Older releases refuse a log with topics. So the first topic is refused until every member has
     // reported that it can read one.
@@ -228,14 +231,19 @@ export class Requests implements Duty {
     else this.#parts.groups.request(now, requestId, request);
   }
 
-  #readForGroups(
-    request: Extract<ClientRequest, { kind: "read-groups" | "read-partitions" }>,
+  #readState(
+    request: Extract<
+      ClientRequest,
+      { kind: "read-groups" | "read-partitions" | "read-transactions" }
+    >,
   ): void {
     const { standing, replica, output } = this.#parts;
     const fault = standing.notReading();
     if (fault !== null) this.#refuse(request.requestId, fault);
     else if (request.kind === "read-groups")
       output.answer(groupsAnswer(replica.state, request, this.#parts.groups));
+    else if (request.kind === "read-transactions")
+      output.answer(transactionsAnswer(replica.state, request));
     else output.answer(partitionsAnswer(replica.state, request));
   }
 

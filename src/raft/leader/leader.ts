@@ -8,15 +8,8 @@
 import { assert } from "../../base/assert.ts";
 import { isJoint, type Membership } from "../../base/cluster-members.ts";
 import { controlDraft, makesRoom } from "../../base/control.ts";
-import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
-import {
-  type Control,
-  type Draft,
-  type Entry,
-  FRAME_HEADER_BYTES,
-  logTimeOf,
-  type PartitionSpan,
-} from "../../base/entry.ts";
+import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
+import { type Draft, type Entry, FRAME_HEADER_BYTES, logTimeOf } from "../../base/entry.ts";
 import {
   after,
   earlier,
@@ -355,7 +348,7 @@ export class Leader {
     const { log, options, term } = this.#server;
     assert(term === this.#term, "a leader appends in the term it was elected for", term);
     assert(isCount(draft.count), "a draft has a whole number of records", draft.count);
-    const entry: Entry & { frame: FrozenBytes; control?: Control; partition?: PartitionSpan } = {
+    const entry: { -readonly [Field in keyof Entry]: Entry[Field] } = {
       kind: draft.kind,
       codec: draft.codec,
       critical: draft.critical,
@@ -376,6 +369,7 @@ export class Leader {
     // PERF: spreading it into the literal would cost more than the rest of this function.
     if (draft.control !== undefined) entry.control = draft.control;
     if (draft.partition !== undefined) entry.partition = draft.partition;
+    if (draft.transaction !== undefined) entry.transaction = draft.transaction;
     entry.frame = options.seal(entry, draft.bytes);
     this.#server.append(entry);
     return entry;

@@ -1,0 +1,27 @@
+// What clients read about transactions. Any member answers, from its committed state.
+
+import type { Answer, ClientRequest, TransactionInfo } from "../../ports/client-requests.ts";
+import type { State } from "../../state/state.ts";
+import type { TransactionalProducer } from "../../state/transactions/checkpoint.ts";
+import { placesOf } from "./group-reads.ts";
+
+export function transactionsAnswer(
+  state: State,
+  { requestId, ids, isOpen, group }: Extract<ClientRequest, { kind: "read-transactions" }>,
+): Answer {
+  const table = state.transactions;
+  const named = ids?.flatMap((id) => table.get(id) ?? []) ?? (isOpen ? table.open : table.all);
+  const transactions = named
+    .filter(({ offsets }) => group === undefined || offsets.some((each) => each.group === group))
+    .map((producer) => infoOf(state, producer));
+  return { kind: "transactions", requestId, transactions };
+}
+
+function infoOf(state: State, producer: TransactionalProducer): TransactionInfo {
+  const { id, producerId, epoch, phase, timeoutMs, timestamp, offsets } = producer;
+  const partitions = placesOf(state, producer.partitions).map((place) => {
+    const own = state.topics.ranges.openIn(place.id).find((each) => each.producerId === producerId);
+    return { ...place, firstOffset: own?.firstOffset ?? null };
+  });
+  return { id, producerId, epoch, phase, timeoutMs, timestamp, partitions, offsets };
+}

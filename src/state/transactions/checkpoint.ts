@@ -1,0 +1,95 @@
+// The section of a checkpoint about transactions, as data and as bytes.
+
+import {
+  count,
+  decode,
+  encode,
+  list,
+  nullable,
+  oneOf,
+  record,
+  text,
+} from "../../base/encoding/layout.ts";
+import type { LogIndex, PartitionId, WallMs } from "../../base/ids.ts";
+import type { Marker } from "../../base/transaction-marker.ts";
+import {
+  type AbortedRange,
+  OFFSETS,
+  OUTCOME,
+  type PendingOffsets,
+  type ProducerEpoch,
+  type TransactionPhase,
+} from "../../base/transactions.ts";
+import type { OpenRange, PartitionRanges } from "./ranges.ts";
+
+/** The holder of a transactional id, with its last transaction. */
+export interface TransactionalProducer extends ProducerEpoch {
+  readonly id: string;
+  /** For a retry: the pair before this one. Null once a transaction has opened. */
+  readonly previous: PreviousEpoch | null;
+  readonly timeoutMs: number;
+  readonly phase: TransactionPhase;
+  /** The entry with which the phase began, and its log time. */
+  readonly index: LogIndex;
+  readonly timestamp: WallMs;
+  /** Of the open transaction. Some may be of topics that were deleted since. */
+  readonly partitions: readonly PartitionId[];
+  readonly offsets: readonly PendingOffsets[];
+}
+
+export interface PreviousEpoch extends ProducerEpoch {
+  readonly raisedBy: "init" | "end" | "timeout";
+}
+
+export interface TransactionsCheckpoint {
+  /** Sorted by producer id. */
+  readonly producers: readonly TransactionalProducer[];
+  /** Those that the leader has yet to append, sorted by producer id. */
+  readonly markers: readonly Marker[];
+  /** Sorted by partition. */
+  readonly ranges: readonly PartitionRanges[];
+}
+
+export const NO_TRANSACTIONS: TransactionsCheckpoint = { producers: [], markers: [], ranges: [] };
+
+const pair = { producerId: count(), epoch: count() };
+const producer = record<TransactionalProducer>({
+  id: text,
+  ...pair,
+  previous: nullable(record<PreviousEpoch>({ ...pair, raisedBy: oneOf("init", "end", "timeout") })),
+  timeoutMs: count(),
+  phase: oneOf("empty", "open", "committed", "aborted"),
+  index: count(),
+  timestamp: count(),
+  partitions: list(count()),
+  offsets: list(record({ group: text, offsets: OFFSETS })),
+});
+const marker = record<Marker>({ ...pair, partition: count(), outcome: OUTCOME, index: count() });
+const ranges = record<PartitionRanges>({
+  partition: count(),
+  open: list(record<OpenRange>({ producerId: count(), firstOffset: count(), index: count() })),
+  aborted: list(
+    record<AbortedRange>({
+      producerId: count(),
+      firstOffset: count(),
+      endOffset: count(),
+      index: count(),
+    }),
+  ),
+});
+const SECTION = record<TransactionsCheckpoint>({
+  producers: list(producer),
+  markers: list(marker),
+  ranges: list(ranges),
+});
+
+/** Undefined if there is nothing to write. */
+export function encodeTransactions(state: TransactionsCheckpoint): Uint8Array | undefined {
+  const isEmpty = state.producers.length + state.markers.length + state.ranges.length === 0;
+  return isEmpty ? undefined : encode(SECTION, state);
+}
+
+/** Null if the bytes are invalid. */
+export function decodeTransactions(bytes: Uint8Array | undefined): TransactionsCheckpoint | null {
+  return bytes === undefined ? NO_TRANSACTIONS : decode(SECTION, bytes);
+}

@@ -1,0 +1,379 @@
+// The transactions of the log. All partitions and groups share the log, so there is no two-phase
+// commit: one entry decides a transaction, and takes effect everywhere at once (#decide).
+//
+//   init --> empty --records, offsets, add--> open --end, timeout--> committed or aborted
+//                                               ^--------------------------'
+//
+// A batch is admitted only at its producer's latest epoch, and is part of an open transaction from
+// then on. Every open transaction has a timeout, so no record stays undecided.
+//
+// Kafka's consumers also expect a marker in each partition. The table lists those that are owed,
+// and the leader appends them (src/node/duties/transactions.ts). They decide nothing.
+
+import type { EntryHead, PartitionSpan } from "../../base/entry.ts";
+import type { Fault } from "../../base/faults.ts";
+import { DEFAULT_PARTITION, type LogIndex, type PartitionId, type WallMs } from "../../base/ids.ts";
+import type { Marker } from "../../base/transaction-marker.ts";
+import {
+  faultOfPending,
+  type Outcome,
+  type PendingOffsets,
+  type ProducerChange,
+  type ProducerEpoch,
+  type TransactionChange,
+  type TransactionCondition,
+} from "../../base/transactions.ts";
+import { assertFits } from "../contradiction.ts";
+import type { GroupTable } from "../groups.ts";
+import { type History, VersionedMap } from "../history.ts";
+import type { TopicState } from "../topic-state.ts";
+import type {
+  PreviousEpoch,
+  TransactionalProducer as Producer,
+  TransactionsCheckpoint,
+} from "./checkpoint.ts";
+
+// Only the leader checks the limits, so they may differ between releases.
+export const TRANSACTIONAL_IDS_MAX = 50_000;
+export const OPEN_TRANSACTIONS_MAX = 10_000;
+export const TRANSACTION_PARTITIONS_MAX = 2000;
+/** No transaction opens while the partitions together have this many aborted ranges. */
+export const ABORTED_RANGES_MAX = 1_000_000;
+
+/** Kafka's epochs have 15 bits, and its clients never get the highest. A new producer id follows. */
+export const EPOCH_MAX = 32_766;
+
+const PHASE_AFTER = { commit: "committed", abort: "aborted" } as const;
+
+type Change<Kind> = Extract<ProducerChange, { kind: Kind }>;
+
+export class TransactionTable {
+  readonly #topics: TopicState;
+  readonly #groups: GroupTable;
+  readonly #byId: VersionedMap<string, Producer>;
+  /** A subset of `#byId`. */
+  readonly #open: VersionedMap<string, Producer>;
+  /** The transactional id of each producer id. */
+  readonly #ids: VersionedMap<number, string>;
+  /** The markers that are owed, by producer id. */
+  readonly #markers: VersionedMap<number, readonly Marker[]>;
+
+  constructor(
+    history: History,
+    topics: TopicState,
+    groups: GroupTable,
+    from: TransactionsCheckpoint,
+  ) {
+    this.#topics = topics;
+    this.#groups = groups;
+    this.#byId = new VersionedMap(history);
+    this.#open = new VersionedMap(history);
+    this.#ids = new VersionedMap(history);
+    this.#markers = new VersionedMap(history);
+    for (const producer of from.producers) this.#set(producer.id, producer);
+    for (const marker of from.markers)
+      this.#owe(marker.producerId, [...this.#owedBy(marker), marker]);
+  }
+
+  // ---- for readers: committed and unsorted ----
+
+  get all(): readonly Producer[] {
+    return this.#byId.committedValues;
+  }
+
+  get open(): readonly Producer[] {
+    return this.#open.committedValues;
+  }
+
+  get(id: string): Producer | null {
+    return this.#byId.committed(id) ?? null;
+  }
+
+  // ---- for the leader: with everything in the log ----
+
+  get size(): number {
+    return this.#byId.size;
+  }
+
+  get openCount(): number {
+    return this.#open.size;
+  }
+
+  latest(id: string): Producer | null {
+    return this.#byId.get(id) ?? null;
+  }
+
+  owedMarkers(): readonly Marker[] {
+    return this.#markers.size === 0 ? [] : this.#markers.values().flat();
+  }
+
+  /** Why a batch is refused; null if it may join the producer's transaction. */
+  checkRecords(
+    by: ProducerEpoch,
+    partition: PartitionId,
+    { id, isImplicit }: TransactionCondition,
+  ): Fault | null {
+    const producer = this.latest(id);
+    if (producer === null || !isSame(by, producer)) return fenced(id, by, producer);
+    if (producer.partitions.includes(partition)) return null;
+    return isImplicit
+      ? this.#checkRoom(producer, [partition])
+      : wrongState("the partition is not in an open transaction");
+  }
+
+  /** Why a change is refused; null if it is valid, or a retry. `now` is log time. */
+  check(change: ProducerChange, isImplicit: boolean, now: WallMs): Fault | null {
+    const producer = this.latest(change.id);
+    if (producer === null) {
+      if (change.kind !== "init") return fenced(change.id, change.by, null);
+      return this.size < TRANSACTIONAL_IDS_MAX ? null : overloaded("transactional ids");
+    }
+    if (isRetry(change, producer)) {
+      if (change.kind !== "end" || producer.phase === PHASE_AFTER[change.outcome]) return null;
+      return wrongState(`the transaction is ${producer.phase}`);
+    }
+    if (change.by !== null && !isSame(change.by, producer))
+      return fenced(change.id, change.by, producer);
+    switch (change.kind) {
+      case "init":
+        return null;
+      case "add":
+        return this.#checkRoom(producer, change.partitions);
+      case "offsets":
+        if (!isImplicit && producer.phase !== "open") return wrongState("no transaction is open");
+        return this.#checkRoom(producer, []) ?? this.#checkOffsets(producer, change, now);
+      case "end":
+        return change.outcome === "abort" ? null : this.#checkCommit(producer, change, now);
+    }
+  }
+
+  #checkRoom(producer: Producer, more: readonly PartitionId[]): Fault | null {
+    if (more.includes(DEFAULT_PARTITION))
+      return malformed("the topic default has no transactions; create a topic");
+    if (withPartitions(producer, more).partitions.length > TRANSACTION_PARTITIONS_MAX)
+      return malformed(`a transaction has at most ${TRANSACTION_PARTITIONS_MAX} partitions`);
+    if (producer.phase === "open") return null;
+    if (this.#open.size >= OPEN_TRANSACTIONS_MAX) return overloaded("open transactions");
+    // A consumer would take new records for a part of the transaction before.
+    if (this.#owedBy(producer).length > 0) return overloaded("markers of transactions");
+    if (this.#topics.ranges.abortedCount < ABORTED_RANGES_MAX) return null;
+    return overloaded("aborted transactions; trim the topics that have them");
+  }
+
+  #checkOffsets(producer: Producer, { commit }: Change<"offsets">, now: WallMs): Fault | null {
+    const what = faultOfPending(withOffsets(producer, commit).offsets);
+    if (what !== null) return malformed(what);
+    // Kafka's older clients name no member, also for a group that has some.
+    return commit.by === null
+      ? this.#groups.checkRoomFor(commit, now)
+      : this.#groups.check(commit, now);
+  }
+
+  #checkCommit({ phase }: Producer, { commits }: Change<"end">, now: WallMs): Fault | null {
+    if (phase !== "open" && commits.length === 0) return wrongState("no transaction is open");
+    return commits.map((commit) => this.#groups.check(commit, now)).find(Boolean) ?? null;
+  }
+
+  // ---- the effects of entries ----
+
+  /** A batch of a transaction, or a marker. */
+  append(head: EntryHead, { id: partition, offset }: PartitionSpan): void {
+    const { producerId, index } = head;
+    if (head.transaction !== "records") {
+      const owed = this.#owedBy(head);
+      assertFits(
+        owed[0]?.partition === partition && owed[0].outcome === head.transaction,
+        "a marker is owed",
+        index,
+      );
+      this.#owe(producerId, owed.slice(1));
+      return;
+    }
+    const producer = this.latest(this.#ids.get(producerId) ?? "");
+    assertFits(producer?.epoch === head.epoch, "a fenced producer appends nothing", index);
+    this.#set(producer.id, withPartitions(opened(producer, head), [partition]));
+    this.#topics.ranges.open(partition, { producerId, firstOffset: offset, index });
+  }
+
+  accept(change: TransactionChange, head: EntryHead): void {
+    this.#set(change.id, this.#after(change, head));
+  }
+
+  #after(change: TransactionChange, head: EntryHead): Producer | undefined {
+    const producer = this.latest(change.id);
+    if (producer === null) {
+      assertFits(change.kind === "init", "a transactional id begins with init", head.index);
+      const { id, timeoutMs, newProducerId } = change;
+      const producerId = this.#unusedId(newProducerId);
+      return { id, producerId, epoch: 0, previous: null, timeoutMs, ...begun("empty", head) };
+    }
+    if (isRetry(change, producer)) return producer;
+    switch (change.kind) {
+      case "init": {
+        const next = this.#raised(this.#decide(producer, "abort", head), "init");
+        // The producer that another one has replaced must not learn the new epoch by a retry.
+        const previous = change.by === null ? null : next.previous;
+        return { ...next, previous, phase: "empty", timeoutMs: change.timeoutMs };
+      }
+      case "add":
+        return withPartitions(opened(producer, head), change.partitions);
+      case "offsets":
+        return withOffsets(opened(producer, head), change.commit);
+      case "end": {
+        const ended = this.#decide(
+          change.commits.reduce(withOffsets, producer),
+          change.outcome,
+          head,
+        );
+        return change.raisesEpoch ? this.#raised(ended, "end") : ended;
+      }
+      case "timeout":
+        return this.#raised(this.#decide(producer, "abort", head), "timeout");
+      case "expire":
+        this.#decide(producer, "abort", head);
+        return undefined;
+    }
+  }
+
+  /** Ends the producer's transaction in all its partitions and groups. */
+  #decide(producer: Producer, outcome: Outcome, head: EntryHead): Producer {
+    const { producerId, epoch } = producer;
+    const { index, timestamp } = head;
+    const topics = this.#topics;
+    const markers = [...this.#owedBy(producer)];
+    for (const partition of producer.partitions) {
+      if (!topics.exists(partition)) continue;
+      const { endOffset } = topics.recordsAt(partition);
+      topics.ranges.close(partition, producerId, outcome === "abort" ? endOffset : null);
+      markers.push({ producerId, epoch, partition, outcome, index });
+    }
+    this.#owe(producerId, markers);
+    for (const { group, offsets: all } of outcome === "commit" ? producer.offsets : []) {
+      const offsets = all.filter(({ partition }) => topics.exists(partition));
+      this.#groups.accept({ kind: "commit", group, by: null, offsets }, index, timestamp);
+    }
+    return { ...producer, ...begun(PHASE_AFTER[outcome], head) };
+  }
+
+  #raised(producer: Producer, raisedBy: PreviousEpoch["raisedBy"]): Producer {
+    const { producerId, epoch } = producer;
+    const previous = { producerId, epoch, raisedBy };
+    if (epoch < EPOCH_MAX) return { ...producer, previous, epoch: epoch + 1 };
+    return { ...producer, previous, producerId: this.#unusedId(producerId), epoch: 0 };
+  }
+
+  #unusedId(from: number): number {
+    let id = from;
+    while (this.#ids.get(id) !== undefined) id = (id % Number.MAX_SAFE_INTEGER) + 1;
+    return id;
+  }
+
+  /**
+   * The log was restored and has lost its end. A producer that went on could commit a transaction
+   * whose first records are lost, so all must begin again.
+   */
+  restart(head: EntryHead): void {
+    for (const { id } of this.#byId.values()) this.accept({ kind: "expire", id }, head);
+  }
+
+  topicDeleted(): void {
+    for (const owed of this.#markers.values()) {
+      const { producerId } = owed[0] as Marker;
+      this.#owe(
+        producerId,
+        owed.filter(({ partition }) => this.#topics.exists(partition)),
+      );
+    }
+  }
+
+  #owedBy({ producerId }: ProducerEpoch): readonly Marker[] {
+    return this.#markers.get(producerId) ?? [];
+  }
+
+  #owe(producerId: number, markers: readonly Marker[]): void {
+    this.#markers.set(producerId, markers.length > 0 ? markers : undefined);
+  }
+
+  /** Log time is set back to `timestamp`. Producers with later timestamps get this one. */
+  setBack(timestamp: WallMs): void {
+    for (const producer of this.#byId.values()) {
+      if (producer.timestamp > timestamp) this.#set(producer.id, { ...producer, timestamp });
+    }
+  }
+
+  /** Undefined forgets the id. */
+  #set(id: string, producer: Producer | undefined): void {
+    const before = this.#byId.get(id)?.producerId;
+    if (before !== undefined && before !== producer?.producerId) this.#ids.delete(before);
+    if (producer !== undefined) this.#ids.set(producer.producerId, id);
+    this.#byId.set(id, producer);
+    this.#open.set(id, producer?.phase === "open" ? producer : undefined);
+  }
+
+  checkpointed(index: LogIndex): TransactionsCheckpoint {
+    const markers = this.#markers.values(index).flat();
+    return {
+      producers: this.#byId.values(index).sort((a, b) => a.producerId - b.producerId),
+      markers: markers.sort((a, b) => a.producerId - b.producerId),
+      ranges: this.#topics.ranges.checkpointed(index),
+    };
+  }
+}
+
+/** Whether the step that a producer asks for has been taken. Its entry then changes nothing. */
+function isRetry(change: TransactionChange, producer: Producer): boolean {
+  const { previous, producerId, phase } = producer;
+  if (change.kind === "init")
+    return change.newProducerId === producerId || isSame(change.by, previous);
+  if (change.kind !== "end") return false;
+  if (!change.raisesEpoch) return phase !== "open" && isSame(change.by, producer);
+  const cause = isSame(change.by, previous) ? previous?.raisedBy : null;
+  return cause === "end" || (cause === "timeout" && change.outcome === "abort");
+}
+
+function isSame(a: ProducerEpoch | null, b: ProducerEpoch | null): boolean {
+  return a !== null && a.producerId === b?.producerId && a.epoch === b.epoch;
+}
+
+function begun(phase: Producer["phase"], { index, timestamp }: EntryHead) {
+  return { phase, index, timestamp, partitions: [], offsets: [] };
+}
+
+function opened(producer: Producer, head: EntryHead): Producer {
+  return producer.phase === "open"
+    ? producer
+    : { ...producer, previous: null, ...begun("open", head) };
+}
+
+function withPartitions(producer: Producer, more: readonly PartitionId[]): Producer {
+  const { partitions } = producer;
+  const added = [...new Set(more)].filter((id) => !partitions.includes(id));
+  return added.length === 0 ? producer : { ...producer, partitions: partitions.concat(added) };
+}
+
+/** A later offset of a group and partition replaces the earlier one. */
+function withOffsets(producer: Producer, { group, offsets }: PendingOffsets): Producer {
+  const earlier = producer.offsets.find((each) => each.group === group)?.offsets ?? [];
+  const merged = new Map([...earlier, ...offsets].map((each) => [each.partition, each]));
+  const others = producer.offsets.filter((each) => each.group !== group);
+  return { ...producer, offsets: [...others, { group, offsets: [...merged.values()] }] };
+}
+
+function fenced(id: string, by: ProducerEpoch, holder: Producer | null): Fault {
+  const isKnown =
+    holder !== null && (by.producerId === holder.producerId || isSame(by, holder.previous));
+  if (!isKnown) return { code: "unknown-producer", transactionalId: id };
+  return { code: "producer-fenced", epoch: by.epoch, currentEpoch: holder.epoch };
+}
+
+function wrongState(what: string): Fault {
+  return { code: "transaction-state", what };
+}
+
+function malformed(what: string): Fault {
+  return { code: "malformed", what };
+}
+
+function overloaded(what: string): Fault {
+  return { code: "overloaded", what, retryAfterMs: 100 };
+}
