@@ -16,6 +16,12 @@ export const NO_CONDITIONS: Conditions = { expectedEndOffset: null, fencingToken
 
 function ignore(): void {}
 
+/** Gets the outcome of an append, once. */
+export interface AppendWaiter {
+  resolve(result: AppendResult): void;
+  reject(error: CairnError): void;
+}
+
 /** One call of `append`. */
 export class PendingAppend {
   readonly records: readonly NewRecord[];
@@ -23,31 +29,27 @@ export class PendingAppend {
   readonly conditions: Conditions;
   readonly madeAt: number;
   readonly deadline: number;
-  readonly promise: Promise<AppendResult>;
   /** In the queue. */
   before: PendingAppend | null = null;
   after: PendingAppend | null = null;
   /** The batch that it was taken into; null while it waits. */
   batch: Batch | null = null;
   isSettled = false;
-  #resolve: (result: AppendResult) => void = ignore;
-  #reject: (error: CairnError) => void = ignore;
+  readonly #waiter: AppendWaiter;
 
   constructor(
     records: readonly NewRecord[],
     conditions: Conditions,
     madeAt: number,
     timeoutMs: number,
+    waiter: AppendWaiter,
   ) {
     this.records = records;
     this.conditions = conditions;
     this.madeAt = madeAt;
     this.deadline = madeAt + timeoutMs;
     this.bytes = bytesOf(records);
-    this.promise = new Promise((resolve, reject) => {
-      this.#resolve = resolve;
-      this.#reject = reject;
-    });
+    this.#waiter = waiter;
   }
 
   get isConditional(): boolean {
@@ -59,15 +61,17 @@ export class PendingAppend {
   settled: () => void = ignore;
 
   resolve(result: AppendResult): void {
+    if (this.isSettled) return;
     this.isSettled = true;
     this.settled();
-    this.#resolve(result);
+    this.#waiter.resolve(result);
   }
 
   reject(error: CairnError): void {
+    if (this.isSettled) return;
     this.isSettled = true;
     this.settled();
-    this.#reject(error);
+    this.#waiter.reject(error);
   }
 }
 

@@ -19,6 +19,7 @@ import type { Route, Routes } from "../connection/routes.ts";
 import { CairnError, remedyOf } from "../errors.ts";
 import {
   AppendQueue,
+  type AppendWaiter,
   Batch,
   NO_CONDITIONS,
   PendingAppend,
@@ -159,19 +160,33 @@ export class Producer {
 
   /** The bytes of the records must not change until the promise settles. */
   append(records: readonly NewRecord[], options: AppendOptions): Promise<AppendResult> {
+    return new Promise((resolve, reject) => {
+      this.enqueue(records, options, this.#time.now(), { resolve, reject });
+    });
+  }
+
+  /** As `append`, without a promise. The waiter must not call this producer. */
+  enqueue(
+    records: readonly NewRecord[],
+    options: AppendOptions,
+    now: number,
+    waiter: AppendWaiter,
+  ): void {
     const { expectedEndOffset = null, fencingToken = null, signal } = options;
     const isPlain = expectedEndOffset === null && fencingToken === null;
     const conditions = isPlain ? NO_CONDITIONS : { expectedEndOffset, fencingToken };
     const { timeoutMs } = this.#options;
-    const append = new PendingAppend(records, conditions, this.#time.now(), timeoutMs);
+    const append = new PendingAppend(records, conditions, now, timeoutMs, waiter);
     const refusal = this.#refusal(append, signal);
-    if (refusal !== null) return Promise.reject(refusal);
+    if (refusal !== null) {
+      append.reject(refusal);
+      return;
+    }
     if (signal !== undefined) append.settled = onAbort(signal, () => this.#abort(append));
     this.#queue.push(append);
     if (this.#isReadyToSend) this.#stopLingering();
     if (this.#stopAlarm === null) this.#setAlarm();
     if (!this.#running) void this.#run();
-    return append.promise;
   }
 
   close(error: CairnError): void {
@@ -463,10 +478,11 @@ export class Producer {
     batch.removeSettled();
     if (batch.request === null) {
       batch.removeChanged();
-      const [first] = batch.records;
+      const { records } = batch;
+      const [first] = records;
       if (first === undefined) throw NOBODY_WAITS;
       batch.first = fingerprintOf(first);
-      batch.request = this.#encode(batch.records, batch.conditions);
+      batch.request = this.#encode(records, batch.conditions);
     }
     batch.isSent = true;
     return batch.request;

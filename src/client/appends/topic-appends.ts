@@ -131,21 +131,22 @@ export class TopicAppends {
     options: TopicAppendOptions,
   ): Promise<PartitionAppend[]> {
     const parts = this.#partsOf(layout, records, options.partition);
-    const [first] = parts;
-    if (parts.size === 1 && first !== undefined) {
-      return this.#appendPart(layout, first[0], first[1], options);
-    }
-    if (options.expectedEndOffset !== undefined) {
+    if (parts.size > 1 && options.expectedEndOffset !== undefined) {
       const what = "append: expectedEndOffset: the records belong to several partitions";
       throw new CairnError("malformed", what);
     }
-    const settled = await Promise.allSettled(
-      [...parts].map(([partition, part]) => this.#appendPart(layout, partition, part, options)),
-    );
-    const appended = settled.flatMap((one) => (one.status === "fulfilled" ? one.value : []));
-    const errors = settled.flatMap((one) => (one.status === "rejected" ? [one.reason] : []));
-    if (errors.length > 0) throw partly(errors, appended, records.length);
-    return appended;
+    const { appended, errors } = await new Promise<Outcomes>((resolve) => {
+      const outcomes = new Outcomes(parts.size, resolve);
+      const now = this.#ports.time.now();
+      for (const [partition, part] of parts) {
+        this.#producer(layout, partition).enqueue(part, options, now, {
+          resolve: ({ offset, count, term }) => outcomes.add({ partition, offset, count, term }),
+          reject: (error) => outcomes.follow(this.#appendAnew(layout, part, options, error)),
+        });
+      }
+    });
+    if (errors.length === 0) return appended;
+    throw parts.size === 1 ? errors[0] : partly(errors, appended, records.length);
   }
 
   #partsOf(
@@ -175,29 +176,24 @@ export class TopicAppends {
     return this.#turn % layout.partitions;
   }
 
-  async #appendPart(
+  /** Throws `error`, unless the records can go to a new topic of the same name. */
+  async #appendAnew(
     layout: Layout,
-    partition: number,
     records: readonly NewRecord[],
     options: TopicAppendOptions,
+    error: CairnError,
   ): Promise<PartitionAppend[]> {
-    try {
-      const result = await this.#producer(layout, partition).append(records, options);
-      return [{ partition, ...result }];
-    } catch (error) {
-      const isGone = error instanceof CairnError && error.code === "topic-deleted";
-      // A condition was meant for the old topic.
-      const isConditional =
-        options.expectedEndOffset !== undefined || options.fencingToken !== undefined;
-      if (!isGone || error.isOutcomeUnknown || isConditional) throw error;
-      if (this.#layout?.id === layout.id) {
-        this.#layout = null;
-        this.#lookup = null;
-      }
-      const fresh = this.#known() ?? (await this.#lookedUp(records, options.signal));
-      if (fresh.id === layout.id) throw error;
-      return this.#appendTo(fresh, records, options);
+    // A condition was meant for the old topic.
+    const isConditional =
+      options.expectedEndOffset !== undefined || options.fencingToken !== undefined;
+    if (error.code !== "topic-deleted" || error.isOutcomeUnknown || isConditional) throw error;
+    if (this.#layout?.id === layout.id) {
+      this.#layout = null;
+      this.#lookup = null;
     }
+    const fresh = this.#known() ?? (await this.#lookedUp(records, options.signal));
+    if (fresh.id === layout.id) throw error;
+    return this.#appendTo(fresh, records, options);
   }
 
   #producer({ id, producers }: Layout, partition: number): Producer {
@@ -207,6 +203,34 @@ export class TopicAppends {
       producers.set(partition, producer);
     }
     return producer;
+  }
+}
+
+/** Collects the outcomes of the parts of one append. PERF: a part that succeeds needs no promise. */
+class Outcomes {
+  readonly appended: PartitionAppend[] = [];
+  readonly errors: unknown[] = [];
+  readonly #done: (all: Outcomes) => void;
+  #open: number;
+
+  constructor(parts: number, done: (all: Outcomes) => void) {
+    this.#open = parts;
+    this.#done = done;
+  }
+
+  add(...appended: PartitionAppend[]): void {
+    this.appended.push(...appended);
+    if (--this.#open === 0) this.#done(this);
+  }
+
+  follow(part: Promise<PartitionAppend[]>): void {
+    part.then(
+      (appended) => this.add(...appended),
+      (error) => {
+        this.errors.push(error);
+        this.add();
+      },
+    );
   }
 }
 
