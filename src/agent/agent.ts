@@ -6,6 +6,7 @@ import { setFlagsFromString } from "node:v8";
 import { DataDirectoryInUse, lockDataDirectory } from "../adapters/disk/data-lock.ts";
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
 import { readReplicas } from "../adapters/kubernetes-api.ts";
+import { maybeUseNativeCrc32c } from "../adapters/native-crc32c.ts";
 import type { NodeSources } from "../adapters/telemetry/node-metrics.ts";
 import { RecordingWriter } from "../adapters/telemetry/recording-writer.ts";
 import { RepeatedNotices } from "../adapters/telemetry/repeated-notices.ts";
@@ -58,6 +59,7 @@ export async function runAgent(
   version: string,
 ): Promise<void> {
   setFlagsFromString(`--heap-growing-percent=${HEAP_GROWING_PERCENT}`);
+  maybeUseNativeCrc32c();
   const config = loadAgentConfig(flags, process.env);
   // Before anything is created. It is checked again once no other process can fill the directory.
   checkFirstStart(config);

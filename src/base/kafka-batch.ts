@@ -34,6 +34,9 @@ const LOG_APPEND_TIME = 0x08;
 const TRANSACTIONAL = 0x10;
 const CONTROL = 0x20;
 
+/** PERF: a check keeps nothing of what it decompresses, so all checks use this memory. */
+const SCRATCH = new Uint8Array(1024 * 1024);
+
 /** The port Packing. */
 interface Gzip {
   unpack(packed: Uint8Array, bytesMax: number): Uint8Array | null;
@@ -157,7 +160,7 @@ export function checkKafkaBatch(
   const head = readKafkaHead(body);
   if (head.isControl) return invalid("clients cannot write control batches");
   if (head.producerId >= 0 && head.sequence < 0) return invalid("the sequence is negative");
-  const plain = unpackRecords(body, gzip, bytesMax);
+  const plain = unpackRecords(body, gzip, bytesMax, SCRATCH);
   if (typeof plain === "string") {
     const what = `the records do not decompress to at most ${bytesMax} bytes`;
     return { refusal: plain === "corrupt" ? "invalid" : plain, what };
@@ -328,7 +331,12 @@ function zigzag(value: number): number {
   return value < 0 ? -2 * value - 1 : 2 * value;
 }
 
-function unpackRecords(body: Uint8Array, gzip: Gzip, bytesMax: number): Uint8Array | UnpackFailure {
+function unpackRecords(
+  body: Uint8Array,
+  gzip: Gzip,
+  bytesMax: number,
+  memory?: Uint8Array,
+): Uint8Array | UnpackFailure {
   if (body.length < KAFKA_HEAD_BYTES) return "corrupt";
   const records = body.subarray(KAFKA_HEAD_BYTES);
   switch ((body[1] as number) & COMPRESSION_MASK) {
@@ -337,11 +345,11 @@ function unpackRecords(body: Uint8Array, gzip: Gzip, bytesMax: number): Uint8Arr
     case COMPRESSION.gzip:
       return gzip.unpack(records, bytesMax) ?? "corrupt";
     case COMPRESSION.snappy:
-      return decompress(unsnappy, records, bytesMax);
+      return decompress(unsnappy, records, bytesMax, memory);
     case COMPRESSION.lz4:
-      return decompress(unlz4, records, bytesMax);
+      return decompress(unlz4, records, bytesMax, memory);
     case COMPRESSION.zstd:
-      return decompress(unzstd, records, bytesMax);
+      return decompress(unzstd, records, bytesMax, memory);
     default:
       return "corrupt";
   }

@@ -2,13 +2,16 @@
 // appends in flight when it lost the leader can then learn the offset of each. Needs a few MiB in a
 // busy log, however many producers there are.
 
+import { TWO_32 } from "../base/encoding/bytes.ts";
 import type { LogIndex, Offset, PartitionId, Term } from "../base/ids.ts";
 
 /** A producer has a sequence of its own in each partition. */
 export type ProducerKey = string;
 
+/** PERF: each character holds 16 bits. Decimal digits are slower to print and to hash. */
 export function producerKey(id: number, partition: PartitionId): ProducerKey {
-  return `${partition}/${id}`;
+  const high = Math.floor(id / TWO_32);
+  return String.fromCharCode(partition, partition >>> 16, id, id >>> 16, high, high >>> 16);
 }
 
 /** A batch in the log. */

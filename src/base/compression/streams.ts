@@ -2,12 +2,16 @@
 // literal bytes, and copies of earlier output. Both are checked here, so time and memory are bounded
 // by the output's limit, whatever sizes a stream declares.
 
+import { viewOf } from "../encoding/bytes.ts";
+
 export type UnpackFailure = "corrupt" | "too-large";
 
 class UnpackError extends Error {}
 
 /** Up to this length a loop is faster than a call into the runtime. */
 const LOOP_BYTES_MAX = 32;
+/** The same for a loop that copies four bytes at once. */
+const WORD_LOOP_BYTES_MAX = 256;
 
 export function check(condition: boolean): asserts condition {
   if (!condition) throw new UnpackError("corrupt");
@@ -54,10 +58,12 @@ export class Output {
   length = 0;
   /** Copies cannot reach before this position. */
   windowStart = 0;
+  #view: DataView;
   readonly #bytesMax: number;
 
-  constructor(capacity: number, bytesMax: number) {
-    this.bytes = new Uint8Array(Math.min(capacity, bytesMax));
+  constructor(memory: Uint8Array, bytesMax: number) {
+    this.bytes = memory.subarray(0, bytesMax);
+    this.#view = viewOf(this.bytes);
     this.#bytesMax = bytesMax;
   }
 
@@ -80,7 +86,11 @@ export class Output {
     let to = this.#extend(length);
     let from = to - distance;
     const { bytes, length: end } = this;
-    if (length <= LOOP_BYTES_MAX) while (to < end) bytes[to++] = bytes[from++] as number;
+    if (distance >= 4 && length <= WORD_LOOP_BYTES_MAX) {
+      const view = this.#view;
+      for (; to + 4 <= end; to += 4, from += 4) view.setInt32(to, view.getInt32(from, true), true);
+    }
+    if (end - to <= LOOP_BYTES_MAX) while (to < end) bytes[to++] = bytes[from++] as number;
     // Each round doubles the repeating part.
     for (; to < end; to += to - from) bytes.copyWithin(to, from, Math.min(to, from + end - to));
   }
@@ -99,6 +109,7 @@ export class Output {
       const larger = new Uint8Array(Math.min(4 * this.length, this.#bytesMax));
       larger.set(this.bytes);
       this.bytes = larger;
+      this.#view = viewOf(larger);
     }
     return at;
   }
@@ -106,12 +117,14 @@ export class Output {
 
 export type Decompressor = (input: Input, output: Output) => void;
 
+/** The result is a view of `memory` if it fits there. */
 export function decompress(
   decompressor: Decompressor,
   packed: Uint8Array,
   bytesMax: number,
+  memory: Uint8Array = new Uint8Array(Math.min(4 * packed.length, bytesMax)),
 ): Uint8Array | UnpackFailure {
-  const output = new Output(4 * packed.length, bytesMax);
+  const output = new Output(memory, bytesMax);
   try {
     decompressor(new Input(packed), output);
     return output.bytes.subarray(0, output.length);

@@ -7,6 +7,17 @@ const POLYNOMIAL = 0x82f63b78;
 const SLICES = 16;
 /** Creating a DataView costs as much as 100 bytes of checksum. It pays off from this length on. */
 const LONG_BYTES = 512;
+/** The same for a call of native code. */
+const NATIVE_BYTES = 1024;
+
+export type Crc32c = (bytes: Uint8Array, before: number) => number;
+
+let native: Crc32c | null = null;
+
+/** A host may bring a faster implementation. Its results must be the same. */
+export function useForLongInputs(faster: Crc32c | null): void {
+  native = faster;
+}
 
 /** Slice n has the effect of each byte value on the checksum if n more bytes follow. */
 function makeTable(): Int32Array {
@@ -60,6 +71,8 @@ function product(factor: number, other: number): number {
  * `before`.
  */
 export function crc32c(bytes: Uint8Array, before = 0, start = 0, end = bytes.length): number {
+  if (end - start >= NATIVE_BYTES && native !== null)
+    return native(bytes.subarray(start, end), before);
   let crc = ~before;
   let at = start;
   if (end - start >= LONG_BYTES) {
