@@ -6,8 +6,8 @@ import { DEFAULT_PARTITION, type PartitionId } from "../base/ids.ts";
 import { DEFAULT_TOPIC } from "../base/topics.ts";
 import { decodeCheckpoint } from "../log/format/checkpoint.ts";
 import { indexOfCheckpoint } from "../log/format/file-names.ts";
-import { decodeCheckpoint as decodeState } from "../state/checkpoint.ts";
-import { decodePages } from "../state/topics-checkpoint.ts";
+import { PRODUCERS_MAX } from "../state/producers.ts";
+import { State } from "../state/state.ts";
 import type { LogFiles } from "./log-files.ts";
 
 export interface PartitionName {
@@ -50,19 +50,21 @@ export class PartitionNames {
 
   static async of(files: LogFiles): Promise<PartitionNames> {
     const names = new PartitionNames();
-    const checkpoints = [...files.sizes.keys()].filter((file) => indexOfCheckpoint(file) !== null);
-    for (const file of checkpoints.sort().reverse()) {
-      const checkpoint = decodeCheckpoint(await files.readWhole(file));
-      const state = checkpoint === null ? null : decodeState(checkpoint.state);
-      if (state === null) continue;
-      const pages = state.topics === null ? [] : (decodePages(state.topics) ?? []);
-      for (const { name: topic, partitions } of pages.flatMap(({ topics }) => topics)) {
-        for (const [partition, id] of partitions.entries()) {
-          names.#names.set(id, { topic, partition });
-        }
-      }
-      break;
+    for (const { name: topic, partitions } of (await newestState(files))?.topics.all ?? []) {
+      for (const [partition, id] of partitions.entries())
+        names.#names.set(id, { topic, partition });
     }
     return names;
   }
+}
+
+/** The state in the newest checkpoint that can be read. */
+export async function newestState(files: LogFiles): Promise<State | null> {
+  const names = [...files.sizes.keys()].filter((file) => indexOfCheckpoint(file) !== null);
+  for (const name of names.sort().reverse()) {
+    const checkpoint = decodeCheckpoint(await files.readWhole(name));
+    const state = checkpoint && State.restore(PRODUCERS_MAX, checkpoint.at, checkpoint.state);
+    if (state !== null) return state;
+  }
+  return null;
 }

@@ -115,6 +115,7 @@ export class PartCopy {
     if (archive !== null) await archive.copy(to);
     else if (isFromStart && base !== null) await to.take({ kind: "checkpoint", checkpoint: base });
     if (!isFromStart) {
+      this.#checkTransactions();
       await this.#walk((this.#begin + 1) as LogIndex, (firstIndex - 1) as LogIndex, null);
       const made = this.#baseBefore();
       await to.take({ kind: "checkpoint", checkpoint: made });
@@ -130,6 +131,19 @@ export class PartCopy {
       return { at: this.#state.committed, state: this.#state.encodeCommitted() };
     }
     return checkpoint.at.index <= lastIndex ? checkpoint : null;
+  }
+
+  #checkTransactions(): void {
+    const lost = this.#source.corruptEntries.find(({ kind, index }) => {
+      const isSkipped =
+        index > this.#begin && index < this.#part.firstIndex && !this.#filled.has(index);
+      return isSkipped && kind === "transaction";
+    });
+    if (lost === undefined) return;
+    throw new CommandError([
+      `the lost entry ${lost.index} may have decided a transaction`,
+      "choose an earlier --part, restore a backup, or read the records with `cairn log dump --values`",
+    ]);
   }
 
   /** Partitions are numbered as they are created. After a lost creation, topics would be mixed up. */

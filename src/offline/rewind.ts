@@ -28,6 +28,7 @@ import { encodeStateAt, State, type StateAt } from "../state/state.ts";
 import { firstKept, type Partition, type Topic } from "../state/topic.ts";
 import { pagesOf } from "../state/topic-pages.ts";
 import type { Losses } from "./losses.ts";
+import { RewoundTransactions } from "./rewound-transactions.ts";
 
 export interface RewindSources {
   /** The state at the end of an older backup, whose records are restored first; or an empty one. */
@@ -68,6 +69,7 @@ export class Rewind {
   readonly #traced = new Map<PartitionId, Traced>();
   /** The entries after the earlier state that create, configure and delete topics. */
   readonly #changes: EntryHead[] = [];
+  #followed: RewoundTransactions | null = null;
   #point: LogPoint;
   #isOver = false;
   /** The earlier state is the one at the cut. */
@@ -113,7 +115,16 @@ export class Rewind {
       earlier.append(entry);
       earlier.commit(entry.index, () => undefined);
       earlier.release(entry.index);
-    } else this.#traceChange(entry);
+    } else {
+      this.#traceChange(entry);
+      this.#transactions.take(entry, this.#isOver);
+    }
+  }
+
+  /** They are followed from where the earlier state has stopped. */
+  get #transactions(): RewoundTransactions {
+    this.#followed ??= new RewoundTransactions(this.#earlier, this.#later);
+    return this.#followed;
   }
 
   /** Only the head is kept: the frame would keep its whole file in memory. */
@@ -179,11 +190,10 @@ export class Rewind {
     }
     const { endOffset, fence } = partitions.get(DEFAULT_PARTITION) as Partition;
     const at = { ...later.at, endOffset, timestamp: this.#point.timestamp };
-    let keptFrom = (at.index + 1) as LogIndex;
-    for (const [id, partition] of partitions) {
-      if (id !== DEFAULT_PARTITION && firstKept(partition) < keptFrom)
-        keptFrom = partition.keptFrom;
-    }
+    const hasRecords = [...partitions].some(
+      ([id, each]) => id !== DEFAULT_PARTITION && firstKept(each) === 1,
+    );
+    const keptFrom = (hasRecords ? 1 : at.index + 1) as LogIndex;
     const nearest = this.#isExact ? earlier : later;
     const producersOf = (producers: StateAt["producers"] = []) =>
       producers.filter(({ partition, batches }) =>
@@ -196,8 +206,12 @@ export class Rewind {
     );
     const pages = pagesOf(marked, partitions);
     const { machine, startOffset } = this.#machine(topics, partitions, losses);
+    // The entry that gave a group its offsets may also have decided a transaction.
+    const settled = nearest.groups.filter(({ timestamp }) => timestamp <= this.#untilMs);
+    const decidedTo = Math.max(this.#point.index, ...settled.map(({ index }) => index)) as LogIndex;
     const state: StateAt = {
       ...later,
+      transactions: this.#transactions.end(decidedTo, partitions),
       ...{ at, startOffset, fence, producers: producersOf(nearest.producers) },
       ...this.#consumers(earlier, nearest, partitions, losses),
       topics: { nextPartition, pages, keptFrom, producers: producersOf(nearest.topics?.producers) },

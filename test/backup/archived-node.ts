@@ -23,6 +23,7 @@ import {
 } from "../../src/base/ids.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../src/base/topics.ts";
+import type { ProducerEpoch } from "../../src/base/transactions.ts";
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
 import type { KnownBackup } from "../../src/service/backup-files.ts";
@@ -93,6 +94,23 @@ export class ArchivedNode {
     }
   }
 
+  /** Appends a record in the transaction of `id`. */
+  putIn(
+    id: string,
+    { producerId, epoch }: ProducerEpoch,
+    sequence: number,
+    topic: string,
+    value: string,
+  ): void {
+    const draft = draftOf(
+      [{ key: encodeUtf8(value), value: encodeUtf8("1") }],
+      this.#now as WallMs,
+    );
+    this.#append({ ...draft, producerId, epoch, sequence, transaction: "records" }, topic, {
+      transaction: { id, isImplicit: true },
+    });
+  }
+
   /** Writes and deletes a topic, and waits until everything before it is archived and merged. */
   churn(entries = 12): void {
     this.create("busy");
@@ -154,11 +172,17 @@ export class ArchivedNode {
     return directory;
   }
 
-  #append(draft: Draft, name?: string): void {
+  #append(draft: Draft, name?: string, conditions = {}): void {
     const place = name === undefined || name === "default" ? {} : { topic: { name, partition: 0 } };
     const send = () => {
       this.node.wait(5);
-      return this.node.ask({ kind: "append", draft, expectedEndOffset: null, ...place });
+      return this.node.ask({
+        kind: "append",
+        draft,
+        expectedEndOffset: null,
+        ...place,
+        ...conditions,
+      });
     };
     // With such small segments, the node refuses an append while a digest is not committed.
     let answer = send();

@@ -3,7 +3,7 @@
 // an error.
 
 import { GZIP_PACKING } from "../../adapters/gzip-packing.ts";
-import { bodyOf, type EntryHead, spanOf } from "../../base/entry.ts";
+import { bodyOf, type EntryHead, isMarker, spanOf } from "../../base/entry.ts";
 import { recordsOfBody } from "../../base/entry-records.ts";
 import type { LogIndex, Position } from "../../base/ids.ts";
 import { CommandError, EXIT } from "../../console/exit.ts";
@@ -13,6 +13,7 @@ import type { StoreVerdict } from "../../log/recovery/store-scan.ts";
 import { archivedFrames, describeRange } from "../../offline/archived-frames.ts";
 import { type LogFiles, withLogFiles } from "../../offline/log-files.ts";
 import { PartitionNames } from "../../offline/partition-names.ts";
+import { TransactionOutcomes } from "../../offline/transaction-outcomes.ts";
 import { textOrBase64 } from "../records/record-json.ts";
 
 export interface DumpFlags {
@@ -63,6 +64,7 @@ class Dump {
   readonly #flags: DumpFlags;
   readonly #from: number;
   readonly #names: PartitionNames;
+  readonly #outcomes: TransactionOutcomes;
   #left: number;
 
   constructor(
@@ -72,6 +74,7 @@ class Dump {
     { from, count, names }: { from: number; count: number; names: PartitionNames },
   ) {
     this.#names = names;
+    this.#outcomes = new TransactionOutcomes(files);
     this.#files = files;
     this.#output = output;
     this.#flags = flags;
@@ -137,7 +140,8 @@ class Dump {
     this.#left--;
     const { values, json } = this.#flags;
     const span = spanOf(head);
-    const isBatch = values === true && !isCorrupt && span !== null;
+    const isBatch = values === true && !isCorrupt && span !== null && !isMarker(head);
+    const transaction = await this.#outcomes.of(head);
     const place = this.#placeOf(head);
     const body = isBatch ? await readBody() : null;
     const records = body === null ? null : (recordsOfBody(head, body, GZIP_PACKING) ?? []);
@@ -151,6 +155,7 @@ class Dump {
       const facts = {
         ...factsOf(head, position),
         ...place.facts,
+        transaction,
         ...(isCorrupt ? { hole: true } : {}),
         ...(shown === undefined ? {} : { records: shown }),
       };
@@ -158,10 +163,11 @@ class Dump {
       return;
     }
     const corrupt = isCorrupt ? "  corrupt body" : "";
-    await this.#output.line(`${lineOf(head, position, place.text)}${corrupt}`);
+    const outcome = transaction === undefined ? "" : `  transaction ${transaction}`;
+    await this.#output.line(`${lineOf(head, position, place.text)}${outcome}${corrupt}`);
     for (const { offsetDelta, value } of records ?? []) {
       await this.#output.line(
-        `    ${(span ?? head).offset + offsetDelta}  ${JSON.stringify(textOrBase64("value", value))}`,
+        `    ${(span ?? head).offset + offsetDelta}  ${JSON.stringify(textOrBase64("value", value))}${outcome}`,
       );
     }
   }
