@@ -326,6 +326,8 @@ export interface BackupBegun {
   readonly bytes: number;
   /** The encoded summary of the node's archive; absent if it has none. */
   readonly summary?: Uint8Array;
+  /** With an archive: older checkpoints, whose states are read before that of the base. */
+  readonly earlier?: readonly BackupBase[];
 }
 
 /** Parts of a backup that are not read. */
@@ -347,7 +349,7 @@ export interface BackupBase {
 export type BackupPart =
   /** The next bytes of the base checkpoint's state. */
   | { readonly kind: "state"; readonly bytes: FrozenBytes }
-  /** The next live frames before the base: all that there are up to `through`. */
+  /** The next frames before the base: all that there are up to `through`. */
   | { readonly kind: "frames"; readonly entries: readonly Entry[]; readonly through: LogIndex }
   /** The next entries after the base. */
   | { readonly kind: "entries"; readonly entries: readonly Entry[] }

@@ -141,11 +141,7 @@ export class BackupWriter {
   /** With `known`, files are written only for what comes after an earlier backup. */
   constructor(
     owner: BackupOwner,
-    {
-      base,
-      summary,
-      earlier = [],
-    }: Pick<BackupBegun, "base" | "summary"> & { earlier?: readonly BackupBase[] },
+    { base, summary, earlier = [] }: Pick<BackupBegun, "base" | "summary" | "earlier">,
     storeBytes = BACKUP_STORE_BYTES,
     known: KnownBackup = NOTHING_KNOWN,
   ) {
