@@ -124,6 +124,7 @@ export class NodeService {
         packing: SIM_PACKING,
         times: new TimeIndex(),
         createsTopics: false,
+        sessionMs: 1500,
         random: () => prng.uint32(),
         after: (ms, task) => this.#after(ms, task),
       },

@@ -22,7 +22,13 @@ export class KafkaListener {
     const { host, port, usersFile, createsTopics, isPlaintext } = config;
     const sources = usersFile === null ? [] : [this.#loadUsers(usersFile)];
     this.server = new KafkaServer(
-      { service, clock, packing: GZIP_PACKING, createsTopics },
+      {
+        service,
+        clock,
+        packing: GZIP_PACKING,
+        createsTopics,
+        sessionMs: limits["kafka-session-ms"],
+      },
       {
         ...parts,
         host,

@@ -11,7 +11,8 @@
 //
 //   member:   id, isStatic, [instance], sessionTimeoutMs, rebalanceTimeoutMs, since,
 //             hasTopicsOfTheOneBefore, [count, topics], count, { partition - the one before },
-//             [clientId, host, count, { name, metadata }, isAssigned, [assignment]]
+//             [clientId, host, count, { name, metadata }, isAssigned, [assignment]],
+//             [isConsumer, [clientId, host, pattern, named, wantsRanges, isAway, { ownedSince - since }]]
 //   offsets:  count [+ 2^24], { partition, offset, metadata, [leaderEpoch + 1] }
 //
 // Layouts above 1, leader epochs and delete-offsets need feature level 1.
@@ -25,6 +26,7 @@ import { isCount, type Offset, type PartitionId } from "./ids.ts";
 /** The longest name of a group, a member, an instance or a protocol. */
 export const GROUP_NAME_BYTES_MAX = 255;
 export const GROUP_MEMBERS_MAX = 1000;
+export const MEMBER_TOPICS_MAX = 1000;
 /** The limits of a member's session timeout. */
 export const SESSION_MS_MIN = 1000;
 export const SESSION_MS_MAX: number = 30 * 60_000;
@@ -58,7 +60,7 @@ export interface MemberProtocol {
 }
 
 export interface GroupMember {
-  /** Never used again after the member has left or was removed. */
+  /** Only Kafka's consumer protocol uses an id again after its member has left or was removed. */
   readonly id: string;
   /** A static member keeps this name, and its partitions, when it restarts. Null: a dynamic one. */
   readonly instance: string | null;
@@ -74,6 +76,24 @@ export interface GroupMember {
   readonly partitions: readonly PartitionId[];
   /** If members assign partitions. */
   readonly classic?: ClassicDetails;
+  /** For a member of Kafka's consumer protocol (KIP-848). */
+  readonly consumer?: ConsumerDetails;
+  /** With `consumer`: the generation that gave it each of `partitions`. */
+  readonly ownedSince?: readonly number[];
+}
+
+/** What a client of Kafka's consumer protocol says only once, so that a new leader needs it. */
+export interface ConsumerDetails {
+  readonly clientId: string;
+  readonly host: string;
+  /** A regular expression for topics; empty if it has none. */
+  readonly pattern: string;
+  /** It has named this many of its topics. The others, which follow them, match the pattern. */
+  readonly named: number;
+  /** It asks for the assignor "range". */
+  readonly wantsRanges: boolean;
+  /** A static member has stopped. Its partitions wait for the next process of its instance. */
+  readonly isAway: boolean;
 }
 
 /** One way to assign partitions that a member knows. */
@@ -171,7 +191,7 @@ export function faultOfOffsets(offsets: readonly GroupOffset[]): string | null {
 
 const VERSION = 1;
 const KINDS = ["generation", "commit", "delete", "delete-offsets"] as const;
-const LAYOUTS = ["assigned", "classic", "detailed", "former"] as const;
+const LAYOUTS = ["assigned", "classic", "detailed", "former", "consumers"] as const;
 /** Added to the count of offsets that have leader epochs. */
 const WITH_EPOCHS = 1 << 24;
 
@@ -217,19 +237,36 @@ export function putOffsets(writer: FieldWriter, offsets: readonly GroupOffset[])
 export function putGeneration(writer: FieldWriter, generation: Generation): void {
   const { number, protocol, members, former } = generation;
   writer.varint(number);
-  const plain = protocol === null ? "assigned" : "classic";
-  const layout = members[0]?.classic === undefined ? plain : "detailed";
-  writer.varint(LAYOUTS.indexOf(former === undefined ? layout : "former"));
+  const layout = layoutOf(generation);
+  writer.varint(LAYOUTS.indexOf(layout));
   if (protocol !== null) {
     writer.view(encodeUtf8(protocol.type));
     writer.view(encodeUtf8(protocol.name));
   }
   writer.varint(members.length);
-  for (const [at, member] of members.entries()) putMember(writer, member, members[at - 1]);
+  for (const [at, member] of members.entries()) {
+    putMember(writer, member, members[at - 1]);
+    if (layout === "consumers") putConsumer(writer, member);
+  }
   if (former === undefined) return;
   writer.view(encodeUtf8(former.type));
   writer.varint(former.topics.length);
   for (const topic of former.topics) writer.view(encodeUtf8(topic));
+}
+
+function layoutOf({ protocol, members, former }: Generation): (typeof LAYOUTS)[number] {
+  if (former !== undefined) return "former";
+  if (protocol !== null) return members[0]?.classic === undefined ? "classic" : "detailed";
+  return members.some(({ consumer }) => consumer !== undefined) ? "consumers" : "assigned";
+}
+
+function putConsumer(writer: FieldWriter, { consumer, since, ownedSince = [] }: GroupMember): void {
+  writer.varint(consumer === undefined ? 0 : 1);
+  if (consumer === undefined) return;
+  const { clientId, host, pattern, named, wantsRanges, isAway } = consumer;
+  for (const text of [clientId, host, pattern]) writer.view(encodeUtf8(text));
+  for (const value of [named, wantsRanges, isAway]) writer.varint(Number(value));
+  for (const generation of ownedSince) writer.varint(generation - since);
 }
 
 function putMember(writer: FieldWriter, member: GroupMember, before?: GroupMember): void {
@@ -338,15 +375,32 @@ export function readGeneration(reader: FieldReader): Generation | null {
   const members = readList(reader, GROUP_MEMBERS_MAX, () => {
     const member = readMember(reader, topics);
     topics = member?.topics ?? [];
-    if (member === null || layout !== "detailed") return member;
-    const classic = readDetails(reader);
-    return classic === null ? null : { ...member, classic };
+    return member === null ? null : readRest(reader, member, layout);
   });
   if (layout === undefined || members === null || type === null || name === null) return null;
   const generation = { number, protocol: isAssignedByMembers ? { type, name } : null, members };
   if (layout !== "former") return generation;
   const former = readFormer(reader);
   return former === undefined ? null : { ...generation, former };
+}
+
+/** Adds what a layout stores after the common fields of a member. */
+function readRest(reader: FieldReader, member: GroupMember, layout?: string): GroupMember | null {
+  if (layout === "detailed") {
+    const classic = readDetails(reader);
+    return classic === null ? null : { ...member, classic };
+  }
+  if (layout !== "consumers" || !readFlag(reader)) return member;
+  const text = () => decodeUtf8(reader.view());
+  const [clientId, host, pattern] = [text(), text(), text()];
+  const [named, wantsRanges, isAway] = [reader.varint(), readFlag(reader), readFlag(reader)];
+  const ownedSince = member.partitions.map(() => member.since + reader.varint());
+  if (clientId === null || host === null || pattern === null) return null;
+  return {
+    ...member,
+    consumer: { clientId, host, pattern, named, wantsRanges, isAway },
+    ownedSince,
+  };
 }
 
 function readFormer(reader: FieldReader): Generation["former"] {

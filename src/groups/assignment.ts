@@ -48,6 +48,27 @@ export function assignPartitions<C extends Consumer>(
   return assigned;
 }
 
+/**
+ * Kafka's assignor "range": each member gets a run of each topic, so that one member has the same
+ * partition of topics of equal size. A static member keeps its run when it restarts.
+ */
+export function assignRanges<C extends Consumer & { readonly instance: string | null }>(
+  consumers: Iterable<C>,
+  partitionsOf: (topic: string) => readonly PartitionId[],
+): Map<PartitionId, C> {
+  const sorted = [...consumers].sort((a, b) =>
+    (a.instance ?? a.id) < (b.instance ?? b.id) ? -1 : 1,
+  );
+  const assigned = new Map<PartitionId, C>();
+  for (const [name, members] of subscribersOf(sorted)) {
+    partitionsOf(name).forEach((id, at, { length }) => {
+      const member = members[Math.floor((at * members.length) / length)] as number;
+      assigned.set(id, sorted[member] as C);
+    });
+  }
+  return assigned;
+}
+
 /** The topics, each with the members that want it. Those with the least choice come first. */
 function subscribersOf(consumers: readonly Consumer[]): [string, readonly number[]][] {
   const first = consumers[0]?.topics;

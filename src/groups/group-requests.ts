@@ -1,12 +1,13 @@
 // Requests of members of consumer groups, and the answers. src/groups decides about them.
 //
-// There are two kinds of groups. The server assigns the partitions of Cairn's clients. Clients of
-// Kafka's classic protocol choose one member that assigns them, and the server passes on what that
-// member says. A group is of the kind of its first member, until it is empty.
+// There are two kinds of groups. The server assigns the partitions of Cairn's clients and of Kafka's
+// consumer protocol. Clients of Kafka's classic protocol choose one member that assigns them, and the
+// server passes on what that member says. A group is of the kind of its first member, until it is
+// empty.
 
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
-import type { MemberProtocol, ProtocolOffer } from "../base/groups.ts";
+import type { ConsumerDetails, MemberProtocol, ProtocolOffer } from "../base/groups.ts";
 import type { PartitionId } from "../base/ids.ts";
 
 export interface Timeouts {
@@ -46,7 +47,28 @@ export interface HeartbeatRequest extends FromMember {
   readonly waitMs: number;
 }
 
-/** Either kind of member leaves. A static member may be named by its instance only. */
+/**
+ * Kafka's ConsumerGroupHeartbeat (KIP-848). Null means unchanged. The client does not repeat what was
+ * answered, so the answer waits until the log has what the request changes.
+ */
+export interface ConsumerHeartbeatRequest extends FromMember {
+  readonly kind: "consumer-heartbeat";
+  /** The generation of the last answer; 0 to join; "away" when a static member stops. */
+  readonly epoch: number | "away";
+  readonly clientId: string;
+  readonly host: string;
+  readonly sessionTimeoutMs: number;
+  readonly rebalanceTimeoutMs: number | null;
+  readonly names: readonly string[] | null;
+  readonly pattern: string | null;
+  /** The topics that match its pattern. The machine runs no regular expression. */
+  readonly matched: readonly string[] | null;
+  readonly wantsRanges: boolean | null;
+  /** The partitions that the client works on. */
+  readonly owned: readonly PartitionId[] | null;
+}
+
+/** Any kind of member leaves. A static member may be named by its instance only. */
 export interface LeaveRequest extends FromMember {
   readonly kind: "leave";
 }
@@ -84,7 +106,12 @@ export interface ClassicHeartbeatRequest extends FromMember {
 }
 
 export type ClassicRequest = ClassicJoinRequest | ClassicSyncRequest | ClassicHeartbeatRequest;
-export type GroupRequest = JoinRequest | HeartbeatRequest | LeaveRequest | ClassicRequest;
+export type GroupRequest =
+  | JoinRequest
+  | HeartbeatRequest
+  | ConsumerHeartbeatRequest
+  | LeaveRequest
+  | ClassicRequest;
 
 /** What a member owns. */
 export interface Assigned {
@@ -103,6 +130,12 @@ export interface Assigned {
    * releases them.
    */
   readonly givesUp: readonly PartitionId[];
+  /** For Kafka's consumer protocol. While the group `isMoving`, the client should ask again soon. */
+  readonly consumer?: Subscription & { readonly isMoving: boolean };
+}
+
+export interface Subscription extends ConsumerDetails {
+  readonly topics: readonly string[];
 }
 
 export interface JoinedMember {
@@ -151,10 +184,19 @@ export interface GroupDescription {
     readonly instance: string | null;
     /** What it owns; empty if members assign partitions. */
     readonly partitions: readonly PartitionId[];
+    /** If the server assigns partitions: what it will own once they have moved. */
+    readonly target?: readonly PartitionId[];
+    readonly consumer?: ConsumerDetails;
     readonly clientId?: string;
     readonly host?: string;
     /** What a client of the protocol has sent and got; empty if the server assigns partitions. */
     readonly metadata: FrozenBytes;
     readonly assignment: FrozenBytes;
   }[];
+}
+
+/** Whether a request can add a member, and so create its group. */
+export function isJoin(request: GroupRequest): boolean {
+  if (request.kind === "consumer-heartbeat") return request.epoch === 0;
+  return request.kind === "join" || request.kind === "classic-join";
 }

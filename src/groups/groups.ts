@@ -13,7 +13,12 @@ import {
 import { after, type Instant, isCount, millis, NEVER, type RequestId } from "../base/ids.ts";
 import { type Machine, takeAll } from "../base/machine.ts";
 import { Deadlines } from "./deadlines.ts";
-import type { GroupAnswer, GroupDescription, GroupRequest } from "./group-requests.ts";
+import {
+  type GroupAnswer,
+  type GroupDescription,
+  type GroupRequest,
+  isJoin,
+} from "./group-requests.ts";
 import type { GroupHost, LedGroup } from "./host.ts";
 import { MemberAssignedGroup } from "./member-assigned.ts";
 import type { GroupEvent, GroupLog, GroupOptions, GroupOutput } from "./protocol.ts";
@@ -25,8 +30,6 @@ export const GROUP_OPTIONS: GroupOptions = {
   sessionTimeoutMsMin: SESSION_MS_MIN,
   sessionTimeoutMsMax: SESSION_MS_MAX,
 };
-/** The most topics that one member can have. */
-const TOPICS_MAX = 1000;
 /** How many versions one leader can use before those of the next leader begin. */
 const VERSIONS_PER_TERM = 0x10_0000;
 /**
@@ -169,9 +172,8 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
       return;
     }
     const { group, kind, member } = request;
-    const isJoin = kind === "join" || kind === "classic-join";
-    if (this.#find(now, group) === null && isJoin) {
-      const protocol = kind === "join" ? null : { type: request.protocolType, name: "" };
+    if (this.#find(now, group) === null && isJoin(request)) {
+      const protocol = kind === "classic-join" ? { type: request.protocolType, name: "" } : null;
       this.#groups.set(group, createGroup(now, group, host, { protocol }));
     }
     if (!this.#groups.has(group)) {
@@ -187,16 +189,15 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
       ...(member === "" ? [] : [member]),
       ...(instance === null ? [] : [instance]),
       ...(kind === "join" ? request.topics : []),
+      ...(kind === "consumer-heartbeat" ? (request.names ?? []) : []),
       ...(kind === "classic-join"
         ? [request.newMember, request.protocolType, ...request.protocols.map(({ name }) => name)]
         : []),
     ];
     const fault = names.map(faultOfGroupName).find((each) => each !== null);
     if (fault !== undefined) return fault;
-    if (kind === "join" && member === "") return "a member needs an id";
-    if (kind === "join" && request.topics.length > TOPICS_MAX) {
-      return `a member can have at most ${TOPICS_MAX} topics, not ${request.topics.length}`;
-    }
+    const hasOwnId = kind === "join" || kind === "consumer-heartbeat";
+    if (hasOwnId && member === "") return "a member needs an id";
     if (kind !== "join" && kind !== "classic-join") return null;
     const { sessionTimeoutMs, rebalanceTimeoutMs } = request;
     const { sessionTimeoutMsMin: least, sessionTimeoutMsMax: most } = this.#options;

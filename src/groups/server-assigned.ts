@@ -2,11 +2,14 @@
 // in the log before any member learns of it. A member keeps its partitions from one generation to
 // the next. To move a partition, the server asks its owner to give it up. The new owner gets it in
 // the next generation, after the old one has released it or was removed.
+//
+// Cairn's clients and those of Kafka's consumer protocol can share a group. The epoch of a Kafka
+// member is the last generation that it was told of.
 
 import { EMPTY_BYTES } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
-import type { Generation, GroupFault, GroupMember } from "../base/groups.ts";
-import { GROUP_MEMBERS_MAX, isSameList } from "../base/groups.ts";
+import type { ConsumerDetails, Generation, GroupFault, GroupMember } from "../base/groups.ts";
+import { isSameList } from "../base/groups.ts";
 import {
   after,
   earlier,
@@ -17,9 +20,10 @@ import {
   type PartitionId,
   type RequestId,
 } from "../base/ids.ts";
-import { assignPartitions } from "./assignment.ts";
+import { assignPartitions, assignRanges } from "./assignment.ts";
 import type {
   Assigned,
+  ConsumerHeartbeatRequest,
   GroupDescription,
   GroupRequest,
   HeartbeatRequest,
@@ -27,24 +31,32 @@ import type {
   LeaveRequest,
   Timeouts,
 } from "./group-requests.ts";
-import { type GroupHost, type LedGroup, RETRY_MS, TOO_LARGE } from "./host.ts";
+import { type GroupHost, type LedGroup, RETRY_MS } from "./host.ts";
+import { faultOfSize, sharedList, type Terms, termsAfter } from "./subscriptions.ts";
 
 interface Member extends Timeouts {
   readonly id: string;
   readonly instance: string | null;
   topics: readonly string[];
+  rebalanceTimeoutMs: number;
+  /** For Kafka's consumer protocol. A new object after each change that the log must get. */
+  consumer: ConsumerDetails | undefined;
   /** Null until a generation has begun with this member. */
   since: number | null;
   expiresAt: Instant;
-  /** PERF: the member's part of `#owners`, which can be large. */
-  readonly owned: Set<PartitionId>;
+  /** The member's part of `#owners`, with the generation that gave it each partition. */
+  readonly owned: Map<PartitionId, number>;
   /** Increases with each change of `givesUp`. */
   version: number;
   givesUp: ReadonlySet<PartitionId>;
   /** When the member must have given up all of them. */
   givesUpBy: Instant;
-  /** The heartbeat that waits for a change. */
-  heartbeat: { readonly id: RequestId; readonly until: Instant } | null;
+  /** The heartbeat that waits for a change; with `request`: for the log. */
+  heartbeat: {
+    readonly id: RequestId;
+    readonly until: Instant;
+    readonly request?: ConsumerHeartbeatRequest;
+  } | null;
 }
 
 /** Ownership. Members are compared by identity: one that was removed and joins again is new. */
@@ -54,7 +66,7 @@ interface Proposal {
   readonly number: number;
   readonly members: ReadonlySet<Member>;
   /** What each of them wanted then. */
-  readonly topics: ReadonlyMap<Member, readonly string[]>;
+  readonly terms: ReadonlyMap<Member, Terms>;
   readonly owners: ReadonlyMap<PartitionId, Member>;
   /** Partitions that were released after this generation was proposed. */
   readonly released: Set<PartitionId>;
@@ -62,8 +74,10 @@ interface Proposal {
   readonly leaving: readonly RequestId[];
 }
 
-/** The rest of an entry of 4 MiB has room for the most members and partitions. */
-const TOPIC_BYTES_MAX = 2_750_000;
+const OTHER_CLIENT: Fault = {
+  code: "protocol-mismatch",
+  what: "a client of another protocol has this member id",
+};
 
 export class ServerAssignedGroup implements LedGroup {
   readonly #name: string;
@@ -77,6 +91,8 @@ export class ServerAssignedGroup implements LedGroup {
   readonly #owners: Owners = new Map();
   /** The new owners of partitions whose static member has restarted. */
   readonly #heirs: Owners = new Map();
+  /** The next owners of partitions that members give up. Null before the first plan. */
+  #successors: Owners | null = null;
   /**
    * Requests to leave. They are answered once the log contains the change. Otherwise the next
    * leader would wait for the member until its session ends.
@@ -91,15 +107,17 @@ export class ServerAssignedGroup implements LedGroup {
   constructor(now: Instant, name: string, host: GroupHost, last: Generation | null) {
     this.#name = name;
     this.#host = host;
-    for (const { id, instance, topics, since, partitions, ...timeouts } of last?.members ?? []) {
-      const member = this.#add(now, { id, instance, topics, ...timeouts }, since);
-      for (const partition of partitions) this.#give(partition, member);
+    for (const logged of last?.members ?? []) {
+      const { since, partitions, ownedSince } = logged;
+      const member = this.#add(now, logged, since);
+      for (const [at, id] of partitions.entries())
+        this.#give(id, member, ownedSince?.[at] ?? since);
     }
     const number = last?.number ?? host.log.generationOf(name);
     const members = new Set(this.#members.values());
     const owners = new Map(this.#owners);
-    const topics = topicsOf(members);
-    this.#last = { number, members, topics, owners, released: new Set(), leaving: [] };
+    const terms = termsOf(members);
+    this.#last = { number, members, terms, owners, released: new Set(), leaving: [] };
     this.#changed(now);
   }
 
@@ -124,6 +142,7 @@ export class ServerAssignedGroup implements LedGroup {
   handle(now: Instant, id: RequestId, request: GroupRequest): void {
     if (request.kind === "join") this.#join(now, id, request);
     else if (request.kind === "heartbeat") this.#beat(now, id, request);
+    else if (request.kind === "consumer-heartbeat") this.#consumerBeat(now, id, request);
     else if (request.kind === "leave") this.#leave(now, id, request);
     else {
       const what = `the server assigns the partitions of ${this.#name}`;
@@ -132,41 +151,42 @@ export class ServerAssignedGroup implements LedGroup {
   }
 
   #join(now: Instant, id: RequestId, request: JoinRequest): void {
+    const isKafka = this.#members.get(request.member)?.consumer !== undefined;
+    const member = isKafka ? OTHER_CLIENT : this.#enter(now, request, request);
+    if ("code" in member) this.#refuse(id, member);
+    else this.#host.answer(id, this.#assigned(member));
+  }
+
+  /** Adds a member, or changes its terms. */
+  #enter(
+    now: Instant,
+    request: JoinRequest | ConsumerHeartbeatRequest,
+    wanted: Terms,
+  ): Member | Fault {
     const known = this.#members.get(request.member);
-    if (known === undefined && this.#members.size >= GROUP_MEMBERS_MAX) {
-      const what = "members of a consumer group";
-      const fault = { code: "overloaded", what, retryAfterMs: 1000 } as const;
-      this.#host.answer(id, { kind: "refused", fault });
-      return;
-    }
-    // PERF: members with equal topics share one list.
-    const lists = [...this.#members.values()]
-      .filter((each) => each !== known)
-      .map((each) => each.topics);
-    const topics =
-      [...new Set(lists)].find((list) => isSameList(list, request.topics)) ?? request.topics;
-    if (bytesOfLists([...lists, topics]) > TOPIC_BYTES_MAX) {
-      this.#refuse(id, TOO_LARGE);
-      return;
-    }
-    const member = known ?? this.#add(now, { ...request, id: request.member }, null);
-    if (known === undefined && member.instance !== null) this.#replace(member);
+    const former = known ?? this.#findInstance(request.instance);
+    const others = [...this.#members.values()].filter((each) => each !== former);
+    const { rebalanceTimeoutMs, consumer } = wanted;
+    const terms = { topics: sharedList(wanted.topics, others), rebalanceTimeoutMs, consumer };
+    const fault = faultOfSize(terms, others);
+    if (fault !== null) return fault;
+    const member = known ?? this.#add(now, { ...request, ...terms, id: request.member }, null);
+    if (former !== undefined && former !== member) this.#replace(former, member);
     this.touch(now, member.id);
-    member.topics = topics;
     this.#changed(now);
-    this.#host.answer(id, this.#assigned(member));
+    return Object.assign(member, terms);
   }
 
   #add(
     now: Instant,
-    from: Timeouts & Pick<Member, "id" | "instance" | "topics">,
+    from: Timeouts & Terms & Pick<Member, "id" | "instance">,
     since: number | null,
   ): Member {
-    const { id, instance, topics, sessionTimeoutMs, rebalanceTimeoutMs } = from;
+    const { id, instance, topics, consumer, sessionTimeoutMs, rebalanceTimeoutMs } = from;
     const member: Member = {
-      ...{ id, instance, topics, sessionTimeoutMs, rebalanceTimeoutMs, since },
+      ...{ id, instance, topics, consumer, sessionTimeoutMs, rebalanceTimeoutMs, since },
       expiresAt: after(now, millis(sessionTimeoutMs)),
-      owned: new Set(),
+      owned: new Map(),
       version: this.#host.firstVersion,
       givesUp: new Set(),
       givesUpBy: NEVER,
@@ -177,12 +197,8 @@ export class ServerAssignedGroup implements LedGroup {
   }
 
   /** A static member has restarted: it gets what its former process owned. */
-  #replace(member: Member): void {
-    const former = [...this.#members.values()].find(
-      ({ id, instance }) => instance === member.instance && id !== member.id,
-    );
-    if (former === undefined) return;
-    for (const partition of former.owned) this.#heirs.set(partition, member);
+  #replace(former: Member, member: Member): void {
+    for (const partition of former.owned.keys()) this.#heirs.set(partition, member);
     // The former process may have ended before it got the partitions of the one before it.
     for (const [partition, heir] of this.#heirs) {
       if (heir === former) this.#heirs.set(partition, member);
@@ -192,8 +208,8 @@ export class ServerAssignedGroup implements LedGroup {
 
   #beat(now: Instant, id: RequestId, request: HeartbeatRequest): void {
     const member = this.#members.get(request.member);
-    if (member === undefined) {
-      this.#refuse(id, this.#faultOfStranger(request));
+    if (member === undefined || member.consumer !== undefined) {
+      this.#refuse(id, member ? OTHER_CLIENT : this.#faultOfStranger(request));
       return;
     }
     this.touch(now, member.id);
@@ -215,6 +231,67 @@ export class ServerAssignedGroup implements LedGroup {
     }
   }
 
+  #consumerBeat(now: Instant, id: RequestId, request: ConsumerHeartbeatRequest): void {
+    const known = this.#members.get(request.member);
+    const terms = termsAfter(request, known);
+    const member =
+      this.#faultOfEpoch(request, known) ??
+      (terms === known ? known : this.#enter(now, request, terms));
+    if ("code" in member) {
+      this.#refuse(id, member);
+      return;
+    }
+    this.touch(now, member.id);
+    // A new leader must not hand back what the member is giving up.
+    if (this.#successors === null && member.since !== null) this.#plan(now);
+    if (member.heartbeat !== null)
+      this.#refuse(member.heartbeat.id, { code: "rebalance-in-progress" });
+    member.heartbeat = { id, until: NEVER, request };
+    this.#reconcile(now, member);
+  }
+
+  #faultOfEpoch(request: ConsumerHeartbeatRequest, member: Member | undefined): Fault | null {
+    const { epoch, instance } = request;
+    if (member === undefined) {
+      // A replaced client would join again, so an instance is free only once its process has said so.
+      const holder = this.#findInstance(instance);
+      const isFree = holder === undefined || holder.consumer?.isAway === true;
+      return epoch === 0 && isFree ? null : this.#faultOfStranger(request);
+    }
+    if (member.consumer === undefined) return OTHER_CLIENT;
+    if (epoch === 0 || epoch === "away") return null;
+    const current = this.#last.number;
+    const isValid =
+      !member.consumer.isAway && epoch >= (member.since ?? Infinity) && epoch <= current;
+    return isValid ? null : { code: "old-generation", generation: epoch, current };
+  }
+
+  /** Takes what a Kafka member has given up, and answers its heartbeat once the log is up to date. */
+  #reconcile(now: Instant, member: Member): void {
+    const { heartbeat, consumer, topics } = member;
+    if (heartbeat?.request === undefined || consumer === undefined) return;
+    const { epoch, owned } = heartbeat.request;
+    const held = new Set(owned ?? member.givesUp);
+    // A client reports only changes, so it will not release what it has never heard of.
+    const isKnown = (id: PartitionId) =>
+      epoch !== "away" && epoch >= (member.owned.get(id) ?? 0) && !this.#host.log.isDeleted?.(id);
+    const released = [...member.givesUp].filter((id) => !held.has(id) || !isKnown(id));
+    if (released.length > 0) this.#release(now, member, released);
+    if (!this.#isLogged(member)) return;
+    member.heartbeat = null;
+    const isMoving = this.#isMoving || this.#plansAt !== NEVER;
+    this.#host.answer(heartbeat.id, {
+      ...this.#assigned(member),
+      consumer: { ...consumer, topics, isMoving },
+    });
+  }
+
+  /** Whether the next leader would know enough of a member. Cairn's client can join again. */
+  #isLogged(member: Member): boolean {
+    const { consumer, topics = member.topics } = this.#last.terms.get(member) ?? {};
+    return consumer === member.consumer && isSameList(topics, member.topics);
+  }
+
   #release(now: Instant, member: Member, partitions: readonly PartitionId[]): void {
     const left = new Set(member.givesUp);
     for (const partition of partitions) {
@@ -223,6 +300,7 @@ export class ServerAssignedGroup implements LedGroup {
       member.owned.delete(partition);
       this.#next?.released.add(partition);
     }
+    member.consumer &&= { ...member.consumer };
     this.#asks(now, member, left);
     // After each partition that it gives up, the member gets the whole timeout for the next.
     if (left.size > 0) member.givesUpBy = after(now, millis(member.rebalanceTimeoutMs));
@@ -230,8 +308,11 @@ export class ServerAssignedGroup implements LedGroup {
   }
 
   #leave(now: Instant, id: RequestId, request: LeaveRequest): void {
-    const member = this.#members.get(request.member) ?? this.#findInstance(request);
-    if (member === null) {
+    const member =
+      request.member === ""
+        ? this.#findInstance(request.instance)
+        : this.#members.get(request.member);
+    if (member === undefined) {
       this.#refuse(id, this.#faultOfStranger(request));
       return;
     }
@@ -240,17 +321,14 @@ export class ServerAssignedGroup implements LedGroup {
     this.#leaving.push(id);
   }
 
-  #findInstance({ member, instance }: LeaveRequest): Member | null {
-    if (member !== "" || instance === null) return null;
-    return [...this.#members.values()].find((each) => each.instance === instance) ?? null;
+  #findInstance(instance: string | null): Member | undefined {
+    if (instance === null) return undefined;
+    return [...this.#members.values()].find((each) => each.instance === instance);
   }
 
-  #faultOfStranger(request: HeartbeatRequest | LeaveRequest): GroupFault {
-    const { member, instance } = request;
-    const isReplaced = [...this.#members.values()].some(
-      (each) => instance !== null && each.instance === instance,
-    );
-    if (isReplaced) return { code: "instance-replaced", instance: instance ?? "" };
+  #faultOfStranger({ member, instance }: GroupRequest): GroupFault {
+    if (this.#findInstance(instance))
+      return { code: "instance-replaced", instance: instance ?? "" };
     return { code: "unknown-member", member };
   }
 
@@ -273,6 +351,8 @@ export class ServerAssignedGroup implements LedGroup {
 
   deadlineCame(now: Instant): void {
     for (const member of this.#members.values()) {
+      if (member.consumer?.isAway && member.givesUp.size > 0)
+        this.#release(now, member, [...member.givesUp]);
       if (member.expiresAt <= now || member.givesUpBy <= now) {
         this.#remove(member, { code: "unknown-member", member: member.id });
         this.#changed(now);
@@ -283,7 +363,7 @@ export class ServerAssignedGroup implements LedGroup {
 
   #remove(member: Member, fault: GroupFault): void {
     this.#members.delete(member.id);
-    for (const partition of member.owned) this.#owners.delete(partition);
+    for (const partition of member.owned.keys()) this.#owners.delete(partition);
     if (member.heartbeat !== null) this.#refuse(member.heartbeat.id, fault);
   }
 
@@ -291,9 +371,9 @@ export class ServerAssignedGroup implements LedGroup {
     this.#host.answer(id, { kind: "refused", fault });
   }
 
-  #give(partition: PartitionId, member: Member): void {
+  #give(partition: PartitionId, member: Member, generation: number): void {
     this.#owners.set(partition, member);
-    member.owned.add(partition);
+    member.owned.set(partition, generation);
   }
 
   /** Plans a new assignment after a short delay, in which more changes may come. */
@@ -311,39 +391,39 @@ export class ServerAssignedGroup implements LedGroup {
     const ownerOf = (partition: PartitionId) =>
       this.#owners.get(partition) ?? this.#heirs.get(partition) ?? null;
     const partitionsOf = (topic: string) => this.#host.log.partitionsOf(topic);
-    const wanted = assignPartitions(this.#members.values(), partitionsOf, ownerOf);
-    const asked = new Map(
-      [...this.#members.values()].map((each) => [each, new Set<PartitionId>()]),
-    );
+    const all = [...this.#members.values()];
+    const wanted = all.some(({ consumer }) => consumer?.wantsRanges)
+      ? assignRanges(all, partitionsOf)
+      : assignPartitions(all, partitionsOf, ownerOf);
+    const asked = new Map(all.map((each) => [each, new Set<PartitionId>()]));
     const owners: Owners = new Map(this.#owners);
     for (const [partition, owner] of this.#owners) {
       if (wanted.get(partition) !== owner) asked.get(owner)?.add(partition);
     }
-    for (const [partition, owner] of wanted) {
-      if (!owners.has(partition)) owners.set(partition, owner);
+    this.#successors = new Map();
+    for (const [partition, next] of wanted) {
+      const owner = owners.get(partition);
+      if (owner !== next) (owner === undefined ? owners : this.#successors).set(partition, next);
     }
     for (const [member, partitions] of asked) this.#asks(now, member, partitions);
     const last = this.#last;
     // Needed when the last generation has members that are gone: the next leader would give them
     // partitions.
     const isKnown = [...last.members].every((each) => this.#members.get(each.id) === each);
-    // The next leader knows the topics of members only from the log.
-    const hasSameTopics = [...last.topics].every(([each, topics]) =>
-      isSameList(each.topics, topics),
-    );
+    const isLogged = all.every((each) => this.#isLogged(each));
     const isFirst = last.members.size === 0 && this.#members.size > 0;
     // A partition may return to the member that released it. Its owner is the same in both
     // generations, but nobody works on it, so a new generation is needed all the same.
     const isGiven = owners.size > this.#owners.size;
     const leaving = this.#leaving;
     this.#leaving = [];
-    if (isKnown && hasSameTopics && !isFirst && !isGiven && isSame(owners, last.owners)) {
+    if (isKnown && isLogged && !isFirst && !isGiven && isSame(owners, last.owners)) {
       this.#answerLeft(leaving);
       return;
     }
     const members = new Set(this.#members.values());
-    const topics = topicsOf(members);
-    this.#next = { number: last.number + 1, members, topics, owners, released: new Set(), leaving };
+    const terms = termsOf(members);
+    this.#next = { number: last.number + 1, members, terms, owners, released: new Set(), leaving };
     this.#host.propose(this.#name, generationOf(this.#next));
   }
 
@@ -355,22 +435,24 @@ export class ServerAssignedGroup implements LedGroup {
     }
     if (partitions.size === 0) member.givesUpBy = NEVER;
     else if (givesUp.size === 0) {
-      member.givesUpBy = after(now, millis(member.rebalanceTimeoutMs));
+      // The alarm releases the partitions of a member that is away.
+      member.givesUpBy = after(
+        now,
+        millis(member.consumer?.isAway ? 0 : member.rebalanceTimeoutMs),
+      );
     }
     member.givesUp = partitions;
     member.version++;
     this.#wake(member);
   }
 
-  begun(_now: Instant, generation: number): void {
+  begun(now: Instant, generation: number): void {
     const begun = this.#next;
     if (begun === null || begun.number !== generation) return;
-    this.#owners.clear();
-    for (const member of this.#members.values()) member.owned.clear();
     for (const [partition, owner] of begun.owners) {
       // Partitions may have been released, and members removed, since it was proposed.
       if (this.#members.get(owner.id) !== owner || begun.released.has(partition)) continue;
-      this.#give(partition, owner);
+      if (!owner.owned.has(partition)) this.#give(partition, owner, generation);
     }
     // A member that restarted after the proposal gets its partitions in the next generation.
     for (const [partition, heir] of this.#heirs) {
@@ -381,7 +463,10 @@ export class ServerAssignedGroup implements LedGroup {
     this.#next = null;
     this.#answerLeft(begun.leaving);
     for (const member of begun.members) member.since ??= generation;
-    for (const member of this.#members.values()) this.#wake(member);
+    for (const member of this.#members.values()) {
+      this.#wake(member);
+      this.#reconcile(now, member);
+    }
   }
 
   notBegun(now: Instant, generation: number, fault?: Fault): void {
@@ -390,19 +475,43 @@ export class ServerAssignedGroup implements LedGroup {
     this.#leaving.push(...this.#next.leaving);
     this.#next = null;
     this.#plansAt = after(now, millis(RETRY_MS));
+    for (const member of this.#members.values()) {
+      if (fault === undefined || member.heartbeat?.request === undefined) continue;
+      this.#refuse(member.heartbeat.id, fault);
+      member.heartbeat = null;
+    }
+  }
+
+  get #isMoving(): boolean {
+    return (
+      this.#next !== null || [...this.#members.values()].some(({ givesUp }) => givesUp.size > 0)
+    );
   }
 
   describe(): GroupDescription {
     const members = [...this.#members.values()];
-    const isMoving = this.#next !== null || members.some(({ givesUp }) => givesUp.size > 0);
+    const awaited = partitionsByOwner(members, this.#successors ?? new Map());
     return {
       generation: this.#last.number,
-      state: isMoving ? "moving" : "stable",
+      state: this.#isMoving ? "moving" : "stable",
       protocol: null,
       members: members.map((member) => {
-        const { id, instance } = member;
+        const { id, instance, consumer, givesUp } = member;
         const { partitions } = this.#assigned(member);
-        return { id, instance, partitions, metadata: EMPTY_BYTES, assignment: EMPTY_BYTES };
+        const target = [
+          ...partitions.filter((each) => !givesUp.has(each)),
+          ...(awaited.get(member) ?? []),
+        ];
+        const client = consumer && { consumer, clientId: consumer.clientId, host: consumer.host };
+        return {
+          id,
+          instance,
+          partitions,
+          target,
+          ...client,
+          metadata: EMPTY_BYTES,
+          assignment: EMPTY_BYTES,
+        };
       }),
     };
   }
@@ -416,11 +525,12 @@ export class ServerAssignedGroup implements LedGroup {
     for (const id of ids) this.#host.answer(id, { kind: "left" });
   }
 
-  /** Answers the heartbeat that waits. */
+  /** Answers the heartbeat that waits for a change. */
   #wake(member: Member): void {
     const { heartbeat } = member;
+    if (heartbeat === null || heartbeat.request !== undefined) return;
     member.heartbeat = null;
-    if (heartbeat !== null) this.#host.answer(heartbeat.id, this.#assigned(member));
+    this.#host.answer(heartbeat.id, this.#assigned(member));
   }
 
   #assigned(member: Member): Assigned {
@@ -429,40 +539,48 @@ export class ServerAssignedGroup implements LedGroup {
       generation: this.#last.number,
       since: member.since,
       version: member.version,
-      partitions: [...member.owned].sort((a, b) => a - b),
+      partitions: [...member.owned.keys()].sort((a, b) => a - b),
       givesUp: [...member.givesUp].sort((a, b) => a - b),
     };
   }
 }
 
-/** The most that these lists take in an entry, where a list that equals the one before takes none. */
-function bytesOfLists(lists: readonly (readonly string[])[]): number {
-  const counts = new Map<readonly string[], number>();
-  for (const list of lists) counts.set(list, (counts.get(list) ?? 0) + 1);
-  let bytes = 0;
-  for (const [list, count] of counts) {
-    const runs = Math.min(count, lists.length - count + 1);
-    bytes += runs * list.reduce((sum, name) => sum + name.length + 2, 0);
-  }
-  return bytes;
-}
-
-function topicsOf(members: Iterable<Member>): Map<Member, readonly string[]> {
-  return new Map([...members].map((member) => [member, member.topics]));
+function termsOf(members: Iterable<Member>): Map<Member, Terms> {
+  return new Map([...members].map((member) => [member, { ...member }]));
 }
 
 function isSame(a: ReadonlyMap<PartitionId, Member>, b: ReadonlyMap<PartitionId, Member>): boolean {
   return a.size === b.size && [...a].every(([partition, owner]) => b.get(partition) === owner);
 }
 
-function generationOf({ number, members, owners }: Proposal): Generation {
+function partitionsByOwner(
+  members: Iterable<Member>,
+  owners: ReadonlyMap<PartitionId, Member>,
+): Map<Member, PartitionId[]> {
   const partitions = new Map<Member, PartitionId[]>([...members].map((member) => [member, []]));
   for (const [partition, owner] of owners) partitions.get(owner)?.push(partition);
+  return partitions;
+}
+
+function generationOf({ number, members, owners }: Proposal): Generation {
+  const partitions = partitionsByOwner(members, owners);
   const listed = [...members].map((member): GroupMember => {
-    const { id, instance, sessionTimeoutMs, rebalanceTimeoutMs, since, topics } = member;
+    const { id, instance, sessionTimeoutMs, rebalanceTimeoutMs, since, topics, consumer } = member;
     const owned = (partitions.get(member) ?? []).sort((a, b) => a - b);
     const timeouts = { sessionTimeoutMs, rebalanceTimeoutMs };
-    return { id, instance, ...timeouts, since: since ?? number, topics, partitions: owned };
+    const kafka = consumer && {
+      consumer,
+      ownedSince: owned.map((each) => member.owned.get(each) ?? number),
+    };
+    return {
+      id,
+      instance,
+      ...timeouts,
+      since: since ?? number,
+      topics,
+      partitions: owned,
+      ...kafka,
+    };
   });
   return { number, protocol: null, members: listed.sort((a, b) => (a.id < b.id ? -1 : 1)) };
 }

@@ -121,7 +121,10 @@ export type ClientRequest =
   | {
       readonly kind: "read-topics";
       readonly requestId: RequestId;
-      readonly names: readonly string[] | null;
+      /** Names or ids. */
+      readonly names: readonly (string | number)[] | null;
+      /** Asks for a page of all topics: 0, or the `next` of an earlier page. */
+      readonly from?: number;
     }
   /** A member of a consumer group joins, is alive or leaves. Only the leader answers. */
   | {
@@ -276,6 +279,8 @@ export type Answer =
       readonly kind: "topics";
       readonly requestId: RequestId;
       readonly topics: readonly TopicInfo[];
+      /** Pages go from old topics to new ones. After the last, `next` finds those created since. */
+      readonly page?: { readonly next: number; readonly isLast: boolean };
     }
   | {
       readonly kind: "group-member";
@@ -283,6 +288,8 @@ export type Answer =
       readonly answer: Exclude<GroupAnswer, { kind: "refused" }>;
       /** Where the partitions of the answer belong. */
       readonly places: readonly PartitionPlace[];
+      /** The ids of their topics, by name. */
+      readonly topicIds?: ReadonlyMap<string, number>;
     }
   | {
       readonly kind: "groups";

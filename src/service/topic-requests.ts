@@ -13,6 +13,7 @@ import {
   warningsOfSettings,
   withUnlimited,
 } from "../base/topics.ts";
+import type { Answer } from "../ports/client-requests.ts";
 import type { NamedRequest, TopicRequest, TrimPartitionRequest } from "../proto/rpc-messages.ts";
 import { type Access, topicNeed } from "./access.ts";
 import type { Caller } from "./caller.ts";
@@ -35,6 +36,7 @@ const KEYS_MOVE =
 type Pause = () => Promise<unknown>;
 
 const SLICE_PARTITIONS = 2000;
+const SLICE_NAMES = 1000;
 
 /** Calls `work` for one slice of topics after another, with a pause between them. */
 export async function inSlices<Result>(
@@ -130,21 +132,40 @@ export class TopicRequests {
       const refused = this.#access.refusalOfTopic(caller, name);
       if (refused !== null) return { kind: "fault", fault: refused };
     }
-    const names = name === "" ? null : [name];
-    const answer = await this.#node.ask(caller, { kind: "read-topics", names });
-    if (answer.kind !== "topics") return { kind: "fault", fault: faultOf(answer) };
+    const all = await this.read(caller, name === "" ? null : [name], pause);
+    if ("code" in all) return { kind: "fault", fault: all };
     // A topic that no entry has created is as old as the cluster.
     const createdAt = (this.#node.status()?.founding?.at ?? 0) as WallMs;
-    const visible = await inSlices(answer.topics, pause, (slice) =>
+    const visible = await inSlices(all, pause, (slice) =>
       slice.filter((topic) => this.#access.maySee(caller, topic.name)),
     );
-    const topics = visible
-      .flat()
+    const topics = ([] as TopicInfo[])
+      .concat(...visible)
       .map((topic) => (topic.id === 0 ? { ...topic, createdAt } : topic));
     if (name !== "" && topics.length === 0) {
       return { kind: "fault", fault: { code: "unknown-topic", topic: name } };
     }
     return { kind: "topics", topics };
+  }
+
+  /** The topics with these names or ids, or all; sorted by name. Checks no rights. */
+  async read(
+    caller: Caller,
+    keys: readonly (string | number)[] | null,
+    pause?: Pause,
+  ): Promise<readonly TopicInfo[] | Fault> {
+    const pages: (readonly TopicInfo[])[] = [];
+    for (let from = 0, isLast = false; !isLast; ) {
+      if (from > 0) await pause?.();
+      const wanted =
+        keys === null ? { names: null, from } : { names: keys.slice(from, from + SLICE_NAMES) };
+      const answer: Answer = await this.#node.ask(caller, { kind: "read-topics", ...wanted });
+      if (answer.kind !== "topics") return faultOf(answer);
+      pages.push(answer.topics);
+      from = answer.page?.next ?? from + SLICE_NAMES;
+      isLast = answer.page?.isLast ?? from >= (keys?.length ?? 0);
+    }
+    return merged(pages, pause);
   }
 
   async change(
@@ -161,6 +182,20 @@ export class TopicRequests {
     if (this.#access.maySee(caller, result.fault.existing)) return result;
     return { kind: "fault", fault: { ...result.fault, existing: change.name } };
   }
+}
+
+/** Merges sorted pages. A topic that was deleted and created between two of them appears once. */
+async function merged(
+  pages: readonly (readonly TopicInfo[])[],
+  pause?: Pause,
+): Promise<readonly TopicInfo[]> {
+  if (pages.length < 2) return pages[0] ?? [];
+  const older = await merged(pages.slice(0, pages.length >> 1), pause);
+  const newer = await merged(pages.slice(pages.length >> 1), pause);
+  await pause?.();
+  // The sort is stable, and linear for two sorted runs.
+  const all = older.concat(newer).sort((a, b) => (a.name < b.name ? -1 : Number(a.name > b.name)));
+  return all.filter(({ name }, at) => name !== all[at + 1]?.name);
 }
 
 /** Why a change is invalid, whatever topics exist; null if it is valid. */

@@ -293,14 +293,20 @@ function faultOfCommit({ group, by, offsets }: GroupCommit, last: Generation): G
   if (by === null) return last.members.length === 0 ? null : { code: "group-in-use", group };
   const member = last.members.find(({ id }) => id === by.member);
   if (member === undefined) return { code: "unknown-member", member: by.member };
-  if (by.generation !== last.number)
-    return { code: "old-generation", generation: by.generation, current: last.number };
+  const { partitions, ownedSince } = member;
+  const old = { code: "old-generation", generation: by.generation, current: last.number } as const;
+  // Kafka's consumer protocol learns of a generation late and does not repeat a refused commit. So
+  // an earlier generation is valid if the member has owned the partition ever since.
+  const oldest = ownedSince === undefined ? last.number : member.since;
+  if (by.generation < oldest || by.generation > last.number) return old;
   if (last.protocol !== null) return null;
-  const owned = new Set(member.partitions);
-  const foreign = offsets.find(({ partition }) => !owned.has(partition));
-  return foreign === undefined
-    ? null
-    : { code: "partition-not-owned", partition: foreign.partition };
+  const owned = new Map(partitions.map((id, at) => [id, ownedSince?.[at] ?? oldest]));
+  for (const { partition } of offsets) {
+    const since = owned.get(partition);
+    if (since === undefined) return { code: "partition-not-owned", partition };
+    if (since > by.generation) return old;
+  }
+  return null;
 }
 
 function withOffsets(stored: Stored, index: LogIndex): GroupWithOffsets {

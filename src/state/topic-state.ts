@@ -77,11 +77,15 @@ export interface Place {
   readonly partition: number;
 }
 
+/** A page of topics ends after this many numbers of partitions, or partitions of its topics. */
+const PAGE_PARTITIONS = 4096;
+
 export class TopicState {
   readonly ranges: TransactionRanges;
   readonly #history: History;
   readonly #groups: GroupTable;
   readonly #topics: VersionedMap<string, Topic>;
+  readonly #namesById: VersionedMap<number, string>;
   /** The names with capital letters, by their lower case. */
   readonly #spellings: VersionedMap<string, readonly string[]>;
   /** Subsets of `#topics`. */
@@ -110,6 +114,7 @@ export class TopicState {
     this.#history = history;
     this.#groups = groups;
     this.#topics = new VersionedMap(history);
+    this.#namesById = new VersionedMap(history);
     this.#spellings = new VersionedMap(history);
     this.#limited = new VersionedMap(history);
     this.#compacted = new VersionedMap(history);
@@ -158,9 +163,25 @@ export class TopicState {
     return this.#topics.get(name, this.#history.committed) ?? null;
   }
 
-  /** The topics with these names, or all; sorted by name. */
-  infos(names: readonly string[] | null): readonly TopicInfo[] {
-    const topics = names?.flatMap((name) => this.get(name) ?? []) ?? [...this.all];
+  /** The topics whose first partition has a number from `from` to before `next`. */
+  page(from: number): { names: string[]; next: number; isLast: boolean } {
+    const end = this.#nextPartition.committed;
+    const names: string[] = [];
+    let next = from;
+    for (let size = 0; next < end && Math.max(size, next - from) < PAGE_PARTITIONS; next++) {
+      const place = this.placeOf(next as PartitionId);
+      if (place?.partition !== 0) continue;
+      names.push(place.topic);
+      size += this.partitionsOf(place.topic).length;
+    }
+    return { names, next, isLast: next >= end };
+  }
+
+  /** The topics with these names or ids, or all; sorted by name. */
+  infos(names: readonly (string | number)[] | null): readonly TopicInfo[] {
+    const nameOf = (key: string | number) =>
+      typeof key === "string" ? key : (this.#namesById.committed(key) ?? "");
+    const topics = names?.flatMap((key) => this.get(nameOf(key)) ?? []) ?? [...this.all];
     topics.sort((a, b) => (a.name < b.name ? -1 : 1));
     return topics.map(({ name, partitions: ids, settings, createdIndex, createdAt }) => {
       const partitions = ids.map((id) => {
@@ -411,6 +432,7 @@ export class TopicState {
     const { cleanup, retentionMs, retentionBytes } = topic.settings;
     const isLimited = cleanup !== "compact" && (retentionMs ?? retentionBytes) !== null;
     this.#topics.set(key, topic);
+    this.#namesById.set(topic.createdIndex, key);
     this.#limited.set(key, isLimited ? topic : undefined);
     this.#compacted.set(key, cleanup === "delete" ? undefined : topic);
     for (const [partition, id] of topic.partitions.entries()) {
@@ -424,6 +446,7 @@ export class TopicState {
       topics.delete(topic.name);
     }
     this.#spell(topic.name, false);
+    this.#namesById.delete(topic.createdIndex);
     for (const id of topic.partitions) {
       this.#places.delete(id);
       this.#partitions.delete(id);

@@ -53,6 +53,11 @@ async function start(level?: number) {
       caller: new Caller(subject),
       clientHost: "127.0.0.1",
       clock: { now: () => 0 as Instant, wall: () => 0 as WallMs },
+      sessionMs: 45_000,
+      after: (_ms, task) => {
+        setImmediate(task);
+        return () => undefined;
+      },
       random: () => prng.uint32(),
     };
     const reply = await run(
@@ -97,7 +102,22 @@ async function start(level?: number) {
       .groups[0]?.topics;
   const describe = async (subject = "root") =>
     (await ask(APIS.DescribeGroups, { groups: ["g"] }, { subject })).groups[0];
-  return { service, run, ask, enter, commit, fetch, describe };
+  /** A heartbeat of the consumer protocol. Epoch 0 joins. */
+  const beat = (memberId: string, memberEpoch: number, fields: object = {}, subject = "root") => {
+    const terms = memberEpoch === 0 && {
+      rebalanceTimeoutMs: 9000,
+      subscribedTopicNames: ["wages"],
+      topicPartitions: [],
+    };
+    return ask(
+      APIS.ConsumerGroupHeartbeat,
+      { groupId: "g", memberId, memberEpoch, ...terms, ...fields },
+      { subject },
+    );
+  };
+  const describeConsumers = async (subject = "root") =>
+    (await ask(APIS.ConsumerGroupDescribe, { groupIds: ["g"] }, { subject })).groups[0];
+  return { service, run, ask, enter, beat, describeConsumers, commit, fetch, describe };
 }
 
 test("both APIs show a classic group, from its first member to its deletion", async () => {
@@ -252,4 +272,84 @@ test("the entries of feature level 1 are read as they were written, and not if c
     expect(decodeGroupChange(bytes)).toEqual(change);
     for (const end of bytes.keys()) expect(decodeGroupChange(bytes.subarray(0, end))).toBeNull();
   }
+});
+
+test("the consumer protocol moves a partition, and refuses only that one in a later commit", async () => {
+  const { ask, beat, commit, describeConsumers } = await start();
+  const first = await beat("a", 0);
+  expect(first.assignment?.topicPartitions).toMatchObject([{ partitions: [0, 1] }]);
+  expect((await beat("b", 0)).assignment).toEqual({ topicPartitions: [] });
+  expect(await describeConsumers()).toMatchObject({
+    groupState: "Reconciling",
+    members: [0, 1].map((each) => ({
+      clientId: "app",
+      targetAssignment: { topicPartitions: [{ topicName: "wages", partitions: [each] }] },
+    })),
+  });
+  const { memberEpoch, assignment } = await beat("a", first.memberEpoch);
+  const by = { memberId: "a", generationIdOrMemberEpoch: first.memberEpoch };
+  const both = [{ partitionIndex: 0 }, { partitionIndex: 1 }];
+  expect(await commit(by, "wages", both)).toEqual([ERROR.none, ERROR.none]);
+  await beat("a", memberEpoch, { ...assignment });
+  expect(await commit(by, "wages", both)).toEqual([ERROR.none, ERROR.staleMemberEpoch]);
+  expect((await ask(APIS.ListGroups, { typesFilter: ["Consumer"] })).groups).toMatchObject([
+    { groupState: "Stable" },
+  ]);
+  expect((await ask(APIS.JoinGroup, TERMS)).errorCode).toBe(ERROR.inconsistentGroupProtocol);
+  expect((await beat("a", 99)).errorCode).toBe(ERROR.fencedMemberEpoch);
+  expect((await beat("a", -1)).memberEpoch).toBe(-1);
+  expect(await commit(by, "wages")).toEqual([ERROR.unknownMemberId]);
+});
+
+test("the consumer protocol refuses bad terms", async () => {
+  const { beat } = await start();
+  await beat("holder", 0, { instanceId: "one" });
+  for (const [fields, code] of [
+    [{ instanceId: "one" }, ERROR.unreleasedInstanceId],
+    [{ serverAssignor: "sticky" }, ERROR.unsupportedAssignor],
+    [{ subscribedTopicRegex: "(" }, ERROR.invalidRegularExpression],
+    [{ subscribedTopicRegex: "(abcdef){1000}" }, ERROR.invalidRegularExpression],
+    [{ subscribedTopicNames: null }, ERROR.invalidRequest],
+    [{ subscribedTopicNames: [""] }, ERROR.invalidRequest],
+    [{ memberId: "" }, ERROR.invalidRequest],
+  ] as const)
+    expect((await beat("a", 0, fields)).errorCode, JSON.stringify(fields)).toBe(code);
+  expect((await (await start(0)).beat("a", 0)).errorCode).toBe(ERROR.coordinatorNotAvailable);
+});
+
+test("a pattern follows topics that come and go, over several pages", async () => {
+  const { service, run, beat } = await start();
+  const create = (name: string, partitions = 1) =>
+    run(service.topics.create(root, { name, partitions, settings: {} }));
+  // A matcher that backtracks would never finish these names.
+  for (const end of "987654321") await create("a".repeat(200) + end, 1000);
+  await create("aa");
+  let last = await beat("m", 0, { subscribedTopicNames: [], subscribedTopicRegex: "(a+)+" });
+  const shareAfter = async (fields = {}) => {
+    last = await beat("m", last.memberEpoch, fields);
+    return last.assignment?.topicPartitions.map(({ partitions }) => partitions.length);
+  };
+  await create("aaa", 3);
+  expect(await shareAfter()).toEqual([1, 3]);
+  await run(service.topics.delete(root, "aa"));
+  expect(await shareAfter()).toEqual([3]);
+  await create("aa", 4);
+  expect(await shareAfter({ subscribedTopicNames: ["open"] })).toEqual([2, 3, 4]);
+  expect(await shareAfter({ subscribedTopicRegex: "" })).toEqual([2]);
+  const all = await run(service.topics.read(root, null));
+  expect("code" in all || all.map(({ name }) => name.at(-1)).join("")).toBe("aa123456789tns");
+});
+
+test("neither a name, a pattern nor another member's id reaches a forbidden topic", async () => {
+  const { beat, describeConsumers } = await start();
+  const { memberEpoch } = await beat("a", 0, { subscribedTopicRegex: "wages.*" });
+  expect((await beat("b", 0, {}, "guest")).errorCode).toBe(ERROR.topicAuthorizationFailed);
+  expect((await beat("a", memberEpoch, {}, "guest")).errorCode).toBe(
+    ERROR.topicAuthorizationFailed,
+  );
+  await beat("b", 0, { subscribedTopicNames: [], subscribedTopicRegex: ".*" }, "guest");
+  expect((await describeConsumers())?.members[1]?.targetAssignment.topicPartitions).toMatchObject([
+    { topicName: "open" },
+  ]);
+  expect(JSON.stringify(await describeConsumers("guest"))).not.toContain("wages");
 });

@@ -352,7 +352,11 @@ export class MemoryNode implements NodeHost {
       }
       case "read-topics": {
         const { requestId, names } = request;
-        this.#clients.answer({ kind: "topics", requestId, topics: this.#cluster.topics(names) });
+        this.#clients.answer({
+          kind: "topics",
+          requestId,
+          topics: this.#cluster.topics(names?.map(String) ?? null),
+        });
         return;
       }
       case "group-member":

@@ -288,10 +288,16 @@ export class TopicAnswers {
   ): void {
     // The model has the topics that entries create.
     const topics = answer.topics.filter(({ id }) => id !== 0);
-    const names = request.kind === "read-topics" ? request.names : null;
+    const { names = null, from = 0 } = request.kind === "read-topics" ? request : {};
+    const end = answer.page?.isLast === false ? answer.page.next : Infinity;
     const isTrue = this.#holds(own, last, (index) => {
       const all = this.#model.topicsAt(index);
-      const known = all.filter(({ name }) => names === null || names.includes(name));
+      const known = all.filter(({ name, id, partitions }) => {
+        const first = partitions[0]?.id ?? 0;
+        return names === null
+          ? first >= from && first < end
+          : names.includes(name) || names.includes(id);
+      });
       return (
         known.length === topics.length &&
         known.every((topic, at) => {

@@ -181,7 +181,7 @@ export class GroupModel {
   #checkCommit(
     head: EntryHead,
     { number, members, protocol }: Generation,
-    { by, offsets }: GroupCommit,
+    { group, by, offsets }: GroupCommit,
   ): void {
     if (by === null) {
       if (members.length > 0) this.#found("group-fenced", head, "the group had members");
@@ -194,6 +194,16 @@ export class GroupModel {
         ? offsets.every(({ partition }) => owned.includes(partition))
         : members.some(({ id }) => id === by.member);
     if (by.generation === number && isOwner) return;
+    // A member of Kafka's consumer protocol may be behind, if it has owned the partitions ever since.
+    const history = this.#generations.filter((each) => each.group === group);
+    const from = history.findLastIndex(({ generation }) => generation.number === by.generation);
+    const hasKept = history.slice(from).every(({ generation }) => {
+      const then = generation.members.find(({ id }) => id === by.member);
+      return (
+        then?.consumer && offsets.every(({ partition }) => then.partitions.includes(partition))
+      );
+    });
+    if (from >= 0 && hasKept) return;
     const says = `${by.member} commits in generation ${by.generation}`;
     const has = `in generation ${number}, the last one, it owns ${owned.join(", ") || "nothing"}`;
     this.#found("group-fenced", head, `${says}; ${has}`);

@@ -60,6 +60,8 @@ export const LIMITS = {
   "kafka-request-bytes": { standard: 100 * MIB, low: 64 * KIB, high: GIB },
   /** How long a Kafka request above 16 KiB may take to arrive. */
   "kafka-request-ms": { standard: 30_000, low: 10, high: 600_000 },
+  /** A Kafka consumer with `group.protocol=consumer` loses its partitions after this much silence. */
+  "kafka-session-ms": { standard: 45_000, low: 1000, high: 1_800_000 },
 } as const satisfies Readonly<Record<string, Limit>>;
 
 export type LimitName = keyof typeof LIMITS;

@@ -7,6 +7,7 @@ import { encodeUtf8 } from "../../base/encoding/utf8.ts";
 import { type Micros, millis } from "../../base/ids.ts";
 import type { TopicInfo } from "../../base/topics.ts";
 import type { NodeStatus } from "../../ports/client-requests.ts";
+import { inSlices } from "../../service/topic-requests.ts";
 import { type Call, Disconnect } from "./handler.ts";
 
 /** Longer than an election, and shorter than the timeouts of clients. */
@@ -92,8 +93,18 @@ export function brokerIdsOf(names: readonly string[]): ReadonlyMap<string, numbe
 }
 
 /** It differs between clusters, and between topics that had the same name. */
-export function topicIdOf(cluster: Cluster, topic: TopicInfo): string {
+export function topicIdOf(cluster: Cluster, topic: Pick<TopicInfo, "id">): string {
   return cluster.id.slice(0, 18) + topic.id.toString(16).padStart(14, "0");
+}
+
+/** Cairn's id of the topic, if `topicId` is of this cluster. */
+export function numberOfTopicId(topicId: string): number {
+  return Number.parseInt(topicId.slice(18), 16);
+}
+
+/** Lets the node work in the middle of a long request. */
+export function pauseOf({ after }: Call): () => Promise<void> {
+  return () => new Promise((resolve) => after(0, resolve));
 }
 
 export interface Catalogue {
@@ -102,17 +113,24 @@ export interface Catalogue {
   readonly topics: ReadonlyMap<string, TopicInfo>;
 }
 
-/** The current cluster with those of these topics that exist; with all for null. */
+/** The current cluster with the topics that have these names or ids; with all for null. */
 export async function currentTopics(
   call: Call,
-  names: readonly string[] | null,
+  keys: readonly (string | number)[] | null,
 ): Promise<Catalogue | Disconnect> {
   const cluster = await currentCluster(call);
   if (cluster instanceof Disconnect) return cluster;
-  const request = { kind: "read-topics", names: names && [...new Set(names)] } as const;
-  const answer = await call.service.node.ask(call.caller, request);
-  if (answer.kind !== "topics") return new Disconnect("this member cannot list its topics");
-  return { cluster, topics: new Map(answer.topics.map((topic) => [topic.name, topic])) };
+  const found = await call.service.topics.read(
+    call.caller,
+    keys && [...new Set(keys)],
+    pauseOf(call),
+  );
+  if ("code" in found) return new Disconnect("this member cannot list its topics");
+  const topics = new Map<string, TopicInfo>();
+  await inSlices(found, pauseOf(call), (slice) => {
+    for (const topic of slice) topics.set(topic.name, topic);
+  });
+  return { cluster, topics };
 }
 
 export function topicsById({ cluster, topics }: Catalogue): ReadonlyMap<string, TopicInfo> {

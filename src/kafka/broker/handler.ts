@@ -16,6 +16,8 @@ export interface BrokerContext {
   readonly times: TimeIndex;
   /** Whether Metadata creates the topics that it is asked for. */
   readonly createsTopics: boolean;
+  /** The session timeout in the consumer protocol, where clients have no setting for it. */
+  readonly sessionMs: number;
   /** Runs `task` after a delay, unless the returned function is called first. */
   after(delayMs: number, task: () => void): () => void;
   /** 32 random bits. */

@@ -5,6 +5,7 @@ import { ACL_HANDLERS } from "./admin/acls.ts";
 import { CONFIG_HANDLERS } from "./admin/configs.ts";
 import { TOPIC_HANDLERS } from "./admin/topics.ts";
 import { GROUP_ADMIN_HANDLERS } from "./groups/administration.ts";
+import { CONSUMER_PROTOCOL_HANDLERS } from "./groups/consumer-protocol.ts";
 import { FIND_COORDINATOR } from "./groups/coordinator.ts";
 import { MEMBERSHIP_HANDLERS } from "./groups/membership.ts";
 import { GROUP_OFFSET_HANDLERS } from "./groups/offsets.ts";
@@ -21,6 +22,7 @@ export const HANDLERS: readonly Handler[] = [
   ...METADATA_HANDLERS,
   FIND_COORDINATOR,
   ...MEMBERSHIP_HANDLERS,
+  ...CONSUMER_PROTOCOL_HANDLERS,
   ...GROUP_OFFSET_HANDLERS,
   ...GROUP_ADMIN_HANDLERS,
   ...TOPIC_HANDLERS,

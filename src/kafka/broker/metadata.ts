@@ -11,6 +11,7 @@ import {
   type Cluster,
   currentCluster,
   currentTopics,
+  numberOfTopicId,
   topicIdOf,
   topicsById,
 } from "./cluster.ts";
@@ -44,7 +45,7 @@ async function metadata(
   const ids = new Set(asked?.map(({ topicId }) => topicId).filter((id) => id !== NO_UUID));
   const names =
     asked === null || ids.size > 0 ? null : [...new Set(asked.map(({ name }) => name ?? ""))];
-  let catalogue = await currentTopics(call, names);
+  let catalogue = await currentTopics(call, ids.size > 0 ? [...ids].map(numberOfTopicId) : names);
   if (catalogue instanceof Disconnect) return catalogue;
   const mayCreate = names !== null && call.createsTopics && request.allowAutoTopicCreation;
   if (mayCreate && (await createMissing(names, catalogue, call))) {

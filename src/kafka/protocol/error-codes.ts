@@ -58,6 +58,11 @@ export const ERROR = {
   groupSubscribedToTopic: 86,
   invalidRecord: 87,
   unknownTopicId: 100,
+  fencedMemberEpoch: 110,
+  unreleasedInstanceId: 111,
+  unsupportedAssignor: 112,
+  staleMemberEpoch: 113,
   mismatchedEndpointType: 114,
   unsupportedEndpointType: 115,
+  invalidRegularExpression: 128,
 } as const;

@@ -1,7 +1,20 @@
 // The APIs of consumer groups and their offsets: request, then response.
 // The layouts follow the message schemas of Apache Kafka (see NOTICE).
 
-import { api, array, bool, bytes, int8, int16, int32, int64, string } from "./schema.ts";
+import {
+  api,
+  array,
+  bool,
+  bytes,
+  int8,
+  int16,
+  int32,
+  int64,
+  optional,
+  string,
+  struct,
+  uuid,
+} from "./schema.ts";
 
 export const FindCoordinator = api(
   { name: "FindCoordinator", key: 10, versions: [0, 4], flexibleSince: 3 },
@@ -107,7 +120,7 @@ export const LeaveGroup = api(
 );
 
 export const OffsetCommit = api(
-  { name: "OffsetCommit", key: 8, versions: [2, 8], flexibleSince: 8 },
+  { name: "OffsetCommit", key: 8, versions: [2, 9], flexibleSince: 8 },
   {
     groupId: string,
     generationIdOrMemberEpoch: int32.or(-1),
@@ -131,7 +144,7 @@ export const OffsetCommit = api(
 );
 
 export const OffsetFetch = api(
-  { name: "OffsetFetch", key: 9, versions: [1, 8], flexibleSince: 6 },
+  { name: "OffsetFetch", key: 9, versions: [1, 9], flexibleSince: 6 },
   {
     groupId: string.until(7),
     topics: array({ name: string, partitionIndexes: array(int32) })
@@ -139,6 +152,8 @@ export const OffsetFetch = api(
       .until(7),
     groups: array({
       groupId: string,
+      memberId: string.nullable().since(9).or(null),
+      memberEpoch: int32.since(9).or(-1),
       topics: array({ name: string, partitionIndexes: array(int32) }).nullable(),
     }).since(8),
     requireStable: bool.since(7),
@@ -229,4 +244,66 @@ export const DeleteGroups = api(
   { name: "DeleteGroups", key: 42, versions: [0, 2], flexibleSince: 2 },
   { groupsNames: array(string) },
   { throttleTimeMs: int32, results: array({ groupId: string, errorCode: int16 }) },
+);
+
+const partitionsById = array({ topicId: uuid, partitions: array(int32) });
+
+export const ConsumerGroupHeartbeat = api(
+  { name: "ConsumerGroupHeartbeat", key: 68, versions: [0, 1], flexibleSince: 0 },
+  {
+    groupId: string,
+    memberId: string,
+    memberEpoch: int32,
+    instanceId: string.nullable().or(null),
+    rackId: string.nullable().or(null),
+    rebalanceTimeoutMs: int32.or(-1),
+    subscribedTopicNames: array(string).nullable().or(null),
+    subscribedTopicRegex: string.nullable().since(1).or(null),
+    serverAssignor: string.nullable().or(null),
+    topicPartitions: partitionsById.nullable().or(null),
+  },
+  {
+    throttleTimeMs: int32,
+    errorCode: int16,
+    errorMessage: string.nullable().or(null),
+    memberId: string.nullable().or(null),
+    memberEpoch: int32,
+    heartbeatIntervalMs: int32,
+    assignment: optional({ topicPartitions: partitionsById }),
+  },
+);
+
+const namedAssignment = struct({
+  topicPartitions: array({ topicId: uuid, topicName: string, partitions: array(int32) }),
+});
+
+export const ConsumerGroupDescribe = api(
+  { name: "ConsumerGroupDescribe", key: 69, versions: [0, 1], flexibleSince: 0 },
+  { groupIds: array(string), includeAuthorizedOperations: bool },
+  {
+    throttleTimeMs: int32,
+    groups: array({
+      errorCode: int16,
+      errorMessage: string.nullable().or(null),
+      groupId: string,
+      groupState: string,
+      groupEpoch: int32,
+      assignmentEpoch: int32,
+      assignorName: string,
+      members: array({
+        memberId: string,
+        instanceId: string.nullable().or(null),
+        rackId: string.nullable().or(null),
+        memberEpoch: int32,
+        clientId: string,
+        clientHost: string,
+        subscribedTopicNames: array(string),
+        subscribedTopicRegex: string.nullable().or(null),
+        assignment: namedAssignment,
+        targetAssignment: namedAssignment,
+        memberType: int8.since(1).or(-1),
+      }),
+      authorizedOperations: int32.or(-2147483648),
+    }),
+  },
 );

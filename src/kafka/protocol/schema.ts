@@ -21,7 +21,7 @@ interface Type<Decoded, Given> {
   /** As in Kafka's schemas. */
   readonly name: string;
   readonly zero: Decoded;
-  /** For types that begin with a length. Only they can be null. */
+  /** For types that begin with a length, or with the byte of an optional struct. Only they can be null. */
   readonly width?: LengthBytes;
   readonly element?: AnyField;
   readonly fields?: Fields;
@@ -182,7 +182,7 @@ export const records: Field<Uint8Array, Parts> = new Field<Uint8Array, Parts>({
   },
 });
 
-function struct<Of extends Fields>(fields: Of): Struct<Of> {
+export function struct<Of extends Fields>(fields: Of): Struct<Of> {
   const list = Object.entries(fields).map(([name, field]) => ({ name, field }));
   const zero = Object.fromEntries(list.map(({ name, field }) => [name, field.rules.default]));
   return new Field<DecodedStruct<Of>, GivenStruct<Of>>({
@@ -200,6 +200,22 @@ function struct<Of extends Fields>(fields: Of): Struct<Of> {
       writer.noTaggedFields();
     },
   });
+}
+
+/** A struct that may be null, as it is by default. A byte before it says which. */
+export function optional<Of extends Fields>(
+  fields: Of,
+): Field<DecodedStruct<Of> | null, GivenStruct<Of> | null> {
+  const { type } = struct(fields);
+  const marked: typeof type = {
+    ...type,
+    width: 1,
+    write(writer, value) {
+      writer.length(1, 1);
+      type.write(writer, value);
+    },
+  };
+  return new Field(marked).nullable().or(null);
 }
 
 export function array<Of extends AnyField>(element: Of): List<Of>;

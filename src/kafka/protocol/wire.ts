@@ -16,8 +16,11 @@ const SHARED_BYTES_MIN = 512;
 const CHUNK_BYTES_MIN = 256;
 const CHUNK_BYTES_MAX = 64 * 1024;
 
-/** The bytes of a length before flexible versions: 2 for strings, 4 for everything else. */
-export type LengthBytes = 2 | 4;
+/**
+ * The bytes of a length before flexible versions: 2 for strings, 4 for everything else. In all
+ * versions, 1 byte says whether an optional struct is null.
+ */
+export type LengthBytes = 1 | 2 | 4;
 
 export class MalformedMessage extends Error {
   override readonly name = "MalformedMessage";
@@ -55,6 +58,7 @@ export class Reader {
 
   /** Negative for null. */
   length(width: LengthBytes): number {
+    if (width === 1) return this.int8();
     if (this.isFlexible) return this.#varint() - 1;
     return width === 2 ? this.int16() : this.int32();
   }
@@ -132,7 +136,8 @@ export class Writer {
   /** -1 for null. */
   length(width: LengthBytes, length: number): void {
     assert(width === 4 || length <= STRING_BYTES_MAX, "a string fits its length field", length);
-    if (this.isFlexible) {
+    if (width === 1) this.int8(length);
+    else if (this.isFlexible) {
       const at = this.#advance(5);
       this.#at = putVarint(this.#chunk, at, length + 1);
     } else if (width === 2) this.int16(length);

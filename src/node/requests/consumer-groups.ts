@@ -6,7 +6,12 @@ import type { Fault } from "../../base/faults.ts";
 import { KAFKA_LEVEL } from "../../base/features.ts";
 import { CONSUMER_TYPE, type Generation, type GroupCommit } from "../../base/groups.ts";
 import type { Instant, LogIndex, NodeId, RequestId, Term } from "../../base/ids.ts";
-import type { GroupAnswer, GroupDescription, GroupRequest } from "../../groups/group-requests.ts";
+import {
+  type GroupAnswer,
+  type GroupDescription,
+  type GroupRequest,
+  isJoin,
+} from "../../groups/group-requests.ts";
 import { Groups } from "../../groups/groups.ts";
 import { TOO_LARGE } from "../../groups/host.ts";
 import type { GroupOutput } from "../../groups/protocol.ts";
@@ -83,15 +88,15 @@ export class ConsumerGroups {
     this.#machine.step(now, { kind: "request", id, request });
   }
 
-  #refusalOfMember({ kind, group }: GroupRequest): Fault | null {
+  #refusalOfMember(request: GroupRequest): Fault | null {
+    const { kind, group } = request;
     const { topics, groups, end } = this.#replica.state;
     const nodes = topics.isUsed ? "" : this.#peers.withoutTopics().join(", ");
     if (nodes !== "") return { code: "topics-unsupported", nodes };
-    const tooOld = kind === "classic-join" ? this.#peers.featureFault(KAFKA_LEVEL) : null;
+    const isKafka = kind === "classic-join" || kind === "consumer-heartbeat";
+    const tooOld = isKafka ? this.#peers.featureFault(KAFKA_LEVEL) : null;
     if (tooOld !== null) return tooOld;
-    return kind === "join" || kind === "classic-join"
-      ? groups.checkRoom(group, end.timestamp)
-      : null;
+    return isJoin(request) ? groups.checkRoom(group, end.timestamp) : null;
   }
 
   /** Why a commit of a member is refused before it is proposed; null if the log decides. */
@@ -194,6 +199,10 @@ export class ConsumerGroups {
       this.#replica.state,
       answer.kind === "assigned" ? answer.partitions : [],
     );
-    this.#output.answer({ kind: "group-member", requestId, answer, places });
+    const { topics } = this.#replica.state;
+    const topicIds = new Map(
+      places.map(({ topic }) => [topic, topics.get(topic)?.createdIndex ?? 0]),
+    );
+    this.#output.answer({ kind: "group-member", requestId, answer, places, topicIds });
   }
 }

@@ -1,4 +1,4 @@
-// What clients and metrics read about consumer groups and their partitions. Any member answers, from
+// What clients and metrics read about consumer groups, topics and partitions. Any member answers, from
 // its committed state.
 
 import { CONSUMER_TYPE } from "../../base/groups.ts";
@@ -39,6 +39,16 @@ export function groupsAnswer(
     );
   }
   return answer;
+}
+
+export function topicsAnswer(
+  { topics }: State,
+  request: Extract<ClientRequest, { kind: "read-topics" }>,
+): Answer {
+  const { requestId, from } = request;
+  if (from === undefined) return { kind: "topics", requestId, topics: topics.infos(request.names) };
+  const { names, ...page } = topics.page(from);
+  return { kind: "topics", requestId, topics: topics.infos(names), page };
 }
 
 export function partitionsAnswer(

@@ -25,7 +25,7 @@ import { hasCompactedEntry } from "./compacted-entries.ts";
 import type { ConsumerGroups } from "./consumer-groups.ts";
 import type { Fetches, FetchRequest } from "./fetches.ts";
 import type { Forwarding } from "./forwarding.ts";
-import { groupsAnswer, partitionsAnswer } from "./group-reads.ts";
+import { groupsAnswer, partitionsAnswer, topicsAnswer } from "./group-reads.ts";
 import type { ReadIndexRequest, Reads } from "./reads.ts";
 import { transactionsAnswer } from "./transaction-reads.ts";
 
@@ -101,10 +101,8 @@ export class Requests implements Duty {
       case "read-groups":
       case "read-partitions":
       case "read-transactions":
-        this.#readState(request);
-        return;
       case "read-topics":
-        this.#readTopics(request.requestId, request.names);
+        this.#readState(request);
         return;
       case "change-membership":
       case "transfer-leadership":
@@ -234,7 +232,7 @@ export class Requests implements Duty {
   #readState(
     request: Extract<
       ClientRequest,
-      { kind: "read-groups" | "read-partitions" | "read-transactions" }
+      { kind: "read-groups" | "read-partitions" | "read-topics" | "read-transactions" }
     >,
   ): void {
     const { standing, replica, output } = this.#parts;
@@ -244,14 +242,8 @@ export class Requests implements Duty {
       output.answer(groupsAnswer(replica.state, request, this.#parts.groups));
     else if (request.kind === "read-transactions")
       output.answer(transactionsAnswer(replica.state, request));
+    else if (request.kind === "read-topics") output.answer(topicsAnswer(replica.state, request));
     else output.answer(partitionsAnswer(replica.state, request));
-  }
-
-  #readTopics(requestId: RequestId, names: readonly string[] | null): void {
-    const { standing, replica, output } = this.#parts;
-    const fault = standing.notReading();
-    if (fault !== null) this.#refuse(requestId, fault);
-    else output.answer({ kind: "topics", requestId, topics: replica.state.topics.infos(names) });
   }
 
   #cancel(now: Instant, requestId: RequestId): void {

@@ -31,12 +31,20 @@ function includes(range: string | undefined, version: number): boolean {
 }
 
 /** Tagged fields are optional. Cairn skips them and sends none. */
-function theirs(fields: readonly SchemaField[], version: number): unknown[] {
+function theirs(
+  fields: readonly SchemaField[],
+  version: number,
+  common: readonly SchemaField[] = [],
+): unknown[] {
+  const typeOf = ({ type, fields }: SchemaField) => {
+    const inner = fields ?? common.find(({ name }) => name === type.replace("[]", ""))?.fields;
+    return inner ? theirs(inner, version, common) : type;
+  };
   return fields
     .filter(({ versions, tag }) => includes(versions, version) && tag === undefined)
     .map((field) => ({
       name: field.name.toLowerCase(),
-      type: field.fields ? theirs(field.fields, version) : field.type,
+      type: typeOf(field),
       isNullable: includes(field.nullableVersions, version),
       default:
         field.default === "null"
@@ -50,15 +58,12 @@ function ours(fields: Fields, version: number): unknown[] {
     .filter(([, { rules }]) => version >= rules.since && version <= rules.until)
     .map(([name, { type, rules }]) => {
       const element = type.element?.type;
+      const inner = (element ?? type).fields;
       return {
         name: name.toLowerCase(),
-        type: element?.fields
-          ? ours(element.fields, version)
-          : element
-            ? `[]${element.name}`
-            : type.name,
+        type: inner ? ours(inner, version) : element ? `[]${element.name}` : type.name,
         isNullable: version >= rules.nullableSince,
-        default: rules.default === null ? null : Number(rules.default),
+        default: rules.default === null ? null : Number(rules.default) || 0,
       };
     });
 }
@@ -82,7 +87,7 @@ describe.skipIf(java === null)("Kafka's schemas", () => {
             includes(schema.flexibleVersions, version),
           );
           expect(ours(type.fields ?? {}, version), `${kind} ${version}`).toEqual(
-            theirs(schema.fields, version),
+            theirs(schema.fields, version, schema.commonStructs),
           );
         }
       }

@@ -31,14 +31,14 @@ type Described = Item<ResponseOf<typeof DescribeGroups>["groups"]>;
 const STATES = { stable: "Stable", moving: "PreparingRebalance", assigning: "CompletingRebalance" };
 const SERVER_ASSIGNED = { type: CONSUMER_TYPE, name: "cairn" };
 /** Read, Delete and Describe, as bits. One right allows all three. */
-const OPERATIONS = (1 << 3) | (1 << 6) | (1 << 8);
+export const GROUP_OPERATIONS: number = (1 << 3) | (1 << 6) | (1 << 8);
 
 async function describe(
   request: RequestOf<typeof DescribeGroups>,
   call: Call,
 ): Promise<Reply<typeof DescribeGroups>> {
   const elsewhere = await refusalHere(call);
-  const authorizedOperations = request.includeAuthorizedOperations ? OPERATIONS : undefined;
+  const authorizedOperations = request.includeAuthorizedOperations ? GROUP_OPERATIONS : undefined;
   const groups = await inTurn(new Set(request.groups), async (groupId): Promise<Described> => {
     const page = refusalOfGroup(call, groupId) || elsewhere || (await readGroups(call, groupId));
     if (typeof page === "number") return { groupId, errorCode: page };
@@ -102,22 +102,31 @@ async function list(
   // During an election all lists would be empty.
   if ((await currentCluster(call)) instanceof Disconnect)
     return { errorCode: ERROR.coordinatorNotAvailable };
-  if (call.service.status()?.role !== "leader" || !filterOf(typesFilter)("classic")) return {};
-  const isWanted = filterOf(statesFilter);
+  if (call.service.status()?.role !== "leader") return {};
+  const [hasState, hasType] = [filterOf(statesFilter), filterOf(typesFilter)];
   const groups: Item<ResponseOf<typeof ListGroups>["groups"]>[] = [];
   for (let from: string | undefined = ""; from !== undefined; ) {
     const page: GroupPage | number = await readGroups(call, { from });
     if (typeof page === "number") return { errorCode: page };
     for (const { name, type } of page.groups) {
-      const live = page.live?.get(name);
-      const groupState = live ? STATES[live.state] : "Empty";
-      if (!isWanted(groupState) || !call.service.access.allows(call.caller, groupNeed(name)))
-        continue;
-      groups.push({ groupId: name, protocolType: type, groupState, groupType: "classic" });
+      const standing = standingOf(page.live?.get(name));
+      const isWanted = hasState(standing.groupState) && hasType(standing.groupType);
+      if (isWanted && call.service.access.allows(call.caller, groupNeed(name)))
+        groups.push({ groupId: name, protocolType: type, ...standing });
     }
     from = page.next;
   }
   return { groups };
+}
+
+/** A group has the type "consumer" while one of its members uses that protocol. */
+export function standingOf(live: GroupDescription | undefined): {
+  groupType: string;
+  groupState: string;
+} {
+  if (!live?.members.some(({ consumer }) => consumer !== undefined))
+    return { groupType: "classic", groupState: live ? STATES[live.state] : "Empty" };
+  return { groupType: "consumer", groupState: live.state === "stable" ? "Stable" : "Reconciling" };
 }
 
 function filterOf(names: readonly string[]): (name: string) => boolean {

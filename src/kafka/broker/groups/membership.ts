@@ -101,12 +101,12 @@ function refusalOfTerms({
 }
 
 /** As in Kafka, the name and a UUID. Some clients recognise a static member by that prefix. */
-function drawMemberId(name: string, call: Call): string {
+export function drawMemberId(name: string, call: Call): string {
   const hex = Array.from({ length: 4 }, () => call.random().toString(16).padStart(8, "0")).join("");
   return `${printable(name)}-${hex.replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-")}`;
 }
 
-function printable(name: string): string {
+export function printable(name: string): string {
   return name.slice(0, NAME_LENGTH_MAX).replace(/[^ -~]/g, "_");
 }
 

@@ -105,12 +105,37 @@ async function commit(
   const valid = validOf(topics);
   if (valid.length === 0) return { topics };
   let errorCode = await commitAs(request, offsets, call);
+  if (errorCode === ERROR.illegalGeneration)
+    errorCode = await commitOwned(request, offsets, valid, call);
   // Clients commit a negative offset to say that there is none.
-  const partitions = valid.filter(({ committedOffset }) => committedOffset < 0).map(({ id }) => id);
+  const partitions = validOf(topics)
+    .filter(({ committedOffset }) => committedOffset < 0)
+    .map(({ id }) => id);
   if (partitions.length > 0)
     errorCode ||= await store(call, { kind: "delete-offsets", group: request.groupId, partitions });
-  for (const each of valid) each.errorCode = errorCode;
+  for (const each of valid) each.errorCode ||= errorCode;
   return { topics };
+}
+
+/**
+ * A member of the consumer protocol may go on committing partitions that it has lost. Only those are
+ * refused. Resolves with the error code of the others.
+ */
+async function commitOwned(
+  request: RequestOf<typeof OffsetCommit>,
+  offsets: readonly GroupOffset[],
+  outcomes: readonly Outcome[],
+  call: Call,
+): Promise<number> {
+  const page = await readGroups(call, request.groupId);
+  if (typeof page === "number") return page;
+  const member = page.live?.get(request.groupId)?.members.find(({ id }) => id === request.memberId);
+  if (member?.consumer === undefined) return ERROR.illegalGeneration;
+  const owned = new Set(member.partitions);
+  for (const each of outcomes) if (!owned.has(each.id)) each.errorCode = ERROR.staleMemberEpoch;
+  const rest = offsets.filter(({ partition }) => owned.has(partition));
+  const code = rest.length > 0 ? await commitAs(request, rest, call) : ERROR.staleMemberEpoch;
+  return code === ERROR.illegalGeneration ? ERROR.staleMemberEpoch : code;
 }
 
 async function commitAs(

@@ -1,0 +1,276 @@
+// ConsumerGroupHeartbeat and ConsumerGroupDescribe (KIP-848). src/groups/server-assigned.ts decides
+// about these members as about those of Cairn's client.
+
+import { compileExpression } from "../../../base/expression.ts";
+import type { Fault } from "../../../base/faults.ts";
+import { isSameList, MEMBER_TOPICS_MAX } from "../../../base/groups.ts";
+import type { PartitionId } from "../../../base/ids.ts";
+import type {
+  Assigned,
+  ConsumerHeartbeatRequest,
+  GroupDescription,
+} from "../../../groups/group-requests.ts";
+import type {
+  Answer,
+  GroupInfo,
+  NodeStatus,
+  PartitionPlace,
+} from "../../../ports/client-requests.ts";
+import { topicNeed } from "../../../service/access.ts";
+import { faultOf } from "../../../service/node-requests.ts";
+import { ERROR } from "../../protocol/error-codes.ts";
+import { ConsumerGroupDescribe, ConsumerGroupHeartbeat } from "../../protocol/group-apis.ts";
+import type { Item, RequestOf, ResponseOf } from "../../protocol/schema.ts";
+import { clusterOf, currentTopics, numberOfTopicId, topicIdOf, topicsById } from "../cluster.ts";
+import { type Call, Disconnect, type Handler, serve } from "../handler.ts";
+import { GROUP_OPERATIONS, standingOf } from "./administration.ts";
+import { codeOf, inTurn, readGroups, refusalHere, refusalOfGroup } from "./coordinator.ts";
+import { drawMemberId, printable } from "./membership.ts";
+import { PATTERN_COST_MAX, Patterns } from "./patterns.ts";
+
+export const CONSUMER_PROTOCOL_HANDLERS: readonly Handler[] = [
+  serve(ConsumerGroupHeartbeat, heartbeat),
+  serve(ConsumerGroupDescribe, describe),
+];
+
+type Request = RequestOf<typeof ConsumerGroupHeartbeat>;
+type Response = ResponseOf<typeof ConsumerGroupHeartbeat>;
+type Share = Extract<Answer, { kind: "group-member" }> & { readonly answer: Required<Assigned> };
+
+/** Epochs with which a member joins, leaves, and stops until its instance returns. */
+const [JOIN, LEAVE, AWAY] = [0, -1, -2];
+const HEARTBEAT_MS = 3000;
+/** While partitions move, so that their new owners get them soon. */
+const MOVING_HEARTBEAT_MS = 200;
+const ASSIGNORS = ["uniform", "range"];
+const UNCHANGED = {
+  rebalanceTimeoutMs: null,
+  names: null,
+  pattern: null,
+  matched: null,
+  wantsRanges: null,
+  owned: null,
+};
+
+const patternsByService = new WeakMap<Call["service"], Patterns>();
+
+async function heartbeat(request: Request, call: Call): Promise<Response> {
+  const { groupId: group, memberEpoch: epoch } = request;
+  const errorCode = refusalOfGroup(call, group) || (await refusalHere(call));
+  const refusal = errorCode === ERROR.none ? refusalOfTerms(request, call) : { errorCode };
+  if (refusal !== null) return refusal;
+  const sender = {
+    kind: "consumer-heartbeat",
+    group,
+    member: request.memberId || drawMemberId(call.clientId, call),
+    instance: request.instanceId,
+    clientId: printable(call.clientId),
+    host: `/${call.clientHost}`,
+    sessionTimeoutMs: call.sessionMs,
+    ...UNCHANGED,
+  } as const;
+  if (epoch < JOIN) {
+    const answer = await call.service.node.ask(call.caller, {
+      kind: "group-member",
+      request: epoch === LEAVE ? { ...sender, kind: "leave" } : { ...sender, epoch: "away" },
+    });
+    return answer.kind === "fault"
+      ? refusalOf(answer.fault, epoch)
+      : { memberId: sender.member, memberEpoch: epoch };
+  }
+  const owned = await ownedIn(request, call);
+  if (owned instanceof Disconnect) return { errorCode: ERROR.coordinatorNotAvailable };
+  const { rebalanceTimeoutMs, subscribedTopicRegex: pattern, serverAssignor } = request;
+  const share = await shareOf(call, {
+    ...sender,
+    epoch,
+    rebalanceTimeoutMs: rebalanceTimeoutMs < 0 ? null : rebalanceTimeoutMs,
+    names: request.subscribedTopicNames,
+    pattern,
+    matched: await match(call, pattern),
+    wantsRanges: serverAssignor === null ? null : serverAssignor === "range",
+    owned,
+  });
+  return "code" in share ? refusalOf(share, epoch) : responseOf(share, sender.member, call);
+}
+
+function refusalOfTerms(request: Request, call: Call): Response | null {
+  const { subscribedTopicNames: names, subscribedTopicRegex: pattern, serverAssignor } = request;
+  const errorMessage = faultOfFields(request, call.version);
+  if (errorMessage !== null) return { errorCode: ERROR.invalidRequest, errorMessage };
+  if (request.memberEpoch < JOIN) return null;
+  if (serverAssignor !== null && !ASSIGNORS.includes(serverAssignor))
+    return {
+      errorCode: ERROR.unsupportedAssignor,
+      errorMessage: `the assignors are ${ASSIGNORS.join(" and ")}`,
+    };
+  if (pattern && compileExpression(pattern, PATTERN_COST_MAX) === null) {
+    return {
+      errorCode: ERROR.invalidRegularExpression,
+      errorMessage: `a pattern has RE2's syntax and at most ${PATTERN_COST_MAX} characters, counting repetitions`,
+    };
+  }
+  return refusalOfTopics(names ?? [], call);
+}
+
+function faultOfFields(request: Request, version: number): string | null {
+  const { memberId, memberEpoch, subscribedTopicNames: names, topicPartitions } = request;
+  if (memberEpoch < AWAY) return "the member epoch is invalid";
+  if (memberId === "" && (version > 0 || memberEpoch !== JOIN)) return "the member id is missing";
+  if ((names?.length ?? 0) > MEMBER_TOPICS_MAX)
+    return `a member can have at most ${MEMBER_TOPICS_MAX} topics`;
+  if (memberEpoch !== JOIN) return null;
+  const isComplete =
+    request.rebalanceTimeoutMs >= 0 && (names ?? request.subscribedTopicRegex) !== null;
+  if (isComplete && topicPartitions?.length === 0) return null;
+  return "a member joins with a rebalance timeout, a subscription and an empty list of partitions";
+}
+
+function refusalOfTopics(names: readonly string[], { service, caller }: Call): Response | null {
+  const isDenied = names.some((name) => service.access.refusal(caller, topicNeed(name, "consume")));
+  return isDenied ? { errorCode: ERROR.topicAuthorizationFailed } : null;
+}
+
+function refusalOf(fault: Fault, epoch: number): Response {
+  const codes: Partial<Record<Fault["code"], number>> = {
+    "old-generation": ERROR.fencedMemberEpoch,
+    "instance-replaced": epoch === JOIN ? ERROR.unreleasedInstanceId : ERROR.fencedInstanceId,
+    "rebalance-in-progress": ERROR.coordinatorLoadInProgress,
+  };
+  return {
+    errorCode: codes[fault.code] ?? codeOf(fault),
+    errorMessage: "what" in fault ? fault.what : null,
+  };
+}
+
+async function ownedIn(
+  { topicPartitions }: Request,
+  call: Call,
+): Promise<PartitionId[] | null | Disconnect> {
+  if (!topicPartitions?.length) return topicPartitions && [];
+  const known = await currentTopics(
+    call,
+    topicPartitions.map(({ topicId }) => numberOfTopicId(topicId)),
+  );
+  if (known instanceof Disconnect) return known;
+  const byId = topicsById(known);
+  return topicPartitions.flatMap(({ topicId, partitions }) =>
+    partitions.flatMap((ordinal) => byId.get(topicId)?.partitions[ordinal]?.id ?? []),
+  );
+}
+
+function match(call: Call, pattern: string | null): Promise<string[] | null> | null {
+  if (!pattern) return null;
+  const patterns = patternsByService.get(call.service) ?? new Patterns();
+  patternsByService.set(call.service, patterns);
+  return patterns.match(call, pattern);
+}
+
+/** Most heartbeats lack the pattern. Then the group names it, and is asked again if other topics match now. */
+async function shareOf(call: Call, request: ConsumerHeartbeatRequest): Promise<Share | Fault> {
+  const answer = await call.service.node.ask(call.caller, { kind: "group-member", request });
+  if (answer.kind !== "group-member") return faultOf(answer);
+  const share = answer as Share;
+  const { pattern, topics, named } = share.answer.consumer;
+  const matched = request.pattern === null ? await match(call, pattern) : null;
+  if (matched === null || isSameList(topics, [...new Set([...topics.slice(0, named), ...matched])]))
+    return share;
+  return shareOf(call, { ...request, pattern, matched });
+}
+
+/** Each response has the whole assignment, so none depends on an earlier one that may be lost. */
+function responseOf({ answer, places, topicIds }: Share, memberId: string, call: Call): Response {
+  const cluster = clusterOf(call.service.status() as NodeStatus);
+  const givesUp = new Set(answer.givesUp);
+  const kept = byTopic(places.filter(({ id }) => !givesUp.has(id)));
+  const topicPartitions = [...kept].map(([name, partitions]) => {
+    return { topicId: topicIdOf(cluster, { id: topicIds?.get(name) ?? 0 }), partitions };
+  });
+  const intervalMs = answer.consumer.isMoving ? MOVING_HEARTBEAT_MS : HEARTBEAT_MS;
+  return (
+    refusalOfTopics([...kept.keys()], call) ?? {
+      memberId,
+      memberEpoch: answer.generation,
+      heartbeatIntervalMs: Math.min(intervalMs, Math.floor(call.sessionMs / 5)),
+      assignment: { topicPartitions },
+    }
+  );
+}
+
+function byTopic(places: readonly PartitionPlace[]): Map<string, number[]> {
+  const lists = new Map(places.map(({ topic }): [string, number[]] => [topic, []]));
+  for (const { topic, partition } of places) lists.get(topic)?.push(partition);
+  return lists;
+}
+
+type Described = Item<ResponseOf<typeof ConsumerGroupDescribe>["groups"]>;
+
+const CONSUMER_MEMBER = 1;
+
+async function describe(
+  request: RequestOf<typeof ConsumerGroupDescribe>,
+  call: Call,
+): Promise<ResponseOf<typeof ConsumerGroupDescribe>> {
+  const elsewhere = await refusalHere(call);
+  const authorizedOperations = request.includeAuthorizedOperations ? GROUP_OPERATIONS : undefined;
+  const groups = await inTurn(new Set(request.groupIds), async (groupId): Promise<Described> => {
+    const page = refusalOfGroup(call, groupId) || elsewhere || (await readGroups(call, groupId));
+    if (typeof page === "number") return { groupId, errorCode: page };
+    const live = page.live?.get(groupId);
+    // Clients then try DescribeGroups.
+    if (live === undefined || standingOf(live).groupType !== "consumer")
+      return {
+        groupId,
+        errorCode: ERROR.groupIdNotFound,
+        errorMessage: "no member uses the consumer protocol",
+      };
+    return { groupId, authorizedOperations, ...(await descriptionOf(page.groups[0], live, call)) };
+  });
+  return { groups };
+}
+
+async function descriptionOf(
+  stored: GroupInfo | undefined,
+  live: GroupDescription,
+  call: Call,
+): Promise<Described> {
+  const maySee = (name: string) => call.service.access.maySee(call.caller, name);
+  const logged = new Map(stored?.members.map(({ id, topics }) => [id, topics]));
+  const visible = new Set([...new Set([...new Set(logged.values())].flat())].filter(maySee));
+  const known = await currentTopics(call, [...visible]);
+  if (known instanceof Disconnect) return { errorCode: ERROR.coordinatorNotAvailable };
+  const places = new Map(
+    stored?.members.flatMap(({ partitions }) => partitions.map((each) => [each.id, each])),
+  );
+  const assignmentOf = (ids: readonly PartitionId[]) => ({
+    topicPartitions: [...byTopic(ids.flatMap((id) => places.get(id) ?? []))].flatMap(
+      ([topicName, partitions]) => {
+        const topic = known.topics.get(topicName);
+        return topic ? { topicId: topicIdOf(known.cluster, topic), topicName, partitions } : [];
+      },
+    ),
+  });
+  const members = live.members.map(({ id, instance, consumer, partitions, target = [] }) => {
+    const topics = logged.get(id) ?? [];
+    return {
+      memberId: id,
+      instanceId: instance,
+      memberEpoch: consumer?.isAway ? AWAY : live.generation,
+      clientId: consumer?.clientId,
+      clientHost: consumer?.host,
+      subscribedTopicNames: topics.slice(0, consumer?.named).filter((name) => visible.has(name)),
+      // A pattern would tell of the topics that it matches.
+      subscribedTopicRegex: topics.every((name) => visible.has(name)) ? consumer?.pattern : null,
+      assignment: assignmentOf(partitions),
+      targetAssignment: assignmentOf(target),
+      memberType: CONSUMER_MEMBER,
+    };
+  });
+  return {
+    groupState: standingOf(live).groupState,
+    groupEpoch: live.generation,
+    assignmentEpoch: live.generation,
+    assignorName: live.members.some(({ consumer }) => consumer?.wantsRanges) ? "range" : "uniform",
+    members,
+  };
+}
