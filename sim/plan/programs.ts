@@ -66,6 +66,8 @@ export const program = z.discriminatedUnion("kind", [
   z.strictObject({
     kind: z.literal("kafka-group"),
     ...common,
+    /** "consumer" is KIP-848, in which the broker sets the session timeout. */
+    protocol: z.enum(["classic", "consumer"]).default("classic"),
     members: z.int().min(1).default(3),
     staticMembers: count.default(1),
     sessionMs: z.int().min(1000).default(1500),

@@ -36,7 +36,8 @@ export const LIBRARY = {
     const members = { members: s.pick(2, 3), staticMembers: s.pick(0, 1, 2) };
     // A cluster without topics refuses its first group while a member is down.
     if (common.topic !== null)
-      s.programs.push({ kind: "kafka-group", ...common, ...s.spread(4), ...members });
+      for (const protocol of ["classic", "consumer"] as const)
+        s.programs.push({ kind: "kafka-group", protocol, ...common, ...s.spread(4), ...members });
   },
 } satisfies Rows;
 

@@ -1,13 +1,17 @@
-// Members of a classic group that join, leave, die and restart on Kafka connections. Each commits its
-// generation as the offset of its partitions, so stored offsets must never go back. Whatever breaks:
+// Members of a group that join, leave, die and restart on Kafka connections, in the classic or the
+// consumer protocol. Each commits its generation as the offset of its partitions, so stored offsets
+// must never go back to those of an earlier owner. Whatever breaks:
 //
 // - a member gets what the leading member has assigned to it, and only errors that clients survive;
+// - the server moves no partition that its owner still holds, unless it removes that member;
 // - a new owner reads every offset that was acknowledged before;
 // - once the faults are over, all members settle in one generation.
 
 import { decodeTopicLists, encodeTopicLists } from "../../../src/base/consumer-protocol.ts";
 import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
 import {
+  ConsumerGroupDescribe,
+  ConsumerGroupHeartbeat,
   FindCoordinator,
   Heartbeat,
   JoinGroup,
@@ -35,6 +39,12 @@ interface Member {
   joinedAt: number | null;
   /** Null: it has to join. */
   joined: DecodedOf<typeof JoinGroup.response> | null;
+  /** In the consumer protocol; 0: it has to join. */
+  epoch: number;
+  /** The partitions in its last heartbeat that was answered. Null: the next one says everything. */
+  reported: string | null;
+  /** Another member has got one of its partitions in this epoch. */
+  oustedIn: number;
   /** Null: it has to ask for its assignment. */
   owned: readonly number[] | null;
   /** The last generation in which it has committed after the faults. */
@@ -47,6 +57,9 @@ const NEW_PROCESS = {
   id: "",
   joinedAt: null,
   joined: null,
+  epoch: 0,
+  reported: null,
+  oustedIn: Infinity,
   owned: null,
   settledIn: null,
   isDoomed: false,
@@ -59,10 +72,17 @@ export class KafkaGroup {
   readonly #topic: string;
   readonly #members: readonly Member[];
   #partitions = 0;
+  #topicId = "";
+  #processes = 0;
   /** By generation and the name of a member. */
   readonly #assigned = new Map<string, readonly number[]>();
   /** By partition: an acknowledged commit. */
-  readonly #committed = new Map<number, { readonly offset: number; readonly sentAt: number }>();
+  readonly #committed = new Map<
+    number,
+    { readonly offset: number; readonly sentAt: number; readonly by: string }
+  >();
+  /** By partition and offset: the member that has sent it. */
+  readonly #senders = new Map<string, string>();
   #isSettled = false;
 
   constructor(environment: Environment, planned: ProgramOf<"kafka-group">, name: string) {
@@ -95,6 +115,7 @@ export class KafkaGroup {
       const { socket, joined, owned } = member;
       if (socket?.isOpen !== true) await this.#findCoordinator(member);
       else if (member.isDoomed) await this.#restart(member, socket);
+      else if (this.#planned.protocol === "consumer") await this.#consume(member, socket);
       else if (joined === null) await this.#join(member, socket);
       else if (owned === null) await this.#sync(member, socket, joined);
       else await this.#work(member, socket, owned);
@@ -104,6 +125,7 @@ export class KafkaGroup {
 
   async #findCoordinator(member: Member): Promise<void> {
     const { context, prng, dialKafka } = this.#environment;
+    member.reported = null;
     await sleep(BACKOFF_MS);
     const any = dialKafka(prng.pick(context.computers).address);
     const found = await any?.send(FindCoordinator, { key: this.#groupId }, 500, 3);
@@ -112,14 +134,18 @@ export class KafkaGroup {
   }
 
   async #restart(member: Member, socket: KafkaSocket): Promise<void> {
-    const leaves = member.instance === null && this.#environment.prng.chance(2, 3);
-    if (leaves)
+    const leaves = this.#environment.prng.chance(2, 3);
+    member.owned = null;
+    if (leaves && this.#planned.protocol === "consumer") {
+      const memberEpoch = member.instance === null ? -1 : -2;
+      await socket.send(ConsumerGroupHeartbeat, { ...this.#senderOf(member), memberEpoch });
+    } else if (leaves && member.instance === null)
       await socket.send(LeaveGroup, { groupId: this.#groupId, members: [{ memberId: member.id }] });
     socket.close();
     Object.assign(member, NEW_PROCESS);
   }
 
-  #senderOf({ id, instance, joined }: Member): {
+  #senderOf({ id, instance, joined, epoch }: Member): {
     groupId: string;
     memberId: string;
     groupInstanceId: string | null;
@@ -129,7 +155,7 @@ export class KafkaGroup {
       groupId: this.#groupId,
       memberId: id,
       groupInstanceId: instance,
-      generationId: joined?.generationId ?? -1,
+      generationId: joined?.generationId ?? epoch,
     };
   }
 
@@ -192,6 +218,52 @@ export class KafkaGroup {
     report(this.#environment, "group-told", first, `it was assigned [${share}]`);
   }
 
+  /** Like real clients it sends only what has changed, and is slow to give up partitions. */
+  async #consume(member: Member, socket: KafkaSocket): Promise<void> {
+    const { prng, stage } = this.#environment;
+    member.id ||= `consumer-${++this.#processes}`;
+    const held = member.owned ?? [];
+    const topics = prng.pick([
+      { subscribedTopicNames: [this.#topic] },
+      { subscribedTopicRegex: `(${this.#topic})+` },
+    ]);
+    const terms = { instanceId: member.instance, rebalanceTimeoutMs: 2 * REBALANCE_MS };
+    const topicPartitions = held.length === 0 ? [] : [{ topicId: this.#topicId, partitions: held }];
+    const told = await socket.send(ConsumerGroupHeartbeat, {
+      ...this.#senderOf(member),
+      memberEpoch: member.epoch,
+      ...(member.epoch === 0 && topics),
+      ...(member.reported === null && terms),
+      ...(member.reported !== held.join() && { topicPartitions }),
+    });
+    if (!this.#isSuccess(member, told)) return sleep(HEARTBEAT_MS);
+    const [share] = told.assignment?.topicPartitions ?? [];
+    const owned = share?.partitions ?? [];
+    this.#topicId = share?.topicId ?? this.#topicId;
+    Object.assign(member, { epoch: told.memberEpoch, reported: held.join() });
+    member.joinedAt ??= stage.now;
+    this.#checkOwner(member, owned);
+    // The topic may have grown.
+    this.#partitions = Math.max(this.#partitions, ...owned.map((each) => each + 1));
+    const lingers = held.some((each) => !owned.includes(each)) && prng.chance(1, 2);
+    member.owned = lingers ? [...new Set([...held, ...owned])] : owned;
+    await this.#work(member, socket, member.owned);
+  }
+
+  #checkOwner({ id, epoch, oustedIn }: Member, owned: readonly number[]): void {
+    if (epoch >= oustedIn) {
+      const second = `a partition that it held was moved in epoch ${oustedIn}`;
+      report(this.#environment, "group-owners", `${id} is a member in epoch ${epoch}`, second);
+    }
+    for (const other of this.#members)
+      if (
+        other.id !== id &&
+        other.epoch <= epoch &&
+        other.owned?.some((each) => owned.includes(each))
+      )
+        other.oustedIn = epoch;
+  }
+
   /** Reads its offsets, sends a heartbeat, and commits. */
   async #work(member: Member, socket: KafkaSocket, owned: readonly number[]): Promise<void> {
     const { context, stage } = this.#environment;
@@ -203,15 +275,28 @@ export class KafkaGroup {
       7,
     );
     if (!this.#isSuccess(member, fetched)) return;
-    if (!this.#isSuccess(member, await socket.send(Heartbeat, sender, 500))) return;
+    // It is still a member, so the group has not expired before the read.
+    const beat = await (member.epoch === 0
+      ? socket.send(Heartbeat, sender, 500)
+      : socket.send(ConsumerGroupDescribe, { groupIds: [this.#groupId] }, 500).then((described) => {
+          const isListed = described?.groups[0]?.members.some(
+            ({ memberId }) => memberId === member.id,
+          );
+          return isListed ? { errorCode: ERROR.none } : null;
+        }));
+    if (!this.#isSuccess(member, beat)) return;
     for (const { partitionIndex, committedOffset } of fetched.topics[0]?.partitions ?? []) {
-      const { offset = -1, sentAt = 0 } = known.get(partitionIndex) ?? {};
+      const { offset = -1, sentAt = 0, by } = known.get(partitionIndex) ?? {};
       if (committedOffset >= offset || sentAt < (member.joinedAt ?? 0)) continue;
+      // In the consumer protocol a late commit stays valid while its sender owns the partition.
+      if (member.epoch > 0 && this.#senders.get(`${partitionIndex} ${committedOffset}`) === by)
+        continue;
       const first = `${member.id} reads offset ${committedOffset} for partition ${partitionIndex}`;
       report(this.#environment, "group-fenced", first, `offset ${offset} was acknowledged before`);
     }
     await sleep(HEARTBEAT_MS);
-    const commit = { offset: sender.generationId, sentAt: stage.now };
+    const commit = { offset: sender.generationId, sentAt: stage.now, by: member.id };
+    for (const partition of owned) this.#senders.set(`${partition} ${commit.offset}`, member.id);
     const partitions = owned.map((partitionIndex) => ({
       partitionIndex,
       committedOffset: commit.offset,
@@ -222,7 +307,14 @@ export class KafkaGroup {
       { ...sender, generationIdOrMemberEpoch: commit.offset, topics: [{ name, partitions }] },
       500,
     );
-    if (owned.length > 0 && !this.#isSuccess(member, stored?.topics[0]?.partitions[0] ?? null))
+    const results = stored?.topics[0]?.partitions ?? [];
+    if (
+      owned.length > 0 &&
+      !this.#isSuccess(
+        member,
+        results.find(({ errorCode }) => errorCode !== ERROR.none) ?? results[0] ?? null,
+      )
+    )
       return;
     for (const partition of owned) this.#committed.set(partition, commit);
     if (context.isClosing) member.settledIn = commit.offset;
@@ -241,16 +333,23 @@ export class KafkaGroup {
         return true;
       case ERROR.notCoordinator:
       case ERROR.coordinatorNotAvailable:
+      case ERROR.coordinatorLoadInProgress:
         member.socket?.close();
         break;
       case ERROR.rebalanceInProgress:
       case ERROR.illegalGeneration:
         member.joined = null;
         break;
+      // The next heartbeat brings the new epoch, or finds that the former process has expired.
+      case ERROR.staleMemberEpoch:
+      case ERROR.unreleasedInstanceId:
+        break;
       // A static member is fenced by its own join that arrives late, and is then restarted.
       case ERROR.fencedInstanceId:
+      case ERROR.fencedMemberEpoch:
       case ERROR.unknownMemberId:
-        Object.assign(member, NEW_PROCESS);
+        // The consumer protocol joins again with the same id.
+        Object.assign(member, NEW_PROCESS, member.epoch > 0 && { id: member.id });
         break;
       default:
         report(
