@@ -36,6 +36,8 @@ class LibraryAnswers implements Observer {
   /** Answers with records of several partitions. */
   joinedReads = 0;
   readonly readFrom: string[] = [];
+  /** What each node has told members of Kafka's consumer protocol. */
+  readonly epochs = new Map<string, number[]>();
 
   answered({ name }: Computer, answer: Answer): void {
     if (answer.requestId < REQUEST_IDS) return;
@@ -44,6 +46,9 @@ class LibraryAnswers implements Observer {
     const told = answer.kind === "group-member" ? answer.answer : null;
     if (told?.kind === "assigned") this.handovers += told.givesUp.length;
     if (told?.kind === "joined") this.joined.push(told.generation);
+    if (told?.kind === "assigned" && told.consumer) {
+      this.epochs.set(name, [...(this.epochs.get(name) ?? []), told.generation]);
+    }
     if (told?.kind === "alive") this.coordinators.add(name);
     const results =
       answer.kind === "fetched-partitions" ? answer.parts.map(({ result }) => result) : [answer];
@@ -624,6 +629,14 @@ const OCCURRED: Readonly<
   },
   "consumers-hang-and-are-cut-off": ({ library }) => {
     expect(library.faults).toContain("unknown-member");
+  },
+  "kafka-consumers-rebalance-through-failovers": ({ library }) => {
+    expect(library.epochs.size).toBeGreaterThan(1);
+    expect(library.handovers).toBeGreaterThan(0);
+  },
+  "kafka-consumers-stay-through-failovers": ({ library }) => {
+    const [first = [], ...later] = library.epochs.values();
+    expect(new Set(later.flat())).toEqual(new Set(first.slice(-1)));
   },
   "kafka-group-rebalances-through-failovers": ({ library }) => {
     expect(library.coordinators.size).toBeGreaterThan(1);

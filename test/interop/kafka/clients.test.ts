@@ -21,6 +21,8 @@ const LACKS: Record<string, readonly Feature[]> = {
   java: [],
   franz: [],
 };
+/** Those that are also tested with `group.protocol=consumer`. */
+const WITH_CONSUMER_PROTOCOL = ["java", "python"];
 /** In the order of their numbers, each with the acks that it is sent with. */
 const CODECS = Object.entries({ none: 0, gzip: 1, snappy: -1, lz4: -1, zstd: -1 });
 const TIME = Date.now() - 3_600_000;
@@ -145,7 +147,8 @@ describe.each(Object.entries(LACKS))("%s", (name, lacks) => {
     expect((await new Driver("read", "time", since).has(later.length)).records).toEqual(later);
   });
 
-  const strategies = lacks.includes("cooperative") ? ["eager"] : ["eager", "cooperative"];
+  const protocols = WITH_CONSUMER_PROTOCOL.includes(name) ? ["eager", "consumer"] : ["eager"];
+  const strategies = lacks.includes("cooperative") ? protocols : [...protocols, "cooperative"];
   test.each(strategies)("shares a topic and hands it over in a group: %s", async (strategy) => {
     await createTopic(4);
     const first = await new Driver("group", strategy).waitFor(() => isSharedBy(1));
@@ -160,47 +163,65 @@ describe.each(Object.entries(LACKS))("%s", (name, lacks) => {
   });
 
   if (!lacks.includes("static"))
-    test("restarts a static member without a rebalance", async () => {
+    test.each(protocols)("restarts a static member without a rebalance: %s", async (strategy) => {
       await createTopic(4);
-      const stays = await new Driver("group", "eager", "a").waitFor(() => isSharedBy(1));
-      const before = await new Driver("group", "eager", "b").waitFor(() => isSharedBy(2));
+      const stays = await new Driver("group", strategy, "a").waitFor(() => isSharedBy(1));
+      const before = await new Driver("group", strategy, "b").waitFor(() => isSharedBy(2));
       await produce(0, 40);
       const { rebalances } = await stays.waitFor(() => isCommitted(40));
+      // In the consumer protocol, a process that dies keeps its instance until its session ends.
+      if (strategy === "consumer") await before.close();
       before.child.kill();
-      const after = new Driver("group", "eager", "b");
+      const after = new Driver("group", strategy, "b");
       await produce(40, 40);
       await after.waitFor(() => isCommitted(80));
       expect(stays.rebalances).toBe(rebalances);
       expectEachOnce(80, before, await stays.close(), await after.close());
     });
 
-  test("loses, doubles and reorders nothing when the leader is killed", async () => {
-    await createTopic(3);
-    const consumer = await new Driver("group", "eager").waitFor(() => isSharedBy(1));
-    const producer = new Driver("produce", "none", -1);
-    let count = 0;
-    const feeding = setInterval(() => producer.write(numbered(count++, 1)), 4);
-    onTestFinished(() => clearInterval(feeding));
-    const { rebalances } = await consumer.has(100);
-    const leader = await cluster.leader();
-    await cluster.kill(leader);
-    onTestFinished(async () => void (await cluster.start(leader)));
-    await cluster.leader();
-    clearInterval(feeding);
-    await producer.close();
-    await consumer.has(count);
-    await consumer.waitFor(() => isCommitted(count));
-    if (!lacks.includes("new coordinator")) {
-      expect(consumer.rebalances, consumer.messages).toBe(rebalances);
-      expectEachOnce(count, consumer);
-    }
-    // A consumer that has restarted reads again what it had not committed.
-    const { records } = await consumer.close();
-    const log = [...new Map(records.map((each) => [JSON.stringify(each), each])).values()];
-    expectEachOnce(count, { records: log });
-    for (const partition of [0, 1, 2]) {
-      const keys = keysOf(log.filter((record) => record.partition === partition));
-      expect(keys).toEqual(sorted(keys));
-    }
-  });
+  if (WITH_CONSUMER_PROTOCOL.includes(name))
+    test("follows a pattern to a topic that the next leader creates: consumer", async () => {
+      await createTopic(2);
+      const member = await new Driver("group", "consumer-pattern").waitFor(() => isSharedBy(1));
+      await produce(0, 10);
+      await member.has(10);
+      await cluster.killLeader();
+      topic += "-later";
+      await cluster.createTopic(topic, 2);
+      await produce(10, 10);
+      expectEachOnce(20, await (await member.has(20)).close());
+    });
+
+  test.each(protocols)(
+    "loses, doubles and reorders nothing when the leader is killed: %s",
+    async (strategy) => {
+      await createTopic(3);
+      const consumer = await new Driver("group", strategy).waitFor(() => isSharedBy(1));
+      const producer = new Driver("produce", "none", -1);
+      let count = 0;
+      const feeding = setInterval(() => producer.write(numbered(count++, 1)), 4);
+      onTestFinished(() => clearInterval(feeding));
+      const { rebalances } = await consumer.has(100);
+      const leader = await cluster.leader();
+      await cluster.kill(leader);
+      onTestFinished(async () => void (await cluster.start(leader)));
+      await cluster.leader();
+      clearInterval(feeding);
+      await producer.close();
+      await consumer.has(count);
+      await consumer.waitFor(() => isCommitted(count));
+      if (!lacks.includes("new coordinator")) {
+        expect(consumer.rebalances, consumer.messages).toBe(rebalances);
+        expectEachOnce(count, consumer);
+      }
+      // A consumer that has restarted reads again what it had not committed.
+      const { records } = await consumer.close();
+      const log = [...new Map(records.map((each) => [JSON.stringify(each), each])).values()];
+      expectEachOnce(count, { records: log });
+      for (const partition of [0, 1, 2]) {
+        const keys = keysOf(log.filter((record) => record.partition === partition));
+        expect(keys).toEqual(sorted(keys));
+      }
+    },
+  );
 });

@@ -2,9 +2,10 @@
 
 import { writeFileSync } from "node:fs";
 import path from "node:path";
-import { beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, onTestFinished, test } from "vitest";
 import { kafkaClasses, SHORT_JVM } from "../../../bench/kafka/brokers.ts";
 import { cairn, Running } from "../../e2e/program.ts";
+import { until } from "../../until.ts";
 import { requireDriver, useCluster } from "./cluster.ts";
 
 const TOOLS = {
@@ -71,6 +72,20 @@ test("kafka-consumer-groups and cairn groups see the same group", async () => {
   expect(await own("groups list")).toContain("billing");
   await kafka("consumer-groups", "--delete --group billing");
   expect(await own("groups list")).not.toContain("billing");
+});
+
+test("both show a member of the consumer protocol", async ({ skip }) => {
+  await own("topics create jobs --partitions 2");
+  const words = ["group", addresses.join(), "jobs", "consumer", "NULL"];
+  const member = new Running(requireDriver("java", skip), words, { openInput: "" });
+  onTestFinished(() => void member.child.kill());
+  await until(() => member.output.includes("assigned"), 60_000);
+  const [{ id }] = JSON.parse(await own("groups describe jobs --json")).members;
+  expect(await kafka("consumer-groups", "--list --type --state")).toMatch(/jobs +Consumer +Stable/);
+  const members = await kafka("consumer-groups", "--describe --group jobs --members --verbose");
+  expect(members).toMatch(
+    new RegExp(`${id} +/127.0.0.1 +consumer-jobs-1 +2 +1 +jobs:0,1 +1 +jobs:0,1`),
+  );
 });
 
 test("kafka-delete-records and kafka-get-offsets", async () => {

@@ -46,17 +46,20 @@ public class Driver {
 
   static Consumer<String, String> member(String topic, String strategy, String instance) {
     var assignor = strategy.equals("eager") ? RangeAssignor.class : CooperativeStickyAssignor.class;
-    settings.putAll(Map.of("group.id", topic, "auto.offset.reset", "earliest", "heartbeat.interval.ms", 300));
-    settings.putAll(Map.of("auto.commit.interval.ms", 200, "partition.assignment.strategy", assignor.getName()));
+    settings.putAll(Map.of("group.id", topic, "auto.offset.reset", "earliest", "auto.commit.interval.ms", 200));
+    if (strategy.startsWith("consumer")) settings.put("group.protocol", "consumer");
+    else settings.putAll(Map.of("heartbeat.interval.ms", 300, "partition.assignment.strategy", assignor.getName()));
     if (instance != null) settings.put("group.instance.id", instance);
     var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
-    consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {
+    var listener = new ConsumerRebalanceListener() {
       public void onPartitionsRevoked(Collection<TopicPartition> partitions) {}
 
       public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
         System.out.println("assigned");
       }
-    });
+    };
+    if (strategy.equals("consumer-pattern")) consumer.subscribe(new SubscriptionPattern(topic + "(-.*)?"), listener);
+    else consumer.subscribe(List.of(topic), listener);
     return consumer;
   }
 

@@ -31,15 +31,19 @@ def consume():
         "bootstrap.servers": brokers,
         "group.id": topic,
         "auto.offset.reset": "earliest",
-        "heartbeat.interval.ms": 300,
         "auto.commit.interval.ms": 200,
-        "partition.assignment.strategy": "cooperative-sticky" if first == "cooperative" else "range",
     }
+    if first.startswith("consumer"):
+        settings["group.protocol"] = "consumer"
+    else:
+        settings["heartbeat.interval.ms"] = 300
+        settings["partition.assignment.strategy"] = "cooperative-sticky" if first == "cooperative" else "range"
     if mode == "group" and second != "NULL":
         settings["group.instance.id"] = second
     consumer = Consumer(settings)
     if mode == "group":
-        consumer.subscribe([topic], on_assign=lambda *_: print("assigned"))
+        wanted = f"^{topic}(-.*)?" if first == "consumer-pattern" else topic
+        consumer.subscribe([wanted], on_assign=lambda *_: print("assigned"))
     else:
         start = [TopicPartition(topic, 0, int(second))]
         consumer.assign(consumer.offsets_for_times(start) if first == "time" else start)
