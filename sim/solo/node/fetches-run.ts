@@ -7,18 +7,18 @@ import { type Entry, pointAfter } from "../../../src/base/entry.ts";
 import type { Fault } from "../../../src/base/faults.ts";
 import type { LogIndex, Offset, PartitionId, RequestId, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { DEFAULT_TOPIC } from "../../../src/base/topics.ts";
 import type { LogRead, ReadFrom } from "../../../src/log/protocol.ts";
 import { byIndexOfDefault } from "../../../src/log/reads/reader.ts";
-import { Fetches, type FetchRequest } from "../../../src/node/requests/fetches.ts";
+import { Fetches } from "../../../src/node/requests/fetches.ts";
 import type { FetchSource } from "../../../src/node/requests/partition-scan.ts";
-import { type Answer, DEFAULT_PLACE } from "../../../src/ports/client-requests.ts";
+import type { Answer, FetchedPart, FetchPart } from "../../../src/ports/client-requests.ts";
 import { answerOf } from "../../checks/disk/trial-log.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 import { recordsDraft } from "../state/state-proposals.ts";
 
-type Fetch = Extract<FetchRequest, { kind: "fetch" }>;
-
+const PARTITIONS = 2;
 const FETCHES_MAX = 6;
 /** Each topic has the name of its cleanup. */
 const TOPICS = ["delete", "delete", "compact"] as const;
@@ -30,14 +30,23 @@ interface Bounds {
   readonly endOffset: number;
 }
 
-interface Open {
-  readonly fetch: Fetch;
+/** One partition of a fetch. */
+interface Asked {
+  readonly part: FetchPart;
   /** At the time of the request; null if the topic did not exist. */
   readonly began: Bounds | null;
-  readonly openCount: number;
-  isCancelled: boolean;
+  /** All bounds that this partition has had since the last request. */
+  seen: Bounds[];
   /** The log has lacked records before their trim was committed. */
   hasLacked: boolean;
+}
+
+interface Open {
+  readonly parts: readonly Asked[];
+  readonly bytesMax: number;
+  readonly isKept: boolean;
+  readonly openCount: number;
+  isCancelled: boolean;
 }
 
 export class FetchesRun {
@@ -46,12 +55,15 @@ export class FetchesRun {
   readonly #source: FetchSource & { log: { origin: { index: LogIndex } }; isBehind: boolean };
   readonly #fetches: Fetches;
   readonly #open = new Map<RequestId, Open>();
+  /** Answered fetches that can be continued, with null for each part that was in the answer. */
+  readonly #kept = new Map<RequestId, readonly (Asked | null)[]>();
   /** Each call ends a read of the log. */
   readonly #reads: (() => void)[] = [];
   /** The start of each partition, also by trims that are not committed. */
   readonly #starts = new Map<number, number>();
   readonly #removed = new Set<Entry>();
   #lacks = false;
+  #hasEnded = false;
   #lastId = 0;
 
   constructor(prng: Prng) {
@@ -79,14 +91,14 @@ export class FetchesRun {
     if (what < 11) {
       const draft = recordsDraft(log.time, { count: prng.between(1, 2) });
       if (topic === null) log.append(draft);
-      else log.appendTo(topic, 0, draft);
+      else log.appendTo(topic, prng.below(PARTITIONS), draft);
     } else if (what < 13 && topic !== null) {
-      log.changeTopic(topic, 1, prng.chance(1, 5) ? null : { cleanup: topic });
-    } else if (what < 16) this.#trim(topic);
+      log.changeTopic(topic, PARTITIONS, prng.chance(1, 5) ? null : { cleanup: topic });
+    } else if (what < 16) this.#trim(topic, prng.below(PARTITIONS));
     else if (what < 18) this.#remove();
     else if (what < 19) this.#makeRoom();
     else if (what < 24) this.#commit(prng.below(3));
-    else if (what < 31) this.#request(topic);
+    else if (what < 31) this.#request();
     else if (what < 33) this.#cancel(prng.pick([this.#lastId as RequestId, ...this.#open.keys()]));
     else if (what < 39) this.#reads.splice(prng.below(3), 1)[0]?.();
     else this.#settle();
@@ -94,6 +106,7 @@ export class FetchesRun {
   }
 
   end(): void {
+    this.#hasEnded = true;
     this.#fetches.refuseAll({ code: "not-serving", state: "stopping" });
     demand(this.#open.size === 0, "a node that stops answers all fetches");
     this.#settle();
@@ -104,15 +117,22 @@ export class FetchesRun {
     if (entries.length - leftCount <= state.committed.index) return;
     const committed = entries.slice(state.committed.index, entries.length - leftCount);
     this.#log.commit(entries.length - leftCount);
+    for (const { parts } of this.#open.values()) this.#observe(parts);
     for (const entry of committed) this.#fetches.entryCommitted(entry);
     if (leftCount === 0) [this.#lacks, this.#source.isBehind] = [false, false];
     this.#fetches.advanced(instant);
   }
 
-  #trim(name: string | null): void {
+  #observe(parts: readonly Asked[]): void {
+    for (const { part, began, seen } of parts) {
+      const bounds = this.#boundsOf(part);
+      if (bounds !== null && bounds.id === began?.id) seen.push(bounds);
+    }
+  }
+
+  #trim(name: string | null, partition = 0): void {
     const log = this.#log;
-    const found =
-      name === null ? { id: 0 } : log.state.topics.lastPartition({ name, partition: 0 });
+    const found = name === null ? { id: 0 } : log.state.topics.lastPartition({ name, partition });
     if ("fault" in found) return;
     const records = this.#recordsOf(found.id, log.entries.length);
     const end = endOf(records.at(-1));
@@ -129,7 +149,7 @@ export class FetchesRun {
   #makeRoom(): void {
     this.#trim(null);
     this.#commit(0);
-    for (const name of TOPICS) this.#trim(name);
+    for (const name of TOPICS) for (let nth = 0; nth < PARTITIONS; nth++) this.#trim(name, nth);
     this.#remove();
   }
 
@@ -160,7 +180,7 @@ export class FetchesRun {
       }
     }
     this.#lacks = true;
-    for (const open of this.#open.values()) open.hasLacked = true;
+    for (const { parts } of this.#open.values()) for (const asked of parts) asked.hasLacked = true;
   }
 
   #read(from: ReadFrom, lastIndex: number): LogRead {
@@ -177,32 +197,42 @@ export class FetchesRun {
     return { kind: "entries", readId: 0, entries: kept.slice(0, this.#prng.pick([1, 2, 9])) };
   }
 
-  #request(name: string | null): void {
-    const [prng, log] = [this.#prng, this.#log];
-    const topic = name === null ? {} : { topic: { name, partition: 0 } };
-    const began = this.#boundsOf(topic);
+  #drawPart(): Asked {
+    const prng = this.#prng;
+    const name = prng.pick([DEFAULT_TOPIC, ...TOPICS]);
+    const topic = { name, partition: name === DEFAULT_TOPIC ? 0 : prng.below(PARTITIONS) };
+    const began = this.#boundsOf({ topic });
     const near = prng.pick([began?.startOffset, began?.endOffset]) ?? 0;
-    const notBefore = (log.time + prng.pick([-40, -9, -3, 0, 4])) as WallMs;
+    const notBefore = (this.#log.time + prng.pick([-40, -9, -3, 0, 4])) as WallMs;
     const from = Math.max(0, near + prng.between(-1, 2)) as Offset;
     const place = prng.chance(1, 3) ? { from: 0 as Offset, notBefore } : { from };
+    const part = { topic, ...place, bytesMax: 1000, wait: prng.chance(2, 3) };
+    return { part, began, seen: [], hasLacked: false };
+  }
+
+  /** A new fetch, or a kept one with some other parts. */
+  #request(): void {
+    const prng = this.#prng;
     const requestId = ++this.#lastId as RequestId;
-    const fetch: Fetch = {
-      kind: "fetch",
-      requestId,
-      ...topic,
-      ...place,
-      bytesMax: 1000,
-      wait: prng.chance(2, 3),
-    };
-    const flags = { isCancelled: false, hasLacked: this.#lacks };
-    this.#open.set(requestId, { fetch, began, openCount: this.#open.size, ...flags });
-    this.#fetches.request(log.instant, fetch);
+    const continues = prng.pick([requestId, ...this.#kept.keys()]);
+    const before = this.#kept.get(continues) ?? [];
+    this.#kept.delete(continues);
+    const parts = Array.from({ length: prng.pick([1, 1, 3, 5]) }, (_, nth) => {
+      return (prng.chance(1, 8) ? null : before[nth]) ?? this.#drawPart();
+    });
+    for (const asked of parts) Object.assign(asked, { seen: [], hasLacked: this.#lacks });
+    this.#observe(parts);
+    const limits = { bytesMax: prng.pick([1, 300, 9000]), isKept: prng.chance(1, 2) };
+    this.#open.set(requestId, { parts, ...limits, openCount: this.#open.size, isCancelled: false });
+    const request = { requestId, continues, ...limits, parts: parts.map(({ part }) => part) };
+    this.#fetches.request(this.#log.instant, { kind: "fetch-partitions", ...request });
     demand(this.#open.size <= FETCHES_MAX, "the number of fetches is limited");
   }
 
   #cancel(requestId: RequestId): void {
     const open = this.#open.get(requestId);
     if (open !== undefined) open.isCancelled = true;
+    this.#kept.delete(requestId);
     this.#fetches.maybeCancel(requestId);
   }
 
@@ -214,11 +244,13 @@ export class FetchesRun {
       demand(count < 2000, "a fetch does not read for ever");
       this.#reads.shift()?.();
     }
-    for (const { fetch, began, isCancelled } of this.#open.values()) {
-      const bounds = this.#boundsOf(fetch);
-      demand(fetch.wait && !isCancelled, "a fetch waits only if its client wants that", fetch);
-      demand(bounds !== null && bounds.id === began?.id, "no fetch waits for a deleted topic");
-      demand(this.#firstFor(fetch, bounds) === undefined, "no fetch waits in vain", fetch, bounds);
+    for (const { parts, isCancelled } of this.#open.values()) {
+      for (const { part, began } of parts) {
+        const bounds = this.#boundsOf(part);
+        demand(part.wait && !isCancelled, "a fetch waits only if its client wants that", part);
+        demand(bounds !== null && bounds.id === began?.id, "no fetch waits for a deleted topic");
+        demand(this.#firstFor(part, bounds) === undefined, "no fetch waits in vain", part, bounds);
+      }
     }
   }
 
@@ -226,51 +258,76 @@ export class FetchesRun {
     const open = this.#open.get(answer.requestId);
     demand(open !== undefined, "a fetch is answered once", answer.requestId);
     this.#open.delete(answer.requestId);
-    const { fetch, began } = open;
-    const bounds = this.#boundsOf(fetch);
-    if (answer.kind === "fault") {
-      const isRight = this.#isReason(answer.fault, open, bounds);
-      demand(isRight, "a refusal has a true reason", fetch, began, bounds, answer.fault);
+    if (answer.kind !== "fetched-partitions") {
+      const code = answer.kind === "fault" ? answer.fault.code : null;
+      const isFull = code === "overloaded" && open.openCount >= FETCHES_MAX;
+      const isRight = isFull || this.#hasEnded || (code === "cancelled" && open.isCancelled);
+      demand(isRight, "a refusal has a true reason", answer);
       return;
     }
-    demand(answer.kind === "fetched" && bounds !== null && bounds.id === began?.id, "it is there");
-    demandSame("the end in an answer", answer.endOffset, bounds.endOffset);
+    const read = answer.parts.flatMap(({ result }) =>
+      "code" in result || result.entries.length === 0 ? [] : [result.entries],
+    );
+    const bytes = read.flat().reduce((sum, { frame }) => sum + frame.length, 0);
+    demand(read.length <= 1 || bytes <= open.bytesMax, "an answer keeps its limit", bytes);
+    const left: (Asked | null)[] = [...open.parts];
+    for (const { nth, result } of answer.parts) {
+      const asked = left[nth] ?? null;
+      demand(asked !== null, "a part is answered once", nth);
+      left[nth] = null;
+      if ("code" in result || result.entries.length > 0) this.#check(asked, result);
+      else demand(read.length > 0 && !open.isKept, "a part is empty only for lack of room");
+    }
+    if (open.isKept && !open.isCancelled) this.#kept.set(answer.requestId, left);
+  }
+
+  #check(asked: Asked, result: FetchedPart["result"]): void {
+    const { part: fetch, began } = asked;
+    if ("code" in result) {
+      demand(this.#isReason(result, asked), "a refusal has a true reason", fetch, began, result);
+      return;
+    }
+    // The partition may have changed while the other parts were read.
+    const bounds = asked.seen.find(
+      ({ startOffset, endOffset }) =>
+        startOffset === result.startOffset && endOffset === result.endOffset,
+    );
+    demand(began !== null && bounds !== undefined, "the bounds in an answer were true", fetch);
     const records = this.#recordsOf(bounds.id);
-    const [first] = answer.entries;
-    const facts = [fetch, began, bounds, answer.entries.map(endOf)];
+    const [first] = result.entries;
+    const facts = [fetch, began, bounds, result.entries.map(endOf)];
     const at = records.indexOf(first as Entry);
-    const isInRow = answer.entries.every((entry, nth) => entry === records[at + nth]);
+    const isInRow = result.entries.every((entry, nth) => entry === records[at + nth]);
     demand(first !== undefined && isInRow, "an answer has committed records in a row", ...facts);
     const isWanted = endOf(first) > Math.max(fetch.from, began.startOffset);
     demand(isWanted && first.timestamp >= (fetch.notBefore ?? 0), "it was asked for", ...facts);
     // Only a reader by time, or of a compacted topic, may pass over trimmed records.
-    const maySkip = fetch.notBefore !== undefined || fetch.topic?.name === "compact";
+    const maySkip = fetch.notBefore !== undefined || fetch.topic.name === "compact";
     const due = this.#firstFor(fetch, maySkip ? bounds : { ...bounds, startOffset: 0 });
     demand(first.index <= (due ?? first).index, "a reader misses no record", ...facts);
   }
 
-  #isReason(fault: Fault, open: Open, bounds: Bounds | null): boolean {
-    const { fetch, began } = open;
-    if (fault.code === "cancelled") return open.isCancelled;
-    if (fault.code === "overloaded") return open.openCount >= FETCHES_MAX;
-    if (fault.code === "not-serving") return fault.state === "stopping" || open.hasLacked;
-    if (began === null || bounds?.id !== began.id) return fault.code.includes("topic");
+  #isReason(fault: Fault, { part: fetch, began, seen, hasLacked }: Asked): boolean {
+    if (fault.code === "not-serving") return hasLacked;
+    if (began === null) return fault.code === "unknown-topic";
+    if (fault.code === "topic-deleted") return this.#boundsOf(fetch)?.id !== began.id;
+    const bounds = seen.at(-1) ?? began;
     if (fault.code !== "offset-out-of-range" || fault.endOffset > bounds.endOffset) return false;
     const isTrimmed = fetch.notBefore === undefined && fetch.from < bounds.startOffset;
-    if (isTrimmed && fetch.topic?.name !== "compact") return true;
+    if (isTrimmed && fetch.topic.name !== "compact") return true;
     return !fetch.wait && endOf(this.#firstFor(fetch, bounds), Infinity) > began.endOffset;
   }
 
   /** The first committed entry that a fetch asks for. A search finds only what the log has. */
-  #firstFor({ from, notBefore }: Fetch, { id, startOffset }: Bounds): Entry | undefined {
+  #firstFor({ from, notBefore }: FetchPart, { id, startOffset }: Bounds): Entry | undefined {
     return this.#recordsOf(id).find((entry) => {
       if (endOf(entry) <= Math.max(from, startOffset)) return false;
       return notBefore === undefined || (entry.timestamp >= notBefore && !this.#removed.has(entry));
     });
   }
 
-  #boundsOf({ topic }: Pick<Fetch, "topic">): Bounds | null {
-    const found = this.#log.state.topics.committedPartition(topic ?? DEFAULT_PLACE);
+  #boundsOf({ topic }: Pick<FetchPart, "topic">): Bounds | null {
+    const found = this.#log.state.topics.committedPartition(topic);
     return "fault" in found ? null : found;
   }
 
