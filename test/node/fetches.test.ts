@@ -54,8 +54,12 @@ beforeEach(() => {
     state: {
       committed: { index: 100 as LogIndex },
       topics: {
-        committedPartition: ({ name }: { name: string }) =>
-          topics.get(name) ?? { fault: unknown(name), dependsOn: 0 as LogIndex },
+        ranges: null as never,
+        committedPartition: ({ name }: { name: string }) => {
+          const found = topics.get(name);
+          if (found === undefined) return { fault: unknown(name), dependsOn: 0 as LogIndex };
+          return { ...found, stableOffset: found.endOffset };
+        },
       },
     },
     log: { origin: { index: 20 as LogIndex } },

@@ -186,7 +186,9 @@ export class Fetches {
     if (fetch.phase === "answered") return;
     const entries = typeof result === "object" && "entries" in result ? result.entries : [];
     for (const { bodyLength } of entries) fetch.bytes += FRAME_HEADER_BYTES + bodyLength;
-    if (entries.length > 0 && ++fetch.reads === 1) fetch.dueAt = after(now, GATHER);
+    // Hidden entries were read, too.
+    const hasRead = typeof result === "object" && "entries" in result && result.isHeld !== true;
+    if (hasRead && ++fetch.reads === 1) fetch.dueAt = after(now, GATHER);
     // Only the first entry of an answer may exceed its limit.
     if (fetch.reads <= 1 || fetch.bytes <= fetch.request.bytesMax) this.#settle(slot, result);
     this.#serve(now, fetch);

@@ -1,7 +1,8 @@
 // Reads one partition for a fetch: finds the next committed entries in the log, and tells a gap that
-// compaction has left from records that were trimmed or that this node lacks.
+// compaction has left from records that were trimmed or that this node lacks. This is also the one
+// place that hides open and aborted transactions, and markers, from readers.
 
-import { type Entry, type PartitionSpan, pointAfter, spanOf } from "../../base/entry.ts";
+import { type Entry, isMarker, type PartitionSpan, pointAfter, spanOf } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { Instant, LogIndex, Offset, PartitionId } from "../../base/ids.ts";
 import type { LogRead, ReadFrom } from "../../log/protocol.ts";
@@ -15,12 +16,16 @@ export interface FetchSource extends Pick<Replica, "read" | "isBehind"> {
   readonly staleKeys?: { has(id: PartitionId): boolean };
   readonly state: {
     readonly committed: { readonly index: LogIndex };
-    readonly topics: Pick<TopicState, "committedPartition">;
+    readonly topics: Pick<TopicState, "committedPartition" | "ranges">;
   };
 }
 
 /** "wait": there is nothing until the partition changes. "read": the log must be read. */
-export type ScanResult = PartitionEntries | Fault | "wait" | "read";
+export type ScanResult =
+  | (PartitionEntries & { nextOffset?: Offset; isHeld?: true })
+  | Fault
+  | "wait"
+  | "read";
 
 export class PartitionScan {
   readonly part: FetchPart;
@@ -54,7 +59,10 @@ export class PartitionScan {
     const from = this.#skipTrimmed(this.#from, found);
     this.#from = from;
     if (from < found.startOffset) return outOfRange(from, found);
-    return from < found.endOffset ? "read" : this.#atEnd(from, found);
+    if (from >= found.endOffset) return this.#atEnd(from, found);
+    // A search by time finds its offset first, even if a transaction holds that back.
+    const isHeld = from >= this.#limitOf(found) && this.part.notBefore === undefined;
+    return isHeld ? this.#held(from, found) : "read";
   }
 
   read(
@@ -89,7 +97,7 @@ export class PartitionScan {
     const entries = this.#select(read.entries, from, found);
     const [first] = entries;
     if (this.part.notBefore !== undefined) {
-      if (first !== undefined) return { entries, startOffset, endOffset };
+      if (first !== undefined) return this.#isolated(entries, from, found);
       this.#from = this.#searchedTo(read.entries, readTo);
       return "read";
     }
@@ -97,7 +105,42 @@ export class PartitionScan {
     // A node that may lack records cannot tell them from a gap of compaction. Another member can.
     const hasGap = first === undefined || recordsOf(first).offset > from;
     if (hasGap && this.#mayLack(found)) return { code: "not-serving", state: "mending" };
-    return first === undefined ? this.#atEnd(from, found) : { entries, startOffset, endOffset };
+    return first === undefined ? this.#atEnd(from, found) : this.#isolated(entries, from, found);
+  }
+
+  /** What the reader may see of `read`, which has at least one entry. */
+  #isolated(read: readonly Entry[], from: Offset, found: FoundPartition): ScanResult {
+    const { startOffset, endOffset } = found;
+    const { isolation } = this.part;
+    const limit = this.#limitOf(found);
+    const isPlain = limit === endOffset && read.every((each) => each.transaction === undefined);
+    if (isPlain || isolation === "uncommitted") return { entries: read, startOffset, endOffset };
+    const { ranges } = this.#source.state.topics;
+    const stable = read.filter((entry) => Math.max(from, recordsOf(entry).offset) < limit);
+    const last = stable.at(-1);
+    if (last === undefined) {
+      const next = Math.max(from, recordsOf(read[0] as Entry).offset) as Offset;
+      return this.#held(next, found);
+    }
+    if (isolation === "stable") {
+      const aborted = new Set(stable.flatMap((entry) => ranges.abortedRangeOf(entry) ?? []));
+      return { entries: stable, startOffset, endOffset, aborted: [...aborted] };
+    }
+    const entries = stable.filter((entry) => !isMarker(entry) && !ranges.isAborted(entry));
+    if (entries.at(-1) === last) return { entries, startOffset, endOffset };
+    const { offset, count } = recordsOf(last);
+    return { entries, startOffset, endOffset, nextOffset: (offset + count) as Offset };
+  }
+
+  #limitOf({ stableOffset, endOffset }: FoundPartition): Offset {
+    return this.part.isolation === "uncommitted" ? endOffset : stableOffset;
+  }
+
+  /** The record at `nextOffset` exists, but an open transaction holds it back. */
+  #held(nextOffset: Offset, { startOffset, endOffset }: FoundPartition): ScanResult {
+    return this.part.wait
+      ? "wait"
+      : { entries: [], startOffset, endOffset, nextOffset, isHeld: true };
   }
 
   #failed(fault: Fault, found: FoundPartition): ScanResult {
