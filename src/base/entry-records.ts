@@ -78,6 +78,7 @@ export function kafkaDraft(batch: CheckedKafkaBatch, timestamp: WallMs): Draft {
     sequence: isIdempotent ? head.sequence : 0,
     bytes,
     featureLevel: KAFKA_LEVEL,
+    ...(head.isTransactional ? { transaction: "records" } : undefined),
   };
 }
 

@@ -85,7 +85,7 @@ export type ClientRequest =
       readonly recordBytes?: number;
       /** False: a record has no key, which compacted topics refuse. */
       readonly isKeyed?: boolean;
-      readonly transaction?: TransactionCondition;
+      readonly transaction?: TransactionCondition | undefined;
       /** A follower may pass this topic change to the leader. */
       readonly mayForward?: boolean;
       /** Append only if the log ends exactly here. Null: in any case. */

@@ -60,7 +60,7 @@ export type Admission =
 export interface Conditions extends PartitionConditions {
   /** For a cursor: commit only if it is here now; null: if it does not exist. Absent: always. */
   readonly expectedCursor?: Offset | null;
-  readonly transaction?: TransactionCondition;
+  readonly transaction?: TransactionCondition | undefined;
 }
 
 export interface Proposed extends ProducerAppend {

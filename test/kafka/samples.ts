@@ -9,8 +9,15 @@ import * as groups from "../../src/kafka/protocol/group-apis.ts";
 import * as records from "../../src/kafka/protocol/record-apis.ts";
 import { type AnyField, type Api, NO_UUID } from "../../src/kafka/protocol/schema.ts";
 import * as topics from "../../src/kafka/protocol/topic-apis.ts";
+import * as transactions from "../../src/kafka/protocol/transaction-apis.ts";
 
-export const APIS: readonly Api[] = Object.values({ ...cluster, ...groups, ...records, ...topics });
+export const APIS: readonly Api[] = Object.values({
+  ...cluster,
+  ...groups,
+  ...records,
+  ...topics,
+  ...transactions,
+});
 
 const SMALL = [0, 0, 0, 0, 1, 1, 2, 4, -1, -1, -1, -2, -3];
 const LARGE = [...SMALL, 10_000, 10_000, 2 ** 31 - 1, -(2 ** 31)];

@@ -14,6 +14,8 @@ import { METADATA_HANDLERS } from "./metadata.ts";
 import { FETCH_HANDLERS } from "./records/fetch.ts";
 import { OFFSET_HANDLERS } from "./records/offsets.ts";
 import { PRODUCE_HANDLERS } from "./records/produce.ts";
+import { TRANSACTION_ADMIN_HANDLERS } from "./transactions/administration.ts";
+import { TRANSACTION_HANDLERS } from "./transactions/producers.ts";
 
 export const HANDLERS: readonly Handler[] = [
   ...PRODUCE_HANDLERS,
@@ -25,6 +27,8 @@ export const HANDLERS: readonly Handler[] = [
   ...CONSUMER_PROTOCOL_HANDLERS,
   ...GROUP_OFFSET_HANDLERS,
   ...GROUP_ADMIN_HANDLERS,
+  ...TRANSACTION_HANDLERS,
+  ...TRANSACTION_ADMIN_HANDLERS,
   ...TOPIC_HANDLERS,
   ...CONFIG_HANDLERS,
   ...ACL_HANDLERS,

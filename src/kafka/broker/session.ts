@@ -8,6 +8,12 @@ import { type Handler, serve } from "./handler.ts";
 import type { Login, Passwords, SaslExchange } from "./passwords.ts";
 
 const SOFTWARE_NAME = /^[a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?$/;
+/** Clients that know version 2 of the transaction protocol use it when they see this. */
+const FEATURES = {
+  supportedFeatures: [{ name: "transaction.version", minVersion: 1, maxVersion: 2 }],
+  finalizedFeaturesEpoch: 1,
+  finalizedFeatures: [{ name: "transaction.version", minVersionLevel: 2, maxVersionLevel: 2 }],
+};
 
 export class Session {
   /** Null until the client is authenticated. */
@@ -28,7 +34,7 @@ export class Session {
       );
       if (version >= 3 && !isNamed) return { errorCode: ERROR.invalidRequest };
       const apis = [...this.#own, ...this.#handlers.values()].map(({ api }) => api);
-      return { apiKeys: versionsOf(apis.sort((a, b) => a.key - b.key)) };
+      return { apiKeys: versionsOf(apis.sort((a, b) => a.key - b.key)), ...FEATURES };
     }),
     serve(SaslHandshake, ({ mechanism }, { version }) => this.#handshake(mechanism, version)),
     serve(SaslAuthenticate, ({ authBytes }) => this.authenticate(authBytes)),

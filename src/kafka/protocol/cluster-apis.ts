@@ -10,6 +10,13 @@ export const ApiVersions = api(
     errorCode: int16,
     apiKeys: array({ apiKey: int16, minVersion: int16, maxVersion: int16 }),
     throttleTimeMs: int32.since(1),
+    supportedFeatures: array({ name: string, minVersion: int16, maxVersion: int16 }).tagged(0),
+    finalizedFeaturesEpoch: int64.or(-1).tagged(1),
+    finalizedFeatures: array({
+      name: string,
+      maxVersionLevel: int16,
+      minVersionLevel: int16,
+    }).tagged(2),
   },
 );
 

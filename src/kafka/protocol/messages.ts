@@ -52,7 +52,7 @@ export function encodeRequest<Of extends Api>(
   writer.int32(correlationId);
   string.write(writer, clientId);
   useVersion(writer, api, version);
-  writer.noTaggedFields();
+  writer.taggedCount(0);
   api.request.write(writer, request);
   return writer.finish();
 }
@@ -66,7 +66,7 @@ export function encodeResponse<Of extends Api>(
   useVersion(writer, api, version);
   writer.int32(correlationId);
   // A client reads this header before it knows which versions the broker has.
-  if (api.key !== ApiVersions.key) writer.noTaggedFields();
+  if (api.key !== ApiVersions.key) writer.taggedCount(0);
   api.response.write(writer, response);
   return writer.finish();
 }

@@ -4,7 +4,7 @@
 import { api, array, int8, int16, int32, int64, records, string } from "./schema.ts";
 
 export const Produce = api(
-  { name: "Produce", key: 0, versions: [3, 9], flexibleSince: 9, announcedSince: 0 },
+  { name: "Produce", key: 0, versions: [3, 12], flexibleSince: 9, announcedSince: 0 },
   {
     transactionalId: string.nullable().or(null),
     acks: int16,
@@ -131,7 +131,7 @@ export const OffsetForLeaderEpoch = api(
 );
 
 export const InitProducerId = api(
-  { name: "InitProducerId", key: 22, versions: [0, 4], flexibleSince: 2 },
+  { name: "InitProducerId", key: 22, versions: [0, 5], flexibleSince: 2 },
   {
     transactionalId: string.nullable(),
     transactionTimeoutMs: int32,

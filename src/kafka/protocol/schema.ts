@@ -34,6 +34,7 @@ interface Rules<Decoded> {
   readonly until: number;
   readonly nullableSince: number;
   readonly default: Decoded;
+  readonly tag?: number;
 }
 
 export class Field<Decoded, Given = Decoded> {
@@ -64,6 +65,11 @@ export class Field<Decoded, Given = Decoded> {
   /** Versions before `nullableSince` encode null as the empty value. */
   nullable(nullableSince = 0): Field<Decoded | null, Given | null> {
     return new Field<Decoded | null, Given | null>(this.type, { ...this.rules, nullableSince });
+  }
+
+  /** A field after those of its struct, in flexible versions. It is written, but never read. */
+  tagged(tag: number): Field<Decoded, Given> {
+    return new Field(this.type, { ...this.rules, tag, since: NO_VERSION });
   }
 
   /** The default, if it is not zero or empty. */
@@ -184,6 +190,7 @@ export const records: Field<Uint8Array, Parts> = new Field<Uint8Array, Parts>({
 
 export function struct<Of extends Fields>(fields: Of): Struct<Of> {
   const list = Object.entries(fields).map(([name, field]) => ({ name, field }));
+  const tagged = list.filter(({ field }) => field.rules.tag !== undefined);
   const zero = Object.fromEntries(list.map(({ name, field }) => [name, field.rules.default]));
   return new Field<DecodedStruct<Of>, GivenStruct<Of>>({
     name: "struct",
@@ -197,7 +204,11 @@ export function struct<Of extends Fields>(fields: Of): Struct<Of> {
     },
     write(writer, value) {
       for (const { name, field } of list) field.write(writer, value[name]);
-      writer.noTaggedFields();
+      writer.taggedCount(tagged.length);
+      for (const { name, field } of tagged) {
+        const given = value[name] ?? field.rules.default;
+        writer.tagged(field.rules.tag as number, (to) => field.type.write(to, given));
+      }
     },
   });
 }

@@ -3,7 +3,14 @@
 // are.
 
 import { assert } from "../../base/assert.ts";
-import { readI64, readU32, writeU16, writeU32, writeU64 } from "../../base/encoding/bytes.ts";
+import {
+  concat,
+  readI64,
+  readU32,
+  writeU16,
+  writeU32,
+  writeU64,
+} from "../../base/encoding/bytes.ts";
 import { allocateInSlab } from "../../base/encoding/slab.ts";
 import { putVarint } from "../../base/encoding/varint.ts";
 
@@ -155,8 +162,20 @@ export class Writer {
     this.#parts.push(bytes);
   }
 
-  noTaggedFields(): void {
-    if (this.isFlexible) this.int8(0);
+  /** Ends a struct. Its tagged fields follow. Their number and their tags are below 128. */
+  taggedCount(count: number): void {
+    if (this.isFlexible) this.int8(count);
+  }
+
+  tagged(tag: number, write: (writer: Writer) => void): void {
+    if (!this.isFlexible) return;
+    const field = Object.assign(new Writer(), { version: this.version, isFlexible: true });
+    write(field);
+    const bytes = concat(field.finish()).subarray(4);
+    this.int8(tag);
+    // Unlike other lengths, this one is not raised by 1.
+    this.length(4, bytes.length - 1);
+    this.bytes(bytes);
   }
 
   finish(): Uint8Array[] {

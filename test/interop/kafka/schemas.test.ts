@@ -30,7 +30,7 @@ function includes(range: string | undefined, version: number): boolean {
   return version >= first && version <= last;
 }
 
-/** Tagged fields are optional. Cairn skips them and sends none. */
+/** Tagged fields are optional. They are not compared. */
 function theirs(
   fields: readonly SchemaField[],
   version: number,

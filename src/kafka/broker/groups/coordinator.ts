@@ -1,10 +1,10 @@
-// Raft's leader coordinates all groups. FindCoordinator names it, and the other handlers of groups
-// share the checks and error codes of this file.
+// Raft's leader coordinates all groups and transactions. FindCoordinator names it, and their other
+// handlers share the checks and error codes of this file.
 
 import type { Fault, FaultCode } from "../../../base/faults.ts";
 import { faultOfGroupName } from "../../../base/groups.ts";
-import type { Answer } from "../../../ports/client-requests.ts";
-import { groupNeed } from "../../../service/access.ts";
+import type { Answer, TransactionInfo } from "../../../ports/client-requests.ts";
+import { groupNeed, transactionNeed } from "../../../service/access.ts";
 import { faultOf } from "../../../service/node-requests.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { FindCoordinator } from "../../protocol/group-apis.ts";
@@ -63,6 +63,19 @@ export async function readGroups(
   return answer.kind === "groups" ? answer : codeOf(faultOf(answer));
 }
 
+/** The same for transactions. */
+export async function readTransactions(
+  { service, caller }: Call,
+  which: {
+    readonly ids: readonly string[] | null;
+    readonly isOpen?: boolean;
+    readonly group?: string;
+  },
+): Promise<readonly TransactionInfo[] | number> {
+  const answer = await service.node.ask(caller, { kind: "read-transactions", ...which });
+  return answer.kind === "transactions" ? answer.transactions : codeOf(faultOf(answer));
+}
+
 /** One at a time, so that a long list in a request cannot fill the node's queue. */
 export async function inTurn<Item, Result>(
   items: Iterable<Item>,
@@ -73,22 +86,22 @@ export async function inTurn<Item, Result>(
   return results;
 }
 
-const GROUP_KEY = 0;
+const KEY_TYPES = [
+  { needOf: groupNeed, denied: ERROR.groupAuthorizationFailed },
+  { needOf: transactionNeed, denied: ERROR.transactionalIdAuthorizationFailed },
+];
 const NOBODY = { nodeId: -1, host: "", port: -1 };
 
 export const FIND_COORDINATOR: Handler = serve(FindCoordinator, async (request, call) => {
   const cluster = await currentCluster(call);
   if (cluster instanceof Disconnect) return cluster;
   const find = (key: string) => {
-    if (request.keyType !== GROUP_KEY) {
-      return {
-        key,
-        ...NOBODY,
-        errorCode: ERROR.invalidRequest,
-        errorMessage: "Cairn coordinates only consumer groups; it has no transactions",
-      };
-    }
-    const refused = codeOf(call.service.access.refusal(call.caller, groupNeed(key)));
+    const type = KEY_TYPES[request.keyType];
+    if (type === undefined) return { key, ...NOBODY, errorCode: ERROR.invalidRequest };
+    const refused =
+      call.service.access.refusal(call.caller, type.needOf(key)) === null
+        ? ERROR.none
+        : type.denied;
     if (refused === ERROR.none && cluster.leader !== null) return { key, ...cluster.leader };
     return { key, ...NOBODY, errorCode: refused || ERROR.coordinatorNotAvailable };
   };

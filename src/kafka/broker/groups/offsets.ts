@@ -8,6 +8,7 @@ import {
   faultOfGroupName,
   faultOfOffsets,
   type GroupChange,
+  type GroupCommit,
   type GroupOffset,
   OFFSET_METADATA_BYTES_MAX,
 } from "../../../base/groups.ts";
@@ -18,7 +19,14 @@ import { ERROR } from "../../protocol/error-codes.ts";
 import { OffsetCommit, OffsetDelete, OffsetFetch } from "../../protocol/group-apis.ts";
 import type { Item, RequestOf, ResponseOf } from "../../protocol/schema.ts";
 import { type Call, type Handler, serve } from "../handler.ts";
-import { codeOf, inTurn, readGroups, refusalHere, refusalOfGroup } from "./coordinator.ts";
+import {
+  codeOf,
+  inTurn,
+  readGroups,
+  readTransactions,
+  refusalHere,
+  refusalOfGroup,
+} from "./coordinator.ts";
 import { heartbeat } from "./membership.ts";
 
 export const GROUP_OFFSET_HANDLERS: readonly Handler[] = [
@@ -39,20 +47,21 @@ interface Outcome {
 }
 
 /** Looks up the partitions of a request. If `refused` is an error, all of them get it. */
-async function resolve<Asked extends { readonly partitionIndex: number }>(
+export async function resolve<Asked extends { readonly partitionIndex: number }>(
   call: Call,
   topics: Topics<Asked>,
   refused: number,
+  action: "consume" | "produce" = "consume",
 ): Promise<Topics<Asked & Outcome>> {
   const { service, caller } = call;
   const places = topics.flatMap(({ name, partitions }) =>
     partitions.map(({ partitionIndex }) => ({ name, partition: partitionIndex })),
   );
   const found = refused === ERROR.none ? await service.groups.findPartitions(caller, places) : [];
-  if ("code" in found) return resolve(call, topics, codeOf(found));
+  if ("code" in found) return resolve(call, topics, codeOf(found), action);
   let at = 0;
   return topics.map(({ name, partitions }) => {
-    const isDenied = service.access.refusal(caller, topicNeed(name, "consume")) !== null;
+    const isDenied = service.access.refusal(caller, topicNeed(name, action)) !== null;
     const errorCode = refused || (isDenied ? ERROR.topicAuthorizationFailed : ERROR.none);
     const outcomes = partitions.map((asked) => {
       const place = found[at++];
@@ -67,7 +76,7 @@ async function resolve<Asked extends { readonly partitionIndex: number }>(
   });
 }
 
-function validOf<Partition extends Outcome>(topics: Topics<Partition>): Partition[] {
+export function validOf<Partition extends Outcome>(topics: Topics<Partition>): Partition[] {
   return topics.flatMap(({ partitions }) =>
     partitions.filter(({ errorCode }) => errorCode === ERROR.none),
   );
@@ -81,12 +90,10 @@ async function store({ service, caller }: Call, change: GroupChange): Promise<nu
   return result.kind === "fault" ? codeOf(result.fault) : ERROR.none;
 }
 
-async function commit(
-  request: RequestOf<typeof OffsetCommit>,
-  call: Call,
-): Promise<ResponseOf<typeof OffsetCommit>> {
-  const refused = refusalOfGroup(call, request.groupId) || (await refusalHere(call));
-  const topics = await resolve(call, request.topics, refused);
+type Committed = Item<Item<RequestOf<typeof OffsetCommit>["topics"]>["partitions"]>;
+
+/** The offsets to store. Invalid ones get their error codes. */
+export function offsetsOf(topics: Topics<Committed & Outcome>): GroupOffset[] {
   const offsets: GroupOffset[] = [];
   for (const each of validOf(topics)) {
     const { id: partition, committedOffset: offset, committedLeaderEpoch: leaderEpoch } = each;
@@ -102,6 +109,16 @@ async function commit(
       });
     else if (offset > 0) each.errorCode = ERROR.offsetOutOfRange;
   }
+  return offsets;
+}
+
+async function commit(
+  request: RequestOf<typeof OffsetCommit>,
+  call: Call,
+): Promise<ResponseOf<typeof OffsetCommit>> {
+  const refused = refusalOfGroup(call, request.groupId) || (await refusalHere(call));
+  const topics = await resolve(call, request.topics, refused);
+  const offsets = offsetsOf(topics);
   const valid = validOf(topics);
   if (valid.length === 0) return { topics };
   let errorCode = await commitAs(request, offsets, call);
@@ -138,10 +155,11 @@ async function commitOwned(
   return code === ERROR.illegalGeneration ? ERROR.staleMemberEpoch : code;
 }
 
-async function commitAs(
-  request: RequestOf<typeof OffsetCommit>,
+export async function commitAs(
+  request: Omit<RequestOf<typeof OffsetCommit>, "retentionTimeMs">,
   offsets: readonly GroupOffset[],
   call: Call,
+  write = (change: GroupCommit): Promise<number> => store(call, change),
 ): Promise<number> {
   const { groupId: group, memberId: member, generationIdOrMemberEpoch: generation } = request;
   if (faultOfOffsets(offsets) !== null) return ERROR.invalidCommitOffsetSize;
@@ -149,7 +167,7 @@ async function commitAs(
   const isNameless = by !== null && faultOfGroupName(member) !== null;
   const code = isNameless
     ? ERROR.unknownMemberId
-    : await store(call, { kind: "commit", group, by, offsets });
+    : await write({ kind: "commit", group, by, offsets });
   if (code !== ERROR.unknownMemberId && code !== ERROR.nonEmptyGroup) return code;
   const page = await readGroups(call, group);
   if (typeof page === "number") return page;
@@ -170,19 +188,53 @@ async function fetchOffsets(
 ): Promise<ResponseOf<typeof OffsetFetch>> {
   const elsewhere = await refusalHere(call);
   const fetchOne = async ([groupId, wanted]: readonly [string, Wanted]): Promise<Fetched> => {
-    const page = refusalOfGroup(call, groupId) || elsewhere || (await readGroups(call, groupId));
-    if (typeof page !== "number")
-      return { groupId, topics: offsetsIn(page.groups[0], wanted, call) };
     // Version 1 has errors only for partitions.
+    const failed = (errorCode: number) => ({
+      groupId,
+      errorCode,
+      topics: call.version < 2 ? offsetsIn(undefined, wanted, call, errorCode) : [],
+    });
+    const refused = refusalOfGroup(call, groupId) || elsewhere;
+    // In this order, a transaction that commits between the two reads cannot be missed by both.
+    const pending =
+      refused || (request.requireStable ? await pendingOf(call, groupId) : new Set<PartitionId>());
+    if (typeof pending === "number") return failed(pending);
+    const page = await readGroups(call, groupId);
+    if (typeof page === "number") return failed(page);
     return {
       groupId,
-      errorCode: page,
-      topics: call.version < 2 ? offsetsIn(undefined, wanted, call, page) : [],
+      topics: withoutPending(offsetsIn(page.groups[0], wanted, call), pending, call),
     };
   };
   if (call.version < 8) return fetchOne([request.groupId, request.topics]);
   const unique = new Map(request.groups.map(({ groupId, topics }) => [groupId, topics]));
   return { groups: await inTurn(unique, fetchOne) };
+}
+
+/** The partitions for which open transactions have offsets of the group; or an error code. */
+async function pendingOf(call: Call, group: string): Promise<Set<PartitionId> | number> {
+  const open = await readTransactions(call, { ids: null, isOpen: true, group });
+  if (typeof open === "number") return open;
+  const own = open.flatMap(({ offsets }) => offsets).filter((each) => each.group === group);
+  return new Set(own.flatMap(({ offsets }) => offsets.map(({ partition }) => partition)));
+}
+
+/** The consumer asks again until those transactions have ended. */
+function withoutPending(
+  topics: Fetched["topics"],
+  pending: ReadonlySet<PartitionId>,
+  { service }: Call,
+): Fetched["topics"] {
+  if (pending.size === 0) return topics;
+  return topics?.map(({ name = "", partitions }) => ({
+    name,
+    partitions: partitions?.map((each) => {
+      const { partitionIndex = 0, errorCode } = each;
+      const found = service.node.partition({ name, partition: partitionIndex });
+      if (errorCode !== ERROR.none || "code" in found || !pending.has(found.id)) return each;
+      return { partitionIndex, committedOffset: -1, errorCode: ERROR.unstableOffsetCommit };
+    }),
+  }));
 }
 
 function offsetsIn(

@@ -7,6 +7,7 @@ import type { Fault } from "../../../base/faults.ts";
 import type { Offset } from "../../../base/ids.ts";
 import { encodeKafkaBody, kafkaPrefix } from "../../../base/kafka-batch.ts";
 import type { TopicPlace } from "../../../base/topics.ts";
+import type { AbortedRange } from "../../../base/transactions.ts";
 import type { FetchPart, PartitionEntries } from "../../../ports/client-requests.ts";
 import { topicNeed } from "../../../service/access.ts";
 import { Caller } from "../../../service/caller.ts";
@@ -16,7 +17,7 @@ import { ERROR } from "../../protocol/error-codes.ts";
 import { Fetch } from "../../protocol/record-apis.ts";
 import type { RequestOf } from "../../protocol/schema.ts";
 import { type Call, type Handler, type Reply, serve } from "../handler.ts";
-import { isCurrentLeader, partitionFinder, readErrorOf } from "./partitions.ts";
+import { isCurrentLeader, partitionFinder, READ_COMMITTED, readErrorOf } from "./partitions.ts";
 
 /** One partition of a request, and what was read of it. */
 interface Reading {
@@ -28,9 +29,10 @@ interface Reading {
   next: number;
   bytesLeft: number;
   readonly records: Uint8Array[];
+  /** What the consumer must skip among the records. Null: it reads uncommitted ones. */
+  readonly aborted: Set<AbortedRange> | null;
 }
 
-const READ_COMMITTED = 1;
 const OFFSET_DELTA_MAX = 2 ** 31 - 1;
 
 async function fetchRecords(
@@ -49,6 +51,7 @@ async function fetchRecords(
         next: fetchOffset,
         bytesLeft: partitionMaxBytes,
         records: [],
+        aborted: request.isolationLevel === READ_COMMITTED ? new Set() : null,
       }),
     ),
   }));
@@ -57,11 +60,10 @@ async function fetchRecords(
     call,
     topics.flatMap(({ readings }) => readings),
   ).run();
-  const aborted = request.isolationLevel === READ_COMMITTED ? [] : null;
   return {
     responses: topics.map(({ name, readings }) => ({
       topic: name,
-      partitions: readings.map((each) => responseOf(each, aborted)),
+      partitions: readings.map(responseOf),
     })),
   };
 }
@@ -96,9 +98,7 @@ class LongPoll {
     }
     // A second read follows only if compaction had left nothing in what the first one found.
     while (this.#bytes === 0) {
-      const unread = this.#readings.filter(
-        ({ found, next }) => typeof found !== "number" && next < found.endOffset,
-      );
+      const unread = this.#readings.filter(hasUnread);
       if (unread.length === 0) break;
       await this.#read(this.#call.caller, unread, false);
     }
@@ -142,12 +142,13 @@ class LongPoll {
   async #read(caller: Caller, readings: readonly Reading[], wait: boolean): Promise<void> {
     const { node } = this.#call.service;
     const parts = readings.map(
-      ({ topic, found, next, bytesLeft }): FetchPart => ({
+      ({ topic, found, next, bytesLeft, aborted }): FetchPart => ({
         topic,
         partition: (found as FoundPartition).id,
         from: next as Offset,
         bytesMax: Math.max(1, bytesLeft),
         wait,
+        isolation: aborted === null ? "uncommitted" : "stable",
       }),
     );
     const request = {
@@ -172,12 +173,20 @@ class LongPoll {
       return;
     }
     const { startOffset, endOffset } = result;
-    const found = { ...(reading.found as FoundPartition), startOffset, endOffset };
+    const before = reading.found as FoundPartition;
+    // Some clients drop records beyond the stable offset, so it must be as new as they are.
+    const latest = this.#call.service.node.partition(reading.topic);
+    const found =
+      "code" in latest || latest.id !== before.id ? { ...before, startOffset, endOffset } : latest;
     reading.found = found;
     // Compaction has left no record up to the end.
     if ("code" in result) reading.next = endOffset;
-    else result.entries.every((entry) => this.#add(reading, entry, !found.isGapless));
-    if (reading.next < endOffset && this.#bytes > 0) this.#isComplete = true;
+    else {
+      for (const range of result.aborted ?? []) reading.aborted?.add(range);
+      result.entries.every((entry) => this.#add(reading, entry, !found.isGapless));
+      if ("nextOffset" in result) reading.next = result.nextOffset as number;
+    }
+    if (reading.next < endOffset && hasUnread(reading) && this.#bytes > 0) this.#isComplete = true;
   }
 
   /** False if the partition takes no more. The first batch of a response may exceed both limits. */
@@ -213,6 +222,12 @@ class LongPoll {
   }
 }
 
+function hasUnread({ found, next, aborted }: Reading): boolean {
+  return (
+    typeof found !== "number" && next < (aborted === null ? found.endOffset : found.stableOffset)
+  );
+}
+
 /** Compaction moves the start of a partition, which Kafka's consumers do not expect. */
 function isInRange(
   offset: number,
@@ -221,10 +236,7 @@ function isInRange(
   return offset >= (isCompacted ? 0 : startOffset) && offset <= endOffset;
 }
 
-function responseOf(
-  { topic, found, fetchOffset, next, records }: Reading,
-  abortedTransactions: never[] | null,
-) {
+function responseOf({ topic, found, fetchOffset, next, records, aborted }: Reading) {
   const partitionIndex = topic.partition;
   if (typeof found === "number")
     return {
@@ -241,13 +253,14 @@ function responseOf(
     });
     records.push(kafkaPrefix(body, fetchOffset, -1), body);
   }
-  const { startOffset: logStartOffset, endOffset } = found;
+  const { startOffset: logStartOffset, stableOffset, endOffset } = found;
   return {
     partitionIndex,
     highWatermark: endOffset,
-    lastStableOffset: endOffset,
+    lastStableOffset: stableOffset,
     logStartOffset,
-    abortedTransactions,
+    // kafkajs relies on this order.
+    abortedTransactions: aborted && [...aborted].sort((a, b) => a.firstOffset - b.firstOffset),
     records,
   };
 }

@@ -13,6 +13,7 @@ import {
   isCurrentLeader,
   type PartitionFinder,
   partitionFinder,
+  READ_COMMITTED,
   readErrorOf,
   writeErrorOf,
 } from "./partitions.ts";
@@ -55,7 +56,14 @@ async function listOffsets(
       const result =
         typeof found === "number"
           ? { errorCode: found }
-          : await offsetAt(timestamp, place, found, term, call);
+          : await offsetAt(
+              timestamp,
+              place,
+              found,
+              term,
+              call,
+              request.isolationLevel === READ_COMMITTED,
+            );
       partitions.push({ partitionIndex, ...result });
     }
     topics.push({ name, partitions });
@@ -69,15 +77,18 @@ async function offsetAt(
   found: FoundPartition,
   term: number,
   call: Call,
+  isStable: boolean,
 ) {
-  if (time === LATEST) return { offset: found.endOffset, leaderEpoch: term };
+  if (time === LATEST)
+    return { offset: isStable ? found.stableOffset : found.endOffset, leaderEpoch: term };
   // The first record may be of any term. A position must not have a later epoch than its record.
   if (time === EARLIEST) return { offset: found.startOffset, leaderEpoch: 0 };
   const isLatest = time === MAX_TIMESTAMP && call.version >= MAX_TIMESTAMP_SINCE;
   if (time < 0 && !isLatest) return { errorCode: ERROR.unsupportedVersion };
   const search = new TimeSearch(call, place, found);
   const result = await (isLatest ? search.latest() : search.first(time));
-  return "code" in result ? { errorCode: readErrorOf(result) } : result;
+  if ("code" in result) return { errorCode: readErrorOf(result) };
+  return isStable && result.offset >= found.stableOffset ? {} : result;
 }
 
 /** Consumers never see uncommitted records, so no epoch ends before a position that they have. */

@@ -7,6 +7,9 @@ import type { FoundPartition } from "../../../state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { Call } from "../handler.ts";
 
+/** The isolation level of consumers that stop at the stable offset. */
+export const READ_COMMITTED = 1;
+
 const CODES: Partial<Record<FaultCode, number>> = {
   "unknown-topic": ERROR.unknownTopicOrPartition,
   "unknown-partition": ERROR.unknownTopicOrPartition,
@@ -28,6 +31,8 @@ const WRITE_CODES: Partial<Record<FaultCode, number>> = {
   "record-too-large": ERROR.messageTooLarge,
   malformed: ERROR.invalidRecord,
   "producer-fenced": ERROR.invalidProducerEpoch,
+  "unknown-producer": ERROR.invalidProducerIdMapping,
+  "transaction-state": ERROR.invalidTxnState,
   "sequence-gap": ERROR.outOfOrderSequenceNumber,
   "duplicate-forgotten": ERROR.outOfOrderSequenceNumber,
 };

@@ -1,4 +1,4 @@
-// Produce and InitProducerId. Each batch is checked and becomes one entry, with the bytes that the
+// Produce. Each batch is checked and becomes one entry, with the bytes that the
 // client sent. Whatever `acks` says, a majority has fsynced a batch before it is acknowledged.
 
 import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
@@ -13,13 +13,15 @@ import {
   readKafkaRecords,
   writeKafkaHead,
 } from "../../../base/kafka-batch.ts";
+import type { TransactionCondition } from "../../../base/transactions.ts";
 import { topicNeed } from "../../../service/access.ts";
 import { statusOf } from "../../../service/fault-status.ts";
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
-import { InitProducerId, Produce } from "../../protocol/record-apis.ts";
+import { Produce } from "../../protocol/record-apis.ts";
 import type { RequestOf } from "../../protocol/schema.ts";
 import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
+import { refusalOfId } from "../transactions/producers.ts";
 import { aheadMsMax, writeErrorOf } from "./partitions.ts";
 
 /** The response for one partition. It is filled in when the node answers. */
@@ -47,13 +49,15 @@ const UNPACKED_BATCHES_MAX = 8;
 /** The refusal of a longer batch does not name its invalid records. */
 const RECORD_ERRORS_MAX = 1000;
 const ZSTD_SINCE = 7;
+/** From this version on, a batch adds its partition to its transaction. */
+const IMPLICIT_SINCE = 12;
 const MESSAGE_LENGTH_MAX = 500;
 
 async function produce(
-  { acks, topicData }: RequestOf<typeof Produce>,
+  { transactionalId, acks, topicData }: RequestOf<typeof Produce>,
   call: Call,
 ): Promise<Reply<typeof Produce>> {
-  const appends = new BatchAppends(call);
+  const appends = new BatchAppends(call, transactionalId);
   const responses = topicData.map(({ name, partitionData }) => {
     const refusal = refusalOfTopic(name, acks, call);
     const partitionResponses = partitionData.map(({ index, records }) => {
@@ -92,11 +96,15 @@ function refusalOfTopic(name: string, acks: number, { service, caller }: Call): 
 class BatchAppends {
   readonly #call: Call;
   readonly #now: WallMs;
+  /** Absent unless the request has a transactional id that the client may use. */
+  readonly #transaction: TransactionCondition | undefined;
   #unpackedBytes = 0;
   #open = 0;
   #resolve: (() => void) | null = null;
 
-  constructor(call: Call) {
+  constructor(call: Call, id: string | null) {
+    if (id !== null && refusalOfId(call, id) === ERROR.none)
+      this.#transaction = { id, isImplicit: call.version >= IMPLICIT_SINCE };
     this.#call = call;
     this.#now = call.clock.wall();
   }
@@ -117,8 +125,9 @@ class BatchAppends {
     if (refusal !== null) return refusal;
     const draft = isStamped ? stampedDraft(batch, this.#now) : kafkaDraft(batch, this.#now);
     const { recordBytes, isKeyed } = batch;
+    const conditions = { topic, recordBytes, isKeyed, transaction: this.#transaction };
     this.#open++;
-    node.append(null, draft, { topic, recordBytes, isKeyed }, (answer) => {
+    node.append(null, draft, conditions, (answer) => {
       if (answer.kind === "appended") {
         result.baseOffset = answer.offset;
         if (isStamped) result.logAppendTimeMs = this.#now;
@@ -155,8 +164,8 @@ class BatchAppends {
     this.#unpackedBytes += "refusal" in batch ? batchBytesMax : batch.rawLength;
     if ("refusal" in batch) return [BATCH_ERRORS[batch.refusal], batch.what];
     const { isTransactional, compression } = batch.head;
-    if (isTransactional)
-      return [ERROR.transactionalIdAuthorizationFailed, "Cairn has no transactions"];
+    if (isTransactional && this.#transaction === undefined)
+      return [ERROR.transactionalIdAuthorizationFailed, null];
     if (compression === COMPRESSION.zstd && version < ZSTD_SINCE)
       return [ERROR.unsupportedCompressionType, null];
     if (batch.recordBytes <= recordBytesMax) return batch;
@@ -203,21 +212,6 @@ function stampedDraft(batch: CheckedKafkaBatch, now: WallMs): Draft {
   return { ...draft, bodyCrc: crc32c(body) };
 }
 
-/** An id has 52 random bits, so any member hands one out without a right or a log entry. */
-function initProducerId(
-  { transactionalId }: RequestOf<typeof InitProducerId>,
-  call: Call,
-): Reply<typeof InitProducerId> {
-  const refused = (errorCode: number) => ({ errorCode, producerEpoch: -1 });
-  if (transactionalId === "") return refused(ERROR.invalidRequest);
-  if (transactionalId !== null) return refused(ERROR.transactionalIdAuthorizationFailed);
-  return {
-    producerId: 2 ** 52 + (call.random() >>> 12) * 2 ** 32 + call.random(),
-    producerEpoch: 0,
-  };
-}
-
 export const PRODUCE_HANDLERS: readonly Handler[] = [
   serve(Produce, produce, { isPipelined: true }),
-  serve(InitProducerId, initProducerId),
 ];
