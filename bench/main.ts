@@ -115,6 +115,7 @@ async function main(): Promise<void> {
       "topics only: the data of a new member, and the history (2048)",
       positive,
     )
+    .option("--segment-bytes <n>", "topics only: the size of segments (67108864)", positive)
     .option("--keys <n>", "topics only: the keys to compact (10000000)", positive)
     .option("--plot <file>", "topics only: the SVG of the steady load (in the temporary folder)")
     .exitOverride();

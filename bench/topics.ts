@@ -36,7 +36,7 @@ import {
   pacedLoop,
   Seen,
 } from "./load.ts";
-import { type Row, row, type Size } from "./row.ts";
+import { type Row, row, type Size, table } from "./row.ts";
 
 const CREATE = "/cairn.v1.Topics/CreateTopic";
 const READ_STREAM = "/cairn.v1.Log/ReadStream";
@@ -78,7 +78,10 @@ export async function runTopicsBench(
   const rows: Row[] = [];
   for (const name of only ?? (quick ? ["many"] : Object.keys(TOPICS_PARTS))) {
     process.stderr.write(`topics: ${name}\n`);
-    rows.push(...(await (TOPICS_PARTS[name] as Part)(sizes, quick)));
+    const found = await (TOPICS_PARTS[name] as Part)(sizes, quick);
+    // All parts together take an hour.
+    if (only?.length !== 1 && !quick) process.stderr.write(`${table(found)}\n`);
+    rows.push(...found);
   }
   return rows;
 }
@@ -101,12 +104,17 @@ function measureMergedReads(sizes: ArchiveSizes, quick: boolean): Promise<Row[]>
       await fill(library, ["gone"], sizes.segmentBytes / MIB);
       await library.deleteTopic("gone");
       await settled(bed, written * 0.4);
-      const loop: Loop = { inFlight: IN_FLIGHT, warmUpMs: 500, measuredMs: quick ? 2000 : 10_000 };
+      const loop: Loop = { inFlight: IN_FLIGHT, warmUpMs: 100, measuredMs: 500 };
       const what = "read one of 100 topics after a merge";
-      const rate = async (topic: string) =>
-        checked(what, await readAgain(client, lastRecords(topic), loop)).perSecond;
-      await rate("t2");
-      return [row("topics", what, await rate("t1"), "records/s", "default topic", await rate(""))];
+      const read = async (topic: string) =>
+        checked(what, await readAgain(client, lastRecords(topic), loop));
+      const [ours, theirs]: [Load[], Load[]] = [[], []];
+      for (let round = 0; round < (quick ? 5 : 25); round++) {
+        ours.push(await read("t1"));
+        theirs.push(await read(""));
+      }
+      const rate = (loads: Load[]) => medianOf(loads, ({ perSecond }) => perSecond);
+      return [row("topics", what, rate(ours), "records/s", "default topic", rate(theirs))];
     } finally {
       client.close();
     }

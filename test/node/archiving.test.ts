@@ -10,6 +10,8 @@ import { ARCHIVE_LEVEL } from "../../src/base/features.ts";
 import { millis, type Offset, type WallMs } from "../../src/base/ids.ts";
 import { draftOf } from "../../src/base/record-batch.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../src/base/topics.ts";
+import type { TransactionChange } from "../../src/base/transactions.ts";
+import { checkpointFile } from "../../src/log/format/file-names.ts";
 import type { NodeOptions } from "../../src/node/protocol.ts";
 import { runAlone } from "./lone-node.ts";
 
@@ -88,7 +90,8 @@ test.each([15, 150])(
     node.rounds(30);
     expect(node.stored("quiet")).toBe(12);
     expect(node.bytes()).toBeLessThan(2 * 12_000 + 2 * SEGMENT_BYTES);
-    expect(node.files().length).toBeLessThan(20);
+    // Up to eight are older checkpoints.
+    expect(node.files().length).toBeLessThan(20 + 8);
     const { archive, freedBytes } = node.host.log();
     expect(archive.copiedBytes).toBeLessThan(freedBytes);
   },
@@ -224,4 +227,96 @@ test("a merge reports a corrupt record, and keeps its file", () => {
   node.rounds(20);
   expect([node.logged("archive-damaged"), node.logged("merge-failed")]).toEqual([1, 1]);
   expect(node.stored("quiet")).toBe(2);
+});
+
+/** A compacted topic with one transactional producer. Its first key stays, so nothing is trimmed. */
+function startChangelog(more: Partial<NodeOptions> = {}) {
+  const node = start({ keys: { cleanup: "compact", tombstoneMs: 10 * ROUND_MS } }, more);
+  const [id, by, topic] = ["t", { producerId: 7, epoch: 0 }, { name: "keys", partition: 0 }];
+  const change = (change: TransactionChange) =>
+    node.append(controlDraft({ kind: "transaction", change }, node.time()));
+  node.put("keys", 1, "first");
+  change({ kind: "init", id, by: null, timeoutMs: 900_000, newProducerId: by.producerId });
+  let sequence = 0;
+  return {
+    ...node,
+    write(key: string, value: string) {
+      const record = { key: encodeUtf8(key), value: encodeUtf8(value && `<${value}>`) };
+      const draft = { ...draftOf([record], node.time()), ...by, sequence: sequence++ };
+      node.append(
+        { ...draft, transaction: "records" },
+        { topic, transaction: { id, isImplicit: true } },
+      );
+    },
+    end: (outcome: "commit" | "abort") =>
+      change({ kind: "end", id, by, outcome, raisesEpoch: false, commits: [] }),
+    /** What the partition's entries are, from its start to its end. */
+    entries() {
+      const kinds: string[] = [];
+      for (let from = 0; ; ) {
+        const answer = node.ask({
+          kind: "fetch",
+          topic,
+          from,
+          bytesMax: 1e6,
+          wait: false,
+          isolation: "uncommitted",
+        });
+        if (answer.kind !== "fetched") throw new Error(JSON.stringify(answer));
+        kinds.push(...answer.entries.map(({ transaction = "plain" }) => transaction));
+        from = (answer.entries.at(-1)?.partition?.offset ?? Infinity) + 1;
+        if (from >= answer.endOffset) return kinds;
+      }
+    },
+  };
+}
+
+test.each([
+  ["commit", [0, 1]],
+  ["abort", [1, 0]],
+] as const)(
+  "a transaction replaces nothing while it is open, and then ends with %s",
+  (outcome, left) => {
+    const node = startChangelog();
+    const stored = () => [node.stored("old"), node.stored("new")];
+    for (const value of ["older", "old"]) node.write("key", value);
+    node.end("commit");
+    node.write("key", "new");
+    node.rounds(30);
+    expect([node.stored("older"), ...stored()]).toEqual([0, 1, 1]);
+    node.end(outcome);
+    node.restart();
+    node.rounds(30);
+    expect(stored()).toEqual(left);
+  },
+);
+
+test.each([1e6, 1])(
+  "aborted records and markers leave a changelog (%i bytes for keys)",
+  (keysBytesMax) => {
+    const node = startChangelog({ logSizes: { keysBytesMax, compactReadBytes: 1000 } });
+    for (let n = 0; n < 20; n++) {
+      node.write("key", `good ${n}`);
+      node.end("commit");
+      node.write("key", n % 2 === 0 ? "aborted" : "");
+      node.write(`key ${n}`, "aborted");
+      node.end("abort");
+    }
+    node.rounds(150);
+    expect([node.stored("aborted"), node.stored("good 19")]).toEqual([0, 1]);
+    expect(node.entries()).toEqual(["plain", "records", "abort"]);
+  },
+);
+
+test("a checkpoint has a transaction's decision before its records replace others", () => {
+  const node = startChangelog({ logSizes: { compactRecordsMin: 1 } });
+  node.write("key", "old");
+  node.end("commit");
+  for (let n = 0; n < 5; n++) node.write("key", "new");
+  node.rounds(30);
+  node.end("commit");
+  const { index } = node.host.log().end;
+  for (let n = 0; n < 200 && node.stored("old") > 0; n++) node.rounds(0.1);
+  expect(node.stored("old")).toBe(0);
+  expect(node.disk.files).toContain(checkpointFile(index));
 });

@@ -328,14 +328,14 @@ export class CompactionRun {
   /** Removes what the pass allows from the entries up to `cleanedTo`, and ends it. */
   #clean(pass: Pass, cleanedTo: number): void {
     const log = this.#log;
-    const trims: object[] = [];
+    const trims = new Map<PartitionId, object>();
     for (const { partitions, settings } of pass.topics) {
       for (const id of partitions.filter((each) => pass.read.has(each))) {
         const before = this.#keptOf(id, pass.upTo ?? 0);
         const { startOffset } = log.state.topics.committedRecords(id);
         const first = before.find((each) => !isReplaced(each, before))?.offset ?? 0;
         if (settings.cleanup === "compact" && first > startOffset)
-          trims.push({ startOffset: first });
+          trims.set(id, { startOffset: first });
         this.#readTo.set(id, (before.at(-1)?.offset ?? 0) + 1);
         for (const entry of log.entriesOf(id, cleanedTo)) this.#shorten(id, entry);
         const after = this.#keptOf(id, pass.upTo ?? 0);
@@ -361,7 +361,8 @@ export class CompactionRun {
     this.#compacting.finish(log.instant, cleanedTo as LogIndex);
     this.#pass = null;
     demand(this.#compacting.latest === undefined, "the keys of a pass are forgotten");
-    if (pass.isCalm && this.#hasRoom) demandSame("the trims after a pass", log.proposed, trims);
+    const due = [...pass.read].flatMap((id) => trims.get(id) ?? []);
+    if (pass.isCalm && this.#hasRoom) demandSame("the trims after a pass", log.proposed, due);
     for (const [id, through] of this.#compacting.progress) {
       const kept = this.#keptOf(id, through - 1);
       demand(!kept.some((each) => isReplaced(each, kept)), "a node has compacted what it reports");

@@ -57,6 +57,8 @@ export class Archiving implements Duty {
   /** The first segment, which begins at `offset`, has had trimmed records of `default` for too long. */
   #trimmed = { offset: 0, overdueAt: NEVER };
   #passAt = 0 as Instant;
+  /** When keys were last read. */
+  #readAt = 0 as Instant;
   #hasFailed = false;
 
   constructor(context: NodeContext, links: Ways) {
@@ -134,7 +136,17 @@ export class Archiving implements Duty {
     else if (this.#phase === "merging") this.#finish(now);
     else if (this.#phase === "adopting") this.#choose(now);
     else if (!this.#compacting.isRead) this.#readKeys(now);
-    else if (!this.#context.replica.isPinned) this.#merge(now);
+    else if (!this.#context.replica.isPinned && !this.#awaitsCheckpoint(now)) this.#merge(now);
+  }
+
+  /** The disk may have no room for it, so after a round the merge goes on without compaction. */
+  #awaitsCheckpoint(now: Instant): boolean {
+    const { log, checkpoints } = this.#context.replica;
+    const { decidedBy } = this.#compacting;
+    if (decidedBy <= (log.memory()?.checkpoints.at(-1) ?? NO_INDEX)) return false;
+    if (checkpoints.index < decidedBy) checkpoints.take();
+    if (now - this.#readAt >= this.#round) this.#compacting.cancel();
+    return true;
   }
 
   get #lastTrimIndex(): number {
@@ -216,6 +228,7 @@ export class Archiving implements Duty {
   #readKeys(now: Instant): void {
     this.#next = NEVER;
     this.#compacting.read(now, this.#context.replica.log.start.index, (then) => {
+      this.#readAt = then;
       this.#next = after(then, Math.min(this.#round, Math.max(REST_MIN, then - now)) as Micros);
     });
   }

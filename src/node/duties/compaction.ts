@@ -6,6 +6,8 @@
 // had an older record of that key, the key could come back. So members tell each other how far they
 // have compacted each partition, and only deletions before that are removed, after the time that
 // the topic sets. The time lets readers that have seen the older record see its deletion, too.
+//
+// A pass stops at a partition's first open transaction.
 
 import { controlDraft } from "../../base/control.ts";
 import type { Entry } from "../../base/entry.ts";
@@ -66,7 +68,7 @@ interface Known {
 /** What a compaction has found, from the first record on. */
 interface Found {
   readonly keys: number;
-  /** Records that delete a key. */
+  /** Tombstones, and markers of transactions. */
   readonly deletions: number;
   /** Deletions in entries before this one were removed. */
   readonly deletionsBefore: LogIndex;
@@ -109,6 +111,8 @@ interface Job {
   readonly time: WallMs;
   /** The last entry that had changed a topic. */
   readonly changedIndex: LogIndex;
+  /** The transactions that were read are decided by this entry; 0 if there were none. */
+  decidedBy: LogIndex;
   readonly waiting: Chosen[];
   readonly read: Chosen[];
 }
@@ -164,6 +168,19 @@ export class Compacting {
     return this.#job === null || this.#job.waiting.length === 0;
   }
 
+  /**
+   * A durable checkpoint must cover this entry before `latest` is used. In an older state, a record
+   * could be replaced by one whose transaction is still open, and a restore would abort that.
+   */
+  get decidedBy(): LogIndex {
+    return this.#job?.decidedBy ?? NO_INDEX;
+  }
+
+  /** Ends the pass without a result. */
+  cancel(): void {
+    this.#job = null;
+  }
+
   /** The log was replaced, or has older entries than before. */
   reset(): void {
     this.#job = null;
@@ -192,7 +209,12 @@ export class Compacting {
     const since = ({ id }: Chosen) => this.#known.get(id)?.at ?? now;
     waiting.sort((a, b) => since(a) - since(b));
     this.#job = {
-      latest: new LatestRecords(this.#packing, this.#sizes.blockRecords),
+      latest: new LatestRecords(
+        this.#packing,
+        (head) => state.topics.ranges.isAborted(head),
+        this.#sizes.blockRecords,
+      ),
+      decidedBy: NO_INDEX,
       upTo: NO_INDEX,
       time: (state.committed.timestamp + Math.floor((now - logTimeSince) / 1000)) as WallMs,
       changedIndex: state.topics.topicsChangedIndex,
@@ -279,8 +301,15 @@ export class Compacting {
 
   #hasRead(job: Job, chosen: Chosen, read: LogRead): void {
     const { keysBytesMax = KEYS_BYTES_MAX } = this.#sizes;
+    const { topics, committed } = this.#replica.state;
+    const firstOpen = topics.ranges.firstOpen(chosen.id)?.index ?? NO_LIMIT;
+    if (
+      read.kind === "entries" &&
+      read.entries.some(({ transaction }) => transaction !== undefined)
+    )
+      job.decidedBy = committed.index;
     chosen.state =
-      read.kind === "failed" ? "failed" : take(job, chosen, read.entries, keysBytesMax);
+      read.kind === "failed" ? "failed" : take(job, chosen, read.entries, firstOpen, keysBytesMax);
     if (chosen.state === "reading") return;
     job.waiting.shift();
     job.read.push(chosen);
@@ -381,11 +410,12 @@ function take(
   job: Job,
   chosen: Chosen,
   entries: readonly Entry[],
+  firstOpen: LogIndex,
   keysBytesMax: number,
 ): Chosen["state"] {
   const youngest = job.time - chosen.topic.settings.compactAfterMs;
   for (const entry of entries) {
-    if (entry.timestamp > youngest) {
+    if (entry.timestamp > youngest || entry.index >= firstOpen) {
       chosen.lastIndex = (entry.index - 1) as LogIndex;
       return "held";
     }

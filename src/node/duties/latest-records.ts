@@ -4,8 +4,11 @@
 // A tombstone deletes its key. Such a record is removed, too, once no node or reader
 // needs it (compaction.ts). The last record of a partition always stays, so that a reader finds
 // where the partition ends.
+//
+// An aborted record replaces nothing, and is removed at once. A transaction's marker is removed like
+// a tombstone, so it outlasts the aborted records before it on every member.
 
-import type { Entry, EntryHead } from "../../base/entry.ts";
+import { type Entry, type EntryHead, isMarker } from "../../base/entry.ts";
 import { bodyWith, recordsIn, recordsOfBody } from "../../base/entry-records.ts";
 import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
 import { isTombstone } from "../../base/record-batch.ts";
@@ -30,7 +33,7 @@ interface Latest {
   readonly entries: Map<number, LogIndex>;
   end: Offset;
   keys: number;
-  /** The number of records that delete a key. */
+  /** The number of tombstones and markers. */
   deletions: number;
   /** The first record without a key, which nothing replaces; null if there is none. */
   firstPlain: Offset | null;
@@ -40,12 +43,18 @@ export class LatestRecords implements Compaction {
   readonly #partitions = new Map<PartitionId, Latest>();
   readonly #packing: Packing | null;
   readonly #blockOf: (offset: Offset) => number;
+  readonly #isAborted: (head: EntryHead) => boolean;
   readonly #offsets = new KeyOffsets();
   /** Computed once for all partitions. */
   #lowest: ReadonlyMap<PartitionId, Offset> | null = null;
   #blocks = 0;
 
-  constructor(packing: Packing | null, blockRecords: number = BLOCK_RECORDS) {
+  constructor(
+    packing: Packing | null,
+    isAborted: (head: EntryHead) => boolean = () => false,
+    blockRecords: number = BLOCK_RECORDS,
+  ) {
+    this.#isAborted = isAborted;
     this.#blockOf = (offset) => Math.floor(offset / blockRecords);
     this.#packing = packing;
   }
@@ -60,17 +69,17 @@ export class LatestRecords implements Compaction {
     return this.#partitions.get(id)?.keys ?? 0;
   }
 
-  /** The number of records of a partition that delete a key. */
+  /** The number of tombstones and markers in a partition. */
   deletionsOf(id: PartitionId): number {
     return this.#partitions.get(id)?.deletions ?? 0;
   }
 
-  /** The first record that is not replaced; its entry is not before `index`. */
+  /** The first record that counts and is not replaced, or else the last; its entry is not before `index`. */
   firstOf(id: PartitionId): { readonly offset: Offset; readonly index: LogIndex } | null {
     const latest = this.#partitions.get(id);
     if (latest === undefined) return null;
     this.#lowest ??= this.#offsets.lowest();
-    const first = Math.min(latest.firstPlain ?? Infinity, this.#lowest.get(id) ?? Infinity);
+    const first = Math.min(latest.firstPlain ?? Infinity, this.#lowest.get(id) ?? latest.end - 1);
     const index = latest.entries.get(this.#blockOf(first as Offset));
     return index === undefined ? null : { offset: first as Offset, index };
   }
@@ -93,20 +102,24 @@ export class LatestRecords implements Compaction {
     const { partition } = entry;
     const latest = partition === undefined ? undefined : this.#partitions.get(partition.id);
     if (partition === undefined || latest === undefined) return false;
+    const blockOf = this.#blockOf;
+    const isAborted = this.#isAborted(entry);
+    if (isAborted || isMarker(entry)) {
+      const last = (partition.offset + partition.count - 1) as Offset;
+      this.#reach(latest, last, entry.index);
+      if (!isAborted) latest.deletions++;
+      if (isAborted || entry.index < latest.deletionsBefore) latest.replaced.add(blockOf(last));
+      return true;
+    }
     const records = recordsIn(entry, this.#packing);
     if (records === null) return false;
-    const blockOf = this.#blockOf;
     this.#lowest = null;
     for (const record of records) {
       const { offsetDelta, key } = record;
       const offset = (partition.offset + offsetDelta) as Offset;
       // The first batch may begin with trimmed records.
       if (offset < latest.from) continue;
-      latest.end = (offset + 1) as Offset;
-      if (!latest.entries.has(blockOf(offset))) {
-        latest.entries.set(blockOf(offset), entry.index);
-        this.#blocks++;
-      }
+      this.#reach(latest, offset, entry.index);
       if (key === null) {
         latest.firstPlain ??= offset;
         continue;
@@ -119,6 +132,14 @@ export class LatestRecords implements Compaction {
       if (isDue) latest.replaced.add(blockOf(offset));
     }
     return true;
+  }
+
+  #reach(latest: Latest, offset: Offset, index: LogIndex): void {
+    const block = this.#blockOf(offset);
+    latest.end = (offset + 1) as Offset;
+    if (latest.entries.has(block)) return;
+    latest.entries.set(block, index);
+    this.#blocks++;
   }
 
   mayShorten(id: PartitionId, offset: Offset, endOffset: Offset): boolean {
@@ -140,6 +161,9 @@ export class LatestRecords implements Compaction {
     const { partition, index } = head;
     const latest = partition === undefined ? undefined : this.#partitions.get(partition.id);
     if (partition === undefined || latest === undefined) return "all";
+    const isLast = partition.offset + partition.count >= latest.end;
+    if (isMarker(head)) return isLast || index >= latest.deletionsBefore ? "all" : "none";
+    if (this.#isAborted(head)) return isLast ? "all" : "none";
     const records = recordsOfBody(head, body, this.#packing);
     if (records === null) return "all";
     const kept = records.filter((record) => {
