@@ -43,6 +43,7 @@ export function createProgram(program: Program): PlainCommand {
   addTail(root);
   addTopics(root);
   addGroups(root);
+  addTransactions(root);
   addMembers(root);
   addStatus(root);
   addTop(root);
@@ -103,9 +104,9 @@ const summaryOf = (what: string) =>
   `${what.charAt(0).toLowerCase()}${what.slice(1).replace(/\.(?: .*)?$/, "")}`;
 
 /** Returns a function that adds commands about a cluster to a group. */
-function adderTo(group: Command) {
+function adderTo(group: Command, isDefault = false) {
   return (usage: string, what: string, example: string, json = "print one JSON object") => {
-    const command = group.command(usage).summary(summaryOf(what)).description(what);
+    const command = group.command(usage, { isDefault }).summary(summaryOf(what)).description(what);
     return withCluster(command.option("--json", json)).notes(
       `Example:\n  cairn ${group.name()} ${example}`,
     );
@@ -319,6 +320,22 @@ function addGroups(root: Command): void {
   add("delete <NAME>", "Delete a group without members, and its offsets.", "delete billing")
     .option("--yes", "do not ask")
     .action(async (name, flags) => (await module()).runGroupDelete(name, flags));
+}
+
+function addTransactions(root: Command): void {
+  const transactions = root
+    .command("transactions")
+    .summary("list the open transactions, or abort one")
+    .description("List the open transactions, or abort one. Readers wait for them.")
+    .notes("Example:\n  cairn transactions");
+  const module = () => import("./transactions.ts");
+  const listed = "List the open transactions, and the partitions that they hold back.";
+  adderTo(transactions, true)("list", listed, "list", "one JSON object per transaction").action(
+    async (flags) => (await module()).runTransactionList(flags),
+  );
+  adderTo(transactions)("abort <ID>", "Abort an open transaction.", "abort billing-1")
+    .option("--yes", "do not ask")
+    .action(async (id, flags) => (await module()).runTransactionAbort(id, flags));
 }
 
 function addMirror(root: Command): void {

@@ -11,7 +11,7 @@ import type {
 import { APPEND_RECORDS_MAX } from "../proto/cairn-append.ts";
 import type { Cursor } from "../proto/cairn-cursors.ts";
 import type { TopicDescription } from "../proto/cairn-topics.ts";
-
+import type { OpenTransaction } from "../proto/cairn-transactions.ts";
 import { aborted, isAborted, unlessAborted } from "./abort-signals.ts";
 import {
   type AppendOptions,
@@ -86,6 +86,8 @@ import { fromProfile, type ProfileOptions } from "./profile.ts";
 import { LogReads, READ_OPTIONS, type ReadOptions, readPlan } from "./reads/log-reads.ts";
 import type { LogRecord } from "./reads/reader.ts";
 import { type CreateTopicOptions, type Topic, type TopicOptions, Topics } from "./topics.ts";
+import type { Transaction } from "./transactions/transaction.ts";
+import { type TransactionOptions, Transactions } from "./transactions/transactions.ts";
 import { TypedTopic, type TypedTopicOptions } from "./typed-topic.ts";
 
 export type { TopicSettings } from "../base/topics.ts";
@@ -130,6 +132,7 @@ export type {
   TopicReadOptions,
   TopicRecord,
 } from "./topics.ts";
+export type { TransactionTopic } from "./transactions/transaction.ts";
 export type {
   Codec,
   Schema,
@@ -138,7 +141,13 @@ export type {
   TypedTopic,
   TypedTopicOptions,
 } from "./typed-topic.ts";
-export { fromProfile, type ProfileOptions };
+export {
+  fromProfile,
+  type OpenTransaction,
+  type ProfileOptions,
+  type Transaction,
+  type TransactionOptions,
+};
 
 export interface ConnectOptions {
   /** host:port of one or more servers. The client finds the others through them. */
@@ -238,6 +247,7 @@ export class CairnClient {
   readonly #ordered: OrderedCalls;
   readonly #reads: LogReads;
   readonly #topics: Topics;
+  readonly #transactions: Transactions;
   /** Calls other than appends that have not settled. */
   #open = 0;
   /** The log has records up to here, according to what was read or returned. */
@@ -265,6 +275,11 @@ export class CairnClient {
     );
     const call = <Result>(made: Call<Result>) => this.#call(made);
     this.#reads = new LogReads({ routes: this.#routes, time, timeoutMs, attemptTimeoutMs, call });
+    this.#transactions = new Transactions({
+      ...{ time, call, waiting: totals, queueBytesMax: set.queueBytesMax },
+      describe: (name) => this.describeTopic(name),
+      producerOf: (...place) => new Producer(this.#routes, this.#options, time, totals, ...place),
+    });
     this.#topics = new Topics({
       ...{ time, call, reads: this.#reads, waiting: totals, queueBytesMax: set.queueBytesMax },
       producerOf: (topic) => {
@@ -355,6 +370,27 @@ export class CairnClient {
       this.#knownEnd = Math.max(this.#knownEnd, (records.at(-1)?.offset ?? 0) + 1);
       yield records;
     }
+  }
+
+  /**
+   * Runs `work` once, and commits what it appends through `tx`, all or nothing. If this rejects,
+   * nothing is committed, unless `isOutcomeUnknown` of the error is true.
+   */
+  transaction<Result>(
+    work: (tx: Transaction) => Result | Promise<Result>,
+    options: TransactionOptions = {},
+  ): Promise<Result> {
+    return this.#transactions.run(work, options);
+  }
+
+  /** The open transactions of all clients, as far as this one may see them; the oldest first. */
+  async listTransactions(options: CallOptions = {}): Promise<readonly OpenTransaction[]> {
+    return this.#transactions.list(callOptions("listTransactions", options).signal);
+  }
+
+  /** Aborts an open transaction of any client. Requires the action `admin`. */
+  async abortTransaction(id: string, options: CallOptions = {}): Promise<void> {
+    return this.#transactions.abort(id, callOptions("abortTransaction", options).signal);
   }
 
   /** The consumer group `name`: processes that share the partitions of topics. */

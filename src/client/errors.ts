@@ -153,6 +153,10 @@ export function errorOfCall(error: ServiceError, address: string): CairnError {
     const why = `${address} runs a release without topics: upgrade all members first`;
     return new CairnError("topics-unsupported", why, { facts: { nodes: address } });
   }
+  if (error.code === status.UNIMPLEMENTED && error.details.includes("cairn.v1.Transactions/")) {
+    const why = `${address} runs a release without transactions: upgrade all members first`;
+    return new CairnError("feature-unavailable", why, { facts: { nodes: address } });
+  }
   if (error.code === status.CANCELLED) return new CairnError("cancelled", message);
   if (error.code === status.DEADLINE_EXCEEDED) return new CairnError("deadline-exceeded", message);
   return new CairnError("unreachable", message, { facts: { grpcStatus: String(error.code) } });

@@ -2,6 +2,7 @@
 // one of them. topic-appends.ts and log-reads.ts join the partitions.
 
 import {
+  DEFAULT_TOPIC,
   faultOfTopicSettings,
   TOPIC_SETTINGS,
   type TopicSettings,
@@ -12,6 +13,7 @@ import type { TopicTarget } from "../proto/rpc-messages.ts";
 import { unlessAborted } from "./abort-signals.ts";
 import { APPEND_OPTIONS, appendOptions } from "./appends/producer.ts";
 import {
+  NEVER,
   type TopicAppendOptions,
   type TopicAppendPorts,
   type TopicAppendResult,
@@ -110,6 +112,7 @@ export class Topic {
   readonly #topics: Topics;
   readonly #ports: TopicPorts;
   readonly #appends: TopicAppends;
+  #support: Promise<unknown> | null = null;
 
   constructor(name: string, topics: Topics, ports: TopicPorts) {
     this.name = name;
@@ -261,6 +264,17 @@ export class Topic {
     return this.#ports.call(fenceCall(token, expected, signal, target));
   }
 
+  /** A server without topics would ignore the name in a request, and use `default`. */
+  #checkSupport(): Promise<unknown> {
+    if (this.name === DEFAULT_TOPIC) return Promise.resolve();
+    this.#support ??= this.#topics.describe(this.name, {}).catch((error: CairnError) => {
+      this.#support = null;
+      // The call itself names the right that it needs.
+      if (error.code !== "permission-denied") throw error;
+    });
+    return this.#support;
+  }
+
   /** The partition that a call is for: the given one, or the only one of the topic. */
   async #partition<Options extends PartitionOptions>(
     call: string,
@@ -269,7 +283,11 @@ export class Topic {
   ): Promise<{ readonly signal: AbortSignal | undefined; readonly target: TopicTarget }> {
     const { signal, partition: given } = callOptions(call, options, ["partition", ...others]);
     const partition = maybeCount(`${call}: partition`, given);
-    if (partition !== undefined) return { signal, target: this.#target(partition) };
+    if (partition !== undefined) {
+      // Every call gets a signal: one without a signal would overtake those with one.
+      await unlessAborted(this.#checkSupport(), signal ?? NEVER);
+      return { signal, target: this.#target(partition) };
+    }
     const rest = signal === undefined ? {} : { signal };
     const { partitions } = await this.#topics.describe(this.name, rest);
     if (partitions.length === 1) return { signal, target: this.#target(0) };

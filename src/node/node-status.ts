@@ -44,6 +44,7 @@ export function nodeStatus(parts: StatusParts, now: Instant): NodeStatus {
     endOffset: committed.endOffset,
     ...replica.state.topics.totals,
     appliedIndex: parts.machine?.applier.appliedIndex ?? committed.index,
+    ...(replica.state.transactions.owesMarkers && { owesMarkers: true }),
     members: memberInfos(parts, raft),
     membershipIndex,
     featureLevel: replica.state.featureLevel,

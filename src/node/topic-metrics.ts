@@ -1,4 +1,4 @@
-// What metrics say about topics and consumer groups.
+// What metrics say about topics, consumer groups and transactions.
 
 import type { GroupView } from "../state/groups.ts";
 import type { State } from "../state/state.ts";
@@ -20,6 +20,8 @@ export interface TopicMetrics {
     readonly behind: ReadonlyMap<string, number>;
   }[];
   readonly groupsOmitted: number;
+  /** The open ones, and the log time at which the oldest began; Infinity if there is none. */
+  readonly transactions: { readonly count: number; readonly oldestMs: number };
 }
 
 /** More series would overload Prometheus, and each reading would take too long. */
@@ -31,7 +33,10 @@ const GROUP_PARTITIONS_MAX = 50_000;
 /** Of the committed entries. */
 export function topicMetrics(state: State): TopicMetrics {
   const infos = state.topics.count > TOPICS_MAX ? [] : state.topics.infos(null);
+  const { open } = state.transactions;
+  const oldestMs = open.reduce((oldest, { timestamp }) => Math.min(oldest, timestamp), Infinity);
   return {
+    transactions: { count: open.length, oldestMs },
     topics: infos.map(({ name, partitions }) => {
       const appended = partitions.reduce((sum, { endOffset }) => sum + endOffset, 0);
       const trimmed = partitions.reduce((sum, { startOffset }) => sum + startOffset, 0);
@@ -42,7 +47,7 @@ export function topicMetrics(state: State): TopicMetrics {
 }
 
 /** Groups with members come first. One that does not fit into the limits is left out whole. */
-function groupMetrics(state: State): Omit<TopicMetrics, "topics"> {
+function groupMetrics(state: State): Omit<TopicMetrics, "topics" | "transactions"> {
   const all = state.groups.live(state.committed.timestamp);
   const isIdle = ({ group }: GroupView) => group.generation.members.length === 0;
   const groups: TopicMetrics["groups"][number][] = [];

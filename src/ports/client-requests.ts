@@ -59,6 +59,10 @@ export interface FetchPart {
 export interface PartitionEntries extends RecordBounds {
   /** The first may begin before the requested offset. */
   readonly entries: readonly Entry[];
+  /** Where to continue, if hidden entries follow these. There may then be no entries. */
+  readonly nextOffset?: Offset;
+  /** An open transaction holds back the record at `nextOffset`, and the part does not wait. */
+  readonly isHeld?: true;
   /** With the isolation "stable": the aborted ranges that these entries are in. */
   readonly aborted?: readonly AbortedRange[];
 }
@@ -96,6 +100,8 @@ export type ClientRequest =
        * For a cursor: commit only if it is here now; null: if it does not exist. Absent: always.
        */
       readonly expectedCursor?: Offset | null;
+      /** For a group's offsets: commit only if none of them moves back. */
+      readonly isForward?: boolean;
     }
   /**
    * Reads committed entries with records from this node's log. It is answered as soon as one part
@@ -496,6 +502,8 @@ export interface NodeStatus {
   readonly recordsTrimmed: number;
   /** The last entry that the user's state machine has applied; without one, `commitIndex`. */
   readonly appliedIndex: LogIndex;
+  /** A transaction is decided, and not all of its markers are committed. */
+  readonly owesMarkers?: boolean;
   readonly members: readonly MemberInfo[];
   /** The index of the entry with the membership; 0 before the cluster is founded. */
   readonly membershipIndex: LogIndex;

@@ -45,6 +45,7 @@ const APPEND_GZIP = 0x3a;
 const APPEND_TOPIC = 0x42;
 const APPEND_PARTITION = 0x48;
 const APPEND_TOPIC_ID = 0x50;
+const APPEND_TRANSACTION = 0x5a;
 const APPEND_FIELDS = [
   APPEND_RECORDS,
   APPEND_PRODUCER,
@@ -56,6 +57,7 @@ const APPEND_FIELDS = [
   APPEND_TOPIC,
   APPEND_PARTITION,
   APPEND_TOPIC_ID,
+  APPEND_TRANSACTION,
 ];
 const RECORD_VALUE = 0x0a;
 const RECORD_KEY = 0x12;
@@ -96,6 +98,8 @@ export function encodeAppendRequest(request: AppendRequest): Buffer {
   if (topic.length > 0) total += bytesLength(topic.length);
   if (partition !== null) total += 1 + varintLength(partition);
   total += uintLength(id);
+  const transaction = request.transactionId ? encodeUtf8(request.transactionId) : null;
+  if (transaction !== null) total += bytesLength(transaction.length);
   const bytes = Buffer.allocUnsafe(total);
   let at = 0;
   for (const record of request.records) {
@@ -116,7 +120,8 @@ export function encodeAppendRequest(request: AppendRequest): Buffer {
     bytes[at] = APPEND_PARTITION;
     at = putVarint(bytes, at + 1, partition);
   }
-  putUint(bytes, at, APPEND_TOPIC_ID, id);
+  at = putUint(bytes, at, APPEND_TOPIC_ID, id);
+  if (transaction !== null) putBytes(bytes, at, APPEND_TRANSACTION, transaction);
   return bytes;
 }
 
@@ -153,6 +158,7 @@ export function decodeAppendRequest(bytes: Uint8Array): AppendRequest | Malforme
   let topic = "";
   let partition: number | null = null;
   let topicId = 0;
+  let transactionId = "";
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === APPEND_RECORDS) {
       const record = readRecord(reader);
@@ -168,9 +174,10 @@ export function decodeAppendRequest(bytes: Uint8Array): AppendRequest | Malforme
     else if (tag === APPEND_TOPIC) topic = reader.string();
     else if (tag === APPEND_PARTITION) partition = reader.uint32();
     else if (tag === APPEND_TOPIC_ID) topicId = reader.uint();
+    else if (tag === APPEND_TRANSACTION) transactionId = reader.string();
     else expectedEndOffset = reader.uint();
   }
-  const conditions = { expectedEndOffset, fencingToken };
+  const conditions = { expectedEndOffset, fencingToken, ...(transactionId && { transactionId }) };
   const target = targetOf(topic, partition, topicId);
   const place = target === undefined ? {} : { topic: target };
   return (

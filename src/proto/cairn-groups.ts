@@ -2,6 +2,7 @@
 
 import { NAMED_REQUEST } from "./cairn-read.ts";
 import {
+  bool,
   type Codec,
   type MessageCodec,
   message,
@@ -82,12 +83,16 @@ const GROUP_OFFSET: MessageCodec<CommittedOffset> = message("GroupOffset", {
   metadata: text(3),
 });
 
-export const commitOffsetsRequest: Codec<CommitOffsetsRequest> = message("CommitOffsetsRequest", {
-  group: text(1),
-  member: text(2),
-  generation: uint(3),
-  offsets: repeated(nested(4, GROUP_OFFSET), PARTITIONS_MAX),
-});
+export const commitOffsetsRequest: MessageCodec<CommitOffsetsRequest> = message(
+  "CommitOffsetsRequest",
+  {
+    group: text(1),
+    member: text(2),
+    generation: uint(3),
+    offsets: repeated(nested(4, GROUP_OFFSET), PARTITIONS_MAX),
+    forwardOnly: bool(5),
+  },
+);
 
 export const deleteGroupRequest: Codec<{ readonly group: string }> = message("DeleteGroupRequest", {
   group: text(1),

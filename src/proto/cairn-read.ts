@@ -4,7 +4,7 @@
 import { concat } from "../base/encoding/bytes.ts";
 import { encodeUtf8 } from "../base/encoding/utf8.ts";
 import { putVarint, varintLength } from "../base/encoding/varint.ts";
-import { decodeBatch, type ReadBatch, type RecordView } from "../base/record-batch.ts";
+import { decodeBatch, putNumber, type ReadBatch, type RecordView } from "../base/record-batch.ts";
 import { targetOf } from "./cairn-append.ts";
 import {
   bytesLength,
@@ -66,7 +66,8 @@ const READ_FIELDS = [
 const BATCHES = 0x0a;
 const START_OFFSET = 0x10;
 const RESPONSE_END_OFFSET = 0x18;
-const RESPONSE_FIELDS = [BATCHES, START_OFFSET, RESPONSE_END_OFFSET];
+const NEXT_OFFSET = 0x20;
+const RESPONSE_FIELDS = [BATCHES, START_OFFSET, RESPONSE_END_OFFSET, NEXT_OFFSET];
 const BATCH_OFFSET = 0x08;
 const BATCH_COUNT = 0x10;
 const BATCH_TIMESTAMP = 0x18;
@@ -159,15 +160,17 @@ export function encodeReadResponse(response: ReadResponse, room = 0): Buffer {
   return bytes;
 }
 
-export function readResponseLength({ batches, startOffset, endOffset }: ReadResponse): number {
+export function readResponseLength(response: ReadResponse): number {
+  const { batches, startOffset, endOffset, nextOffset } = response;
   let length = uintLength(startOffset) + uintLength(endOffset);
+  if (nextOffset !== undefined) length += 1 + varintLength(nextOffset);
   for (const batch of batches) length += bytesLength(batchLength(batch));
   return length;
 }
 
 /** Returns the position after the message. */
 export function putReadResponse(bytes: Uint8Array, from: number, response: ReadResponse): number {
-  const { batches, startOffset, endOffset } = response;
+  const { batches, startOffset, endOffset, nextOffset } = response;
   let at = from;
   for (const batch of batches) {
     at = putLength(bytes, at, BATCHES, batchLength(batch));
@@ -177,7 +180,8 @@ export function putReadResponse(bytes: Uint8Array, from: number, response: ReadR
     at = putBytes(bytes, at, batch.codec === 0 ? BATCH_RECORDS : BATCH_GZIP, batch.body);
   }
   at = putUint(bytes, at, START_OFFSET, startOffset);
-  return putUint(bytes, at, RESPONSE_END_OFFSET, endOffset);
+  at = putUint(bytes, at, RESPONSE_END_OFFSET, endOffset);
+  return nextOffset === undefined ? at : putNumber(bytes, at, NEXT_OFFSET, nextOffset);
 }
 
 function batchLength({ offset, count, timestampMs, body }: ReadBatch): number {
@@ -191,12 +195,14 @@ export function decodeReadResponse(bytes: Uint8Array): ReadResponse | Malformed 
   const batches: ReadBatch[] = [];
   let startOffset = 0;
   let endOffset = 0;
+  let next: { nextOffset: number } | undefined;
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === BATCHES) batches.push(readBatch(reader));
     else if (tag === START_OFFSET) startOffset = reader.uint();
+    else if (tag === NEXT_OFFSET) next = { nextOffset: reader.uint() };
     else endOffset = reader.uint();
   }
-  return reader.malformed ?? { batches, startOffset, endOffset };
+  return reader.malformed ?? { batches, startOffset, endOffset, ...next };
 }
 
 function readBatch(reader: MessageReader): ReadBatch {

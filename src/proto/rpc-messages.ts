@@ -36,6 +36,8 @@ export interface AppendRequest {
   readonly expectedEndOffset: number | null;
   /** Null for an append that ignores the fence. */
   readonly fencingToken: string | null;
+  /** The session whose transaction the records belong to. */
+  readonly transactionId?: string;
 }
 
 export type Consistency = "local" | "leader" | "linearizable";
@@ -142,6 +144,8 @@ export interface CommitOffsetsRequest {
   readonly member: string;
   readonly generation: number;
   readonly offsets: readonly CommittedOffset[];
+  /** The commit is refused if an offset would move back. */
+  readonly forwardOnly: boolean;
 }
 
 /** Where a read begins. */
@@ -175,6 +179,14 @@ export interface ReadResponse {
   readonly batches: readonly ReadBatch[];
   readonly startOffset: number;
   readonly endOffset: number;
+  /** Where to continue, if transactions hide or hold back what follows the batches. */
+  readonly nextOffset?: number;
+}
+
+/** Where a reader continues after a response; undefined if it does not say. */
+export function offsetAfter({ batches, nextOffset }: ReadResponse): number | undefined {
+  const last = batches.at(-1);
+  return nextOffset ?? (last && last.offset + last.count);
 }
 
 /** A partition that a Fetch stream reads. */

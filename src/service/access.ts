@@ -76,6 +76,11 @@ export const ACCESS: AccessTable = {
   "/cairn.v1.Groups/CommitOffsets": DESCRIBE,
   "/cairn.v1.Groups/DeleteGroup": DESCRIBE,
   "/cairn.v1.Groups/ListGroups": DESCRIBE,
+  // These also need the action `produce` on `transaction/ID`.
+  "/cairn.v1.Transactions/OpenSession": DESCRIBE,
+  "/cairn.v1.Transactions/EndTransaction": DESCRIBE,
+  "/cairn.v1.Transactions/ListTransactions": DESCRIBE,
+  "/cairn.v1.Transactions/AbortTransaction": ADMIN,
   "/cairn.v1.Admin/Status": DESCRIBE,
   "/cairn.v1.Admin/ChangeMembership": ADMIN,
   "/cairn.v1.Admin/TransferLeadership": ADMIN,

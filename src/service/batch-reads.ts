@@ -7,7 +7,12 @@ import { millis, type Offset, type WallMs } from "../base/ids.ts";
 import type { RecordBounds, TopicPlace } from "../base/topics.ts";
 import type { PartitionEntries } from "../ports/client-requests.ts";
 import type { Packing } from "../ports/packing.ts";
-import type { ReadFrom, ReadRequest, ReadResponse } from "../proto/rpc-messages.ts";
+import {
+  offsetAfter,
+  type ReadFrom,
+  type ReadRequest,
+  type ReadResponse,
+} from "../proto/rpc-messages.ts";
 import type { Caller } from "./caller.ts";
 import { type Faulted, faultOf, type NodeRequests } from "./node-requests.ts";
 import { batchesOf } from "./records.ts";
@@ -59,8 +64,17 @@ export class BatchReads {
     const bytesMax = this.#bytesMax(request);
     const time = timeOf(request.from);
     const what = { topic, ...time, from: from as Offset, bytesMax, wait };
-    const answer = await this.#node.fetch(caller, what, wait ? millis(waitMs) : undefined);
-    if (answer.kind === "fetched") return this.batchesOf(answer, bytesMax);
+    const answer = await this.#node.fetchRecords(
+      caller,
+      what,
+      endOffset,
+      wait ? millis(waitMs) : undefined,
+    );
+    if (answer.kind === "fetched") {
+      // A client that gets no batch for a time begins at the end, and must not skip held records.
+      const held = isByTime && answer.isHeld ? answer.nextOffset : undefined;
+      return this.batchesOf(held === undefined ? answer : { ...answer, endOffset: held }, bytesMax);
+    }
     const fault = faultOf(answer);
     // No batch has this time or a later one, so the read begins at the end.
     const isAtEnd = isByTime && fault.code === "offset-out-of-range";
@@ -90,8 +104,9 @@ export class BatchReads {
       time = {};
       const batches = this.batchesOf(answer, bytesMax);
       if (batches.kind === "fault") return batches.fault;
-      const last = batches.batches.at(-1);
-      if (last !== undefined) from = last.offset + last.count;
+      from = offsetAfter(batches) ?? from;
+      // A reader with an end takes silence for a stall, so it also hears of hidden entries.
+      if (batches.batches.length === 0 && from >= (endOffset ?? 0)) continue;
       const stalled = sink.write(batches);
       if (stalled !== null) await stalled;
     }
@@ -117,12 +132,14 @@ export class BatchReads {
   }
 
   batchesOf(
-    { entries, endOffset, startOffset }: PartitionEntries,
+    { entries, endOffset, startOffset, nextOffset }: PartitionEntries,
     bytesMax: number,
   ): Batches | Faulted {
     const batches = batchesOf(entries, this.#packing, bytesMax);
     if (!Array.isArray(batches)) return { kind: "fault", fault: batches };
-    return { kind: "batches", batches, startOffset, endOffset };
+    const response = { kind: "batches", batches, startOffset, endOffset } as const;
+    const isWhole = batches.length === entries.length;
+    return nextOffset !== undefined && isWhole ? { nextOffset, ...response } : response;
   }
 
   #nothing({ startOffset, endOffset }: RecordBounds): Batches {

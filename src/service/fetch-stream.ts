@@ -1,10 +1,9 @@
 // A stream that reads many partitions. The client adds and removes subscriptions, and grants the
 // bytes that it has room for. The stream has one fetch at the node at a time, for all of them.
 
-import { type Entry, partitionOf } from "../base/entry.ts";
+import { partitionOf } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import { NEVER, type Offset, type RequestId } from "../base/ids.ts";
-import type { ReadBatch } from "../base/record-batch.ts";
 import { DEFAULT_TOPIC } from "../base/topics.ts";
 import type { Answer, FetchedPart, FetchPart, PartitionEntries } from "../ports/client-requests.ts";
 import type {
@@ -13,9 +12,10 @@ import type {
   ReadResponse,
   Subscription,
 } from "../proto/rpc-messages.ts";
+import { offsetAfter } from "../proto/rpc-messages.ts";
 import { type Access, topicNeed } from "./access.ts";
 import { Caller } from "./caller.ts";
-import { faultOf, type NodeRequests } from "./node-requests.ts";
+import { faultOf, isPastEnd, type NodeRequests } from "./node-requests.ts";
 import { NAME_LENGTH_MAX } from "./topic-places.ts";
 
 export interface SubscriptionResult {
@@ -256,11 +256,7 @@ export class FetchStream {
     // The policy may have changed since the subscription began.
     const result =
       this.#refusalOf(asked) ?? ("code" in found ? found : this.#shared.responseOf(found));
-    if (
-      "code" in result &&
-      result.code === "offset-out-of-range" &&
-      result.offset >= result.startOffset
-    ) {
+    if ("code" in result && isPastEnd(result)) {
       const { offset, startOffset, endOffset } = result;
       if (end !== null || offset > endOffset)
         results.push({ id, result: { batches: [], startOffset, endOffset } });
@@ -269,9 +265,12 @@ export class FetchStream {
     }
     results.push({ id, result });
     if ("code" in result || "code" in found) return false;
-    const { offset, count } = result.batches.at(-1) as ReadBatch;
-    const from = (offset + count) as Offset;
-    this.#parts[nth] = { partition: partitionOf(found.entries[0] as Entry), ...part, from, wait };
+    const from = offsetAfter(result) as Offset;
+    const [first] = found.entries;
+    const pinned = first && { partition: partitionOf(first) };
+    // The client learns that it is held back from a result that does not move it.
+    const waits = found.isHeld ? from === part.from : wait;
+    this.#parts[nth] = { ...pinned, ...part, from, wait: waits };
     return end === null || from < end;
   }
 

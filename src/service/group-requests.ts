@@ -3,7 +3,12 @@
 // to the node.
 
 import type { Fault } from "../base/faults.ts";
-import { faultOfGroupName, faultOfOffsets, type GroupOffset } from "../base/groups.ts";
+import {
+  faultOfGroupName,
+  faultOfOffsets,
+  type GroupCommit,
+  type GroupOffset,
+} from "../base/groups.ts";
 import { type Micros, millis, type Offset, type PartitionId } from "../base/ids.ts";
 import { faultOfTopicName, type TopicPlace } from "../base/topics.ts";
 import type { GroupRequest } from "../groups/group-requests.ts";
@@ -92,22 +97,26 @@ export class GroupRequests {
   }
 
   async commit(caller: Caller, request: CommitOffsetsRequest): Promise<Done | Faulted> {
+    const change = await this.checkedCommit(caller, request);
+    if ("code" in change) return { kind: "fault", fault: change };
+    return this.#node.change(caller, { kind: "group", change }, { isForward: request.forwardOnly });
+  }
+
+  /** Checks everything but the membership, which the log decides. */
+  async checkedCommit(caller: Caller, request: CommitOffsetsRequest): Promise<GroupCommit | Fault> {
     const { group, member, generation } = request;
     const fault = this.#refusal(caller, group);
-    if (fault !== null) return { kind: "fault", fault };
+    if (fault !== null) return fault;
     let offsets = await this.#checkedOffsets(caller, request);
     if ("code" in offsets && offsets.code !== "permission-denied" && offsets.code !== "malformed") {
       // This member may not have the partition or the records yet.
       offsets = (await this.confirmLeader(caller)) ?? (await this.#checkedOffsets(caller, request));
     }
-    if ("code" in offsets) return { kind: "fault", fault: offsets };
+    if ("code" in offsets) return offsets;
     const what = faultOfOffsets(offsets);
-    if (what !== null) return { kind: "fault", fault: { code: "malformed", what } };
+    if (what !== null) return { code: "malformed", what };
     const by = member === "" ? null : { generation, member };
-    return this.#node.change(caller, {
-      kind: "group",
-      change: { kind: "commit", group, by, offsets },
-    });
+    return { kind: "commit", group, by, offsets };
   }
 
   /** Each partition must exist, be open to the client, and have reached the offset. */

@@ -2,6 +2,7 @@
 // node (node-requests.ts). It has no transport and no timers.
 
 import type { Fault } from "../base/faults.ts";
+import { KAFKA_LEVEL } from "../base/features.ts";
 import { after, type Instant, type Micros, millis, type Offset } from "../base/ids.ts";
 import { DEFAULT_TOPIC, type TopicPlace } from "../base/topics.ts";
 import type { NodeHost } from "../node/ports.ts";
@@ -18,7 +19,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { Packing } from "../ports/packing.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { AppendRequest, ReadRequest, TopicTarget } from "../proto/rpc-messages.ts";
-import { Access, DESCRIBE, type Need, needFor, PRODUCE } from "./access.ts";
+import { Access, DESCRIBE, type Need, needFor, PRODUCE, transactionNeed } from "./access.ts";
 import { AdminRequests } from "./admin-requests.ts";
 import { BackupRequests } from "./backup-requests.ts";
 import { BatchAdmission } from "./batch-admission.ts";
@@ -29,12 +30,20 @@ import { type FetchSink, FetchStream, type FetchStreams } from "./fetch-stream.t
 import { type BeforeTurn, GatheredRecords } from "./gathered-records.ts";
 import { GroupRequests } from "./group-requests.ts";
 import type { Respond } from "./in-flight.ts";
-import { type Faulted, faulted, NO_TIMEOUT, NodeRequests, type Tail } from "./node-requests.ts";
+import {
+  type AppendConditions,
+  type Faulted,
+  faulted,
+  NO_TIMEOUT,
+  NodeRequests,
+  type Tail,
+} from "./node-requests.ts";
 import { type ProduceSink, ProduceStream } from "./produce-stream.ts";
 import { CATCH_UP, Readiness } from "./readiness.ts";
 import { type ConsumedRecord, recordsInParts, recordsOf } from "./records.ts";
 import { AppendPlaces, placeOf } from "./topic-places.ts";
 import { TopicRequests } from "./topic-requests.ts";
+import { TransactionRequests } from "./transaction-requests.ts";
 
 export interface LogServiceOptions {
   /** The largest record: its value, key and headers together. */
@@ -110,6 +119,7 @@ export class LogService implements Clients {
   readonly cursors: CursorRequests;
   readonly topics: TopicRequests;
   readonly groups: GroupRequests;
+  readonly transactions: TransactionRequests;
   readonly admin: AdminRequests;
   readonly backups: BackupRequests;
   /** Backups for this process itself, without an access check. */
@@ -149,6 +159,7 @@ export class LogService implements Clients {
     this.cursors = new CursorRequests(node, this.#access);
     this.topics = new TopicRequests(node, this.#access, options.recordBytesMax);
     this.groups = new GroupRequests(node, this.#access);
+    this.transactions = new TransactionRequests(node, this.#access, this.groups);
     this.admin = new AdminRequests(node, this.#access, indexKind);
     this.backups = new BackupRequests(node, this.#access, requestTimeout);
     this.ownBackups = new BackupRequests(node, { refusal: () => null }, requestTimeout);
@@ -255,7 +266,7 @@ export class LogService implements Clients {
       caller,
       append,
       ({ offset }) => offset,
-      () => PRODUCE,
+      () => this.#access.refusal(caller, PRODUCE),
       sink,
     );
   }
@@ -267,20 +278,20 @@ export class LogService implements Clients {
   ): ProduceStream<AppendRequest, Appended> | Fault {
     const append = (request: AppendRequest, respond: Respond) =>
       this.#appendBatch(null, request, respond);
-    const need = ({ topic }: AppendRequest) => needFor(topic, "produce");
-    return this.#stream(caller, append, (appended) => appended, need, sink);
+    const refusal = (request: AppendRequest) => this.#refusalOfAppend(caller, request);
+    return this.#stream(caller, append, (appended) => appended, refusal, sink);
   }
 
   #stream<Request, Response>(
     caller: Caller,
     append: (request: Request, respond: Respond) => void,
     answered: (appended: Appended) => Response,
-    needFor: (request: Request) => Need,
+    refusal: (request: Request) => Fault | null,
     sink: ProduceSink<Response>,
   ): ProduceStream<Request, Response> {
     const allowed = (request: Request, respond: Respond) => {
       // Each request may be for another topic, and the policy may change while the stream is open.
-      const fault = this.#access.refusal(caller, needFor(request));
+      const fault = refusal(request);
       if (fault === null) append(request, respond);
       else respond({ kind: "fault", requestId: this.#node.inFlight.nextId(), fault });
     };
@@ -291,7 +302,7 @@ export class LogService implements Clients {
 
   /** Appends a batch as one entry. Its `records` are copied. */
   append(caller: Caller, request: AppendRequest): Promise<Appended | Faulted> {
-    const fault = this.#access.refusal(caller, needFor(request.topic, "produce"));
+    const fault = this.#refusalOfAppend(caller, request);
     if (fault !== null) return Promise.resolve({ kind: "fault", fault });
     const { promise, respond } = promisedAppend();
     this.#appendBatch(caller, request, respond);
@@ -310,7 +321,7 @@ export class LogService implements Clients {
     const results = await this.#node.gather(requests, (request, respond) => {
       if ("code" in request) return request;
       if (this.#admission.unpackedBytes > unpackedMax) return TOO_MUCH_TO_UNPACK;
-      const fault = this.#access.refusal(caller, needFor(request.topic, "produce"));
+      const fault = this.#refusalOfAppend(caller, request);
       if (fault === null) this.#appendBatch(null, request, respond);
       return fault;
     });
@@ -351,8 +362,8 @@ export class LogService implements Clients {
   }
 
   /**
-   * Reads one committed record of this node's log; the next one if compaction has removed the
-   * record at `offset`.
+   * Reads one committed record of this node's log; the next one if compaction or a transaction has
+   * left none at `offset`.
    */
   async consume(caller: Caller, offset: number, topic?: TopicTarget): Promise<Consumed | Faulted> {
     const place = this.#placeToConsume(caller, topic);
@@ -361,7 +372,7 @@ export class LogService implements Clients {
     for (let from = offset as Offset; ; ) {
       // With one byte as the limit, only one entry is fetched.
       const request = { from, bytesMax: 1, wait: false, topic: place };
-      const fetched = await this.#node.fetch(caller, request);
+      const fetched = await this.#node.fetchRecords(caller, request);
       if (fetched.kind !== "fetched") return faulted(fetched);
       answer = fetched;
       const first = Math.max(offset, answer.startOffset);
@@ -411,7 +422,7 @@ export class LogService implements Clients {
         if (from === end.endOffset) return null;
       }
       const request = { from: from as Offset, bytesMax: fetchBytesMax, wait: limit === null };
-      const answer = await this.#node.fetch(caller, { ...request, topic: place });
+      const answer = await this.#node.fetchRecords(caller, { ...request, topic: place });
       if (answer.kind !== "fetched") return faulted(answer).fault;
       const first = Math.max(from, answer.startOffset);
       for (const records of recordsInParts(answer.entries, first, this.#packing)) {
@@ -423,7 +434,8 @@ export class LogService implements Clients {
         if (stalled !== null) await stalled;
       }
       const last = answer.entries.at(-1);
-      if (last !== undefined) from = endOf(last);
+      if (last === undefined) return null;
+      from = answer.nextOffset ?? endOf(last);
     }
     return { code: "cancelled" };
   }
@@ -463,6 +475,12 @@ export class LogService implements Clients {
     return fault === null ? run() : Promise.resolve({ kind: "fault", fault });
   }
 
+  #refusalOfAppend(caller: Caller, { topic, transactionId }: AppendRequest): Fault | null {
+    const fault = this.#access.refusal(caller, needFor(topic, "produce"));
+    if (fault !== null || transactionId === undefined) return fault;
+    return this.#access.refusal(caller, transactionNeed(transactionId));
+  }
+
   #produceOne(caller: Caller | null, value: Uint8Array, respond: Respond): void {
     const fault = this.#admission.refusalOfValue(value);
     if (fault === null) this.#gathered.add(caller, value, respond);
@@ -483,15 +501,16 @@ export class LogService implements Clients {
       return;
     }
     const { recordBytes, isKeyed } = admitted.facts;
-    const { fencingToken } = request;
+    const { fencingToken, transactionId: id } = request;
     const expectedEndOffset = request.expectedEndOffset as Offset | null;
-    const conditions = { expectedEndOffset, topic: place, recordBytes, isKeyed };
-    this.#node.append(
-      caller,
-      admitted.draft,
-      fencingToken === null ? conditions : { ...conditions, fencingToken },
-      respond,
-    );
+    let { draft } = admitted;
+    let conditions: AppendConditions = { expectedEndOffset, topic: place, recordBytes, isKeyed };
+    if (fencingToken !== null) conditions = { fencingToken, ...conditions };
+    if (id !== undefined) {
+      draft = { transaction: "records", featureLevel: KAFKA_LEVEL, ...draft };
+      conditions = { transaction: { id, isImplicit: true }, ...conditions };
+    }
+    this.#node.append(caller, draft, conditions, respond);
   }
 }
 

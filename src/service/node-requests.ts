@@ -39,6 +39,8 @@ export type Fetch = Omit<Extract<ClientRequest, { kind: "fetch" }>, "kind" | "re
 export const NO_TIMEOUT: Micros = Number.POSITIVE_INFINITY as Micros;
 /** Even if the client's deadline is later. */
 const TAIL_TIMEOUT_MAX: Micros = millis(600_000);
+/** How long a read past this member's end waits for it to catch up. */
+const CATCH_UP_MAX: Micros = millis(1000);
 /** The node has not opened its log yet. */
 export const OPENING: Fault = { code: "not-serving", state: "opening" };
 /** The faults that say that something does not exist. */
@@ -183,9 +185,39 @@ export class NodeRequests {
     return answer.kind === "tail" ? answer : faulted(answer);
   }
 
+  /**
+   * The same as `fetch`, but it passes over markers and aborted records. The answer has no entries
+   * only at `end`, or if a request that does not wait can get no further.
+   */
+  async fetchRecords(
+    caller: Caller,
+    request: Fetch,
+    end: number | null = null,
+    timeout?: Micros,
+  ): Promise<Answer | Faulted> {
+    const until = after(this.#clock.now(), timeout ?? (request.wait ? NO_TIMEOUT : this.timeout));
+    const { notBefore: _, ...byOffset } = request;
+    for (let next = request; ; ) {
+      const left = Math.max(0, until - this.#clock.now()) as Micros;
+      const answer = await this.fetch(caller, next, left);
+      if (answer.kind !== "fetched" || answer.entries.length > 0 || answer.isHeld) return answer;
+      const { endOffset, nextOffset: from = endOffset } = answer;
+      if (from >= (end ?? Infinity) || (!request.wait && from >= endOffset)) return answer;
+      next = { ...byOffset, from };
+    }
+  }
+
   /** Without `timeout`, a fetch that waits at the end of the log has none. */
-  fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Answer | Faulted> {
-    return this.confirmed(caller, () => this.#fetch(caller, request, timeout));
+  async fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Answer | Faulted> {
+    const read = () => this.#fetch(caller, request, timeout);
+    const answer = await this.confirmed(caller, read);
+    if (answer.kind !== "fault" || !isPastEnd(answer.fault)) return answer;
+    // The record may exist, and this member may not have it yet.
+    const within = Math.min((caller.timeout ?? this.timeout) / 2, CATCH_UP_MAX) as Micros;
+    const tail = await this.ask(caller, { kind: "check-tail", within }, within);
+    // Local reads need no leader. Without one, this member's end is all that is known.
+    if (tail.kind === "tail" || this.status()?.leader === null) return read();
+    return { kind: "fault", fault: { code: "not-serving", state: "mending" } };
   }
 
   async #fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Answer> {
@@ -255,6 +287,11 @@ export class NodeRequests {
       respond(answer);
     });
   }
+}
+
+/** Whether a read has failed because there is no record at its offset or after it. */
+export function isPastEnd(fault: Fault): fault is Extract<Fault, { code: "offset-out-of-range" }> {
+  return fault.code === "offset-out-of-range" && fault.offset >= fault.startOffset;
 }
 
 /** Records in the trace when the append was on the leader's disk, and when a majority had it. */

@@ -161,6 +161,16 @@ export class GroupTable {
     return this.#faultOf(change, stored) ?? this.#faultOfRoom(change, stored, now);
   }
 
+  /** Refuses a commit that would move an offset back. */
+  checkForward(change: GroupChange, now: WallMs): Fault | null {
+    const stored = this.#live(change.group, now);
+    for (const { partition, offset: expected } of change.kind === "commit" ? change.offsets : []) {
+      const offset = stored?.offsets.get(partition)?.offset ?? expected;
+      if (offset > expected) return { code: "cursor-mismatch", expected, offset };
+    }
+    return null;
+  }
+
   /** Why there is no room for a group of this name; null if there is, or if it exists. */
   checkRoom(name: string, now: WallMs): Fault | null {
     if (this.#byName.size < this.#groupsMax || this.#byName.get(name) !== undefined) return null;

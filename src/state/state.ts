@@ -26,6 +26,7 @@ import {
   type PartitionId,
   type WallMs,
 } from "../base/ids.ts";
+import type { TopicPlace } from "../base/topics.ts";
 import type { TransactionCondition } from "../base/transactions.ts";
 import {
   type CheckpointState,
@@ -60,8 +61,15 @@ export type Admission =
 export interface Conditions extends PartitionConditions {
   /** For a cursor: commit only if it is here now; null: if it does not exist. Absent: always. */
   readonly expectedCursor?: Offset | null;
+  /** For a group's offsets: commit only if none of them moves back. */
+  readonly isForward?: boolean;
   readonly transaction?: TransactionCondition | undefined;
 }
+
+export type PlacedBatch = AcceptedBatch & {
+  readonly partition: PartitionId;
+  readonly ordinal: number;
+};
 
 export interface Proposed extends ProducerAppend {
   readonly control?: Control;
@@ -272,7 +280,7 @@ export class State {
 
   #checkChange(
     { control, timestamp }: Proposed,
-    { expectedCursor, transaction }: Conditions,
+    { isForward, expectedCursor, transaction }: Conditions,
   ): TopicRefusal | null {
     if (control?.kind === "topic")
       return this.topics.checkTopic(control.change, this.#level.latest);
@@ -280,10 +288,33 @@ export class State {
     let fault: Fault | null = null;
     if (control?.kind === "cursor") fault = this.#cursors.check(control, expectedCursor, now);
     if (control?.kind === "group") fault = this.groups.check(control.change, now);
+    if (control?.kind === "group" && isForward)
+      fault ??= this.groups.checkForward(control.change, now);
     if (control?.kind === "transaction" && "by" in control.change)
       fault = this.transactions.check(control.change, transaction?.isImplicit ?? true, now);
     // The reason may be an entry that deleted the cursor or group, or the log time.
     return fault === null ? null : { fault, dependsOn: this.#end.index };
+  }
+
+  /**
+   * Batches that an append by key may repeat: they have its producer and sequence, and lie where the
+   * key may have led while the topic had fewer partitions.
+   */
+  possibleOriginals({ name, hash = 0 }: TopicPlace, append: ProducerAppend): PlacedBatch[] {
+    const topic = this.topics.latest(name);
+    if (topic === null || topic.changedIndex === topic.createdIndex) return [];
+    const { partitions, changedIndex } = topic;
+    const ordinals = new Set(partitions.map((_, nth) => hash % (nth + 1)));
+    ordinals.delete(hash % partitions.length);
+    return [...ordinals].flatMap((ordinal) => {
+      const partition = partitions[ordinal] as PartitionId;
+      const span = { id: partition, offset: 0 as Offset, count: append.count };
+      const verdict = this.#producersOf(partition).check({ ...append, partition: span }, null);
+      const batch = verdict.kind === "duplicate" ? verdict.batch : undefined;
+      return batch !== undefined && batch.index < changedIndex
+        ? [{ partition, ordinal, ...batch }]
+        : [];
+    });
   }
 
   #producersOf(partition: PartitionId): ProducerTable {

@@ -272,6 +272,10 @@ export class TopicState {
     return this.#topics.get(name, LATEST)?.changedIndex !== changedIndex;
   }
 
+  latest(name: string): Topic | null {
+    return this.#topics.get(name) ?? null;
+  }
+
   /** Finds the partition for an append of such records. */
   lastPartition(place: TopicPlace, records: RecordFacts = {}): FoundPartition | TopicRefusal {
     return this.#find(place, records, LATEST);

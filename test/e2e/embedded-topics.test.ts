@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { connect } from "../../src/client/client.ts";
 import { createNode, decodeBatch, type StateMachine } from "../../src/exports/node.ts";
 import { startCluster } from "../../src/exports/testing.ts";
 
@@ -89,4 +90,32 @@ test("a list that is encoded in slices has every topic once", async () => {
     (each) => each.name + each.partitions.length,
   );
   expect(listed.join()).toBe("a1000,b1000,c1000,default1,e1000,f2");
+});
+
+test("a machine gets committed transactions only, also across a restart", async () => {
+  const dataDir = mkdtempSync(path.join(tmpdir(), "cairn-"));
+  onTestFinished(() => rmSync(dataDir, { recursive: true }));
+  const address = `127.0.0.1:${(await findFreePorts(1))[0]}`;
+  const options = { name: "n1", dataDir, address, peers: { n1: address } };
+  const machine = recorder(["t"]);
+  let node = await createNode({ ...options, machine: recorder(["t"]) });
+  onTestFinished(async () => void (await node.stop()));
+  const client = connect({ addresses: [address] });
+  onTestFinished(() => client.close());
+  await client.createTopic("t");
+  await client.transaction(async (tx) => {
+    await tx.topic("t").append([{ value: "a" }]);
+    const aborted = client.transaction(async (other) => {
+      await other.topic("t").append([{ value: "b" }]);
+      await client.topic("t").append([{ value: "c" }]);
+      await node.linearizable();
+      await node.stop();
+      node = await createNode({ ...options, machine });
+      throw new RangeError();
+    });
+    await expect(aborted).rejects.toThrow(RangeError);
+    await tx.topic("t").append([{ value: "d" }]);
+  });
+  await node.linearizable();
+  expect(machine.got).toEqual(["t/0@2 c", "t/0@0 a", "t/0@4 d"]);
 });

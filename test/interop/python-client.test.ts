@@ -125,7 +125,13 @@ describe.skipIf(isExcused)("a Python client", () => {
   test("loads all services from server reflection", async () => {
     expect(await run("reflected")).toEqual({
       services: [
-        ...["cairn.v1.Admin", "cairn.v1.Groups", "cairn.v1.Log", "cairn.v1.Topics"],
+        ...[
+          "cairn.v1.Admin",
+          "cairn.v1.Groups",
+          "cairn.v1.Log",
+          "cairn.v1.Topics",
+          "cairn.v1.Transactions",
+        ],
         "grpc.health.v1.Health",
         ...["grpc.reflection.v1.ServerReflection", "grpc.reflection.v1alpha.ServerReflection"],
         "log.v1.Log",

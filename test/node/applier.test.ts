@@ -1,10 +1,12 @@
 // A user's state machine that fails: no entry is skipped, and nothing more is applied.
 
 import { describe, expect, test } from "vitest";
-
+import { draftIn } from "../../src/base/control.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
-import { LOG_START } from "../../src/base/entry.ts";
+import { type Entry, headOf, LOG_START } from "../../src/base/entry.ts";
 import type { Instant, LogIndex } from "../../src/base/ids.ts";
+import { draftOf } from "../../src/base/record-batch.ts";
+import { sealFrame } from "../../src/log/format/frame.ts";
 import { Applier } from "../../src/node/replica/applier.ts";
 import type { StateMachine } from "../../src/state/state-machine.ts";
 import { entriesAfter } from "../log/driver.ts";
@@ -34,6 +36,57 @@ test("a machine that a snapshot replaces during a read gets no entry of that rea
   applier.apply({ kind: "entries", readId: 1, entries: ENTRIES }, NOW);
   expect([received, applier.appliedIndex]).toEqual([[], 5]);
   expect(applier.nextRead(7 as LogIndex)).toMatchObject({ from: { index: 6 }, lastIndex: 7 });
+});
+
+describe("a machine with topics", () => {
+  const draft = draftIn(
+    draftOf([{ value: Uint8Array.of(9) }], 5 as never),
+    1 as never,
+    0 as never,
+    1 as never,
+  );
+  const head = headOf(
+    { ...draft, producerId: 7, transaction: "records" },
+    1 as LogIndex,
+    1 as never,
+    LOG_START,
+  );
+  const open: Entry = { ...head, frame: sealFrame(head, draft.bytes) };
+
+  function start() {
+    const got: object[] = [];
+    const made = withMachine({
+      topics: ["t"],
+      apply: ({ index, offset }, body) => void got.push({ index, offset, byte: body.at(-1) }),
+    });
+    made.applier.learnPartitions({ partitionsOf: () => [1] } as never);
+    const apply = (entry: Entry) =>
+      made.applier.apply({ kind: "entries", readId: 1, entries: [entry] }, NOW);
+    return { ...made, got, apply };
+  }
+
+  test.each(["commit", "abort"] as const)(
+    "is the same after a checkpoint and %s",
+    (transaction) => {
+      const [first, second] = [start(), start()];
+      first.apply(open);
+      expect(second.applier.maybeRestore(open.index, first.applier.save() as never)).toBe(true);
+      for (const { apply, got, failures } of [first, second]) {
+        apply({ ...open, index: 2 as LogIndex, transaction });
+        expect([got, failures]).toEqual([
+          transaction === "commit" ? [{ index: 2, offset: 0, byte: 9 }] : [],
+          [],
+        ]);
+      }
+    },
+  );
+
+  test("stops rather than miss records that the machines of other members got", () => {
+    const { applier, apply, got, failures } = start();
+    const { transaction: _, ...plain } = open;
+    apply({ ...plain, isCompacted: true });
+    expect([got, failures.length, applier.appliedIndex]).toEqual([[], 1, 0]);
+  });
 });
 
 describe("a machine that", () => {

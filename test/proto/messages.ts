@@ -9,6 +9,7 @@ import { fetchRequest } from "../../src/proto/cairn-fetch.ts";
 import * as groups from "../../src/proto/cairn-groups.ts";
 import * as reads from "../../src/proto/cairn-read.ts";
 import * as topics from "../../src/proto/cairn-topics.ts";
+import * as transactions from "../../src/proto/cairn-transactions.ts";
 import * as book from "../../src/proto/log-v1.ts";
 import { emptyMessage } from "../../src/proto/message.ts";
 import { messageType } from "./reference-proto.ts";
@@ -46,6 +47,12 @@ export const PLAIN_CODECS: Readonly<Record<string, AnyCodec>> = {
   "cairn.v1.CommitOffsetsRequest": groups.commitOffsetsRequest,
   "cairn.v1.DeleteGroupRequest": groups.deleteGroupRequest,
   "cairn.v1.ListGroupsResponse": groups.listGroupsResponse,
+  "cairn.v1.OpenSessionRequest": transactions.openSessionRequest,
+  "cairn.v1.SessionResponse": transactions.sessionResponse,
+  "cairn.v1.EndTransactionRequest": transactions.endTransactionRequest,
+  "cairn.v1.ListTransactionsResponse": transactions.listTransactionsResponse,
+  "cairn.v1.AbortTransactionRequest": transactions.abortTransactionRequest,
+  "cairn.v1.ListTransactionsRequest": emptyMessage("ListTransactionsRequest"),
   "cairn.v1.DeleteTopicRequest": topics.deleteTopicRequest,
   "cairn.v1.TrimPartitionRequest": topics.trimPartitionRequest,
   "cairn.v1.TrimPartitionResponse": topics.trimPartitionResponse,

@@ -21,7 +21,9 @@ async function start() {
     await run(topics.create(root, { name, partitions: 2, settings: {} }));
   const commit = (caller: Caller, places: readonly TopicPartition[], offset = 0, group = "g") => {
     const offsets = places.map((partition) => ({ partition, offset, metadata: "" }));
-    return run(groups.commit(caller, { group, member: "", generation: 0, offsets }));
+    return run(
+      groups.commit(caller, { group, member: "", generation: 0, offsets, forwardOnly: false }),
+    );
   };
   const beat = (caller: Caller, { generation, version }: Membership) =>
     run(

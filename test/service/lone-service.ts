@@ -8,14 +8,17 @@ import { after, millis } from "../../src/base/ids.ts";
 import { LogService } from "../../src/service/log-service.ts";
 import { runAlone } from "../node/lone-node.ts";
 
-/** "root" may do anything, and any other subject may consume the objects of `allowed`. */
+/** "root" may do anything, and any other subject may consume `allowed` and produce `produced`. */
 export function loneService(
   allowed: readonly string[] = [],
   featureLevelMax: number = KAFKA_LEVEL,
+  produced: readonly string[] = [],
 ) {
   const { host, answers, timeline } = runAlone({ options: { featureLevelMax } });
   const allows = (subject: string, object: string, action: string) =>
-    subject === "root" || (action === "consume" && allowed.includes(object));
+    subject === "root" ||
+    (action === "consume" && allowed.includes(object)) ||
+    (action === "produce" && produced.includes(object));
   const clock = { now: () => timeline.now, wall: () => Date.UTC(2030, 0) as WallMs };
   const service = new LogService(
     { ...SERVICE_OPTIONS, recordBytesMax: 1000, batchBytesMax: 10_000 },

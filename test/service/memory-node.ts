@@ -261,7 +261,12 @@ export class MemoryNode implements NodeHost {
   }
 
   topicMetrics() {
-    return { topics: [], groups: [], groupsOmitted: 0 };
+    return {
+      topics: [],
+      groups: [],
+      groupsOmitted: 0,
+      transactions: { count: 0, oldestMs: Infinity },
+    };
   }
 
   get #founding(): Founding | null {

@@ -257,6 +257,7 @@ describe("health", () => {
       "cairn.v1.Log",
       "cairn.v1.Admin",
       "cairn.v1.Topics",
+      "cairn.v1.Transactions",
       "cairn.v1.Groups",
       "liveness",
     ]) {

@@ -114,6 +114,13 @@ groups:
         annotations:
           summary: "The consumer group {{ $labels.group }} falls behind in {{ $labels.topic }}"
           what_to_do: "cairn groups describe shows its members: start more of them, or find out why they are slow."
+      - alert: CairnTransactionOpen
+        expr: max by (cairn_cluster) (cairn_transaction_oldest_seconds{job="cairn"}) > 120
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A transaction has held back readers for more than two minutes"
+          what_to_do: "cairn transactions shows it. If its client is gone, run cairn transactions abort ID."
       - alert: CairnGroupsOmitted
         expr: cairn_groups_omitted{job="cairn"} > 0
         for: 1h

@@ -23,6 +23,7 @@ import { encodeFetchResponse, fetchRequest } from "../../proto/cairn-fetch.ts";
 import * as groupMessages from "../../proto/cairn-groups.ts";
 import { decodeReadRequest, encodeReadResponse } from "../../proto/cairn-read.ts";
 import * as topicMessages from "../../proto/cairn-topics.ts";
+import * as transactionMessages from "../../proto/cairn-transactions.ts";
 import { Malformed } from "../../proto/fields.ts";
 import {
   consumeResponseLength,
@@ -159,6 +160,7 @@ export function cairnV1Methods(service: LogService, unread: UnreadAnswers): Serv
     ...cursorMethods(service),
     ...topicMethods(service),
     ...groupMethods(service),
+    ...transactionMethods(service),
     "/cairn.v1.Log/CheckTail": unary(
       checkTailRequest.decode,
       (caller, { topic, partition }) => service.checkTail(caller, targetOf(topic, partition)),
@@ -410,6 +412,31 @@ function groupMethods({ groups }: LogService): ServedMethods {
           groups: answer.groups.map(groupMessageOf),
           next: answer.next,
         }),
+    ),
+  };
+}
+
+function transactionMethods({ transactions }: LogService): ServedMethods {
+  return {
+    "/cairn.v1.Transactions/OpenSession": unary(
+      transactionMessages.openSessionRequest.decode,
+      (caller, request) => transactions.open(caller, request),
+      transactionMessages.sessionResponse.encode,
+    ),
+    "/cairn.v1.Transactions/EndTransaction": unary(
+      transactionMessages.endTransactionRequest.decode,
+      (caller, request) => transactions.end(caller, request),
+      transactionMessages.sessionResponse.encode,
+    ),
+    "/cairn.v1.Transactions/ListTransactions": unary(
+      emptyMessage("ListTransactionsRequest").decode,
+      (caller) => transactions.list(caller),
+      transactionMessages.listTransactionsResponse.encode,
+    ),
+    "/cairn.v1.Transactions/AbortTransaction": unary(
+      transactionMessages.abortTransactionRequest.decode,
+      (caller, { transactionId }) => transactions.abort(caller, transactionId),
+      done,
     ),
   };
 }

@@ -19,6 +19,7 @@ const READY_SERVICES = [
   "cairn.v1.Log",
   "cairn.v1.Admin",
   "cairn.v1.Topics",
+  "cairn.v1.Transactions",
   "cairn.v1.Groups",
 ] as const;
 export const LIVENESS_SERVICE = "liveness";

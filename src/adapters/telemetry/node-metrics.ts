@@ -140,10 +140,13 @@ export class NodeMetrics {
     for (const name of ["cairn_topic_records", members, behind]) this.#gauges.get(name)?.reset();
     const appended = this.#counters.get("cairn_topic_appended_records_total");
     appended?.reset();
-    this.#set("cairn_groups_omitted", 0);
+    const [open, oldest] = ["cairn_transactions_open", "cairn_transaction_oldest_seconds"] as const;
+    for (const name of ["cairn_groups_omitted", open, oldest] as const) this.#set(name, 0);
     if (this.#sources.host.raft()?.role !== "leader") return;
-    const { topics, groups, groupsOmitted } = this.#sources.host.topicMetrics();
+    const { topics, groups, groupsOmitted, transactions } = this.#sources.host.topicMetrics();
     this.#set("cairn_groups_omitted", groupsOmitted);
+    this.#set(open, transactions.count);
+    this.#set(oldest, Math.max(0, Date.now() - transactions.oldestMs) / 1000);
     for (const topic of topics) {
       this.#set("cairn_topic_records", topic.records, { topic: topic.name });
       appended?.inc({ topic: topic.name }, topic.appended);
@@ -231,6 +234,10 @@ const GAUGES = {
   cairn_group_behind_records: [
     "Records of a topic that a consumer group has not processed; on the leader only.",
     ["group", "topic"],
+  ],
+  cairn_transactions_open: ["Open transactions; 0 on followers."],
+  cairn_transaction_oldest_seconds: [
+    "Age of the oldest open transaction, which holds back readers; 0 on followers.",
   ],
   cairn_client_requests_in_flight: ["Client requests without an answer."],
   cairn_client_connections: ["Client connections."],

@@ -3,6 +3,7 @@
 import { isUtf8 } from "node:buffer";
 
 import type { CairnClient, TopicRecord } from "../../client/client.ts";
+import { startsOfLast } from "../records/last-records.ts";
 import type { RecordPage, RecordQuery, RecordRow, Shown } from "./view/model.ts";
 
 const PAGE_RECORDS = 50;
@@ -15,16 +16,19 @@ export async function readPage(
   client: CairnClient,
   { topic, from, search }: RecordQuery,
 ): Promise<RecordPage> {
-  const { partitions } = await client.describeTopic(topic);
+  const description = await client.describeTopic(topic);
+  const { partitions } = description;
   const each = Math.ceil(PAGE_RECORDS / partitions.length);
+  const starts = from === "newest" ? await startsOfLast(client, description, each) : from;
   const next = partitions.map(({ startOffset, endOffset }, nth) => {
-    const offset = from === "newest" ? endOffset - each : from === "oldest" ? 0 : (from[nth] ?? 0);
+    const offset = starts === "oldest" ? 0 : (starts[nth] ?? 0);
     return Math.min(endOffset, Math.max(startOffset, offset));
   });
   const records: RecordRow[] = [];
   let searched = 0;
   let isAtEnd = true;
-  for await (const record of client.topic(topic).read({ from: [...next], ifTrimmed: "earliest" })) {
+  const read = client.topic(topic).read({ from: [...next], ifTrimmed: "earliest", ifHeld: "end" });
+  for await (const record of read) {
     isAtEnd = records.length < each * partitions.length && searched++ < SEARCHED_MAX;
     if (!isAtEnd) break;
     next[record.partition] = record.offset + 1;

@@ -5,8 +5,10 @@
 //
 //   base + skipped + sequence
 //
-// Compaction leaves offsets without records. `skipped` is stored after the append that passed them,
-// so a crash in between repeats records of that batch, in order, and never loses one.
+// Transactions and compaction leave offsets without records. `skipped` is stored after the append
+// that passed them, so the mirror notes before the append where it will lead. Not in a compacted
+// topic, where the same number of records can end elsewhere later: a crash there repeats records of
+// one batch, in order, and never loses one.
 
 import { createHash } from "node:crypto";
 import { DEFAULT_TOPIC } from "../../base/topics.ts";
@@ -44,6 +46,7 @@ export class PartitionCopy {
   readonly #topic: string;
   /** The same in every process, so that two of them cannot both append a record. 48 bits. */
   readonly #producer: number;
+  readonly #isCompacted: boolean;
   #isOpen = false;
   #base = 0;
   #sequence = 0;
@@ -56,6 +59,7 @@ export class PartitionCopy {
     this.#partition = partition;
     this.#positions = positions;
     this.#topic = pair.from.name;
+    this.#isCompacted = pair.from.settings.cleanup?.includes("compact") === true;
     const name = positions.prefix.slice("mirror/".length);
     this.#producer = 1 + createHash("sha256").update(`mirror of ${name}`).digest().readUIntBE(0, 6);
   }
@@ -67,7 +71,7 @@ export class PartitionCopy {
     await this.#session.slots.run(signal, async () => {
       if (!this.#isOpen) await this.#open(bounds);
       if (this.#next < bounds.endOffset) await this.copy(false, signal);
-      // Compaction may have removed the last records.
+      // The last offsets may have no records.
       if (this.#next < bounds.endOffset) await this.#moveTo(bounds.endOffset);
     });
   }
@@ -105,7 +109,10 @@ export class PartitionCopy {
       const what = `it has records of this mirror, but not the cursor ${positions.prefix}`;
       throw new MirrorError("target", "position-lost", `${what}; ${startAgain(this.#topic)}`);
     }
-    const counted = this.#base + (positions.get("/skipped") ?? 0) + this.#sequence;
+    const counted = Math.max(
+      this.#base + (positions.get("/skipped") ?? 0) + this.#sequence,
+      positions.get(`/after/${this.#sequence}`) ?? 0,
+    );
     const ends = positions.under("/last/").map(([, offset]) => offset + 1);
     const next = Math.max(counted, positions.get("/done") ?? 0, ...ends);
     if (endOffset < next) {
@@ -113,7 +120,7 @@ export class PartitionCopy {
       throw restoredError(this.#topic, why);
     }
     if (endOffset > startOffset) await this.#checkRecords(stored === undefined && begin === null);
-    if (next > counted && this.#pair.from.settings.cleanup?.includes("compact") !== true) {
+    if (next > counted && !this.#isCompacted) {
       const what = `it has forgotten the mirror's producer for partition ${this.#partition}`;
       const how = `continuing at offset ${next}, which repeats records only after a crash there`;
       this.#notice("producer-forgotten", `target: ${what}; ${how}`);
@@ -168,6 +175,8 @@ export class PartitionCopy {
     if (first.offset === this.#base) {
       await this.#positions.set(`/first/${this.#hashOf(first)}`, first.offset);
     }
+    if (last.offset + 1 - from > records.length && !this.#isCompacted)
+      await this.#positions.set(`/after/${this.#sequence + records.length}`, last.offset + 1);
     await this.#append(this.#sequence, records);
     this.#sequence += records.length;
     await this.#moveTo(last.offset + 1);
@@ -179,8 +188,7 @@ export class PartitionCopy {
     const offsets = `offsets ${this.#next} to ${start - 1} of partition ${this.#partition}`;
     const what = `${offsets} were trimmed before they were copied`;
     // In a compacted topic they may all have been replaced by later records.
-    const isCompacted = this.#pair.from.settings.cleanup?.includes("compact") === true;
-    if (!isCompacted && !this.#session.skipGaps) {
+    if (!this.#isCompacted && !this.#session.skipGaps) {
       throw new MirrorError("source", "gap", `${what}; to continue without them, add --skip-gaps`);
     }
     this.#notice("gap-skipped", `source: ${what}; continuing at ${start}`);
@@ -191,6 +199,8 @@ export class PartitionCopy {
     this.#next = next;
     const skipped = next - this.#base - this.#sequence;
     if (skipped > 0) await this.#positions.set("/skipped", skipped);
+    for (const [sequence, offset] of this.#positions.under("/after/"))
+      if (offset <= next) await this.#positions.delete(`/after/${sequence}`);
   }
 
   /** The target forgets idle producers but never a cursor, so this is also a fallback position. */

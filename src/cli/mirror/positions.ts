@@ -4,6 +4,7 @@
 //   TOPIC/into/CLUSTER      the id of the target's topic; CLUSTER is the id of the source
 //   LOG                     the source offset at which the copy began
 //   LOG/skipped             how many source offsets since then have no sequence number
+//   LOG/after/SEQUENCE      the next source offset, once the target has so many records
 //   LOG/first/HASH          the offset of the first record, which a restored source shares
 //   LOG/last/HASH           the offset of a recent one, which differs in a rolled-back source
 //   LOG/done, LOG/of/CLUSTER    what earlier releases wrote for `last` and `into`

@@ -14,6 +14,7 @@ import { CommandError, EXIT } from "../../console/exit.ts";
 import { grouped, Output, Progress, printNote, Rate } from "../../console/terminal.ts";
 import { findTarget, type Target, withClient } from "../connect.ts";
 import { type ClusterFlags, type PlaceFlags, placeFlagsOf } from "../hints.ts";
+import { startsOfLast } from "./last-records.ts";
 import { type FormatFlags, type Formatter, formatterOf } from "./record-output.ts";
 
 export interface ConsumeFlags extends ClusterFlags, PlaceFlags, FormatFlags {
@@ -170,22 +171,24 @@ async function topicSpanOf(
   { place, last, count, follow, partition }: Wanted,
   signal: AbortSignal,
 ): Promise<Span> {
-  const { partitions } = await client.describeTopic(name, { signal });
+  const topic = await client.describeTopic(name, { signal });
+  const { partitions } = topic;
   if (typeof place === "number" && partition === undefined && partitions.length > 1) {
     const what = `--from: ${name} has ${partitions.length} partitions, each with its own offsets`;
     throw new CommandError(`${what}: choose one with --partition`, EXIT.usage);
   }
   const isOpen = follow || count !== null;
-  const starts = partitions.map(({ startOffset, endOffset }) => {
-    if (last !== null) return Math.max(startOffset, endOffset - last);
-    return place === "end" ? endOffset : startOffset;
-  });
+  const only = partition === undefined ? {} : { partition };
+  const starts =
+    last === null
+      ? partitions.map(({ endOffset }) => endOffset)
+      : await startsOfLast(client, topic, last, { signal, ...only });
   const isFromEnd = last !== null || place === "end";
   const from = isFromEnd && partition === undefined ? starts : starts[partition ?? 0];
   const begin = place instanceof Date ? { fromTime: place } : {};
   const read: TopicReadOptions = {
     ...(isFromEnd ? { from: from ?? 0 } : typeof place === "number" ? { from: place } : begin),
-    ...(partition === undefined ? {} : { partition }),
+    ...only,
     ...(count === null ? {} : { limit: count }),
     follow: isOpen,
   };

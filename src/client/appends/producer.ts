@@ -9,6 +9,7 @@
 import { gzipSync } from "node:zlib";
 import { encodeBatch, type NewRecord } from "../../base/record-batch.ts";
 import { type AppendResponse, encodeAppendRequest } from "../../proto/cairn-append.ts";
+import type { TransactionStamp } from "../../proto/cairn-transactions.ts";
 import type { TopicTarget } from "../../proto/rpc-messages.ts";
 import { onAbort } from "../abort-signals.ts";
 import { callOptions, maybeCount, maybeText } from "../arguments.ts";
@@ -87,7 +88,7 @@ export function noTotals(): Totals {
 }
 
 const PRODUCER_ID_END = 2 ** 48 - 1;
-function drawProducerId(): number {
+export function drawProducerId(): number {
   return 1 + Math.floor(Math.random() * (PRODUCER_ID_END - 1));
 }
 
@@ -117,6 +118,10 @@ export class Producer {
   readonly #queue: AppendQueue;
   readonly #totals: Totals;
   readonly #topic: { readonly topic?: TopicTarget };
+  /** Supplies id and epoch, if the producer appends in transactions. */
+  readonly #transactions: { readonly stamp: TransactionStamp } | undefined;
+  /** The transaction in which `#sequence` counts. */
+  #stamp: TransactionStamp | undefined;
   #joinedBytesMax: number;
   #stopLingering: () => void = () => undefined;
   #running = false;
@@ -132,7 +137,9 @@ export class Producer {
     time: ClientTime,
     totals: Totals,
     topic?: TopicTarget,
+    transactions?: { readonly stamp: TransactionStamp },
   ) {
+    this.#transactions = transactions;
     this.#totals = totals;
     this.counts = totals.counts;
     this.#queue = new AppendQueue(totals);
@@ -354,7 +361,8 @@ export class Producer {
     this.counts.records += count;
     if (response.duplicate) this.counts.duplicates++;
     if (!this.#isPlain) this.#sequence += count;
-    if (first !== null) this.#acknowledged.add(response.offset, count, first);
+    if (first !== null && this.#stamp === undefined)
+      this.#acknowledged.add(response.offset, count, first);
   }
 
   /** Retries until the outcome of the batch is known, or all of its appends have failed. */
@@ -389,6 +397,7 @@ export class Producer {
 
   /** Whether a refused batch can be sent again at once, with a new producer or without one. */
   async #canSendAnew(batch: Batch, outcome: CairnError): Promise<boolean> {
+    if (this.#transactions !== undefined) return false;
     if (outcome.code === "sequence-gap" && this.#sequence > 0) {
       await this.#checkLog(outcome);
       // Nothing is lost: the log has forgotten a producer that was idle for long. A batch that was
@@ -489,10 +498,12 @@ export class Producer {
   }
 
   #encode(records: readonly NewRecord[], conditions: Batch["conditions"]): Buffer {
+    const stamp = this.#transactions?.stamp;
+    if (stamp !== this.#stamp) [this.#stamp, this.#sequence] = [stamp, 0];
     const position = this.#isPlain ? [0, 0, 0] : [this.#id, this.#epoch, this.#sequence];
     const [producerId = 0, epoch = 0, sequence = 0] = position;
     const gzip = this.#options.compression === "gzip" ? compress(records) : null;
-    const request = { producerId, epoch, sequence, ...this.#topic, ...conditions };
+    const request = { producerId, epoch, sequence, ...this.#topic, ...conditions, ...stamp };
     if (gzip === null) return encodeAppendRequest({ records, gzip, ...request });
     return encodeAppendRequest({ records: [], gzip, ...request });
   }

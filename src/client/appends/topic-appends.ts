@@ -49,7 +49,7 @@ interface Layout {
 const LAYOUT_MS = 5_000;
 /** After this time appends wait until the topic has been looked up. */
 const STALE_LAYOUT_MS = 30_000;
-const NEVER: AbortSignal = new AbortController().signal;
+export const NEVER: AbortSignal = new AbortController().signal;
 
 export class TopicAppends {
   readonly #name: string;

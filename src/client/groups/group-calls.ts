@@ -228,7 +228,7 @@ export class ConsumerGroup {
       if (offset === undefined) return [];
       return [{ partition: { id: 0, topic, partition }, offset, metadata: "" }];
     });
-    const commit = { group: this.name, member: "", generation: 0, offsets };
+    const commit = { group: this.name, member: "", generation: 0, offsets, forwardOnly: false };
     const request = commitOffsetsRequest.encode(commit);
     const rest = { signal, ...LEADER };
     return this.#client.call(callOf(`${GROUPS}/CommitOffsets`, request, nothing, rest));

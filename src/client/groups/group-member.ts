@@ -6,6 +6,7 @@ import { COMMIT_OFFSETS_MAX } from "../../base/groups.ts";
 import { aborted, isAborted, onAbort, unlessAborted, within } from "../abort-signals.ts";
 import { CairnError } from "../errors.ts";
 import type { ReadRecord } from "../reads/reader.ts";
+import { type Claim, claimable } from "./claims.ts";
 import { GroupSession, type MemberTerms, TIMEOUT_MS_MIN } from "./group-session.ts";
 import type { ShareChange } from "./group-share.ts";
 import type { GroupCalls, GroupPartition, GroupReader, MemberClock } from "./member-ports.ts";
@@ -45,6 +46,10 @@ interface Loan {
   awaitedFrom: number;
   /** Its partition is not read until the batch is back; see `#waitForRecords`. */
   isPaused: boolean;
+  /** While a transaction is open, or after one has failed, the member commits nothing by itself. */
+  transaction: "open" | "failed" | null;
+  /** The loan ends when this is true and no transaction is open. */
+  isReturned: boolean;
 }
 
 /** A commit is refused with these when the member's partitions have changed. */
@@ -52,6 +57,8 @@ const OUTDATED: ReadonlySet<string> = new Set([
   "old-generation",
   "partition-not-owned",
   "unknown-member",
+  // A transaction has overtaken the commit.
+  "cursor-mismatch",
 ]);
 const OUTDATED_PAUSE_MS = 50;
 /** How long the last commit and leaving the group may take. */
@@ -117,6 +124,8 @@ export class GroupMember<Item extends ReadRecord> {
         await this.#waitForRecords(signal);
       } else if ("records" in polled) {
         return this.#lend(this.#work.get(polled.id) as Work, polled.records);
+      } else if ("skippedTo" in polled) {
+        this.#advance(this.#work.get(polled.id) as Work, polled.skippedTo);
       } else if (polled.error.code !== "topic-deleted" && polled.error.code !== "unknown-topic") {
         // The server takes the partitions of a deleted topic away, so the loop goes on.
         throw polled.error;
@@ -193,20 +202,75 @@ export class GroupMember<Item extends ReadRecord> {
       Math.min(this.#batchTimeoutMs, this.#rebalanceTimeoutMs),
       checkTimeout,
     );
-    const loan: Loan = { work, cancelTimeout, awaitedFrom: Infinity, isPaused: false };
-    this.#lent.set(place.id, loan);
-    const release = () => {
-      loan.cancelTimeout();
-      this.#lent.delete(place.id);
-      if (loan.isPaused && !recall.signal.aborted) this.#reader.add({ ...place, from: work.done });
-      this.#maybeEnd(work);
-      this.#wake();
+    const loan: Loan = {
+      work,
+      cancelTimeout,
+      awaitedFrom: Infinity,
+      isPaused: false,
+      transaction: null,
+      isReturned: false,
     };
-    const advance = (next: number) => this.#advance(work, next);
+    this.#lent.set(place.id, loan);
+    claimable.set(over.signal, (next, isBatch) => this.#claim(loan, next, isBatch));
+    const release = () => {
+      loan.isReturned = true;
+      this.#maybeEndLoan(loan);
+    };
+    const advance = (next: number) => {
+      if (loan.transaction === null && next !== work.done) this.#advance(work, next);
+    };
     const extend = (pauseMs: number) => {
       timedFrom = this.#clock.now() + pauseMs;
     };
     return { place, records, lost: over.signal, recalled: recall.signal, advance, extend, release };
+  }
+
+  #maybeEndLoan({ work, isReturned, transaction, isPaused, cancelTimeout }: Loan): void {
+    if (!isReturned || transaction === "open") return;
+    const { place, over, recall, done } = work;
+    cancelTimeout();
+    claimable.delete(over.signal);
+    this.#lent.delete(place.id);
+    const readsAgain = isPaused || transaction === "failed";
+    if (readsAgain && !recall.signal.aborted) this.#reader.add({ ...place, from: done });
+    this.#maybeEnd(work);
+    this.#wake();
+  }
+
+  /** A transaction commits `next`. The cluster refuses that unless this member owns the partition. */
+  #claim(loan: Loan, next: number, isBatch: boolean): Claim {
+    const { work } = loan;
+    const { place, over } = work;
+    if (loan.transaction === "open" || next <= (work.done ?? 0)) {
+      const what = "transaction: consumes: the records are committed, or in another transaction";
+      throw new CairnError("transaction-state", what);
+    }
+    loan.transaction = "open";
+    const offsets = () => {
+      const { id, share } = this.#session;
+      const lost = `this member has lost ${place.topic}/${place.partition}`;
+      if (over.signal.aborted) throw new CairnError("partition-not-owned", lost);
+      const offset = { partition: { ...place, topic: "" }, offset: next, metadata: "" };
+      return { ...id, generation: share.generation, offsets: [offset], forwardOnly: false };
+    };
+    const mayRetry = async ({ code }: CairnError) => {
+      if (!OUTDATED.has(code) || over.signal.aborted) return false;
+      await this.#clock.pause(OUTDATED_PAUSE_MS);
+      return true;
+    };
+    const settle: Claim["settle"] = (outcome) => {
+      // A worker decides itself whether a record is tried again.
+      loan.transaction = outcome !== "committed" && (isBatch || loan.isReturned) ? "failed" : null;
+      if (outcome === "committed") {
+        work.done = next;
+        this.#committed(work, next);
+      } else if (outcome === "unknown") {
+        // A new membership fences the commit, so the offset that it reads is final.
+        this.#session.withdraw("the outcome of a transaction is unknown", this.#over.signal);
+      }
+      this.#maybeEndLoan(loan);
+    };
+    return { offsets, mayRetry, settle };
   }
 
   // ---- partitions ----
@@ -316,7 +380,8 @@ export class GroupMember<Item extends ReadRecord> {
   }
 
   #committed(work: Work, offset: number | null): void {
-    work.committed = offset;
+    // A transaction may have overtaken this commit.
+    work.committed = Math.max(work.committed ?? 0, offset ?? 0);
     // Further progress goes to the end of the queue.
     if (this.#uncommitted.delete(work) && work.done !== offset) this.#uncommitted.add(work);
     this.#maybeEnd(work);

@@ -87,6 +87,7 @@ export interface GroupReader<Item> {
     busy: { has(id: number): boolean },
   ):
     | { readonly id: number; readonly records: readonly Item[] }
+    | { readonly id: number; readonly skippedTo: number }
     | { readonly id: number; readonly error: CairnError }
     | null;
   close(): void;

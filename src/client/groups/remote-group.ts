@@ -121,7 +121,7 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
     const offsets = [...call.offsets].map(([id, offset]) => {
       return { partition: placeOf(id), offset, metadata: "" };
     });
-    const request = commitOffsetsRequest.encode({ ...call, offsets });
+    const request = commitOffsetsRequest.encode({ ...call, offsets, forwardOnly: true });
     const rest = { signal, ...LEADER };
     return this.#client.call(callOf(`${GROUPS}/CommitOffsets`, request, nothing, rest));
   }

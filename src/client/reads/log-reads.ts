@@ -33,6 +33,11 @@ export interface ReadOptions {
    */
   readonly ifTrimmed?: "earliest" | "latest" | "error";
   /**
+   * What a read without `follow` does in a partition where an open transaction holds back the next
+   * record. With "end" it may miss records that were acknowledged. Default "wait".
+   */
+  readonly ifHeld?: "wait" | "end";
+  /**
    * Called once if `from` is beyond the end of the log; perhaps it is an offset of another log.
    * With `follow` the read then waits until the log has grown that far, else it ends. Default:
    * with `follow` emits a process warning with the code CAIRN_READ_BEYOND_END, else throws
@@ -47,6 +52,7 @@ export const READ_OPTIONS = [
   "follow",
   "limit",
   "ifTrimmed",
+  "ifHeld",
   "onBeyondEnd",
 ] as const;
 
@@ -58,6 +64,7 @@ export interface ReadPlan {
   /** Infinity: no limit. */
   readonly limit: number;
   readonly ifTrimmed: "earliest" | "latest" | "error";
+  readonly ifHeld: "wait" | "end";
   readonly onBeyondEnd: ((bounds: LogBounds) => void) | undefined;
 }
 
@@ -71,6 +78,7 @@ export function readPlan(options: ReadOptions): ReadPlan {
     follow,
     limit: limit === all ? all : (maybeCount("read: limit", limit) ?? all),
     ifTrimmed,
+    ifHeld: oneOf("read: ifHeld", ["wait", "end"], options.ifHeld ?? "wait"),
     onBeyondEnd: maybeFunction("read: onBeyondEnd", onBeyondEnd),
   };
 }
@@ -110,6 +118,7 @@ export class LogReads {
     let wake: () => void = () => undefined;
     const reader = this.open({
       ifTrimmed: plan.ifTrimmed,
+      ifHeld: plan.ifHeld,
       beyondEnd: plan.onBeyondEnd ?? warnBeyondEnd,
       onReady: () => wake(),
       onTrouble: (error) => this.#warn(error),
@@ -140,6 +149,7 @@ export class LogReads {
           continue;
         }
         if ("error" in polled) throw polled.error;
+        if ("skippedTo" in polled) continue;
         left -= polled.records.length;
         // The program may never ask for more than these records.
         if (left <= 0) end();

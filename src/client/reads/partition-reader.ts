@@ -3,7 +3,12 @@
 
 import { DEFAULT_TOPIC } from "../../base/topics.ts";
 import { CHANGES_MAX } from "../../proto/cairn-fetch.ts";
-import type { FetchRequest, ReadResponse, Subscription } from "../../proto/rpc-messages.ts";
+import {
+  type FetchRequest,
+  offsetAfter,
+  type ReadResponse,
+  type Subscription,
+} from "../../proto/rpc-messages.ts";
 import { unlessAborted } from "../abort-signals.ts";
 import type { ClientTime } from "../client-time.ts";
 import type { Channel } from "../connection/channel.ts";
@@ -27,6 +32,8 @@ export interface ReaderPorts {
 export interface ReaderOptions {
   /** Where to go on when the next records were trimmed. */
   readonly ifTrimmed: "earliest" | "latest" | "error";
+  /** Whether a read with an end stops at an open transaction. */
+  readonly ifHeld?: "wait" | "end";
   /** Records from `from` on, up to `to`, are left out because they were trimmed. */
   leftOut?(read: PartitionRead, from: number, to: number): void;
   /** Called once for a read that begins beyond the end of its partition. */
@@ -61,6 +68,8 @@ interface Reading extends Origin {
   hasReportedEnd: boolean;
   /** Since when servers refuse this partition. */
   failedAt: number | null;
+  /** Since when an open transaction holds back the next record. */
+  heldAt: number | null;
 }
 
 /** One attempt on one server. */
@@ -121,7 +130,7 @@ export class PartitionReader {
     this.remove(id);
     const origin = { id, end, label: isLabelled ? partition : null, isRemoved: false };
     const progress = { next: from ?? 0, hasReceived: false, hasReportedEnd: false, failedAt: null };
-    const reading = { read, subscription: 0, ...origin, ...progress };
+    const reading = { read, subscription: 0, heldAt: null, ...origin, ...progress };
     this.#byId.set(id, reading);
     this.#subscribe(reading);
     if (!this.#isRunning) void this.#run();
@@ -212,7 +221,8 @@ export class PartitionReader {
         new CairnError("deadline-exceeded", "the server sends no records, or has no leader"),
       );
     const [first] = this.#bySubscription.values();
-    if (first?.end !== null) return time.alarm?.(attemptTimeoutMs, stalled);
+    if (first?.end !== null && first?.heldAt === null)
+      return time.alarm?.(attemptTimeoutMs, stalled);
     return time.alarm?.(session.idleMs, () => {
       session.idleMs = Math.min(2 * session.idleMs, IDLE_ATTEMPTS_MAX * attemptTimeoutMs);
       this.#stopAlarm = time.alarm?.(attemptTimeoutMs, stalled);
@@ -325,15 +335,20 @@ export class PartitionReader {
     this.#options.onReady();
   }
 
-  #received(reading: Reading, { batches, ...bounds }: ReadResponse): void {
+  #received(reading: Reading, response: ReadResponse): void {
+    const { batches, nextOffset, ...bounds } = response;
     const { next, end } = reading;
-    const last = batches.at(-1);
+    const after = offsetAfter(response);
     reading.failedAt = null;
-    if (last !== undefined) {
-      this.#ahead.push(reading, batches, Math.max(next, bounds.startOffset));
-      reading.next = last.offset + last.count;
+    if (nextOffset === next) this.#held(reading);
+    else if (after !== undefined) {
+      if (batches.length > 0)
+        this.#ahead.push(reading, batches, Math.max(next, bounds.startOffset));
+      if (nextOffset !== undefined) this.#ahead.push(reading, [], nextOffset);
+      reading.next = after;
+      reading.heldAt = null;
       reading.hasReceived = true;
-      if (end !== null && reading.next >= end) this.#unsubscribe(reading);
+      if (end !== null && after >= end) this.#unsubscribe(reading);
     } else if (next > bounds.endOffset && reading.hasReceived) {
       const what = `the log ends at ${bounds.endOffset}, but was read up to ${next} before`;
       this.#fail(reading, beyondEnd(next, bounds, `${what}: it was restored from an older backup`));
@@ -341,6 +356,19 @@ export class PartitionReader {
     else if (!reading.hasReportedEnd) {
       reading.hasReportedEnd = true;
       this.#options.beyondEnd(bounds, next);
+    }
+  }
+
+  #held(reading: Reading): void {
+    const { read, next, end } = reading;
+    const now = this.#ports.time.now();
+    reading.heldAt ??= now;
+    if (end !== null && this.#options.ifHeld === "end") this.#unsubscribe(reading);
+    else if (now - reading.heldAt > Math.min(this.#ports.timeoutMs, TROUBLE_MS)) {
+      const what = `an open transaction holds back ${read.topic}/${read.partition} at offset ${next}`;
+      this.#options.onTrouble(
+        new CairnError("deadline-exceeded", `${what}: see cairn transactions`),
+      );
     }
   }
 

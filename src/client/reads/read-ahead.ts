@@ -9,6 +9,8 @@ import { addRecords, type LogRecord } from "./reader.ts";
 /** The next records of one partition, or the error that has ended its read. */
 export type Polled =
   | { readonly id: number; readonly records: readonly LogRecord[] }
+  /** The offsets before this one are markers or aborted records. */
+  | { readonly id: number; readonly skippedTo: number }
   | { readonly id: number; readonly error: CairnError };
 
 /** The read that something was received for. */
@@ -45,6 +47,7 @@ export class ReadAhead {
     return this.#items.length === 0;
   }
 
+  /** No batches: the read has moved on to `from` without records. */
   push(origin: Origin, content: readonly ReadBatch[] | CairnError, from = 0): void {
     const own = content instanceof Error ? content : content.toReversed();
     this.#items.push({ origin, content: own, from, records: [], response: this.#arriving });
@@ -63,22 +66,28 @@ export class ReadAhead {
   take(recordsMax: number, busy?: { has(id: number): boolean }): Polled | null {
     for (let at = 0; at < this.#items.length; ) {
       const item = this.#items[at] as Item;
-      const { origin, content, response } = item;
+      const { origin, response } = item;
       if (!origin.isRemoved && busy?.has(origin.id)) {
         at++;
         continue;
       }
+      const isSkip = !origin.isRemoved && isSpent(item);
       const taken = origin.isRemoved ? [] : takeFrom(item, recordsMax);
       if (taken instanceof Error) origin.isRemoved = true;
-      if (origin.isRemoved || item.records.length + (content as ReadBatch[]).length === 0) {
+      if (origin.isRemoved || isSpent(item)) {
         this.#items.splice(at, 1);
         if (--response.items === 0) this.bytes -= response.bytes;
       }
       if (taken instanceof Error) return { id: origin.id, error: taken };
+      if (isSkip) return { id: origin.id, skippedTo: item.from };
       if (taken.length > 0) return { id: origin.id, records: taken };
     }
     return null;
   }
+}
+
+function isSpent({ content, records }: Item): boolean {
+  return Array.isArray(content) && content.length + records.length === 0;
 }
 
 function takeFrom(item: Item, recordsMax: number): LogRecord[] | CairnError {

@@ -25,6 +25,7 @@ import { decodeEarlierMachine } from "../../state/earlier-machine.ts";
 import { checkBytes, checkNothing, type StateMachine } from "../../state/state-machine.ts";
 import type { Place, TopicState } from "../../state/topic-state.ts";
 import type { ReadPlace } from "../replica.ts";
+import { HeldEntries } from "./held-entries.ts";
 
 /** Frame bytes applied in one turn, so that a turn does not take too long. */
 const APPLY_BYTES_MAX = 256 * 1024;
@@ -36,6 +37,8 @@ const AGAIN_AFTER = millis(250);
  * Precedes the machine's own bytes in a checkpoint; without a machine there are no bytes at all.
  */
 const SAVED_VERSION = 1;
+/** The same, if the records of open transactions come in between. */
+const SAVED_WITH_HELD = 2;
 
 /** Called when the machine has thrown in one of its methods. */
 export type MachineFailed = (method: keyof StateMachine, error: unknown) => void;
@@ -47,6 +50,7 @@ export class Applier {
   readonly #packing: Packing | null;
   /** The partitions that the machine gets. Deleted ones stay, because it may be behind. */
   readonly #places = new Map<PartitionId, Place | undefined>();
+  #held = new HeldEntries();
   #appliedIndex: LogIndex = NO_INDEX;
   /** Up to this entry it catches up with a restored checkpoint, which keeps all its records. */
   #restoredIndex = NO_INDEX;
@@ -133,15 +137,28 @@ export class Applier {
           ? entry.index === this.#appliedIndex + 1
           : entry.index > this.#appliedIndex;
       assert(isNext, "entries are applied in order", entry.index);
-      const span = spanOf(entry);
-      const isWanted = span !== null && this.#places.has(span.id);
-      if (isWanted && !this.#call("apply", () => this.#give(entry, span))) return;
+      if (!this.#call("apply", () => this.#applyEntry(entry))) return;
       this.#appliedIndex = entry.index;
     }
     this.#appliedIndex = read.through ?? this.#appliedIndex;
   }
 
-  #give(entry: Entry, { id, offset, count }: PartitionSpan): unknown {
+  #applyEntry(entry: Entry): void {
+    const { control, index, term, timestamp } = entry;
+    if (control?.kind === "topic" && control.change.kind === "delete")
+      this.#held.drop((id) => this.#places.get(id)?.topic === control.change.name);
+    const span = spanOf(entry);
+    if (span === null || !this.#places.has(span.id)) return;
+    if (entry.transaction === undefined) checkNothing(this.#give(entry));
+    else {
+      // The machine's index and time never go back, so they are those of the marker.
+      for (const held of this.#held.add(entry))
+        checkNothing(this.#give({ ...held, index, term, timestamp }));
+    }
+  }
+
+  #give(entry: Entry): unknown {
+    const { id, offset, count } = spanOf(entry) as PartitionSpan;
     const place = this.#places.get(id);
     if (place === undefined && entry.codec !== KAFKA_CODEC)
       return this.#machine.apply(entry, bodyOf(entry));
@@ -177,9 +194,14 @@ export class Applier {
       this.#restoredIndex = at;
       return earlier.saved.length === 0 || this.maybeRestore(earlier.index, earlier.saved);
     }
-    if (saved[0] !== SAVED_VERSION) return false;
-    if (!this.#call("restore", () => this.#machine.restore(saved.subarray(1) as FrozenBytes)))
-      return true;
+    const [version, rest] = [saved[0], saved.subarray(1)];
+    if (version !== SAVED_VERSION && version !== SAVED_WITH_HELD) return false;
+    const restore = () => {
+      this.#held = new HeldEntries();
+      const own = version === SAVED_WITH_HELD ? this.#held.restore(rest) : rest;
+      return this.#machine.restore(own as FrozenBytes);
+    };
+    if (!this.#call("restore", restore)) return true;
     this.#appliedIndex = at;
     this.#skipping = this.#isReading;
     return true;
@@ -203,7 +225,10 @@ export class Applier {
   save(): FrozenBytes | null {
     let saved: Uint8Array | null = null;
     const isSaved = this.#call("snapshot", () => {
-      saved = concat([Uint8Array.of(SAVED_VERSION), checkBytes(this.#machine.snapshot())]);
+      const head = this.#held.isEmpty
+        ? [Uint8Array.of(SAVED_VERSION)]
+        : [Uint8Array.of(SAVED_WITH_HELD), this.#held.encode()];
+      saved = concat([...head, checkBytes(this.#machine.snapshot())]);
     });
     return isSaved && saved !== null ? freeze(saved) : null;
   }

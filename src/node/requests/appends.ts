@@ -20,6 +20,7 @@ import type { ProducerEpoch } from "../../base/transactions.ts";
 import { type Answer, type ClientRequest, DEFAULT_PLACE } from "../../ports/client-requests.ts";
 import type { Verdict } from "../../raft/protocol.ts";
 import type { AcceptedBatch } from "../../state/recent-batches.ts";
+import type { PlacedBatch } from "../../state/state.ts";
 import type { FoundPartition, TopicRefusal } from "../../state/topic-state.ts";
 import type { Clocks } from "../duties/clocks.ts";
 import type { DiskGuard } from "../duties/disk-guard.ts";
@@ -116,6 +117,10 @@ export class Appends {
       return;
     }
     const { id, ordinal, startOffset, endOffset } = found;
+    if (topic.partition === null && draft.producerId !== 0) {
+      this.#place(now, request, replica.state.possibleOriginals(topic, draft), ordinal, notLeader);
+      return;
+    }
     // The format of a trim of partition 0 has no first kept entry. For the others, entries of
     // another term may have replaced the one that was found.
     if (draft.kind === "trim" && id !== DEFAULT_PARTITION && kept?.term !== replica.raft.term) {
@@ -195,6 +200,34 @@ export class Appends {
       if (!this.#searching.delete(requestId)) return;
       const entry = read.kind === "entries" ? read.entries[0] : undefined;
       this.request(then, request, notLeader, { from: entry?.index ?? since, term });
+    });
+  }
+
+  /**
+   * A retry by key must reach its original, even if partitions were added since. Each partition has
+   * its own sequences, so only the body tells the original from another batch.
+   */
+  #place(
+    now: Instant,
+    request: AppendRequest,
+    [candidate, ...others]: readonly PlacedBatch[],
+    ordinal: number,
+    notLeader: () => Fault,
+  ): void {
+    const { requestId, draft, topic = DEFAULT_PLACE } = request;
+    if (candidate === undefined) {
+      this.request(now, { ...request, topic: { ...topic, partition: ordinal } }, notLeader);
+      return;
+    }
+    this.#searching.set(requestId, notLeader);
+    const { partition, offset, index } = candidate;
+    const from = { kind: "partition", partition, offset, since: index } as const;
+    this.#replica.read(now, { from, lastIndex: index, bytesMax: 1 }, (read, then) => {
+      if (!this.#searching.delete(requestId)) return;
+      if (read.kind === "failed") this.refuse(requestId, read.fault);
+      else if (read.entries[0]?.bodyCrc === draft.bodyCrc)
+        this.#place(then, request, [], candidate.ordinal, notLeader);
+      else this.#place(then, request, others, ordinal, notLeader);
     });
   }
 

@@ -21,11 +21,7 @@ export interface FetchSource extends Pick<Replica, "read" | "isBehind"> {
 }
 
 /** "wait": there is nothing until the partition changes. "read": the log must be read. */
-export type ScanResult =
-  | (PartitionEntries & { nextOffset?: Offset; isHeld?: true })
-  | Fault
-  | "wait"
-  | "read";
+export type ScanResult = PartitionEntries | Fault | "wait" | "read";
 
 export class PartitionScan {
   readonly part: FetchPart;

@@ -85,6 +85,10 @@ export class TransactionTable {
     return this.#open.committedValues;
   }
 
+  get owesMarkers(): boolean {
+    return this.#markers.committedSize > 0;
+  }
+
   get(id: string): Producer | null {
     return this.#byId.committed(id) ?? null;
   }

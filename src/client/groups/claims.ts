@@ -1,0 +1,34 @@
+// Connects transactions with the members of groups. A transaction claims the records that it
+// consumes, and commits their offset in place of the member.
+
+import type { CommitOffsetsRequest } from "../../proto/rpc-messages.ts";
+import { wrong } from "../arguments.ts";
+import type { CairnError } from "../errors.ts";
+
+/** A batch of a consumer, or the delivery of one record to a handler. */
+export type Consumed = { readonly lost: AbortSignal } & (
+  | { readonly records: readonly { readonly offset: number }[] }
+  | { readonly offset: number }
+);
+
+export interface Claim {
+  /** For the member's current generation. Throws if it has lost the partition. */
+  offsets(): CommitOffsetsRequest;
+  /** After a refused commit: pauses if `offsets` may be accepted later. */
+  mayRetry(error: CairnError): Promise<boolean>;
+  settle(outcome: "committed" | "aborted" | "unknown"): void;
+}
+
+/**
+ * What the program is working on, by its signal `lost`, which batches and deliveries both carry.
+ * `next` is the offset after the records.
+ */
+export const claimable = new WeakMap<AbortSignal, (next: number, isBatch: boolean) => Claim>();
+
+export function claimOf(consumed: Consumed): Claim {
+  const claim = claimable.get(consumed?.lost);
+  const last = claim && ("records" in consumed ? consumed.records.at(-1) : consumed);
+  if (claim === undefined || last?.offset === undefined)
+    throw wrong("transaction: consumes", "the current batch or delivery of a group", consumed);
+  return claim(last.offset + 1, last !== consumed);
+}

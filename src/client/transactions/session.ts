@@ -1,0 +1,79 @@
+// A session runs one transaction after another. The cluster remembers each session for days, so a
+// client reuses them.
+
+import {
+  endTransactionRequest,
+  openSessionRequest,
+  sessionResponse,
+  type TransactionStamp,
+} from "../../proto/cairn-transactions.ts";
+import type { CommitOffsetsRequest, TopicTarget } from "../../proto/rpc-messages.ts";
+import { drawProducerId, type Producer } from "../appends/producer.ts";
+import { type TopicAppendPorts, TopicAppends } from "../appends/topic-appends.ts";
+import { type Call, callOf } from "../calls.ts";
+
+export const TRANSACTIONS = "/cairn.v1.Transactions";
+/** A cluster with many sessions forgets one that is idle for 15 minutes. */
+const IDLE_MS_MAX = 300_000;
+
+/** How transactions use the client. */
+export interface TransactionPorts extends Omit<TopicAppendPorts, "producerOf"> {
+  call<Result>(call: Call<Result>): Promise<Result>;
+  producerOf(topic: TopicTarget, session: Session): Producer;
+}
+
+export class Session {
+  /** A new object for each transaction. */
+  stamp: TransactionStamp;
+  readonly #ports: TransactionPorts;
+  readonly #topics = new Map<string, TopicAppends>();
+  #timeoutMs = 0;
+  /** After this time the cluster may not expect `stamp`. */
+  #validUntil = Number.NEGATIVE_INFINITY;
+
+  constructor(name: string, ports: TransactionPorts) {
+    const transactionId = `${name}/${crypto.randomUUID()}`;
+    this.stamp = { transactionId, producerId: 0, epoch: 0 };
+    this.#ports = ports;
+  }
+
+  /** Opening a session again also aborts what it has left open. */
+  async prepare(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    if (timeoutMs === this.#timeoutMs && this.#ports.time.now() < this.#validUntil) return;
+    const request = { ...this.stamp, producerId: drawProducerId(), timeoutMs };
+    await this.#call("OpenSession", openSessionRequest.encode(request), signal);
+    this.#timeoutMs = timeoutMs;
+  }
+
+  appendsTo(name: string): TopicAppends {
+    let appends = this.#topics.get(name);
+    if (appends === undefined) {
+      const producerOf = (topic: TopicTarget) => this.#ports.producerOf(topic, this);
+      appends = new TopicAppends(name, { ...this.#ports, producerOf });
+      this.#topics.set(name, appends);
+    }
+    return appends;
+  }
+
+  commit(offsets: CommitOffsetsRequest | null): Promise<void> {
+    const request = endTransactionRequest.encode({ ...this.stamp, commit: true, offsets });
+    return this.#call("EndTransaction", request);
+  }
+
+  /** Whether the cluster has confirmed that the transaction will never be committed. */
+  abort(): Promise<boolean> {
+    const request = endTransactionRequest.encode({ ...this.stamp, commit: false, offsets: null });
+    return this.#call("EndTransaction", request).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  async #call(method: string, request: Buffer, signal?: AbortSignal): Promise<void> {
+    this.#validUntil = Number.NEGATIVE_INFINITY;
+    const rest = { signal, leader: true, isRepeatable: true };
+    const call = callOf(`${TRANSACTIONS}/${method}`, request, sessionResponse.decode, rest);
+    this.stamp = { ...this.stamp, ...(await this.#ports.call(call)) };
+    this.#validUntil = this.#ports.time.now() + IDLE_MS_MAX;
+  }
+}

@@ -1,0 +1,146 @@
+// One transaction, from the program's function to its outcome. It is committed only if the function
+// and all of its appends have succeeded. Only an unanswered commit leaves the outcome unknown.
+
+import type { NewRecord } from "../../base/record-batch.ts";
+import { aborted, unlessAborted } from "../abort-signals.ts";
+import { APPEND_OPTIONS, appendOptions } from "../appends/producer.ts";
+import type { TopicAppendOptions, TopicAppendResult } from "../appends/topic-appends.ts";
+import { maybeCount, type RecordInput, recordsOf, text } from "../arguments.ts";
+import { CairnError, inDoubt, remedyOf } from "../errors.ts";
+import type { Claim } from "../groups/claims.ts";
+import { strictOptions } from "../options.ts";
+import { type TypedRecordInput, TypedTopic } from "../typed-topic.ts";
+import type { Session } from "./session.ts";
+
+/** What the function of a transaction appends with. */
+export interface Transaction {
+  /** Any topic but `default`. */
+  topic(name: string): TransactionTopic<RecordInput>;
+  topic<Value, Input>(topic: TypedTopic<Value, Input>): TransactionTopic<TypedRecordInput<Input>>;
+}
+
+export interface TransactionTopic<Input> {
+  /** As `Topic.append`. The commit waits for it. If it fails, the transaction is aborted. */
+  append(records: readonly Input[], options?: Options): Promise<TopicAppendResult>;
+}
+
+type Options = Omit<TopicAppendOptions, "signal">;
+const OPTIONS = ["partition", ...APPEND_OPTIONS] as const;
+
+export class TransactionRun {
+  /** Final once `run` has settled. */
+  outcome: "committed" | "aborted" | "unknown" = "aborted";
+  readonly #session: Session;
+  readonly #claim: Claim | null;
+  /** Each settles with its append, and never rejects. */
+  readonly #pending = new Set<Promise<unknown>>();
+  /** Aborted with the first failure. */
+  readonly #failed = new AbortController();
+  /** Settles when all earlier appends are queued. A schema may be asynchronous. */
+  #queued: Promise<unknown> = Promise.resolve();
+  #hasAppended = false;
+  #isClosed = false;
+
+  constructor(session: Session, claim: Claim | null) {
+    this.#session = session;
+    this.#claim = claim;
+  }
+
+  async run<Result>(
+    work: (tx: Transaction) => Result | Promise<Result>,
+    signal: AbortSignal | undefined,
+  ): Promise<Result> {
+    if (signal?.aborted) throw aborted(signal);
+    let result: Result;
+    try {
+      result = await unlessAborted(this.#perform(work), signal);
+    } catch (error) {
+      this.#isClosed = true;
+      this.#failed.abort(error);
+      // An append that is still queued must not become part of the session's next transaction.
+      await Promise.all(this.#pending);
+      if (this.#hasAppended) await this.#session.abort();
+      throw notCommitted(error);
+    }
+    if (this.#hasAppended || this.#claim !== null) await this.#commit();
+    this.outcome = "committed";
+    return result;
+  }
+
+  async #perform<Result>(work: (tx: Transaction) => Result | Promise<Result>): Promise<Result> {
+    const topic = (to: string | TypedTopic<unknown>) => ({
+      append: (records: readonly RecordInput[], options: Options = {}) => {
+        return this.#track(() => this.#append(to, records, options));
+      },
+    });
+    const result = await work({ topic } as Transaction);
+    while (this.#pending.size > 0) await Promise.all(this.#pending);
+    this.#isClosed = true;
+    this.#failed.signal.throwIfAborted();
+    return result;
+  }
+
+  #track(append: () => Promise<TopicAppendResult>): Promise<TopicAppendResult> {
+    if (this.#isClosed)
+      return Promise.reject(new CairnError("transaction-state", "append: the transaction is over"));
+    const appended = append();
+    const settled: Promise<unknown> = appended
+      .catch((error) => this.#failed.abort(error))
+      .then(() => this.#pending.delete(settled));
+    this.#pending.add(settled);
+    return appended;
+  }
+
+  async #append(
+    to: string | TypedTopic<unknown>,
+    records: readonly RecordInput[],
+    options: Options,
+  ): Promise<TopicAppendResult> {
+    const isTyped = to instanceof TypedTopic;
+    const appends = this.#session.appendsTo(isTyped ? to.name : text("topic: name", to));
+    const conditions = appendOptions(strictOptions("append", options, OPTIONS), OPTIONS);
+    const partition = maybeCount("append: partition", options?.partition);
+    const check = (given: readonly RecordInput[]): NewRecord[] => recordsOf("append", given);
+    const checked = isTyped ? to.encode(records).then(check) : check(records);
+    this.#queued = Promise.allSettled([this.#queued, checked]).then(() => undefined);
+    await this.#queued;
+    const { signal } = this.#failed;
+    signal.throwIfAborted();
+    this.#hasAppended = true;
+    const place = partition === undefined ? {} : { partition };
+    return appends.append(await checked, { ...conditions, ...place, signal });
+  }
+
+  async #commit(): Promise<void> {
+    const [session, claim] = [this.#session, this.#claim];
+    let isInDoubt = false;
+    for (;;) {
+      try {
+        return await session.commit(claim?.offsets() ?? null);
+      } catch (failure) {
+        const error = failure as CairnError;
+        isInDoubt ||= error.isOutcomeUnknown;
+        if (await claim?.mayRetry(error)) continue;
+        // An abort also fences a commit that is still on its way. It needs a cluster that answers.
+        const isAborted = remedyOf(error) === "give-up" && (await session.abort());
+        if (isAborted || !isInDoubt) throw notCommitted(error);
+        this.outcome = "unknown";
+        throw inDoubt(error);
+      }
+    }
+  }
+}
+
+/** No reader gets the records of an aborted transaction, whatever became of its appends. */
+export function notCommitted(error: unknown): unknown {
+  if (!(error instanceof CairnError)) return error;
+  const { code, facts, retryAfterMs } = error;
+  if (code !== "producer-fenced" && !error.isOutcomeUnknown) return error;
+  const why =
+    code === "producer-fenced"
+      ? "its timeoutMs has passed, or an operator ended it"
+      : "a call failed";
+  const known = code === "outcome-unknown" ? "unreachable" : code;
+  const message = `the transaction was aborted: ${why} (${error.message})`;
+  return new CairnError(known, message, { facts, retryAfterMs, cause: error });
+}

@@ -1,0 +1,110 @@
+// The transactions of a client. Each has a session to itself while it runs, so they are independent.
+
+import {
+  abortTransactionRequest,
+  listTransactionsResponse,
+  type OpenTransaction,
+} from "../../proto/cairn-transactions.ts";
+import { EMPTY_MESSAGE } from "../../proto/log-v1.ts";
+import { callOptions, maybeCount, maybeText, text, wrong } from "../arguments.ts";
+import { callOf } from "../calls.ts";
+import { CairnError } from "../errors.ts";
+import { type Consumed, claimOf } from "../groups/claims.ts";
+import { strictOptions } from "../options.ts";
+import { Session, TRANSACTIONS, type TransactionPorts } from "./session.ts";
+import { notCommitted, type Transaction, TransactionRun } from "./transaction.ts";
+
+export interface TransactionOptions {
+  /**
+   * The current batch of `group.consume`, or the delivery of a worker's handler. The group's offset
+   * is committed with the transaction. If that fails, the loop gets the batch again.
+   */
+  readonly consumes?: Consumed;
+  /** The cluster aborts it this long after its first append. Default 30,000; at most 900,000. */
+  readonly timeoutMs?: number;
+  /** The start of its id, for access rules and `cairn transactions`. Default "cairn". */
+  readonly name?: string;
+  /** Aborts the transaction, unless its commit has begun. */
+  readonly signal?: AbortSignal;
+}
+
+const OPTIONS = ["consumes", "timeoutMs", "name"] as const;
+const RUNNING_MAX = 1000;
+
+export class Transactions {
+  readonly #ports: TransactionPorts;
+  /** By name. */
+  readonly #idle = new Map<string, Session[]>();
+  #running = 0;
+
+  constructor(ports: TransactionPorts) {
+    this.#ports = ports;
+  }
+
+  async run<Result>(
+    work: (tx: Transaction) => Result | Promise<Result>,
+    options: TransactionOptions,
+  ): Promise<Result> {
+    // First, so that the batch is not committed after any failure.
+    const claim = options?.consumes === undefined ? null : claimOf(options.consumes);
+    let run: TransactionRun | undefined;
+    try {
+      if (typeof work !== "function") throw wrong("transaction", "a function", work);
+      return await this.#inSession(options, (session, signal) => {
+        run = new TransactionRun(session, claim);
+        return run.run(work, signal);
+      });
+    } catch (error) {
+      throw run === undefined ? notCommitted(error) : error;
+    } finally {
+      claim?.settle(run?.outcome ?? "aborted");
+    }
+  }
+
+  async #inSession<Result>(
+    options: TransactionOptions,
+    use: (session: Session, signal: AbortSignal | undefined) => Promise<Result>,
+  ): Promise<Result> {
+    const given = callOptions(
+      "transaction",
+      strictOptions("transaction", options, OPTIONS),
+      OPTIONS,
+    );
+    const name = maybeText("transaction: name", given.name) ?? "cairn";
+    const timeoutMs = maybeCount("transaction: timeoutMs", given.timeoutMs) ?? 30_000;
+    if (this.#running >= RUNNING_MAX)
+      throw new CairnError(
+        "overloaded",
+        `${RUNNING_MAX} transactions are running: await some first`,
+      );
+    const idle = this.#idle.get(name) ?? [];
+    this.#idle.set(name, idle);
+    const session = idle.pop() ?? new Session(name, this.#ports);
+    this.#running++;
+    try {
+      await session.prepare(timeoutMs, given.signal);
+      return await use(session, given.signal);
+    } finally {
+      this.#running--;
+      idle.push(session);
+    }
+  }
+
+  async list(signal: AbortSignal | undefined): Promise<readonly OpenTransaction[]> {
+    const rest = { signal, leader: true, isRead: true, isRepeatable: true } as const;
+    const path = `${TRANSACTIONS}/ListTransactions`;
+    const call = callOf(path, EMPTY_MESSAGE, listTransactionsResponse.decode, rest);
+    return (await this.#ports.call(call)).transactions;
+  }
+
+  /** Not repeatable: the session may have begun its next transaction. */
+  abort(id: string, signal: AbortSignal | undefined): Promise<void> {
+    const request = abortTransactionRequest.encode({
+      transactionId: text("abortTransaction: id", id),
+    });
+    const rest = { signal, leader: true, isRepeatable: false };
+    return this.#ports.call(
+      callOf(`${TRANSACTIONS}/AbortTransaction`, request, () => undefined, rest),
+    );
+  }
+}
