@@ -5,7 +5,7 @@ import { createServer, type Server, type Socket } from "node:net";
 import path from "node:path";
 import type { TLSSocket } from "node:tls";
 import { Broker, type BrokerLimits } from "../../kafka/broker/broker.ts";
-import type { Transport } from "../../kafka/broker/connection.ts";
+import type { Connection } from "../../kafka/broker/connection.ts";
 import type { BrokerContext } from "../../kafka/broker/handler.ts";
 import { TimeIndex } from "../../kafka/broker/records/time-index.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -13,11 +13,11 @@ import { listenOn } from "../listening.ts";
 import { readInto } from "../peers/socket-reads.ts";
 import { RefusalLog } from "../refusal-log.ts";
 import { SharedInterval } from "../shared-interval.ts";
-import { joinedIfSmall } from "../small-parts.ts";
 import { subjectOf } from "../subject.ts";
 import { type ServerTls, TlsAcceptor } from "../tls-acceptor.ts";
 import { type Observers, watcherOf } from "./request-watcher.ts";
 import { Sasl } from "./sasl.ts";
+import { SocketTransport } from "./socket-transport.ts";
 import { TimeIndexer } from "./time-indexer.ts";
 import type { Users } from "./users.ts";
 
@@ -25,8 +25,6 @@ import type { Users } from "./users.ts";
 const PLAINTEXT_SUBJECT = "root";
 const EXPIRE_EVERY_MS = 1000;
 const KEEPALIVE_MS = 30_000;
-/** How long a closed connection may take to deliver its last responses. */
-const LINGER_MS = 2000;
 /** All connections are read into this. Each copies what it needs before the next read. */
 const CHUNK = new Uint8Array(64 * 1024);
 
@@ -131,9 +129,9 @@ export class KafkaServer {
 
   #serve(socket: Socket, subject: string | null): void {
     const client = { host: socket.remoteAddress ?? "", port: socket.remotePort ?? 0, subject };
-    const connection = this.#broker.accept(client, transportOf(socket));
+    const transport = new SocketTransport(socket, () => connection.drained());
+    const connection: Connection = this.#broker.accept(client, transport);
     socket.allowHalfOpen = true;
-    socket.on("drain", () => connection.drained());
     socket.on("end", () => connection.ended());
     socket.on("close", () => connection.close());
     // PERF: Kafka's Java client sends two TLS records for each partition of a request.
@@ -146,30 +144,6 @@ export class KafkaServer {
   #refuse(why: string, remote: string | null): void {
     this.#refusals.warn("client-connection-refused", { remote, why });
   }
-}
-
-function transportOf(socket: Socket): Transport {
-  const flush = (): void => socket.uncork();
-  return {
-    write(parts) {
-      // PERF: the responses to one commit leave in one system call.
-      if (socket.writableCorked === 0) {
-        socket.cork();
-        process.nextTick(flush);
-      }
-      for (const part of joinedIfSmall(parts)) socket.write(part);
-      return !socket.writableNeedDrain;
-    },
-    setPaused: (isPaused) => (isPaused ? socket.pause() : socket.resume()),
-    close() {
-      if (socket.destroyed) return;
-      socket.destroySoon();
-      socket.once(
-        "close",
-        after(LINGER_MS, () => socket.destroy()),
-      );
-    },
-  };
 }
 
 function after(delayMs: number, task: () => void): () => void {
