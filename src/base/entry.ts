@@ -331,7 +331,7 @@ export function clockDraft(time: WallMs): Draft {
 
 /** The header of `draft` as the entry at `index`, after the point `end`, in `term`. */
 export function headOf(draft: Draft, index: LogIndex, term: Term, end: LogPoint): EntryHead {
-  return {
+  const head: { -readonly [Name in keyof EntryHead]: EntryHead[Name] } = {
     kind: draft.kind,
     codec: draft.codec,
     critical: draft.critical,
@@ -347,10 +347,12 @@ export function headOf(draft: Draft, index: LogIndex, term: Term, end: LogPoint)
     producerId: draft.producerId,
     epoch: draft.epoch,
     sequence: draft.sequence,
-    ...(draft.control === undefined ? {} : { control: draft.control }),
-    ...(draft.partition === undefined ? {} : { partition: draft.partition }),
-    ...(draft.transaction === undefined ? undefined : { transaction: draft.transaction }),
   };
+  // PERF: spreading them into the literal would cost more than the rest of this function.
+  if (draft.control !== undefined) head.control = draft.control;
+  if (draft.partition !== undefined) head.partition = draft.partition;
+  if (draft.transaction !== undefined) head.transaction = draft.transaction;
+  return head;
 }
 
 /**

@@ -67,16 +67,20 @@ export interface ProducerAppend {
 type IsDeleted = (partition: PartitionId) => boolean;
 
 export class ProducerTable {
+  readonly #history: History;
   readonly #producersMax: number;
   readonly #byKey: VersionedMap<ProducerKey, Producer>;
   readonly #recent: RecentBatches;
   /** Once the table is full: its producers as they were at some time, the longest idle one last. */
   #idle: Producer[] = [];
+  /** The producers that had appended to partitions that are deleted as of `committed`. */
+  #orphans: { readonly committed: LogIndex; readonly ids: ReadonlySet<number> } | null = null;
   /** PERF: the same producer is looked up several times in a row, and a new key must be hashed. */
   #last = { id: 0, partition: 0, key: "" };
 
   /** `producers` are those of a checkpoint. */
   constructor(history: History, producersMax: number, producers: readonly Producer[]) {
+    this.#history = history;
     this.#producersMax = producersMax;
     this.#byKey = new VersionedMap(history);
     const recent: StampedBatch[] = [];
@@ -160,7 +164,13 @@ export class ProducerTable {
   #mayContinue(id: number, isDeleted: IsDeleted | null): boolean {
     if (!isKafka(id)) return false;
     if (isDeleted === null || this.size >= this.#producersMax) return true;
-    return this.#byKey.values().some((each) => each.id === id && isDeleted(each.partition));
+    // PERF: one request can ask this for thousands of batches. Only a commit deletes a partition.
+    const { committed } = this.#history;
+    if (this.#orphans?.committed !== committed) {
+      const orphans = this.#byKey.values().filter((each) => isDeleted(each.partition));
+      this.#orphans = { committed, ids: new Set(orphans.map((each) => each.id)) };
+    }
+    return this.#orphans.ids.has(id);
   }
 
   #checkNewProducer(append: ProducerAppend, isDeleted: IsDeleted | null): ProducerVerdict {
