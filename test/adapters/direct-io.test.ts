@@ -56,11 +56,20 @@ test("small reads are made synchronously, until one takes longer than from memor
 
 test("large reads are never synchronous, and do not change that of small ones", () => {
   const reads = new DirectReads(0);
-  expect([20_000, 100, 20_000, 100].map((bytes) => reads.mayWaitFor(bytes))).toEqual([
+  expect([200_000, 100, 200_000, 100].map((bytes) => reads.mayWaitFor(bytes))).toEqual([
     false,
     true,
     false,
     true,
   ]);
   expect(new DirectReads(Number.POSITIVE_INFINITY).mayWaitFor(1)).toBe(false);
+});
+
+test("one slow read among many quick ones is tolerated, and a second one is not", () => {
+  const reads = new DirectReads(1);
+  reads.mayWaitFor(1);
+  for (const ms of [...Array(32).fill(0.01), 5]) reads.took(ms);
+  expect(reads.mayWaitFor(1)).toBe(true);
+  reads.took(5);
+  expect(reads.mayWaitFor(1)).toBe(false);
 });

@@ -18,15 +18,18 @@ const QUICK_MS_MAX = 50;
 /** Small and quick writes in a row before one is made directly. */
 export const DIRECT_AFTER = 32;
 
-/** A header, a block of an index, or a short entry. Copying more is work for another thread. */
-const READ_BYTES_MAX = 16 * 1024;
+/** A header, a block of an index, or a batch. Copying it costs less than waking another thread. */
+const READ_BYTES_MAX = 128 * 1024;
 /** More than any read from memory takes. */
 const READ_MS_MAX = 1;
+/** After so many quick reads, a slow one has probably waited for a core and not for the disk. */
+const QUICK_READS_MIN = 32;
 
 export class DirectReads {
   readonly #after: number;
   /** Small reads that still go to the pool before one is made directly. */
   #left: number;
+  #quickInARow = 0;
 
   /** `after`: DIRECT_AFTER or another number; Infinity for never. */
   constructor(after: number) {
@@ -43,7 +46,9 @@ export class DirectReads {
 
   /** Reports how long a direct read took. */
   took(ms: number): void {
-    if (ms > READ_MS_MAX) this.#left = this.#after;
+    const isSlow = ms > READ_MS_MAX;
+    if (isSlow && this.#quickInARow < QUICK_READS_MIN) this.#left = this.#after;
+    this.#quickInARow = isSlow ? 0 : this.#quickInARow + 1;
   }
 }
 
