@@ -105,8 +105,6 @@ export class BatchReads {
       const batches = this.batchesOf(answer, bytesMax);
       if (batches.kind === "fault") return batches.fault;
       from = offsetAfter(batches) ?? from;
-      // A reader with an end takes silence for a stall, so it also hears of hidden entries.
-      if (batches.batches.length === 0 && from >= (endOffset ?? 0)) continue;
       const stalled = sink.write(batches);
       if (stalled !== null) await stalled;
     }

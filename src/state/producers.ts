@@ -140,6 +140,17 @@ export class ProducerTable {
     return this.#checkRepeated(known, append);
   }
 
+  /** One of the producer's last batches in a partition, by its sequence. */
+  remembered(
+    { producerId, epoch, sequence }: ProducerAppend,
+    partition: PartitionId,
+  ): AcceptedBatch | undefined {
+    const known = this.#byKey.get(producerKey(producerId, partition));
+    return known?.epoch === epoch
+      ? known.batches.find((one) => one.sequence === sequence)
+      : undefined;
+  }
+
   #checkRepeated(known: Producer, append: ProducerAppend): ProducerVerdict {
     const { epoch, sequence } = append;
     const count = recordCount(append);

@@ -308,9 +308,7 @@ export class State {
     ordinals.delete(hash % partitions.length);
     return [...ordinals].flatMap((ordinal) => {
       const partition = partitions[ordinal] as PartitionId;
-      const span = { id: partition, offset: 0 as Offset, count: append.count };
-      const verdict = this.#producersOf(partition).check({ ...append, partition: span }, null);
-      const batch = verdict.kind === "duplicate" ? verdict.batch : undefined;
+      const batch = this.#producersOf(partition).remembered(append, partition);
       return batch !== undefined && batch.index < changedIndex
         ? [{ partition, ordinal, ...batch }]
         : [];

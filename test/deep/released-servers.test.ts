@@ -71,5 +71,8 @@ test.skipIf(RELEASED === "")("the client works with them", { timeout: 180_000 },
     const code = await call().catch((error) => error.code);
     expect.soft(["unknown-topic", "topics-unsupported"], `${call}`).toContain(code);
   }
+  await expect(client.transaction(() => null)).rejects.toMatchObject({
+    code: "feature-unavailable",
+  });
   expect(await client.checkTail()).toBe(COUNT);
 });

@@ -18,7 +18,7 @@ import { createNode, type EmbeddedNode } from "../../src/exports/node.ts";
 import { blocksOf } from "../deploy/page.ts";
 import { mainFile, Running, repository, useFolder } from "../e2e/program.ts";
 
-const pages = ["README.md", "docs/client.md", "docs/embedding.md"];
+const pages = ["README.md", "docs/client.md", "docs/embedding.md", "docs/transactions.md"];
 // Inside the repository, where "cairnlog/client" is this very package.
 const folder = useFolder(true);
 const certs = path.join(folder, "certs");
@@ -101,6 +101,7 @@ test("the examples of the pages compile and run", { timeout: 60_000 }, async () 
   expect(again).toMatchObject({ code: 0, stdout: "1 2 apples\n" });
   const committed = await node.client.group("audit").committed("default");
   expect(committed).toEqual([await node.client.checkTail()]);
+  expect(stdout).toContain("-- transactions-2\nreceived 5\n");
   expect(stdout).toContain("-- embedding-1\n{ apple: 2, pear: 1 }\n");
 });
 
