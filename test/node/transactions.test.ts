@@ -1,0 +1,106 @@
+// The leader's duty for transactions, on one node in virtual time.
+
+import { expect, test } from "vitest";
+import { controlDraft } from "../../src/base/control.ts";
+import type { Control } from "../../src/base/entry.ts";
+import type { Offset, PartitionId, WallMs } from "../../src/base/ids.ts";
+import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
+import type { ProducerChange } from "../../src/base/transactions.ts";
+import { ID_IDLE_MS } from "../../src/node/duties/transactions.ts";
+import { TRANSACTION_PARTITIONS_MAX } from "../../src/state/transactions/transactions.ts";
+import { runAlone } from "./lone-node.ts";
+
+const own = { id: "a", by: { producerId: 7, epoch: 0 } };
+const COMMIT = { ...own, kind: "end", outcome: "commit", raisesEpoch: false, commits: [] } as const;
+const TOPICS = ["r", "s", "t"];
+
+/** A node with a producer whose transaction has the first `count` partitions. */
+function withTransaction(count: number) {
+  const node = runAlone({ options: { featureLevelMax: 2 } });
+  const append = (control: Control, time = 0) => {
+    const answer = node.ask({
+      kind: "append",
+      draft: controlDraft(control, time as WallMs),
+      expectedEndOffset: null,
+    });
+    return answer.kind === "fault" ? answer.fault.code : answer.kind;
+  };
+  const change = (asked: ProducerChange) => append({ kind: "transaction", change: asked }, 1);
+  const add = (length: number) =>
+    change({
+      ...own,
+      kind: "add",
+      partitions: Array.from({ length }, (_, n) => (n + 1) as PartitionId),
+    });
+  const markers = () => {
+    const answer = node.ask({ kind: "read-topics", names: TOPICS });
+    const topics = answer.kind === "topics" ? answer.topics : [];
+    return topics
+      .flatMap(({ partitions }) => partitions)
+      .reduce((sum, { endOffset }) => sum + endOffset, 0);
+  };
+  for (const name of TOPICS)
+    append({
+      kind: "topic",
+      change: { kind: "create", name, partitions: 1000, settings: TOPIC_SETTINGS },
+    });
+  change({ kind: "init", id: "a", by: null, timeoutMs: 10_000, newProducerId: 7 });
+  expect(add(count)).toBe("appended");
+  return { ...node, append, change, add, markers };
+}
+
+test("markers are committed with their decision, also in a fenced partition", () => {
+  const node = withTransaction(3);
+  node.append({ kind: "fence", token: "other", partition: 1 as PartitionId });
+  node.change(COMMIT);
+  expect(node.host.status().recordsAppended).toBe(3);
+  expect(node.add(3)).toBe("appended");
+});
+
+test("the next leader appends the markers that a large transaction still lacks", () => {
+  const node = withTransaction(TRANSACTION_PARTITIONS_MAX);
+  expect(node.add(TRANSACTION_PARTITIONS_MAX + 1)).toBe("malformed");
+  node.change(COMMIT);
+  expect(node.markers()).toBeLessThan(TRANSACTION_PARTITIONS_MAX);
+  node.restart();
+  node.wait(3000);
+  expect(node.change(COMMIT)).toBe("appended");
+  expect(node.markers()).toBe(TRANSACTION_PARTITIONS_MAX);
+});
+
+test("pending offsets time out although no leader lasts as long as the timeout", () => {
+  const node = withTransaction(0);
+  const offsets = [{ partition: 1 as PartitionId, offset: 5 as Offset, metadata: "" }];
+  node.change({
+    ...own,
+    kind: "offsets",
+    commit: { kind: "commit", group: "g", by: null, offsets },
+  });
+  const pending = [1, 2, 3].map(() => {
+    node.restart();
+    node.wait(3000);
+    return node.ask({ kind: "read-transactions", ids: null, group: "g" });
+  });
+  expect(pending).toMatchObject([
+    { transactions: [{}] },
+    { transactions: [{}] },
+    { transactions: [] },
+  ]);
+  expect(node.change(COMMIT)).toBe("producer-fenced");
+  expect(node.ask({ kind: "read-groups", names: null })).toMatchObject({ groups: [] });
+});
+
+test("an idle id expires", () => {
+  const node = withTransaction(1);
+  node.change(COMMIT);
+  node.host.stop();
+  node.wait(ID_IDLE_MS);
+  node.restart();
+  node.wait(3000);
+  node.change({ kind: "init", id: "b", by: null, timeoutMs: 1, newProducerId: 8 });
+  node.wait(60_000);
+  expect(node.ask({ kind: "read-transactions", ids: null })).toMatchObject({
+    transactions: [{ id: "b" }],
+  });
+  expect(node.add(1)).toBe("unknown-producer");
+});
