@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { controlDraft } from "../../src/base/control.ts";
 import type { Control } from "../../src/base/entry.ts";
-import type { Offset, PartitionId, WallMs } from "../../src/base/ids.ts";
+import type { Offset, PartitionId, RequestId, WallMs } from "../../src/base/ids.ts";
 import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
 import type { ProducerChange } from "../../src/base/transactions.ts";
 import { ID_IDLE_MS } from "../../src/node/duties/transactions.ts";
@@ -103,4 +103,37 @@ test("an idle id expires", () => {
     transactions: [{ id: "b" }],
   });
   expect(node.add(1)).toBe("unknown-producer");
+});
+
+test("a transaction that times out on a full disk is aborted once there is room", () => {
+  const node = withTransaction(2);
+  node.disk.fill(0, 0);
+  const draft = () => controlDraft({ kind: "fence", token: "x".repeat(255) }, 0 as WallMs);
+  for (let n = 1; n < 20_000 && node.host.status().disk.room !== "full"; n++) {
+    node.host.offer({
+      kind: "append",
+      requestId: (1000 + n) as RequestId,
+      draft: draft(),
+      expectedEndOffset: null,
+    });
+    if (n % 100 === 0) node.wait(10);
+  }
+  node.wait(20_000);
+  expect([node.host.status().disk.room, node.markers()]).toEqual(["full", 0]);
+  node.disk.free();
+  node.wait(5000);
+  expect([node.markers(), node.change(COMMIT)]).toEqual([2, "producer-fenced"]);
+});
+
+test("pending offsets are committed although their group was deleted", () => {
+  const node = withTransaction(0);
+  const offsets = [{ partition: 1 as PartitionId, offset: 5 as Offset, metadata: "" }];
+  const commit = { kind: "commit", group: "g", by: null, offsets } as const;
+  node.append({ kind: "group", change: { ...commit, offsets: [] } });
+  node.change({ ...own, kind: "offsets", commit });
+  expect(node.append({ kind: "group", change: { kind: "delete", group: "g" } })).toBe("appended");
+  node.change(COMMIT);
+  expect(node.ask({ kind: "read-groups", names: null })).toMatchObject({
+    groups: [{ offsets: [{ offset: 5 }] }],
+  });
 });

@@ -154,7 +154,8 @@ export class TransactionTable {
   #checkRoom(producer: Producer, more: readonly PartitionId[]): Fault | null {
     if (more.includes(DEFAULT_PARTITION))
       return malformed("the topic default has no transactions; create a topic");
-    if (withPartitions(producer, more).partitions.length > TRANSACTION_PARTITIONS_MAX)
+    const all = producer.partitions.concat(more);
+    if (all.length > TRANSACTION_PARTITIONS_MAX && new Set(all).size > TRANSACTION_PARTITIONS_MAX)
       return malformed(`a transaction has at most ${TRANSACTION_PARTITIONS_MAX} partitions`);
     if (producer.phase === "open") return null;
     if (this.#open.size >= OPEN_TRANSACTIONS_MAX) return overloaded("open transactions");

@@ -184,7 +184,7 @@ class LongPoll {
     else {
       for (const range of result.aborted ?? []) reading.aborted?.add(range);
       result.entries.every((entry) => this.#add(reading, entry, !found.isGapless));
-      if ("nextOffset" in result) reading.next = result.nextOffset as number;
+      reading.next = result.nextOffset ?? reading.next;
     }
     if (reading.next < endOffset && hasUnread(reading) && this.#bytes > 0) this.#isComplete = true;
   }
