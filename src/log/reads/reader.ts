@@ -177,11 +177,11 @@ export class Reader {
 
   /** Searches for records of partitions that exceed their limits. */
   retain({ partitions, now }: Extract<LogEvent, { kind: "retain" }>): void {
-    const { runner, segments, archive, end, durable, reports } = this.#parts;
+    const { runner, segments, archive, start, end, durable, reports } = this.#parts;
     const search = (watch: Watch) => {
       const parts = { segments, archive, lookup: this.#lookup, topics: this.#topics, end: end() };
       return whileUnchanged(
-        excessOf(partitions, now, { ...parts, durableIndex: durable() }),
+        excessOf(partitions, now, { ...parts, start: start(), durableIndex: durable() }),
         watch,
       );
     };

@@ -31,6 +31,8 @@ interface SearchedLog {
   readonly topics: TopicLookup;
   readonly lookup: Lookup;
   readonly archive: Archive;
+  /** Segments before it are removed without notice, so their entries must not be read. */
+  readonly start: LogPoint;
   readonly end: LogPoint;
   /** A full disk takes later entries out of their segment for a while, so the search can miss them. */
   readonly durableIndex: LogIndex;
@@ -40,7 +42,7 @@ interface SearchedLog {
 export function* excessOf(
   wanted: readonly PartitionLimits[],
   now: WallMs,
-  { segments, topics, lookup, archive, end, durableIndex }: SearchedLog,
+  { segments, topics, lookup, archive, start, end, durableIndex }: SearchedLog,
 ): Flow<readonly PartitionExcess[]> {
   const list = segments.spanning(1 as LogIndex, segments.active.lastIndex);
   const extents = segments.extents(end);
@@ -49,7 +51,7 @@ export function* excessOf(
   const expired = new Map<number | null, number>([[null, 0]]);
   for (const { ageMsMax } of wanted) {
     if (ageMsMax === null || expired.has(ageMsMax)) continue;
-    expired.set(ageMsMax, yield* lastExpired(extents, now, ageMsMax, { segments, lookup }));
+    expired.set(ageMsMax, yield* lastExpired(extents, now, ageMsMax, { segments, lookup, start }));
   }
   let searches = wanted.map((limits): Search => ({ limits, bytes: 0, keptFrom: next }));
   for (let nth = list.length - 1; nth >= 0 && searches.length > 0; nth--) {
@@ -96,7 +98,7 @@ function* lastExpired(
   extents: readonly SegmentExtent[],
   now: WallMs,
   ageMsMax: number,
-  { segments, lookup }: Pick<SearchedLog, "segments" | "lookup">,
+  { segments, lookup, start }: Pick<SearchedLog, "segments" | "lookup" | "start">,
 ): Flow<number> {
   const isYoung = (time: number) => now - time <= ageMsMax;
   const nth = newestOf(extents, now, ageMsMax).findIndex(isYoung);
@@ -104,17 +106,15 @@ function* lastExpired(
   if (extent === undefined) return extents.at(-1)?.last.index ?? 0;
   // Only the last entry of a segment can set log time back, so the times before it ascend.
   let last = extent.before;
-  for (
-    let high = Math.min(extent.last.index, extents.at(-1)?.last.index ?? 0);
-    last.index + 1 < high;
-  ) {
-    const index = Math.floor((last.index + high) / 2) as LogIndex;
-    // A trim or the archive may take the segment meanwhile.
+  let low = Math.max(last.index, start.index);
+  for (let high = Math.min(extent.last.index, extents.at(-1)?.last.index ?? 0); low + 1 < high; ) {
+    const index = Math.floor((low + high) / 2) as LogIndex;
+    // An installation may take the segment meanwhile.
     if (index < segments.first.baseIndex) return extent.before.index;
     // While a snapshot is installed, the log ends behind its segments.
     const timestamp = index > segments.active.lastIndex ? now : yield* lookup.timestampOf(index);
     if (isYoung(timestamp)) high = index;
-    else last = { ...last, index, timestamp };
+    else [low, last] = [index, { ...last, index, timestamp }];
   }
   // The guard against wrong clocks judges the old part as if it were a segment.
   const divided = extents.toSpliced(nth, 0, { ...extent, last });
