@@ -19,6 +19,7 @@ import { type Program, ProgramHost } from "./programs/program-host.ts";
 import { read } from "./programs/reader.ts";
 import { topicOf } from "./programs/schedule.ts";
 import { ServedRecords } from "./programs/served-records.ts";
+import { Pipeline } from "./programs/transactions/pipeline.ts";
 import { prepareRun, type RunReport } from "./run.ts";
 import type { Verdict, World } from "./world.ts";
 
@@ -63,6 +64,8 @@ export function preparePrograms(plan: Plan, values = PLAIN_VALUES): PreparedProg
       programs.set(name, (env) => new KafkaReader(env, planned, served).run());
     else if (planned.kind === "kafka-group")
       programs.set(name, (env) => new KafkaGroup(env, planned, name).run());
+    else if (planned.kind === "transactions")
+      programs.set(name, (env) => new Pipeline(env, planned, served).run());
     else {
       const group = groups.get(topic) ?? new ConsumerGroup(topic, served);
       groups.set(topic, group);

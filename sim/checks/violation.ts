@@ -114,7 +114,13 @@ export const PROPERTIES = {
   "aborted-append": "An append that was refused is not in the log.",
   phantom: "Every record in the log was appended by a client.",
   "torn-batch": "The records of one append are together in the log, in their order.",
-  "aborted-read": "Reads return only records that are in the log.",
+  "aborted-read":
+    "Reads return only records that are in the log, and none of an aborted transaction.",
+  "lost-transaction": "Readers get the records of a transaction whose commit was acknowledged.",
+  "torn-transaction": "All readers get all records of a transaction, or none.",
+  "producer-fenced": "A producer neither appends nor commits once another one has its id.",
+  "exactly-once": "A record that a group consumes in transactions is the input of exactly one.",
+  "transaction-ends": "After healing, no transaction stays open far beyond its timeout.",
   "precommitted-read": "Reads return only committed records.",
   "poll-skip": "A reader sees every offset from its start on, without a gap.",
   "nonmonotonic-poll":

@@ -189,9 +189,39 @@ export interface Call {
   answeredAs: RequestId | null;
 }
 
+/** A transaction as its client knows it. Its appends are calls. */
+export interface Transaction {
+  readonly producer: string;
+  readonly records: RecordId[];
+  /** The records whose offsets it commits for a group. */
+  readonly consumed: readonly RecordId[];
+  /** "aborted" also while the client has not asked to commit it. */
+  outcome: "committed" | "aborted" | "unknown";
+  /** When the client asked to commit it. */
+  commitAt: number;
+  /** How many records it had sent when another producer took its id; null if none did in time. */
+  fencedAfter: number | null;
+}
+
+/** What a reader of committed records got between two offsets of a partition. */
+export interface CommittedRead {
+  readonly reader: string;
+  readonly topic: string;
+  readonly partition: number;
+  readonly from: number;
+  readonly end: number;
+  /** By offset. */
+  readonly records: ReadonlyMap<number, RecordId>;
+  readonly at: number;
+}
+
 /** The calls of a run, in the order in which they began. */
 export class History {
   readonly calls: Call[] = [];
+  readonly transactions: Transaction[] = [];
+  readonly committedReads: CommittedRead[] = [];
+  /** Topics whose offsets a group has committed up to their end, in transactions. */
+  readonly consumedTopics = new Set<string>();
   /** The number of sessions that each client has ended. */
   readonly #sessions = new Map<number, number>();
 

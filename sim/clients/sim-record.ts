@@ -73,11 +73,20 @@ const KEY_RECORDS = 200;
 /** One record in this many deletes its key. */
 const DELETIONS = 5;
 
+/** The key of a record in a compacted topic. */
+export function keyOf(record: RecordId): Uint8Array {
+  const byte = KEY_BYTES[record % KEY_BYTES.length] ?? 0;
+  return Uint8Array.of(0, byte, Math.floor(record / KEY_RECORDS));
+}
+
+export function isDeletion(record: RecordId): boolean {
+  return record % DELETIONS === 0;
+}
+
 /** What a client sends to a compacted topic. */
 export function keyedRecordOf(values: RecordValues, record: RecordId, bytes: number): NewRecord {
-  const byte = KEY_BYTES[record % KEY_BYTES.length] ?? 0;
-  const key = Uint8Array.of(0, byte, Math.floor(record / KEY_RECORDS));
-  if (record % DELETIONS !== 0) return { value: values.encode(record, bytes), key };
+  const key = keyOf(record);
+  if (!isDeletion(record)) return { value: values.encode(record, bytes), key };
   const id = new Uint8Array(ID_BYTES);
   writeU64(id, 0, record);
   return { value: new Uint8Array(0), key, headers: [{ name: "id", value: id }] };

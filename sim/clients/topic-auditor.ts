@@ -71,7 +71,7 @@ function unreadIn({ name, partitions }: TopicInfo): Unread[] {
 
 /** Where to continue. The records may be trimmed meanwhile. */
 function nextOf(answer: Answer | null, { from, endOffset }: Unread): Offset {
-  if (answer?.kind === "fetched") return endOf(answer.entries, from);
+  if (answer?.kind === "fetched") return answer.nextOffset ?? endOf(answer.entries, from);
   if (answer?.kind !== "fault") return from;
   const { fault } = answer;
   if (fault.code === "offset-out-of-range") return Math.max(from, fault.startOffset) as Offset;

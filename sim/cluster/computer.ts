@@ -574,7 +574,9 @@ function nodeOptionsOf(
     name,
     clusterId,
     address,
-    ...(plan.programs?.some(({ kind }) => kind.startsWith("kafka-")) && { kafkaAddress: address }),
+    ...(plan.programs?.some(({ kind }) => kind.startsWith("kafka-") || kind === "transactions") && {
+      kafkaAddress: address,
+    }),
     members,
     electionTimeoutMin: millis(electionTimeoutMinMs),
     electionTimeoutMax: millis(electionTimeoutMaxMs),

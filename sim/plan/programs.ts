@@ -13,6 +13,23 @@ const common = {
   everyMs: count.default(0),
 };
 
+/** "kafka" is the old protocol of transactions, and "kafka-2" version 2. */
+export const TRANSACTION_PROTOCOLS = ["cairn", "kafka", "kafka-2"] as const;
+/**
+ * What happens in the middle of a transaction. "zombie": the process pauses, and its successor starts.
+ * "stall": it pauses, perhaps beyond the timeout. "late-requests": those of its last one arrive again.
+ * "late-commit", only with Cairn's client: its commit arrives when the next transaction is about to begin.
+ */
+export const TRANSACTION_FAULTS = [
+  "none",
+  "abort",
+  "crash",
+  "zombie",
+  "stall",
+  "late-requests",
+  "late-commit",
+] as const;
+
 export const program = z.discriminatedUnion("kind", [
   /** Makes up to `count` appends at once, and does not wait for them before the next time. */
   z.strictObject({
@@ -71,6 +88,25 @@ export const program = z.discriminatedUnion("kind", [
     members: z.int().min(1).default(3),
     staticMembers: count.default(1),
     sessionMs: z.int().min(1000).default(1500),
+  }),
+  /** Each writer runs `times` transactions, and a copier consumes their `topic`. */
+  z.strictObject({
+    kind: z.literal("transactions"),
+    ...common,
+    topic,
+    output: topic,
+    /** All transactions also write to this one. Only it may lose records by compaction or trims. */
+    shared: topic,
+    /** Of each of the three topics. */
+    partitions: z.int().min(1).default(1),
+    bytes: count.max(65_536).default(16),
+    writers: z.array(z.enum(TRANSACTION_PROTOCOLS)),
+    copier: z.enum(TRANSACTION_PROTOCOLS).nullable().default(null),
+    timeoutMs: z.int().min(1).default(1000),
+    /** Each transaction draws one. */
+    faults: z.array(z.enum(TRANSACTION_FAULTS)).min(1).default(["none"]),
+    /** EndTxn also comes late in the old protocol, which no broker can detect (KAFKA-17754). */
+    hasLateOldEnds: z.boolean().default(false),
   }),
 ]);
 

@@ -15,6 +15,7 @@ export const WEIGHTS = {
   "gossip-absences":            [  0.7,    2,   0,    0,      0,        0,       35,       0,   0],
   "gossip":                     [  0.5,    1,   0,    0,      0,        0,      100,       0,   0],
   "operator-mistakes":          [    2,    4,   0,    0,      0,        0,        0,     100,   0],
+  "restored-transactions":      [    2,    3,   0,    0,      0,        0,        0,       0,   0],
   "spare-nodes":                [   15,   25,  25,   25,     25,       25,        0,       0,  25],
   "default-topic-only":         [   38,   30,  40,   50,     50,       60,       60,       0,  50],
   "topics":                     [  100,  100, 100,  100,    100,      100,      100,       0, 100],
@@ -49,6 +50,7 @@ export const WEIGHTS = {
   "classic-group":              [   12,   35,  30,   10,     20,        0,        0,       0,   0],
   "client-library":             [   68,   75,  70,   50,     70,        0,        0,       0,  50],
   "kafka-clients":              [   20,   35,  40,   25,     40,        0,        0,       0,  25],
+  "transactions":               [   50,   40,  40,   30,     40,        0,        0,       0,  25],
 
   // Random faults (rows/faults.ts)
   //                            quick swarm calm disks network unbounded discovery operator long
@@ -112,6 +114,7 @@ export const WEIGHTS = {
   "archived-snapshot":          [   10,   20,   0,    0,      0,        0,        0,       0,   0],
   "archive-repair":             [    8,   16,   0,    0,      0,        0,        0,       0,   0],
   "old-directory":              [    4,   10,   0,    0,      0,        0,        0,       0,   0],
+  "transactions-in-snapshot":   [    6,   10,   0,    0,      0,        0,        0,       0,   0],
   "wide-topic":                 [    3,    6,   0,    0,      0,        0,        0,       0,   0],
 
   // Endings (rows/endings.ts). A plan has one at most.

@@ -1,14 +1,13 @@
 // A program that appends with the client library. Each call enters the history with the outcome
 // that the library reports, so the checkers find an append that was denied and is in the log.
 
-import type { Offset } from "../../src/base/ids.ts";
 import { type CairnClient, CairnError, type PartitionAppend } from "../../src/client/client.ts";
 import { isCompacted } from "../clients/client-topics.ts";
-import type { Call, Question, RecordId } from "../clients/history.ts";
-import { keyedRecordOf, newRecordOf } from "../clients/sim-record.ts";
+import type { Call } from "../clients/history.ts";
 import type { ProgramOf } from "../plan/programs.ts";
 import { type Environment, outcomeOf } from "./program-host.ts";
 import { repeat, report, topicOf } from "./schedule.ts";
+import { Send } from "./send.ts";
 import type { ServedRecords } from "./served-records.ts";
 
 /** The first attempt may take this long, even with a shorter timeout. */
@@ -54,19 +53,21 @@ export class Producer {
   }
 
   async #append(): Promise<PartitionAppend | null> {
-    const { context, prng, stage } = this.#environment;
+    const { prng } = this.#environment;
     const { topic, bytes, abortPerMille } = this.#planned;
     const isKeyed = isCompacted(this.#topic);
     // Records with several keys would go to several partitions, and not be one append.
-    const length = isKeyed ? 1 : prng.between(1, this.#planned.records);
-    const ids = Array.from({ length }, () => context.nextRecord++);
-    const records = ids.map((id) =>
-      (isKeyed ? keyedRecordOf : newRecordOf)(context.values, id, bytes),
-    );
+    const count = isKeyed ? 1 : prng.between(1, this.#planned.records);
+    const send = new Send(this.#environment, this.#served, this.#id, {
+      topic: this.#topic,
+      partition: null,
+      count,
+      bytes,
+    });
+    const { records, call } = send;
     const over = prng.chance(abortPerMille, 1000) ? new AbortController() : null;
     if (over !== null) setTimeout(() => over.abort(null), prng.pick([1, 5, 30, 200]));
     const options = over === null ? {} : { signal: over.signal };
-    const call = context.history.begin(this.#id, this.#questionOf(ids), stage.now);
     const outcome = await outcomeOf(
       topic === null
         ? this.#client.append(records, options).then((result) => ({ ...result, partition: 0 }))
@@ -76,34 +77,10 @@ export class Producer {
             .then(([result]) => result),
     );
     const isFailed = outcome instanceof CairnError;
-    if (!isFailed) this.#acknowledged(call, ids[0] as RecordId, outcome);
-    else
-      context.history.finish(call, outcome.isOutcomeUnknown ? "unknown" : "fail", null, stage.now);
-    context.returned(call);
+    if (isFailed) send.failed(outcome.isOutcomeUnknown ? "unknown" : "fail");
+    else send.acknowledged(outcome.offset, outcome.partition);
     this.#checkDuration(call);
     return isFailed ? null : outcome;
-  }
-
-  /** A program knows nothing of the library's producer ids and sequences. */
-  #questionOf(records: readonly RecordId[]): Question {
-    const rest = { records, producerId: 0, epoch: 0, sequence: 0, expectedEndOffset: null };
-    if (this.#planned.topic === null) return { kind: "append", ...rest };
-    return { kind: "topic-append", topic: this.#topic, partition: null, ...rest };
-  }
-
-  #acknowledged(call: Call, record: RecordId, { offset, count, partition }: PartitionAppend): void {
-    const { context, stage } = this.#environment;
-    const ack = this.#served.acks.get(record);
-    if (ack === undefined) {
-      const first = `the library acknowledged record ${record}`;
-      report(this.#environment, "lost-write", first, "no node has acknowledged it");
-      return;
-    }
-    const { kind, index, term, duplicate, requestId } = ack;
-    const facts = { kind, offset: offset as Offset, index, term, duplicate };
-    call.answeredAs = requestId;
-    context.history.finish(call, "ok", facts, stage.now);
-    context.topicEnds.set(`${this.#topic}/${partition}`, (offset + count) as Offset);
   }
 
   #checkDuration({ id, start, end }: Call): void {

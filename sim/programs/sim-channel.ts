@@ -26,6 +26,8 @@ export interface Line {
   cutUntil: number;
   /** Hands an event of a connection to the process, which may be frozen or dead. */
   receive?(task: () => void): void;
+  /** Whether the request of a unary call is kept back. `send` sends a copy, and drops its answer. */
+  intercepts?(path: string, send: () => void): boolean;
 }
 
 function atClient({ line }: ChannelParts, task: () => void): () => void {
@@ -196,7 +198,10 @@ export class SimChannel {
   ): ClientCall {
     const done = rest.at(-1) as (error: Error | null, answer?: Buffer) => void;
     const metadata = rest[0] instanceof Metadata ? rest[0] : new Metadata();
-    const call = this.#begin(path, request, metadata);
+    const { line, loop } = this.#parts;
+    const begin = () => this.#begin(path, request, metadata);
+    const isKept = line.intercepts?.(path, () => begin().on("error", () => undefined));
+    const call = isKept ? new ClientCall(loop, () => undefined) : begin();
     return call.on("error", done).on("data", (answer) => call.on("end", () => done(null, answer)));
   }
 

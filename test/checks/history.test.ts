@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { MISSING } from "../../sim/checks/history/client-log.ts";
 import { checkHistory } from "../../sim/checks/history/history.ts";
 import type { Property } from "../../sim/checks/violation.ts";
-import type { Call, Question } from "../../sim/clients/history.ts";
+import { type Call, History, type Question } from "../../sim/clients/history.ts";
 import type { LogIndex, Offset, PartitionId } from "../../src/base/ids.ts";
 import { appendedAt, asked, NODE } from "./entries.ts";
 
@@ -46,7 +46,7 @@ describe.each([
     };
     const seen = read.map((record, nth) => ({ record, offset: at[nth] as Offset }));
     const poll = { partition: id, node: NODE, from: 0, records: seen, at: 0 };
-    return checkHistory(calls, [log], [poll]).map(({ property }) => property);
+    return checkHistory({ ...new History(), calls }, [log], [poll]).map(({ property }) => property);
   }
 
   test("appends may share an entry, and one without an answer may be missing", () => {

@@ -20,7 +20,7 @@ import { decodeFrame, FRAME_LIMITS, paddedLength } from "../../src/log/format/fr
 import { TRANSFER } from "../../src/node/peers/wire/transfer-wire.ts";
 import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
-import type { Answer } from "../../src/ports/client-requests.ts";
+import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 
 const DIRECTORY = new URL("../../scenarios/", import.meta.url);
 
@@ -38,10 +38,22 @@ class LibraryAnswers implements Observer {
   readonly readFrom: string[] = [];
   /** What each node has told members of Kafka's consumer protocol. */
   readonly epochs = new Map<string, number[]>();
+  /** The transactional ids of requests to end a transaction: all by request, and the fenced ones. */
+  readonly #ends = new Map<number, string>();
+  readonly fencedEnds: string[] = [];
+
+  offered(_node: Computer, request: ClientRequest): void {
+    const control = request.kind === "append" ? request.draft.control : undefined;
+    if (control?.kind === "transaction" && control.change.kind === "end")
+      this.#ends.set(request.requestId, control.change.id);
+  }
 
   answered({ name }: Computer, answer: Answer): void {
     if (answer.requestId < REQUEST_IDS) return;
     if (answer.kind === "fault") this.faults.push(answer.fault.code);
+    const id = this.#ends.get(answer.requestId);
+    if (id && answer.kind === "fault" && answer.fault.code === "producer-fenced")
+      this.fencedEnds.push(id);
     if (answer.kind === "appended" && answer.duplicate) this.duplicates++;
     const told = answer.kind === "group-member" ? answer.answer : null;
     if (told?.kind === "assigned") this.handovers += told.givesUp.length;
@@ -668,6 +680,18 @@ const OCCURRED: Readonly<
     expect(library.duplicates).toBeGreaterThan(4);
     expect(library.faults).toContain("outcome-unknown");
     expect(counts.unknown).toBeGreaterThan(0);
+  },
+  "late-end-of-a-transaction": ({ library }) => {
+    expect(new Set(library.fencedEnds.map((id) => id.slice(0, 5)))).toEqual(
+      new Set(["cairn", "kafka"]),
+    );
+  },
+  "zombies-outlive-their-leaders": ({ library, archives }) => {
+    expect(library.fencedEnds).not.toEqual([]);
+    expect(archives.count("transaction-timed-out")).toBeGreaterThan(0);
+  },
+  "commit-arrives-after-its-client-gave-up": ({ library }) => {
+    expect(library.fencedEnds).not.toEqual([]);
   },
   "compaction-overtakes-readers": ({ library }) => {
     expect(library.compactedReads).toBeGreaterThan(0);

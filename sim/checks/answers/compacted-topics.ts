@@ -13,13 +13,20 @@ import { decodeMessage } from "../../../src/node/peers/wire/wire.ts";
 import type { ClientRequest } from "../../../src/ports/client-requests.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
-import { describePartition, type PartitionModel, type TopicBatch } from "../state/topic-model.ts";
+import {
+  describePartition,
+  isAborted,
+  type PartitionModel,
+  type TopicBatch,
+} from "../state/topic-model.ts";
 import type { Finding } from "../violation.ts";
 
 interface Keyed {
   readonly key: string;
   readonly isDeletion: boolean;
 }
+
+const MARKER: Keyed = { key: "marker", isDeletion: false };
 
 /** A committed record. */
 interface Placed extends Keyed {
@@ -156,6 +163,7 @@ export class CompactedTopics {
       for (const { offsetDelta, key } of recordsIn(entry.frame, entry.codec)) {
         const offset = (entry.partition?.offset ?? 0) + offsetDelta;
         const placed = records[offset];
+        if (isVoid(placed)) continue;
         present.add(offset);
         if (placed === undefined || (placed?.key ?? null) === (key?.join() ?? null)) continue;
         const first = `offset ${offset} of ${describePartition(partition)} has the key ${placed?.key}`;
@@ -166,12 +174,12 @@ export class CompactedTopics {
     const end = span === undefined ? from : span.offset + span.count;
     for (let offset = from; offset < end; offset++) {
       const placed = records[offset] ?? null;
-      if (present.has(offset) || isGone(placed)) continue;
+      if (present.has(offset) || isGone(placed) || isVoid(placed)) continue;
       if (this.#isTooYoung(placed, fetched.compactAfterMs)) {
         const first = `offset ${offset} of ${describePartition(partition)} is younger than ${fetched.compactAfterMs} ms`;
         return { property: "compaction-keeps", facts: [first, "an answer does not have it"] };
       }
-      if (placed?.isDeletion && offset >= goneBefore && byKey.get(placed.key)?.at(-1) === placed)
+      if (placed?.isDeletion && offset >= goneBefore && latestOf(byKey, placed.key) === placed)
         this.#dropped.add(placed);
       const isEarlier = placed !== null && placed.batch.index < until;
       const known = Math.min(lastFor(placed), until);
@@ -181,8 +189,8 @@ export class CompactedTopics {
       return { property: "compaction-keeps", facts };
     }
     for (const offset of this.#dropped.size > 0 ? present : []) {
-      const tombstone = byKey.get(records[offset]?.key ?? "")?.at(-1);
-      if (tombstone === undefined || offset >= tombstone.offset || offset < goneBefore) continue;
+      const tombstone = latestOf(byKey, records[offset]?.key ?? "");
+      if (tombstone === null || offset >= tombstone.offset || offset < goneBefore) continue;
       if (!this.#dropped.has(tombstone) || until < Infinity) continue;
       if (this.#unaware.has(node) || this.#wasRemoved(node, last)) continue;
       const first = `a member has dropped the tombstone at offset ${tombstone.offset} of ${describePartition(partition)}`;
@@ -245,7 +253,7 @@ export class CompactedTopics {
       const placed = records[offset] ?? null;
       if (placed === null) return false;
       const isAhead = this.#isAhead(node, placed, last);
-      if (isAhead && offset < goneBefore) continue;
+      if (isVoid(placed) || (isAhead && offset < goneBefore)) continue;
       if (this.#isTooYoung(placed, compactAfterMs)) return false;
       const known = isAhead ? this.#committed.lastIndex : last;
       if (!this.#mayMiss(byKey, placed, known, tombstoneMs)) return false;
@@ -320,6 +328,7 @@ export class CompactedTopics {
     tombstoneMs: number,
   ): boolean {
     if (placed === null) return false;
+    if (isVoid(placed)) return true;
     const latest = latestOf(byKey, placed.key, last);
     if (latest !== null && latest.offset > placed.offset) return true;
     // Nodes measure the time themselves, because log time may stand still. Half of it is enough,
@@ -334,7 +343,7 @@ export class CompactedTopics {
     for (; known.batches < partition.batches.length; known.batches++) {
       const batch = partition.batches[known.batches] as TopicBatch;
       const sent = this.#sent.get(batch.bodyCrc);
-      for (const [nth, keyed] of sent?.records.entries() ?? []) {
+      for (const [nth, keyed] of (sent?.records ?? (batch.transaction ? [MARKER] : [])).entries()) {
         const offset = batch.offset + nth;
         const sentAt = sent?.at ?? this.#now();
         const placed = keyed === null ? null : { ...keyed, offset, batch, sentAt };
@@ -361,8 +370,20 @@ export function copiesIn(frame: FrozenBytes, batchBytesMax: number): readonly En
   return found.kind === "entry" ? [found.entry] : [];
 }
 
-function latestOf(byKey: Followed["byKey"], key: string, last: number): Placed | null {
-  return byKey.get(key)?.findLast(({ batch }) => batch.index <= last) ?? null;
+/** Markers and aborted records may be missing at any time, and replace nothing. */
+function isVoid(placed: Placed | null | undefined): boolean {
+  return placed != null && isAborted(placed.batch);
+}
+
+/** The last record of a key that is committed, with its transaction, up to entry `last`. */
+function latestOf(
+  byKey: Followed["byKey"],
+  key: string,
+  last = Number.MAX_SAFE_INTEGER,
+): Placed | null {
+  const counts = ({ batch }: Placed) =>
+    (batch.transaction ?? batch).index <= last && !isAborted(batch);
+  return byKey.get(key)?.findLast(counts) ?? null;
 }
 
 /** Finds a deleted key of which a reader gets an older record again. */
@@ -379,7 +400,9 @@ function returned(
     if (latest === null || !latest.isDeletion || present.has(latest.offset)) continue;
     if (isGone(latest)) continue;
     if (latestOf(byKey, key, lastFor(latest)) !== latest) continue;
-    const older = placed.find(({ offset }) => offset < latest.offset && present.has(offset));
+    const older = placed.find(
+      (each) => each.offset < latest.offset && present.has(each.offset) && !isVoid(each),
+    );
     if (older === undefined) continue;
     const first = `offset ${latest.offset} of ${describePartition(partition)} deletes the key ${key}`;
     const second = `an answer has offset ${older.offset} with that key, and not the deletion`;

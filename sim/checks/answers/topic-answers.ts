@@ -13,7 +13,9 @@ import { printOf } from "../raft/lineage.ts";
 import {
   boundsAt,
   describePartition,
+  isAborted,
   type PartitionModel,
+  stableOffsetAt,
   type TopicBatch,
   type TopicModel,
   type TopicVersion,
@@ -138,7 +140,7 @@ export class TopicAnswers {
    */
   whyAnswered(
     node: NodeId,
-    { topic, from }: RequestOf<"fetch">,
+    { topic, from, isolation }: RequestOf<"fetch">,
     taken: number,
     index: number,
   ): string | null {
@@ -147,7 +149,10 @@ export class TopicAnswers {
     if (partition === null || partition !== this.#placeAt(topic, index)) {
       return `there is no ${placeOf(topic)} any more, or another one`;
     }
-    const { startOffset, endOffset } = boundsAt(partition, index);
+    const { startOffset, endOffset: end } = boundsAt(partition, index);
+    // A decision wakes no reader. Its markers do, and may be committed a moment later.
+    const lastWrite = partition.batches.findLast((batch) => batch.index <= index)?.index ?? 0;
+    const endOffset = isolation === "uncommitted" ? end : stableOffsetAt(partition, lastWrite);
     const settings = this.#model.topicAt(topic.name, index)?.settings;
     if (settings !== undefined && settings.cleanup !== "delete") {
       // Such a read skips what is trimmed or replaced, and waits if nothing is left.
@@ -198,11 +203,12 @@ export class TopicAnswers {
     node: NodeId,
     request: RequestOf<"fetch">,
     { own, taken }: TopicAsked,
-    { entries, endOffset, startOffset }: AnswerOf<"fetched">,
+    { entries, endOffset, startOffset, nextOffset }: AnswerOf<"fetched">,
     last: number,
   ): void {
     const { topic, from, notBefore } = request;
-    if (topic === undefined) return;
+    // history/transactions.ts checks what an answer without entries makes its reader skip.
+    if (topic === undefined || (entries.length === 0 && nextOffset !== undefined)) return;
     const first = entries[0]?.partition;
     const says = `${node} answers a read of ${placeOf(topic)} from offset ${from}`;
     const partition = first === undefined ? null : this.#model.partition(first.id);
@@ -224,6 +230,11 @@ export class TopicAnswers {
       this.#found("partition-read", node, says, second);
       return;
     }
+    const aborted = partition.batches.find(
+      (batch) => isAborted(batch) && entries.some(({ index }) => index === batch.index),
+    );
+    if (aborted !== undefined && request.isolation === undefined)
+      this.#found("aborted-read", node, says, `entry ${aborted.index} is aborted, or a marker`);
     const began = first?.offset ?? 0;
     // The gaps stay when a topic is no longer compacted.
     const compaction = this.#model.compactionOf(partition, last);

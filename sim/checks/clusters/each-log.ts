@@ -160,7 +160,7 @@ export class EachLog extends Checker {
 
   #open(founding: Founding): CheckedLog {
     const { stage } = this;
-    const all = this.#makeCheckers();
+    const [all, openedAt] = [this.#makeCheckers(), stage.now];
     const history = all.find((each) => each instanceof ClientHistory);
     const log = { founding, history, truth: all[0], checkers: new Observers(all, 0) };
     const asMember = (node: Computer): Computer => this.#asMember(node);
@@ -176,7 +176,7 @@ export class EachLog extends Checker {
         return stage.nodes.filter((node) => stage.foundings?.of(node) === founding).map(asMember);
       },
       get history() {
-        return historyOf(founding, stage);
+        return historyOf(founding, openedAt, stage);
       },
     });
     this.#inherit(log);
@@ -218,12 +218,19 @@ export class EachLog extends Checker {
  * Calls that another cluster answered may still have changed this one, if an earlier attempt came
  * here. Their outcome is unknown.
  */
-function historyOf(founding: Founding, { history, foundings }: Stage): History {
+function historyOf(founding: Founding, openedAt: number, { history, foundings }: Stage): History {
   const own = new History();
   for (const call of history.calls) {
     const isElsewhere = call.outcome === "ok" && foundings?.servedBy(call) !== founding;
     own.calls.push(isElsewhere ? { ...call, outcome: "unknown", facts: null } : inSession(call));
   }
+  // A backup may lack a commit that was acknowledged, but never a part of one.
+  for (const each of history.transactions) {
+    const mayBeLost = each.outcome === "committed" && each.commitAt <= openedAt;
+    own.transactions.push(mayBeLost ? { ...each, outcome: "unknown" } : each);
+  }
+  own.committedReads.push(...history.committedReads.filter(({ at }) => at > openedAt));
+  for (const topic of history.consumedTopics) own.consumedTopics.add(topic);
   return own;
 }
 

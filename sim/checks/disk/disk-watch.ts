@@ -726,6 +726,7 @@ function headOf(entry: Entry): EntryHead {
     timestamp,
     bodyLength,
     bodyCrc,
+    ...(entry.transaction && { transaction: entry.transaction }),
     rawLength,
     producerId,
     epoch,

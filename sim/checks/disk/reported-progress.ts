@@ -4,7 +4,7 @@
 
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import { type Entry, isEmptied } from "../../../src/base/entry.ts";
+import { type Entry, isEmptied, isMarker } from "../../../src/base/entry.ts";
 import type { LogIndex, NodeId, PartitionId, RequestId } from "../../../src/base/ids.ts";
 import { CHECKPOINT_HEADER_BYTES } from "../../../src/log/format/checkpoint.ts";
 import { incomingFile, indexOfIncoming } from "../../../src/log/format/file-names.ts";
@@ -128,7 +128,7 @@ function lengthShownBy(operation: DiskOperation, result: DiskResult): number {
 function findReplaced(entries: readonly Entry[], start: number): string | null {
   const offsets = new Map<string, number>();
   for (const entry of entries) {
-    if (isEmptied(entry)) continue;
+    if (isEmptied(entry) || isMarker(entry)) continue;
     for (const { key, offsetDelta } of recordsIn(entry.frame, entry.codec)) {
       const offset = (entry.partition?.offset ?? 0) + offsetDelta;
       if (key === null || offset < start) continue;

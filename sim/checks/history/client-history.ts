@@ -1,7 +1,7 @@
 // Collects the records that were committed and read during a run. At its end, compares the calls
 // of all clients with them.
 
-import type { Entry } from "../../../src/base/entry.ts";
+import { type Entry, isMarker } from "../../../src/base/entry.ts";
 import type { Offset, RequestId } from "../../../src/base/ids.ts";
 import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { SeenRecord } from "../../clients/history.ts";
@@ -12,10 +12,11 @@ import { checkGroupWork } from "../answers/groups.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 import { checkBackups } from "./backups.ts";
-import { type CommittedBatches, CommittedRecords, UNREADABLE } from "./committed-records.ts";
+import { type PartitionLog, UNREADABLE } from "./client-log.ts";
+import { type CommittedBatches, CommittedRecords } from "./committed-records.ts";
 import { checkCursors } from "./cursors.ts";
 import { checkFences } from "./fences.ts";
-import { checkHistory, type PartitionLog, type Poll } from "./history.ts";
+import { checkHistory, type Poll } from "./history.ts";
 import { checkSeeks } from "./seeks.ts";
 
 export class ClientHistory extends Checker {
@@ -55,7 +56,9 @@ export class ClientHistory extends Checker {
     const partition = answer.entries[0]?.partition?.id;
     if (partition === undefined) return;
     const from = this.#askedFrom.get(answer.requestId) ?? null;
-    const records = answer.entries.flatMap((entry) => this.#recordsOf(entry));
+    const records = answer.entries.flatMap((entry) =>
+      isMarker(entry) ? [] : this.#recordsOf(entry),
+    );
     this.#polls.push({ partition, node, from, records, at: this.stage.now });
   }
 
@@ -77,7 +80,7 @@ export class ClientHistory extends Checker {
     const { producersMax } = this.stage.plan.options;
     // All are reported, because lost data may explain one and not the next.
     [
-      ...checkHistory(calls, this.#partitions(), this.#polls),
+      ...checkHistory(this.stage.history, this.#partitions(), this.#polls),
       checkSeeks(calls, heads, state.furthestStart),
       checkBackups(calls, { committed: heads, producersMax, applied: state.applied.bind(state) }),
       topicAnswers.findWrongBackup(calls),

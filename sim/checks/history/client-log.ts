@@ -3,9 +3,24 @@
 import type { ReadFrom } from "../../../src/proto/rpc-messages.ts";
 import type { Call, RecordId } from "../../clients/history.ts";
 import { describeRecord } from "../../clients/sim-record.ts";
+import type { PartitionModel, TopicBatch } from "../state/topic-model.ts";
 
 /** The id of a committed record that no disk has any more. */
 export const MISSING: RecordId = -2;
+/** The id of a record whose bytes no client wrote. */
+export const UNREADABLE: RecordId = -1;
+/** The id of a marker, which ends a transaction and takes an offset. */
+export const MARKER: RecordId = -3;
+
+/** The committed records of one partition at the end of a run. */
+export interface PartitionLog extends Pick<PartitionModel, "id" | "topic" | "ordinal" | "fences"> {
+  readonly batches: readonly Pick<TopicBatch, "index" | "offset" | "end" | "transaction">[];
+  /** By offset, including trimmed ones. */
+  readonly records: readonly RecordId[];
+  readonly startOffset: number;
+  /** Reads may have gaps. answers/compacted-topics.ts checks which ones. */
+  readonly isCompacted: boolean;
+}
 
 export type AppendCall = Call & { readonly question: { readonly kind: "append" } };
 

@@ -1,7 +1,7 @@
 // Collects the committed records of a run for history.ts, including those that were
 // trimmed: they are remembered before their file is removed, or when a fault destroys it.
 
-import { type EntryHead, type LogPoint, recordCount } from "../../../src/base/entry.ts";
+import { type EntryHead, isMarker, type LogPoint, recordCount } from "../../../src/base/entry.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import type { RecordId } from "../../clients/history.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
@@ -9,7 +9,7 @@ import { type RecordValues, recordIdOf } from "../../clients/sim-record.ts";
 import type { DiskWatch } from "../disk/disk-watch.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import { isSameHead } from "../raft/lineage.ts";
-import { MISSING } from "./client-log.ts";
+import { MARKER, MISSING, UNREADABLE } from "./client-log.ts";
 
 /** What is read from a disk at the end. */
 export type KeptLog = Pick<DiskWatch, "entries">;
@@ -90,6 +90,10 @@ export class CommittedRecords {
       const head = this.#committed.at(index);
       const count = head === null ? 0 : recordCount(head);
       if (count === 0) continue;
+      if (head !== null && isMarker(head)) {
+        batches.set(index, [MARKER]);
+        continue;
+      }
       const frame = kept.get(index);
       const own =
         frame === undefined ? this.#remembered(index) : this.#read(frame, head?.codec ?? 0);
@@ -125,6 +129,3 @@ function longest(disks: readonly KeptLog[]): KeptLog | null {
   }
   return first;
 }
-
-/** The id of a record whose bytes no client wrote. */
-export const UNREADABLE: RecordId = -1;

@@ -5,25 +5,11 @@
 
 import type { NodeId } from "../../../src/base/ids.ts";
 import type { Call, Facts, Question, RecordId, SeenRecord } from "../../clients/history.ts";
-import {
-  describePartition,
-  type PartitionModel,
-  type TopicBatch,
-  valueAt,
-} from "../state/topic-model.ts";
+import { describePartition, isAborted, valueAt } from "../state/topic-model.ts";
 import { type Finding, firstOf, type Property, violated } from "../violation.ts";
-import { describeCall, MISSING } from "./client-log.ts";
+import { describeCall, MARKER, MISSING, type PartitionLog } from "./client-log.ts";
 import { checkRealTime, type Placed } from "./linearizability.ts";
-
-/** The committed records of one partition at the end of a run. */
-export interface PartitionLog extends Pick<PartitionModel, "id" | "topic" | "ordinal" | "fences"> {
-  readonly batches: readonly Pick<TopicBatch, "index" | "offset" | "end">[];
-  /** By offset, including trimmed ones. */
-  readonly records: readonly RecordId[];
-  readonly startOffset: number;
-  /** Reads may have gaps. answers/compacted-topics.ts checks which ones. */
-  readonly isCompacted: boolean;
-}
+import { checkTransactions, type TransactionHistory } from "./transactions.ts";
 
 /** The records that one read returned. */
 export interface Poll {
@@ -48,10 +34,11 @@ interface Write {
 
 /** All violations in a finished run. `polls` are reads that are not among the calls. */
 export function checkHistory(
-  calls: readonly Call[],
+  history: TransactionHistory & { readonly calls: readonly Call[] },
   logs: readonly PartitionLog[],
   polls: readonly Poll[] = [],
 ): Finding[] {
+  const { calls } = history;
   const sends = calls.filter((call): call is Send => "records" in call.question);
   const reads = calls
     .filter((call): call is Read => call.outcome === "ok" && call.facts?.kind === "read")
@@ -76,6 +63,7 @@ export function checkHistory(
   return [
     ...logs.map((log) => checkRecords(log, senders)),
     ...sends.map((call) => checkOutcome(call, byCall.get(call) ?? [], logs)),
+    ...checkTransactions(history, logs),
     ...logs.flatMap(checkPartition),
     checkStreams(reads),
     checkEnds(reads),
@@ -102,7 +90,8 @@ function checkRecords(log: PartitionLog, senders: ReadonlyMap<RecordId, Send>): 
   for (const [offset, record] of log.records.entries()) {
     const before = offsets.get(record);
     offsets.set(record, offset);
-    if (record === MISSING || (senders.has(record) && before === undefined)) continue;
+    if (record === MISSING || record === MARKER || (senders.has(record) && before === undefined))
+      continue;
     const has = `record ${record} is at ${describePlace({ log, offset })}`;
     if (before === undefined) return violated("phantom", has, "no client appended it");
     return violated("duplicate", has, `it is also at offset ${before}`);
@@ -197,7 +186,8 @@ function checkPoll({ node, from, records, at }: Poll, log: PartitionLog): Findin
       return violated(property, first, second, node);
     };
     if (offset < next) return found("nonmonotonic-poll", `offset ${next} was next`);
-    if (offset > next && !log.isCompacted) return found("poll-skip", `offset ${next} was next`);
+    if (offset > next && !maySkip(log, next, offset))
+      return found("poll-skip", `offset ${next} was next`);
     next = offset + 1;
     if (log.records[offset] === record || isRemoved(log, offset)) continue;
     if (!log.records.includes(record))
@@ -205,6 +195,11 @@ function checkPoll({ node, from, records, at }: Poll, log: PartitionLog): Findin
     return found("inconsistent-offsets", `the partition has record ${log.records[offset]} there`);
   }
   return null;
+}
+
+function maySkip({ isCompacted, batches }: PartitionLog, from: number, to: number): boolean {
+  const skipped = batches.filter(({ offset, end }) => end > from && offset < to);
+  return isCompacted || skipped.every(isAborted);
 }
 
 /** Each read of a stream continues where the one before ended. */

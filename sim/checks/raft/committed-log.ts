@@ -5,6 +5,7 @@
 import {
   brokenLink,
   type EntryHead,
+  isMarker,
   LOG_START,
   type LogPoint,
   pointAfter,
@@ -85,7 +86,7 @@ export class CommittedLog {
     }
     this.#entries.push({ head, by, inTerm });
     this.#end = pointAfter(head);
-    if (head.producerId !== 0) this.#checkSequence(head, by);
+    if (head.producerId !== 0 && !isMarker(head)) this.#checkSequence(head, by);
     if (head.kind === "clock") this.#setBack(head);
   }
 

@@ -117,6 +117,7 @@ export function isSameHead(a: EntryHead, b: EntryHead): boolean {
     // A node that has cleaned its log may have a shorter body.
     (a.isCompacted === true || b.isCompacted === true || isSameLength(a, b)) &&
     a.bodyCrc === b.bodyCrc &&
+    a.transaction === b.transaction &&
     a.timestamp === b.timestamp &&
     a.codec === b.codec &&
     a.critical === b.critical &&

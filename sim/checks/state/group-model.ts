@@ -8,6 +8,7 @@ import type { CommittedLog } from "../raft/committed-log.ts";
 import { printOf } from "../raft/lineage.ts";
 import type { Property, Report } from "../violation.ts";
 import { type TopicModel, valueAt } from "./topic-model.ts";
+import { TransactionModel } from "./transaction-model.ts";
 
 /** A group without members is forgotten after this long (docs/guarantees.md). */
 const IDLE_MS = 7 * 24 * 3_600_000;
@@ -43,6 +44,7 @@ export class GroupModel {
   readonly #report: Report;
   readonly #groups = new Map<string, Since[]>();
   readonly #generations: Begun[] = [];
+  readonly #transactions = new TransactionModel();
   #index = 0;
   /** The log time at which a group was last created, if that was after the last setting back. */
   #createdAt = 0;
@@ -108,6 +110,7 @@ export class GroupModel {
       const head = this.#committed.at((this.#index + 1) as LogIndex);
       if (head === null) return;
       this.#index++;
+      for (const commit of this.#transactions.apply(head)) this.#change(commit, head);
       if (head.control?.kind === "group") this.#change(head.control.change, head);
       else if (head.kind === "clock") this.#setBack(head);
     }
@@ -158,7 +161,8 @@ export class GroupModel {
       });
       ({ generation } = change);
     } else {
-      this.#checkCommit(head, generation, change);
+      // Who may commit in a transaction is checked by its effect (history/transactions.ts).
+      if (head.kind === "group") this.#checkCommit(head, generation, change);
       const committed = change.offsets.map(({ partition, offset }) => [partition, offset] as const);
       offsets = new Map([...offsets, ...committed]);
     }

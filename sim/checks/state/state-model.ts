@@ -2,10 +2,11 @@
 // shares no code with src/state, so that a bug there is not repeated here.
 
 import type { Membership } from "../../../src/base/cluster-members.ts";
-import type { EntryHead } from "../../../src/base/entry.ts";
+import { type EntryHead, isMarker } from "../../../src/base/entry.ts";
 import type { Generation, GroupChange, GroupOffset } from "../../../src/base/groups.ts";
 import type { TopicChange, TopicSettings } from "../../../src/base/topics.ts";
 import { hasExpired } from "./group-model.ts";
+import { TransactionModel } from "./transaction-model.ts";
 
 /** A checkpoint has this many of the last batches of a producer. */
 const BATCHES_MAX = 256;
@@ -95,6 +96,7 @@ export class StateModel {
   readonly #topics = new Map<string, Topic>();
   readonly #partitions = new Map<number, typeof NEW_PARTITION>();
   readonly #groups = new Map<string, Group>();
+  readonly #transactions = new TransactionModel();
   #membership: Membership | null = null;
   #nextPartition = 1;
   #startOffset = 0;
@@ -109,7 +111,8 @@ export class StateModel {
   apply(head: EntryHead): void {
     const { index, timestamp, partition, control } = head;
     this.#index = index;
-    if (head.producerId !== 0) this.#produced(head);
+    if (head.producerId !== 0 && !isMarker(head)) this.#produced(head);
+    for (const commit of this.#transactions.apply(head)) this.#changeGroup(commit, head);
     if (head.kind === "clock") this.#setBack(timestamp);
     if (partition !== undefined) {
       const before = this.#partitions.get(partition.id) ?? NEW_PARTITION;

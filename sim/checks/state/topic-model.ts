@@ -1,12 +1,13 @@
 // Topics and their partitions as the committed entries describe them, at any index. It shares no
 // code with src/state/topic-state.ts, so that a bug there is not repeated here.
 
-import type { EntryHead } from "../../../src/base/entry.ts";
+import { type EntryHead, isMarker } from "../../../src/base/entry.ts";
 import type { LogIndex, Offset, PartitionId } from "../../../src/base/ids.ts";
 import type { TopicSettings } from "../../../src/base/topics.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import { printOf } from "../raft/lineage.ts";
 import type { Report } from "../violation.ts";
+import { type Decision, TransactionModel } from "./transaction-model.ts";
 
 /** Some records of a partition. */
 export interface TopicBatch {
@@ -16,6 +17,8 @@ export interface TopicBatch {
   readonly end: number;
   readonly timestamp: number;
   readonly bodyCrc: number;
+  /** Undefined outside transactions. A marker counts as a batch that is aborted at once. */
+  readonly transaction?: Readonly<Decision> | undefined;
 }
 
 /** A value that holds from an entry on. */
@@ -54,6 +57,7 @@ export class TopicModel {
   readonly #topics = new Map<string, Since<TopicVersion | null>[]>();
   readonly #partitions = new Map<PartitionId, PartitionModel>();
   readonly #default = newPartition(0 as PartitionId, "default", 0);
+  readonly #transactions = new TransactionModel();
   #index = 0;
   #nextId = 1;
 
@@ -155,6 +159,7 @@ export class TopicModel {
       const head = this.#committed.at((this.#index + 1) as LogIndex);
       if (head === null) return;
       this.#index++;
+      this.#transactions.apply(head);
       if (head.partition !== undefined) this.#append(head, head.partition);
       else if (head.count > 0) this.#append(head, { ...head, id: this.#default.id });
       else if (head.control !== undefined) this.#control(head);
@@ -175,7 +180,10 @@ export class TopicModel {
     }
     this.#checkEpoch(head, partition);
     const { index, timestamp, bodyCrc } = head;
-    partition.batches.push({ index, offset, end: offset + count, timestamp, bodyCrc });
+    const transaction = isMarker(head)
+      ? { index, isCommit: false }
+      : head.transaction && this.#transactions.decisionOf(head.producerId);
+    partition.batches.push({ index, offset, end: offset + count, timestamp, bodyCrc, transaction });
   }
 
   #checkEpoch(head: EntryHead, { epochs }: PartitionModel): void {
@@ -259,6 +267,18 @@ export function boundsAt(
   while (at >= 0 && (batches[at] as TopicBatch).index > index) at--;
   const startOffset = (valueAt(starts, index) ?? 0) as Offset;
   return { startOffset, endOffset: (batches[at]?.end ?? 0) as Offset };
+}
+
+/** Where readers of committed records stop after entry `index`. */
+export function stableOffsetAt(partition: PartitionModel, index: number): number {
+  const { startOffset, endOffset } = boundsAt(partition, index);
+  const open = partition.batches.find(({ transaction }) => (transaction?.index ?? 0) > index);
+  return Math.max(startOffset, Math.min(endOffset, open?.offset ?? Infinity));
+}
+
+/** Whether it is a marker, or its transaction is aborted. */
+export function isAborted({ transaction }: Pick<TopicBatch, "transaction">): boolean {
+  return transaction?.isCommit === false && transaction.index < Infinity;
 }
 
 export function valueAt<Value>(values: readonly Since<Value>[], index: number): Value | undefined {

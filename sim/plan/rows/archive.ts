@@ -16,6 +16,7 @@ import {
   SMALL_SEGMENTS,
   topicRead,
 } from "./parts.ts";
+import { transactionsInSnapshot } from "./transactions.ts";
 
 /** Sealed segments are in the archive after this long. */
 const ARCHIVED_MS = 1300;
@@ -88,6 +89,7 @@ export const ARCHIVE_SCENES = {
     topics.read(backMs, node);
     s.forMs = backMs + 1200;
   },
+  "transactions-in-snapshot": transactionsInSnapshot,
 } satisfies Rows;
 
 interface MixedTopics {

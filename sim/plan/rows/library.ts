@@ -4,6 +4,7 @@
 
 import { KAFKA_LEVEL } from "../../../src/base/features.ts";
 import type { Rows, Script } from "../script.ts";
+import { transactions } from "./transactions.ts";
 
 export const LIBRARY = {
   "client-library"(s) {
@@ -39,6 +40,8 @@ export const LIBRARY = {
       for (const protocol of ["classic", "consumer"] as const)
         s.programs.push({ kind: "kafka-group", protocol, ...common, ...s.spread(4), ...members });
   },
+
+  transactions,
 } satisfies Rows;
 
 function addTopic(s: Script): number {

@@ -4,6 +4,7 @@
 import type { Target } from "../plan.ts";
 import { places, type Rows, type Script } from "../script.ts";
 import { crash, stepClocks } from "./parts.ts";
+import { restoredTransactions } from "./transactions.ts";
 
 /** Gossip declares a member failed after this long. */
 const FAILING_MS = 9000;
@@ -100,6 +101,7 @@ export const SETUPS = {
     s.tune({ retentionBytes: null });
   },
   /** Some nodes wait to be added. */
+  "restored-transactions": restoredTransactions,
   "spare-nodes"(s) {
     s.require(s.allows("member changes"));
     s.set({ founders: s.nodes.length, nodes: s.nodes.length + s.pick(1, 1, 2) });

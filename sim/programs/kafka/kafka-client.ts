@@ -15,6 +15,8 @@ export class KafkaClient {
   readonly #environment: Environment;
   readonly #topic: string;
   #socket: KafkaSocket | null = null;
+  /** Concurrent requests share it. */
+  #search: Promise<KafkaSocket | null> | null = null;
 
   constructor(environment: Environment, topic: string) {
     this.#environment = environment;
@@ -22,7 +24,14 @@ export class KafkaClient {
   }
 
   /** A connection to the leader. Null if the faults are over and the topic was never created. */
-  async leader(): Promise<KafkaSocket | null> {
+  leader(): Promise<KafkaSocket | null> {
+    this.#search ??= this.#findLeader().finally(() => {
+      this.#search = null;
+    });
+    return this.#search;
+  }
+
+  async #findLeader(): Promise<KafkaSocket | null> {
     const { context, prng, dialKafka } = this.#environment;
     while (this.#socket?.isOpen !== true) {
       await sleep(BACKOFF_MS);

@@ -6,6 +6,7 @@ import { EMPTY_BYTES, readU32, readU64 } from "../../../src/base/encoding/bytes.
 import { crc32c } from "../../../src/base/encoding/crc32c.ts";
 import {
   KAFKA_PREFIX_BYTES,
+  type KafkaHead,
   readKafkaHead,
   readKafkaRecords,
 } from "../../../src/base/kafka-batch.ts";
@@ -20,7 +21,8 @@ import type { ServedRecords } from "../served-records.ts";
 import { KafkaClient } from "./kafka-client.ts";
 import type { KafkaSocket } from "./kafka-socket.ts";
 
-const [EARLIEST, LATEST] = [-2, -1];
+export const EARLIEST = -2;
+export const LATEST = -1;
 /** Kafka's Java client throws after any other error of a partition. */
 const RETRIED: readonly number[] = [
   ERROR.notLeaderOrFollower,
@@ -57,7 +59,7 @@ export class KafkaReader {
       const socket = await this.#client.leader();
       if (socket === null) return;
       await this.#fetch(socket, 100_000);
-      if ((await this.#offsetAt(socket, partition, LATEST)) === (this.#next[partition] ?? 0))
+      if ((await offsetAt(socket, this.#topic, partition, LATEST)) === (this.#next[partition] ?? 0))
         partition++;
       else await sleep(20);
     }
@@ -87,7 +89,7 @@ export class KafkaReader {
       if (errorCode === ERROR.none) this.#read(partition, records ?? EMPTY_BYTES);
       else if (RETRIED.includes(errorCode)) this.#client.disconnect();
       else {
-        const start = await this.#offsetAt(socket, partition, EARLIEST);
+        const start = await offsetAt(socket, this.#topic, partition, EARLIEST);
         if (errorCode !== ERROR.offsetOutOfRange || (start !== null && start <= next)) {
           const first = `Fetch refused offset ${next} of ${this.#topic}/${partition} with error ${errorCode}`;
           report(this.#environment, "refusal-true", first, `the partition begins at ${start}`);
@@ -99,46 +101,65 @@ export class KafkaReader {
 
   #read(partition: number, batches: Uint8Array): void {
     let next = this.#next[partition] ?? 0;
-    for (let at = 0; at < batches.length; ) {
-      const [base, end] = [readU64(batches, at), at + 12 + readU32(batches, at + 8)];
-      const body = batches.subarray(at + KAFKA_PREFIX_BYTES, end);
-      const records = readKafkaRecords(body, 0, SIM_PACKING, body.length);
-      assert(
-        records !== null && crc32c(body) === readU32(batches, at + 17),
-        "a fetched batch is valid",
-      );
-      for (const { offsetDelta, key, value, headers } of records) {
-        const offset = base + offsetDelta;
+    for (const [nth, { records, endOffset }] of batchesIn(batches).entries()) {
+      for (const record of records) {
         // Only the first batch may begin before the position.
-        if (at === 0 && offset < next) continue;
-        const record = { offset, key, value: value ?? EMPTY_BYTES, headers } as ReadRecord;
+        if (nth === 0 && record.offset < next) continue;
         maybeReport(
           this.#environment,
           this.#served.findMisread(this.#topic, partition, next, record),
         );
-        next = offset + 1;
+        next = record.offset + 1;
       }
-      const endOffset = base + readKafkaHead(body).lastOffsetDelta + 1;
       maybeReport(
         this.#environment,
         this.#served.findSkipped(this.#topic, partition, next, endOffset),
       );
       next = Math.max(next, endOffset);
-      at = end;
     }
     this.#next[partition] = next;
   }
+}
 
-  async #offsetAt(
-    socket: KafkaSocket,
-    partitionIndex: number,
-    timestamp: number,
-  ): Promise<number | null> {
-    const topics = [{ name: this.#topic, partitions: [{ partitionIndex, timestamp }] }];
-    const result = (await socket.send(ListOffsets, { replicaId: -1, topics }))?.topics[0]
-      ?.partitions[0];
-    if (result?.errorCode === ERROR.none) return result.offset;
-    this.#client.disconnect();
-    return null;
+interface FetchedBatch {
+  readonly head: KafkaHead;
+  readonly records: readonly ReadRecord[];
+  readonly endOffset: number;
+}
+
+export function batchesIn(bytes: Uint8Array): FetchedBatch[] {
+  const batches: FetchedBatch[] = [];
+  for (let at = 0; at < bytes.length; ) {
+    const [base, end] = [readU64(bytes, at), at + 12 + readU32(bytes, at + 8)];
+    const body = bytes.subarray(at + KAFKA_PREFIX_BYTES, end);
+    const [head, all] = [readKafkaHead(body), readKafkaRecords(body, 0, SIM_PACKING, body.length)];
+    assert(all !== null && crc32c(body) === readU32(bytes, at + 17), "a fetched batch is valid");
+    const records = all.map(({ offsetDelta, key, value, headers }) => {
+      return {
+        offset: base + offsetDelta,
+        key,
+        value: value ?? EMPTY_BYTES,
+        headers,
+      } as ReadRecord;
+    });
+    batches.push({ head, records, endOffset: base + head.lastOffsetDelta + 1 });
+    at = end;
   }
+  return batches;
+}
+
+/** Null after an error, which also closes the socket. */
+export async function offsetAt(
+  socket: KafkaSocket,
+  name: string,
+  partitionIndex: number,
+  timestamp: number,
+  isCommitted = false,
+): Promise<number | null> {
+  const topics = [{ name, partitions: [{ partitionIndex, timestamp }] }];
+  const request = { replicaId: -1, isolationLevel: Number(isCommitted), topics };
+  const result = (await socket.send(ListOffsets, request))?.topics[0]?.partitions[0];
+  if (result?.errorCode === ERROR.none) return result.offset;
+  socket.close();
+  return null;
 }

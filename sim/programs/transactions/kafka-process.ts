@@ -1,0 +1,232 @@
+// A process that runs transactions in Kafka's old protocol or in version 2. All processes of a worker
+// share a transactional id, except copiers of version 2: as in Kafka Streams, their group fences them.
+
+import { encodeTopicLists } from "../../../src/base/consumer-protocol.ts";
+import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
+import { JoinGroup, OffsetFetch, SyncGroup } from "../../../src/kafka/protocol/group-apis.ts";
+import { InitProducerId, Produce } from "../../../src/kafka/protocol/record-apis.ts";
+import type { Api, DecodedOf, GivenOf } from "../../../src/kafka/protocol/schema.ts";
+import {
+  AddOffsetsToTxn,
+  AddPartitionsToTxn,
+  EndTxn,
+  TxnOffsetCommit,
+} from "../../../src/kafka/protocol/transaction-apis.ts";
+import { nameOf } from "../../clients/client-topics.ts";
+import type { RecordId } from "../../clients/history.ts";
+import { KafkaClient } from "../kafka/kafka-client.ts";
+import { report } from "../schedule.ts";
+import type { Send } from "../send.ts";
+import { fetchCommitted, type Position } from "./readers.ts";
+import type { Session, Worker } from "./worker.ts";
+
+const REQUEST_MS = 600;
+/** The last versions of the old protocol. */
+const OLD_VERSIONS = new Map<Api, number>([
+  [Produce, 9],
+  [InitProducerId, 4],
+  [EndTxn, 3],
+  [TxnOffsetCommit, 3],
+]);
+const RETRIED: readonly number[] = [
+  ERROR.notLeaderOrFollower,
+  ERROR.requestTimedOut,
+  ERROR.coordinatorLoadInProgress,
+  ERROR.coordinatorNotAvailable,
+  ERROR.notCoordinator,
+  ERROR.notEnoughReplicas,
+  ERROR.kafkaStorageError,
+  ERROR.unstableOffsetCommit,
+];
+/** A producer or a member has been replaced, has timed out, or is forgotten. */
+const OUSTED: readonly number[] = [
+  ERROR.invalidProducerEpoch,
+  ERROR.producerFenced,
+  ERROR.invalidTxnState,
+  ERROR.invalidProducerIdMapping,
+  ERROR.unknownProducerId,
+  ERROR.illegalGeneration,
+  ERROR.unknownMemberId,
+  ERROR.rebalanceInProgress,
+  ERROR.fencedInstanceId,
+];
+
+export class KafkaProcess implements Session {
+  readonly #worker: Worker;
+  readonly #nth: number;
+  readonly #isOld: boolean;
+  readonly #input: string;
+  readonly #client: KafkaClient;
+  #sender: { transactionalId: string; producerId: number; producerEpoch: number };
+  #member = { generationId: -1, memberId: "", groupInstanceId: null as string | null };
+  readonly #sequences = new Map<string, number>();
+  /** Each sends a request again: of this transaction, and of the one before. */
+  readonly #sent: (() => Promise<unknown>)[] = [];
+  #previous: (() => Promise<unknown>)[] = [];
+  /** A request of this epoch has failed, and may still be on its way. */
+  #hasFailed = false;
+
+  constructor(worker: Worker, nth: number, isOld: boolean) {
+    const transactionalId = isOld || worker.group === null ? worker.name : `${worker.name}-${nth}`;
+    this.#worker = worker;
+    this.#nth = nth;
+    this.#isOld = isOld;
+    this.#input = nameOf(worker.planned.topic);
+    this.#client = new KafkaClient(worker.environment, this.#input);
+    this.#sender = { transactionalId, producerId: -1, producerEpoch: -1 };
+  }
+
+  async run(): Promise<void> {
+    const worker = this.#worker;
+    const { group } = worker;
+    let isAlive =
+      (await this.#init()) && (group === null || this.#isOld || (await this.#join(group)));
+    if (isAlive) worker.newest = this.#nth;
+    while (isAlive) {
+      isAlive = await (group === null ? this.#transact([], null) : this.#copy(group));
+      isAlive &&= !worker.isReplaced(this.#nth) && (await worker.hasWork());
+    }
+    this.#client.disconnect();
+  }
+
+  isFenced(): boolean {
+    const { name, newest } = this.#worker;
+    return this.#sender.transactionalId === name && newest > this.#nth;
+  }
+
+  repeatRequests(): void {
+    for (const repeat of this.#previous) void repeat();
+  }
+
+  async append(send: Send): Promise<boolean> {
+    const { topic: name, partition: index } = send;
+    const { transactionalId, producerId, producerEpoch: epoch } = this.#sender;
+    if (this.#isOld && !(await this.#addPartition(name, index))) return false;
+    const sequence = this.#sequences.get(`${name}/${index}`) ?? 0;
+    this.#sequences.set(`${name}/${index}`, sequence + send.ids.length);
+    const records = send.kafkaBatch({ isTransactional: true, producerId, epoch, sequence });
+    const topicData = [{ name, partitionData: [{ index, records }] }];
+    const request = { transactionalId, acks: -1, timeoutMs: REQUEST_MS, topicData };
+    const result = await this.#call(Produce, request, (r) => r.responses[0]?.partitionResponses[0]);
+    if (result !== null) send.acknowledged(result.baseOffset);
+    return result !== null;
+  }
+
+  #addPartition(name: string, index: number): Promise<object | null> {
+    const request = {
+      v3AndBelowTransactionalId: this.#sender.transactionalId,
+      v3AndBelowProducerId: this.#sender.producerId,
+      v3AndBelowProducerEpoch: this.#sender.producerEpoch,
+      v3AndBelowTopics: [{ name, partitions: [index] }],
+    };
+    return this.#call(AddPartitionsToTxn, request, ({ resultsByTopicV3AndBelow: [topic] }) => ({
+      errorCode: topic?.resultsByPartition[0]?.partitionErrorCode ?? ERROR.unknownServerError,
+    }));
+  }
+
+  /** These steps return false if the process must end. */
+  async #init(): Promise<boolean> {
+    const request = { ...this.#sender, transactionTimeoutMs: this.#worker.timeoutMs };
+    return this.#adopt(await this.#call(InitProducerId, request, (r) => r));
+  }
+
+  #adopt(next: { producerId: number; producerEpoch: number } | null): boolean {
+    if (next === null) return false;
+    const { producerId, producerEpoch } = next;
+    this.#sender = { ...this.#sender, producerId, producerEpoch };
+    this.#sequences.clear();
+    this.#hasFailed = false;
+    return true;
+  }
+
+  /** As the only member. It is static, so it replaces the process before it. */
+  async #join(groupId: string): Promise<boolean> {
+    const groupInstanceId = this.#worker.name;
+    const metadata = encodeTopicLists("subscription", new Map([[this.#input, []]]));
+    const terms = { sessionTimeoutMs: 3000, rebalanceTimeoutMs: 300, protocolType: "consumer" };
+    const request = { groupId, groupInstanceId, ...terms, protocols: [{ name: "all", metadata }] };
+    const joined = await this.#call(JoinGroup, request, (r) => r);
+    if (joined === null) return false;
+    this.#member = {
+      generationId: joined.generationId,
+      memberId: joined.memberId,
+      groupInstanceId,
+    };
+    const sync = { groupId, ...this.#member, protocolType: "consumer", protocolName: "all" };
+    return (await this.#call(SyncGroup, sync, (r) => r)) !== null;
+  }
+
+  /** Consumes one partition from the group's offset on, which has to wait for open transactions. */
+  async #copy(groupId: string): Promise<boolean> {
+    const { environment, planned } = this.#worker;
+    const [topic, partition] = [this.#input, environment.prng.below(planned.partitions)];
+    const groups = [{ groupId, topics: [{ name: topic, partitionIndexes: [partition] }] }];
+    const stored = await this.#call(
+      OffsetFetch,
+      { groups, requireStable: true },
+      ({ groups: [group] }) =>
+        group?.errorCode === ERROR.none ? group.topics[0]?.partitions[0] : undefined,
+    );
+    if (stored === null) return false;
+    const position = { topic, partition, next: Math.max(0, stored.committedOffset) };
+    for (let from = -1; from < position.next; ) {
+      from = position.next;
+      const consumed = await fetchCommitted(environment, this.#client, position);
+      if (consumed.length > 0) return this.#transact(consumed, position);
+    }
+    return true;
+  }
+
+  async #transact(consumed: readonly RecordId[], position: Position | null): Promise<boolean> {
+    const transaction = this.#worker.begin(consumed);
+    this.#previous = this.#sent.splice(0);
+    const isOwner = position === null || (await this.#sendOffset(position));
+    const ending = isOwner ? await this.#worker.fill(transaction, this) : "abort";
+    if (ending === "crash") return false;
+    const committed = ending === "commit";
+    const ended = await this.#call(EndTxn, { ...this.#sender, committed }, (r) => r);
+    if (ended !== null && committed) transaction.outcome = "committed";
+    if (ended === null || !isOwner) return false;
+    if (!this.#isOld) return this.#adopt(ended);
+    // In the old protocol only a new epoch keeps a late request out of the next transaction.
+    return !this.#hasFailed || this.#init();
+  }
+
+  async #sendOffset({ topic: name, partition, next }: Position): Promise<boolean> {
+    const sender = { ...this.#sender, groupId: this.#worker.group ?? "" };
+    if (this.#isOld && (await this.#call(AddOffsetsToTxn, sender, (r) => r)) === null) return false;
+    const topics = [{ name, partitions: [{ partitionIndex: partition, committedOffset: next }] }];
+    const request = { ...sender, ...this.#member, topics };
+    return (await this.#call(TxnOffsetCommit, request, (r) => r.topics[0]?.partitions[0])) !== null;
+  }
+
+  /** Retries until the request succeeds. Null if it never can. */
+  async #call<Of extends Api, Result extends { readonly errorCode: number }>(
+    api: Of,
+    request: GivenOf<Of["request"]>,
+    resultOf: (response: DecodedOf<Of["response"]>) => Result | undefined,
+  ): Promise<Result | null> {
+    const version = this.#isOld ? OLD_VERSIONS.get(api) : undefined;
+    const send = async () => (await this.#client.leader())?.send(api, request, REQUEST_MS, version);
+    if (this.#mayComeLate(api)) this.#sent.push(send);
+    for (;;) {
+      const response = await send();
+      const result = response == null ? undefined : resultOf(response);
+      if (result?.errorCode === ERROR.none) return result;
+      this.#hasFailed = true;
+      if (result === undefined || RETRIED.includes(result.errorCode)) {
+        this.#client.disconnect();
+        continue;
+      }
+      const first = `${this.#worker.name} gets error ${result.errorCode} for ${api.name}`;
+      if (!OUSTED.includes(result.errorCode))
+        report(this.#worker.environment, "refusal-true", first, "its request is valid");
+      return null;
+    }
+  }
+
+  #mayComeLate(api: Api): boolean {
+    const isGuarded = !this.#isOld || this.#worker.planned.hasLateOldEnds;
+    return api === Produce || (isGuarded && (api === EndTxn || api === TxnOffsetCommit));
+  }
+}

@@ -1,0 +1,145 @@
+// One role of a pipeline, which a series of processes plays. It decides what each transaction writes
+// and which fault strikes in its middle, and it keeps the history. A process adds the protocol.
+
+import { NEVER } from "../../../src/base/ids.ts";
+import { nameOf } from "../../clients/client-topics.ts";
+import type { RecordId, Transaction } from "../../clients/history.ts";
+import type { ProgramOf } from "../../plan/programs.ts";
+import { type Environment, sleep } from "../program-host.ts";
+import { Send } from "../send.ts";
+import type { ServedRecords } from "../served-records.ts";
+
+/** A leader notices a timeout this much later. */
+const LATE_MS = 700;
+
+/** What a process does for a transaction. */
+export interface Session {
+  /** False if the transaction has to be aborted. */
+  append(send: Send): Promise<boolean>;
+  /** Copies of the previous transaction's requests arrive now. */
+  repeatRequests(): void;
+  /** The network keeps the requests that end this transaction. */
+  delayEnd?(): void;
+  /** Whether another process has started with the same transactional id. */
+  isFenced(): boolean;
+}
+
+export type Ending = "commit" | "abort" | "crash";
+
+export class Worker {
+  readonly environment: Environment;
+  readonly planned: ProgramOf<"transactions">;
+  readonly name: string;
+  /** The group in which it consumes the input. Null: it writes the input. */
+  readonly group: string | null;
+  /** Aborted when its work is done. */
+  readonly done: AbortController = new AbortController();
+  /** The number of the last process that has got a transactional id. */
+  newest = 0;
+  readonly #client: number;
+  readonly #served: ServedRecords;
+  readonly #processes: Promise<void>[] = [];
+  #count = 0;
+  #startNext: () => void = () => undefined;
+
+  constructor(
+    environment: Environment,
+    planned: ProgramOf<"transactions">,
+    served: ServedRecords,
+    { name, group, client }: { name: string; group: string | null; client: number },
+  ) {
+    this.environment = environment;
+    this.planned = planned;
+    this.name = name;
+    this.group = group;
+    this.#client = client;
+    this.#served = served;
+  }
+
+  /** Starts a process whenever the last one has ended, or seems dead. */
+  async run(start: (worker: Worker, nth: number) => Promise<void>): Promise<void> {
+    const processes = this.#processes;
+    while (await this.hasWork()) {
+      const seemsDead = new Promise<void>((resolve) => {
+        this.#startNext = resolve;
+      });
+      processes.push(start(this, processes.length + 1));
+      await Promise.race([processes.at(-1), seemsDead]);
+    }
+    await Promise.all(processes);
+  }
+
+  isReplaced(nth: number): boolean {
+    return nth < this.#processes.length;
+  }
+
+  /** After healing it is long enough for the slowest disk, so that a copier can finish. */
+  get timeoutMs(): number {
+    return this.environment.context.isClosing ? 5000 : this.planned.timeoutMs;
+  }
+
+  /** Pauses between two transactions. */
+  async hasWork(): Promise<boolean> {
+    const { context, prng } = this.environment;
+    await sleep(prng.between(5, 5 + this.planned.everyMs));
+    if (this.group === null && (context.isClosing || this.#count >= this.planned.times))
+      this.done.abort(null);
+    return !this.done.signal.aborted;
+  }
+
+  begin(consumed: readonly RecordId[]): Transaction {
+    const { history } = this.environment.context;
+    const transaction: Transaction = {
+      producer: this.name,
+      records: [],
+      consumed,
+      outcome: "aborted",
+      commitAt: NEVER,
+      fencedAfter: null,
+    };
+    this.#count++;
+    history.transactions.push(transaction);
+    // The cluster may have been restored since the last one.
+    history.beginAnew(this.#client);
+    return transaction;
+  }
+
+  /** Appends twice to two topics, with a fault in between. Returns how the transaction must end. */
+  async fill(transaction: Transaction, session: Session): Promise<Ending> {
+    const { context, prng, stage } = this.environment;
+    const { faults, timeoutMs } = this.planned;
+    if (!(await this.#append(transaction, session))) return "abort";
+    const fault = context.isClosing ? "none" : prng.pick(faults);
+    if (fault === "crash") return "crash";
+    if (fault === "late-requests") session.repeatRequests();
+    if (fault === "late-commit") session.delayEnd?.();
+    if (fault === "zombie") this.#startNext();
+    if (fault !== "none") await sleep(prng.between(10, fault === "zombie" ? 500 : 60));
+    if (fault === "stall") await sleep(prng.below(timeoutMs + LATE_MS));
+    if (prng.chance(2, 3) && !(await this.#append(transaction, session))) return "abort";
+    if (fault === "abort") return "abort";
+    if (session.isFenced()) transaction.fencedAfter ??= transaction.records.length;
+    transaction.outcome = "unknown";
+    transaction.commitAt = stage.now;
+    return "commit";
+  }
+
+  async #append(transaction: Transaction, session: Session): Promise<boolean> {
+    const { environment } = this;
+    const { topic: input, output, shared, partitions, bytes } = this.planned;
+    if (session.isFenced()) transaction.fencedAfter ??= transaction.records.length;
+    const appends = [this.group === null ? input : output, shared].map(async (topic) => {
+      const send = new Send(environment, this.#served, this.#client, {
+        topic: nameOf(topic),
+        partition: environment.prng.below(partitions),
+        count: environment.prng.between(1, 3),
+        bytes,
+      });
+      transaction.records.push(...send.ids);
+      const isStored = await session.append(send);
+      if (!isStored) send.failed("unknown");
+      return isStored;
+    });
+    return !(await Promise.all(appends)).includes(false);
+  }
+}
