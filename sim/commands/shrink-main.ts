@@ -104,7 +104,7 @@ async function shrinkMutant(wanted: string, options: Options, print: Print): Pro
 /** The plan of the first seed that fails. */
 async function huntPlan(seeds: readonly string[], run: RunPlan): Promise<Plan | null> {
   for (const seed of seeds) {
-    const plan = drawSeed(seed);
+    const plan = seed.endsWith(".json") ? readPlan(seed) : drawSeed(seed);
     if ((await run(plan)).violation !== null) return plan;
   }
   return null;

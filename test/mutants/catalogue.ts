@@ -27,5 +27,5 @@ export function applies(name: string): boolean {
 /** The seeds to try, the known one first. */
 export function seedsFor({ knownSeed, scenario }: Mutant): string[] {
   const seeds = Array.from({ length: SEEDS_MAX }, (_, nth) => nth + 1);
-  return [...new Set([knownSeed, scenario ?? knownSeed, ...seeds])].map(String);
+  return [...new Set([knownSeed ?? [], scenario ?? [], seeds].flat())].map(String);
 }

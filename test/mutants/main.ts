@@ -18,14 +18,14 @@ interface Options {
 async function checkCanaries({ only, seeds, record }: Options): Promise<number> {
   const canaries = select(MUTANTS, only);
   const known = canaries.flatMap(({ name, knownSeed, scenario }) =>
-    [knownSeed, ...(scenario ? [scenario] : [])].map((seed) => ({ seed, names: [name] })),
+    [knownSeed ?? [], scenario ?? []].flat().map((seed) => ({ seed, names: [name] })),
   );
   const attempts = [...known, ...sweep(canaries, 1, seeds)].map(withoutPageBugs);
   const { kills, hasAlarm } = await hunt(canaries, attempts, "swarm", printLine);
   if (record) {
     const updated = MUTANTS.map((old) => ({
       ...old,
-      knownSeed: Number(kills.get(old.name)) || old.knownSeed,
+      knownSeed: kills.has(old.name) ? Number(kills.get(old.name)) || undefined : old.knownSeed,
     }));
     writeFileSync(CANARIES_FILE, `${JSON.stringify(updated, null, 2)}\n`);
   }

@@ -20,10 +20,10 @@ export interface Mutant extends Edit {
   readonly source?: string;
   /** The page offers it. A browser cannot run programs, so its known seed has none. */
   readonly isOnPage?: boolean;
-  /** A plan file that is tried after the known seed, for a bug that few seeds find. */
+  /** A plan file that kills it, for a bug that few seeds find. */
   readonly scenario?: string;
   /** The seed to try first. `npm run mutants -- --record` updates it. */
-  readonly knownSeed: number;
+  readonly knownSeed?: number;
 }
 
 /** The folder above this one that contains the sources. Throws in an installed package. */
