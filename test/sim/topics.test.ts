@@ -106,7 +106,7 @@ test("Adding a member waits for a snapshot that takes most of a minute", () => {
     { kind: "topic-append", client: 1, atMs: 900, topic: 0, partition: 0, bytes: 700, times: 200 },
     { kind: "add-member", client: 0, atMs: 5000, node: 2 },
   ];
-  const slow = { kind: "slow-disk", node: 2, files: ".archive", times: 1100 } as const;
+  const slow = { kind: "slow-disk", node: 2, files: ".archive", times: 1000 } as const;
   const events: string[] = [];
   let [now, receivedAt] = [() => 0, 0];
   const observer: Observer = {
