@@ -157,8 +157,9 @@ export class NodeAssembly {
     return this.#disk.indexKind;
   }
 
-  catchUp(): Promise<boolean> {
-    return this.#service.catchUp();
+  async catchUp(): Promise<boolean> {
+    // A state machine gets a transaction's records at its markers, which follow the decision.
+    return (await this.#service.catchUp()) && this.#service.status()?.owesMarkers !== true;
   }
 
   /** See src/service/readiness.ts. */

@@ -72,6 +72,7 @@ const TO_PROBE: Row = {
 };
 
 const MEMBER = { group: "billing", member: "m1" };
+const SESSION = { transactionId: "t", producerId: 1 };
 const RECORD = { record: { value: base64("x") } };
 
 /** Each method with a request that is fine, and who is served. */
@@ -106,8 +107,8 @@ const METHODS: Readonly<Record<string, readonly [request: object, row: Row]>> = 
   "/cairn.v1.Groups/CommitOffsets": [{ group: "billing" }, TO_CONSUME],
   "/cairn.v1.Groups/DeleteGroup": [{ group: "billing" }, TO_CONSUME],
   "/cairn.v1.Groups/ListGroups": [{}, TO_DESCRIBE],
-  "/cairn.v1.Transactions/OpenSession": [{}, TO_PRODUCE],
-  "/cairn.v1.Transactions/EndTransaction": [{}, TO_PRODUCE],
+  "/cairn.v1.Transactions/OpenSession": [{ ...SESSION, timeoutMs: 1000 }, TO_PRODUCE],
+  "/cairn.v1.Transactions/EndTransaction": [SESSION, TO_PRODUCE],
   "/cairn.v1.Transactions/ListTransactions": [{}, TO_DESCRIBE],
   "/cairn.v1.Transactions/AbortTransaction": [{}, TO_ADMINISTRATE],
   "/cairn.v1.Admin/Status": [{}, TO_DESCRIBE],

@@ -342,6 +342,11 @@ export class MemoryNode implements NodeHost {
   #turn(request: ClientRequest): void {
     switch (request.kind) {
       case "append":
+        if (request.draft.kind === "transaction") {
+          // There are no transactions here.
+          this.#refuse(request.requestId, { code: "group-not-found", group: "" });
+          return;
+        }
         this.#perhaps(request.requestId, () => this.#cluster.append(request));
         return;
       case "check-tail": {

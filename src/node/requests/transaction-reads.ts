@@ -12,6 +12,7 @@ export function transactionsAnswer(
   const table = state.transactions;
   const named = ids?.flatMap((id) => table.get(id) ?? []) ?? (isOpen ? table.open : table.all);
   const transactions = named
+    .filter(({ phase }) => !isOpen || phase === "open")
     .filter(({ offsets }) => group === undefined || offsets.some((each) => each.group === group))
     .map((producer) => infoOf(state, producer));
   return { kind: "transactions", requestId, transactions };
