@@ -109,7 +109,5 @@ test("an operator finds the transaction that holds back readers, and aborts it",
     code: "transaction-state",
     isOutcomeUnknown: false,
   });
-  expect((await cairn(["consume", "--topic", "held", "--last", "1"], { cwd })).stdout).toBe(
-    "later\n",
-  );
+  expect((await cairn(["tail", "--topic", "held", "--last", "1"], { cwd })).stdout).toBe("later\n");
 });
