@@ -11,7 +11,7 @@ import { recover } from "../../src/cli/storage/recover.ts";
 import { restore } from "../../src/cli/storage/restore.ts";
 import { Output } from "../../src/console/terminal.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
-import { ArchivedNode, addressOf, clientOf } from "./archived-node.ts";
+import { ArchivedNode, addressOf, clientOf, recordsOf } from "./archived-node.ts";
 import { BUCKET, serveS3 } from "./s3-server.ts";
 
 // Each dump listens to it.
@@ -98,6 +98,12 @@ async function expectOnly(committed: readonly string[], directory: string, addre
     expect(kept.sort()).toEqual(committed.map((name) => `${name} committed`));
   }
   const client = await clientOf(directory, address);
+  // A transaction that stayed open would hide these records.
+  for (const topic of ["left", "right"])
+    await client.topic(topic).append([{ key: "z", value: "1" }]);
+  const { left, right } = await recordsOf(client);
+  const all = [...committed, "z"].map((name) => `${name}=1`);
+  expect([left?.sort(), right?.sort()]).toEqual([all, all]);
   return (await client.group("g").committed("input"))[0] ?? 0;
 }
 
