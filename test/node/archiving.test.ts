@@ -320,3 +320,9 @@ test("a checkpoint has a transaction's decision before its records replace other
   expect(node.stored("old")).toBe(0);
   expect(node.disk.files).toContain(checkpointFile(index));
 });
+
+test("a member warns that it cannot compact below the archive's level", () => {
+  const node = start({ prices: { cleanup: "compact" } }, { featureLevelMax: 0 });
+  node.rounds(3);
+  expect(node.logged("compaction-paused")).toBe(1);
+});

@@ -31,6 +31,8 @@ const SEAL_ROUNDS = 5;
 const DEAD_ROUNDS = 1440;
 /** A leader keeps its log for this many rounds for followers that are catching up. */
 const FOLLOWER_ROUNDS = 15;
+/** The warning that nothing is compacted is repeated after this many rounds. */
+const WARNING_ROUNDS = 60;
 /** Reading keys rests after each step for as long as that has taken, but at least this long. */
 const REST_MIN: Micros = millis(1);
 
@@ -60,6 +62,7 @@ export class Archiving implements Duty {
   /** When keys were last read. */
   #readAt = 0 as Instant;
   #hasFailed = false;
+  #pausedRounds = 0;
 
   constructor(context: NodeContext, links: Ways) {
     const { replica, options, output, packing } = context;
@@ -130,6 +133,7 @@ export class Archiving implements Duty {
     if (log.isMerging) return;
     // Without an archive it reports that it has compacted nothing, so others keep their tombstones.
     if (this.#context.replica.state.featureLevel < ARCHIVE_LEVEL) {
+      this.#maybeWarn();
       this.#compacting.begin(now, NO_INDEX);
       this.#rest(now);
     } else if (this.#phase === "resting") this.#adopt(now);
@@ -147,6 +151,12 @@ export class Archiving implements Duty {
     if (checkpoints.index < decidedBy) checkpoints.take();
     if (now - this.#readAt >= this.#round) this.#compacting.cancel();
     return true;
+  }
+
+  #maybeWarn(): void {
+    if (this.#pausedRounds++ % WARNING_ROUNDS !== 0) return;
+    const why = `compaction needs feature level ${ARCHIVE_LEVEL}: upgrade all members, and remove the setting feature-level`;
+    this.#context.output.notice("warn", "compaction-paused", { why });
   }
 
   get #lastTrimIndex(): number {
