@@ -82,26 +82,28 @@ export const READS: ReadonlySet<string> = new Set([
   "ListGroups",
 ]);
 
-let isRegistered = false;
+/** What a copy of grpc-js offers to resolvers. Its channels work only with its own classes. */
+type GrpcCopy = typeof experimental;
 
 /**
  * Makes all grpc-js clients of this process accept targets such as
  * `cairn:///10.0.0.1:8400,10.0.0.2:8400`. It may be called several times.
  *
- * Pass your program's `@grpc/grpc-js` module. It throws if that is a second copy, whose clients
- * would take such targets for DNS names.
+ * Pass your program's `@grpc/grpc-js` module, which may be another copy than Cairn's. It throws for
+ * versions before 1.14, whose resolvers have another interface.
  */
 export function registerCairnResolver(grpc?: { readonly experimental: object }): void {
-  const theirs: { registerResolver?: unknown } = grpc?.experimental ?? experimental;
-  if (theirs.registerResolver !== experimental.registerResolver) {
-    const what = "the program has another copy of @grpc/grpc-js than cairnlog";
-    const how = "install the version that `npm ls @grpc/grpc-js` shows for cairnlog, then dedupe";
-    throw new CairnError("malformed", `registerCairnResolver: ${what}: ${how}`);
+  const copy = (grpc?.experimental ?? experimental) as GrpcCopy;
+  if (typeof copy.statusOrFromValue !== "function") {
+    throw new CairnError("malformed", "registerCairnResolver: needs @grpc/grpc-js 1.14 or newer");
   }
-  if (isRegistered) return;
-  isRegistered = true;
-  experimental.registerResolver(SCHEME, CairnResolver);
-  experimental.registerLoadBalancerType(SCHEME, CairnBalancer, CairnConfig);
+  class Balancer extends CairnBalancer {
+    constructor(channel: ChannelControlHelper) {
+      super(channel, copy);
+    }
+  }
+  copy.registerResolver(SCHEME, CairnResolver);
+  copy.registerLoadBalancerType(SCHEME, Balancer, CairnConfig);
 }
 
 /**
@@ -277,6 +279,7 @@ class CairnConfig implements TypedLoadBalancingConfig {
 /** Keeps a connection to every server, and creates a picker for those that are ready. */
 class CairnBalancer implements LoadBalancer {
   readonly #channel: ChannelControlHelper;
+  readonly #grpc: GrpcCopy;
   readonly #children = new Map<string, experimental.LeafLoadBalancer>();
   #leader: string | null = null;
   #lastError: string | null = null;
@@ -284,8 +287,9 @@ class CairnBalancer implements LoadBalancer {
   /** Shared by all pickers: a new one would otherwise start with the same follower each time. */
   readonly #turn = { next: 0 };
 
-  constructor(channel: ChannelControlHelper) {
+  constructor(channel: ChannelControlHelper, grpc: GrpcCopy) {
     this.#channel = channel;
+    this.#grpc = grpc;
   }
 
   updateAddressList(
@@ -341,7 +345,7 @@ class CairnBalancer implements LoadBalancer {
     note: string,
   ): experimental.LeafLoadBalancer {
     let wasReady = false;
-    const helper = experimental.createChildChannelControlHelper(this.#channel, {
+    const helper = this.#grpc.createChildChannelControlHelper(this.#channel, {
       updateState: (state, _picker, error) => {
         if (error !== null) this.#lastError = error;
         // It may have been the leader.
@@ -354,7 +358,7 @@ class CairnBalancer implements LoadBalancer {
     const [place] = endpoint.addresses;
     const host = place !== undefined && "host" in place ? place.host : "";
     const own = { "grpc.ssl_target_name_override": host, ...options };
-    return new experimental.LeafLoadBalancer(endpoint, helper, own, note);
+    return new this.#grpc.LeafLoadBalancer(endpoint, helper, own, note);
   }
 
   #changed(): void {
@@ -372,11 +376,11 @@ class CairnBalancer implements LoadBalancer {
       const picker = new CairnPicker(ready, this.#leader, this.#turn, again);
       this.#channel.updateState(ConnectivityState.READY, picker, null);
     } else if (isConnecting || this.#lastError === null) {
-      const picker = new experimental.QueuePicker(this);
+      const picker = new this.#grpc.QueuePicker(this);
       this.#channel.updateState(ConnectivityState.CONNECTING, picker, null);
     } else {
       const details = `no server is reachable: ${this.#lastError}`;
-      const picker = new experimental.UnavailablePicker({ details });
+      const picker = new this.#grpc.UnavailablePicker({ details });
       this.#channel.updateState(ConnectivityState.TRANSIENT_FAILURE, picker, details);
     }
   }

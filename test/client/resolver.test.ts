@@ -1,7 +1,8 @@
 // A stock grpc-js client with a `cairn:` target. It shows whether the resolver still works with
 // grpc-js's experimental API.
 
-import { readFileSync } from "node:fs";
+import { cpSync, readFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import {
   ChannelCredentials,
   Client,
@@ -20,6 +21,7 @@ import {
   resolverOptions,
 } from "../../src/client/resolver.ts";
 import { encodeProduceRequest } from "../../src/proto/log-v1.ts";
+import { useFolder } from "../e2e/program.ts";
 import { TestServer } from "../service/grpc-harness.ts";
 import { MemoryCluster } from "../service/memory-node.ts";
 import { CHANNEL_OPTIONS, until } from "../service/stock-client.ts";
@@ -298,8 +300,22 @@ describe("the lists of methods for the leader and for followers", () => {
   });
 });
 
-test("a second copy of grpc-js is refused", () => {
-  registerCairnResolver({ experimental });
-  const copy = { experimental: { ...experimental, registerResolver: () => undefined } };
-  expect(() => registerCairnResolver(copy)).toThrow(expect.objectContaining({ code: "malformed" }));
+const copyFolder = useFolder(true);
+
+test("the program's own copy of grpc-js finds the leader, unless it is too old", async () => {
+  cpSync("node_modules/@grpc/grpc-js", copyFolder, { recursive: true });
+  const own = createRequire(import.meta.url)(copyFolder);
+  expect(own.Client).not.toBe(Client);
+  registerCairnResolver(own);
+  await startServers("n1", "n2");
+  const client = new own.Client(
+    `cairn:///${server("n2").address}`,
+    own.credentials.createInsecure(),
+    resolverOptions(null),
+  );
+  clients.push(client);
+  await produce(client, "a");
+  expect(decodeProduceResponse(await produce(client, "b"))).toBe(1);
+  const old = { experimental: { ...experimental, statusOrFromValue: undefined } };
+  expect(() => registerCairnResolver(old)).toThrow(expect.objectContaining({ code: "malformed" }));
 });

@@ -78,15 +78,13 @@ test(
   calm(async (client, stop) => {
     await client.createTopic("jobs");
     const values = ['"fails"', "{no json", '"final"', '"flaky"'];
-    await client
-      .topic("jobs")
-      .append(
-        values.map((value) => ({
-          key: "k",
-          value,
-          headers: { via: "web", "cairn-dead-offset": "99" },
-        })),
-      );
+    await client.topic("jobs").append(
+      values.map((value) => ({
+        key: "k",
+        value,
+        headers: { via: "web", "cairn-dead-offset": "99" },
+      })),
+    );
     // The retries together take longer than one handler may.
     const options = {
       deadLetter: "dead",
@@ -217,8 +215,8 @@ test(
 
 test.each(numbers(cases(4)))(
   "under the faults of seed %i, each record is handled or dead, in order",
-  (seed) =>
-    simulateApp(seed, async ({ connect, spawn }) => {
+  async (seed) => {
+    await simulateApp(seed, async ({ connect, spawn }) => {
       const client = connect({ timeoutMs: 60_000 });
       await fill(client, 3, 30);
       const next = [0, 0, 0];
@@ -251,5 +249,6 @@ test.each(numbers(cases(4)))(
       for (const { headers } of await deadLetters(client))
         handled.add(`${headers["cairn-dead-partition"]}/${headers["cairn-dead-offset"]}`);
       expect([handled.size, skips]).toEqual([90, 0]);
-    }),
+    });
+  },
 );
