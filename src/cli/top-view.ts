@@ -1,6 +1,7 @@
 // Formats the screen of `cairn top`: the current state of the cluster and its recent throughput.
 
 import { columnsOf, grouped, paint } from "../console/terminal.ts";
+import type { GroupRow, TopicRow } from "./console/view/model.ts";
 
 export interface TopMember {
   readonly name: string;
@@ -25,6 +26,10 @@ export interface Top {
   /** Records per second of the whole cluster, one sample per second, oldest first. */
   readonly history: readonly number[];
   readonly at: Date;
+  /** The busiest first. Absent while the cluster does not list them. */
+  readonly topics?: readonly TopicRow[] | undefined;
+  /** The one with the most lag first. */
+  readonly groups?: readonly GroupRow[] | undefined;
 }
 
 type Stream = { readonly isTTY?: boolean; readonly columns?: number; readonly rows?: number };
@@ -35,7 +40,10 @@ const REST_ROWS = 8;
 const BARS = ["▁", "▂", "▃", "▄", "▅", "▆", "▇", "█"] as const;
 
 /** The lines of the screen. They fit its width and height. */
-export function drawTop({ members, history, at }: Top, stream: Stream): readonly string[] {
+export function drawTop(
+  { members, history, at, topics = [], groups = [] }: Top,
+  stream: Stream,
+): readonly string[] {
   const columns = columnsOf(stream);
   const leader = leaderOf(members);
   const answering = members.filter(({ answers }) => answers);
@@ -54,10 +62,53 @@ export function drawTop({ members, history, at }: Top, stream: Stream): readonly
     "",
     paint("bold", headOf(columns), stream),
     ...rowsThatFit(members, stream).map((member) => rowOf(member, end, columns, stream)),
-    "",
-    paint("dim", "q quits", stream),
   ];
-  return lines;
+  const room = (stream.rows ?? ROWS_USUAL) - REST_ROWS - members.length;
+  const lags = tableOf(
+    ["group", "members", "lag"],
+    groups.map((group) => [group.name, group.members, group.lag]),
+    Math.max(Math.floor(room / 2), room - topics.length - 2),
+    stream,
+  );
+  const rates = tableOf(
+    ["topic", "partitions", "records", "rec/s"],
+    topics.map((topic) => [topic.name, topic.partitions, topic.records, topic.recordsPerSecond]),
+    room - lags.length,
+    stream,
+  );
+  return [...lines, ...rates, ...lags, "", paint("dim", "q quits", stream)];
+}
+
+const LIST_NAME_WIDTH = 30;
+const NUMBER_WIDTH = 14;
+
+/** An empty line, the titles, and as many rows as fit into `room` lines. */
+function tableOf(
+  [subject, ...titles]: readonly string[],
+  rows: readonly (readonly [string, ...number[]])[],
+  room: number,
+  stream: Stream,
+): string[] {
+  const shown = rows.slice(0, Math.max(0, room - 2));
+  if (shown.length === 0) return [];
+  const lineOf = (name: string, cells: readonly string[]) =>
+    [fitted(name, LIST_NAME_WIDTH), ...cells.map((cell) => cell.padStart(NUMBER_WIDTH))]
+      .join("")
+      .slice(0, columnsOf(stream));
+  const share = shown.length < rows.length ? ` (${shown.length} of ${grouped(rows.length)})` : "";
+  const body = shown.map(([name, ...numbers]) =>
+    lineOf(
+      name,
+      numbers.map((n) => grouped(n)),
+    ),
+  );
+  return ["", paint("bold", lineOf(subject + share, titles), stream), ...body];
+}
+
+/** Kafka's clients may put control characters into a group's name. */
+function fitted(name: string, width: number): string {
+  const short = name.length > width ? `${name.slice(0, width - 2)}..` : name.padEnd(width);
+  return short.replaceAll(/\p{Cc}/gu, "?");
 }
 
 function counted(members: readonly TopMember[], answering: readonly TopMember[]): string {
@@ -88,8 +139,8 @@ function headOf(columns: number): string {
 
 function rowOf(member: TopMember, end: number, columns: number, stream: Stream): string {
   const { name, answers, state, role, term, endOffset, unsynced, recordsPerSecond, ms } = member;
-  const short = name.length > NAME_WIDTH ? `${name.slice(0, NAME_WIDTH - 2)}..` : name;
-  if (!answers) return paint("red", `${short.padEnd(NAME_WIDTH)} ${state}`, stream);
+  const short = fitted(name, NAME_WIDTH);
+  if (!answers) return paint("red", `${short} ${state}`, stream);
   const cells = [
     state === "serving" ? role : state,
     String(term),
@@ -99,7 +150,7 @@ function rowOf(member: TopMember, end: number, columns: number, stream: Stream):
     grouped(recordsPerSecond),
     `${ms} ms`,
   ].map((text, at) => text.padStart(WIDTHS[at] ?? 0));
-  const line = [short.padEnd(NAME_WIDTH), ...cells].join(" ").slice(0, columns);
+  const line = [short, ...cells].join(" ").slice(0, columns);
   return role === "leader" && state === "serving" ? paint("green", line, stream) : line;
 }
 

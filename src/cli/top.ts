@@ -8,6 +8,7 @@ import { Channel } from "../client/connection/channel.ts";
 import { CommandError, EXIT } from "../console/exit.ts";
 import { Output } from "../console/terminal.ts";
 import { describeCairnError, findTarget, type Target } from "./connect.ts";
+import { Monitor } from "./console/monitor.ts";
 import type { OutputFlags } from "./hints.ts";
 import { totalsOf } from "./status.ts";
 import { drawTop, type Top, type TopMember } from "./top-view.ts";
@@ -91,15 +92,20 @@ class Sampler {
   readonly #names = new Map<string, string>();
   readonly #asked = new Set<string>();
   readonly #history: number[] = [];
+  readonly #monitor: Monitor;
+  #lists: Pick<Top, "topics" | "groups"> = {};
 
   constructor(target: Target) {
+    this.#monitor = new Monitor(target);
     this.#target = target;
     for (const address of target.addresses) this.#know(address);
   }
 
   /** Throws a CommandError if no member answers at the first attempt. */
   async look(): Promise<Top> {
-    const answers = await this.#askAll();
+    // The lists need a leader, and the members must be shown without one, too.
+    const listed = Promise.race([this.#list(), sleep(ANSWER_MS, null, { ref: false })]);
+    const [answers] = await Promise.all([this.#askAll(), listed]);
     const members = [...answers.values()];
     const refused = members.flatMap((member) => (member instanceof CairnError ? [member] : []));
     const [first] = refused;
@@ -114,10 +120,24 @@ class Sampler {
     );
     this.#history.push(Math.max(0, ...rows.map(({ recordsPerSecond }) => recordsPerSecond)));
     if (this.#history.length > HISTORY_MAX) this.#history.shift();
-    return { members: rows, history: [...this.#history], at: new Date() };
+    return { members: rows, history: [...this.#history], at: new Date(), ...this.#lists };
+  }
+
+  async #list(): Promise<void> {
+    const [topics, groups] = await Promise.all([
+      this.#monitor.topics().catch(() => undefined),
+      this.#monitor.groups().catch(() => undefined),
+    ]);
+    this.#lists = {
+      topics: topics?.toSorted(
+        (a, b) => b.recordsPerSecond - a.recordsPerSecond || b.records - a.records,
+      ),
+      groups: groups?.toSorted((a, b) => b.lag - a.lag),
+    };
   }
 
   close(): void {
+    this.#monitor.close();
     for (const channel of this.#channels.values()) channel.close();
   }
 

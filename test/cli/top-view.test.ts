@@ -70,3 +70,19 @@ test("a line of bars shows its highest sample in full, and an idle log without a
   expect(sparkline([0, 0], 10)).toBe("▁▁");
   expect(sparkline([1, 2, 3, 4], 2)).toBe("▇█");
 });
+
+test("topics and groups share the rest of the screen", () => {
+  const topics = Array.from({ length: 10_000 }, (_, n) => ({
+    name: `t${n}`,
+    partitions: 3,
+    records: 5000,
+    recordsPerSecond: 7,
+  }));
+  const groups = [{ name: "billing\u001b", members: 2, lag: 1234 }];
+  const lines = drawTop(
+    { members: [], history: [], at: new Date(), topics, groups },
+    { columns: 80, rows: 24 },
+  );
+  expect(lines).toHaveLength(23);
+  expect(lines.join("\n")).toMatch(/11 of 10,000.*t0 +3 +5,000 +7\n.*billing\? +2 +1,234/s);
+});

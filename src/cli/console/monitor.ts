@@ -30,7 +30,7 @@ export class Monitor {
   /** The sums of the end offsets by topic id, at the last sample. */
   #ends: { readonly atMs: number; readonly byId: ReadonlyMap<number, number> } | null = null;
 
-  constructor(options: ConnectOptions) {
+  constructor({ from: _, ...options }: ConnectOptions & { readonly from?: string }) {
     this.#options = options;
     this.client = connect({ ...options, timeoutMs: TIMEOUT_MS });
   }
