@@ -11,6 +11,11 @@ import { CURRENT } from "./process.ts";
 type Task = (...args: unknown[]) => void;
 
 const RealDate = Date;
+/**
+ * PERF: a timer with a negative delay is this late. Each connection of kafkajs 2.2.4 sets one after
+ * the other for ever, which would be most of a run's events.
+ */
+const OVERDUE_MS = 20;
 
 /**
  * Call it inside the run, whose end restores the globals. The returned function restores the
@@ -22,7 +27,8 @@ export function provideGlobals(): () => void {
     replaceGlobal(globalThis, name, (task: Task, ms?: number, ...args: unknown[]) => {
       const owner = CURRENT.getStore();
       const ring = () => (timer as { isCleared?: boolean }).isCleared || task(...args);
-      const timer: object = set(owner === undefined ? ring : () => owner.run(ring), ms);
+      const delayMs = (ms ?? 0) < 0 ? OVERDUE_MS : ms;
+      const timer: object = set(owner === undefined ? ring : () => owner.run(ring), delayMs);
       return timer;
     });
   }
@@ -32,6 +38,8 @@ export function provideGlobals(): () => void {
   replaceGlobal(globalThis, "setImmediate", (task: Task, ...args: unknown[]) =>
     setTimeout(task, 0, ...args),
   );
+  replaceGlobal(process, "hrtime", hrtime);
+  replaceGlobal(crypto, "getRandomValues", fillRandomly);
   const { now } = Date;
   const virtualDate = new Proxy(RealDate, {
     construct: (real, args, made) =>
@@ -51,6 +59,18 @@ export function provideGlobals(): () => void {
     for (const restore of restores) restore();
     syncBuiltinESMExports();
   };
+}
+
+function hrtime([seconds, nanos]: [number, number] = [0, 0]): [number, number] {
+  const elapsed = Number(hrtime.bigint()) - seconds * 1e9 - nanos;
+  return [Math.floor(elapsed / 1e9), elapsed % 1e9];
+}
+hrtime.bigint = (): bigint => BigInt(Math.round(performance.now() * 1e6));
+
+function fillRandomly(view: ArrayBufferView): ArrayBufferView {
+  const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength);
+  for (let at = 0; at < bytes.length; at++) bytes[at] = Math.random() * 256;
+  return view;
 }
 
 function sleep(

@@ -85,6 +85,7 @@ export function clusterPlanOf({ seed, faults }: AppPlan, limitMs: number): Plan 
     settleMs: 1,
     seed,
     nodes: 3,
+    hasKafka: true,
     options,
     operations: [],
     mishaps,

@@ -4,11 +4,14 @@
 import type { CairnClient, ConnectOptions } from "../../src/client/client.ts";
 import { type Environment, sleep } from "../programs/program-host.ts";
 import { type AppFault, FAULTS, START_MS } from "./app-plan.ts";
+import { type KafkaOptions, kafkaOptionsOf } from "./kafka-sockets.ts";
 import { CURRENT, Process } from "./process.ts";
 
 export interface AppTools {
   /** A client of the simulated cluster. It belongs to the process that calls this. */
   connect(options?: Omit<ConnectOptions, "addresses" | "credentials">): CairnClient;
+  /** For kafkajs: `new Kafka({ ...kafka })`. A connection belongs to the process that opens it. */
+  readonly kafka: KafkaOptions;
   /**
    * Runs `main` as a process that faults can strike. After a crash it is called again. Variables
    * outside of it survive, like a database. Resolves when it has returned.
@@ -49,6 +52,7 @@ export class Supervisor {
     return new Promise((resolve, reject) => {
       app({
         healed,
+        kafka: kafkaOptionsOf(this.#environment),
         connect: (options) => this.#environment.connect(options, CURRENT.getStore()),
         spawn: (name, main) => this.#spawn(name, main, reject),
         log: (text) => this.#tell(`${CURRENT.getStore()?.name ?? "main"}: ${text}`),

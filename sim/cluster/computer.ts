@@ -574,7 +574,8 @@ function nodeOptionsOf(
     name,
     clusterId,
     address,
-    ...(plan.programs?.some(({ kind }) => kind.startsWith("kafka-") || kind === "transactions") && {
+    ...((plan.hasKafka ||
+      plan.programs?.some(({ kind }) => kind.startsWith("kafka-") || kind === "transactions")) && {
       kafkaAddress: address,
     }),
     members,

@@ -1,8 +1,8 @@
 // Shared by the commands of the simulator: parsing of arguments and plan files, and handling of
 // wrong usage.
 
-import { readFileSync } from "node:fs";
 import { type Command, CommanderError, InvalidArgumentError } from "commander";
+import { readText } from "../../src/console/text-file.ts";
 
 import { BadPlan, decodePlan, type Plan } from "../plan/plan.ts";
 import { PROFILES, type Profile } from "../plan/profiles.ts";
@@ -55,9 +55,9 @@ export async function runCommand(
 export function readPlan(file: string): Plan {
   let text: string;
   try {
-    text = readFileSync(file, "utf8");
+    text = readText(file, "--plan");
   } catch (error) {
-    throw new UsageError(`--plan ${file}: ${(error as Error).message}`);
+    throw new UsageError((error as Error).message);
   }
   try {
     return decodePlan(text);

@@ -6,6 +6,7 @@
 import { z } from "zod";
 import { FEATURE_LEVEL_MAX } from "../../src/base/features.ts";
 import { LOG_SIZE_NAMES } from "../../src/base/log-sizes.ts";
+import { describeIssue, describeSyntax } from "./plan-errors.ts";
 import { count, operation, perMille, target, targets } from "./plan-operations.ts";
 import { program } from "./programs.ts";
 
@@ -647,6 +648,8 @@ const planForm = z
     operations: z.array(operation),
     /** They use the client library, with the first cluster. */
     programs: z.array(program).max(15).optional(),
+    /** The nodes announce a Kafka listener even if no program of the plan needs one. */
+    hasKafka: z.boolean().optional(),
     second: second.nullable().default(null),
     mishaps: z.array(mishap),
     /**
@@ -860,10 +863,7 @@ export class BadPlan extends Error {
 export function planOf(draft: unknown): Plan {
   const parsed = planForm.safeParse(draft);
   if (parsed.success) return parsed.data;
-  const lines = parsed.error.issues.map((issue) => {
-    const place = issue.path.map(String).join(".");
-    return `${place === "" ? "the plan" : place}: ${issue.message}`;
-  });
+  const lines = parsed.error.issues.map((issue) => describeIssue(issue, draft));
   throw new BadPlan(lines.join("\n"));
 }
 
@@ -873,7 +873,7 @@ export function decodePlan(text: string): Plan {
   try {
     draft = JSON.parse(text);
   } catch (error) {
-    throw new BadPlan(`not JSON: ${(error as Error).message}`);
+    throw new BadPlan(describeSyntax(text, error as Error));
   }
   return planOf(draft);
 }

@@ -24,7 +24,7 @@ import type { Verdict, World } from "../world.ts";
 import { EventLoop } from "./event-loop.ts";
 import { KafkaSocket } from "./kafka/kafka-socket.ts";
 import { NodeService, REQUEST_IDS } from "./node-service.ts";
-import { type Line, SimChannel } from "./sim-channel.ts";
+import { type ChannelParts, type Line, SimChannel } from "./sim-channel.ts";
 
 /** What a program has besides the global timers and clocks. */
 export interface Environment {
@@ -34,6 +34,8 @@ export interface Environment {
   /** Resolves when the faults are over. */
   readonly healed: Promise<void>;
   connect(options?: Partial<ConnectOptions>, line?: Line): CairnClient;
+  /** What a connection to this address is made of. */
+  partsFor(address: string, line?: Line): ChannelParts;
   /** Null if no node listens there. */
   dialKafka(address: string, line?: Line): KafkaSocket | null;
 }
@@ -78,11 +80,18 @@ export class ProgramHost implements Observer {
     const healed = new Promise<void>((resolve) => {
       this.#heal = () => loop.soon(resolve);
     });
-    const makeClient: Environment["connect"] = (options = {}, line = { cutUntil: 0 }) => {
-      const dial = (address: string) => {
-        const findService = () => this.#serviceAt(address, world, loop);
-        return new SimChannel({ context, loop, prng, line, findService }) as unknown as Client;
+    const partsFor: Environment["partsFor"] = (address, line = { cutUntil: 0 }) => {
+      return {
+        context,
+        loop,
+        prng,
+        line,
+        findService: () => this.#serviceAt(address, world, loop),
       };
+    };
+    const makeClient: Environment["connect"] = (options = {}, line = undefined) => {
+      const dial = (address: string) =>
+        new SimChannel(partsFor(address, line)) as unknown as Client;
       const addresses = context.computers.map(({ address }) => address);
       const endOfTick = () => new Promise<void>((resolve) => loop.soon(resolve));
       return connect(
@@ -90,12 +99,10 @@ export class ProgramHost implements Observer {
         Object.assign(new ProgramTime(), { dial, endOfTick }),
       );
     };
-    const dialKafka: Environment["dialKafka"] = (address, line = { cutUntil: 0 }) => {
-      const service = this.#serviceAt(address, world, loop);
-      return (
-        service &&
-        new KafkaSocket(service, { context, loop, prng, line, findService: () => service })
-      );
+    const dialKafka: Environment["dialKafka"] = (address, line) => {
+      const parts = partsFor(address, line);
+      const service = parts.findService();
+      return service && new KafkaSocket(service, parts);
     };
     for (const [name, program] of this.#programs) {
       running.add(name);
@@ -105,6 +112,7 @@ export class ProgramHost implements Observer {
         prng: prng.fork(name),
         healed,
         connect: makeClient,
+        partsFor,
         dialKafka,
       }).then(
         () => running.delete(name),

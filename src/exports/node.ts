@@ -296,6 +296,13 @@ function pemsOf({ cert, key, ca }: NodePems): TlsPems {
 function configOf(options: CreateNodeOptions): AgentConfig {
   const { name, dataDir, address, peers, clusterId, electionTimeoutMs } = options;
   const place = splitAddress(address);
+  if (/:0$/.test(address)) {
+    const remedy = 'for free ports in tests, use startCluster from "cairnlog/testing"';
+    throw refused(
+      "address",
+      `port 0 is not possible, because the log stores the address: ${remedy}`,
+    );
+  }
   if (place === null) throw refused("address", `expected host:port, got ${address}`);
   if (Object.hasOwn(peers, name) && peers[name] !== address) {
     throw refused("address", `${address}, but in peers ${name} has ${peers[name]}`);

@@ -19,7 +19,7 @@ export interface ClusterOptions {
   readonly nodes?: number;
   /** The topics to create, each with its number of partitions. */
   readonly topics?: Readonly<Record<string, number>>;
-  /** Serves Kafka clients at `kafkaBrokers`, and creates their topics on first use. */
+  /** Serves Kafka clients at `kafkaBrokers`, and creates their topics on first use. Default: true. */
   readonly kafka?: boolean;
   /** The minimum time without a leader before an election. Default: 300. */
   readonly electionTimeoutMs?: number;
@@ -38,7 +38,7 @@ const ATTEMPTS = 5;
 export async function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
   checkOptions(options);
   for (let attempt = 1; ; attempt++) {
-    const ports = await findFreePorts((options.nodes ?? 1) * (options.kafka ? 2 : 1));
+    const ports = await findFreePorts((options.nodes ?? 1) * (options.kafka === false ? 1 : 2));
     const cluster = new TestCluster(await mkdtemp(path.join(tmpdir(), "cairn-")), ports, options);
     try {
       for (const name of cluster.names) await cluster.restart(name);
@@ -70,7 +70,7 @@ export class TestCluster {
   readonly names: readonly string[];
   /** For `connect({ addresses })`. No credentials are needed. */
   readonly addresses: readonly string[];
-  /** Plaintext listeners, in the order of `names`; empty without the option `kafka`. */
+  /** Plaintext listeners, in the order of `names`; empty with `kafka: false`. */
   readonly kafkaBrokers: string[];
   /** Closed with the cluster. */
   readonly client: CairnClient;

@@ -4,9 +4,10 @@ import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
+import { Kafka, logLevel } from "kafkajs";
 import { expect, test } from "vitest";
-
 import { type App, type AppFault, simulateApp } from "../../sim/sim.ts";
+import { cases } from "../effort.ts";
 
 const CALM = { seed: "1", faults: [] };
 const only = (kind: AppFault["kind"]) => ({
@@ -75,3 +76,51 @@ test.each<[string, App]>([
 ])("a program is told: %s", async (code, app) => {
   await expect(simulateApp(CALM, app, { limitMs: 5000 })).rejects.toMatchObject({ code });
 });
+
+test.each(Array.from({ length: cases(3) }, (_, n) => n))(
+  "a group of unmodified kafkajs gets every record under the faults of seed %i",
+  async (seed) => {
+    await simulateApp(
+      seed,
+      async ({ connect, kafka, spawn }) => {
+        await connect().createTopic("orders", { partitions: 2 });
+        const client = () =>
+          new Kafka({
+            ...kafka,
+            logLevel: logLevel.NOTHING,
+            retry: { retries: 100, maxRetryTime: 1000 },
+          });
+        const seen = new Set<string>();
+        let sent = 0;
+        void spawn("producer", async () => {
+          const producer = client().producer();
+          await producer.connect();
+          for (; sent < 20; sent++)
+            await sleep(
+              250,
+              await producer.send({ topic: "orders", messages: [{ value: `${sent}` }] }),
+            );
+        });
+        for (const name of ["a", "b"]) {
+          void spawn(name, async () => {
+            const consumer = client().consumer({
+              groupId: "g",
+              sessionTimeout: 6000,
+              heartbeatInterval: 1000,
+              maxWaitTimeInMs: 500,
+            });
+            await consumer.connect();
+            await consumer.subscribe({ topic: "orders", fromBeginning: true });
+            await consumer.run({
+              eachMessage: async ({ message }) => void seen.add(`${message.value}`),
+            });
+            await new Promise(() => undefined);
+          });
+        }
+        while (seen.size < 20) await sleep(100);
+        expect([...seen].map(Number).sort((a, b) => a - b)).toEqual([...Array(20).keys()]);
+      },
+      { limitMs: 90_000 },
+    );
+  },
+);

@@ -140,7 +140,7 @@ describe("npm run sim", () => {
     const file = planFile("bad.json", { ...quiet, nodes: "three", operations: [] });
     const { code, lines } = await run("--plan", file);
     expect(code).toBe(64);
-    expect(lines.join("\n")).toContain("nodes: Invalid input: expected number, received string");
+    expect(lines.join("\n")).toContain("nodes: expected a number");
   });
 
   test("runs many seeds and prints the speed", async () => {

@@ -48,9 +48,9 @@ describe("a plan", () => {
 
   test("is refused with the position of each error", () => {
     expect(misfitsOf({ ...smallest, nodes: 9, healAtMs: -1, colour: "red" })).toEqual([
-      "nodes: Too big: expected number to be <=7",
-      "healAtMs: Too small: expected number to be >=0",
-      'the plan: Unrecognized key: "colour"',
+      "nodes: expected at most 7, got 9",
+      "healAtMs: expected at least 0, got -1",
+      'the plan: has no field "colour"',
     ]);
     expect(misfitsOf(null)[0]).toMatch(/^the plan: /);
     const crash = { kind: "crash", node: 3, how: "power", atMs: 1, downMs: 1 };
@@ -63,6 +63,6 @@ describe("a plan", () => {
       "operations.0.node: there are 3 nodes, the first is 0",
       "operations: client 1 has a stream and may do nothing else",
     ]);
-    expect(() => decodePlan("{")).toThrow(/^not JSON: /);
+    expect(() => decodePlan("{")).toThrow(/^not JSON/);
   });
 });

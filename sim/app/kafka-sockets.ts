@@ -1,0 +1,58 @@
+// Connects an unmodified kafkajs to the brokers of the simulated nodes. The sockets have only what
+// kafkajs uses of a real one.
+
+import { EventEmitter } from "node:events";
+import type { Socket } from "node:net";
+import type { Environment } from "../programs/program-host.ts";
+import { type ChannelParts, Connection } from "../programs/sim-channel.ts";
+import { CURRENT } from "./process.ts";
+
+/** Options for `new Kafka`. */
+export interface KafkaOptions {
+  readonly brokers: string[];
+  socketFactory(target: { host: string; port: number; onConnect: () => void }): Socket;
+}
+
+export function kafkaOptionsOf({ context, partsFor }: Environment): KafkaOptions {
+  return {
+    brokers: context.computers.map(({ address }) => address),
+    socketFactory: ({ host, port, onConnect }) =>
+      dial(partsFor(`${host}:${port}`, CURRENT.getStore()), onConnect) as unknown as Socket,
+  };
+}
+
+function dial(parts: ChannelParts, onConnect: () => void): EventEmitter {
+  let isOpen = true;
+  const socket = Object.assign(new EventEmitter(), {
+    write: (bytes: Buffer) => wire?.send("server", () => broker?.received(bytes)),
+    unref: () => undefined,
+    end: () => {
+      if (isOpen) wire?.close(() => broker?.close());
+      isOpen = false;
+    },
+  });
+  const fail = (code: string): void => {
+    if (!isOpen) return;
+    socket.end();
+    socket.emit("error", Object.assign(new Error(code), { code }));
+  };
+  const toClient = (task: () => void) => wire?.send("client", () => isOpen && task());
+  const service = parts.findService();
+  const wire: Connection | null =
+    service && new Connection(service, parts, () => fail("ECONNRESET"));
+  const broker = service?.broker.accept(
+    { host: "client", port: 0, subject: "root" },
+    {
+      write: (chunks) => {
+        const bytes = Buffer.concat(chunks);
+        toClient(() => socket.emit("data", bytes));
+        return true;
+      },
+      setPaused: () => undefined,
+      close: () => toClient(() => socket.emit("end")),
+    },
+  );
+  if (wire === null) setTimeout(() => fail("ECONNREFUSED"), 1);
+  else wire.send("server", () => toClient(onConnect));
+  return socket;
+}
