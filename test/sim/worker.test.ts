@@ -252,3 +252,18 @@ test.each(numbers(cases(4)))(
     });
   },
 );
+
+test(
+  "a loop over batches can commit part of one",
+  calm(async (client) => {
+    await fill(client, 1, 100);
+    for await (const batch of client.group("g").consume(["jobs"])) {
+      expect(await batch.commit(101).catch(({ code }) => code)).toBe("malformed");
+      await batch.commit(60);
+      expect(await client.group("g").committed("jobs")).toEqual([60]);
+      await batch.commit(30);
+      break;
+    }
+    expect(await client.group("g").committed("jobs")).toEqual([60]);
+  }),
+);

@@ -1,7 +1,7 @@
 // The loop of a consumer: gives the program one batch after the other. The offsets of a batch are
 // committed once the program asks for the next one. group-member.ts does the work.
 
-import { maybeCount, maybeText } from "../arguments.ts";
+import { count, maybeCount, maybeText, wrong } from "../arguments.ts";
 import type { ReadRecord } from "../reads/reader.ts";
 import { GroupMember } from "./group-member.ts";
 import type { MemberTerms } from "./group-session.ts";
@@ -78,6 +78,8 @@ export interface GroupBatch<Item extends ReadRecord = ReadRecord> {
    * work on them may stop.
    */
   readonly lost: AbortSignal;
+  /** Commits the records before the offset `next`. Rejects with "partition-not-owned" if the batch is lost. */
+  commit(next: number): Promise<void>;
 }
 
 /**
@@ -104,6 +106,12 @@ export async function* consumeGroup<Item extends ReadRecord>(
         topic: place.topic,
         partition: place.partition,
         records,
+        async commit(given) {
+          const offset = count("commit: next", given);
+          if (offset > next)
+            throw wrong("commit: next", `at most ${next}, the end of the batch`, given);
+          await batch.commit(offset);
+        },
         get lost() {
           isWatched = true;
           return lost;

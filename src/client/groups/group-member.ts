@@ -20,6 +20,8 @@ export interface LentBatch<Item> {
   readonly recalled: AbortSignal;
   /** Commits that the records before this offset are finished. */
   advance(next: number): void;
+  /** As `advance`, and resolves when the cluster has stored the offset. */
+  commit(next: number): Promise<void>;
   /** The program is not stuck: the batch's timeout begins again, after this pause. */
   extend(pauseMs: number): void;
   /** The program does no more work on the batch. */
@@ -219,10 +221,30 @@ export class GroupMember<Item extends ReadRecord> {
     const advance = (next: number) => {
       if (loan.transaction === null && next !== work.done) this.#advance(work, next);
     };
+    const commit = async (next: number) => {
+      if (loan.transaction !== null)
+        throw new CairnError("transaction-state", "commit: a transaction consumes this batch");
+      if (!over.signal.aborted && next > (work.done ?? 0)) advance(next);
+      await this.#commits;
+      if ((work.committed ?? 0) >= next) return;
+      throw new CairnError(
+        "partition-not-owned",
+        `this member has lost ${place.topic}/${place.partition}`,
+      );
+    };
     const extend = (pauseMs: number) => {
       timedFrom = this.#clock.now() + pauseMs;
     };
-    return { place, records, lost: over.signal, recalled: recall.signal, advance, extend, release };
+    return {
+      place,
+      records,
+      lost: over.signal,
+      recalled: recall.signal,
+      advance,
+      commit,
+      extend,
+      release,
+    };
   }
 
   #maybeEndLoan({ work, isReturned, transaction, isPaused, cancelTimeout }: Loan): void {
