@@ -223,7 +223,10 @@ export class Changes {
   ): void {
     const promoted = voters.filter(({ id }) => view.membership.learners.includes(id));
     const copied = promoted.reduce((sum, { id }) => sum + (view.copiedTo?.(id) ?? 0), 0);
-    if (copied <= current.copied || current.requestId === null || this.#waiting.length > 0) return;
+    if (copied <= current.copied || current.requestId === null) return;
+    // A client that has waited long repeats its request.
+    const own = JSON.stringify(current.change);
+    if (this.#waiting.some(({ change }) => JSON.stringify(change) !== own)) return;
     current.copied = copied;
     current.giveUpAt = after(now, PATIENCE);
   }
