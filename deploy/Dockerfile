@@ -21,7 +21,7 @@ RUN npm rebuild mmap-io && node scripts/build.mjs && npm prune --omit=dev --igno
 # `env` starts scripts, and thus `cairn`. The C library reads the files in /etc.
 RUN mkdir -p /image/etc /image/opt/cairn /image/usr/bin /own/certs /own/data \
  && cp -L "$(command -v node)" /usr/bin/env /image/usr/bin/ \
- && ldd /image/usr/bin/* node_modules/mmap-io/build/binding/Release/*/*.node \
+ && ldd /image/usr/bin/* node_modules/mmap-io/build/binding/Release/*/*.node node_modules/@node-rs/*-gnu/*.node \
   | grep -o '/[^ :]*\.so[^ :]*' | sort -u | xargs cp -L --parents --target-directory=/image \
  && cp -r --parents /usr/share/doc/libc6/copyright /usr/share/doc/libstdc++6/copyright /image \
  && echo 'hosts: files dns' > /image/etc/nsswitch.conf \
