@@ -6,6 +6,7 @@ import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import { type Entry, isEmptied, isMarker } from "../../../src/base/entry.ts";
 import type { LogIndex, NodeId, PartitionId, RequestId } from "../../../src/base/ids.ts";
+import type { AbortedRange } from "../../../src/base/transactions.ts";
 import { CHECKPOINT_HEADER_BYTES } from "../../../src/log/format/checkpoint.ts";
 import { incomingFile, indexOfIncoming } from "../../../src/log/format/file-names.ts";
 import { COMPACTED } from "../../../src/node/peers/wire/compaction-wire.ts";
@@ -103,7 +104,7 @@ export class ReportedProgress extends Checker {
       if (part.kind !== "fetched" || id === undefined) continue;
       const through = fetch.compacted.get(id) ?? 0;
       const replaced = findReplaced(
-        part.entries.filter(({ index }) => index < through),
+        part.entries.filter((entry) => entry.index < through && !isIn(part.aborted, entry)),
         part.startOffset ?? 0,
       );
       if (replaced === null) continue;
@@ -122,6 +123,15 @@ function lengthShownBy(operation: DiskOperation, result: DiskResult): number {
   if (result.kind === "sized") return result.bytes;
   if (operation.kind !== "write-at") return 0;
   return operation.parts.reduce((end: number, { length }) => end + length, operation.position);
+}
+
+/** An aborted record replaces nothing, and stays while it is the last that a pass has read. */
+function isIn(ranges: readonly AbortedRange[] | undefined, entry: Entry): boolean {
+  const offset = entry.partition?.offset ?? 0;
+  return (ranges ?? []).some(
+    ({ producerId, firstOffset, endOffset }) =>
+      producerId === entry.producerId && firstOffset <= offset && offset < endOffset,
+  );
 }
 
 /** Describes a record from `start` on that a later one replaces; null if there is none. */
