@@ -2,7 +2,6 @@
 // Nothing else runs during a step, so each must stay far below an election timeout.
 
 import { controlDraft } from "../src/base/control.ts";
-import { EMPTY_BYTES } from "../src/base/encoding/bytes.ts";
 import { type Control, headOf } from "../src/base/entry.ts";
 import type {
   Instant,
@@ -19,8 +18,9 @@ import { Groups } from "../src/groups/groups.ts";
 import { groupsAnswer } from "../src/node/requests/group-reads.ts";
 import { topicMetrics } from "../src/node/topic-metrics.ts";
 import { GROUPS_MAX } from "../src/state/groups.ts";
-import { encodeStateAt, State } from "../src/state/state.ts";
+import { State } from "../src/state/state.ts";
 import { type Row, row } from "./row.ts";
+import { checkpointStepMs, StepTimer } from "./steps.ts";
 
 const PARTITIONS = 100;
 
@@ -37,9 +37,9 @@ export async function runGroupsBench(quick: boolean): Promise<readonly Row[]> {
 const numbers = (length: number): number[] => Array.from({ length }, (_, nth) => nth);
 
 function msOf(work: () => unknown): number {
-  const began = performance.now();
+  const timer = new StepTimer();
   work();
-  return performance.now() - began;
+  return timer.lap();
 }
 
 function medianMsOf(work: () => unknown): number {
@@ -108,7 +108,6 @@ function measureGroups(count: number): Row[] {
     }
     return longest;
   };
-  const checkpoint = () => encodeStateAt(state.stateAt(state.end.index), EMPTY_BYTES);
   const steps = {
     "the last group is created": groups.map(({ name }) => msOf(() => add(name))).at(-1) ?? 0,
     "a new leader takes over": msOf(() =>
@@ -120,8 +119,8 @@ function measureGroups(count: number): Row[] {
     "a page of the list": medianMsOf(() =>
       groupsAnswer(state, { kind: "read-groups", requestId: 1 as RequestId, names: null }),
     ),
-    "a checkpoint after all have changed": msOf(checkpoint),
-    "the next checkpoint": msOf(checkpoint),
+    "a checkpoint after all have changed": checkpointStepMs(state),
+    "the next checkpoint": checkpointStepMs(state),
     "their topic is deleted": msOf(() =>
       append({ kind: "topic", change: { kind: "delete", name: "t" } }),
     ),

@@ -11,17 +11,29 @@ import {
   TOPIC_SETTINGS,
   type TopicChange,
 } from "../src/base/topics.ts";
+import type { Call } from "../src/kafka/broker/handler.ts";
+import { METADATA_HANDLERS } from "../src/kafka/broker/metadata.ts";
+import { Metadata } from "../src/kafka/protocol/cluster-apis.ts";
+import { encodeResponse } from "../src/kafka/protocol/messages.ts";
+import { type Api, NO_UUID } from "../src/kafka/protocol/schema.ts";
 import { TopicRetention } from "../src/node/duties/topic-retention.ts";
+import { topicsAnswer } from "../src/node/requests/group-reads.ts";
+import type { ClientRequest } from "../src/ports/client-requests.ts";
+import { TopicRequests } from "../src/service/topic-requests.ts";
 import { PRODUCER_IDLE_MS, TOPIC_PRODUCERS_MAX } from "../src/state/producers.ts";
 import { State } from "../src/state/state.ts";
 import { type Row, row } from "./row.ts";
+import { checkpointStepMs, StepTimer } from "./steps.ts";
 
 const RECORD = draftOf([{ value: Uint8Array.of(1) }], 0 as WallMs);
 const REPEATS = 100;
 
 export async function runStateBench(quick: boolean): Promise<readonly Row[]> {
   const partitions = quick ? 2000 : ALL_PARTITIONS_MAX;
-  return [1, PARTITIONS_MAX].flatMap((size) => measure(partitions / size, size));
+  return [
+    ...(await measure(partitions, 1)),
+    ...(await measure(partitions / PARTITIONS_MAX, PARTITIONS_MAX)),
+  ];
 }
 
 function append(state: State, draft: Draft): void {
@@ -41,29 +53,25 @@ function change(state: State, change: TopicChange): void {
 }
 
 /** Every partition has a record, and the table of producers is full. */
-function measure(topics: number, size: number): Row[] {
+async function measure(topics: number, size: number): Promise<Row[]> {
   const state = State.empty(1);
   const settings = { ...TOPIC_SETTINGS, retentionMs: 1000 };
   for (let nth = 0; nth < topics; nth++)
     change(state, { kind: "create", name: `t${nth}`, partitions: size, settings });
   for (let id = 1; id <= topics * size; id++)
     produce(state, id, { producerId: Number(id <= TOPIC_PRODUCERS_MAX) });
+  const rowOf = (what: string, ms: number) =>
+    row("state", `${topics} topics of ${size}: ${what}`, ms, "ms");
   const time = (what: string, repeats: number, work: (nth: number) => unknown): Row => {
-    const began = process.cpuUsage();
+    const timer = new StepTimer();
     for (let nth = 1; nth <= repeats; nth++) work(nth);
-    const { user, system } = process.cpuUsage(began);
-    return row(
-      "state",
-      `${topics} topics of ${size}: ${what}`,
-      (user + system) / 1000 / repeats,
-      "ms",
-    );
+    return rowOf(what, timer.lap() / repeats);
   };
   const raft = { role: "leader", term: 1 as Term } as const;
   const retention = new TopicRetention({ state, raft, stepLog() {}, propose() {} });
   const timestamp = PRODUCER_IDLE_MS as WallMs;
   return [
-    time("checkpoint, everything changed", 1, () => state.encodeCommitted()),
+    rowOf("checkpoint, everything changed", checkpointStepMs(state)),
     time("checkpoint, one partition changed", 3, () => {
       produce(state, 1, {});
       state.encodeCommitted();
@@ -86,6 +94,48 @@ function measure(topics: number, size: number): Row[] {
       change(state, { kind: "delete", name: "t1" });
       return [state.topics.placeOf(1 as PartitionId), state.topics.compacted];
     }),
-    time("list of all topics, before it is encoded in slices", 1, () => state.topics.infos(null)),
+    rowOf("Kafka's Metadata of all topics", await metadataStepMs(state, null)),
+    rowOf(
+      "Kafka's Metadata of 200 named topics",
+      await metadataStepMs(state, state.topics.all.slice(0, 200)),
+    ),
   ];
+}
+
+/** The real handler and encoder, in front of the state alone. */
+async function metadataStepMs(
+  state: State,
+  named: readonly { name: string }[] | null,
+): Promise<number> {
+  const ask = async (_: unknown, request: ClientRequest) =>
+    request.kind === "read-topics" ? topicsAnswer(state, request) : { kind: "tail" };
+  const access = { maySee: () => true, refusalOfTopic: () => null };
+  const members = [1, 2, 3].map((nth) => ({
+    id: `n${nth}`,
+    isUp: true,
+    kafkaAddress: `n${nth}:9092`,
+  }));
+  const status = () => ({ clusterId: NO_UUID, members, leader: "n1", term: 1 });
+  const service = {
+    node: { ask },
+    access,
+    status,
+    topics: new TopicRequests({ ask } as never, access as never, 0),
+  };
+  const timer = new StepTimer();
+  const after = (_ms: number, task: () => void) => {
+    timer.lap();
+    task();
+  };
+  const header = { version: Metadata.versions[1], correlationId: 0 };
+  const call = {
+    ...header,
+    service,
+    after,
+    caller: {},
+    clock: { now: () => 0 },
+  } as unknown as Call;
+  const topics = named?.map(({ name }) => ({ name, topicId: NO_UUID })) ?? null;
+  encodeResponse<Api>(Metadata, header, await METADATA_HANDLERS[0]?.handle({ topics }, call));
+  return timer.lap();
 }

@@ -154,7 +154,9 @@ export class MemberAssignedGroup implements LedGroup {
       this.#joinAgain(now, id, known, request);
       return;
     }
-    if (Math.max(this.#members.size, this.#givenIds.size) >= GROUP_MEMBERS_MAX) {
+    // A client that has its id needs no other, and a static member that restarts has its place.
+    const taken = Math.max(this.#members.size, request.member === "" ? this.#givenIds.size : 0);
+    if (taken >= GROUP_MEMBERS_MAX && this.#findInstance(request.instance) === null) {
       const what = "members of a consumer group";
       const overloaded = { code: "overloaded", what, retryAfterMs: 1000 } as const;
       this.#host.answer(id, { kind: "refused", fault: overloaded });

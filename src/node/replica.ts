@@ -239,7 +239,7 @@ export class Replica implements Storage {
     this.trims.advance();
     this.#listener.afterOutput(output, hasCommitted);
     this.checkpoints.maybeTake();
-    this.#state.release(this.checkpoints.stableIndex);
+    this.#state.release(this.checkpoints.neededIndex);
     return true;
   }
 
@@ -398,7 +398,10 @@ export class Replica implements Storage {
   // ---- deadlines, and a disk that hangs ----
 
   get deadline(): Instant {
-    return earlier(this.#raft?.deadline ?? NEVER, this.#logDeadline);
+    return earlier(
+      this.#raft?.deadline ?? NEVER,
+      earlier(this.#logDeadline, this.checkpoints.deadline),
+    );
   }
 
   get #logDeadline(): Instant {
@@ -406,6 +409,8 @@ export class Replica implements Storage {
   }
 
   alarm(now: Instant): void {
+    this.#now = now;
+    this.checkpoints.alarm();
     if (this.#logDeadline <= now) this.stepLog(now, { kind: "deadline" });
     if ((this.#raft?.deadline ?? NEVER) <= now) this.consult(now, { kind: "deadline" });
   }

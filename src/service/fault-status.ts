@@ -2,6 +2,17 @@
 // endpoints. The compiler rejects a table that lacks a fault.
 
 import type { Fault, FaultCode } from "../base/faults.ts";
+import { GROUP_MEMBERS_MAX } from "../base/groups.ts";
+import { GROUP_OFFSETS_MAX, GROUPS_MAX } from "../state/groups.ts";
+
+/** Waiting does not lift these. */
+const GROUP_LIMITS: Readonly<Record<string, string>> = {
+  "consumer groups": `the limit is ${GROUPS_MAX}: delete unused groups`,
+  "offsets of consumer groups": `the limit is ${GROUP_OFFSETS_MAX}: delete unused groups`,
+  "members of a consumer group": `the limit is ${GROUP_MEMBERS_MAX}: stop some of them`,
+  "bytes of a consumer group":
+    "its members and their topics must fit into one batch: divide the group",
+};
 
 /** gRPC's codes, and 404 for an offset that is not in the log, which clients of log.v1 expect. */
 export const GRPC = {
@@ -60,7 +71,7 @@ const table: Table = {
   }),
   overloaded: ({ what, retryAfterMs }) => ({
     code: GRPC.resourceExhausted,
-    message: `overloaded: ${what}; nothing happened, try again in ${retryAfterMs} ms`,
+    message: `overloaded: ${what}; nothing happened, ${GROUP_LIMITS[what] ?? `try again in ${retryAfterMs} ms`}`,
     retryAfterMs,
   }),
   // Neither UNAVAILABLE nor ABORTED: generic clients take both for "it was not carried out".

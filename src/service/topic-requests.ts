@@ -39,16 +39,19 @@ const SLICE_PARTITIONS = 2000;
 const SLICE_NAMES = 1000;
 
 /** Calls `work` for one slice of topics after another, with a pause between them. */
-export async function inSlices<Result>(
-  topics: readonly TopicInfo[],
+export async function inSlices<
+  Topic extends { readonly partitions?: readonly unknown[] | undefined },
+  Result,
+>(
+  topics: readonly Topic[],
   pause: Pause | undefined,
-  work: (slice: readonly TopicInfo[]) => Result,
+  work: (slice: readonly Topic[]) => Result,
 ): Promise<Result[]> {
   const results: Result[] = [];
   for (let from = 0, to = 0; from < topics.length; from = to) {
     if (from > 0) await pause?.();
     for (let size = 0; size < SLICE_PARTITIONS && to < topics.length; to++)
-      size += (topics[to] as TopicInfo).partitions.length;
+      size += topics[to]?.partitions?.length ?? 1;
     results.push(work(topics.slice(from, to)));
   }
   return results;

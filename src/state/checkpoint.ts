@@ -28,8 +28,13 @@ import type { Producer } from "./producers.ts";
 import { encodeProducers, producersIn } from "./producers-checkpoint.ts";
 import { joinSections, type Sections, splitSections } from "./sections.ts";
 import { NEW_PARTITION } from "./topic.ts";
-import type { DecodedPage } from "./topic-pages.ts";
-import { decodeTopics, encodeTopics, type TopicsCheckpoint } from "./topics-checkpoint.ts";
+import type { DecodedPage, TopicPage } from "./topic-pages.ts";
+import {
+  decodeTopics,
+  encodeTopics,
+  splitPages,
+  type TopicsCheckpoint,
+} from "./topics-checkpoint.ts";
 import {
   decodeTransactions,
   encodeTransactions,
@@ -151,6 +156,22 @@ export function keptFromIn(checkpoint: FrozenBytes): LogIndex | null {
   const bytes = splitSections(checkpoint).core;
   if (headBytesOf(bytes) !== TOPICS_HEAD_BYTES) return null;
   return getU64(viewOf(bytes), 40) as LogIndex;
+}
+
+/** Reads only the fence of partition 0 and the pages of topics; null if the bytes are invalid. */
+export function partitionsIn(
+  checkpoint: FrozenBytes,
+): { fence: string; pages: readonly TopicPage[] } | null {
+  const bytes = splitSections(checkpoint).core;
+  const headBytes = headBytesOf(bytes);
+  if (headBytes === null) return null;
+  const view = viewOf(bytes);
+  const fenceAt = headBytes + view.getUint32(16);
+  const cursorsAt = fenceAt + view.getUint32(24);
+  const fence = decodeUtf8(bytes.subarray(fenceAt, cursorsAt));
+  const topics = bytes.subarray(cursorsAt + view.getUint32(28));
+  const pages = headBytes === TOPICS_HEAD_BYTES ? splitPages(topics)?.pages : [];
+  return fence === null || pages === undefined ? null : { fence, pages };
 }
 
 /** Null if the version is unknown, or the bytes are too few. */

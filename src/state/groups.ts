@@ -20,6 +20,7 @@ import {
 import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
 import { assertFits } from "./contradiction.ts";
 import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
+import type { Steps } from "./steps.ts";
 
 /** A group without members is removed with its offsets when it was idle for this long. */
 export const GROUP_IDLE_MS = 7 * 24 * 3_600_000;
@@ -155,6 +156,15 @@ export class GroupTable {
     return groups.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
+  /** The same, once those that have changed are encoded. */
+  *checkpointed(index: LogIndex): Steps<GroupWithOffsets[]> {
+    for (const stored of this.#byName.values(index)) {
+      const group = withOffsets(stored, index);
+      if (!encoded.has(group)) yield encodeGroup(group).length;
+    }
+    return this.sorted(index);
+  }
+
   /** Returns why a change is refused, or null. `now` is log time. */
   check(change: GroupChange, now: WallMs): Fault | null {
     const stored = this.#live(change.group, now);
@@ -220,7 +230,7 @@ export class GroupTable {
     }
     if (change.kind === "delete-offsets") {
       const stored = this.#byName.get(name);
-      if (stored !== undefined) this.#deleteOffsets(stored, change.partitions);
+      if (stored !== undefined) this.#deleteOffsets(stored, new Set(change.partitions));
       return;
     }
     const before = this.#live(name, timestamp)?.group;
@@ -237,25 +247,16 @@ export class GroupTable {
   /** Removes the offsets of these partitions, whose topic was deleted, in all groups. */
   forget(partitions: readonly PartitionId[]): void {
     const gone = new Set(partitions);
-    for (const stored of this.#byName.values()) {
-      const { offsets } = stored;
-      // PERF: goes through the shorter list.
-      const ids =
-        offsets.size < gone.size ? offsets.values().map(({ partition }) => partition) : partitions;
-      this.#deleteOffsets(
-        stored,
-        ids.filter((id) => gone.has(id)),
-      );
-    }
+    for (const stored of this.#byName.values()) this.#deleteOffsets(stored, gone);
   }
 
-  #deleteOffsets({ group, offsets }: Stored, partitions: readonly PartitionId[]): void {
-    const known = new Set(partitions.filter((id) => offsets.get(id) !== undefined));
-    if (known.size === 0) return;
+  #deleteOffsets({ group, offsets }: Stored, partitions: ReadonlySet<PartitionId>): void {
+    const known = offsets.keysAmong(partitions);
+    if (known.length === 0) return;
     // PERF: most groups have one topic, and a new table is a single change.
-    const isAll = known.size === offsets.size;
+    const isAll = known.length === offsets.size;
     if (!isAll) for (const id of known) offsets.delete(id);
-    this.#count(-known.size);
+    this.#count(-known.length);
     this.#byName.set(group.name, {
       group,
       offsets: isAll ? new VersionedMap(this.#history) : offsets,

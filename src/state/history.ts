@@ -184,6 +184,14 @@ export class VersionedMap<Key, Value> {
     return values;
   }
 
+  /** Those of `keys` that have a value after the last entry. PERF: goes through the shorter list. */
+  keysAmong(keys: ReadonlySet<Key>): Key[] {
+    const { slots, size } = this.#table;
+    if (slots.size > keys.size || slots.size > size)
+      return [...keys].filter((key) => this.get(key) !== undefined);
+    return [...slots.keys()].filter((key) => keys.has(key));
+  }
+
   /** Undefined deletes the key. */
   set(key: Key, value: Value | undefined): void {
     const table = this.#table;

@@ -40,6 +40,7 @@ import { type GroupLimits, GroupTable } from "./groups.ts";
 import { History, Versioned } from "./history.ts";
 import { type ProducerAppend, ProducerTable, TOPIC_PRODUCERS_MAX } from "./producers.ts";
 import type { AcceptedBatch } from "./recent-batches.ts";
+import { type Steps, withoutPauses } from "./steps.ts";
 import type { DecodedPage } from "./topic-pages.ts";
 import { type PartitionConditions, type TopicRefusal, TopicState } from "./topic-state.ts";
 import { decodePages } from "./topics-checkpoint.ts";
@@ -416,18 +417,23 @@ export class State {
 
   /** The state after a committed entry that was not released. */
   stateAt(index: LogIndex): StateAt {
+    return withoutPauses(this.stepsTo(index));
+  }
+
+  /** The same in steps. The entry must not be released before the last one. */
+  stepsTo(index: LogIndex): Steps<StateAt> {
     const inReach = index >= this.#kept.index && index <= this.#committed.index;
     assert(inReach, "a checkpoint is of a committed entry that is still known", index);
     return this.#stateAfter(index);
   }
 
-  #stateAfter(index: LogIndex): StateAt {
+  *#stateAfter(index: LogIndex): Steps<StateAt> {
+    const groups = yield* this.groups.checkpointed(index);
     const { startOffset, fence } = this.topics.recordsAt(DEFAULT_PARTITION, index);
     const topics = {
-      ...this.topics.checkpointed(index),
+      ...(yield* this.topics.checkpointed(index)),
       producers: this.#producers[1].checkpointed(index),
     };
-    const groups = this.groups.sorted(index);
     return {
       at: this.#pointAt(index),
       membership: this.#membership.at(index),
@@ -449,7 +455,7 @@ export class State {
 
   /** The same for all entries, committed or not: what the next append is checked against. */
   encodeLatest(): FrozenBytes {
-    return encodeStateAt(this.#stateAfter(this.#end.index), EMPTY_BYTES);
+    return encodeStateAt(withoutPauses(this.#stateAfter(this.#end.index)), EMPTY_BYTES);
   }
 
   #pointAt(index: LogIndex): LogPoint {

@@ -19,10 +19,11 @@ import {
   type TopicSettings,
 } from "../base/topics.ts";
 import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
+import type { Steps } from "./steps.ts";
 import { firstKept, NOTHING_KEPT, type Partition, type Topic } from "./topic.ts";
 
 /** Partition numbers of one page. */
-const PAGE_PARTITIONS = 1024;
+export const PAGE_PARTITIONS = 1024;
 
 export interface TopicPage {
   readonly number: number;
@@ -69,14 +70,17 @@ export class TopicPages {
   }
 
   /** The pages after the entry at `index`, ascending. */
-  at(index: LogIndex): TopicPage[] {
-    const pages = this.#pages.values(index).sort((a, b) => a.number - b.number);
-    return pages.map(({ number, cache }) => {
+  *at(index: LogIndex): Steps<TopicPage[]> {
+    const pages: TopicPage[] = [];
+    for (const { number, cache } of this.#pages.values(index).sort((a, b) => a.number - b.number)) {
       const isSettled = cache.changedIndex <= Math.min(index, this.#history.committed);
-      if (!isSettled) return { number, bytes: encodePage(number, this.#content, index) };
-      cache.bytes ??= encodePage(number, this.#content, index);
-      return { number, bytes: cache.bytes };
-    });
+      const cached = isSettled ? cache.bytes : null;
+      const bytes = cached ?? encodePage(number, this.#content, index);
+      if (isSettled) cache.bytes = bytes;
+      pages.push({ number, bytes });
+      if (cached === null) yield bytes.length;
+    }
+    return pages;
   }
 
   topicChanged({ partitions }: Topic): void {

@@ -28,6 +28,7 @@ import {
 import { assertFits } from "./contradiction.ts";
 import type { GroupTable } from "./groups.ts";
 import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
+import type { Steps } from "./steps.ts";
 import { NEW_PARTITION, type Partition, type Topic } from "./topic.ts";
 import { type DecodedPage, TopicPages } from "./topic-pages.ts";
 import type { TopicsCheckpoint } from "./topics-checkpoint.ts";
@@ -244,10 +245,14 @@ export class TopicState {
     return this.#nextPartition.at(index) > 1 ? this.#pages.keptFromAt(index) : null;
   }
 
-  checkpointed(index: LogIndex): Omit<TopicsCheckpoint, "producers"> {
+  *checkpointed(index: LogIndex): Steps<Omit<TopicsCheckpoint, "producers">> {
     // This is never NOTHING_KEPT, because the next entry may have records.
     const keptFrom = Math.min(index + 1, this.#pages.keptFromAt(index)) as LogIndex;
-    return { nextPartition: this.#nextPartition.at(index), pages: this.#pages.at(index), keptFrom };
+    return {
+      nextPartition: this.#nextPartition.at(index),
+      pages: yield* this.#pages.at(index),
+      keptFrom,
+    };
   }
 
   // ---- for appends: with everything in the log ----

@@ -36,6 +36,16 @@ export function encodeTopics(checkpoint: TopicsCheckpoint): Uint8Array {
 
 /** Null if the bytes are not valid; the pages are not looked into. */
 export function decodeTopics(bytes: Uint8Array, keptFrom: LogIndex): TopicsCheckpoint | null {
+  const split = splitPages(bytes);
+  if (split === null) return null;
+  const view = viewOf(bytes);
+  const producers = producersIn(view, split.end, bytes.length, view.getUint32(8));
+  if (producers === null) return null;
+  return { nextPartition: view.getUint32(0), pages: split.pages, producers, keptFrom };
+}
+
+/** The pages, and where they end in `bytes`. */
+export function splitPages(bytes: Uint8Array): { pages: TopicPage[]; end: number } | null {
   if (bytes.length < HEAD_BYTES) return null;
   const view = viewOf(bytes);
   const pages: TopicPage[] = [];
@@ -48,9 +58,7 @@ export function decodeTopics(bytes: Uint8Array, keptFrom: LogIndex): TopicsCheck
     pages.push({ number: view.getUint32(at), bytes: bytes.subarray(from, end) });
     at = end;
   }
-  const producers = producersIn(view, at, bytes.length, view.getUint32(8));
-  if (producers === null) return null;
-  return { nextPartition: view.getUint32(0), pages, producers, keptFrom };
+  return { pages, end: at };
 }
 
 /** The content of all pages; null if one is not valid. */

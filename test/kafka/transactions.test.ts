@@ -8,7 +8,7 @@ import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
 import type { Call } from "../../src/kafka/broker/handler.ts";
 import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { OffsetFetch } from "../../src/kafka/protocol/group-apis.ts";
+import { ConsumerGroupHeartbeat, OffsetFetch } from "../../src/kafka/protocol/group-apis.ts";
 import {
   DeleteRecords,
   Fetch,
@@ -258,4 +258,31 @@ test("a client without the right to an id can neither fence, end nor see its tra
   for (const api of [InitProducerId, EndTxn]) expect(await ask("guest", api)).toMatchObject(denied);
   expect(await ask("guest", DescribeTransactions)).toMatchObject({ transactionStates: [denied] });
   expect(await ask("guest", ListTransactions)).toMatchObject({ transactionStates: [] });
+});
+
+test("a member of the consumer protocol commits in a transaction only while it owns the partition", async () => {
+  const name = "member";
+  const producer = await init(name);
+  const member = { groupId: name, memberId: "a" };
+  const beat = async (memberEpoch: number, subscribedTopicNames: string[]) => {
+    const terms = {
+      memberEpoch,
+      subscribedTopicNames,
+      rebalanceTimeoutMs: 60_000,
+      topicPartitions: [],
+    };
+    return (await client.send(ConsumerGroupHeartbeat, { ...member, ...terms })).memberEpoch;
+  };
+  const commit = async (generationId: number) => {
+    const request = { ...producer, ...member, generationId, topics: [{ name, partitions: [{}] }] };
+    return (await client.send(TxnOffsetCommit, request)).topics[0]?.partitions[0]?.errorCode;
+  };
+  const first = await beat(0, [name]);
+  expect(await commit(first)).toBe(ERROR.none);
+  const without = await beat(first, []);
+  expect(await commit(without)).toBe(ERROR.illegalGeneration);
+  const again = await beat(without, [name]);
+  expect([await commit(first), await commit(again)]).toEqual([ERROR.illegalGeneration, ERROR.none]);
+  await beat(-1, []);
+  expect(await commit(again)).toBe(ERROR.unknownMemberId);
 });

@@ -1,5 +1,6 @@
 // The REST endpoints of topics: finds the partition that a request means. rest-server.ts answers.
 
+import { setImmediate as pause } from "node:timers/promises";
 import type { Fault } from "../../base/faults.ts";
 import { partitionOfKey } from "../../base/partitioner.ts";
 import type { NewRecord } from "../../base/record-batch.ts";
@@ -7,6 +8,7 @@ import type { PartitionInfo, TopicInfo } from "../../base/topics.ts";
 import type { TopicTarget } from "../../proto/rpc-messages.ts";
 import type { Caller } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
+import { inSlices } from "../../service/topic-requests.ts";
 import { isFault, malformed, numberOf } from "./rest-requests.ts";
 
 export interface Place extends PartitionInfo {
@@ -15,13 +17,14 @@ export interface Place extends PartitionInfo {
 
 /** The topics that the client may use. */
 export async function topicsJson(service: LogService, caller: Caller): Promise<string | Fault> {
-  const answer = await service.topics.list(caller, { name: "", consistency: "local" });
+  const answer = await service.topics.list(caller, { name: "", consistency: "local" }, pause);
   if (answer.kind === "fault") return answer.fault;
-  const topics = answer.topics.map(({ createdAt, ...topic }) => ({
-    ...topic,
-    createdMs: createdAt,
-  }));
-  return JSON.stringify({ topics });
+  const slices = await inSlices(answer.topics, pause, (slice) =>
+    slice
+      .map(({ createdAt, ...topic }) => JSON.stringify({ ...topic, createdMs: createdAt }))
+      .join(),
+  );
+  return `{"topics":[${slices.join()}]}`;
 }
 
 /** The partition of a request to read; it must name one if the topic has several. */

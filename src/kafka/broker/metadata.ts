@@ -2,9 +2,17 @@
 
 import { faultOfTopicName, TOPIC_SETTINGS, type TopicInfo } from "../../base/topics.ts";
 import { type Action, ADMIN, DESCRIBE, topicNeed } from "../../service/access.ts";
+import { inSlices } from "../../service/topic-requests.ts";
 import { DescribeCluster, Metadata } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";
-import { type Item, NO_UUID, type RequestOf, type ResponseOf } from "../protocol/schema.ts";
+import { encodeSlice } from "../protocol/messages.ts";
+import {
+  EncodedList,
+  type Item,
+  NO_UUID,
+  type RequestOf,
+  type ResponseOf,
+} from "../protocol/schema.ts";
 import { changeTopic } from "./admin/results.ts";
 import {
   type Catalogue,
@@ -12,6 +20,7 @@ import {
   currentCluster,
   currentTopics,
   numberOfTopicId,
+  pauseOf,
   topicIdOf,
   topicsById,
 } from "./cluster.ts";
@@ -59,25 +68,33 @@ async function metadata(
       ? topicOperations(topic.name, call)
       : undefined,
   });
-  let topics: TopicMetadata[];
+  /** A topic, or why there is none. */
+  let results: (TopicInfo | TopicMetadata)[];
   if (names !== null) {
-    topics = names.map((name) => {
+    results = names.map((name) => {
       if (access.refusalOfTopic(caller, name) !== null)
         return { name, errorCode: ERROR.topicAuthorizationFailed };
       if (faultOfTopicName(name) !== null) return { name, errorCode: ERROR.invalidTopic };
-      const topic = known.get(name);
-      return topic ? describe(topic) : { name, errorCode: ERROR.unknownTopicOrPartition };
+      return known.get(name) ?? { name, errorCode: ERROR.unknownTopicOrPartition };
     });
   } else if (ids.size > 0) {
     const byId = topicsById(catalogue);
-    topics = [...ids].map((topicId) => {
+    results = [...ids].map((topicId) => {
       const topic = byId.get(topicId);
-      if (topic && access.refusalOfTopic(caller, topic.name) === null) return describe(topic);
+      if (topic && access.refusalOfTopic(caller, topic.name) === null) return topic;
       const errorCode = topic ? ERROR.topicAuthorizationFailed : ERROR.unknownTopicId;
       return { name: null, topicId, errorCode };
     });
-  } else
-    topics = [...known.values()].filter(({ name }) => access.maySee(caller, name)).map(describe);
+  } else results = [...known.values()];
+  const topics = new EncodedList();
+  await inSlices(results, pauseOf(call), (slice) => {
+    const described = slice.flatMap((each) => {
+      if (!("id" in each)) return each;
+      return access.maySee(caller, each.name) ? describe(each) : [];
+    });
+    topics.errorCode ||= described.find(({ errorCode }) => errorCode)?.errorCode ?? ERROR.none;
+    encodeSlice(Metadata, call.version, "topics", topics, described);
+  });
   // Unlike GetServers this needs no right: clients ignore a response without brokers, and would
   // time out instead of reporting that they are denied.
   return {

@@ -4,8 +4,10 @@
 import { decodeUtf8Lossy } from "../../base/encoding/utf8.ts";
 import { ApiVersions } from "./cluster-apis.ts";
 import {
+  type AnyField,
   type Api,
   type DecodedOf,
+  type EncodedList,
   type GivenOf,
   type RequestOf,
   type ResponseOf,
@@ -69,6 +71,23 @@ export function encodeResponse<Of extends Api>(
   if (api.key !== ApiVersions.key) writer.taggedCount(0);
   api.response.write(writer, response);
   return writer.finish();
+}
+
+/** Adds elements to a list that stands for the array `name` of a response. */
+export function encodeSlice(
+  api: Api,
+  version: number,
+  name: string,
+  list: EncodedList,
+  elements: readonly unknown[],
+): void {
+  const writer = new Writer();
+  useVersion(writer, api, version);
+  const field = api.response.type.fields?.[name]?.type.element as AnyField;
+  for (const element of elements) field.write(writer, element);
+  list.count += elements.length;
+  // Without the size of a message.
+  list.parts.push(...writer.finish().map((part, nth) => (nth === 0 ? part.subarray(4) : part)));
 }
 
 export function decodeResponse<Of extends Api>(

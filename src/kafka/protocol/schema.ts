@@ -109,6 +109,14 @@ type GivenStruct<Of extends Fields> = {
 type Struct<Of extends Fields> = Field<DecodedStruct<Of>, GivenStruct<Of>>;
 type List<Of extends AnyField> = Field<readonly DecodedOf<Of>[], readonly GivenOf<Of>[]>;
 
+/** Stands for a long array whose elements were encoded earlier, in slices. */
+export class EncodedList extends Array<never> {
+  /** The first error of an element, for metrics. */
+  errorCode = 0;
+  count = 0;
+  readonly parts: Uint8Array[] = [];
+}
+
 function integer(name: "int8" | "int16" | "int32" | "int64"): Field<number> {
   return new Field({
     name,
@@ -245,6 +253,11 @@ export function array(of: AnyField | Fields): AnyField {
       return values;
     },
     write(writer, values) {
+      if (values instanceof EncodedList) {
+        writer.length(4, values.count);
+        for (const part of values.parts) writer.bytes(part);
+        return;
+      }
       writer.length(4, values.length);
       for (const value of values) element.write(writer, value);
     },

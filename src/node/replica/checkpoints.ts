@@ -1,12 +1,18 @@
 // Decides when the state is saved as a checkpoint. A checkpoint is due after each sealed segment. It
 // may then wait twice: for the user's state machine to reach its index, and for the disk to.
+// A large state is encoded in steps, between which the node goes on.
 
 import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
-import { type LogIndex, NO_INDEX } from "../../base/ids.ts";
+import { after, type Instant, type LogIndex, millis, NEVER, NO_INDEX } from "../../base/ids.ts";
 import type { LogEvent } from "../../log/protocol.ts";
 import { encodeStateAt, type StateAt } from "../../state/state.ts";
+import type { Steps } from "../../state/steps.ts";
 import type { Storage } from "./storage.ts";
+
+/** About 10 ms of work. */
+export const STEP_BYTES = 131_072;
+const PAUSE = millis(1);
 
 export class Checkpoints {
   readonly #replica: Storage;
@@ -14,6 +20,8 @@ export class Checkpoints {
   readonly #taken: () => void;
   #isDue = false;
   #index: LogIndex = NO_INDEX;
+  /** The checkpoint at `#index`, while it pauses between two steps. */
+  #paused: { readonly steps: Steps<StateAt>; readonly until: Instant } | null = null;
   /** The state of a checkpoint that waits until the user's state machine has applied as much. */
   #awaited: StateAt | null = null;
   /** A checkpoint with the user's state machine that waits until its entries are durable here. */
@@ -31,6 +39,7 @@ export class Checkpoints {
   /** The state was restored from a checkpoint or snapshot at this index. */
   restored(index: LogIndex): void {
     this.#index = index;
+    this.#paused = null;
     this.#awaited = null;
     this.#held = null;
   }
@@ -46,19 +55,46 @@ export class Checkpoints {
     ) as LogIndex;
   }
 
+  /** The state must stay readable as of this entry. */
+  get neededIndex(): LogIndex {
+    return Math.min(this.stableIndex, this.#paused === null ? Infinity : this.#index) as LogIndex;
+  }
+
+  get deadline(): Instant {
+    return this.#paused?.until ?? NEVER;
+  }
+
+  alarm(): void {
+    if (this.#paused !== null && this.#paused.until <= this.#replica.now)
+      this.#step(this.#paused.steps);
+  }
+
   /** True if a checkpoint was begun. */
   maybeTake(): boolean {
     const isDue = this.#isDue || this.#replica.log.awaitsCheckpoint;
-    if (!isDue || this.#awaited !== null || this.#held !== null) return false;
+    if (!isDue || (this.#paused ?? this.#awaited ?? this.#held) !== null) return false;
     // The user's state machine may already have applied entries that are not durable here. A disk
     // that is always behind would never get a checkpoint if this waited for it.
     const index = Math.max(this.stableIndex, this.#applicableIndex) as LogIndex;
     if (index <= this.#index) return false;
     this.#isDue = false;
     this.#index = index;
-    this.#awaited = this.#replica.state.stateAt(index);
-    if (!this.#replica.hasMachine) this.finish(EMPTY_BYTES);
+    this.#step(this.#replica.state.stepsTo(index));
     return true;
+  }
+
+  #step(steps: Steps<StateAt>): void {
+    for (let bytes = 0; bytes < STEP_BYTES; ) {
+      const step = steps.next();
+      if (step.done) {
+        this.#paused = null;
+        this.#awaited = step.value;
+        if (!this.#replica.hasMachine) this.finish(EMPTY_BYTES);
+        return;
+      }
+      bytes += step.value;
+    }
+    this.#paused = { steps, until: after(this.#replica.now, PAUSE) };
   }
 
   /** The last entry of the newest checkpoint, which may not be durable yet. */
@@ -87,7 +123,7 @@ export class Checkpoints {
    * cannot go back, so on a full disk no checkpoint could cover the segments between the two.
    */
   applyUpTo(): LogIndex {
-    if (this.#awaited !== null) return this.#awaited.at.index;
+    if (this.#paused !== null || this.#awaited !== null) return this.#index;
     const isNear = this.#replica.log.backlogBytes <= this.#segmentBytesMax / 2;
     const index = isNear ? this.#replica.state.committed.index : this.stableIndex;
     if (index > this.#applicableIndex) this.#applicableIndex = index;

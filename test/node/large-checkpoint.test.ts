@@ -1,0 +1,64 @@
+// A checkpoint of a large state is encoded in steps.
+
+import { expect, test } from "vitest";
+import { controlDraft } from "../../src/base/control.ts";
+import { equalBytes } from "../../src/base/encoding/bytes.ts";
+import { type Control, headOf } from "../../src/base/entry.ts";
+import {
+  type Instant,
+  type LogIndex,
+  NEVER,
+  type Offset,
+  type PartitionId,
+  type Term,
+  type WallMs,
+} from "../../src/base/ids.ts";
+import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
+import type { LogEvent } from "../../src/log/protocol.ts";
+import { Checkpoints } from "../../src/node/replica/checkpoints.ts";
+import type { Storage } from "../../src/node/replica/storage.ts";
+import { State } from "../../src/state/state.ts";
+
+const nameOf = (nth: number) => `${nth}`.padStart(200, "t");
+
+function filled() {
+  const state = State.empty(1);
+  const append = (control: Control) => {
+    const index = (state.end.index + 1) as LogIndex;
+    state.append(headOf(controlDraft(control, 0 as WallMs), index, 1 as Term, state.end));
+    state.commit(index, () => undefined);
+  };
+  for (let nth = 1; nth <= 3000; nth++) {
+    const name = nameOf(nth);
+    const offsets = [{ partition: nth as PartitionId, offset: 0 as Offset, metadata: "" }];
+    append({
+      kind: "topic",
+      change: { kind: "create", name, partitions: 1, settings: TOPIC_SETTINGS },
+    });
+    if (nth <= 2250) continue;
+    append({ kind: "group", change: { kind: "commit", group: name, by: null, offsets } });
+  }
+  return { state, append };
+}
+
+test("entries that are committed between the steps do not get into it", () => {
+  const { state, append } = filled();
+  const written: LogEvent[] = [];
+  const stepLog = (_now: Instant, event: LogEvent) => written.push(event);
+  const replica = { state, now: 0, log: { durableIndex: Infinity }, stepLog };
+  const checkpoints = new Checkpoints(replica as unknown as Storage, 0, () => undefined);
+  checkpoints.take();
+  let pauses = 0;
+  while (checkpoints.deadline !== NEVER) {
+    append({ kind: "topic", change: { kind: "delete", name: nameOf(3000 - pauses++) } });
+    state.release(checkpoints.neededIndex);
+    expect(checkpoints.applyUpTo()).toBe(3750);
+    replica.now = checkpoints.deadline;
+    checkpoints.alarm();
+  }
+  expect(pauses).toBeGreaterThan(2);
+  const expected = filled().state.encodeCommitted();
+  expect(
+    written.map((each) => each.kind === "checkpoint" && equalBytes(each.state, expected)),
+  ).toEqual([true]);
+});
