@@ -28,6 +28,7 @@ export function plot(panels: readonly Panel[], minutes: number): string {
   const ticks = [0, 1, 2, 3, 4, 5].map((nth) => (nth * minutes) / 5);
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" width="${LEFT + WIDTH + 40}" height="${bottom + 40}" font-family="sans-serif" font-size="13">`,
+    "<title>Disk, files and memory of the leader over time</title>",
     '<rect width="100%" height="100%" fill="white"/>',
     ...drawn,
     ...ticks.map(

@@ -33,11 +33,11 @@ import {
 } from "../base/ids.ts";
 import { type Machine, takeAll } from "../base/machine.ts";
 import { Archive } from "./archive/archive.ts";
-import type { Absence } from "./archive/manifest.ts";
 import { Merger, type MergerParts } from "./archive/merger.ts";
 import { Reception } from "./archive/reception.ts";
 import { withArchived } from "./archive/retention.ts";
 import {
+  type Absence,
   type ArchiveSummary,
   EMPTY_SUMMARY,
   type IndexRange,

@@ -15,8 +15,13 @@ import type { Damage, Fault } from "../base/faults.ts";
 import type { Founding } from "../base/founding.ts";
 import type { LogIndex, NodeId, Offset, OpId, PartitionId, WallMs, WriteId } from "../base/ids.ts";
 import type { LogSizes } from "../base/log-sizes.ts";
-import type { Absence } from "./archive/manifest.ts";
-import type { ArchiveSummary, CompactionMark, IndexRange, StartOf } from "./archive/summary.ts";
+import type {
+  Absence,
+  ArchiveSummary,
+  CompactionMark,
+  IndexRange,
+  StartOf,
+} from "./archive/summary.ts";
 import type { Checkpoint, CheckpointHeader } from "./format/checkpoint.ts";
 import type { PartitionExcess, PartitionLimits } from "./retention/retention.ts";
 

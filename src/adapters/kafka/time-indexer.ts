@@ -1,10 +1,11 @@
 // Adds new records to the index of record times in the background, and keeps the index in a file.
 // Followers do so too, so that the first search on a new leader is as quick as any other.
 
-import { readFile, rename, writeFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type SearchContext, TimeSearch } from "../../kafka/broker/records/time-search.ts";
 import { Caller } from "../../service/caller.ts";
+import { replaceFiles } from "../disk/durable-files.ts";
 
 const OPENING_POLL_MS = 200;
 const ROUND_EVERY_MS = 30_000;
@@ -61,10 +62,10 @@ export class TimeIndexer {
 
   async #indexAll(): Promise<void> {
     const { service, caller, times } = this.#context;
-    const answer = await service.node.ask(caller, { kind: "read-topics", names: null });
-    if (answer.kind !== "topics") return;
-    times.keepOnly(answer.topics.flatMap(({ partitions }) => partitions));
-    for (const { name, partitions } of answer.topics) {
+    const topics = await service.topics.read(caller, null, () => this.#pause(0));
+    if ("code" in topics) return;
+    times.keepOnly(topics.flatMap(({ partitions }) => partitions));
+    for (const { name, partitions } of topics) {
       for (const [partition, info] of partitions.entries()) {
         if (info.endOffset - times.nextOffsetOf(info) >= RECORDS_MIN)
           await this.#index(new TimeSearch(this.#context, { name, partition }, info));
@@ -89,15 +90,16 @@ export class TimeIndexer {
     if (performance.now() - this.#savedMs > SAVE_EVERY_MS) await this.#save();
   }
 
-  /** Without an fsync or a retry: a file that is old, torn or missing only costs reads. */
+  /** Without a retry: a file that is old or missing only costs reads. */
   async #save(): Promise<void> {
     const { times } = this.#context;
     if (this.#identity === undefined || times.progress === this.#savedProgress) return;
     this.#savedMs = performance.now();
     this.#savedProgress = times.progress;
-    const temporary = `${this.#file}.tmp`;
-    await writeFile(temporary, times.encode(this.#identity), { mode: 0o640 })
-      .then(() => rename(temporary, this.#file))
-      .catch(() => undefined);
+    await replaceFiles({
+      file: this.#file,
+      content: times.encode(this.#identity),
+      mode: 0o640,
+    }).catch(() => undefined);
   }
 }

@@ -17,7 +17,6 @@ import type { Reports } from "../reports.ts";
 import { isTrimmed, mayDrop, type Trimmed } from "../retention/trimmed.ts";
 import { type ArchiveDamage, FileReader } from "./file-reader.ts";
 import {
-  type Absence,
   type ArchiveFile,
   type ArchiveManifest,
   filesOf,
@@ -28,7 +27,7 @@ import {
 } from "./manifest.ts";
 import type { FoundArchive } from "./recovery.ts";
 import { FileWriter, RUN_BYTES, removeExisting, removeFiles } from "./runs.ts";
-import { type ArchiveSummary, type IndexRange, joined } from "./summary.ts";
+import { type Absence, type ArchiveSummary, type IndexRange, joined } from "./summary.ts";
 import { tableBytesOf } from "./table.ts";
 
 export interface ArchiveParts {

@@ -23,7 +23,7 @@ import {
 } from "../flow.ts";
 import { ARCHIVE_MANIFESTS, idOfArchived } from "../format/file-names.ts";
 import { damaged, type FileNames, newerFormat } from "../recovery/refusal.ts";
-import { type ArchiveSummary, EMPTY_SUMMARY, joined } from "./summary.ts";
+import { type Absence, type ArchiveSummary, EMPTY_SUMMARY, joined } from "./summary.ts";
 
 export const ARCHIVE_VERSION = 1;
 const MAGIC = "CAIRNARC";
@@ -58,14 +58,6 @@ export interface Staged {
   readonly through: LogIndex;
   readonly summary: ArchiveSummary;
   readonly files: readonly ArchiveFile[];
-}
-
-/** Members may have dropped tombstones without waiting for this node (stale-keys.ts). */
-export interface Absence {
-  /** It ended with this entry. */
-  readonly index: LogIndex;
-  /** Whether a snapshot's summary has said which tombstones. */
-  readonly hasSummary: boolean;
 }
 
 export interface ArchiveManifest {

@@ -132,3 +132,11 @@ export function decodeSummary(bytes: Uint8Array): ArchiveSummary | null {
     return null;
   }
 }
+
+/** Members may have dropped tombstones without waiting for this node (stale-keys.ts). */
+export interface Absence {
+  /** It ended with this entry. */
+  readonly index: LogIndex;
+  /** Whether a snapshot's summary has said which tombstones. */
+  readonly hasSummary: boolean;
+}
