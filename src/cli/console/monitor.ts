@@ -15,7 +15,9 @@ const SAMPLE_MS = 1500;
 /** A sample is kept this many times as long as it took, so that a large cluster is asked less. */
 const REST_FACTOR = 5;
 const POINTS_MAX = 300;
-const TIMEOUT_MS = 5000;
+const TIMEOUT_MS = 8000;
+/** A busy cluster takes seconds to list 10,000 topics, and a retry would only add to its load. */
+const ATTEMPT_TIMEOUT_MS = 5000;
 const MEMBER_TIMEOUT_MS = 2000;
 
 export class Monitor {
@@ -32,7 +34,11 @@ export class Monitor {
 
   constructor({ from: _, ...options }: ConnectOptions & { readonly from?: string }) {
     this.#options = options;
-    this.client = connect({ ...options, timeoutMs: TIMEOUT_MS });
+    this.client = connect({
+      ...options,
+      timeoutMs: TIMEOUT_MS,
+      attemptTimeoutMs: ATTEMPT_TIMEOUT_MS,
+    });
   }
 
   close(): void {

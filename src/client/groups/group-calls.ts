@@ -292,6 +292,7 @@ export async function describeGroups(
     groups.push(...page.groups);
     from = page.next;
   } while (from !== "");
+  if (groups.length === 0) return [];
   const { topics } = await client.call(listTopicsCall("", signal));
   const bounds = new Map(topics.map((topic) => [topic.name, topic.partitions]));
   return groups.map((group) => ({
