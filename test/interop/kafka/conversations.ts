@@ -12,7 +12,7 @@ const TIME = Date.now() - 60_000;
 const timeoutMs = 20_000;
 const TOPIC_RESOURCE = 2;
 
-const newTopic = (name: string, more = {}) => ({
+export const newTopic = (name: string, more = {}) => ({
   name,
   numPartitions: 2,
   replicationFactor: -1,
@@ -23,7 +23,7 @@ const setting = (name: string, value: string | null, configOperation = 0) => ({
 });
 
 /** One record for each time. */
-function batch(times: number[], head: Partial<KafkaHead> = {}, more = {}): Buffer {
+export function batch(times: number[], head: Partial<KafkaHead> = {}, more = {}): Buffer {
   const records = times.map((timestampDelta, offsetDelta) => {
     return {
       offsetDelta,
@@ -38,15 +38,15 @@ function batch(times: number[], head: Partial<KafkaHead> = {}, more = {}): Buffe
   return Buffer.concat([kafkaPrefix(body, 0, -1), body]);
 }
 
-function produced(name: string, records: Uint8Array | null, index = 0) {
+export function produced(name: string, records: Uint8Array | null, index = 0) {
   return { acks: -1, timeoutMs, topicData: [{ name, partitionData: [{ index, records }] }] };
 }
 
-function fetched(name: string, more = {}) {
+export function fetched(name: string, more = {}) {
   return { topics: [{ topic: name, partitions: [{ partitionMaxBytes: 100_000, ...more }] }] };
 }
 
-function listed(name: string, timestamp: number, more = {}) {
+export function listed(name: string, timestamp: number, more = {}) {
   return { replicaId: -1, topics: [{ name, partitions: [{ timestamp, ...more }] }] };
 }
 
@@ -85,6 +85,10 @@ async function createTopics(t: Transcript): Promise<void> {
       timeoutMs,
       topics: [{ name, count, assignments: null }],
     });
+  await until(async () => {
+    const known = await t.ask(null, cluster.Metadata, { topics: [{ name: "a.b" }] });
+    return known?.topics[0]?.partitions.length === 3;
+  });
   await t.settle();
 }
 

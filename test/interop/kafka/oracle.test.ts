@@ -5,10 +5,13 @@ import { expect, onTestFinished, test } from "vitest";
 import { apacheBrokers, forAll, SHORT_JVM } from "../../../bench/kafka/brokers.ts";
 import { requireDriver, useCluster } from "./cluster.ts";
 import { CONVERSATIONS } from "./conversations.ts";
+import { transact } from "./transactions.ts";
 import { differences, Transcript } from "./transcript.ts";
 
 const PRODUCED = "responses.sequences.partitionResponses.0";
-const HAS_START = ["responses.wrong.partitionResponses.0.logStartOffset: -1, 0"];
+const hasStart = (topic: string) => [
+  `responses.${topic}.partitionResponses.0.logStartOffset: -1, 0`,
+];
 
 /** By request: "field: Kafka's value, Cairn's value". docs/kafka.md has a row for each. */
 const DOCUMENTED: Record<string, readonly string[]> = {
@@ -18,12 +21,19 @@ const DOCUMENTED: Record<string, readonly string[]> = {
     "results.settings.configs.max.message.bytes.value: 1048588, 1048576",
     "results.settings.configs.retention.ms.value: 604800000, -1",
   ],
+  "InitProducerId: new protocol, replaced": ["producerEpoch: 4, 3"],
+  "InitProducerId: old protocol, replaced": ["producerEpoch: 2, 1"],
+  "OffsetCommit: a generation of no group": ["topics.log.partitions.0.errorCode: 69, 22"],
+  "OffsetCommit: an unknown group": ["topics.log.partitions.0.errorCode: 69, 22"],
   // A negative offset deletes the committed one.
   "OffsetFetch: all of alone": ["groups.alone.topics.wrong.partitions.0.errorCode: 0, undefined"],
-  "Produce: cut off": HAS_START,
-  "Produce: magic 1": HAS_START,
-  "Produce: no bytes": HAS_START,
-  "Produce: two batches": HAS_START,
+  "Produce: cut off": hasStart("wrong"),
+  "Produce: magic 1": hasStart("wrong"),
+  "Produce: no bytes": hasStart("wrong"),
+  "Produce: two batches": hasStart("wrong"),
+  "Produce: new protocol, fenced": hasStart("new"),
+  "Produce: old protocol, fenced": hasStart("old"),
+  "Produce: old protocol, not added": hasStart("old"),
   "Produce: no gzip": ["responses.wrong.partitionResponses.0.errorCode: -1, 87"],
   "Produce: an unknown producer, not from 0": [`${PRODUCED}.errorCode: 0, 45`],
   "Produce: the first again": [`${PRODUCED}.errorCode: 45, 0`],
@@ -35,7 +45,7 @@ const cluster = await useCluster();
 
 async function answersOf(address: string): Promise<Transcript["answers"]> {
   const transcript = new Transcript(address);
-  for (const converse of CONVERSATIONS) await converse(transcript);
+  for (const converse of [...CONVERSATIONS, transact]) await converse(transcript);
   return transcript.answers;
 }
 
@@ -46,6 +56,9 @@ test("Cairn answers like Kafka, except where the manual says otherwise", {
   const kafka = await apacheBrokers(path.join(cluster.folder, "kafka"), 1, SHORT_JVM, {
     "auto.create.topics.enable": false,
     "group.initial.rebalance.delay.ms": 0,
+    "transaction.state.log.num.partitions": 1,
+    "transaction.state.log.replication.factor": 1,
+    "transaction.state.log.min.isr": 1,
     "offsets.topic.num.partitions": 1,
   });
   onTestFinished(async () => void (await forAll(kafka, "kill")));

@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { crc32c } from "../../../src/base/encoding/crc32c.ts";
+import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../../src/base/kafka-batch.ts";
 import type { Api, DecodedOf, GivenOf } from "../../../src/kafka/protocol/schema.ts";
 import { RawClient } from "../../kafka/raw-client.ts";
 
@@ -16,6 +17,7 @@ const CHOSEN =
   /^((cluster|controller|node|leader|topic|member|producer|generation)Id|leader|leaderEpoch|host|port|logAppendTimeMs|replicationFactor)$/;
 /** Lists have no order, so their items are compared by these fields. */
 const KEYS = ["name", "topic", "resourceName", "groupId", "partitionIndex", "index"];
+const MARKER_TYPE_AT = 69;
 
 export class Transcript {
   readonly answers: Answers = {};
@@ -77,7 +79,12 @@ function flatten(value: unknown, path: readonly string[] = [], into: Fields = {}
 function describeBatches(bytes: Buffer): string[] {
   const end = bytes.length < 12 ? Infinity : 12 + bytes.readInt32BE(8);
   if (end > bytes.length) return [];
-  const first = `${bytes.readBigInt64BE()}:${crc32c(bytes.subarray(16, end))}`;
+  // Each cluster chooses the ids of producers, and the times of markers.
+  const { isTransactional, isControl, epoch, count } = readKafkaHead(
+    bytes.subarray(KAFKA_PREFIX_BYTES),
+  );
+  const content = isControl ? `marker ${bytes[MARKER_TYPE_AT]}` : `${count} of epoch ${epoch}`;
+  const first = `${bytes.readBigInt64BE()}:${isTransactional ? content : crc32c(bytes.subarray(16, end))}`;
   return [first, ...describeBatches(bytes.subarray(end))];
 }
 
