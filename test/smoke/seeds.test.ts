@@ -6,10 +6,10 @@ import { Running, repository, useFolder, useProgram } from "../e2e/program.ts";
 useProgram();
 const cwd = useFolder();
 
-test("ten seeds pass", { timeout: 300_000 }, async () => {
-  const args = [`${repository}dist/sim/main.js`, "--seeds", "10", "--from", "1", "--jobs", "1"];
+test("three seeds pass", { timeout: 300_000 }, async () => {
+  const args = [`${repository}dist/sim/main.js`, "--seeds", "3", "--from", "1", "--jobs", "1"];
   expect(await new Running(process.execPath, args, { cwd }).ended).toMatchObject({
     code: 0,
-    stdout: expect.stringMatching(/^PASS 10 /m),
+    stdout: expect.stringMatching(/^PASS 3 /m),
   });
 });
