@@ -1,4 +1,4 @@
-// Whole runs with transactions that must fail.
+// Whole runs with transactions, as variations of one scenario.
 
 import { readFileSync } from "node:fs";
 import { afterEach, expect, test, vi } from "vitest";
@@ -27,4 +27,16 @@ test("transaction-ends can fail", async () => {
   expect(await violationWith({ writers: ["cairn"], faults: ["crash"], times: 1 })).toBe(
     "transaction-ends",
   );
+});
+
+// A leader confirms its leadership before it fences a producer, and that counts as a read.
+test("a leader that cannot confirm a refusal says that it is overloaded", async () => {
+  const draft = JSON.parse(readFileSync(SCENARIO, "utf8"));
+  draft.options = { ...draft.options, readsWaitingMax: 1 };
+  const faults: object[] = [];
+  const report = await runPlanAsync(planOf(draft), [
+    { answered: (_, answer) => void (answer.kind === "fault" && faults.push(answer.fault)) },
+  ]);
+  expect(report.violation).toBeNull();
+  expect(faults).toContainEqual(expect.objectContaining({ code: "overloaded", what: "appends" }));
 });

@@ -30,6 +30,8 @@ import type { Replica } from "../replica.ts";
 
 export type AppendRequest = Extract<ClientRequest, { kind: "append" }>;
 
+const OVERLOADED: Fault = { code: "overloaded", what: "appends", retryAfterMs: 50 };
+
 /** The first entry that a trim of a topic keeps, in the log of the leader of `term`. */
 interface Kept {
   readonly from: LogIndex;
@@ -165,11 +167,12 @@ export class Appends {
     notLeader: () => Fault,
   ): void {
     this.#searching.set(requestId, notLeader);
-    this.#replica.findReadIndex(now, NEVER, ({ kind }) => {
+    this.#replica.findReadIndex(now, NEVER, (verdict) => {
       if (!this.#searching.delete(requestId)) return;
       const { index } = this.#replica.state.committed;
-      if (kind === "ready") this.#refuseAfter(requestId, fault, dependsOn, index, notLeader());
-      else this.refuse(requestId, notLeader());
+      if (verdict.kind === "ready")
+        this.#refuseAfter(requestId, fault, dependsOn, index, notLeader());
+      else this.refuse(requestId, verdict.leader === this.#replica.self ? OVERLOADED : notLeader());
     });
   }
 
@@ -251,9 +254,7 @@ export class Appends {
     }
     // A trim is always accepted, because other appends may be waiting for the room that it makes.
     // Raft limits how many trims wait.
-    if (this.size >= requestsWaitingMax && !makesRoom(draft)) {
-      return { code: "overloaded", what: "appends", retryAfterMs: 50 };
-    }
+    if (this.size >= requestsWaitingMax && !makesRoom(draft)) return OVERLOADED;
     return null;
   }
 
@@ -325,11 +326,9 @@ export class Appends {
         });
         return;
       }
-      case "refused": {
-        const overloaded: Fault = { code: "overloaded", what: "appends", retryAfterMs: 50 };
-        this.refuse(requestId, verdict.why === "overloaded" ? overloaded : notLeader());
+      case "refused":
+        this.refuse(requestId, verdict.why === "overloaded" ? OVERLOADED : notLeader());
         return;
-      }
       case "unknown":
         this.refuse(requestId, { code: "outcome-unknown" });
     }
