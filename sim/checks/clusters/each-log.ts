@@ -16,6 +16,7 @@ import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 import { ClientHistory } from "../history/client-history.ts";
 import type { CommittedBatches } from "../history/committed-records.ts";
+import { Trims } from "../retention/trims.ts";
 import { firstOf } from "../violation.ts";
 
 export type LogCheckers = readonly [GroundTruth, ...Observer[]];
@@ -24,6 +25,7 @@ interface CheckedLog {
   readonly founding: Founding;
   readonly truth: GroundTruth;
   readonly history: ClientHistory | undefined;
+  readonly trims: Trims | undefined;
   /** Its records when a restore ended it. */
   batches?: CommittedBatches | undefined;
   readonly checkers: Observers;
@@ -162,7 +164,8 @@ export class EachLog extends Checker {
     const { stage } = this;
     const [all, openedAt] = [this.#makeCheckers(), stage.now];
     const history = all.find((each) => each instanceof ClientHistory);
-    const log = { founding, history, truth: all[0], checkers: new Observers(all, 0) };
+    const trims = all.find((each) => each instanceof Trims);
+    const log = { founding, history, trims, truth: all[0], checkers: new Observers(all, 0) };
     const asMember = (node: Computer): Computer => this.#asMember(node);
     // A membership may name a node that has not joined yet.
     for (const node of stage.nodes) log.truth.meet(asMember(node));
@@ -186,11 +189,12 @@ export class EachLog extends Checker {
   }
 
   /** A restored log begins with a checkpoint of entries that the former cluster has committed. */
-  #inherit({ founding: { madeOf, founder }, truth, history }: CheckedLog): void {
+  #inherit({ founding: { madeOf, founder }, truth, history, trims }: CheckedLog): void {
     const node = this.stage.nodes.find(({ name }) => name === founder);
     const former = madeOf === null ? undefined : this.#logs.get(madeOf.founding);
     if (node === undefined || former === undefined) return;
     truth.topicAnswers.inherit(former.truth.topicAnswers);
+    if (former.trims !== undefined) trims?.inherit(former.trims);
     const first = entriesIn(node.disk.durableImage())[0]?.index ?? 1;
     for (const head of former.truth.committed.heads.slice(0, first - 1)) {
       truth.safety.wrote(node.member, head);

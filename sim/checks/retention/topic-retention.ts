@@ -60,6 +60,13 @@ export class TopicRetention {
     this.#hasSteps = plan.mishaps.some(({ kind }) => kind === "wall-step");
   }
 
+  /** A restored cluster has trims that were requested from the former one. */
+  inherit(former: TopicRetention): void {
+    for (const trim of former.#requested) this.#requested.add(trim);
+    for (const [place, offset] of former.#furthest) this.#furthest.set(place, offset);
+    for (const [entry, proposed] of former.#proposed) this.#proposed.set(entry, proposed);
+  }
+
   /** A node that starts after a leap of all clocks may not know of it. */
   nodeStarted(now: Instant): void {
     if (now / 1000 >= (this.#leapAtMs ?? 0))

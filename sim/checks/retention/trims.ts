@@ -42,6 +42,10 @@ export class Trims extends Checker {
     }));
   }
 
+  inherit(former: Trims): void {
+    this.#retention.inherit(former.#retention);
+  }
+
   nodeStarted(): void {
     this.#retention.nodeStarted(this.stage.now);
   }
