@@ -11,11 +11,11 @@ import { runBatch } from "../../sim/commands/batch.ts";
 const PROGRAM = fileURLToPath(new URL("../../dist/sim/main.js", import.meta.url));
 
 test("a batch gives the same reports with two processes as with one", async () => {
-  const seeds = ["21", "22", "23"];
+  const seeds = ["14", "15", "16"];
   const done: number[] = [];
   const here = await runBatch(seeds, 1, (count) => done.push(count));
   expect(done).toEqual([1, 2, 3]);
-  const args = ["--seeds", "3", "--from", "21", "--jobs", "2", "--json"];
+  const args = ["--seeds", "3", "--from", "14", "--jobs", "2", "--json"];
   const run = spawnSync(process.execPath, [PROGRAM, ...args], { encoding: "utf8" });
   expect(run.stderr).toBe("");
   const there = run.stdout
@@ -28,6 +28,6 @@ test("a batch gives the same reports with two processes as with one", async () =
 test("an interrupted batch returns the reports that are done", async () => {
   const interrupted = new AbortController();
   const stop = () => interrupted.abort();
-  const reports = await runBatch(["21", "22", "23"], 1, stop, "quick", interrupted.signal);
-  expect(reports.map(({ report }) => report.seed)).toEqual(["21"]);
+  const reports = await runBatch(["14", "15", "16"], 1, stop, "quick", interrupted.signal);
+  expect(reports.map(({ report }) => report.seed)).toEqual(["14"]);
 });

@@ -260,8 +260,10 @@ test("a read of a compacted topic ends if all its records were trimmed", async (
 
 test("at least half of the default seeds have a producer, a reader and a consumer", () => {
   const plans = Array.from({ length: 200 }, (_, seed) => drawSeed(`${seed}`, "quick"));
-  const full = plans.filter(
-    ({ programs }) => new Set(programs?.map(({ kind }) => kind)).size === 3,
+  const full = plans.filter(({ programs }) =>
+    ["producer", "reader", "consumer"].every((wanted) =>
+      programs?.some(({ kind }) => kind === wanted),
+    ),
   );
   expect(full.length).toBeGreaterThanOrEqual(100);
 });

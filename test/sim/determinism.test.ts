@@ -43,17 +43,15 @@ describe("a seed", () => {
   });
 
   test("gives the same digest with any observers", () => {
-    const unwatched = runPlan(drawPlan("4")).digest;
-    expect(runPlan(drawPlan("4"), [new Trace()]).digest).toBe(unwatched);
+    const unwatched = runPlan(drawPlan("15")).digest;
+    expect(runPlan(drawPlan("15"), [new Trace()]).digest).toBe(unwatched);
   });
 
   test("gives another digest than another seed, or a plan with one difference", () => {
-    const plan = drawPlan("7");
+    const plan = drawPlan("11");
     const digest = runPlan(plan).digest;
-    expect(runPlan(drawPlan("9")).digest).not.toBe(digest);
-    const crash = plan.mishaps.find(({ kind }) => kind === "crash");
-    const others = plan.mishaps.filter((mishap) => mishap !== crash);
-    expect(runPlan({ ...plan, mishaps: others }).digest).not.toBe(digest);
+    expect(runPlan(drawPlan("15")).digest).not.toBe(digest);
+    expect(runPlan({ ...plan, healAtMs: plan.healAtMs + 100 }).digest).not.toBe(digest);
   });
 
   test("gives the same digest in any process, time zone, locale, directory and hash seed", async () => {

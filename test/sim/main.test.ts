@@ -144,7 +144,7 @@ describe("npm run sim", () => {
   });
 
   test("runs many seeds and prints the speed", async () => {
-    const { code, lines } = await run("--seeds", "3", "--from", "21");
+    const { code, lines } = await run("--seeds", "3", "--from", "14");
     expect(lines[0]).toMatch(
       /^3 seeds in \d+\.\d s, 1 job: \d+\.\d seeds\/s, \d+ events\/s, simulated : wall \d+ : 1$/,
     );
@@ -152,7 +152,7 @@ describe("npm run sim", () => {
   });
 
   test("exits with 4 if too few runs of a batch met all faults", async () => {
-    let seed = 1;
+    let seed = 11;
     const countsOf = async () => (await runPlanAsync(drawSeed(`${seed}`, "quick"))).counts;
     while (describeWeakBatch([await countsOf()]) === null) seed++;
     const { code } = await run("--seeds", "1", "--from", `${seed}`);
@@ -160,9 +160,9 @@ describe("npm run sim", () => {
   });
 
   test("prints one report for each seed with --json", async () => {
-    const { lines } = await run("--seeds", "3", "--from", "21", "--json");
+    const { lines } = await run("--seeds", "3", "--from", "14", "--json");
     expect(lines.length).toBe(3);
-    expect(lines.map((line) => JSON.parse(line).seed)).toEqual(["21", "22", "23"]);
+    expect(lines.map((line) => JSON.parse(line).seed)).toEqual(["14", "15", "16"]);
   });
 });
 

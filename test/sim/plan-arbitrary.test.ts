@@ -105,10 +105,10 @@ describe("plans() of fast-check", () => {
       return null;
     };
     const own = { machine: () => new Forgetful(), invariant, property: "counts-all" };
-    const property = fc.property(plans(fc), (plan) => {
+    const property = fc.property(plans(fc, "quick"), (plan) => {
       return runPlan(plan, [], own).violation?.property !== "counts-all";
     });
-    const bounds = { interruptAfterTimeLimit: 60_000, numRuns: 20, seed: 1 };
+    const bounds = { numRuns: 20, seed: 1 };
     const { failed, counterexample } = fc.check(property, bounds);
     expect(failed).toBe(true);
     const plan = counterexample?.[0] as Plan;

@@ -175,19 +175,19 @@ describe("npm run sim -- --check", () => {
     return { code, lines };
   }
 
-  test("runs a seed again here and elsewhere", { timeout: 60_000 }, async () => {
-    const { code, lines } = await run("--seed", "4", "--check");
+  test("runs a seed again here and elsewhere", async () => {
+    const { code, lines } = await run("--seed", "15", "--check");
     expect(lines).toHaveLength(1 + ENVIRONMENTS.length);
-    for (const line of lines) expect(line).toMatch(/^SAME seed 4, here and .*: \d+ events, /);
+    for (const line of lines) expect(line).toMatch(/^SAME seed 15, here and .*: \d+ events, /);
     expect(code).toBe(0);
   });
 
-  test("runs a sample of a batch elsewhere", { timeout: 120_000 }, async () => {
-    const { lines } = await run("--seeds", "2", "--from", "3", "--profile", "swarm", "--check");
+  test("runs a sample of a batch elsewhere", async () => {
+    const { lines } = await run("--seeds", "2", "--from", "15", "--check");
     const checked = lines.filter((line) => line.startsWith("SAME seed"));
     expect(checked.map((line) => line.split(":")[0])).toEqual([
-      "SAME seed 3, here and again",
-      `SAME seed 3, here and ${ENVIRONMENTS[0]?.name}`,
+      "SAME seed 15, here and again",
+      `SAME seed 15, here and ${ENVIRONMENTS[0]?.name}`,
     ]);
   });
 

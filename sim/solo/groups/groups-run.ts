@@ -203,7 +203,8 @@ export class GroupsRun {
         { member: "" },
         { group: "" },
         { instance: "ü".repeat(128) },
-        { topics: Array(1001).fill("x") },
+        // Group "a" is the one whose protocol has topics.
+        { group: "a", topics: Array.from({ length: 1001 }, (_, nth) => `t${nth}`) },
       ] as object[]),
     ]);
     demandRefusal(this.#ask(null, { ...join, ...wrong }), "malformed");
