@@ -4,7 +4,7 @@ import { unreachable } from "../base/assert.ts";
 import { nameOf } from "../base/cluster-members.ts";
 import type { SegmentDigest } from "../base/entry.ts";
 import type { Damage, Fault } from "../base/faults.ts";
-import { type Instant, NO_INDEX, NO_TERM, type NodeId } from "../base/ids.ts";
+import { type Instant, millis, NO_INDEX, NO_TERM, type NodeId } from "../base/ids.ts";
 import type { Identity, OpenRefusal } from "../log/protocol.ts";
 import type { DiskStatus, MemberInfo, NodeStatus } from "../ports/client-requests.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
@@ -15,6 +15,13 @@ import type { Stopped, StopReason } from "./protocol.ts";
 import type { DigestCounts } from "./repair/digests.ts";
 import type { Applier } from "./replica/applier.ts";
 import type { Replica } from "./replica.ts";
+
+/**
+ * A member that is down stays a Kafka broker for this long. librdkafka caches a group's coordinator
+ * for 15 s, and a transaction hangs if that broker vanishes before the client has tried it again.
+ * See https://github.com/confluentinc/librdkafka/issues/5511.
+ */
+const BROKER_GRACE = millis(30_000);
 
 /** The parts of a node that its status is read from. */
 export interface StatusParts extends NodeContext {
@@ -45,7 +52,7 @@ export function nodeStatus(parts: StatusParts, now: Instant): NodeStatus {
     ...replica.state.topics.totals,
     appliedIndex: parts.machine?.applier.appliedIndex ?? committed.index,
     ...(replica.state.transactions.owesMarkers && { owesMarkers: true }),
-    members: memberInfos(parts, raft),
+    members: memberInfos(parts, raft, now),
     membershipIndex,
     featureLevel: replica.state.featureLevel,
     featureLevelMax: Math.max(options.featureLevelMax ?? 0, replica.state.featureLevel),
@@ -79,16 +86,20 @@ export function notLeader(replica: Replica, links: Links | null): Fault {
   return { code: "not-leader", leader: nameOf(leader), address };
 }
 
-function memberInfos(parts: StatusParts, raft: RaftStatus | null): readonly MemberInfo[] {
+function memberInfos(
+  parts: StatusParts,
+  raft: RaftStatus | null,
+  now: Instant,
+): readonly MemberInfo[] {
   const { options, replica, links } = parts;
   const { membership } = replica.state;
   if (membership.members.length > 0) {
     const { self } = replica;
-    const own =
-      self === null
-        ? null
-        : { id: self, address: options.address, kafkaAddress: options.kafkaAddress };
-    return membersOf(membership, raft, links?.greetings ?? [], own);
+    const own = self === null ? null : { id: self, address: options.address };
+    const since = (now - BROKER_GRACE) as Instant;
+    return membersOf(membership, raft, links?.greetings ?? [], own, (id) =>
+      id === self ? options.kafkaAddress : links?.kafkaAddressOf(id, since),
+    );
   }
   const { members, name: id, address } = options;
   return unfoundedMembers(members.length > 0 ? members : [{ id, address }]);

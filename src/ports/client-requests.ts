@@ -448,7 +448,7 @@ export interface MemberInfo {
   readonly isUp: boolean;
   /** The instance that answers instead of this one, because the directory was wiped; else null. */
   readonly answersAs: string | null;
-  /** Where Kafka clients reach it; absent if it has no listener or is not up. */
+  /** Where Kafka clients reach it; absent if it has no listener or has been down for a while. */
   readonly kafkaAddress?: string;
 }
 

@@ -115,6 +115,22 @@ describe("a node with peers", () => {
     expect(links.routeTo(otherB, "control")).toBeNull();
   });
 
+  test("knows a lost peer's Kafka address, and failed dials do not renew it", () => {
+    const links = linksOfA();
+    links.alarm(at(0));
+    const link = take(links).dials[0]?.link as LinkId;
+    links.opened(at(1), link, true, [peerIdentity(b)]);
+    const reach = { commitIndex: 0 as LogIndex, lastIndex: 0 as LogIndex, lastTerm: 0 as Term };
+    const clusterInfo = { ...CLUSTER_INFO, claim: "none", reach, kafkaAddress: "b:9092" } as const;
+    links.frame(at(2), link, helloOf(b, a, { ...HELLO, clusterInfo }));
+    expect(links.kafkaAddressOf(memberB, at(50))).toBe("b:9092");
+    links.closed(at(100), link, "reset");
+    links.alarm(at(200));
+    links.closed(at(201), take(links).dials[0]?.link as LinkId, "refused");
+    expect(links.kafkaAddressOf(memberB, at(99))).toBe("b:9092");
+    expect(links.kafkaAddressOf(memberB, at(101))).toBeUndefined();
+  });
+
   test("asks again how far a log reaches, unless the peer's release does not say", () => {
     const links = linksOfA();
     links.alarm(at(0));

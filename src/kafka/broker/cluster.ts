@@ -22,7 +22,7 @@ export interface BrokerAddress {
 
 export interface Cluster {
   readonly id: string;
-  /** Members that are up and have a listener. */
+  /** Members that have a listener, and are up or were a moment ago. */
   readonly brokers: readonly BrokerAddress[];
   /** Null if there is none, or if it has no listener. */
   readonly leader: BrokerAddress | null;

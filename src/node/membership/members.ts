@@ -5,7 +5,7 @@ import type { MemberId, NodeId } from "../../base/ids.ts";
 import type { MemberInfo } from "../../ports/client-requests.ts";
 import type { PeerStatus, RaftStatus } from "../../raft/protocol.ts";
 import type { Greeting } from "../peers/links.ts";
-import type { MemberAddress, NodeOptions } from "../protocol.ts";
+import type { MemberAddress } from "../protocol.ts";
 import { isOtherInstance } from "./change-plan.ts";
 
 export function addressesOf({ members }: Membership): MemberAddress[] {
@@ -33,7 +33,8 @@ export function membersOf(
   membership: Membership,
   raft: RaftStatus | null,
   greetings: readonly Greeting[],
-  own: (Member & Pick<NodeOptions, "kafkaAddress">) | null,
+  own: Member | null,
+  kafkaAddressOf: (member: MemberId) => string | undefined,
 ): MemberInfo[] {
   return membership.members.map(({ id, address: written }) => {
     const address = addressNow({ id, address: written }, greetings, own);
@@ -41,7 +42,7 @@ export function membersOf(
     const leads = raft?.role === "leader";
     const lag = raft?.self === id && leads ? 0 : null;
     const greeting = greetings.find(({ member }) => member === id);
-    const kafkaAddress = (own?.id === id ? own : greeting?.clusterInfo)?.kafkaAddress;
+    const kafkaAddress = kafkaAddressOf(id);
     return {
       id: nameOf(id),
       address,

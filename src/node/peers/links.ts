@@ -127,6 +127,8 @@ interface Outgoing {
   clusterInfo: HelloClusterInfo | undefined;
   /** When the last hello arrived. */
   greetedAt: Instant;
+  /** When the link was last up, if it is not now. */
+  lostAt: Instant;
   /** Why the last node that answered there is refused; null when it is not. */
   refusal: string | null;
   /** While waiting, when to dial again; while dialing or greeting, when to close the link. */
@@ -204,6 +206,14 @@ export class Links {
       if (clusterInfo === undefined) return { member, address, awaits };
       return { member, address, awaits, clusterInfo };
     });
+  }
+
+  /** Where Kafka clients reach a member, if a link to it has been up at any time since then. */
+  kafkaAddressOf(member: MemberId, since: Instant): string | undefined {
+    const known = this.#outgoing.filter(({ peer }) => peer === member);
+    const link =
+      known.find(({ state }) => state === "up") ?? known.find(({ lostAt }) => lostAt > since);
+    return link?.clusterInfo?.kafkaAddress;
   }
 
   /** Why the node at this address is refused; null when that is not known. */
@@ -526,6 +536,7 @@ export class Links {
       knowsTopics: false,
       clusterInfo: undefined,
       greetedAt: due,
+      lostAt: due,
       refusal: null,
       due,
       backoff: redialMin,
@@ -584,6 +595,7 @@ export class Links {
 
   /** Waits before dialing again, longer each time until a hello is accepted. */
   #wait(now: Instant, outgoing: Outgoing): void {
+    if (outgoing.state === "up") outgoing.lostAt = now;
     this.#changes++;
     this.#deadline = null;
     if (outgoing.link !== null) this.#byLink.delete(outgoing.link);

@@ -52,10 +52,11 @@ export async function useCluster(electionTimeoutMs = 1000, ...flags: string[]) {
     send(await leader(), api, request);
 
   /** SIGKILL. The node starts again once another one leads. */
-  async function killLeader(): Promise<void> {
+  async function killLeader(whileDown?: () => Promise<unknown>): Promise<void> {
     const address = await leader();
     await brokers.kill(address);
     await leader();
+    await whileDown?.();
     await brokers.start(address);
   }
 

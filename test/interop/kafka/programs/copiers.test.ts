@@ -42,8 +42,7 @@ test.each(Object.entries(COPIERS))(
 
     const first = start(input, output);
     await progress(first);
-    await killLeader();
-    await progress(first);
+    await killLeader(() => progress(first));
     await crash(first);
     expect(await count()).toBeLessThan(RECORDS);
     await progress(start(input, output));

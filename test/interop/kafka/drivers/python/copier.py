@@ -23,9 +23,11 @@ def copy(brokers, source, target):
         "group.instance.id": "copier",
         "enable.auto.commit": False,
         "auto.offset.reset": "earliest",
+        "fetch.wait.max.ms": 50,
     })
     consumer.subscribe([source])
-    for nth in count():
+    numbers = count()
+    while True:
         records = [record for record in consumer.consume(50, 0.2) if not record.error()]
         if not records:
             continue
@@ -36,7 +38,7 @@ def copy(brokers, source, target):
             positions = consumer.position(consumer.assignment())
             retried(producer.send_offsets_to_transaction, positions, consumer.consumer_group_metadata())
             producer.flush()
-            if nth % 3:
+            if next(numbers) % 3:
                 retried(producer.commit_transaction)
                 print("committed")
                 continue
