@@ -111,15 +111,18 @@ function checkFenced(
 /** A record is the input of one committed transaction at most, and of one once the group is done. */
 function checkConsumed(
   transactions: readonly Transaction[],
-  { records }: PartitionLog,
+  { records, startOffset }: PartitionLog,
   isDone: boolean,
   sightings: Sightings,
 ): Finding | null {
-  for (const record of records.filter((id) => sightings.seen.has(id))) {
+  for (const [offset, record] of records.entries()) {
+    if (!sightings.seen.has(record)) continue;
     const users = transactions.filter(
       (each) => each.consumed.includes(record) && isCommitted(each, sightings),
     );
-    if (users.length === 1 || (users.length === 0 && !isDone)) continue;
+    // A trim may have come before the group.
+    const isDue = isDone && offset >= startOffset;
+    if (users.length === 1 || (users.length === 0 && !isDue)) continue;
     const second = `it is the input of ${users.map(describe).join(" and ") || "no committed transaction"}`;
     return violated("exactly-once", `a group has consumed record ${record}`, second);
   }
