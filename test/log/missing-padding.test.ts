@@ -71,6 +71,20 @@ describe.each([1, PADDING])("a sealed store that lacks %i bytes of padding", (by
   });
 });
 
+test("a read error postpones the adoption of a store, and is not taken for damage", () => {
+  const driver = sealedWithout(0);
+  const adopt = () => {
+    driver.step({ kind: "adopt", upTo: driver.log.status().end.index });
+    return driver.run().log.status().archive.files;
+  };
+  driver.disk.failure = {
+    code: "EIO",
+    when: (each) => each.kind === "read-at" && each.file === STORE,
+  };
+  expect([adopt(), adopt()]).toEqual([0, 2]);
+  expect(driver.refused).toBeNull();
+});
+
 describe("a sealed store that lacks a few bytes", () => {
   test("is not called damaged after one wrong read", () => {
     const driver = sealedWithout(1);

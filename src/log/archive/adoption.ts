@@ -6,9 +6,10 @@
 //
 // Only segments that a durable checkpoint covers are adopted. One without live records is deleted.
 
+import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
 import type { EntryHead, LogPoint } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
-import { type LogIndex, NO_INDEX, type PartitionId } from "../../base/ids.ts";
+import { type LogIndex, NO_INDEX, type PartitionId, type Position } from "../../base/ids.ts";
 import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flow.ts";
 import { digestAfter, NO_DIGEST } from "../format/digest.ts";
 import { archiveFile } from "../format/file-names.ts";
@@ -19,7 +20,7 @@ import { LEAP_MS } from "../retention/retention.ts";
 import type { Segment } from "../segment.ts";
 import type { Segments } from "../segments.ts";
 import type { Archive } from "./archive.ts";
-import { readOrNone } from "./file-reader.ts";
+import { Unreadable } from "./file-reader.ts";
 import type { ArchiveFile } from "./manifest.ts";
 import { isLive, removeExisting, scanFrames } from "./runs.ts";
 import { type CompactionMark, type Leap, type Starts, withMarks, withRemovals } from "./summary.ts";
@@ -137,11 +138,20 @@ function* scan(
       marks.set(id, { id, cleanTo: NO_INDEX, purgedTo: head.index });
   };
   const chunkBytes = options.sizes?.scanChunkBytes ?? SCAN_CHUNK_BYTES;
-  const read = (position: number) => readOrNone(segment.store, position, chunkBytes);
+  const read = (position: number) => readStore(segment, position as Position, chunkBytes);
   const table = yield* scanFrames(read, { bytes: segment.end, runBytes: archive.runBytes }, visit);
   return table === null || digest !== segment.digest
     ? null
     : { table, hasLive, marks: [...marks.values()] };
+}
+
+/** An I/O error says nothing about the content, so it only postpones the adoption. */
+function* readStore({ store }: Segment, position: Position, length: number): Flow<FrozenBytes> {
+  const operation: Operation = { kind: "read-at", file: store, position, length };
+  const result = yield* attempt(operation);
+  if (result.kind === "failed" && result.code !== "ENOENT")
+    throw new Unreadable(diskFault(operation, result));
+  return result.kind === "read" ? result.bytes : EMPTY_BYTES;
 }
 
 /** Retention looks for the latest leap of some length, so a new one replaces all shorter ones. */
