@@ -1,12 +1,14 @@
 // The client library in simulated clusters. The programs of plans append, read and consume; those
 // here use cursors, conditions and positions of their own.
 
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { BadPlan, type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { type Environment, ProgramHost, sleep } from "../../sim/programs/program-host.ts";
 import { drawSeed, runPlan, runPlanAsync } from "../../sim/sim.ts";
 import { World } from "../../sim/world.ts";
 import { type CairnClient, CairnError } from "../../src/client/client.ts";
+import { Channel } from "../../src/client/connection/channel.ts";
+import { decodeReadRequest } from "../../src/proto/cairn-read.ts";
 import { cases, someOf } from "../effort.ts";
 
 type Mishaps = PlanDraft["mishaps"];
@@ -292,4 +294,23 @@ test("only programs can use the clock", async () => {
 
 test("runPlan refuses programs", () => {
   expect(() => runPlan(WITH_PROGRAMS)).toThrow(BadPlan);
+});
+
+test("a server without Fetch serves more partitions than its leader lets reads wait", async () => {
+  // Every fourth simulated service is of an earlier release, so one of these nodes has no Fetch.
+  await runProgram({ nodes: 5, options: { readsWaitingMax: 2 } }, async ({ client }) => {
+    const topic = client({}).topic("wide");
+    await client({}).createTopic("wide", { partitions: 8 });
+    for (let partition = 0; partition < 8; partition++)
+      await topic.append([{ value: "a" }], { partition });
+    const streams = vi.spyOn(Channel.prototype, "stream");
+    onTestFinished(() => streams.mockRestore());
+    while (streams.mock.calls.length === 0) {
+      let count = 0;
+      for await (const _ of topic.read()) count++;
+      expect(count).toBe(8);
+    }
+    const asked = streams.mock.calls.map(([, request]) => decodeReadRequest(request));
+    expect(asked).toMatchObject(Array(8).fill({ consistency: "local" }));
+  });
 });

@@ -89,8 +89,8 @@ class ReadStreams implements FetchCall {
   send({ add, remove, consistency, creditBytes }: FetchRequest): void {
     const { failed } = this.#listener;
     for (const { id } of remove) this.#remove(id);
-    for (const asked of add) this.#add(asked, consistency).catch(failed);
-    if (consistency !== "local") this.#check().catch(failed);
+    for (const asked of add) this.#streams.set(asked.id, { asked });
+    this.#open(add, consistency).catch(failed);
     this.#creditBytes += creditBytes;
     if (this.#creditBytes > 0) for (const call of this.#paused.splice(0)) call.resume();
   }
@@ -102,6 +102,16 @@ class ReadStreams implements FetchCall {
   #remove(id: number): void {
     this.#streams.get(id)?.call?.cancel();
     this.#streams.delete(id);
+  }
+
+  /** One check serves all partitions. A check for each could exceed the leader's limit every time. */
+  async #open(
+    add: readonly Subscription[],
+    consistency: FetchRequest["consistency"],
+  ): Promise<void> {
+    const isFresh = consistency === "local" || (await this.#check());
+    const wanted = add.filter(({ id }) => this.#streams.has(id));
+    await Promise.all(wanted.map((asked) => this.#add(asked, isFresh ? "local" : consistency)));
   }
 
   async #add(asked: Subscription, consistency: FetchRequest["consistency"]): Promise<void> {
@@ -118,7 +128,6 @@ class ReadStreams implements FetchCall {
       bytesMax: 0,
       maxWaitMs: 0,
     });
-    this.#streams.set(id, { asked });
     const call = await channel.stream(READ_PATH, request, this.#timeoutMs, this.#signal);
     call.on("data", (bytes: Buffer) => {
       const read = decodeReadResponse(bytes);
@@ -137,10 +146,10 @@ class ReadStreams implements FetchCall {
   }
 
   /** Any partition shows whether the server is in touch with its leader. */
-  async #check(): Promise<void> {
+  async #check(): Promise<boolean> {
     const [first] = this.#streams.values();
-    if (first === undefined || first.asked.endOffset !== null) return;
-    const { id, offset } = first.asked;
+    if (first === undefined) return false;
+    const { id, offset, endOffset } = first.asked;
     const { attempt } = readBatchCall(
       { kind: "latest" },
       "linearizable",
@@ -151,7 +160,8 @@ class ReadStreams implements FetchCall {
       (error: CairnError) => error,
     );
     const isNews = result instanceof CairnError || offset > result.endOffset;
-    this.#listener.arrived(isNews ? [{ id, result }] : [], 0);
+    if (endOffset === null) this.#listener.arrived(isNews ? [{ id, result }] : [], 0);
+    return !(result instanceof CairnError);
   }
 }
 
