@@ -113,6 +113,16 @@ describe("a client", () => {
     expect(cluster.entries).toHaveLength(written);
   });
 
+  test("learns of a restore although one of its addresses has an empty node", async () => {
+    const [restored, emptied] = [await startCluster(OURS), await startCluster(OURS)];
+    const client = clientOf([...restored.addresses, ...emptied.addresses], { timeoutMs: 1000 });
+    await client.checkTail();
+    restored.cluster.founding = OTHER;
+    emptied.cluster.founding = null;
+    const codeOfCall = () => client.checkTail().catch(({ code }) => code);
+    await expect.poll(codeOfCall, { timeout: 30_000 }).toBe("other-cluster");
+  });
+
   test("avoids a member's address that belongs to another cluster now", async () => {
     const ours = await startCluster(OURS);
     const other = await startCluster(OTHER);

@@ -108,7 +108,9 @@ export class Routes implements ClusterCheck {
   /** The error of an operation that is given up, replaced by the known reason for it. */
   explained(error: CairnError): CairnError {
     const isUnanswered = error.code === "unreachable" || error.code === "deadline-exceeded";
-    return (isUnanswered ? this.#identity.replaced() : null) ?? error;
+    // After a restore, a node that is still empty may be the only one that names no other cluster.
+    const isEmpty = error.code === "not-serving" && error.facts["state"] === "opening";
+    return (isUnanswered || isEmpty ? this.#identity.replaced() : null) ?? error;
   }
 
   /** For calls that only the leader answers. */

@@ -304,7 +304,8 @@ export class PartitionReader {
       if (isFinal || (isLate && reading.end !== null)) this.#fail(reading, error);
       else if (reading.end === null) since = Math.min(since, reading.failedAt ?? this.#failedAt);
     }
-    if (now - since > Math.min(timeoutMs, TROUBLE_MS)) this.#options.onTrouble(error);
+    if (now - since > Math.min(timeoutMs, TROUBLE_MS))
+      this.#options.onTrouble(routes.explained(error));
     if (isFinal || isLate) this.#options.onReady();
     return this.#bySubscription.size > 0;
   }
