@@ -157,7 +157,7 @@ export class Pipeline {
     const topic = nameOf(this.#planned.topic);
     const isCopied = async (client: CairnClient): Promise<boolean> => {
       const from = (await client.group(this.#group).committed(topic)).map((each) => each ?? 0);
-      for await (const _ of client.topic(topic).read({ from, follow: false })) return false;
+      for await (const _ of client.topic(topic).read({ from, ifTrimmed: "earliest" })) return false;
       return true;
     };
     while ((await this.#withClient(isCopied)) !== true) await sleep(2 * POLL_MS);
