@@ -48,6 +48,9 @@ public class Load {
             default -> consume(in.next(), in.nextInt());
           });
         } catch (Exception error) {
+          // A producer that has failed would fail all later rounds, too.
+          transactional.forEach(producer -> producer.close(Duration.ZERO));
+          transactional.clear();
           System.out.println("failed " + error.toString().replace('\n', ' '));
         }
       }
