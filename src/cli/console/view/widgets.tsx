@@ -135,7 +135,10 @@ export function Plot({ label, series }: { label: string; series: Series }): VNod
         { ...AXIS, size: 70 },
       ],
       scales: {
-        x: { range: (_, first, last) => [Math.min(first, last - 30), last] },
+        // Without points, uPlot passes null.
+        x: {
+          range: (_, first, last) => (last ? [Math.min(first, last - 30), last] : [null, null]),
+        },
         y: { range: (_, _least, most) => [0, Math.max(10, most * 1.1)] },
       },
       series: [{}, { stroke: "#2f9e8f", fill: "#2f9e8f30", width: 2, points: { show: false } }],
