@@ -23,7 +23,7 @@ export type Outcome = "commit" | "abort";
 /** Of a producer's last transaction. "empty": it has had none since its `init`. */
 export type TransactionPhase = "empty" | "open" | "committed" | "aborted";
 
-/** Whoever has the latest pair of a transactional id may use the id. All others are fenced. */
+/** Only the producer with the latest producer id and epoch may use a transactional id. */
 export interface ProducerEpoch {
   readonly producerId: number;
   readonly epoch: number;

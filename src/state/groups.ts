@@ -188,7 +188,7 @@ export class GroupTable {
     return { code: "overloaded", what: "consumer groups", retryAfterMs: 1000 };
   }
 
-  /** The same for a commit and its offsets, whoever makes it. */
+  /** Checks that a commit stays within the limits on groups and offsets. It ignores membership. */
   checkRoomFor(commit: GroupCommit, now: WallMs): Fault | null {
     return this.#faultOfRoom(commit, this.#live(commit.group, now), now);
   }

@@ -23,7 +23,7 @@ beforeEach(() => {
   epochs.clear();
 });
 
-/** What the member is told to work on, the code of a refusal, or undefined while the answer waits. */
+/** Sends a heartbeat. Returns the assignment, an error code, or undefined if it is unanswered. */
 function beat(member: string, fields: object = {}) {
   const epoch = epochs.get(member) ?? 0;
   const terms = epoch === 0 && { names: ["a"], rebalanceTimeoutMs: 5000, owned: [] };
