@@ -5,7 +5,7 @@
 // because the little space that a trim frees is needed for the next trim.
 
 import { zeros } from "../base/encoding/bytes.ts";
-import type { Position } from "../base/ids.ts";
+import type { LogIndex, Position } from "../base/ids.ts";
 import { attempt, DiskError, type Flow, Gate, perform } from "./flow.ts";
 import { RESERVE_FILE } from "./format/file-names.ts";
 
@@ -21,6 +21,8 @@ export class DiskSpace {
   #isMaking = false;
   #lacksReserve = false;
   #waits = () => {};
+  /** The snapshot whose frames found no room, for as long as the log needs it or a later one. */
+  stalledSnapshot: LogIndex | null = null;
 
   /** With `reserveBytes` 0 there is no reserve. */
   constructor(reserveBytes: number, isReserved: boolean) {
@@ -28,14 +30,14 @@ export class DiskSpace {
     this.#isReserved = isReserved;
   }
 
-  /** Whether entries wait for room. */
+  /** Whether entries or a snapshot wait for room. */
   get isFull(): boolean {
-    return this.#isFull || this.#lacksReserve || this.#waiterCount > 0;
+    return this.#isFull || this.#lacksReserve || this.hasWaiters;
   }
 
   /** Whether an operation will be repeated when there may be room. */
   get hasWaiters(): boolean {
-    return this.#waiterCount > 0;
+    return this.#waiterCount > 0 || this.stalledSnapshot !== null;
   }
 
   /**

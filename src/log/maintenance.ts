@@ -264,6 +264,7 @@ export class Maintenance {
     this.#parts.incoming.claim(at);
     this.#parts.archive.beginInstall(at);
     this.#parts.refill.giveUp();
+    this.#parts.space.stalledSnapshot = null;
     this.#installing++;
     this.#nextCheckpoint = null;
     this.#trimmed = UNTRIMMED;

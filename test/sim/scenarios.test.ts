@@ -468,6 +468,10 @@ const OCCURRED: Readonly<
     expect(dangers.refusedForRoom).toBe(0);
     expect(counts.leaders).toBe(2);
   },
+  "full-follower-needs-a-snapshot": (_, { isExcused, marks }) => {
+    expect(marks["snapshot-installed"]).toBeGreaterThan(0);
+    expect(isExcused).toBe(false);
+  },
   "full-majority-is-trimmed": (_, { counts, marks }) => {
     expect(marks["log-trimmed"]).toBeGreaterThan(0);
     expect(counts.leaders).toBe(2);

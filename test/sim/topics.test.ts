@@ -17,7 +17,7 @@ const WORK: PlanDraft["operations"] = [
 const SMALL = { segmentBytesMax: 3072, preallocateBytes: 0, featureLevelMax: 2 };
 
 type Given = Pick<PlanDraft, "operations" | "mishaps"> &
-  Partial<Pick<PlanDraft, "healAtMs" | "options">>;
+  Partial<Pick<PlanDraft, "healAtMs" | "options" | "outside">>;
 
 function run(plan: Given, observers: readonly Observer[] = []) {
   const draft = { format: 1, seed: "topics", nodes: 3, options: SMALL, healAtMs: 5000, ...plan };
@@ -75,6 +75,24 @@ test("Disks that are full of topics' records have room again after a trim", () =
   };
   run({ operations: WORK, mishaps: filled }, [{ answered }]);
   expect(refused).toBeGreaterThan(0);
+});
+
+test("A full member with nothing to delete takes a small snapshot with its reserve", () => {
+  const appends = { kind: "append", client: 1, everyMs: 5, records: 1, bytes: 700 } as const;
+  const { marks, isExcused } = run({
+    options: { ...SMALL, segmentBytesMax: 8192, reserveEntriesBytes: 32_768, indexEntriesMax: 64 },
+    operations: [
+      { kind: "create-topic", client: 0, atMs: 500, topic: 0 },
+      { ...appends, atMs: 1600, times: 70 },
+    ],
+    mishaps: [
+      { kind: "disk-filled", node: 1, roomBytes: 0, atMs: 1500 },
+      { kind: "stop", node: 1, atMs: 1500, downMs: 2500 },
+    ],
+    outside: [{ node: 0, how: "power" }],
+  });
+  expect(marks["snapshot-installed"]).toBeGreaterThan(0);
+  expect(isExcused).toBe(false);
 });
 
 test("Members compact a topic at different times, and deleted keys do not come back", () => {

@@ -166,8 +166,8 @@ export class Archive {
     return this.#copies.takeId();
   }
 
-  *newWriter(): Flow<FileWriter> {
-    return new FileWriter(yield* this.takeId(), this.runBytes);
+  *newWriter(reserve?: DiskSpace): Flow<FileWriter> {
+    return new FileWriter(yield* this.takeId(), this.runBytes, reserve);
   }
 
   locked<Result>(work: () => Flow<Result>): Flow<Result> {

@@ -46,6 +46,8 @@ interface Plan extends IndexRange {
   readonly at: LogPoint | null;
   readonly cluster?: string | undefined;
   readonly summary: ArchiveSummary;
+  /** The frames up to here are left out, because this log has already trimmed them. */
+  readonly trimmedTo?: LogIndex;
   /** A corrupt frame that is written over in place. */
   readonly corrupt?: ArchiveDamage;
 }
@@ -79,7 +81,8 @@ export class Reception {
 
   /** Drops what is no longer needed, now that the log has the committed entries up to `index`. */
   tidy(index: LogIndex): void {
-    const { archive, isInstalling } = this.#parts;
+    const { archive, space, isInstalling } = this.#parts;
+    if ((space.stalledSnapshot ?? NO_INDEX) <= index) space.stalledSnapshot = null;
     const isObsolete = () => {
       const at = this.#transfer === null ? archive.manifest.staged?.at : this.#transfer.at;
       if (at === undefined || isInstalling()) return false;
@@ -97,13 +100,16 @@ export class Reception {
   }
 
   *#answer(event: Begin | Piece): Flow<void> {
-    const { reports } = this.#parts;
+    const { reports, space, isInstalling } = this.#parts;
     let answer: Answer = NOT_NOW;
     try {
       if (event.kind === "begin-frames") answer = yield* this.#begin(event);
       else answer = yield* this.#take(event);
     } catch (thrown) {
       if (!isFull(thrown)) throw thrown;
+      const at = this.#snapshotOf(event);
+      // The log now counts as full, so the leader tells it of trims that are not committed yet.
+      if (at !== null && !isInstalling()) space.stalledSnapshot = at.index;
       yield* this.#abandon();
       answer = { code: "disk-full" };
     }
@@ -111,6 +117,11 @@ export class Reception {
     if (answer !== null && "code" in answer)
       reports.next.bases.push({ kind: "failed", readId, fault: answer });
     else reports.next.bases.push({ kind: "frames", readId, wanted: answer });
+  }
+
+  #snapshotOf(event: Begin | Piece): LogPoint | null {
+    if (event.kind === "frames") return this.#transfer?.at ?? null;
+    return event.target.kind === "snapshot" ? event.target.at : null;
   }
 
   *#begin({ target, summary }: Begin): Flow<Answer> {
@@ -127,7 +138,7 @@ export class Reception {
       let transfer = this.#resumed(plan);
       if (transfer === null) {
         yield* this.#discard();
-        transfer = { ...plan, through: plan.after, files: [], writer: null };
+        transfer = { ...plan, through: plan.trimmedTo ?? plan.after, files: [], writer: null };
         // From here on the archive's end stays where it is.
         if (plan.at !== null && !(yield* this.#stage(transfer))) return NOT_NOW;
       }
@@ -142,16 +153,22 @@ export class Reception {
     { at, cluster }: Extract<FramesTarget, { kind: "snapshot" }>,
     summary: ArchiveSummary,
   ): Plan | null {
-    const { archive } = this.#parts;
+    const { archive, space, trimmed } = this.#parts;
+    const { origin } = archive;
     const range = { after: archive.manifest.end.index, last: at.index };
     // A restore has the later entries that explain missing records. A member may never get them.
     if (range.after >= range.last || (cluster !== undefined && summary.asOf > at.index))
       return null;
-    const isUseful = range.after > Math.max(archive.origin.index, summary.origin.index);
+    const isUseful = range.after > Math.max(origin.index, summary.origin.index);
     const isKept = isUseful && mayJoin(archive.summary, summary, range);
     // The sender also leaves out what its checkpoint has trimmed.
     const sent = cluster === undefined ? summary : { ...summary, asOf: at.index };
-    return { at, cluster, summary: sent, after: isKept ? range.after : NO_INDEX, last: at.index };
+    const plan = { at, cluster, summary: sent, ...range };
+    if (isKept) return plan;
+    // The sender keeps records until their trim is committed. They would fill this disk again.
+    const isAhead = origin.index > summary.origin.index && mayDrop(trimmed(), origin);
+    if (space.stalledSnapshot === null || !isAhead) return { ...plan, after: NO_INDEX };
+    return { ...plan, after: NO_INDEX, summary: { ...sent, origin }, trimmedTo: origin.index };
   }
 
   #planRepair(
@@ -191,6 +208,7 @@ export class Reception {
         : old.at !== null && staged !== null;
     if (!isSameKind || old.cluster !== plan.cluster) return null;
     if (plan.at !== null && old.summary.asOf > plan.last) return null;
+    if (old.summary.origin.index < (plan.trimmedTo ?? NO_INDEX)) return null;
     const { through, files, writer } = old;
     const asOf = Math.max(old.summary.asOf, plan.summary.asOf) as LogIndex;
     const isSame =
@@ -202,7 +220,7 @@ export class Reception {
   }
 
   *#take({ after, through, entries }: Piece): Flow<Answer> {
-    const { archive } = this.#parts;
+    const { archive, space } = this.#parts;
     const transfer = this.#transfer;
     if (transfer === null) {
       const index = archive.manifest.staged?.at.index ?? NO_INDEX;
@@ -219,7 +237,7 @@ export class Reception {
       this.#transfer = null;
       return yield* archive.locked(() => this.#overwrite(corrupt, entries[0]));
     }
-    transfer.writer ??= yield* archive.newWriter();
+    transfer.writer ??= yield* archive.newWriter(transfer.at === null ? undefined : space);
     yield* transfer.writer.add(entries.filter((entry) => isLive(entry, undefined)));
     transfer.through = through;
     return yield* this.#advance(transfer);
@@ -227,10 +245,12 @@ export class Reception {
 
   /** Ends the current file if it is full or the last one, and the transfer if it is complete. */
   *#advance(transfer: Transfer): Flow<Answer> {
-    const { archive, options } = this.#parts;
+    const { archive, options, space } = this.#parts;
     const { through, last, writer, at } = transfer;
     const wanted = through < last ? { after: through, last } : null;
-    if (wanted !== null && (writer?.bytes ?? 0) < options.segmentBytesMax) return wanted;
+    // A staged file would keep the room of the reserve even if the rest does not fit.
+    const mayEnd = (writer?.bytes ?? 0) >= options.segmentBytesMax && !space.lacksReserve;
+    if (wanted !== null && !mayEnd) return wanted;
     if (writer !== null) transfer.files = [...transfer.files, ...(yield* writer.finish())];
     transfer.writer = null;
     if (at === null && wanted !== null) return wanted;

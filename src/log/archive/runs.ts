@@ -15,6 +15,7 @@ import {
   spanOf,
 } from "../../base/entry.ts";
 import type { LogIndex, Position } from "../../base/ids.ts";
+import type { DiskSpace } from "../disk-space.ts";
 import { type Flow, listFiles, perform } from "../flow.ts";
 import { archiveFile, tableFile } from "../format/file-names.ts";
 import {
@@ -109,6 +110,7 @@ export function* scanFrames(
 export class FileWriter {
   readonly id: number;
   readonly #runBytes: number;
+  readonly #reserve: DiskSpace | undefined;
   readonly #table = new TableBuilder();
   #waiting: Entry[] = [];
   #waitingBytes = 0;
@@ -116,7 +118,9 @@ export class FileWriter {
   #after: LogIndex | null = null;
   #last = LOG_START;
 
-  constructor(id: number, runBytes: number) {
+  /** With `reserve`, the file may use the reserve of a full disk. */
+  constructor(id: number, runBytes: number, reserve?: DiskSpace) {
+    this.#reserve = reserve;
     this.id = id;
     this.#runBytes = runBytes;
   }
@@ -154,8 +158,8 @@ export class FileWriter {
     this.#waiting = [];
     this.#waitingBytes = 0;
     this.#writtenBytes += bytes.length;
-    if (position === 0) yield* perform({ kind: "create", file });
-    yield* perform({ kind: "write-at", file, position, parts: [bytes] });
+    if (position === 0) yield* this.#withRoom(() => perform({ kind: "create", file }));
+    yield* this.#withRoom(() => perform({ kind: "write-at", file, position, parts: [bytes] }));
     if (this.#table.facts.runs % RUNS_UNSYNCED_MAX === 0) yield* perform({ kind: "sync", file });
   }
 
@@ -174,8 +178,12 @@ export class FileWriter {
     };
     yield* perform({ kind: "sync", file: archiveFile(id) });
     // Creating the table syncs the directory.
-    yield* overwrite(tableFile(id), [this.#table.encode(file)]);
+    yield* this.#withRoom(() => overwrite(tableFile(id), [this.#table.encode(file)]));
     return [file];
+  }
+
+  #withRoom(write: () => Flow<unknown>): Flow<unknown> {
+    return this.#reserve?.withReserve(write) ?? write();
   }
 }
 
