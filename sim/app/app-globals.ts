@@ -1,92 +1,84 @@
-// The rest of Node's timers and clocks for a user's program, built on those of the run's event loop
-// (sim/programs/event-loop.ts). Each timer belongs to the process that has set it.
+// Timers, clocks and randomness for a user's program. @sinonjs/fake-timers imitates those of
+// Node.js, and the run's event loop advances them. Each timer belongs to the process that set it.
 
 import nodeCrypto from "node:crypto";
 import { syncBuiltinESMExports } from "node:module";
 import timers from "node:timers/promises";
+import { promisify } from "node:util";
+import FakeTimers, { type Clock } from "@sinonjs/fake-timers";
 
 import { replaceGlobal } from "../observe/determinism-guard.ts";
+import type { EventLoop } from "../programs/event-loop.ts";
 import { CURRENT } from "./process.ts";
 
 type Task = (...args: unknown[]) => void;
 
-const RealDate = Date;
 /**
  * PERF: a timer with a negative delay is this late. Each connection of kafkajs 2.2.4 sets one after
  * the other for ever, which would be most of a run's events.
  */
 const OVERDUE_MS = 20;
 
-/**
- * Call it inside the run, whose end restores the globals. The returned function restores the
- * modules of Node.js.
- */
-export function provideGlobals(): () => void {
-  for (const name of ["setTimeout", "setInterval"] as const) {
-    const set = globalThis[name];
-    replaceGlobal(globalThis, name, (task: Task, ms?: number, ...args: unknown[]) => {
-      const owner = CURRENT.getStore();
-      const ring = () => (timer as { isCleared?: boolean }).isCleared || task(...args);
-      const delayMs = (ms ?? 0) < 0 ? OVERDUE_MS : ms;
-      const timer: object = set(owner === undefined ? ring : () => owner.run(ring), delayMs);
-      return timer;
-    });
-  }
-  const soon = (task: Task, ...args: unknown[]) => void Promise.resolve().then(() => task(...args));
-  replaceGlobal(globalThis, "queueMicrotask", soon);
-  replaceGlobal(process, "nextTick", soon);
-  replaceGlobal(globalThis, "setImmediate", (task: Task, ...args: unknown[]) =>
-    setTimeout(task, 0, ...args),
-  );
-  replaceGlobal(process, "hrtime", hrtime);
-  replaceGlobal(crypto, "getRandomValues", fillRandomly);
-  const { now } = Date;
-  const virtualDate = new Proxy(RealDate, {
-    construct: (real, args, made) =>
-      Reflect.construct(real, args.length > 0 ? args : [now()], made),
-    get: (real, key) => (key === "now" ? now : Reflect.get(real, key)),
-  });
-  replaceGlobal(globalThis, "Date", virtualDate);
-  const restores = [
-    replaceGlobal(globalThis, "clearImmediate", clearTimeout),
-    replaceGlobal(timers, "setTimeout", sleep),
-    replaceGlobal(timers, "setImmediate", (value: unknown) => sleep(0, value)),
-    replaceGlobal(AbortSignal, "timeout", timeout),
-    replaceGlobal(nodeCrypto, "randomUUID", crypto.randomUUID),
-  ];
-  syncBuiltinESMExports();
-  return () => {
-    for (const restore of restores) restore();
-    syncBuiltinESMExports();
+/** Call it inside the run, whose end restores everything. */
+export function provideGlobals(loop: EventLoop): void {
+  loop.atEnd(syncBuiltinESMExports);
+  const clock = FakeTimers.install({ now: Date.now(), toNotFake: ["nextTick", "queueMicrotask"] });
+  loop.atEnd(() => clock.uninstall());
+  const tick = (): void => {
+    clock.tick(1);
+    loop.after(1000, tick);
   };
+  loop.after(1000, tick);
+  bindToProcesses(clock, loop);
+
+  const provide = (owner: object, name: string, value: unknown) =>
+    loop.atEnd(replaceGlobal(owner, name, value));
+  const soon = (task: Task, ...args: unknown[]) => void Promise.resolve().then(() => task(...args));
+  provide(globalThis, "queueMicrotask", soon);
+  provide(process, "nextTick", soon);
+  provide(AbortSignal, "timeout", timeout);
+  provide(crypto, "getRandomValues", fillRandomly);
+  provide(nodeCrypto, "randomUUID", crypto.randomUUID);
+  syncBuiltinESMExports();
 }
 
-function hrtime([seconds, nanos]: [number, number] = [0, 0]): [number, number] {
-  const elapsed = Number(hrtime.bigint()) - seconds * 1e9 - nanos;
-  return [Math.floor(elapsed / 1e9), elapsed % 1e9];
+/** A timer rings in an event of its own, as in Node.js, and only while its process runs. */
+function bindToProcesses(clock: Clock, loop: EventLoop): void {
+  /** A timer can be cleared after it is due and before it rings. */
+  const cleared = new Set<number>();
+  const bound =
+    (set: Clock["setTimeout"]) =>
+    (task: Task, ms = 0, ...args: unknown[]) => {
+      const owner = CURRENT.getStore();
+      const ring = () => cleared.has(Number(timer)) || task(...args);
+      const due = () => loop.after(0, owner === undefined ? ring : () => owner.run(ring));
+      const timer: unknown = set(due, ms < 0 ? OVERDUE_MS : Math.max(1, ms));
+      return timer;
+    };
+  const { clearTimeout: remove } = clock;
+  const clear: typeof remove = (timer) => {
+    cleared.add(Number(timer));
+    remove(timer);
+  };
+  const methods = {
+    setTimeout: bound(clock.setTimeout),
+    setInterval: bound(clock.setInterval),
+    setImmediate: (task: Task, ...args: unknown[]) => setTimeout(task, 0, ...args),
+    clearTimeout: clear,
+    clearInterval: clear,
+    clearImmediate: clear,
+  };
+  // The library keeps what it needs to uninstall a method in that method's properties.
+  for (const [name, method] of Object.entries(methods))
+    Reflect.set(clock, name, Object.assign(method, Reflect.get(clock, name)));
+  for (const name of ["setTimeout", "setImmediate"] as const)
+    Reflect.set(globalThis[name], promisify.custom, timers[name]);
 }
-hrtime.bigint = (): bigint => BigInt(Math.round(performance.now() * 1e6));
 
 function fillRandomly(view: ArrayBufferView): ArrayBufferView {
   const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength);
   for (let at = 0; at < bytes.length; at++) bytes[at] = Math.random() * 256;
   return view;
-}
-
-function sleep(
-  ms: number,
-  value?: unknown,
-  { signal }: { signal?: AbortSignal } = {},
-): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    const abort = () => reject(new DOMException("The operation was aborted", "AbortError"));
-    if (signal?.aborted === true) abort();
-    signal?.addEventListener("abort", abort);
-    setTimeout(() => {
-      signal?.removeEventListener("abort", abort);
-      resolve(value);
-    }, ms);
-  });
 }
 
 function timeout(ms: number): AbortSignal {

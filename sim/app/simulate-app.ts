@@ -66,9 +66,8 @@ function traceOf({ digest, story, failure }: Outcome): string {
 async function runOnce(plan: AppPlan, app: App, limitMs: number): Promise<Outcome> {
   const story: string[] = [];
   let failure: Outcome["failure"] = { code: "never-ends", cause: NEVER_ENDS };
-  let restore = (): void => undefined;
   const program: Program = async (environment) => {
-    restore = provideGlobals();
+    provideGlobals(environment.loop);
     await sleep(START_MS);
     failure = await new Supervisor(environment, story).run(app, plan.faults).then(
       () => null,
@@ -85,7 +84,6 @@ async function runOnce(plan: AppPlan, app: App, limitMs: number): Promise<Outcom
       failure = { code: "threw", cause: verdict.violation.facts.join("\n") };
     }
   } finally {
-    restore();
     CURRENT.disable();
   }
   return { story, digest: world.digest, failure };

@@ -28,6 +28,8 @@ export class EventLoop {
   readonly #timeline: Timeline;
   readonly #prng: Prng;
   readonly #tasks: (() => void)[] = [];
+  /** What undoes `install`, latest first. */
+  readonly #restores: (() => void)[] = [];
   /** False while nodes and checkers run. The globals throw then, as in any other run. */
   #isRunning = false;
 
@@ -75,12 +77,17 @@ export class EventLoop {
     });
   }
 
+  /** Calls `restore` when the run ends, before those that were added earlier. */
+  atEnd(restore: () => void): void {
+    this.#restores.unshift(restore);
+  }
+
   /** Replaces timers, clocks and randomness until the returned function is called. */
   install(): () => void {
-    const restores = [poisonGlobals()];
+    this.atEnd(poisonGlobals());
     const provide = (owner: object, name: string, value: (...args: never[]) => unknown) => {
       const guarded = (...args: never[]) => (this.#isRunning ? value(...args) : outOfReach(name));
-      restores.unshift(replaceGlobal(owner, name, guarded));
+      this.atEnd(replaceGlobal(owner, name, guarded));
     };
     const clear = (timer?: Timer | null) => {
       if (timer instanceof Timer) timer.isCleared = true;
@@ -95,7 +102,7 @@ export class EventLoop {
     provide(crypto, "randomUUID", () => this.#drawUuid());
     provide(process, "emitWarning", () => undefined);
     return () => {
-      for (const restore of restores) restore();
+      for (const restore of this.#restores) restore();
     };
   }
 

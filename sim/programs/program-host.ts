@@ -30,6 +30,7 @@ import { type ChannelParts, type Line, SimChannel } from "./sim-channel.ts";
 export interface Environment {
   readonly stage: Stage;
   readonly context: ClientContext;
+  readonly loop: EventLoop;
   readonly prng: Prng;
   /** Resolves when the faults are over. */
   readonly healed: Promise<void>;
@@ -109,6 +110,7 @@ export class ProgramHost implements Observer {
       program({
         stage: world,
         context,
+        loop,
         prng: prng.fork(name),
         healed,
         connect: makeClient,

@@ -3,7 +3,9 @@
 import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { readFile } from "node:fs/promises";
-import { setTimeout as sleep } from "node:timers/promises";
+import timers from "node:timers";
+import { setInterval as every, setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
 import { Kafka, logLevel } from "kafkajs";
 import { expect, test } from "vitest";
 import { type App, type AppFault, simulateApp } from "../../sim/sim.ts";
@@ -29,12 +31,49 @@ test("time and randomness come from the seed, and are real again afterwards", as
     await sleep(2000);
     log(`${new Date().toISOString()} ${Math.random()} ${crypto.randomUUID()}`);
   };
-  const before = [Date, setTimeout, process.nextTick, sleep];
+  const globals = () => [
+    Date,
+    setTimeout,
+    clearImmediate,
+    performance.now,
+    process.hrtime,
+    process.nextTick,
+    sleep,
+    timers.setTimeout,
+  ];
+  const before = globals();
   const [one, same, other] = await Promise.all([1, 1, 2].map((seed) => simulateApp(seed, app)));
   expect(same).toEqual(one);
   expect(other?.story.at(-1)).not.toBe(one?.story.at(-1));
   expect(one?.story.at(-1)).toContain("2030-01-01T00:00:03");
-  expect([Date, setTimeout, process.nextTick, sleep]).toEqual(before);
+  expect(globals()).toEqual(before);
+});
+
+test("timers can be refreshed, and cleared at the last moment", async () => {
+  await simulateApp(CALM, async () => {
+    const began = Date.now();
+    const rung: number[] = [];
+    const ring = () => rung.push(Date.now() - began);
+    const slept = sleep(50);
+    const [refreshed, cleared] = [setTimeout(ring, 100), setTimeout(ring, 50)];
+    await slept;
+    refreshed.refresh();
+    clearTimeout(cleared);
+    await sleep(200);
+    expect(rung).toEqual([150]);
+  });
+});
+
+test.each<[string, () => Promise<unknown>]>([
+  ["node:timers", () => new Promise((resolve) => timers.setTimeout(resolve, 1000))],
+  ["promisify", () => promisify(setTimeout)(1000)],
+  ["an iterator", () => every(1000)[Symbol.asyncIterator]().next()],
+])("a timer from %s waits while its process is paused", async (_, wait) => {
+  await simulateApp(only("pause"), async ({ spawn }) => {
+    const began = Date.now();
+    await spawn("worker", async () => void (await wait()));
+    expect(Date.now() - began).toBe(3500);
+  });
 });
 
 test.each(["pause", "cut-off", "no-answers", "leader-crash", "leader-isolated"] as const)(
