@@ -276,6 +276,9 @@ function putBytes(bytes: Uint8Array, from: number, tag: number, part: Uint8Array
 export function decodeBatch(body: Uint8Array): RecordView[] | null {
   const values = valuesOf(body);
   if (values === null) return null;
+  // PERF: `subarray` would look these up for each record. A view of a Buffer is still a Buffer.
+  const { buffer, byteOffset } = values;
+  const View: Uint8ArrayConstructor = Reflect.get(values.constructor, Symbol.species);
   const records: RecordView[] = [];
   const reader = new FieldReader(body);
   let at = 0;
@@ -314,7 +317,7 @@ export function decodeBatch(body: Uint8Array): RecordView[] | null {
     const isCut = reader.at !== end || length > values.length - at;
     if (isCut || offsetDelta <= before) return null;
     before = offsetDelta;
-    const value = values.subarray(at, at + length);
+    const value = new View(buffer, byteOffset + at, length);
     const record = { offsetDelta, timestampDelta, key, headers: headers ?? NO_HEADERS, value };
     records.push(withExtras(record, isNull, createdMs));
     at += length;
