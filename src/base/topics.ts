@@ -231,4 +231,6 @@ export interface RecordBounds {
 export interface PartitionInfo extends RecordBounds {
   /** Its number in the log; 0 for the default topic. */
   readonly id: PartitionId;
+  /** Its disk space, if that was asked for. */
+  readonly sizeBytes?: number;
 }

@@ -278,9 +278,9 @@ function addTopics(root: Command): void {
   withSettings(add("create <NAME>", "Create a topic.", "create orders --partitions 3"))
     .option("--partitions <N>", "how many; more can be added later", "1")
     .action(async (name, flags) => (await module()).runTopicCreate(name, flags));
-  add("list", "List the topics.", "list", "one JSON object per topic").action(async (flags) =>
-    (await module()).runTopicList(flags),
-  );
+  add("list", "List the topics.", "list", "one JSON object per topic")
+    .option("--sizes", "add the disk space of each topic")
+    .action(async (flags) => (await module()).runTopicList(flags));
   const described = "Show the settings and partitions of a topic.";
   add("describe <NAME>", described, "describe orders").action(async (name, flags) =>
     (await module()).runTopicDescribe(name, flags),

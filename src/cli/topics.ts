@@ -96,9 +96,10 @@ export async function runTopicCreate(name: string, flags: TopicFlags): Promise<v
   printNote(paint("dim", hint, process.stderr));
 }
 
-export async function runTopicList(flags: OutputFlags): Promise<void> {
-  const topics = await withClient(findTarget(flags), {}, (client) => client.listTopics());
-  await printResult(flags, topics, drawTopics(topics));
+export async function runTopicList(flags: OutputFlags & { sizes?: boolean }): Promise<void> {
+  const sizes = flags.sizes === true;
+  const topics = await withClient(findTarget(flags), {}, (client) => client.listTopics({ sizes }));
+  await printResult(flags, topics, drawTopics(topics, sizes));
 }
 
 export async function runTopicDescribe(name: string, flags: OutputFlags): Promise<void> {
@@ -143,14 +144,19 @@ function recordsIn({ partitions }: TopicDescription): number {
   return partitions.reduce((sum, { startOffset, endOffset }) => sum + endOffset - startOffset, 0);
 }
 
-export function drawTopics(topics: readonly TopicDescription[]): readonly string[] {
+function spaceOf({ partitions }: TopicDescription): string {
+  const bytes = partitions.reduce((sum, { sizeBytes }) => sum + (sizeBytes ?? Number.NaN), 0);
+  return Number.isNaN(bytes) ? "unknown" : grouped(bytes);
+}
+
+export function drawTopics(topics: readonly TopicDescription[], sizes = false): readonly string[] {
   const width = Math.max(5, ...topics.map(({ name }) => name.length));
-  const head = `${"topic".padEnd(width)}  partitions  records`;
-  const rows = topics.map((topic) => {
-    const partitions = `${topic.partitions.length}`.padEnd(10);
-    return `${topic.name.padEnd(width)}  ${partitions}  ${grouped(recordsIn(topic))}`;
-  });
-  return [paint("bold", head, process.stdout), ...rows];
+  const line = (name: string, partitions: string, records: string, bytes: string) =>
+    `${name.padEnd(width)}  ${partitions.padEnd(10)}  ${sizes ? `${records.padEnd(14)}  ${bytes}` : records}`;
+  const rows = topics.map((topic) =>
+    line(topic.name, `${topic.partitions.length}`, grouped(recordsIn(topic)), spaceOf(topic)),
+  );
+  return [paint("bold", line("topic", "partitions", "records", "bytes"), process.stdout), ...rows];
 }
 
 export function drawTopic(topic: TopicDescription): readonly string[] {

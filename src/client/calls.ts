@@ -303,8 +303,9 @@ export function deleteTopicCall(name: string, signal: Signal): Call<undefined> {
 export function listTopicsCall(
   name: string,
   signal: Signal,
+  withSizes = false,
 ): Call<{ readonly topics: readonly TopicDescription[] }> {
-  const bytes = listTopicsRequest.encode({ name, consistency: "linearizable" });
+  const bytes = listTopicsRequest.encode({ name, consistency: "linearizable", withSizes });
   const rest = { signal, leader: true, ...READ };
   return callOf(`${TOPICS}/ListTopics`, bytes, listTopicsResponse.decode, rest);
 }

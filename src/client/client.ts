@@ -85,7 +85,13 @@ import { OrderedCalls } from "./ordered-calls.ts";
 import { fromProfile, type ProfileOptions } from "./profile.ts";
 import { LogReads, READ_OPTIONS, type ReadOptions, readPlan } from "./reads/log-reads.ts";
 import type { LogRecord } from "./reads/reader.ts";
-import { type CreateTopicOptions, type Topic, type TopicOptions, Topics } from "./topics.ts";
+import {
+  type CreateTopicOptions,
+  type DescribeOptions,
+  type Topic,
+  type TopicOptions,
+  Topics,
+} from "./topics.ts";
 import type { Transaction } from "./transactions/transaction.ts";
 import { type TransactionOptions, Transactions } from "./transactions/transactions.ts";
 import { TypedTopic, type TypedTopicOptions } from "./typed-topic.ts";
@@ -126,6 +132,7 @@ export type { ReadOptions } from "./reads/log-reads.ts";
 export type { LogRecord, ReadRecord } from "./reads/reader.ts";
 export type {
   CreateTopicOptions,
+  DescribeOptions,
   PartitionOptions,
   Topic,
   TopicOptions,
@@ -535,12 +542,12 @@ export class CairnClient {
   }
 
   /** The topics that this client may use, sorted by name; `default` is the log itself. */
-  async listTopics(options: CallOptions = {}): Promise<readonly TopicDescription[]> {
+  async listTopics(options: DescribeOptions = {}): Promise<readonly TopicDescription[]> {
     return this.#topics.list(options);
   }
 
   /** A topic's partitions and settings. Rejects with "unknown-topic" if there is none. */
-  async describeTopic(name: string, options: CallOptions = {}): Promise<TopicDescription> {
+  async describeTopic(name: string, options: DescribeOptions = {}): Promise<TopicDescription> {
     return this.#topics.describe(name, options);
   }
 

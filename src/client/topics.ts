@@ -58,6 +58,11 @@ interface Abortable {
   readonly signal?: AbortSignal;
 }
 
+export interface DescribeOptions extends Abortable {
+  /** Adds `sizeBytes` to each partition. The leader reads a table of each of its files for that. */
+  readonly sizes?: boolean;
+}
+
 export interface TopicOptions extends Abortable {
   /** 1 to 1000. Default 1 for a new topic. The number can grow later, but not shrink. */
   readonly partitions?: number;
@@ -378,15 +383,17 @@ export class Topics {
     await this.#ports.call(deleteTopicCall(text("deleteTopic: name", name), signal));
   }
 
-  async list(options: Abortable): Promise<readonly TopicDescription[]> {
-    const { signal } = callOptions("listTopics", options);
-    return (await this.#ports.call(listTopicsCall("", signal))).topics;
+  async list(options: DescribeOptions): Promise<readonly TopicDescription[]> {
+    const { signal, sizes } = callOptions("listTopics", options, ["sizes"]);
+    const call = listTopicsCall("", signal, flag("listTopics: sizes", sizes, false));
+    return (await this.#ports.call(call)).topics;
   }
 
-  async describe(name: string, options: Abortable): Promise<TopicDescription> {
-    const { signal } = callOptions("describeTopic", options);
+  async describe(name: string, options: DescribeOptions): Promise<TopicDescription> {
+    const { signal, sizes } = callOptions("describeTopic", options, ["sizes"]);
     if (text("describeTopic: name", name) !== "") {
-      const { topics } = await this.#ports.call(listTopicsCall(name, signal));
+      const call = listTopicsCall(name, signal, flag("describeTopic: sizes", sizes, false));
+      const { topics } = await this.#ports.call(call);
       const [topic] = topics;
       if (topic !== undefined) return topic;
     }

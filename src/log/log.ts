@@ -246,6 +246,9 @@ export class Log implements Machine<LogEvent, LogOutput> {
         else
           this.#reports.next.bases.push({ kind: "failed", readId: event.readId, fault: STOPPED });
         break;
+      case "measure":
+        this.#measure(event.readId);
+        break;
       case "disk-done":
         this.#runner.done(event.opId, event.result);
         break;
@@ -531,6 +534,11 @@ export class Log implements Machine<LogEvent, LogOutput> {
     }
     yield* removeReserve();
     return yield* openDirectory(this.#options);
+  }
+
+  #measure(readId: number): void {
+    if (this.#state === "open") this.#opened?.reader.measure(readId);
+    else this.#reports.next.sizes.push({ kind: "failed", readId, fault: STOPPED });
   }
 
   #retry(): void {

@@ -172,6 +172,8 @@ export type LogEvent =
       readonly partitions: readonly PartitionLimits[];
       readonly now: WallMs;
     }
+  /** Find out how much disk space each partition takes. Answered in `sizes`. */
+  | { readonly kind: "measure"; readonly readId: number }
   /** End the active segment, unless it is empty. */
   | { readonly kind: "roll" }
   /** Move the segments up to this entry to the archive, as far as a checkpoint covers them. */
@@ -403,6 +405,12 @@ export type LogBase =
   | { readonly kind: "none"; readonly readId: number }
   | { readonly kind: "failed"; readonly readId: number; readonly fault: Fault };
 
+/** The bytes of each partition that has any. */
+export type LogMeasured = { readonly readId: number } & (
+  | { readonly kind: "sizes"; readonly sizes: ReadonlyMap<PartitionId, number> }
+  | { readonly kind: "failed"; readonly fault: Fault }
+);
+
 /** What happened to the received bytes of a checkpoint. */
 export type LogReceived =
   /** Everything before `position` is written: continue there. */
@@ -426,6 +434,7 @@ export interface LogOutput {
   readonly reads: readonly LogRead[];
   /** The trims that keep the limits of partitions, one list for each `retain`. */
   readonly excess: readonly (readonly PartitionExcess[])[];
+  readonly sizes: readonly LogMeasured[];
   readonly opened: LogOpened | null;
   /**
    * Why the directory cannot be used; the machine does nothing more. If the log was open, a read or

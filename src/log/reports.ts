@@ -6,6 +6,7 @@ import type { Fault } from "../base/faults.ts";
 import type { WriteId } from "../base/ids.ts";
 import type {
   LogBase,
+  LogMeasured,
   LogOpened,
   LogOutput,
   LogRead,
@@ -19,6 +20,7 @@ import type { PartitionExcess } from "./retention/retention.ts";
 export interface Report {
   hardStateOf: WriteId | null;
   readonly excess: (readonly PartitionExcess[])[];
+  readonly sizes: LogMeasured[];
   opened: LogOpened | null;
   refused: OpenRefusal | null;
   poisoned: Fault | null;
@@ -36,6 +38,7 @@ function emptyReport(): Report {
   return {
     hardStateOf: null,
     excess: [],
+    sizes: [],
     opened: null,
     refused: null,
     poisoned: null,

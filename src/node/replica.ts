@@ -38,7 +38,14 @@ import {
 import type { Prng } from "../base/prng.ts";
 import { sealFrame } from "../log/format/frame.ts";
 import { Log } from "../log/log.ts";
-import type { LogBase, LogEvent, LogOpened, LogOutput, LogRead } from "../log/protocol.ts";
+import type {
+  LogBase,
+  LogEvent,
+  LogMeasured,
+  LogOpened,
+  LogOutput,
+  LogRead,
+} from "../log/protocol.ts";
 import type {
   MembershipTarget,
   RaftEvent,
@@ -352,6 +359,10 @@ export class Replica implements Storage {
     this.stepLog(now, { readId: this.#pending.add(then), ...event });
   }
 
+  measure(now: Instant, then: Then<LogMeasured>): void {
+    this.stepLog(now, { kind: "measure", readId: this.#pending.add(then) });
+  }
+
   /** Keeps the files of entries from `from` on, also when they are trimmed; null releases them. */
   pin(from: LogIndex | null, owner: "backup" | "transfer" = "backup"): void {
     if (from === null) this.#pins.delete(owner);
@@ -383,7 +394,8 @@ export class Replica implements Storage {
   }
 
   /** The log has finished reads. */
-  settleReads(now: Instant, { bases, reads }: LogOutput): void {
+  settleReads(now: Instant, { bases, sizes, reads }: LogOutput): void {
+    for (const read of sizes) this.#pending.settle(read.readId, read, now);
     for (const read of bases) this.#pending.settle(read.readId, read, now);
     for (const read of reads) this.#pending.settle(read.readId, read, now);
   }

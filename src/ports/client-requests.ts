@@ -132,6 +132,8 @@ export type ClientRequest =
       /** Asks for a page of all topics: 0, or the `next` of an earlier page. */
       readonly from?: number;
     }
+  /** Asks how much space each partition takes on this node's disk. */
+  | { readonly kind: "read-sizes"; readonly requestId: RequestId }
   /** A member of a consumer group joins, is alive or leaves. Only the leader answers. */
   | {
       readonly kind: "group-member";
@@ -287,6 +289,11 @@ export type Answer =
       readonly topics: readonly TopicInfo[];
       /** Pages go from old topics to new ones. After the last, `next` finds those created since. */
       readonly page?: { readonly next: number; readonly isLast: boolean };
+    }
+  | {
+      readonly kind: "sizes";
+      readonly requestId: RequestId;
+      readonly sizes: ReadonlyMap<PartitionId, number>;
     }
   | {
       readonly kind: "group-member";

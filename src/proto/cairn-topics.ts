@@ -4,11 +4,13 @@ import type { Cleanup, TopicSettings } from "../base/topics.ts";
 import { NAMED_REQUEST } from "./cairn-read.ts";
 import type { MessageReader } from "./fields.ts";
 import {
+  bool,
   type Codec,
   type Field,
   type MessageCodec,
   message,
   nested,
+  omissible,
   optional,
   repeated,
   single,
@@ -16,7 +18,7 @@ import {
   uint,
   uint32,
 } from "./message.ts";
-import type { NamedRequest, TopicRequest, TrimPartitionRequest } from "./rpc-messages.ts";
+import type { ListTopicsRequest, TopicRequest, TrimPartitionRequest } from "./rpc-messages.ts";
 
 /** By their numbers on the wire; 0 is unspecified. */
 const CLEANUPS: readonly (Cleanup | undefined)[] = [
@@ -128,13 +130,18 @@ export const trimPartitionResponse: Codec<{ readonly startOffset: number }> = me
   { startOffset: uint(1) },
 );
 
-export const listTopicsRequest: Codec<NamedRequest> = message("ListTopicsRequest", NAMED_REQUEST);
+export const listTopicsRequest: Codec<Required<ListTopicsRequest>> = message("ListTopicsRequest", {
+  ...NAMED_REQUEST,
+  withSizes: bool(3),
+});
 
 export interface PartitionBounds {
   /** The offset of the first record that was not trimmed. */
   readonly startOffset: number;
   /** The offset after the last record. */
   readonly endOffset: number;
+  /** Its space on the leader's disk. Only with the option `sizes`, and not from older servers. */
+  readonly sizeBytes?: number;
 }
 
 export interface TopicDescription {
@@ -147,9 +154,10 @@ export interface TopicDescription {
   readonly createdMs: number;
 }
 
-const PARTITION: MessageCodec<PartitionBounds> = message("Partition", {
+const PARTITION: MessageCodec<PartitionBounds> = message<PartitionBounds>("Partition", {
   startOffset: uint(1),
   endOffset: uint(2),
+  sizeBytes: omissible(uint(3)),
 });
 
 const TOPIC: MessageCodec<TopicDescription> = message("Topic", {

@@ -112,6 +112,16 @@ export function optional<Value>(field: Single<Value>): Field<Value | null> {
   };
 }
 
+/** Like `optional`, but a message without the field lacks the property. */
+export function omissible<Value>(field: Single<Value>): Field<Value | undefined> {
+  return {
+    tag: field.tag,
+    absent: undefined,
+    read: (reader, before) => field.read(reader, before ?? field.absent),
+    parts: (value) => (value === undefined ? [] : [[field.tag, field.toWire(value)]]),
+  };
+}
+
 /** More than `countMax` values are malformed. */
 export function repeated<Value>(
   field: Single<Value>,
@@ -165,7 +175,8 @@ export function message<Message extends object>(
   const entries = Object.entries(fields) as [keyof Message, Field<unknown>][];
   const byTag = new Map(entries.map((entry) => [entry[1].tag, entry]));
   const tags = [...byTag.keys()];
-  const empty = Object.fromEntries(entries.map(([key, { absent }]) => [key, absent])) as Message;
+  const required = entries.filter(([, { absent }]) => absent !== undefined);
+  const empty = Object.fromEntries(required.map(([key, { absent }]) => [key, absent])) as Message;
   const merge = (reader: MessageReader, before: Message): Message => {
     const read = { ...before };
     for (let tag = reader.next(); tag !== 0; tag = reader.next()) {

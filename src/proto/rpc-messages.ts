@@ -49,6 +49,10 @@ export interface NamedRequest {
   readonly consistency: Consistency;
 }
 
+export interface ListTopicsRequest extends NamedRequest {
+  readonly withSizes?: boolean;
+}
+
 export interface CommitCursorRequest {
   readonly name: string;
   /** The offset of the next record that the consumer will read. */

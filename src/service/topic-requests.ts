@@ -7,6 +7,7 @@ import {
   faultOfTopicName,
   faultOfTopicSettings,
   PARTITIONS_MAX,
+  type PartitionInfo,
   TOPIC_SETTINGS,
   type TopicChange,
   type TopicInfo,
@@ -14,7 +15,11 @@ import {
   withUnlimited,
 } from "../base/topics.ts";
 import type { Answer } from "../ports/client-requests.ts";
-import type { NamedRequest, TopicRequest, TrimPartitionRequest } from "../proto/rpc-messages.ts";
+import type {
+  ListTopicsRequest,
+  TopicRequest,
+  TrimPartitionRequest,
+} from "../proto/rpc-messages.ts";
 import { type Access, topicNeed } from "./access.ts";
 import type { Caller } from "./caller.ts";
 import {
@@ -123,11 +128,15 @@ export class TopicRequests {
   }
 
   /** The topics that the client may use, by name. `pause` lets the node work during a long list. */
-  list(caller: Caller, request: NamedRequest, pause?: Pause): Promise<Topics | Faulted> {
+  list(caller: Caller, request: ListTopicsRequest, pause?: Pause): Promise<Topics | Faulted> {
     return this.#node.confirmed(caller, () => this.#list(caller, request, pause));
   }
 
-  async #list(caller: Caller, request: NamedRequest, pause?: Pause): Promise<Topics | Faulted> {
+  async #list(
+    caller: Caller,
+    request: ListTopicsRequest,
+    pause?: Pause,
+  ): Promise<Topics | Faulted> {
     const { name, consistency } = request;
     const fault = await this.#node.freshen(caller, consistency);
     if (fault !== null) return { kind: "fault", fault };
@@ -148,7 +157,22 @@ export class TopicRequests {
     if (name !== "" && topics.length === 0) {
       return { kind: "fault", fault: { code: "unknown-topic", topic: name } };
     }
-    return { kind: "topics", topics };
+    if (request.withSizes !== true || topics.length === 0) return { kind: "topics", topics };
+    return this.#withSizes(caller, topics, pause);
+  }
+
+  async #withSizes(
+    caller: Caller,
+    topics: readonly TopicInfo[],
+    pause?: Pause,
+  ): Promise<Topics | Faulted> {
+    const answer = await this.#node.ask(caller, { kind: "read-sizes" });
+    if (answer.kind !== "sizes") return { kind: "fault", fault: faultOf(answer) };
+    const sized = (each: PartitionInfo) => ({ sizeBytes: answer.sizes.get(each.id) ?? 0, ...each });
+    const slices = await inSlices(topics, pause, (slice) =>
+      slice.map((topic) => ({ ...topic, partitions: topic.partitions.map(sized) })),
+    );
+    return { kind: "topics", topics: slices.flat() };
   }
 
   /** The topics with these names or ids, or all; sorted by name. Checks no rights. */

@@ -57,6 +57,16 @@ test("pages have each record once, and a search looks at keys too", async () => 
   ]);
 });
 
+test("topics and partitions have their size on disk", async () => {
+  await cluster.client.createTopic("sized", { partitions: 2 });
+  await cluster.client.topic("sized").append([{ value: "x".repeat(50_000) }], { partition: 1 });
+  const size = expect.closeTo(50_000, -3);
+  await expect
+    .poll(async () => (await post("topics", { search: "sized" })).json(), { timeout: 30_000 })
+    .toMatchObject({ rows: [{ sizeBytes: size }] });
+  expect(await (await post("topic", { name: "sized" })).json()).toMatchObject({ sizes: [0, size] });
+});
+
 test("bytes are shown as what they are", async () => {
   const values = [
     '{"id":9007199254740993,"s":"a, \\"{"}',

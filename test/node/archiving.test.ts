@@ -124,6 +124,24 @@ test("a deleted topic leaves a dense file by its deadline, which a restart does 
   expect([node.stored("kept"), node.stored("secret")]).toEqual([12, 0]);
 });
 
+test("the size of a partition follows its records from the log into the archive", () => {
+  const node = start({ kept: {}, deleted: {} });
+  const thousands = () => {
+    const answer = node.ask({ kind: "read-sizes" });
+    const sizes = new Map<number, number>(answer.kind === "sizes" ? answer.sizes : []);
+    return [0, 1, 2].map((id) => Math.round((sizes.get(id) ?? 0) / 1000));
+  };
+  node.put("kept", 20);
+  node.put("deleted", 40);
+  expect(thousands()).toEqual([0, 20, 40]);
+  node.rounds(5);
+  expect(node.host.log().archive.files).toBeGreaterThan(0);
+  expect(thousands()).toEqual([0, 20, 40]);
+  node.remove("deleted");
+  node.rounds(30);
+  expect(thousands()).toEqual([0, 20, 0]);
+});
+
 test("size limits count archived records", () => {
   const node = start({ limited: { retentionBytes: 40_000 } }, { retentionBytes: 200_000 });
   for (const name of ["limited", "default"]) {

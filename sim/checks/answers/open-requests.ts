@@ -33,6 +33,7 @@ const ANSWER_KINDS: Readonly<Record<Request["kind"], Answer["kind"]>> = {
   fetch: "fetched",
   "fetch-partitions": "fetched-partitions",
   "read-topics": "topics",
+  "read-sizes": "sizes",
   "group-member": "group-member",
   "read-groups": "groups",
   "read-partitions": "partitions",

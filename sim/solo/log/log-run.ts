@@ -206,6 +206,7 @@ export class LogRun {
     this.#host.step(
       this.#searches.draw(this.#prng, this.#ends, this.#host.log.durableIndex, mayLead),
     );
+    this.#host.step({ kind: "measure", readId: 0 });
   }
 
   /** Only durable entries are committed, so that no crash takes a decision back. */
@@ -514,6 +515,7 @@ export class LogRun {
       for (const read of reads)
         this.#reads.answered(read, read.kind === "failed" && faults?.explains(read.fault) === true);
       for (const trims of excess) this.#searches.found(trims, faults?.isAnyCause === true);
+      for (const each of output.sizes) this.#searches.measured(each, faults?.isAnyCause === true);
       for (const each of received) this.#received(each);
     }
     if (this.#reads.openCount === 0 && !this.#searches.isBusy) faults?.damage.freshCaches.clear();

@@ -4,7 +4,7 @@
 
 import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { LogEvent } from "../../../src/log/protocol.ts";
+import type { LogEvent, LogMeasured } from "../../../src/log/protocol.ts";
 import type { PartitionExcess, PartitionLimits } from "../../../src/log/retention/retention.ts";
 import { demand } from "../expectations.ts";
 import {
@@ -30,13 +30,15 @@ interface Search {
 export class LogSearches {
   readonly #model: LogModel;
   #search: Search | null = null;
+  /** Each search comes with a measurement of the partitions' sizes. */
+  #measuring: Search | null = null;
 
   constructor(model: LogModel) {
     this.#model = model;
   }
 
   get isBusy(): boolean {
-    return this.#search !== null;
+    return this.#search !== null || this.#measuring !== null;
   }
 
   draw(prng: Prng, ends: readonly LogIndex[], durableIndex: LogIndex, mayLead: boolean): LogEvent {
@@ -57,7 +59,27 @@ export class LogSearches {
     });
     const isLeader = mayLead && pointAt(entries).term === term;
     this.#search = { partitions, now, ends, durableIndex, term: isLeader ? term : null };
+    this.#measuring = this.#search;
     return { kind: "retain", partitions, now };
+  }
+
+  measured(result: LogMeasured, mayFail: boolean): void {
+    const search = this.#measuring;
+    demand(search !== null, "a measurement is answered once");
+    this.#measuring = null;
+    if (search.term !== this.#model.term || mayFail) return;
+    demand(result.kind === "sizes", "a measurement fails only because of a fault", result);
+    const { entries, decided } = this.#model;
+    for (const id of PARTITIONS) {
+      const own = entries.filter(({ partition }) => partition?.id === id);
+      const start = decided.starts.get(id) ?? 0;
+      const kept = own.filter(
+        ({ index, partition }) => index <= search.durableIndex && (partition?.offset ?? 0) >= start,
+      );
+      const size = result.sizes.get(id) ?? 0;
+      const isRight = size >= bytesOf(kept) && size <= bytesOf(own);
+      demand(isRight, "a partition's size has each kept entry once", id, size, bytesOf(kept));
+    }
   }
 
   /** `mayMiss`: a fault may have ended the search. */

@@ -12,9 +12,18 @@ export function apiOf(monitor: Monitor): Api {
   return {
     members: () => monitor.members(),
     throughput: () => monitor.topics().then(() => monitor.throughput),
-    topics: async ({ search }) => matching(await monitor.topics(), search),
+    async topics({ search }) {
+      const { rows, total } = matching(await monitor.topics(), search);
+      return {
+        rows: rows.map((row) => ({ ...row, sizeBytes: totalOf(monitor.sizesOf(row.id)) })),
+        total,
+      };
+    },
     groups: async ({ search }) => matching(await monitor.groups(), search),
-    topic: ({ name }) => client.describeTopic(name),
+    async topic({ name }) {
+      const { id, partitions, settings } = await client.describeTopic(name);
+      return { partitions, settings, sizes: monitor.sizesOf(id) };
+    },
     records: (query) => readPage(client, query),
     async group({ name }) {
       const [group] = await Promise.all([client.group(name).describe(), monitor.groups()]);
@@ -32,6 +41,10 @@ export function apiOf(monitor: Monitor): Api {
     },
     resetGroup: ({ name, topic, to }) => client.group(name).reset(topic, to, { create: false }),
   };
+}
+
+function totalOf(sizes: readonly (number | null)[]): number | null {
+  return sizes.reduce((total, bytes) => (bytes === null ? total : (total ?? 0) + bytes), null);
 }
 
 function matching<Row extends { name: string }>(rows: readonly Row[], text: string): Listing<Row> {

@@ -7,6 +7,7 @@ import {
   type ConnectOptions,
   connect,
   type GroupPosition,
+  type TopicDescription,
 } from "../../client/client.ts";
 import { Channel } from "../../client/connection/channel.ts";
 import type { GroupRow, MemberRow, Series, TopicRow } from "./view/model.ts";
@@ -14,6 +15,8 @@ import type { GroupRow, MemberRow, Series, TopicRow } from "./view/model.ts";
 const SAMPLE_MS = 1500;
 /** A sample is kept this many times as long as it took, so that a large cluster is asked less. */
 const REST_FACTOR = 5;
+/** Sizes cost the leader disk reads, so it measures them for a smaller share of its time. */
+const SIZES_REST_FACTOR = 20;
 const POINTS_MAX = 300;
 const TIMEOUT_MS = 8000;
 /** A busy cluster takes seconds to list 10,000 topics, and a retry would only add to its load. */
@@ -27,6 +30,9 @@ export class Monitor {
   readonly groups = sampled(() => this.#groups());
   throughput: Series = [];
   lags: ReadonlyMap<string, Series> = new Map();
+  readonly #measure = sampled(() => this.#takeSizes(), SIZES_REST_FACTOR);
+  /** By topic id. */
+  #sized: ReadonlyMap<number, TopicDescription> = new Map();
   readonly #options: ConnectOptions;
   readonly #channels = new Map<string, Channel>();
   /** The sums of the end offsets by topic id, at the last sample. */
@@ -44,6 +50,17 @@ export class Monitor {
   close(): void {
     this.client.close();
     for (const channel of this.#channels.values()) channel.close();
+  }
+
+  /** The bytes of a topic's partitions when they were last measured. No page waits for them. */
+  sizesOf(topicId: number): readonly (number | null)[] {
+    void this.#measure();
+    return this.#sized.get(topicId)?.partitions.map(({ sizeBytes }) => sizeBytes ?? null) ?? [];
+  }
+
+  async #takeSizes(): Promise<void> {
+    const topics = await this.client.listTopics({ sizes: true }).catch(() => []);
+    this.#sized = new Map(topics.map((topic) => [topic.id, topic]));
   }
 
   async #members(): Promise<readonly MemberRow[]> {
@@ -71,7 +88,7 @@ export class Monitor {
     return { name, address, role, storeBytes: disk?.storeBytes ?? null, trouble };
   }
 
-  async #topics(): Promise<readonly TopicRow[]> {
+  async #topics(): Promise<readonly (TopicRow & { readonly id: number })[]> {
     const topics = await this.client.listTopics();
     const before = this.#ends;
     const ends = { atMs: performance.now(), byId: new Map<number, number>() };
@@ -84,7 +101,13 @@ export class Monitor {
       const rate = before === null ? 0 : (added * 1000) / (ends.atMs - before.atMs);
       total += rate;
       const records = end - sum(partitions, ({ startOffset }) => startOffset);
-      return { name, partitions: partitions.length, records, recordsPerSecond: Math.round(rate) };
+      return {
+        id,
+        name,
+        partitions: partitions.length,
+        records,
+        recordsPerSecond: Math.round(rate),
+      };
     });
     if (before !== null) this.throughput = extended(this.throughput, Math.round(total));
     return rows;
@@ -105,7 +128,10 @@ export function lagOf({ offset, startOffset, endOffset }: GroupPosition): number
   return Math.max(0, endOffset - Math.max(startOffset, offset ?? 0));
 }
 
-function sampled<Result>(take: () => Promise<Result>): () => Promise<Result> {
+function sampled<Result>(
+  take: () => Promise<Result>,
+  restFactor = REST_FACTOR,
+): () => Promise<Result> {
   let latest: Promise<Result>;
   let expiresMs = 0;
   return () => {
@@ -117,7 +143,7 @@ function sampled<Result>(take: () => Promise<Result>): () => Promise<Result> {
       expiresMs = beganMs + Math.max(SAMPLE_MS, ms);
     };
     latest.then(
-      () => keepFor((performance.now() - beganMs) * REST_FACTOR),
+      () => keepFor((performance.now() - beganMs) * restFactor),
       () => keepFor(0),
     );
     return latest;

@@ -20,6 +20,7 @@ import type { Segment } from "../segment.ts";
 import type { Segments } from "../segments.ts";
 import { type LogPlace, Lookup } from "./lookup.ts";
 import { PartitionReader, type PartitionRequest } from "./partition-reader.ts";
+import { partitionSizes } from "./partition-sizes.ts";
 import type { ResidentTail } from "./resident-tail.ts";
 import { IndexMismatch, SealedIndexes } from "./sealed-index.ts";
 import { TopicLookup } from "./topic-lookup.ts";
@@ -191,6 +192,23 @@ export class Reader {
       reports.next.excess.push("kind" in found ? [] : found);
     };
     runner.start(flow.call(this), () => reports.next.excess.push([]));
+  }
+
+  measure(readId: number): void {
+    const { runner, reports } = this.#parts;
+    runner.start(this.#measure(readId), ({ fault }) => {
+      reports.next.sizes.push({ kind: "failed", readId, fault });
+    });
+  }
+
+  *#measure(readId: number): Flow<void> {
+    const { end, reports } = this.#parts;
+    const sizes = yield* this.#persistently((watch) =>
+      whileUnchanged(partitionSizes(this.#parts, this.#topics, end()), watch),
+    );
+    reports.next.sizes.push(
+      "kind" in sizes ? { readId, ...sizes } : { kind: "sizes", readId, sizes },
+    );
   }
 
   #answer({ readId }: ReadRequest, answer: Answer): void {

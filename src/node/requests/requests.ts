@@ -27,6 +27,7 @@ import type { Fetches, FetchRequest } from "./fetches.ts";
 import type { Forwarding } from "./forwarding.ts";
 import { groupsAnswer, partitionsAnswer, topicsAnswer } from "./group-reads.ts";
 import type { ReadIndexRequest, Reads } from "./reads.ts";
+import { Sizes } from "./sizes.ts";
 import { transactionsAnswer } from "./transaction-reads.ts";
 
 /**
@@ -63,12 +64,14 @@ export interface Standing {
 
 export class Requests implements Duty {
   readonly #parts: RequestParts;
+  readonly #sizes: Sizes;
   readonly #notLeader = (): Fault => this.#parts.standing.notLeader();
   /** Until then the log counts as being read. */
   #readUntil = 0 as Instant;
 
   constructor(parts: RequestParts) {
     this.#parts = parts;
+    this.#sizes = new Sizes(parts.replica, parts.output);
   }
 
   request(now: Instant, request: ClientRequest): void {
@@ -103,6 +106,9 @@ export class Requests implements Duty {
       case "read-transactions":
       case "read-topics":
         this.#readState(request);
+        return;
+      case "read-sizes":
+        this.#readSizes(now, request.requestId);
         return;
       case "change-membership":
       case "transfer-leadership":
@@ -149,7 +155,8 @@ export class Requests implements Duty {
   }
 
   /** Fetches go on, because a node with a failed disk still serves them. */
-  stop(): void {
+  stop(fault: Fault): void {
+    this.#sizes.refuseAll(fault);
     this.#parts.appends.abandon();
   }
 
@@ -222,6 +229,12 @@ export class Requests implements Duty {
     output.answer(answer);
   }
 
+  #readSizes(now: Instant, requestId: RequestId): void {
+    const fault = this.#parts.standing.notServing();
+    if (fault !== null) this.#refuse(requestId, fault);
+    else this.#sizes.request(now, requestId);
+  }
+
   #memberRequest(now: Instant, message: Extract<ClientRequest, { kind: "group-member" }>): void {
     const { requestId, request } = message;
     const fault = this.#refusalHere();
@@ -250,6 +263,7 @@ export class Requests implements Duty {
     const { fetches, reads, backups, groups } = this.#parts;
     if (fetches.maybeCancel(requestId) || reads.maybeCancel(requestId)) return;
     if (groups.maybeCancel(now, requestId)) return;
+    if (this.#sizes.refuse(requestId, { code: "cancelled" })) return;
     backups.cancel(requestId);
   }
 

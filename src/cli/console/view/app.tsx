@@ -5,7 +5,7 @@ import { useState } from "preact/hooks";
 
 import { call, takeToken, usePolled } from "./calls.ts";
 import { Records } from "./records.tsx";
-import { Form, Link, Plot, Problem, Search, Table } from "./widgets.tsx";
+import { Form, Link, Plot, Problem, Search, Size, Table } from "./widgets.tsx";
 
 function Cluster(): VNode {
   const [members, problem] = usePolled("members", {});
@@ -23,8 +23,7 @@ function Cluster(): VNode {
             Health: ({ trouble }) => (
               <span class={trouble === "" ? "good" : "bad"}>{trouble || "healthy"}</span>
             ),
-            "Log, MiB": ({ storeBytes }) =>
-              storeBytes && Math.round((storeBytes / 2 ** 20) * 10) / 10,
+            Size: ({ storeBytes }) => <Size bytes={storeBytes} />,
             Address: ({ address }) => address,
           }}
         />
@@ -55,6 +54,7 @@ function Topics(): VNode {
           Name: ({ name }) => <Link to="topics" name={name} />,
           Partitions: ({ partitions }) => partitions,
           Records: ({ records }) => records,
+          Size: ({ sizeBytes }) => <Size bytes={sizeBytes} />,
           "Per second": ({ recordsPerSecond }) => recordsPerSecond,
         }}
       />
@@ -120,6 +120,7 @@ function Topic({ name }: { name: string }): VNode {
               Partition: (_, nth) => String(nth),
               "Start offset": ({ startOffset }) => startOffset,
               "End offset": ({ endOffset }) => endOffset,
+              Size: (_, nth) => <Size bytes={topic?.sizes[nth] ?? null} />,
             }}
           />
         </section>

@@ -27,8 +27,15 @@ export interface TopicRow {
   readonly recordsPerSecond: number;
 }
 
+export interface SizedTopicRow extends TopicRow {
+  /** On the leader's disk; null if it is not known. */
+  readonly sizeBytes: number | null;
+}
+
 export interface TopicDetails {
   readonly partitions: readonly { readonly startOffset: number; readonly endOffset: number }[];
+  /** In bytes, by partition, as far as they are known. */
+  readonly sizes: readonly (number | null)[];
   readonly settings: Readonly<Record<string, unknown>>;
 }
 
@@ -88,7 +95,7 @@ export interface RecordPage {
 export interface Api {
   members(request: object): Promise<readonly MemberRow[]>;
   throughput(request: object): Promise<Series>;
-  topics(request: { search: string }): Promise<Listing<TopicRow>>;
+  topics(request: { search: string }): Promise<Listing<SizedTopicRow>>;
   topic(request: { name: string }): Promise<TopicDetails>;
   records(request: RecordQuery): Promise<RecordPage>;
   groups(request: { search: string }): Promise<Listing<GroupRow>>;

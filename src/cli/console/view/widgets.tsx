@@ -31,6 +31,19 @@ export function Search({
   );
 }
 
+const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
+
+export function Size({ bytes }: { bytes: number | null }): string | null {
+  if (bytes === null) return null;
+  const power = Math.min(UNITS.length - 1, Math.floor(Math.log2(bytes || 1) / 10));
+  const amount = (bytes / 1024 ** power).toLocaleString(undefined, { maximumFractionDigits: 1 });
+  return `${amount}\u00a0${UNITS[power]}`;
+}
+
+function isAmount(cell: ComponentChildren): boolean {
+  return typeof cell === "number" || (cell as VNode | null)?.type === Size;
+}
+
 interface TableProps<Row> {
   /** Undefined while they load. */
   readonly rows: readonly Row[] | undefined;
@@ -43,9 +56,7 @@ export function Table<Row>({ rows, total = 0, columns }: TableProps<Row>): VNode
   if (rows.length === 0) return <p class="dim">None.</p>;
   const cells = rows.map((row, nth) => Object.values(columns).map((cell) => cell(row, nth)));
   const titles = Object.keys(columns);
-  const classes = titles.map((_, at) =>
-    cells.some((row) => typeof row[at] === "number") ? "number" : "",
-  );
+  const classes = titles.map((_, at) => (cells.some((row) => isAmount(row[at])) ? "number" : ""));
   return (
     <div class="table">
       <table>

@@ -1,0 +1,35 @@
+// Adds up the disk space of each partition from the tables of segments and archive files. It reads
+// no records. Trimmed records count until their file is removed or merged.
+
+import type { LogPoint } from "../../base/entry.ts";
+import { DEFAULT_PARTITION, type LogIndex, type PartitionId } from "../../base/ids.ts";
+import type { Archive } from "../archive/archive.ts";
+import { ifReadable } from "../archive/file-reader.ts";
+import type { Flow } from "../flow.ts";
+import type { Segments } from "../segments.ts";
+import type { TopicLookup } from "./topic-lookup.ts";
+
+export function* partitionSizes(
+  { segments, archive }: { readonly segments: Segments; readonly archive: Archive },
+  topics: TopicLookup,
+  end: LogPoint,
+): Flow<ReadonlyMap<PartitionId, number>> {
+  const sizes = new Map<PartitionId, number>();
+  const add = (id: PartitionId, bytes: number) => sizes.set(id, (sizes.get(id) ?? 0) + bytes);
+  const list = segments.spanning(1 as LogIndex, segments.active.lastIndex);
+  for (const [nth, segment] of list.entries()) {
+    let rest: number = segment.end;
+    for (const [id, { bytes }] of segment.hasTopics ? yield* topics.extentsOf(segment) : []) {
+      add(id, bytes);
+      rest -= bytes;
+    }
+    // A segment has no table for `default`, so entries without records count for it, too.
+    const { endOffset } = list[nth + 1]?.before ?? end;
+    if (endOffset > segment.baseOffset) add(DEFAULT_PARTITION, rest);
+  }
+  for (const file of archive.isInstalling ? [] : archive.files) {
+    const extents = yield* ifReadable(archive.reader.extents(file));
+    for (const { id, bytes } of extents ?? []) add(id, bytes);
+  }
+  return sizes;
+}
