@@ -36,15 +36,20 @@ export interface FetchSink {
 export interface FetchStreams {
   readonly node: NodeRequests;
   readonly access: Access;
-  /** The most bytes of one response. */
+  /** The most bytes of one response, if the stream has several partitions. */
   readonly bytesMax: number;
-  responseOf(found: PartitionEntries): ReadResponse | Fault;
+  responseOf(found: PartitionEntries, bytesMax: number): ReadResponse | Fault;
   readonly open: Set<FetchStream>;
   subscriptions: number;
 }
 
 /** For all streams of a node. */
 const SUBSCRIPTIONS_MAX = 500_000;
+/**
+ * PERF: a stream with one partition gets responses of this many times the usual size. With several
+ * they are smaller, so that the client's credit holds records of many partitions.
+ */
+const ONE_PARTITION_FACTOR = 4;
 const UNKNOWN: ReadonlySet<string> = new Set([
   "unknown-topic",
   "unknown-partition",
@@ -150,7 +155,7 @@ export class FetchStream {
   #activate(subscribed: Subscribed): void {
     const { topic: name, partition, topicId: id, offset } = subscribed.asked;
     const topic = { name: name || DEFAULT_TOPIC, partition, ...(id !== 0 && { id }) };
-    const { bytesMax } = this.#shared;
+    const bytesMax = ONE_PARTITION_FACTOR * this.#shared.bytesMax;
     subscribed.nth = this.#active.push(subscribed) - 1;
     this.#parts.push({ topic, from: offset as Offset, bytesMax, wait: subscribed.waits });
   }
@@ -197,16 +202,20 @@ export class FetchStream {
     if (kept !== null) inFlight.release(kept);
   }
 
+  get #bytesMax(): number {
+    return (this.#byId.size === 1 ? ONE_PARTITION_FACTOR : 1) * this.#shared.bytesMax;
+  }
+
   #fetch(): void {
     const hasRoom = this.#creditBytes > 0 && !this.#isFull;
     if (!hasRoom || this.#hasEnded || this.#open !== null || this.#parts.length === 0) return;
-    const { node, bytesMax } = this.#shared;
+    const { node } = this.#shared;
     const requestId = node.inFlight.nextId();
     const session = { isKept: true, ...(this.#kept !== null && { continues: this.#kept }) };
     const request = {
       requestId,
       parts: [...this.#parts],
-      bytesMax: Math.min(bytesMax, this.#creditBytes),
+      bytesMax: Math.min(this.#bytesMax, this.#creditBytes),
       ...session,
     };
     this.#open = requestId;
@@ -255,7 +264,8 @@ export class FetchStream {
     const part = this.#parts[nth] as FetchPart;
     // The policy may have changed since the subscription began.
     const result =
-      this.#refusalOf(asked) ?? ("code" in found ? found : this.#shared.responseOf(found));
+      this.#refusalOf(asked) ??
+      ("code" in found ? found : this.#shared.responseOf(found, this.#bytesMax));
     if ("code" in result && isPastEnd(result)) {
       const { offset, startOffset, endOffset } = result;
       if (end !== null || offset > endOffset)

@@ -144,8 +144,8 @@ export class LogService implements Clients {
     this.#node = node;
     this.#gathered = new GatheredRecords(node, clock, beforeTurn, options.batchBytesMax);
     this.#batchReads = new BatchReads(options, node, packing);
-    const responseOf = (found: PartitionEntries) => {
-      const response = this.#batchReads.batchesOf(found, options.fetchBytesMax);
+    const responseOf = (found: PartitionEntries, bytesMax: number) => {
+      const response = this.#batchReads.batchesOf(found, bytesMax);
       return response.kind === "fault" ? response.fault : response;
     };
     this.#streams = {
