@@ -36,8 +36,9 @@ const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 export function Size({ bytes }: { bytes: number | null }): string | null {
   if (bytes === null) return null;
   const power = Math.min(UNITS.length - 1, Math.floor(Math.log2(bytes || 1) / 10));
-  const amount = (bytes / 1024 ** power).toLocaleString(undefined, { maximumFractionDigits: 1 });
-  return `${amount}\u00a0${UNITS[power]}`;
+  const amount = bytes / 1024 ** power;
+  const text = amount.toLocaleString(undefined, { maximumFractionDigits: amount < 10 ? 1 : 0 });
+  return `${text}\u00a0${UNITS[power]}`;
 }
 
 function isAmount(cell: ComponentChildren): boolean {
