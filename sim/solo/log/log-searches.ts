@@ -133,14 +133,15 @@ function dueStart(
   const { partition: id, bytesMax, ageMsMax } = limits;
   const written = ends.at(-1) ?? 0;
   const own = entries.filter(({ partition, index }) => partition?.id === id && index <= written);
+  // A full disk takes entries that are not durable out of their segment.
+  const durable = own.filter(({ index }) => index <= durableIndex);
   const young = entries.find(({ timestamp }) => ageMsMax === null || now - timestamp <= ageMsMax);
   const end = ends.findLast((last, nth) => {
     // Entries that wait for the disk count for the age of the active segment.
     const newest = nth === ends.length - 1 ? entries.length : last;
     if (young === undefined || young.index > newest) return true;
-    return bytesMax !== null && bytesOf(own.filter(({ index }) => index > last)) >= bytesMax;
+    return bytesMax !== null && bytesOf(durable.filter(({ index }) => index > last)) >= bytesMax;
   });
-  // A full disk takes entries that are not durable out of their segment.
   const expired = Math.min((young?.index ?? 1) - 1, durableIndex);
   return endOf(own, id, Math.max(end ?? 0, expired));
 }
