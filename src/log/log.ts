@@ -570,7 +570,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
     const mutex = new Mutex();
     segments.release(checkpoints.newestIndex);
     const space = new DiskSpace(options.reserveBytes ?? 0, directory.isReserved);
-    const basic = { options, runner, space, reports: this.#reports, failed };
+    const basic = { options, runner, space, hardState, reports: this.#reports, failed };
     const begins = {
       start: (): LogPoint => maintenance.start,
       lacksStart: (): boolean => refill.isPending,
@@ -581,7 +581,7 @@ export class Log implements Machine<LogEvent, LogOutput> {
       { ...basic, ...begins, mutex, isFrozen, changed: () => reader.segmentsChanged() },
       directory.archive,
     );
-    const shared = { ...basic, archive, segments, corruptEntries, hardState };
+    const shared = { ...basic, archive, segments, corruptEntries };
     const incoming = new IncomingCheckpoint({ ...basic, segments, checkpoints, resumable });
     const catalogue = new Catalogue(segments, identity, directory.catalogue, options.sizes);
     const trimmed = knownTrim(options, found.newest?.state ?? null, hardState.current);

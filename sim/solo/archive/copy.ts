@@ -1,7 +1,8 @@
 // One copy of the log in the archive's fuzzer, with the checks of what it serves.
 
-import { equalBytes } from "../../../src/base/encoding/bytes.ts";
+import { EMPTY_BYTES, equalBytes } from "../../../src/base/encoding/bytes.ts";
 import { type Entry, type LogWrite, spanOf } from "../../../src/base/entry.ts";
+import { ARCHIVE_LEVEL } from "../../../src/base/features.ts";
 import type {
   LogIndex,
   Offset,
@@ -12,6 +13,8 @@ import type {
 } from "../../../src/base/ids.ts";
 import { NO_INDEX } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { HARD_STATE_FILE } from "../../../src/log/format/file-names.ts";
+import { decodeHardState } from "../../../src/log/format/hard-state.ts";
 import type { Log } from "../../../src/log/log.ts";
 import type { LogBase, LogEvent, LogOutput, LogRead, ReadFrom } from "../../../src/log/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
@@ -64,6 +67,12 @@ export class Copy {
     this.host.start(this.#prng);
     this.host.drain();
     demand(this.end >= this.promised, "durable entries survive", this.end, this.promised);
+    if (this.log.status().archive.files === 0) return;
+    const stored = decodeHardState(
+      this.host.disk.durableImage().get(HARD_STATE_FILE) ?? EMPTY_BYTES,
+    );
+    const isMarked = "state" in stored && stored.state.featureLevel === ARCHIVE_LEVEL;
+    demand(isMarked, "an older release refuses a directory with an archive");
   }
 
   write(parts: Partial<LogWrite>): void {

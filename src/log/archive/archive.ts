@@ -8,10 +8,12 @@
 
 import { assert } from "../../base/assert.ts";
 import type { LogPoint } from "../../base/entry.ts";
+import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import { type DiskSpace, isFull } from "../disk-space.ts";
 import { DiskError, type Flow, Mutex } from "../flow.ts";
 import { archiveFile, tableFile } from "../format/file-names.ts";
+import type { HardStateFile } from "../format/hard-state.ts";
 import type { LogOptions } from "../protocol.ts";
 import type { Reports } from "../reports.ts";
 import { isTrimmed, mayDrop, type Trimmed } from "../retention/trimmed.ts";
@@ -34,6 +36,7 @@ export interface ArchiveParts {
   readonly options: LogOptions;
   readonly space: DiskSpace;
   readonly reports: Reports;
+  readonly hardState: HardStateFile;
   /** The log's mutex, which every commit needs. */
   readonly mutex: Mutex;
   /** The log position before the log's first entry. */
@@ -162,8 +165,22 @@ export class Archive {
 
   /** A manifest exists before any file does, so files without one prove that it was lost. */
   *takeId(): Flow<number> {
+    yield* this.#markDirectory();
     if (!this.#copies.exists) yield* this.locked(() => this.commit({}));
     return this.#copies.takeId();
+  }
+
+  /**
+   * An older release would ignore the files, so it must refuse the directory. A member that gets a
+   * snapshot may never have written the entry that raised the feature level.
+   */
+  *#markDirectory(): Flow<void> {
+    const { hardState } = this.#parts;
+    if ((hardState.current.featureLevel ?? 0) >= ARCHIVE_LEVEL) return;
+    yield* hardState.put((current) => ({
+      ...current,
+      featureLevel: Math.max(ARCHIVE_LEVEL, current.featureLevel ?? 0),
+    }));
   }
 
   *newWriter(reserve?: DiskSpace): Flow<FileWriter> {
