@@ -466,3 +466,18 @@ describe("a refill that is interrupted at any point, with the disk's operations 
     }
   });
 });
+
+test("a read by time is refused while segments between the archive and the log are missing", () => {
+  const { image, starts } = written();
+  const whole = reopened(image, ALONE);
+  whole.step({ kind: "adopt", upTo: (starts[2] as LogPoint).index });
+  whole.run();
+  const from = { kind: "timestamp", at: 0 as WallMs } as const;
+  expect(whole.read(from, 1)).toMatchObject({ entries: [{ offset: 0 }] });
+  whole.close();
+  const archived = whole.disk.killImage();
+  const lacking = reopened(without(archived, storesOf(archived)[0] as string), WITH_PEERS);
+  // The missing entries may have set log time back.
+  expect(lacking.read(from, 1)).toMatchObject({ fault: { code: "not-serving" } });
+  expect(lacking.read({ kind: "offset", offset: 0 as Offset }, 1).kind).toBe("entries");
+});

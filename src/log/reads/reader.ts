@@ -291,6 +291,8 @@ export class Reader {
         last > start.index &&
         (yield* this.#lookup.first({ kind: "timestamp", at: from.at }, last)) !== start.index + 1;
       if (isSetBack) return "in-log";
+      // The missing entries may have set log time back, too.
+      if (this.#parts.lacksStart()) return MISSING;
       search = findTime(archive, id, since, from.at);
     } else if (from.kind === "partition") {
       if (yield* this.#partitions.reaches(id, from.offset)) return "in-log";
