@@ -60,6 +60,7 @@ export class GroupFinisher {
   }
 
   #lookLater(): void {
+    if (this.#isDone) return;
     this.#caller.after(LOOK_AGAIN_MICROS, () => {
       if (this.#isQuiet()) this.#look();
       else this.#lookLater();
