@@ -4,7 +4,9 @@
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
 import type { Prng } from "../../src/base/prng.ts";
+import { decodeCopy } from "../../src/log/archive/manifest.ts";
 import {
+  ARCHIVE_MANIFESTS,
   baseOfIndex,
   baseOfStore,
   HARD_STATE_FILE,
@@ -16,7 +18,7 @@ import { SECTOR_BYTES } from "../../src/log/format/sector.ts";
 import { SEGMENT_HEADER_BYTES } from "../../src/log/format/segment-header.ts";
 import { isArchiveFile } from "../checks/disk/archived-frames.ts";
 import { type ScannedEntry, scanStore } from "../checks/disk/scanned-store.ts";
-import type { PlaceOfRot } from "../world/sim-disk.ts";
+import type { PlaceOfRot, ReadFile } from "../world/sim-disk.ts";
 
 export type RotKind =
   | "store"
@@ -39,18 +41,23 @@ export const VITAL_KINDS: ReadonlySet<RotKind> = new Set([
  * Whether a node cannot start without this file. Of the checkpoints, only the one with which a
  * trimmed log begins is vital.
  */
-export function isVitalFile(file: string, directory: Iterable<string>): boolean {
+export function isVitalFile(file: string, directory: Iterable<string>, read: ReadFile): boolean {
   const kind = rotKindOf(file);
   if (kind === null || VITAL_KINDS.has(kind)) return kind !== null;
-  return kind === "checkpoint" && file === baseIn(directory);
+  return kind === "checkpoint" && basesIn(directory, read).includes(file);
 }
 
-/** The checkpoint at which the log begins; null if it begins with its first entry. */
-function baseIn(directory: Iterable<string>): string | null {
+/**
+ * The checkpoints at which a start may find the log beginning. During an adoption there are two,
+ * because the manifest takes a segment before its store is renamed.
+ */
+function basesIn(directory: Iterable<string>, read: ReadFile): string[] {
   const sorted = [...directory].sort();
-  const [first] = sorted.map(baseOfStore).filter((base) => base !== null);
-  if (first === undefined || first === 1) return null;
-  return sorted.find((file) => (indexOfCheckpoint(file) ?? 0) >= first - 1) ?? null;
+  const [first = 1] = sorted.map(baseOfStore).filter((base) => base !== null);
+  return ARCHIVE_MANIFESTS.flatMap((name) => {
+    const start = Math.max(first - 1, decodeCopy(read(name) ?? new Uint8Array())?.end.index ?? 0);
+    return sorted.find((file) => start > 0 && (indexOfCheckpoint(file) ?? 0) >= start) ?? [];
+  });
 }
 
 /** Which kind of file this is; null for all others. */

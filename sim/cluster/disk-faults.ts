@@ -151,7 +151,7 @@ export class DiskFaults {
     const file = fileOf(which, [...image.keys()].sort());
     const bytes = file === null ? undefined : image.get(file);
     if (file === null || bytes === undefined) return;
-    const isVital = isVitalFile(file, image.keys());
+    const isVital = isVitalFile(file, image.keys(), (name) => image.get(name));
     if (isVital && !this.#parts.clusterOf(computer).damage.maybeLose(computer.place)) return;
     const kept = how === "delete" ? null : how === "empty" ? 0 : bytes.length >> 1;
     const left = new Map(computer.disk.readImage());

@@ -45,6 +45,8 @@ export interface PlaceOfRot {
   readonly kind?: string;
 }
 
+export type ReadFile = (file: string) => Uint8Array | undefined;
+
 /** Facts about the program's files, which are needed to damage them and to check the damage. */
 export interface FileRules<Kind = string> {
   /** Null for files whose loss does not matter. */
@@ -52,7 +54,7 @@ export interface FileRules<Kind = string> {
   /** Whether the program may not survive without a file of its kind. */
   isOfVitalKind(file: string): boolean;
   /** Whether the program may not survive without this file, given the others in its directory. */
-  isVital(file: string, directory: Iterable<string>): boolean;
+  isVital(file: string, directory: Iterable<string>, read: ReadFile): boolean;
   /** Null if nothing in the file matters. */
   drawPlaceOfRot(kind: Kind, image: Uint8Array, prng: Prng): PlaceOfRot | null;
   /** The wrong parts that a copy has taken over from a file, which reads as `read`. */
@@ -342,8 +344,10 @@ export class SimDisk implements Disk, DiskView {
     return this.errors.misread > 0;
   }
 
-  #isVital(file: string): boolean {
-    return this.#files.isVital(file, this.#names.seen.keys());
+  #isVital(file: string, directory: ReadonlyMap<string, SimFile> = this.#names.seen): boolean {
+    return this.#files.isVital(file, directory.keys(), (name) =>
+      directory.get(name)?.cachedBytes(),
+    );
   }
 
   /** Takes back the lost names, and the damage in these files from these positions on. */
@@ -634,7 +638,7 @@ export class SimDisk implements Disk, DiskView {
       tornWrites += lost.tornWrites;
     }
     for (const file of changedNames(durable, this.#names.seen)) {
-      if (!this.#files.isVital(file, durable.keys())) continue;
+      if (!this.#isVital(file, durable)) continue;
       this.#written ??= durable;
       this.#wrongNames.add(file);
     }

@@ -104,7 +104,7 @@ export function installedAt(manifest: ArchiveManifest, at: LogPoint): ArchiveMan
   };
 }
 
-interface Stored extends ArchiveManifest {
+export interface Stored extends ArchiveManifest {
   readonly sequence: number;
   readonly nextId: number;
 }
@@ -180,7 +180,8 @@ export function* readArchiveManifest(files: FileNames): Flow<FoundManifest> {
   for (const file of ARCHIVE_MANIFESTS.filter((name) => files.has(name))) {
     const [bytes = 0] = yield* sizesOf(file);
     // A disk may return a wrong byte now and then.
-    const stored = decode(yield* readAt(file, 0, bytes)) ?? decode(yield* readAt(file, 0, bytes));
+    const stored =
+      decodeCopy(yield* readAt(file, 0, bytes)) ?? decodeCopy(yield* readAt(file, 0, bytes));
     if (stored !== null && stored.sequence > (newest?.stored.sequence ?? 0))
       newest = { stored, file };
   }
@@ -207,7 +208,7 @@ function encode(stored: Stored): Uint8Array {
   return bytes;
 }
 
-function decode(bytes: Uint8Array): Stored | null {
+export function decodeCopy(bytes: Uint8Array): Stored | null {
   if (bytes.length < HEADER_BYTES || decodeUtf8(bytes.subarray(0, 8)) !== MAGIC) return null;
   const end = HEADER_BYTES + readU32(bytes, 12);
   if (end + 4 > bytes.length || readU32(bytes, end) !== crc32c(bytes, 0, 0, end)) return null;
