@@ -280,7 +280,10 @@ export class GroupMember {
       };
     };
     const isNear = this.#caller.prng.chance(1, 2);
-    const computer = isNear ? this.#caller.believedLeader() : this.#caller.bystander();
+    const other = this.#caller.bystander();
+    // A fetch from a node that was never added only waits, and the last member has a deadline.
+    const isSpare = this.#caller.context.isClosing && other.raft?.membership.members.length === 0;
+    const computer = isNear || isSpare ? this.#caller.believedLeader() : other;
     const target = this.#caller.ask(computer, make, FETCH_MICROS, (reply) => {
       if (reply === null) {
         const cancel: RequestMaker = () => ({ kind: "cancel", requestId: target });
