@@ -124,6 +124,8 @@ export class SimComputer extends SimServer implements Computer {
   /** The state of Raft after the last turn; undefined until it is asked for. */
   #raft: RaftStatus | null | undefined = undefined;
   #turns = 0;
+  /** The last life in which the node opened its log. */
+  #openedLife = -1;
   /** The state of Raft as observers last saw it. */
   #reportedRaft: RaftStatus | null = null;
 
@@ -153,6 +155,10 @@ export class SimComputer extends SimServer implements Computer {
 
   get gossip(): GossipStatus | null {
     return this.#discovery?.status() ?? null;
+  }
+
+  get hasOpened(): boolean {
+    return this.raft !== null || this.#openedLife === this.life;
   }
 
   /** The current state of Raft, or the last one on this disk; null if there was none. */
@@ -470,6 +476,7 @@ export class SimComputer extends SimServer implements Computer {
     const hasChanged = raft !== null && raft !== this.#reportedRaft;
     if (hasChanged) {
       this.#reportedRaft = raft;
+      this.#openedLife = this.life;
       observers.notifyRaft(this, raft);
     }
     observers.notifyTurn(this);

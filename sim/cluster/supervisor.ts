@@ -112,7 +112,7 @@ function mayBePoisoned({ disk }: SimComputer): boolean {
 }
 
 /** A start may repair what a running node has found, and errors and wrong reads pass. */
-function refusesForGood({ raft, disk }: SimComputer, reason: StopReason | undefined): boolean {
+function refusesForGood({ hasOpened, disk }: SimComputer, reason: StopReason | undefined): boolean {
   if (reason === "log-diverged") return true;
-  return raft === null && reason !== "disk-failed" && !disk.hasMisread;
+  return !hasOpened && reason !== "disk-failed" && !disk.hasMisread;
 }

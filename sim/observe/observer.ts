@@ -37,6 +37,8 @@ export interface Computer {
    * log.
    */
   readonly raft: RaftStatus | null;
+  /** Whether it has opened its log since its last start, even if it is closed again. */
+  readonly hasOpened: boolean;
   readonly disk: DiskView;
   /** What the node knows by gossip. Null while it is down, and in plans without discovery. */
   readonly gossip: GossipStatus | null;

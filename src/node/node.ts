@@ -179,7 +179,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
     const { isAwake } = this.#duties;
     if (this.#lifecycle.isServing && this.#lifecycle.ending === null) {
       if (isAwake) for (const duty of this.#duties.wake()) duty.advance?.(now);
-      this.#machine?.advance(now);
+      this.#machine?.advance(now, this.#parts?.entryRepair);
     }
     if (this.#lifecycle.ending !== null) this.#stop();
     const hasRaftOutput = this.#replica.performRaft();

@@ -49,6 +49,7 @@ export interface Parts {
   readonly requests: Requests;
   readonly bootstrap: Bootstrap;
   readonly comparison: LogComparison;
+  readonly entryRepair: EntryRepair;
   readonly pins: Duty;
   readonly duties: readonly Duty[];
 }
@@ -119,7 +120,16 @@ export function buildParts(
     new MajorityWatch(replica, links, output),
     new AdmissionWatch(options, replica, links, output),
   ];
-  return { links, peers, requests, bootstrap, comparison, pins: transfer.pins, duties };
+  return {
+    links,
+    peers,
+    requests,
+    bootstrap,
+    comparison,
+    entryRepair,
+    pins: transfer.pins,
+    duties,
+  };
 }
 
 function buildLinks(

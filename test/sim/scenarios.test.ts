@@ -472,6 +472,9 @@ const OCCURRED: Readonly<
     expect(marks["snapshot-installed"]).toBeGreaterThan(0);
     expect(isExcused).toBe(false);
   },
+  "machine-needs-a-lost-entry": (_, { marks }) => {
+    expect(marks["snapshot-installed"]).toBeGreaterThan(0);
+  },
   "full-majority-is-trimmed": (_, { counts, marks }) => {
     expect(marks["log-trimmed"]).toBeGreaterThan(0);
     expect(counts.leaders).toBe(2);

@@ -58,7 +58,7 @@ export class DamagedStarts extends Checker {
     if (how.kind !== "failed" || how.reason !== "log-damaged" || !this.#isRepairable) return;
     // A running node may stop for damage that only a start can repair. And the checkpoint with
     // which a trimmed log begins may be behind the damage.
-    if (node.raft !== null || !node.disk.has(storeFile(1 as LogIndex))) return;
+    if (node.hasOpened || !node.disk.has(storeFile(1 as LogIndex))) return;
     const first = "only records are damaged, and peers have them";
     this.fail("repair-when-safe", node, first, `${node.name} does not start: ${how.why}`);
   }

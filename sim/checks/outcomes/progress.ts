@@ -30,7 +30,10 @@ export class Progress extends Outcome {
 
   outstanding(): Finding | null {
     const ofMember = (node: Computer): Finding | null =>
-      this.#findMissingEntry(node) ?? this.#findMissingRecords(node) ?? this.#findUnfinished(node);
+      this.#findMissingEntry(node) ??
+      this.#findMissingRecords(node) ??
+      this.#findUnapplied(node) ??
+      this.#findUnfinished(node);
     return firstOf(this.truth.members, ofMember) ?? this.#findWrongTime();
   }
 
@@ -73,6 +76,16 @@ export class Progress extends Outcome {
     const what = `entry ${missing.index}`;
     const begins = `the log of ${name} begins at entry ${startIndex}, offset ${startOffset}`;
     return violated("records-held", `the cluster keeps ${what}`, begins, name);
+  }
+
+  /** A voter that the majority needs cannot cut its log to get past a lost entry. */
+  #findUnapplied({ name, host, disk }: Computer): Finding | null {
+    const { committed, safety } = this.truth;
+    const applied = host?.status().appliedIndex ?? Infinity;
+    const isNeeded = (safety.memberships.committed?.voters.length ?? 0) < 3;
+    if (applied >= committed.lastIndex || (disk.isDamaged && isNeeded)) return null;
+    const first = `${committed.lastIndex} entries are committed`;
+    return violated("machine-fed", first, `${name} has applied ${applied}`, name);
   }
 
   #findUnfinished(node: Computer): Finding | null {

@@ -18,11 +18,14 @@ export function mayRepair(producersMax: number, left: IncompleteLog): boolean {
   if (state === null) return false;
   for (const head of tail) state.append(head);
   const self = memberId(identity.nodeName, identity.instanceId);
-  const { voters, outgoing } = state.membership;
-  if (lacks !== "end") return hasOtherVoters(state.membership, self);
-  const isDispensable = (half: readonly string[]) =>
+  return (lacks === "end" ? isDispensable : hasOtherVoters)(state.membership, self);
+}
+
+/** Whether the other voters are a majority. */
+export function isDispensable({ voters, outgoing }: Membership, self: MemberId | null): boolean {
+  const isMajority = (half: readonly MemberId[]) =>
     half.filter((voter) => voter !== self).length >= majorityOf(half.length);
-  return isDispensable(voters) && (outgoing.length === 0 || isDispensable(outgoing));
+  return isMajority(voters) && (outgoing.length === 0 || isMajority(outgoing));
 }
 
 /** Whether another member can lead while this node's log is incomplete. */

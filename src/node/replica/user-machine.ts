@@ -1,13 +1,15 @@
 // Connects a user's state machine with the replica: reads entries for it (applier.ts), saves it with
 // each checkpoint, and restores it from snapshots.
 
-import type { Instant } from "../../base/ids.ts";
+import type { Instant, LogIndex } from "../../base/ids.ts";
 import { DEFAULT_TOPIC } from "../../base/topics.ts";
 import type { LogOpened } from "../../log/protocol.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { NodeContext } from "../context.ts";
 import { MACHINE_LOST } from "../node-status.ts";
 import type { OutputDraft } from "../output.ts";
+import type { EntryRepair } from "../repair/entry-repair.ts";
+import { isDispensable } from "../repair/repairable.ts";
 import type { Replica } from "../replica.ts";
 import { Applier, type MachineFailed } from "./applier.ts";
 
@@ -16,6 +18,7 @@ export class UserMachine {
   readonly #topics: readonly string[];
   readonly #replica: Replica;
   readonly #output: OutputDraft;
+  readonly #lifecycle: NodeContext["lifecycle"];
 
   constructor(
     machine: StateMachine,
@@ -24,6 +27,7 @@ export class UserMachine {
     this.#topics = machine.topics ?? [DEFAULT_TOPIC];
     this.#replica = replica;
     this.#output = output;
+    this.#lifecycle = lifecycle;
     // The machine misses an entry from here on, so the node stops.
     const failed: MachineFailed = (method, error) => {
       const what = error instanceof Error ? error.message : String(error);
@@ -75,7 +79,7 @@ export class UserMachine {
   }
 
   /** Reads what the user's state machine has not applied yet, one read at a time. */
-  advance(now: Instant): void {
+  advance(now: Instant, repair: EntryRepair | undefined): void {
     const { applier } = this;
     const { checkpoints } = this.#replica;
     checkpoints.maybeWrite();
@@ -95,11 +99,26 @@ export class UserMachine {
     this.#replica.read(now, place, (read, then) => {
       const { isWaiting } = applier;
       applier.apply(read, then);
+      const index = (applier.appliedIndex + 1) as LogIndex;
+      if (applier.isWaiting && repair?.isTrimmed(index) === true) this.#entryLost(index);
       if (applier.isWaiting === isWaiting) return;
-      const index = applier.appliedIndex + 1;
       if (isWaiting) this.#output.notice("info", "machine-goes-on", {});
       else if (read.kind === "failed")
         this.#output.notice("warn", "machine-waits", { index, why: read.fault.code });
     });
+  }
+
+  /**
+   * Without the entry there is no further checkpoint, so the disk would fill. A start cuts the log
+   * there and gets a snapshot, unless the majority needs this node.
+   */
+  #entryLost(index: LogIndex): void {
+    const { state, self } = this.#replica;
+    if (!isDispensable(state.membership, self)) return;
+    const why =
+      `the state machine needs entry ${index}, which is corrupt here and trimmed elsewhere; ` +
+      "start the node again: it gets the machine's state from the leader";
+    this.#output.notice("error", "log-refused", { why });
+    this.#lifecycle.end({ kind: "failed", reason: "log-damaged", why });
   }
 }
