@@ -11,6 +11,11 @@ export function aborted(signal: AbortSignal, facts: CairnError["facts"] = {}): C
   return new CairnError("cancelled", "aborted", { facts, cause: signal.reason });
 }
 
+/** Whether it is the signal of `AbortSignal.timeout`, and its time is over. */
+export function hasTimedOut(signal: AbortSignal | undefined): boolean {
+  return signal?.reason?.name === "TimeoutError";
+}
+
 interface Listener {
   /** What to do when the signal is aborted. */
   readonly acts: Set<() => void>;

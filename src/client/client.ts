@@ -12,7 +12,7 @@ import { APPEND_RECORDS_MAX } from "../proto/cairn-append.ts";
 import type { Cursor } from "../proto/cairn-cursors.ts";
 import type { TopicDescription } from "../proto/cairn-topics.ts";
 import type { OpenTransaction } from "../proto/cairn-transactions.ts";
-import { aborted, isAborted, unlessAborted } from "./abort-signals.ts";
+import { aborted, hasTimedOut, isAborted, unlessAborted } from "./abort-signals.ts";
 import {
   type AppendOptions,
   appendOptions,
@@ -748,20 +748,21 @@ export class CairnClient {
       const error = aborted(signal as AbortSignal);
       return isInDoubt ? possiblyDone(error) : error;
     };
-    for (;;) {
+    const isOver = () => this.#time.now() >= deadline;
+    for (let isFirst = true; ; isFirst = false) {
       if (isAborted(signal)) throw cancelled();
       try {
         await this.#routes.checked(leftMs(), signal);
         return await attempt(route.next(), leftMs());
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
+        if (isFirst && (isOver() || hasTimedOut(signal))) route.timedOut();
         const remedy = remedyOf(error);
         isInDoubt ||= !isRead && mayBeDone(error);
         if (remedy === "give-up") throw isInDoubt ? possiblyDone(error) : error;
         if (isAborted(signal)) throw cancelled();
         if (remedy === "retry-in-doubt" && !isRepeatable) throw inDoubt(error);
         failed?.(isInDoubt ? possiblyDone(error) : error);
-        const isOver = () => this.#time.now() >= deadline;
         if (!isOver()) {
           await unlessAborted(route.failed(error, leftMs()), signal).catch((failure) => {
             throw isAborted(signal) ? cancelled() : failure;

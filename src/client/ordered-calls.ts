@@ -133,7 +133,7 @@ export class OrderedCalls {
       waiting.isSent = true;
       waiting.after.push(() => {
         open--;
-        if (open === 0) nobodyWaits.abort();
+        if (open === 0) nobodyWaits.abort(waiting.call.signal?.reason);
       });
     }
     const failed = (error: CairnError) => {

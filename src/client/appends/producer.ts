@@ -386,7 +386,7 @@ export class Producer {
         this.#expire(outcome);
         await route.failed(outcome, this.#leftMs(batch));
         if (!this.#isOver(batch)) continue;
-      }
+      } else if (attempt === 0 && remedy !== "give-up") route.timedOut();
       throw batch.isInDoubt ? this.#failInDoubt(outcome) : outcome;
     }
   }

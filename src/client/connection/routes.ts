@@ -14,6 +14,11 @@ export interface Route {
   next(): Channel;
   /** Reports a failure of that server; resolves when the next attempt may begin, or after `ms`. */
   failed(error: CairnError, ms?: number): Promise<void>;
+  /**
+   * The call's time ran out during its first attempt. Later calls avoid that server, or a program
+   * with short timeouts would never leave one that is frozen.
+   */
+  timedOut(): void;
 }
 
 export class Routes implements ClusterCheck {
@@ -127,6 +132,7 @@ export class Routes implements ClusterCheck {
         tried = this.#leader ?? this.#rotate(isReachable);
         return this.#channel(tried);
       },
+      timedOut: () => this.#avoid(tried),
       failed: async (error, ms = Number.POSITIVE_INFINITY) => {
         const hint = error.code === "not-leader" ? (error.facts["address"] ?? null) : null;
         // The address may be unreachable from here, while another one reaches the same server.
@@ -180,6 +186,7 @@ export class Routes implements ClusterCheck {
         tried = this.#rotate(hasFailed ? () => 0 : rank);
         return this.#channel(tried);
       },
+      timedOut: () => this.#avoid(tried),
       failed: (error, ms = Number.POSITIVE_INFINITY) => {
         hasFailed = true;
         this.#recordFailure(tried, error);
@@ -255,6 +262,11 @@ export class Routes implements ClusterCheck {
     if (address !== undefined) return address;
     const what = "no address to connect to";
     throw this.#identity.replaced() ?? new CairnError("unreachable", what);
+  }
+
+  #avoid(address: string | null): void {
+    if (address !== null) this.#health.failed(address);
+    if (address === this.#leader) this.#leader = null;
   }
 
   #recordFailure(address: string | null, { code }: CairnError): void {
