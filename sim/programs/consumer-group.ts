@@ -7,6 +7,7 @@
 //   if a handler never returns.
 
 import { type CairnClient, CairnError, type GroupBatch } from "../../src/client/client.ts";
+import { GROUP_IDLE_MS } from "../../src/state/groups.ts";
 import { type ProgramOf, program } from "../plan/programs.ts";
 import { type Environment, outcomeOf, sleep } from "./program-host.ts";
 import { maybeReport, repeat, report } from "./schedule.ts";
@@ -187,9 +188,18 @@ export class ConsumerGroup {
       this.#ends[partition] = Math.max(this.#ends[partition] ?? 0, offset + 1);
       // Either of the two may be the one that was expelled.
       if (environment.stage.now >= Math.min(other?.safeUntil ?? 0, member.safeUntil)) continue;
+      if (mayExpire(environment)) continue;
       const first = `${other?.name} has finished offset ${offset} of ${this.#topic}/${partition}`;
       const second = `${member.name} has processed it again, although no session has timed out`;
       report(environment, "group-repeats", first, second);
     }
   }
+}
+
+/** A group without members loses its offsets when the clocks leap past its idle time. */
+function mayExpire({ stage }: Environment): boolean {
+  return stage.plan.mishaps.some(
+    (each) =>
+      each.kind === "wall-step" && each.byMs >= GROUP_IDLE_MS && each.atMs * 1000 <= stage.now,
+  );
 }

@@ -1,7 +1,7 @@
 // Checks the work that finds damage which no client has met. Leaders write digests. A node with a
 // forged entry stops for good once it is outvoted, and no other node does.
 
-import type { DiskOperation } from "../../../src/base/disk.ts";
+import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { SegmentDigest } from "../../../src/base/entry.ts";
 import type { LogIndex, NodeId } from "../../../src/base/ids.ts";
@@ -39,7 +39,8 @@ export class LogComparisons extends Checker {
     this.#forged = { node, index, claim: null, knownAtMs, hasStopped: false };
   }
 
-  operationSubmitted(node: Computer, operation: DiskOperation): void {
+  operationCompleted(node: Computer, operation: DiskOperation, result: DiskResult): void {
+    if (result.kind === "failed") return;
     if (operation.kind !== "create" || baseOfStore(operation.file) === null) return;
     const { place, raft, host } = node;
     // A disk that lags begins many stores in a row, and too much may be uncommitted for a digest.
