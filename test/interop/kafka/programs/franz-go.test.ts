@@ -35,8 +35,8 @@ async function groupsWithOffsets(): Promise<string[]> {
   return fetched.groups.filter(({ topics }) => topics.length > 0).map(({ groupId }) => groupId);
 }
 
-/** Returns those that have to run again. */
-async function runThroughFailover(subtests: readonly string[]): Promise<string[]> {
+/** Returns the output. */
+async function runThroughFailover(subtests: readonly string[]): Promise<string> {
   const earlier = await groupsWithOffsets();
   const pattern = subtests.map((name) => `^${name.replaceAll("/", "$/^")}$/^$`).join("|");
   const words = `test github.com/twmb/franz-go/pkg/kgo -v -vet=off -count=1 -timeout=6m -run=${pattern}`;
@@ -59,12 +59,20 @@ async function runThroughFailover(subtests: readonly string[]): Promise<string[]
     ?.filter((line) => !/ completed in |delet/i.test(line));
   expect(errors).toEqual(failed.map(() => expect.stringMatching(UNRETRIED)));
   expect(code).toBe(failed.length === 0 ? 0 : 1);
-  return subtests.filter((name) => !stdout.includes(`--- PASS: ${name} `));
+  return stdout;
 }
 
 test.each(["TestGroupETL", "TestTxnEtl"])("%s passes while the leader is killed", async (name) => {
-  const waiting = SUBTESTS.map((subtest) => `${name}/${subtest}`);
-  for (let round = 0; round < ROUNDS_MAX && waiting.length > 0; round++)
-    waiting.push(...(await runThroughFailover(waiting.splice(0, AT_ONCE))));
+  const all = SUBTESTS.map((subtest) => `${name}/${subtest}`);
+  const waiting = [...all];
+  for (let round = 0; round < ROUNDS_MAX && waiting.length > 0; round++) {
+    const due = waiting.splice(0, AT_ONCE);
+    // A skipped subtest keeps one of franz-go's four slots, so it hangs if too few are selected.
+    const selected = [...new Set([...due, ...all])].filter(
+      (each) => !due.includes(`${each}/static`),
+    );
+    const output = await runThroughFailover(selected.slice(0, AT_ONCE));
+    waiting.push(...due.filter((subtest) => !output.includes(`--- PASS: ${subtest} `)));
+  }
   expect(waiting).toEqual([]);
 });
