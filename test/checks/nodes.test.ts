@@ -149,7 +149,9 @@ mustFail(() => new RecordTimes(), {
 mustFail(() => new DamagedStarts(), {
   "loss-reported": (r) => r.event("storeLost", { startOffset: 0, endOffset: 2 }).event("atEnd"),
   "repair-when-safe": (r) =>
-    r.set(r.leader, { raft: null }).event("nodeStopped", { kind: "failed", reason: "log-damaged" }),
+    r
+      .set(r.leader, { hasOpened: false })
+      .event("nodeStopped", { kind: "failed", reason: "log-damaged" }),
 });
 
 mustFail(() => new DiscoveryWatch(), {
