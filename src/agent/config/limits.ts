@@ -42,7 +42,7 @@ export const LIMITS = {
   "read-bytes": { standard: 4 * MIB, low: 1024, high: 64 * MIB },
   /** Size of the responses to Read and Consume that one connection has not read yet. */
   "unread-bytes": { standard: 64 * MIB, low: 64 * KIB, high: 4 * GIB },
-  /** How much a stream reads ahead of its consumer; a Fetch of one partition, four times that. */
+  /** How much a stream reads ahead of its consumer. A Fetch of one partition reads four times as much. */
   "read-ahead-bytes": { standard: 256 * KIB, low: 1024, high: 64 * MIB },
   /** Appends in progress per stream or Kafka connection. */
   "stream-window": { standard: 256, low: 1, high: 65_536 },

@@ -15,7 +15,7 @@ import type { GroupRow, MemberRow, Series, TopicRow } from "./view/model.ts";
 const SAMPLE_MS = 1500;
 /** A sample is kept this many times as long as it took, so that a large cluster is asked less. */
 const REST_FACTOR = 5;
-/** Sizes cost the leader disk reads, so it measures them for a smaller share of its time. */
+/** Sizes are sampled less often, because the leader must read its disk for them. */
 const SIZES_REST_FACTOR = 20;
 const POINTS_MAX = 300;
 const TIMEOUT_MS = 8000;
