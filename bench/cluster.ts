@@ -8,9 +8,8 @@ import { closeSync, existsSync, fdatasyncSync, openSync, writeSync } from "node:
 import path from "node:path";
 
 import type { Client } from "@grpc/grpc-js";
-
-import { Progress } from "../src/console/terminal.ts";
 import { encodeProduceRequest } from "../src/proto/log-v1.ts";
+import { Progress } from "../src/terminal/terminal.ts";
 import { measureLibrary } from "./client-library.ts";
 import {
   type Bed,

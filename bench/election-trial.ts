@@ -3,16 +3,6 @@
 // their timeouts begin together, and some of their logs are too short to win. elections.ts runs the
 // trials.
 
-import { membershipOf } from "../src/base/cluster-members.ts";
-import {
-  type Draft,
-  type Entry,
-  FRAME_HEADER_BYTES,
-  headOf,
-  LOG_START,
-  type LogPoint,
-  pointAfter,
-} from "../src/base/entry.ts";
 import {
   after,
   type Instant,
@@ -23,6 +13,16 @@ import {
   type WallMs,
 } from "../src/base/ids.ts";
 import type { Prng } from "../src/base/prng.ts";
+import { membershipOf } from "../src/entries/cluster-members.ts";
+import {
+  type Draft,
+  type Entry,
+  FRAME_HEADER_BYTES,
+  headOf,
+  LOG_START,
+  type LogPoint,
+  pointAfter,
+} from "../src/entries/entry.ts";
 import { sealFrame } from "../src/log/format/frame.ts";
 import type { RaftMessage } from "../src/raft/protocol.ts";
 import { Raft } from "../src/raft/raft.ts";

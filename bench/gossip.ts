@@ -4,8 +4,8 @@
 // experiment of its paper).
 
 import { millis } from "../src/base/ids.ts";
-import { Progress } from "../src/console/terminal.ts";
 import { LAN_PROFILE } from "../src/gossip/profiles.ts";
+import { Progress } from "../src/terminal/terminal.ts";
 import {
   type Detection,
   type FalseFailures,

@@ -1,9 +1,6 @@
 // `npm run bench -- groups`: the leader's steps that grow with groups and members, at their limits.
 // Nothing else runs during a step, so each must stay far below an election timeout.
 
-import { CLUSTER_SETTINGS } from "../src/base/cluster-settings.ts";
-import { controlDraft } from "../src/base/control.ts";
-import { type Control, headOf } from "../src/base/entry.ts";
 import type {
   Instant,
   LogIndex,
@@ -13,7 +10,10 @@ import type {
   Term,
   WallMs,
 } from "../src/base/ids.ts";
-import { TOPIC_SETTINGS } from "../src/base/topics.ts";
+import { CLUSTER_SETTINGS } from "../src/entries/cluster-settings.ts";
+import { controlDraft } from "../src/entries/control.ts";
+import { type Control, headOf } from "../src/entries/entry.ts";
+import { TOPIC_SETTINGS } from "../src/entries/topics.ts";
 import { assignPartitions } from "../src/groups/assignment.ts";
 import { Groups } from "../src/groups/groups.ts";
 import { groupsAnswer } from "../src/node/requests/group-reads.ts";

@@ -8,6 +8,7 @@ import { FileDisk } from "../src/adapters/disk/file-disk.ts";
 import { chooseIndex } from "../src/adapters/disk/index-maps.ts";
 import { freeze } from "../src/base/encoding/bytes.ts";
 import { crc32c } from "../src/base/encoding/crc32c.ts";
+import type { Instant, LogIndex, NodeId, Offset, Term, WallMs, WriteId } from "../src/base/ids.ts";
 import {
   type Entry,
   type EntryHead,
@@ -15,8 +16,7 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../src/base/entry.ts";
-import type { Instant, LogIndex, NodeId, Offset, Term, WallMs, WriteId } from "../src/base/ids.ts";
+} from "../src/entries/entry.ts";
 import { sealFrame } from "../src/log/format/frame.ts";
 import { Log } from "../src/log/log.ts";
 import type { LogEvent, LogOpened, LogOptions, LogRead } from "../src/log/protocol.ts";

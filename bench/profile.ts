@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
 import { certificateFolder } from "../src/cli/dev/local-cluster.ts";
-import { Progress } from "../src/console/terminal.ts";
+import { Progress } from "../src/terminal/terminal.ts";
 import { type Bed, onBed } from "./cluster-bed.ts";
 import { COSTS, samplesByCost } from "./perf-samples.ts";
 import { LOADS, type LoadOrder } from "./profiled-client.ts";

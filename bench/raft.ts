@@ -1,8 +1,6 @@
 // Measures the consensus core alone: three Raft servers in one process, with frames encoded as in
 // production, and a disk and a network that take no time. bench/cluster.ts measures real clusters.
 
-import { membershipOf } from "../src/base/cluster-members.ts";
-import { type Draft, type Entry, FRAME_HEADER_BYTES, LOG_START } from "../src/base/entry.ts";
 import {
   type Instant,
   type LogIndex,
@@ -13,6 +11,8 @@ import {
   type WriteId,
 } from "../src/base/ids.ts";
 import { Prng } from "../src/base/prng.ts";
+import { membershipOf } from "../src/entries/cluster-members.ts";
+import { type Draft, type Entry, FRAME_HEADER_BYTES, LOG_START } from "../src/entries/entry.ts";
 import { sealFrame } from "../src/log/format/frame.ts";
 import type { RaftEvent, RaftMessage, RaftOutput, Send } from "../src/raft/protocol.ts";
 import { Raft } from "../src/raft/raft.ts";

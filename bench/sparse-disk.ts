@@ -3,8 +3,8 @@
 
 import type { FileDisk } from "../src/adapters/disk/file-disk.ts";
 import type { DiskOperation } from "../src/base/disk.ts";
-import { FRAME_HEADER_BYTES } from "../src/base/entry.ts";
 import type { OpId, Position } from "../src/base/ids.ts";
+import { FRAME_HEADER_BYTES } from "../src/entries/entry.ts";
 import type { Disk, DiskInbox } from "../src/ports/disk.ts";
 
 /** Longer parts are zeros, or a frame whose body is zeros. */

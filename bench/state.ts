@@ -1,16 +1,16 @@
 // `npm run bench -- state`: how the state ages (bench/ageing), and the steps that grow with topics and
 // partitions, at their limits. Nothing else runs during a step, so each must stay well below an election timeout.
 
-import { controlDraft, draftIn, trimOf } from "../src/base/control.ts";
-import { type Draft, headOf } from "../src/base/entry.ts";
 import type { Instant, LogIndex, Offset, PartitionId, Term, WallMs } from "../src/base/ids.ts";
-import { draftOf } from "../src/base/record-batch.ts";
+import { controlDraft, draftIn, trimOf } from "../src/entries/control.ts";
+import { type Draft, headOf } from "../src/entries/entry.ts";
+import { draftOf } from "../src/entries/record-batch.ts";
 import {
   ALL_PARTITIONS_MAX,
   PARTITIONS_MAX,
   TOPIC_SETTINGS,
   type TopicChange,
-} from "../src/base/topics.ts";
+} from "../src/entries/topics.ts";
 import type { Call } from "../src/kafka/broker/handler.ts";
 import { METADATA_HANDLERS } from "../src/kafka/broker/metadata.ts";
 import { Metadata } from "../src/kafka/protocol/cluster-apis.ts";
@@ -19,7 +19,7 @@ import { type Api, NO_UUID } from "../src/kafka/protocol/schema.ts";
 import { TopicRetention } from "../src/node/duties/topic-retention.ts";
 import { topicsAnswer } from "../src/node/requests/group-reads.ts";
 import type { ClientRequest } from "../src/ports/client-requests.ts";
-import { TopicRequests } from "../src/service/topic-requests.ts";
+import { TopicRequests } from "../src/service/requests/topics.ts";
 import { PRODUCER_IDLE_MS, TOPIC_PRODUCERS_MAX } from "../src/state/producers.ts";
 import { State } from "../src/state/state.ts";
 import { runFullTables } from "./ageing/full-tables.ts";

@@ -2,8 +2,8 @@
 // Your own observers and state machines can take part in the run.
 
 export type { FrozenBytes } from "../src/base/encoding/bytes.ts";
-export type { EntryHead } from "../src/base/entry.ts";
-export { decodeBatch } from "../src/base/record-batch.ts";
+export type { EntryHead } from "../src/entries/entry.ts";
+export { decodeBatch } from "../src/entries/record-batch.ts";
 export type { StateMachine } from "../src/state/state-machine.ts";
 export { AppFailure } from "./app/app-failure.ts";
 export { type AppFault, type AppPlan, type AppPoint, appPlans } from "./app/app-plan.ts";

@@ -7,9 +7,9 @@ import { fileURLToPath } from "node:url";
 import { CommanderError } from "commander";
 
 import { createProgram } from "./cli/commands.ts";
-import { CommandError, describeError, EXIT, OutputClosed } from "./console/exit.ts";
-import { exitOnSignalsAsFirstProcess, surviveClosedTerminal } from "./console/signals.ts";
-import { paint } from "./console/terminal.ts";
+import { CommandError, describeError, EXIT, OutputClosed } from "./terminal/exit.ts";
+import { exitOnSignalsAsFirstProcess, surviveClosedTerminal } from "./terminal/signals.ts";
+import { paint } from "./terminal/terminal.ts";
 
 /** How long to wait at exit for a reader of standard error. */
 const EXIT_WAIT_MS = 2000;

@@ -8,21 +8,34 @@ import { expect, test } from "vitest";
 const root = path.resolve(import.meta.dirname, "..");
 
 const MACHINES = ["raft", "gossip", "log", "state", "groups"];
-const CORE = ["base", ...MACHINES, "ports", "node"];
-const HOST = [...CORE, "service", "kafka", "adapters", "console"];
+const BASE = ["base", "entries"];
+const CORE = [...BASE, ...MACHINES, "ports", "node"];
+const HOST = [...CORE, "backup/format", "gossip-host", "service", "kafka", "adapters", "terminal"];
 
 /** What each layer may import besides itself. "type x" allows only `import type`. */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   base: [],
-  console: [],
-  ...Object.fromEntries(MACHINES.map((machine) => [machine, ["base"]])),
-  ports: ["base", "type groups"],
-  proto: ["base"],
-  client: ["base", "proto"],
+  entries: ["base"],
+  terminal: [],
+  ...Object.fromEntries(MACHINES.map((machine) => [machine, BASE])),
+  ports: [...BASE, "type groups"],
+  proto: BASE,
+  client: [...BASE, "proto"],
   node: CORE,
-  service: [...CORE, "proto"],
-  kafka: ["base", "type state", "type groups", "ports", "service"],
-  adapters: ["base", "ports", "service", "kafka", "proto", "type node"],
+  "backup/format": [...BASE, "log", "terminal", "type ports", "type proto"],
+  "gossip-host": [...CORE, "type service"],
+  service: [...CORE, "proto", "backup/format", "gossip-host"],
+  kafka: [...BASE, "type state", "type groups", "ports", "service"],
+  adapters: [
+    ...BASE,
+    "ports",
+    "backup/format",
+    "gossip-host",
+    "service",
+    "kafka",
+    "proto",
+    "type node",
+  ],
   offline: HOST,
   backup: [...HOST, "offline", "type proto"],
   agent: [...HOST, "offline", "backup"],
@@ -31,10 +44,11 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The commands and the entries of the package, which may import every layer. */
-const TOP = ["cli", "exports", "testing", "src"];
+const TOP = ["cli", "console", "mirror", "exports", "testing", "src"];
 
 function layerOf(file: string): string {
-  const [top = "", folder] = path.dirname(file).split(path.sep);
+  const [top = "", folder, below] = path.dirname(file).split(path.sep);
+  if (`${folder}/${below}` in MAY_IMPORT) return `${folder}/${below}`;
   return top === "src" ? (folder ?? top) : top;
 }
 

@@ -1,8 +1,8 @@
 // The longest steps of a leader whose producers, transactional ids, groups and offsets are all at
 // their limits, and how much its checkpoints write under load.
 
-import { withStandards } from "../../src/base/cluster-settings.ts";
-import { FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
+import { withStandards } from "../../src/entries/cluster-settings.ts";
+import { FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
 import type { LogEvent } from "../../src/log/protocol.ts";
 import { Checkpoints } from "../../src/node/replica/checkpoints.ts";
 import type { Storage } from "../../src/node/replica/storage.ts";

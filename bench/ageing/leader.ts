@@ -1,13 +1,13 @@
 // A leader's state with its duty of expiry, in virtual time. Every entry is committed at once.
 
-import type { SettingChanges } from "../../src/base/cluster-settings.ts";
-import { controlDraft, draftIn } from "../../src/base/control.ts";
-import { type Control, type Draft, headOf } from "../../src/base/entry.ts";
 import { AGEING_LEVEL } from "../../src/base/features.ts";
 import type { Instant, LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
-import { draftOf } from "../../src/base/record-batch.ts";
-import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
-import { markerDraft } from "../../src/base/transaction-marker.ts";
+import type { SettingChanges } from "../../src/entries/cluster-settings.ts";
+import { controlDraft, draftIn } from "../../src/entries/control.ts";
+import { type Control, type Draft, headOf } from "../../src/entries/entry.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
+import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
+import { markerDraft } from "../../src/entries/transaction-marker.ts";
 import { Expiry, type ExpiryParts } from "../../src/node/duties/expiry.ts";
 import { type Conditions, State } from "../../src/state/state.ts";
 

@@ -10,9 +10,9 @@ import { NodeMetrics } from "../../src/adapters/telemetry/node-metrics.ts";
 import { LIMITS } from "../../src/agent/config/limits.ts";
 import { SETTINGS } from "../../src/agent/config/settings.ts";
 import { createProgram } from "../../src/cli/commands.ts";
-import { EXIT } from "../../src/console/exit.ts";
 import { ACCESS } from "../../src/service/access.ts";
 import { HTTP_STATUS } from "../../src/service/fault-status.ts";
+import { EXIT } from "../../src/terminal/exit.ts";
 import { ERRORS } from "./errors.ts";
 import { loggedEvents } from "./events.ts";
 

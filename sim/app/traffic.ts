@@ -2,10 +2,10 @@
 // their appends, deliveries, commits and rebalances into the story, and tells a process which point
 // it has reached before the answer gets there.
 
-import { decodeTopicLists } from "../../src/base/consumer-protocol.ts";
-import { type Draft, isMarker } from "../../src/base/entry.ts";
-import type { GroupOffset } from "../../src/base/groups.ts";
-import type { TopicPlace } from "../../src/base/topics.ts";
+import { decodeTopicLists } from "../../src/entries/consumer-protocol.ts";
+import { type Draft, isMarker } from "../../src/entries/entry.ts";
+import type { GroupOffset } from "../../src/entries/groups.ts";
+import type { TopicPlace } from "../../src/entries/topics.ts";
 import {
   type Answer,
   type ClientRequest,

@@ -2,10 +2,10 @@
 // It joins, gets its assignment, and then sends heartbeats and commits. It processes no records:
 // the server passes assignments on without reading them.
 
-import { controlDraft } from "../../src/base/control.ts";
 import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import type { GroupCommit } from "../../src/base/groups.ts";
 import type { Offset, PartitionId } from "../../src/base/ids.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import type { GroupCommit } from "../../src/entries/groups.ts";
 import type { GroupAnswer, GroupRequest, JoinedMember } from "../../src/groups/group-requests.ts";
 import type { Answer } from "../../src/ports/client-requests.ts";
 import type { RequestMaker } from "./client-path.ts";

@@ -1,20 +1,20 @@
 // Takes a backup as a simulated client: requests it part by part from one node, writes the same
 // files as the service, and reads them back as `cairn restore` does.
 
-import { concat, freeze } from "../../src/base/encoding/bytes.ts";
-import type { EntryHead } from "../../src/base/entry.ts";
-import type { LogIndex, Micros, RequestId } from "../../src/base/ids.ts";
-import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
-import type { BackupBegun, BackupPart } from "../../src/ports/client-requests.ts";
 import {
   BackupDamage,
   type BackupOwner,
   type BackupPiece,
   BackupReader,
   BackupWriter,
-} from "../../src/service/backup-files.ts";
+} from "../../src/backup/format/files.ts";
+import { concat, freeze } from "../../src/base/encoding/bytes.ts";
+import type { LogIndex, Micros, RequestId } from "../../src/base/ids.ts";
+import type { EntryHead } from "../../src/entries/entry.ts";
+import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
+import type { BackupBegun, BackupPart } from "../../src/ports/client-requests.ts";
 
-import { joined } from "../../src/service/backup-requests.ts";
+import { joined } from "../../src/service/requests/backups.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
 import type { RequestMaker } from "./client-path.ts";

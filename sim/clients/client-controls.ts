@@ -1,10 +1,10 @@
 // Moves and reads cursors and fences the log as a simulated client. Each commit has a unique time
 // to live and each fence a unique token, so that checkers can identify them in the log.
 
-import { controlDraft } from "../../src/base/control.ts";
-import type { Control } from "../../src/base/entry.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { Offset } from "../../src/base/ids.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import type { Control } from "../../src/entries/entry.ts";
 import type { AppendConditions } from "../../src/service/node-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { PlannedOperation } from "../plan/plan.ts";

@@ -2,18 +2,18 @@
 // they create, delete and trim what others write and read. Appends are in the history; all other
 // answers are checked when a node gives them (sim/checks/answers).
 
-import { controlDraft } from "../../src/base/control.ts";
-import type { Control, Entry } from "../../src/base/entry.ts";
 import type { Fault, FaultCode } from "../../src/base/faults.ts";
 import { KAFKA_LEVEL } from "../../src/base/features.ts";
 import type { Micros, Offset, WallMs } from "../../src/base/ids.ts";
-import { draftOf } from "../../src/base/record-batch.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import type { Control, Entry } from "../../src/entries/entry.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
 import {
   TOPIC_SETTINGS,
   type TopicChange,
   type TopicPlace,
   type TopicSettings,
-} from "../../src/base/topics.ts";
+} from "../../src/entries/topics.ts";
 import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import { WORKERS_PREFIX } from "../plan/programs.ts";

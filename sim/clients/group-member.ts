@@ -2,13 +2,13 @@
 // commits each batch after the work. It follows src/client/groups/group-consumer.ts, which cannot run here
 // because it waits with promises; what a member works on is decided by the same code.
 
-import { controlDraft } from "../../src/base/control.ts";
-import type { Entry } from "../../src/base/entry.ts";
 import type { Fault } from "../../src/base/faults.ts";
-import type { GroupCommit } from "../../src/base/groups.ts";
 import type { Offset, PartitionId } from "../../src/base/ids.ts";
-import { DEFAULT_TOPIC } from "../../src/base/topics.ts";
 import { GroupShare } from "../../src/client/groups/group-share.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import type { Entry } from "../../src/entries/entry.ts";
+import type { GroupCommit } from "../../src/entries/groups.ts";
+import { DEFAULT_TOPIC } from "../../src/entries/topics.ts";
 import type { GroupRequest } from "../../src/groups/group-requests.ts";
 import type { Answer, ClientRequest, PartitionPlace } from "../../src/ports/client-requests.ts";
 import type { PlannedOperation } from "../plan/plan.ts";

@@ -1,7 +1,6 @@
 // The history of a run: every call of every client, with its outcome. Checkers compare it with the
 // committed log.
 
-import type { EntryHead, LogPoint } from "../../src/base/entry.ts";
 import type { FaultCode } from "../../src/base/faults.ts";
 import {
   type Instant,
@@ -12,6 +11,7 @@ import {
   type RequestId,
   type Term,
 } from "../../src/base/ids.ts";
+import type { EntryHead, LogPoint } from "../../src/entries/entry.ts";
 import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
 import type { CursorInfo, PartitionPlace } from "../../src/ports/client-requests.ts";
 import type { ReadFrom, ReadRequest } from "../../src/proto/rpc-messages.ts";

@@ -1,9 +1,9 @@
 // An operator of a recovered cluster asks for any changes of members, and repeats each. A model
 // says which are legal and what they lead to. While faults last, any answer may be right.
 
-import { type Membership, nameOf } from "../../src/base/cluster-members.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { NodeId } from "../../src/base/ids.ts";
+import { type Membership, nameOf } from "../../src/entries/cluster-members.ts";
 import { OLD_LOG_REMEDY } from "../../src/node/before-archive/old-logs.ts";
 import type { MembershipChange } from "../../src/ports/client-requests.ts";
 import { describeMembership } from "../checks/raft/memberships.ts";

@@ -2,11 +2,11 @@
 // one until its outcome is known. It never asks for members that would leave the cluster without a
 // quorum of working nodes.
 
-import { isJoint } from "../../src/base/cluster-members.ts";
-import { controlDraft } from "../../src/base/control.ts";
 import type { FaultCode } from "../../src/base/faults.ts";
 import type { NodeId, Offset } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
+import { isJoint } from "../../src/entries/cluster-members.ts";
+import { controlDraft } from "../../src/entries/control.ts";
 import type { Answer, MembershipChange } from "../../src/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import { takesPart, voterNames } from "../cluster/quorums.ts";

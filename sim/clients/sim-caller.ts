@@ -2,10 +2,10 @@
 // client knows about the cluster: the likely leader, offsets, and log times. It knows no more than
 // a real client.
 
-import type { Entry } from "../../src/base/entry.ts";
 import type { Fault, FaultCode } from "../../src/base/faults.ts";
 import type { Instant, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
+import type { Entry } from "../../src/entries/entry.ts";
 import type { Answer } from "../../src/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { Quorums } from "../cluster/quorums.ts";

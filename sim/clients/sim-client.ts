@@ -4,7 +4,7 @@
 import type { Fault } from "../../src/base/faults.ts";
 import type { Micros, Offset } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
-import { draftOf } from "../../src/base/record-batch.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
 import type { Answer } from "../../src/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { PlannedOperation } from "../plan/plan.ts";

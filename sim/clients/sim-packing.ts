@@ -10,10 +10,10 @@ import {
   FRAME_HEADER_BYTES,
   GZIP_CODEC,
   KAFKA_CODEC,
-} from "../../src/base/entry.ts";
-import { recordsOfBody } from "../../src/base/entry-records.ts";
-import { encodeKafkaBody, KAFKA_HEAD_BYTES } from "../../src/base/kafka-batch.ts";
-import type { RecordView } from "../../src/base/record-batch.ts";
+} from "../../src/entries/entry.ts";
+import { recordsOfBody } from "../../src/entries/entry-records.ts";
+import { encodeKafkaBody, KAFKA_HEAD_BYTES } from "../../src/entries/kafka-batch.ts";
+import type { RecordView } from "../../src/entries/record-batch.ts";
 import { crc32 } from "../../src/gossip/codec/packet-codec.ts";
 import type { Packing } from "../../src/ports/packing.ts";
 

@@ -4,7 +4,7 @@
 import { readU32, readU64, writeU32, writeU64 } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { allocateInSlab } from "../../src/base/encoding/slab.ts";
-import type { NewRecord, RecordView } from "../../src/base/record-batch.ts";
+import type { NewRecord, RecordView } from "../../src/entries/record-batch.ts";
 import type { RecordId } from "./history.ts";
 
 const ID_BYTES = 8;

@@ -2,7 +2,7 @@
 // answers are checked in sim/checks/answers; this class makes sure that they come.
 
 import type { Offset } from "../../src/base/ids.ts";
-import type { TopicInfo, TopicPlace } from "../../src/base/topics.ts";
+import type { TopicInfo, TopicPlace } from "../../src/entries/topics.ts";
 import type { Answer } from "../../src/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import { type ClientTopics, endOf } from "./client-topics.ts";

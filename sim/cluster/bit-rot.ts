@@ -2,8 +2,8 @@
 // in a store, or in a sector of the hard state or the manifest.
 
 import { freeze } from "../../src/base/encoding/bytes.ts";
-import { FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
 import type { Prng } from "../../src/base/prng.ts";
+import { FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
 import { decodeCopy } from "../../src/log/archive/manifest.ts";
 import {
   ARCHIVE_MANIFESTS,

@@ -1,10 +1,10 @@
 // One cluster of a run: its computers, its clients, and the question whether it has recovered. Most
 // plans have one cluster. recovery.ts decides when the question is asked.
 
-import { isJoint, nameOf } from "../../src/base/cluster-members.ts";
-import type { Entry } from "../../src/base/entry.ts";
 import type { Offset } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
+import { isJoint, nameOf } from "../../src/entries/cluster-members.ts";
+import type { Entry } from "../../src/entries/entry.ts";
 import { reserveBytesOf } from "../../src/node/replica/reserve.ts";
 import { findFalselyAlive, findFalselyDead } from "../checks/clusters/discovery-watch.ts";
 import type { FoundingTracker } from "../checks/clusters/foundings.ts";

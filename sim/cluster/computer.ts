@@ -2,12 +2,12 @@
 // anew at each start. sim/cluster/faults.ts decides when a node dies.
 
 import { assert } from "../../src/base/assert.ts";
-import { nameOf as nameOfMember } from "../../src/base/cluster-members.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import type { Founding } from "../../src/base/founding.ts";
 import { type Micros, millis, type NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import type { Prng } from "../../src/base/prng.ts";
+import { nameOf as nameOfMember } from "../../src/entries/cluster-members.ts";
+import type { Founding } from "../../src/entries/founding.ts";
 import type { GossipStatus } from "../../src/gossip/protocol.ts";
 import { OLD_LOG_REMEDY } from "../../src/node/before-archive/old-logs.ts";
 import { createNode } from "../../src/node/create-node.ts";

@@ -1,8 +1,8 @@
 // Builds the computers, networks and clients of a plan, and connects them to its faults and observers.
 
-import type { Entry } from "../../src/base/entry.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
+import type { Entry } from "../../src/entries/entry.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
 import { FoundingTracker } from "../checks/clusters/foundings.ts";
 import { ClientPath } from "../clients/client-path.ts";

@@ -3,8 +3,8 @@
 
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import { FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
+import { FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
 import { scanStore } from "../checks/disk/scanned-store.ts";
 import type { Computer } from "../observe/observer.ts";

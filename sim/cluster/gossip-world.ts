@@ -7,7 +7,7 @@ import { freeze } from "../../src/base/encoding/bytes.ts";
 import type { Micros } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { Prng } from "../../src/base/prng.ts";
-import type { MembershipPorts } from "../../src/service/gossip/membership-api.ts";
+import type { MembershipPorts } from "../../src/gossip-host/membership-api.ts";
 import { SimClock, SimWall } from "../world/sim-clock.ts";
 import {
   type GossipNetworkProfile,

@@ -1,9 +1,9 @@
 // What the simulator knows about the files of a node: which of them matter, and which log they hold.
 
-import { type Membership, memberId, NO_MEMBERS } from "../../src/base/cluster-members.ts";
 import { equalBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import { type Entry, LOG_START } from "../../src/base/entry.ts";
 import type { MemberId } from "../../src/base/ids.ts";
+import { type Membership, memberId, NO_MEMBERS } from "../../src/entries/cluster-members.ts";
+import { type Entry, LOG_START } from "../../src/entries/entry.ts";
 import { type Checkpoint, decodeCheckpoint } from "../../src/log/format/checkpoint.ts";
 import {
   baseOfStore,

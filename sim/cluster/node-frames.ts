@@ -1,7 +1,7 @@
 // What the simulated network knows of the frames between nodes of Cairn.
 
-import { peerIdentity } from "../../src/base/cluster-members.ts";
 import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
+import { peerIdentity } from "../../src/entries/cluster-members.ts";
 import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
 import type { FrameForms } from "../world/sim-network.ts";
 

@@ -1,8 +1,8 @@
 // Decides which nodes are a quorum, with knowledge of all nodes. Every membership counts that is in
 // force or committed on any node, or that an operator is about to request.
 
-import { type Membership, nameOf } from "../../src/base/cluster-members.ts";
 import type { NodeId } from "../../src/base/ids.ts";
+import { type Membership, nameOf } from "../../src/entries/cluster-members.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { SimComputer } from "./computer.ts";
 

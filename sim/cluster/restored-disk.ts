@@ -1,18 +1,19 @@
 // Makes the disk of a restored cluster from the committed entries of another disk, as `cairn
 // restore` makes a directory. It runs the real log on a disk that takes no time.
 
+import { hasTopicRecords, makesCompacted } from "../../src/backup/format/files.ts";
 import { assert } from "../../src/base/assert.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
+import { ARCHIVE_LEVEL } from "../../src/base/features.ts";
+import { type LogIndex, NO_TERM, type NodeId, type Term, type WallMs } from "../../src/base/ids.ts";
 import {
   type Entry,
   type HardState,
   type LogPoint,
   pointAfter,
   type Snapshot,
-} from "../../src/base/entry.ts";
-import { ARCHIVE_LEVEL } from "../../src/base/features.ts";
-import type { Founding } from "../../src/base/founding.ts";
-import { type LogIndex, NO_TERM, type NodeId, type Term, type WallMs } from "../../src/base/ids.ts";
+} from "../../src/entries/entry.ts";
+import type { Founding } from "../../src/entries/founding.ts";
 import type { ArchiveSummary } from "../../src/log/archive/summary.ts";
 import { MANIFEST_FILE } from "../../src/log/format/file-names.ts";
 import { hardStateUpTo } from "../../src/log/format/hard-state.ts";
@@ -20,7 +21,6 @@ import { decodeManifest } from "../../src/log/format/manifest.ts";
 import type { Identity } from "../../src/log/protocol.ts";
 import { mayDrop, NO_TOPICS } from "../../src/log/retention/trimmed.ts";
 import { foundingAfter, refoundingEntries } from "../../src/node/membership/restored-cluster.ts";
-import { hasTopicRecords, makesCompacted } from "../../src/service/backup-files.ts";
 import { decodeCheckpoint, keptFromIn, startOffsetIn } from "../../src/state/checkpoint.ts";
 import { startsIn } from "../../src/state/starts.ts";
 import { QuickLog } from "../checks/disk/quick-log.ts";
@@ -157,7 +157,7 @@ export function restoredDisk(backup: SimBackup, as: RestoredAs): DiskImage {
 
 /**
  * The disk of an empty node after it has loaded a backup of the cluster that admits it, as an agent
- * does (src/backup/load-backup.ts).
+ * does (src/backup/bucket/load.ts).
  */
 export function loadedDisk(
   image: DiskImage,

@@ -1,5 +1,5 @@
 // Runs gossip and discovery for one life of a simulated node. It connects the same parts as
-// src/service/gossip/membership-api.ts and src/service/gossip/discovery-loop.ts, but without promises.
+// src/gossip-host/membership-api.ts and src/gossip-host/discovery-loop.ts, but without promises.
 
 import { type Address, describeAddress } from "../../src/base/address.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
@@ -8,6 +8,13 @@ import { millis } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { Incarnation } from "../../src/gossip/messages.ts";
 import type { GossipAnswer, GossipRequestId, GossipStatus } from "../../src/gossip/protocol.ts";
+import { GossipHost } from "../../src/gossip-host/gossip-host.ts";
+import {
+  type Remembered,
+  rememberedMembers,
+  toRemember,
+} from "../../src/gossip-host/gossip-memory.ts";
+import { profileOf } from "../../src/gossip-host/membership-api.ts";
 import {
   Discovery,
   type DiscoveryOptions,
@@ -17,13 +24,6 @@ import {
 import type { NodeHost } from "../../src/node/ports.ts";
 import type { Answer, MembershipChange } from "../../src/ports/client-requests.ts";
 import type { Telemetry } from "../../src/ports/telemetry.ts";
-import { GossipHost } from "../../src/service/gossip/gossip-host.ts";
-import {
-  type Remembered,
-  rememberedMembers,
-  toRemember,
-} from "../../src/service/gossip/gossip-memory.ts";
-import { profileOf } from "../../src/service/gossip/membership-api.ts";
 import type { Digest } from "../observe/digest.ts";
 import type { ClusterPlan, Plan } from "../plan/plan.ts";
 import type { SimClock } from "../world/sim-clock.ts";

@@ -2,7 +2,7 @@
 // wrong usage.
 
 import { type Command, CommanderError, InvalidArgumentError } from "commander";
-import { readText } from "../../src/console/text-file.ts";
+import { readText } from "../../src/terminal/text-file.ts";
 
 import { BadPlan, decodePlan, type Plan } from "../plan/plan.ts";
 import { PROFILES, type Profile } from "../plan/profiles.ts";

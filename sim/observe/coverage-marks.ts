@@ -2,10 +2,8 @@
 // there finds no bugs there. Each has a name, its coverage mark. sim/checks/non-vacuity.ts says how
 // many runs must reach each.
 
-import { isJoint, isVoterIn, type Membership, nameOf } from "../../src/base/cluster-members.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
-import type { EntryHead } from "../../src/base/entry.ts";
 import {
   type LogIndex,
   type MemberId,
@@ -15,6 +13,8 @@ import {
   type Term,
 } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
+import { isJoint, isVoterIn, type Membership, nameOf } from "../../src/entries/cluster-members.ts";
+import type { EntryHead } from "../../src/entries/entry.ts";
 import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
 import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import type { Lane } from "../../src/ports/network.ts";

@@ -1,9 +1,9 @@
 // Recognises the most dangerous moments for a crash from outside a node: a vote is durable but not
 // sent, the first commit of a term, a new segment, or a truncation.
 
-import { isJoint, nameOf } from "../../src/base/cluster-members.ts";
 import { type DiskOperation, isReadOnly } from "../../src/base/disk.ts";
 import type { LogIndex, Term } from "../../src/base/ids.ts";
+import { isJoint, nameOf } from "../../src/entries/cluster-members.ts";
 import type { Moment } from "../plan/plan.ts";
 import type { Computer } from "./observer.ts";
 

@@ -3,8 +3,8 @@
 
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import { concat } from "../../src/base/encoding/bytes.ts";
-import type { Entry } from "../../src/base/entry.ts";
 import type { Notice } from "../../src/base/notice.ts";
+import type { Entry } from "../../src/entries/entry.ts";
 import type { GroupAnswer } from "../../src/groups/group-requests.ts";
 import { decodeCopy } from "../../src/log/archive/manifest.ts";
 import { ARCHIVE_MANIFESTS } from "../../src/log/format/file-names.ts";

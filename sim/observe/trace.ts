@@ -1,8 +1,8 @@
 // Shows a run as a table with a column for each node and a row for each event. At the end the most
 // important rows are chosen.
 
-import { type Membership, NO_MEMBERS, nameOf } from "../../src/base/cluster-members.ts";
 import type { MemberId, NodeId, Term } from "../../src/base/ids.ts";
+import { type Membership, NO_MEMBERS, nameOf } from "../../src/entries/cluster-members.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import { describeMembership } from "../checks/raft/memberships.ts";

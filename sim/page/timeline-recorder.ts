@@ -1,8 +1,8 @@
 // Watches a run and makes the timeline that the page shows.
 
-import { nameOf } from "../../src/base/cluster-members.ts";
 import type { Instant, NodeId } from "../../src/base/ids.ts";
 import { NEVER } from "../../src/base/ids.ts";
+import { nameOf } from "../../src/entries/cluster-members.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
 import { describeMessage } from "../../src/raft/describe.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";

@@ -17,7 +17,7 @@ import {
 import { grpcStatusOf } from "../../src/adapters/grpc/grpc-status.ts";
 import { millis, type RequestId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { DEFAULT_TOPIC } from "../../src/base/topics.ts";
+import { DEFAULT_TOPIC } from "../../src/entries/topics.ts";
 import { Broker, type BrokerLimits } from "../../src/kafka/broker/broker.ts";
 import { TimeIndex } from "../../src/kafka/broker/records/time-index.ts";
 import type { NodeHost } from "../../src/node/ports.ts";

@@ -1,10 +1,10 @@
 // What nodes have answered to the services behind the client library. sim/checks compares those
 // answers with the committed log; here they are the truth for what the library gives to programs.
 
-import { recordCount } from "../../src/base/entry.ts";
 import type { RequestId } from "../../src/base/ids.ts";
-import { DEFAULT_TOPIC } from "../../src/base/topics.ts";
 import type { ReadRecord } from "../../src/client/client.ts";
+import { recordCount } from "../../src/entries/entry.ts";
+import { DEFAULT_TOPIC } from "../../src/entries/topics.ts";
 import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import { byPartition } from "../checks/answers/fetch-parts.ts";
 import type { Finding } from "../checks/violation.ts";

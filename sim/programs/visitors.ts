@@ -4,8 +4,8 @@
 // After the faults, a newcomer of each kind must be served, and what the visitors have left must be
 // gone in time. sim/checks/state/expiries.ts checks that nothing goes too early.
 
-import { encodeTopicLists } from "../../src/base/consumer-protocol.ts";
 import { CairnError } from "../../src/client/client.ts";
+import { encodeTopicLists } from "../../src/entries/consumer-protocol.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import { JoinGroup, LeaveGroup, OffsetCommit } from "../../src/kafka/protocol/group-apis.ts";
 import { InitProducerId, Produce } from "../../src/kafka/protocol/record-apis.ts";

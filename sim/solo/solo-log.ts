@@ -1,10 +1,7 @@
 // A log in memory for the solo runs of retention and compaction: its state, the role of its node,
 // and the verdicts about proposals. The solo run of the state checks what the state answers.
 
-import { memberId } from "../../src/base/cluster-members.ts";
-import { controlDraft, draftIn } from "../../src/base/control.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
-import { type Control, clockDraft, type Draft, type Entry, headOf } from "../../src/base/entry.ts";
 import type {
   Instant,
   LogIndex,
@@ -15,7 +12,16 @@ import type {
   WallMs,
 } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
-import { TOPIC_SETTINGS, type TopicSettings } from "../../src/base/topics.ts";
+import { memberId } from "../../src/entries/cluster-members.ts";
+import { controlDraft, draftIn } from "../../src/entries/control.ts";
+import {
+  type Control,
+  clockDraft,
+  type Draft,
+  type Entry,
+  headOf,
+} from "../../src/entries/entry.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../src/entries/topics.ts";
 import type { Verdict } from "../../src/raft/protocol.ts";
 import { State } from "../../src/state/state.ts";
 import { WALL_AT_START_MS } from "../world/sim-clock.ts";

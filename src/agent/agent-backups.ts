@@ -2,22 +2,22 @@
 // log, and the newest backup for a node that joins its cluster with an empty log.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { BackupBucket } from "../backup/backup-bucket.ts";
-import { BackupKeys } from "../backup/backup-keys.ts";
-import { takeBackup } from "../backup/bucket-backup.ts";
-import { isLogEmpty, loadBackup } from "../backup/load-backup.ts";
-import { openBucket, randomSuffix } from "../backup/open-bucket.ts";
-import { ScheduledBackups } from "../backup/scheduled-backups.ts";
+import { BackupBucket } from "../backup/bucket/bucket.ts";
+import { BackupKeys } from "../backup/bucket/keys.ts";
+import { isLogEmpty, loadBackup } from "../backup/bucket/load.ts";
+import { openBucket, randomSuffix } from "../backup/bucket/open.ts";
+import { ScheduledBackups } from "../backup/bucket/schedule.ts";
+import { takeBackup } from "../backup/bucket/upload.ts";
+import type { KnownBackup } from "../backup/format/files.ts";
 import type { Fault } from "../base/faults.ts";
-import type { Founding } from "../base/founding.ts";
 import type { LogIndex, NodeId } from "../base/ids.ts";
-import { describeError } from "../console/exit.ts";
+import type { Founding } from "../entries/founding.ts";
 import type { BackupFinding } from "../node/protocol.ts";
 import type { NodeStatus } from "../ports/client-requests.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
-import type { KnownBackup } from "../service/backup-files.ts";
-import type { BackupMessage, BackupRequests } from "../service/backup-requests.ts";
 import { Caller } from "../service/caller.ts";
+import type { BackupMessage, BackupRequests } from "../service/requests/backups.ts";
+import { describeError } from "../terminal/exit.ts";
 import type { AgentConfig, BackupConfig } from "./config/config.ts";
 
 export interface ScheduleParts {

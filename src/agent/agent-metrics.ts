@@ -10,9 +10,9 @@ import type { Observers } from "../adapters/kafka/request-watcher.ts";
 import { CountingTelemetry, Metrics } from "../adapters/telemetry/metrics.ts";
 import { MetricsServer } from "../adapters/telemetry/metrics-server.ts";
 import { NodeMetrics, type NodeSources } from "../adapters/telemetry/node-metrics.ts";
-import { CommandError, describeError } from "../console/exit.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
+import { CommandError, describeError } from "../terminal/exit.ts";
 import type { AgentConfig } from "./config/config.ts";
 
 export class AgentMetrics {

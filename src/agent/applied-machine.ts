@@ -2,8 +2,8 @@
 // the snapshots.
 
 import { concat, type FrozenBytes, getU64, putU64, viewOf } from "../base/encoding/bytes.ts";
-import { type EntryHead, partitionOf } from "../base/entry.ts";
 import { DEFAULT_PARTITION } from "../base/ids.ts";
+import { type EntryHead, partitionOf } from "../entries/entry.ts";
 import {
   checkBytes,
   checkNothing,

@@ -10,13 +10,13 @@ import { OsClock } from "../adapters/os-clock.ts";
 import { type Address, parseIp, splitHostPort } from "../base/address.ts";
 import type { Notice } from "../base/notice.ts";
 import { Prng } from "../base/prng.ts";
-import type { EncryptionStage } from "../service/gossip/gossip-encryption.ts";
+import type { EncryptionStage } from "../gossip-host/gossip-encryption.ts";
 import {
   type Membership,
   type MembershipOptions,
   openMembership,
-} from "../service/gossip/membership-api.ts";
-import { MembershipError } from "../service/gossip/membership-error.ts";
+} from "../gossip-host/membership-api.ts";
+import { MembershipError } from "../gossip-host/membership-error.ts";
 import { GOSSIP_PORT } from "./config/member-names.ts";
 
 /** The default port of Serf agents. */

@@ -1,9 +1,7 @@
 // Errors that a client or another part of the program must expect. They are returned as values with
 // a code, never thrown. src/service/fault-status.ts maps them to gRPC statuses.
 
-import type { GroupFault } from "./groups.ts";
-import type { LogIndex, NodeId, Offset } from "./ids.ts";
-import type { TransactionFault } from "./transactions.ts";
+import type { LogIndex, NodeId, Offset, PartitionId } from "./ids.ts";
 
 export type Fault =
   /** Only the leader can do this. `leader` is a hint, with its address if known. */
@@ -97,6 +95,30 @@ export type Fault =
   | { readonly code: "backup-ended"; readonly what: string }
   | { readonly code: "cancelled" }
   | { readonly code: "deadline-exceeded" };
+
+/** Why a request of a member is refused. */
+export type GroupFault =
+  /** The member has left or was removed. It may join again, with a new id. */
+  | { readonly code: "unknown-member"; readonly member: string }
+  /** Another process has joined with the same instance name. This one must stop. */
+  | { readonly code: "instance-replaced"; readonly instance: string }
+  /** The group is in the generation `current` already. */
+  | { readonly code: "old-generation"; readonly generation: number; readonly current: number }
+  /** The member does not own this partition. */
+  | { readonly code: "partition-not-owned"; readonly partition: PartitionId }
+  /** The group has members, so its offsets cannot be set from outside, nor can it be deleted. */
+  | { readonly code: "group-in-use"; readonly group: string }
+  | { readonly code: "group-not-found"; readonly group: string }
+  /** All members have to join the group again. */
+  | { readonly code: "rebalance-in-progress" }
+  /** The other members of the group cannot work with this one. */
+  | { readonly code: "protocol-mismatch"; readonly what: string };
+
+export type TransactionFault =
+  /** The id has expired or belongs to another producer, or the cluster was restored. */
+  | { readonly code: "unknown-producer"; readonly transactionalId: string }
+  /** The transaction is not open, or has ended the other way. */
+  | { readonly code: "transaction-state"; readonly what: string };
 
 export type FaultCode = Fault["code"];
 

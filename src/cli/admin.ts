@@ -2,8 +2,8 @@
 
 import { splitAddress } from "../agent/config/member-names.ts";
 import type { CairnClient, MembershipChange } from "../client/client.ts";
-import { CommandError, EXIT } from "../console/exit.ts";
-import { grouped, Progress, printResult, Rate } from "../console/terminal.ts";
+import { CommandError, EXIT } from "../terminal/exit.ts";
+import { grouped, Progress, printResult, Rate } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import { type OutputFlags, type PlaceFlags, placeFlagsOf } from "./hints.ts";
 

@@ -5,8 +5,8 @@ import { randomBytes } from "node:crypto";
 import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
 import { within } from "../client/abort-signals.ts";
 import { type CairnClient, CairnError } from "../client/client.ts";
-import { CommandError, EXIT } from "../console/exit.ts";
-import { grouped, Output, Progress, paint, Rate } from "../console/terminal.ts";
+import { CommandError, EXIT } from "../terminal/exit.ts";
+import { grouped, Output, Progress, paint, Rate } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target, withClient } from "./connect.ts";
 import type { ClusterFlags } from "./hints.ts";
 

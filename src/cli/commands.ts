@@ -3,7 +3,7 @@
 
 import { Option, type Command as PlainCommand } from "commander";
 import type * as Settings from "../agent/config/settings.ts";
-import { addHelpAll, addHelpAllCommands, Command } from "../console/help.ts";
+import { addHelpAll, addHelpAllCommands, Command } from "../terminal/help.ts";
 import { refuseIgnoredFlags } from "./flag-rules.ts";
 import { withProgramName } from "./hints.ts";
 
@@ -386,7 +386,7 @@ function addMirror(root: Command): void {
 Example:
   cairn mirror --from 10.0.0.1:8400 --from-certs-dir certs \\
     --to 10.1.0.1:8400 --to-certs-dir other/certs --follow`)
-    .action(async (flags) => (await import("./mirror/command.ts")).runMirror(flags));
+    .action(async (flags) => (await import("./mirror.ts")).runMirror(flags));
 }
 
 function addBench(root: Command): void {
@@ -481,7 +481,7 @@ function addConsole(root: Command): void {
       .option("--json", "print the address as JSON"),
   )
     .notes("Example:\n  cairn console")
-    .action(async (flags) => (await import("./console/command.ts")).runConsole(flags));
+    .action(async (flags) => (await import("./console.ts")).runConsole(flags));
 }
 
 function addAdmin(root: Command): void {
@@ -1009,7 +1009,7 @@ function addVersion(root: Command, { version }: Program): void {
     .option("--json", "print one JSON object")
     .notes("Example:\n  cairn version --json")
     .action(async ({ json }: { json?: boolean }) => {
-      const { Output } = await import("../console/terminal.ts");
+      const { Output } = await import("../terminal/terminal.ts");
       const { version: node } = process;
       const output = new Output();
       const facts = { cairn: version, node };

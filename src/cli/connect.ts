@@ -12,7 +12,7 @@ import {
 import { readTlsFiles, type TlsPems } from "../agent/security/tls-files.ts";
 import { type CairnClient, CairnError, type CairnErrorCode, connect } from "../client/client.ts";
 import { PROFILE_PATH, type Profile, profileFile } from "../client/profile.ts";
-import { CommandError, EXIT } from "../console/exit.ts";
+import { CommandError, EXIT } from "../terminal/exit.ts";
 import { type ClusterFlags, programName } from "./hints.ts";
 import { readProfile } from "./profile.ts";
 

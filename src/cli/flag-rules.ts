@@ -3,8 +3,8 @@
 // environment; their rules are in src/agent/config/config.ts.
 
 import type { Command } from "commander";
-import { isBucketAddress } from "../adapters/object-store.ts";
-import { CommandError, EXIT } from "../console/exit.ts";
+import { isBucketAddress } from "../adapters/object-store/object-store.ts";
+import { CommandError, EXIT } from "../terminal/exit.ts";
 
 interface Call {
   /** Such as "backup verify". */

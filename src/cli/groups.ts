@@ -2,9 +2,9 @@
 
 import type { GroupDescription, GroupPosition } from "../client/client.ts";
 import { CairnError } from "../client/errors.ts";
-import { type ConfirmFlags, confirm } from "../console/confirm.ts";
-import { CommandError, EXIT } from "../console/exit.ts";
-import { grouped, paint, printNote, printResult } from "../console/terminal.ts";
+import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
+import { CommandError, EXIT } from "../terminal/exit.ts";
+import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import { type OutputFlags, type PlaceFlags, placeFlagsOf } from "./hints.ts";
 import { type Place, placeOf } from "./records/consume.ts";

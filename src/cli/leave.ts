@@ -2,8 +2,8 @@
 // the cluster, then leaves gossip. A failed member is removed only after gossip has accepted that
 // it is gone. Gossip alone never removes a member, because any gossip node could send that message.
 
-import { CommandError } from "../console/exit.ts";
-import { printResult } from "../console/terminal.ts";
+import { CommandError } from "../terminal/exit.ts";
+import { printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 

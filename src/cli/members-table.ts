@@ -1,7 +1,7 @@
 // Formats the output of `cairn members` as a table that fits the terminal, or 80 columns.
 
-import { columnsOf, paint } from "../console/terminal.ts";
 import { OWN_TAGS } from "../node/membership/candidates.ts";
+import { columnsOf, paint } from "../terminal/terminal.ts";
 
 export interface MemberRow {
   readonly id: string;

@@ -3,7 +3,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { CairnError, type ServerInfo, type ServerStatus } from "../client/client.ts";
-import { Output, printResult } from "../console/terminal.ts";
+import { Output, printResult } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 import { drawMembers, type MemberRow } from "./members-table.ts";

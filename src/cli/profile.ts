@@ -5,7 +5,7 @@ import path from "node:path";
 import { makeDirectory, replaceFiles } from "../adapters/disk/durable-files.ts";
 import { CairnError } from "../client/errors.ts";
 import { type Profile, readProfile as readAsClient } from "../client/profile.ts";
-import { CommandError, EXIT } from "../console/exit.ts";
+import { CommandError, EXIT } from "../terminal/exit.ts";
 
 export function readProfile(file: string): Profile {
   try {

@@ -2,8 +2,8 @@
 
 import { stopperOf } from "../client/abort-signals.ts";
 import { CairnError, type ReplayResult } from "../client/client.ts";
-import { CommandError, EXIT } from "../console/exit.ts";
-import { grouped, printResult } from "../console/terminal.ts";
+import { CommandError, EXIT } from "../terminal/exit.ts";
+import { grouped, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 

@@ -6,10 +6,10 @@ import {
   isClusterSetting,
   parseSettings,
   type SettingChanges,
-} from "../base/cluster-settings.ts";
-import { CommandError, EXIT } from "../console/exit.ts";
-import { paint, printResult } from "../console/terminal.ts";
+} from "../entries/cluster-settings.ts";
 import type { SettingDescription } from "../proto/cairn-settings.ts";
+import { CommandError, EXIT } from "../terminal/exit.ts";
+import { paint, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 

@@ -5,7 +5,7 @@ import { spawn } from "node:child_process";
 import { constants } from "node:os";
 import path from "node:path";
 
-import { CommandError } from "../console/exit.ts";
+import { CommandError } from "../terminal/exit.ts";
 import { programName } from "./hints.ts";
 
 /** Passes all flags on, in order. The exit code is the simulator's. */

@@ -2,8 +2,8 @@
 // answer.
 
 import { CairnError, type ServerStatus } from "../client/client.ts";
-import { EXIT } from "../console/exit.ts";
-import { grouped, Output, paint } from "../console/terminal.ts";
+import { EXIT } from "../terminal/exit.ts";
+import { grouped, Output, paint } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 

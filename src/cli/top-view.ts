@@ -1,7 +1,7 @@
 // Formats the screen of `cairn top`: the current state of the cluster and its recent throughput.
 
-import { columnsOf, grouped, paint } from "../console/terminal.ts";
-import type { GroupRow, TopicRow } from "./console/view/model.ts";
+import type { GroupRow, TopicRow } from "../console/view/model.ts";
+import { columnsOf, grouped, paint } from "../terminal/terminal.ts";
 
 export interface TopMember {
   readonly name: string;

@@ -1,10 +1,10 @@
 // `cairn topics`: creates, lists, describes, configures and deletes topics.
 
-import type { Cleanup, TopicSettings } from "../base/topics.ts";
 import type { TopicDescription } from "../client/client.ts";
-import { type ConfirmFlags, confirm } from "../console/confirm.ts";
-import { CommandError, EXIT } from "../console/exit.ts";
-import { grouped, paint, printNote, printResult } from "../console/terminal.ts";
+import type { Cleanup, TopicSettings } from "../entries/topics.ts";
+import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
+import { CommandError, EXIT } from "../terminal/exit.ts";
+import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import { hintOf, type OutputFlags, quoted } from "./hints.ts";
 

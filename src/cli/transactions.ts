@@ -1,8 +1,8 @@
 // `cairn transactions`: lists the open transactions, and aborts one.
 
 import type { OpenTransaction } from "../client/client.ts";
-import { type ConfirmFlags, confirm } from "../console/confirm.ts";
-import { paint, printResult } from "../console/terminal.ts";
+import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
+import { paint, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 

@@ -9,7 +9,7 @@ import {
   type NewRecord,
   type RecordExtras,
   type RecordHeader,
-} from "../base/record-batch.ts";
+} from "../entries/record-batch.ts";
 import type { AdminChange } from "../proto/cairn-admin.ts";
 import type { KnownBackup } from "./backup.ts";
 import type { ProducerPosition, ReadCursorOptions } from "./calls.ts";

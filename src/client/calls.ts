@@ -1,7 +1,7 @@
 // The calls behind the client's methods: their requests and responses, whether only the leader
 // answers them, and whether they may be repeated. client.ts makes them.
 
-import type { NewRecord } from "../base/record-batch.ts";
+import type { NewRecord } from "../entries/record-batch.ts";
 import {
   type AdminChange,
   type AdminEvent,

@@ -1,8 +1,8 @@
 // The client library: appends without duplicates and reads without gaps. It finds the leader by
 // itself and retries what is safe to retry. All public exports are in this file.
 
-import type { ClusterSettingName } from "../base/cluster-settings.ts";
-import { DEFAULT_TOPIC } from "../base/topics.ts";
+import type { ClusterSettingName } from "../entries/cluster-settings.ts";
+import { DEFAULT_TOPIC } from "../entries/topics.ts";
 import type {
   AdminChange as MembershipChange,
   QueryMessage,
@@ -104,7 +104,7 @@ import type { Transaction } from "./transactions/transaction.ts";
 import { type TransactionOptions, Transactions } from "./transactions/transactions.ts";
 import { type AsyncCodec, TypedTopic, type TypedTopicOptions } from "./typed-topic.ts";
 
-export type { TopicSettings } from "../base/topics.ts";
+export type { TopicSettings } from "../entries/topics.ts";
 export type {
   AdminChange as MembershipChange,
   AdminStatus as ServerStatus,

@@ -7,7 +7,7 @@ import {
   TOPIC_SETTINGS,
   type TopicSettings,
   withUnlimited,
-} from "../base/topics.ts";
+} from "../entries/topics.ts";
 import type { TopicDescription } from "../proto/cairn-topics.ts";
 import type { TopicTarget } from "../proto/rpc-messages.ts";
 import { unlessAborted } from "./abort-signals.ts";

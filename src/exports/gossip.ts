@@ -9,17 +9,17 @@ export {
 export { type CreateMembershipOptions, createMembership } from "../agent/gossip-member.ts";
 export type { Notice } from "../base/notice.ts";
 export type { Coordinate } from "../gossip/codec/coordinate.ts";
-export type { EncryptionStage } from "../service/gossip/gossip-encryption.ts";
+export type { EncryptionStage } from "../gossip-host/gossip-encryption.ts";
 export type {
   Member,
   Membership,
   MembershipHandler,
   MembershipOptions,
   MembershipPorts,
-} from "../service/gossip/membership-api.ts";
-export { openMembership } from "../service/gossip/membership-api.ts";
-export type { MembershipErrorCode } from "../service/gossip/membership-error.ts";
-export { MembershipError } from "../service/gossip/membership-error.ts";
+} from "../gossip-host/membership-api.ts";
+export { openMembership } from "../gossip-host/membership-api.ts";
+export type { MembershipErrorCode } from "../gossip-host/membership-error.ts";
+export { MembershipError } from "../gossip-host/membership-error.ts";
 export type {
   IncomingQuery,
   QueryOptions,
@@ -27,4 +27,4 @@ export type {
   QuerySummary,
   RunningQuery,
   UserEvent,
-} from "../service/gossip/membership-messages.ts";
+} from "../gossip-host/membership-messages.ts";

@@ -22,16 +22,14 @@ import {
   connect,
   type RecordToAppend,
 } from "../client/client.ts";
-import { describeError } from "../console/exit.ts";
 import type { Stopped } from "../node/protocol.ts";
 import { finishRestore } from "../offline/new-directory.ts";
 import type { NodeStatus } from "../ports/client-requests.ts";
 import type { StateMachine } from "../state/state-machine.ts";
+import { describeError } from "../terminal/exit.ts";
 
 export type { FrozenBytes } from "../base/encoding/bytes.ts";
-export type { EntryHead } from "../base/entry.ts";
 export type { Notice } from "../base/notice.ts";
-export { decodeBatch, type RecordView } from "../base/record-batch.ts";
 export {
   type AppendOptions,
   type AppendResult,
@@ -39,6 +37,8 @@ export {
   CairnError,
   type RecordToAppend,
 } from "../client/client.ts";
+export type { EntryHead } from "../entries/entry.ts";
+export { decodeBatch, type RecordView } from "../entries/record-batch.ts";
 export type { Stopped, StopReason } from "../node/protocol.ts";
 export type { NodeStatus } from "../ports/client-requests.ts";
 export type { StateMachine } from "../state/state-machine.ts";

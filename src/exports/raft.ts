@@ -9,24 +9,21 @@
 //      backwards.
 //   4. After a restart, pass what was durable as `restored`.
 
-import { membershipOf } from "../base/cluster-members.ts";
 import { type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
+import { type Instant, type MemberId, millis, NO_TERM, type WallMs } from "../base/ids.ts";
+import { Prng } from "../base/prng.ts";
+import { membershipOf } from "../entries/cluster-members.ts";
 import {
   type Draft,
   type EntryHead,
   FRAME_HEADER_BYTES,
   type HardState,
   LOG_START,
-} from "../base/entry.ts";
-import { type Instant, type MemberId, millis, NO_TERM, type WallMs } from "../base/ids.ts";
-import { Prng } from "../base/prng.ts";
+} from "../entries/entry.ts";
 import type { RaftOptions, RaftRestored } from "../raft/protocol.ts";
 import { Raft } from "../raft/raft.ts";
 
 export { InvariantViolation } from "../base/assert.ts";
-export { type Member, type Membership, membershipOf, NO_MEMBERS } from "../base/cluster-members.ts";
-export type { Draft, Entry, HardState, LogPoint, LogWrite, Snapshot } from "../base/entry.ts";
-export { bodyOf, LOG_START, pointAfter } from "../base/entry.ts";
 export {
   type Instant,
   type LogIndex,
@@ -38,6 +35,14 @@ export {
   type WriteId,
 } from "../base/ids.ts";
 export { Prng } from "../base/prng.ts";
+export {
+  type Member,
+  type Membership,
+  membershipOf,
+  NO_MEMBERS,
+} from "../entries/cluster-members.ts";
+export type { Draft, Entry, HardState, LogPoint, LogWrite, Snapshot } from "../entries/entry.ts";
+export { bodyOf, LOG_START, pointAfter } from "../entries/entry.ts";
 export { describeMessage } from "../raft/describe.ts";
 export type * from "../raft/protocol.ts";
 

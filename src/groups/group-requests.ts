@@ -7,8 +7,8 @@
 
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
-import type { ConsumerDetails, MemberProtocol, ProtocolOffer } from "../base/groups.ts";
 import type { PartitionId } from "../base/ids.ts";
+import type { ConsumerDetails, MemberProtocol, ProtocolOffer } from "../entries/groups.ts";
 
 export interface Timeouts {
   /** A member that was silent for this long is removed. */

@@ -4,15 +4,15 @@
 
 import { assert } from "../base/assert.ts";
 import type { Fault } from "../base/faults.ts";
+import { after, type Instant, isCount, millis, NEVER, type RequestId } from "../base/ids.ts";
+import { type Machine, takeAll } from "../base/machine.ts";
 import {
   faultOfGroupName,
   type Generation,
   type GroupCommit,
   SESSION_MS_MAX,
   SESSION_MS_MIN,
-} from "../base/groups.ts";
-import { after, type Instant, isCount, millis, NEVER, type RequestId } from "../base/ids.ts";
-import { type Machine, takeAll } from "../base/machine.ts";
+} from "../entries/groups.ts";
 import { Deadlines } from "./deadlines.ts";
 import {
   type GroupAnswer,

@@ -2,8 +2,8 @@
 // common.
 
 import { type Fault, limitReached } from "../base/faults.ts";
-import type { Generation } from "../base/groups.ts";
 import type { Instant, RequestId } from "../base/ids.ts";
+import type { Generation } from "../entries/groups.ts";
 import type { GroupAnswer, GroupDescription, GroupRequest } from "./group-requests.ts";
 import type { GroupLog, GroupOptions } from "./protocol.ts";
 

@@ -15,15 +15,7 @@
 
 import { assert } from "../base/assert.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../base/encoding/bytes.ts";
-import { type Fault, limitReached } from "../base/faults.ts";
-import {
-  type ClassicDetails,
-  type Generation,
-  GROUP_MEMBERS_MAX,
-  type GroupFault,
-  type MemberProtocol,
-  type ProtocolOffer,
-} from "../base/groups.ts";
+import { type Fault, type GroupFault, limitReached } from "../base/faults.ts";
 import {
   after,
   earlier,
@@ -34,6 +26,13 @@ import {
   NEVER,
   type RequestId,
 } from "../base/ids.ts";
+import {
+  type ClassicDetails,
+  type Generation,
+  GROUP_MEMBERS_MAX,
+  type MemberProtocol,
+  type ProtocolOffer,
+} from "../entries/groups.ts";
 import type {
   ClassicHeartbeatRequest,
   ClassicJoinRequest,

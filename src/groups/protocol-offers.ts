@@ -1,15 +1,15 @@
 // The protocols that the members of a classic group offer: which one the group uses, and what its
 // bytes say about topics and partitions.
 
-import { decodeTopicLists } from "../base/consumer-protocol.ts";
 import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../base/encoding/bytes.ts";
+import { decodeTopicLists } from "../entries/consumer-protocol.ts";
 import {
   type ClassicDetails,
   CONSUMER_TYPE,
   type GroupMember,
   type MemberProtocol,
   type ProtocolOffer,
-} from "../base/groups.ts";
+} from "../entries/groups.ts";
 import type { GroupLog } from "./protocol.ts";
 
 type Offers = readonly ProtocolOffer[];

@@ -2,8 +2,8 @@
 // members and their answers are in src/groups/group-requests.ts.
 
 import type { Fault } from "../base/faults.ts";
-import type { Generation, GroupChange } from "../base/groups.ts";
 import type { Micros, PartitionId, RequestId, Term } from "../base/ids.ts";
+import type { Generation, GroupChange } from "../entries/groups.ts";
 import type { GroupAnswer, GroupRequest } from "./group-requests.ts";
 
 export interface GroupOptions {

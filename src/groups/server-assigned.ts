@@ -13,9 +13,7 @@
 
 import { assert } from "../base/assert.ts";
 import { EMPTY_BYTES } from "../base/encoding/bytes.ts";
-import type { Fault } from "../base/faults.ts";
-import type { ConsumerDetails, Generation, GroupFault, GroupMember } from "../base/groups.ts";
-import { isSameList } from "../base/groups.ts";
+import type { Fault, GroupFault } from "../base/faults.ts";
 import {
   after,
   earlier,
@@ -26,6 +24,8 @@ import {
   type PartitionId,
   type RequestId,
 } from "../base/ids.ts";
+import type { ConsumerDetails, Generation, GroupMember } from "../entries/groups.ts";
+import { isSameList } from "../entries/groups.ts";
 import { assignPartitions, assignRanges } from "./assignment.ts";
 import type {
   Assigned,

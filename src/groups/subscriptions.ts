@@ -7,7 +7,7 @@ import {
   GROUP_MEMBERS_MAX,
   isSameList,
   MEMBER_TOPICS_MAX,
-} from "../base/groups.ts";
+} from "../entries/groups.ts";
 import type { ConsumerHeartbeatRequest } from "./group-requests.ts";
 import { TOO_LARGE } from "./host.ts";
 

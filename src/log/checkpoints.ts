@@ -4,8 +4,8 @@
 // restore to that time. maintenance.ts writes and removes the files.
 
 import { assert } from "../base/assert.ts";
-import type { LogPoint } from "../base/entry.ts";
 import { type LogIndex, NO_INDEX } from "../base/ids.ts";
+import type { LogPoint } from "../entries/entry.ts";
 import type { Flow } from "./flow.ts";
 import { pointOf } from "./recovery/checkpoint-files.ts";
 import { mayDrop, type Trimmed } from "./retention/trimmed.ts";

@@ -10,8 +10,8 @@
 
 import { assert } from "../base/assert.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
-import type { LogPoint } from "../base/entry.ts";
 import { type LogIndex, NO_INDEX, type Position } from "../base/ids.ts";
+import type { LogPoint } from "../entries/entry.ts";
 import type { Checkpoints } from "./checkpoints.ts";
 import { type DiskSpace, isFull } from "./disk-space.ts";
 import {

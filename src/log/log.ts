@@ -5,16 +5,6 @@
 // maintenance.ts. Time matters only while the disk is full.
 
 import { assert } from "../base/assert.ts";
-import {
-  brokenLink,
-  type Entry,
-  FRAME_HEADER_BYTES,
-  LOG_START,
-  type LogPoint,
-  type LogWrite,
-  pointAfter,
-  type SegmentDigest,
-} from "../base/entry.ts";
 import type { Damage, Fault } from "../base/faults.ts";
 import {
   after,
@@ -32,6 +22,16 @@ import {
   type WriteId,
 } from "../base/ids.ts";
 import { type Machine, takeAll } from "../base/machine.ts";
+import {
+  brokenLink,
+  type Entry,
+  FRAME_HEADER_BYTES,
+  LOG_START,
+  type LogPoint,
+  type LogWrite,
+  pointAfter,
+  type SegmentDigest,
+} from "../entries/entry.ts";
 import { Archive } from "./archive/archive.ts";
 import { Merger, type MergerParts } from "./archive/merger.ts";
 import { Reception } from "./archive/reception.ts";

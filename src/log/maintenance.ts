@@ -15,9 +15,9 @@
 
 import { assert } from "../base/assert.ts";
 import { crc32c } from "../base/encoding/crc32c.ts";
-import type { LogPoint } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import type { LogIndex } from "../base/ids.ts";
+import type { LogPoint } from "../entries/entry.ts";
 import { type Archive, bytesOf, ifRoom } from "./archive/archive.ts";
 import { FROM_ZERO } from "./archive/merger.ts";
 import type { Checkpoints } from "./checkpoints.ts";

@@ -1,7 +1,7 @@
 // What an open log keeps in memory about its files. Assertions and the fuzzer of the log read it.
 
-import type { HardState, LogPoint, TermRun } from "../base/entry.ts";
 import type { LogIndex } from "../base/ids.ts";
+import type { HardState, LogPoint, TermRun } from "../entries/entry.ts";
 import type { DiskSpace } from "./disk-space.ts";
 import type { CorruptEntry } from "./repair/corrupt-entries.ts";
 import type { Trimmed } from "./retention/trimmed.ts";

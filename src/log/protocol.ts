@@ -2,6 +2,9 @@
 
 import type { DiskOperation, DiskResult } from "../base/disk.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
+import type { Damage, Fault } from "../base/faults.ts";
+import type { LogIndex, NodeId, Offset, OpId, PartitionId, WallMs, WriteId } from "../base/ids.ts";
+import type { LogSizes } from "../base/log-sizes.ts";
 import type {
   Entry,
   EntryHead,
@@ -10,11 +13,8 @@ import type {
   LogPoint,
   LogWrite,
   TermRun,
-} from "../base/entry.ts";
-import type { Damage, Fault } from "../base/faults.ts";
-import type { Founding } from "../base/founding.ts";
-import type { LogIndex, NodeId, Offset, OpId, PartitionId, WallMs, WriteId } from "../base/ids.ts";
-import type { LogSizes } from "../base/log-sizes.ts";
+} from "../entries/entry.ts";
+import type { Founding } from "../entries/founding.ts";
 import type {
   Absence,
   ArchiveSummary,

@@ -1,9 +1,9 @@
 // Collects what the parts of the log report to the host until its next output. Most outputs have no
 // report: only disk operations, durable writes and the results of reads.
 
-import type { LogPoint } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import type { WriteId } from "../base/ids.ts";
+import type { LogPoint } from "../entries/entry.ts";
 import type {
   LogBase,
   LogMeasured,

@@ -3,8 +3,8 @@
 
 import { assert } from "../base/assert.ts";
 import { zeros } from "../base/encoding/bytes.ts";
-import { isSamePoint } from "../base/entry.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
+import { isSamePoint } from "../entries/entry.ts";
 import { isFull } from "./disk-space.ts";
 import { attempt, type Flow, type Operation, perform, readAt } from "./flow.ts";
 import { INDEX_SLOT_BYTES } from "./format/index-file.ts";

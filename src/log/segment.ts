@@ -2,7 +2,6 @@
 // ends. It does no I/O.
 
 import { assert } from "../base/assert.ts";
-import type { EntryHead, LogPoint, TermRun } from "../base/entry.ts";
 import {
   DEFAULT_PARTITION,
   type LogIndex,
@@ -10,7 +9,8 @@ import {
   type Position,
   type WallMs,
 } from "../base/ids.ts";
-import type { StartOf } from "../base/start-of.ts";
+import type { EntryHead, LogPoint, TermRun } from "../entries/entry.ts";
+import type { StartOf } from "../entries/start-of.ts";
 import { digestAfter, NO_DIGEST } from "./format/digest.ts";
 import { indexFile, sealFile, storeFile, topicFile } from "./format/file-names.ts";
 import { IndexTable } from "./format/index-file.ts";

@@ -2,8 +2,8 @@
 // or an offset is found by binary search.
 
 import { assert } from "../base/assert.ts";
-import type { LogPoint } from "../base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../base/ids.ts";
+import type { LogPoint } from "../entries/entry.ts";
 import { digestBehind, digestJoined, NO_DIGEST } from "./format/digest.ts";
 import type { SegmentExtent } from "./retention/retention.ts";
 import type { Segment } from "./segment.ts";

@@ -2,8 +2,8 @@
 // without a read. Raft keeps its own copy.
 
 import { assert } from "../base/assert.ts";
-import type { EntryHead, TermRun } from "../base/entry.ts";
 import type { LogIndex, Term } from "../base/ids.ts";
+import type { EntryHead, TermRun } from "../entries/entry.ts";
 
 export class TermRuns {
   readonly #runs: TermRun[] = [];

@@ -3,9 +3,9 @@
 // file (topic-file.ts). Segments without such records have neither.
 
 import { assert } from "../base/assert.ts";
-import type { EntryHead, PartitionSpan } from "../base/entry.ts";
-import { FRAME_HEADER_BYTES, isEmptied } from "../base/entry.ts";
 import type { LogIndex, Offset, PartitionId, Position } from "../base/ids.ts";
+import type { EntryHead, PartitionSpan } from "../entries/entry.ts";
+import { FRAME_HEADER_BYTES, isEmptied } from "../entries/entry.ts";
 
 /** One entry of a partition. */
 export interface TopicRow {

@@ -15,8 +15,9 @@
 // behind entries could keep the cluster from electing the leader that frees space.
 
 import { assert } from "../base/assert.ts";
-import { makesRoom } from "../base/control.ts";
 import { zeros } from "../base/encoding/bytes.ts";
+import { type LogIndex, NO_INDEX, type Position, type WriteId } from "../base/ids.ts";
+import { makesRoom } from "../entries/control.ts";
 import {
   type Entry,
   FRAME_HEADER_BYTES,
@@ -24,9 +25,8 @@ import {
   type LogPoint,
   type LogWrite,
   pointAfter,
-} from "../base/entry.ts";
-import type { Founding } from "../base/founding.ts";
-import { type LogIndex, NO_INDEX, type Position, type WriteId } from "../base/ids.ts";
+} from "../entries/entry.ts";
+import type { Founding } from "../entries/founding.ts";
 import { type DiskSpace, isFull } from "./disk-space.ts";
 import {
   DiskError,

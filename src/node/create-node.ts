@@ -5,7 +5,7 @@ import type { DiskResult } from "../base/disk.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
 import { type LinkId, NEVER, type OpId } from "../base/ids.ts";
-import type { TopicPlace } from "../base/topics.ts";
+import type { TopicPlace } from "../entries/topics.ts";
 import type { LogStatus } from "../log/protocol.ts";
 import type { ClientRequest, NodeStatus } from "../ports/client-requests.ts";
 import type { ClockInbox } from "../ports/clock.ts";

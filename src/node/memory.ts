@@ -1,8 +1,8 @@
 // What the parts of a serving node keep in memory about one log. invariants.ts compares them.
 
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
-import type { LogPoint } from "../base/entry.ts";
 import type { LogIndex } from "../base/ids.ts";
+import type { LogPoint } from "../entries/entry.ts";
 import type { LogMemory } from "../log/memory.ts";
 import type { Raft } from "../raft/raft.ts";
 

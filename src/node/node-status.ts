@@ -1,10 +1,10 @@
 // The status of a node: its members, its leader, and why it does not serve.
 
 import { unreachable } from "../base/assert.ts";
-import { nameOf } from "../base/cluster-members.ts";
-import type { SegmentDigest } from "../base/entry.ts";
 import type { Damage, Fault } from "../base/faults.ts";
 import { type Instant, millis, NO_INDEX, NO_TERM, type NodeId } from "../base/ids.ts";
+import { nameOf } from "../entries/cluster-members.ts";
+import type { SegmentDigest } from "../entries/entry.ts";
 import type { Identity, OpenRefusal } from "../log/protocol.ts";
 import type { DiskStatus, MemberInfo, NodeStatus } from "../ports/client-requests.ts";
 import type { RaftStatus } from "../raft/protocol.ts";

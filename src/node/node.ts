@@ -10,14 +10,14 @@
 
 import { assert, unreachable } from "../base/assert.ts";
 import { hexOf } from "../base/encoding/bytes.ts";
-import type { EntryHead, EntryKind, LogPoint } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
-import type { Founding } from "../base/founding.ts";
 import { earlier, type Instant, type MemberId, NEVER, type OpId, type Term } from "../base/ids.ts";
 import type { Machine } from "../base/machine.ts";
 import type { Prng } from "../base/prng.ts";
-import type { TopicPlace } from "../base/topics.ts";
-import { largestLimitOf } from "../base/topics.ts";
+import type { EntryHead, EntryKind, LogPoint } from "../entries/entry.ts";
+import type { Founding } from "../entries/founding.ts";
+import type { TopicPlace } from "../entries/topics.ts";
+import { largestLimitOf } from "../entries/topics.ts";
 import type { LogOpened, LogOutput, LogStatus } from "../log/protocol.ts";
 import type { ClientRequest, NodeStatus } from "../ports/client-requests.ts";
 import type { CrashPoints } from "../ports/crash-points.ts";

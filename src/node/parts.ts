@@ -1,8 +1,8 @@
 // Builds the parts of a node once its log is open, and lists its duties. A new duty is a file and a
 // line here.
 
-import { nameOf } from "../base/cluster-members.ts";
-import { BATCH_BYTES_MAX } from "../base/topics.ts";
+import { nameOf } from "../entries/cluster-members.ts";
+import { BATCH_BYTES_MAX } from "../entries/topics.ts";
 import type { LogOpened } from "../log/protocol.ts";
 import type { NodeContext } from "./context.ts";
 import { AbortLists } from "./duties/abort-lists.ts";

@@ -4,7 +4,7 @@
 import type { Fault } from "../base/faults.ts";
 import type { Instant } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
-import type { TopicPlace } from "../base/topics.ts";
+import type { TopicPlace } from "../entries/topics.ts";
 import type { LogStatus } from "../log/protocol.ts";
 import type { ClientRequest, NodeStatus } from "../ports/client-requests.ts";
 import type { Clients } from "../ports/clients.ts";

@@ -1,13 +1,13 @@
 // Everything that goes into a node and comes out of it, as data. A recording is a list of these
 // events, and a replay compares these outputs.
 
-import type { SettingChanges } from "../base/cluster-settings.ts";
 import type { DiskOperation, DiskResult } from "../base/disk.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
-import type { Founding } from "../base/founding.ts";
 import type { LinkId, LogIndex, Micros, NodeId, OpId, WallMs } from "../base/ids.ts";
 import type { LogSizes } from "../base/log-sizes.ts";
 import type { Notice } from "../base/notice.ts";
+import type { SettingChanges } from "../entries/cluster-settings.ts";
+import type { Founding } from "../entries/founding.ts";
 import type { Answer, ClientRequest } from "../ports/client-requests.ts";
 import type { Lane } from "../ports/network.ts";
 import type { RaftOptions } from "../raft/protocol.ts";
@@ -22,7 +22,7 @@ export interface NodeOptions extends Omit<RaftOptions, "self" | "startOffset" | 
   readonly name: NodeId;
   /**
    * 32 lower-case hex digits: the name of a new cluster in messages and tags. Not its identity,
-   * which is created when it is founded (src/base/founding.ts).
+   * which is created when it is founded (src/entries/founding.ts).
    */
   readonly clusterId: string;
   /** No operator chose the id: the log, or the cluster that this node joins, may have another. */

@@ -11,19 +11,7 @@
 // Before step 4 another leader may replace the entry. Then step 2 truncates both log and state.
 
 import { assert } from "../base/assert.ts";
-import { type Membership, memberId, NO_MEMBERS } from "../base/cluster-members.ts";
 import { Slabs } from "../base/encoding/slab.ts";
-import {
-  type Draft,
-  type Entry,
-  type EntryHead,
-  type HardState,
-  headOf,
-  LOG_START,
-  type LogPoint,
-  type Snapshot,
-} from "../base/entry.ts";
-import type { Founding } from "../base/founding.ts";
 import {
   after,
   earlier,
@@ -36,6 +24,18 @@ import {
   type WriteId,
 } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
+import { type Membership, memberId, NO_MEMBERS } from "../entries/cluster-members.ts";
+import {
+  type Draft,
+  type Entry,
+  type EntryHead,
+  type HardState,
+  headOf,
+  LOG_START,
+  type LogPoint,
+  type Snapshot,
+} from "../entries/entry.ts";
+import type { Founding } from "../entries/founding.ts";
 import { sealFrame } from "../log/format/frame.ts";
 import { Log } from "../log/log.ts";
 import type {

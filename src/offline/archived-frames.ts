@@ -2,11 +2,11 @@
 // or corrupt. `cairn log` and `cairn recover` use it.
 
 import { OverlayDisk } from "../adapters/disk/overlay-disk.ts";
+import { BackupDamage, framesIn, rangeOfFrames } from "../backup/format/files.ts";
+import { BACKUP_MANIFEST_FILE } from "../backup/format/manifest.ts";
 import type { LogIndex } from "../base/ids.ts";
-import { CommandError } from "../console/exit.ts";
 import type { IndexRange, StartOf } from "../log/archive/summary.ts";
-import { BackupDamage, framesIn, rangeOfFrames } from "../service/backup-files.ts";
-import { BACKUP_MANIFEST_FILE } from "./backup-manifest.ts";
+import { CommandError } from "../terminal/exit.ts";
 import type { LogFiles } from "./log-files.ts";
 import { type KeptFrames, OfflineLog, OfflineLogError } from "./offline-log.ts";
 import { trialOptions } from "./trial-opening.ts";

@@ -1,11 +1,11 @@
 // The records that lie before the base checkpoint of a log. The archive has them, or later entries
 // trim them. Otherwise files were lost, and a new cluster must trim them or readers would wait.
 
-import { listedSpanOf } from "../base/abort-list.ts";
-import { trimOf } from "../base/control.ts";
-import { type Control, type EntryHead, isEmptied, partitionOf, spanOf } from "../base/entry.ts";
 import { type LogIndex, NO_INDEX, type Offset, type PartitionId } from "../base/ids.ts";
-import type { TopicChange } from "../base/topics.ts";
+import { listedSpanOf } from "../entries/abort-list.ts";
+import { trimOf } from "../entries/control.ts";
+import { type Control, type EntryHead, isEmptied, partitionOf, spanOf } from "../entries/entry.ts";
+import type { TopicChange } from "../entries/topics.ts";
 import type { State } from "../state/state.ts";
 import type { Topic } from "../state/topic.ts";
 import { ListCoverage } from "./list-coverage.ts";

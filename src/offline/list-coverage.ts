@@ -2,8 +2,8 @@
 // has its abort list. A list may be gone while its records are not: a file was lost, or a trim that
 // a restore leaves out has freed the list's file first.
 
-import { listOffsetOf } from "../base/abort-list.ts";
-import type { PartitionSpan } from "../base/entry.ts";
+import { listOffsetOf } from "../entries/abort-list.ts";
+import type { PartitionSpan } from "../entries/entry.ts";
 
 export class ListCoverage {
   /** No batch that waits for its list is before this offset. */

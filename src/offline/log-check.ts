@@ -2,9 +2,8 @@
 // every index, seal and checkpoint, and what an opening would report and change. Returns its
 // findings with their severity; prints and changes nothing.
 
-import { type EntryHead, isSamePoint, type LogPoint, pointAfter } from "../base/entry.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
-import { CommandError } from "../console/exit.ts";
+import { type EntryHead, isSamePoint, type LogPoint, pointAfter } from "../entries/entry.ts";
 import { decodeCatalogue, type Seals } from "../log/format/catalogue.ts";
 import { decodeCheckpoint } from "../log/format/checkpoint.ts";
 import { digestAfter, NO_DIGEST } from "../log/format/digest.ts";
@@ -27,6 +26,7 @@ import { describeDifference, type Manifest } from "../log/format/manifest.ts";
 import { decodeSeal, type Seal } from "../log/format/seal.ts";
 import type { StoreScan } from "../log/recovery/store-scan.ts";
 import { describeRefusal } from "../node/node-status.ts";
+import { CommandError } from "../terminal/exit.ts";
 import { archivedFrames, describeRange } from "./archived-frames.ts";
 import { describeOffsets, type LogFiles } from "./log-files.ts";
 import type { OfflineLog } from "./offline-log.ts";

@@ -1,11 +1,11 @@
 // Writes the contents of a backup, or of another directory, into an empty log. The base checkpoint is
 // installed only after the archived frames before it, as when a member receives a snapshot.
 
-import type { Entry, LogWrite } from "../base/entry.ts";
+import type { BackupContent } from "../backup/format/files.ts";
 import { type LogIndex, NO_INDEX } from "../base/ids.ts";
+import type { Entry, LogWrite } from "../entries/entry.ts";
 import type { ArchiveSummary } from "../log/archive/summary.ts";
 import type { Checkpoint } from "../log/format/checkpoint.ts";
-import type { BackupContent } from "../service/backup-files.ts";
 import { decodeCheckpoint } from "../state/checkpoint.ts";
 import type { OfflineLog } from "./offline-log.ts";
 

@@ -11,11 +11,10 @@ import {
   lockDataDirectory,
 } from "../adapters/disk/data-lock.ts";
 import { readFully } from "../adapters/disk/file-transfer.ts";
+import { BACKUP_FILE_NAME } from "../backup/format/files.ts";
 import { type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
-import { type EntryHead, FRAME_HEADER_BYTES } from "../base/entry.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
-import { CommandError, describeError, EXIT } from "../console/exit.ts";
-import { grouped, Progress } from "../console/terminal.ts";
+import { type EntryHead, FRAME_HEADER_BYTES } from "../entries/entry.ts";
 import {
   ARCHIVE_MANIFESTS,
   baseOfStore,
@@ -34,7 +33,8 @@ import {
 } from "../log/format/segment-header.ts";
 import { StoreScan } from "../log/recovery/store-scan.ts";
 import { CORRUPT_ENTRIES_MAX } from "../log/repair/corrupt-entries.ts";
-import { BACKUP_FILE_NAME } from "../service/backup-files.ts";
+import { CommandError, describeError, EXIT } from "../terminal/exit.ts";
+import { grouped, Progress } from "../terminal/terminal.ts";
 
 const openAsync = promisify(open);
 const closeAsync = promisify(close);

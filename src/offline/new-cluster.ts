@@ -7,7 +7,9 @@ import path from "node:path";
 import { writeNewFile } from "../adapters/disk/durable-files.ts";
 import { FileDisk } from "../adapters/disk/file-disk.ts";
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
-import { controlDraft } from "../base/control.ts";
+import type { BackupContent } from "../backup/format/files.ts";
+import type { LogIndex } from "../base/ids.ts";
+import { controlDraft } from "../entries/control.ts";
 import {
   type Control,
   type Entry,
@@ -15,10 +17,8 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../base/entry.ts";
-import { type Founding, timeOfFirstTerm } from "../base/founding.ts";
-import type { LogIndex } from "../base/ids.ts";
-import { CommandError, describeError } from "../console/exit.ts";
+} from "../entries/entry.ts";
+import { type Founding, timeOfFirstTerm } from "../entries/founding.ts";
 import type { Checkpoint } from "../log/format/checkpoint.ts";
 import { sealFrame } from "../log/format/frame.ts";
 import type { Identity } from "../log/protocol.ts";
@@ -27,8 +27,8 @@ import {
   type Refounding,
   refoundingEntries,
 } from "../node/membership/restored-cluster.ts";
-import type { BackupContent } from "../service/backup-files.ts";
 import { decodeCheckpoint } from "../state/checkpoint.ts";
+import { CommandError, describeError } from "../terminal/exit.ts";
 import { LogCopy } from "./log-copy.ts";
 import { fillDirectory } from "./new-directory.ts";
 import { OfflineLog, offlineOptions } from "./offline-log.ts";

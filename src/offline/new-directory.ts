@@ -12,7 +12,6 @@ import path from "node:path";
 import { lockDataDirectory } from "../adapters/disk/data-lock.ts";
 import { makeDirectory, syncDirectory } from "../adapters/disk/durable-files.ts";
 import type { LogIndex } from "../base/ids.ts";
-import { CommandError, describeError, EXIT } from "../console/exit.ts";
 import {
   HARD_STATE_FILE,
   indexFile,
@@ -22,6 +21,7 @@ import {
   storeFile,
 } from "../log/format/file-names.ts";
 import { SEGMENT_HEADER_BYTES } from "../log/format/segment-header.ts";
+import { CommandError, describeError, EXIT } from "../terminal/exit.ts";
 
 const UNFINISHED = ".unfinished";
 const FINISHED = ".finished";

@@ -2,11 +2,11 @@
 // machine as a node, and turns its events into promises. The caller must hold the directory's lock
 // (data-lock.ts).
 
-import type { Membership } from "../base/cluster-members.ts";
 import { freeze } from "../base/encoding/bytes.ts";
 import { crc32c } from "../base/encoding/crc32c.ts";
-import type { Entry, EntryHead, LogPoint, LogWrite } from "../base/entry.ts";
 import type { Instant, LogIndex, WriteId } from "../base/ids.ts";
+import type { Membership } from "../entries/cluster-members.ts";
+import type { Entry, EntryHead, LogPoint, LogWrite } from "../entries/entry.ts";
 import type { ArchiveSummary, IndexRange, StartOf } from "../log/archive/summary.ts";
 import type { Checkpoint } from "../log/format/checkpoint.ts";
 import { Log } from "../log/log.ts";

@@ -1,9 +1,9 @@
 // The names of the partitions in a log. Entries have only their numbers, which are assigned in the
 // order in which topics are created; the newest checkpoint knows the topics that exist.
 
-import type { EntryHead } from "../base/entry.ts";
 import { DEFAULT_PARTITION, type PartitionId } from "../base/ids.ts";
-import { DEFAULT_TOPIC } from "../base/topics.ts";
+import type { EntryHead } from "../entries/entry.ts";
+import { DEFAULT_TOPIC } from "../entries/topics.ts";
 import { decodeCheckpoint } from "../log/format/checkpoint.ts";
 import { indexOfCheckpoint } from "../log/format/file-names.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";

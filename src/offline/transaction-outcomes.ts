@@ -2,15 +2,15 @@
 // log after the newest checkpoint is read ahead, once, when the first such record is printed. The abort
 // lists are collected in the same way, for the first record that needs one.
 
+import type { PartitionId, Position } from "../base/ids.ts";
 import {
   type AbortList,
   decodeAbortList,
   findRange,
   listedSpanOf,
   listOffsetOf,
-} from "../base/abort-list.ts";
-import { bodyOf, type EntryHead, type PartitionSpan } from "../base/entry.ts";
-import type { PartitionId, Position } from "../base/ids.ts";
+} from "../entries/abort-list.ts";
+import { bodyOf, type EntryHead, type PartitionSpan } from "../entries/entry.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";
 import { State } from "../state/state.ts";
 import { archivedFrames } from "./archived-frames.ts";

@@ -1,12 +1,8 @@
 // Requests of clients to a node and the answers, as plain data. The gRPC and REST servers translate
 // them from and to their protocols; simulated clients use them directly.
 
-import type { SettingChanges } from "../base/cluster-settings.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
-import type { Draft, Entry, LogPoint } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
-import type { Founding } from "../base/founding.ts";
-import type { MemberProtocol } from "../base/groups.ts";
 import type {
   Instant,
   LogIndex,
@@ -18,20 +14,24 @@ import type {
   Term,
   WallMs,
 } from "../base/ids.ts";
+import type { SettingChanges } from "../entries/cluster-settings.ts";
+import type { Draft, Entry, LogPoint } from "../entries/entry.ts";
+import type { Founding } from "../entries/founding.ts";
+import type { MemberProtocol } from "../entries/groups.ts";
 import {
   DEFAULT_TOPIC,
   type PartitionInfo,
   type RecordBounds,
   type TopicInfo,
   type TopicPlace,
-} from "../base/topics.ts";
+} from "../entries/topics.ts";
 import type {
   AbortedRange,
   PendingOffsets,
   ProducerEpoch,
   TransactionCondition,
   TransactionPhase,
-} from "../base/transactions.ts";
+} from "../entries/transactions.ts";
 import type { GroupAnswer, GroupDescription, GroupRequest } from "../groups/group-requests.ts";
 
 /** What a request means that names no topic. */

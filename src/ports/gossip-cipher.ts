@@ -1,5 +1,5 @@
 // Encryption of gossip with keys that all members share. src/adapters/gossip/gossip-keyring.ts
-// implements it; the message format is in src/service/gossip/gossip-encryption.ts.
+// implements it; the message format is in src/gossip-host/gossip-encryption.ts.
 
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 

@@ -10,8 +10,8 @@
 import { DEAD_HEADER_PREFIX } from "../base/dead-letters.ts";
 import { allocateInSlab } from "../base/encoding/slab.ts";
 import { putVarint, varintLength } from "../base/encoding/varint.ts";
-import { FRAME_HEADER_BYTES } from "../base/entry.ts";
-import { BATCH_TAGS, type EncodedBatch } from "../base/record-batch.ts";
+import { FRAME_HEADER_BYTES } from "../entries/entry.ts";
+import { BATCH_TAGS, type EncodedBatch } from "../entries/record-batch.ts";
 import { APPEND_RECORDS_MAX, decodeAppendRequest, RECORD_TAGS } from "./cairn-append.ts";
 import { Malformed, putLength, putUint, uintLength } from "./fields.ts";
 import { HEADER_NAME, HEADER_VALUE } from "./record-headers.ts";

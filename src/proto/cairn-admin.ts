@@ -1,8 +1,8 @@
 // The messages of proto/cairn/v1/admin.proto, for both ends. admin.proto says what each field
 // means.
 
-import { MEMBERS_MAX } from "../base/cluster-members.ts";
 import { encodeUtf8 } from "../base/encoding/utf8.ts";
+import { MEMBERS_MAX } from "../entries/cluster-members.ts";
 import { Malformed } from "./fields.ts";
 import {
   bool,

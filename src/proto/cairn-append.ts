@@ -3,8 +3,13 @@
 
 import { encodeUtf8 } from "../base/encoding/utf8.ts";
 import { putVarint, varintLength } from "../base/encoding/varint.ts";
-import { type NewRecord, putNumber, type RecordHeader, withExtras } from "../base/record-batch.ts";
-import { DEFAULT_TOPIC } from "../base/topics.ts";
+import {
+  type NewRecord,
+  putNumber,
+  type RecordHeader,
+  withExtras,
+} from "../entries/record-batch.ts";
+import { DEFAULT_TOPIC } from "../entries/topics.ts";
 import {
   bytesLength,
   Malformed,

@@ -4,7 +4,12 @@
 import { concat } from "../base/encoding/bytes.ts";
 import { encodeUtf8 } from "../base/encoding/utf8.ts";
 import { putVarint, varintLength } from "../base/encoding/varint.ts";
-import { decodeBatch, putNumber, type ReadBatch, type RecordView } from "../base/record-batch.ts";
+import {
+  decodeBatch,
+  putNumber,
+  type ReadBatch,
+  type RecordView,
+} from "../entries/record-batch.ts";
 import { targetOf } from "./cairn-append.ts";
 import {
   bytesLength,

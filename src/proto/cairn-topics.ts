@@ -1,6 +1,6 @@
 // The messages of proto/cairn/v1/topics.proto, for both ends.
 
-import type { Cleanup, TopicSettings } from "../base/topics.ts";
+import type { Cleanup, TopicSettings } from "../entries/topics.ts";
 import { NAMED_REQUEST } from "./cairn-read.ts";
 import type { MessageReader } from "./fields.ts";
 import {

@@ -1,7 +1,7 @@
 // The messages of proto/log/v1/log.proto as the server reads and writes them. Each call of an
 // encoder returns a new Buffer, because gRPC keeps it.
 
-import type { RecordHeader } from "../base/record-batch.ts";
+import type { RecordHeader } from "../entries/record-batch.ts";
 import {
   bytesLength,
   type Malformed,

@@ -1,7 +1,7 @@
 // The headers of a record, which are encoded alike in log.v1 and cairn.v1.
 
 import { encodeUtf8, utf8Length } from "../base/encoding/utf8.ts";
-import type { RecordHeader } from "../base/record-batch.ts";
+import type { RecordHeader } from "../entries/record-batch.ts";
 import { bytesLength, type MessageReader, putBytes, putLength, putUint } from "./fields.ts";
 
 export const HEADER_NAME = 0x0a;

@@ -1,8 +1,8 @@
 // Requests of clients, and some answers of the service. The codecs (src/proto), the service and the
 // client share these types.
 
-import type { EncodedBatch, NewRecord, ReadBatch } from "../base/record-batch.ts";
-import type { TopicSettings } from "../base/topics.ts";
+import type { EncodedBatch, NewRecord, ReadBatch } from "../entries/record-batch.ts";
+import type { TopicSettings } from "../entries/topics.ts";
 
 /**
  * A metadata key and HTTP header. In answers it has the id of the server's cluster, in calls that

@@ -3,9 +3,9 @@
 // membership-change.ts decides what a change looks like.
 
 import { assert } from "../base/assert.ts";
-import { isJoint, isVoterIn, type Membership } from "../base/cluster-members.ts";
-import type { EntryHead } from "../base/entry.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
+import { isJoint, isVoterIn, type Membership } from "../entries/cluster-members.ts";
+import type { EntryHead } from "../entries/entry.ts";
 
 interface MembershipAt {
   readonly index: LogIndex;

@@ -1,7 +1,6 @@
 // The follower (paper, 5.3): accepts entries and snapshots from the leader of its term, and
 // acknowledges what is both durable here and known to match the leader's log.
 
-import { brokenLink, type Entry, type Snapshot } from "../base/entry.ts";
 import {
   after,
   earlier,
@@ -12,6 +11,7 @@ import {
   NEVER,
   NO_INDEX,
 } from "../base/ids.ts";
+import { brokenLink, type Entry, type Snapshot } from "../entries/entry.ts";
 import type { RecoveryTarget } from "./lost-entries.ts";
 import type { Conflict, RaftMessage } from "./protocol.ts";
 import type { Server } from "./server.ts";

@@ -3,8 +3,8 @@
 // entry that would survive a crash now.
 
 import { assert } from "../base/assert.ts";
-import type { Entry, HardState, LogWrite, Snapshot } from "../base/entry.ts";
 import { type Instant, type LogIndex, NEVER, type WriteId } from "../base/ids.ts";
+import type { Entry, HardState, LogWrite, Snapshot } from "../entries/entry.ts";
 
 const NO_WRITE = 0 as WriteId;
 

@@ -2,9 +2,9 @@
 // another. Invalid messages are ignored and counted. They must never reach an assertion, because a
 // faulty peer could then stop this server.
 
-import { brokenMembership, type Membership } from "../base/cluster-members.ts";
-import { brokenLink, type Entry, type LogPoint } from "../base/entry.ts";
 import { isCount } from "../base/ids.ts";
+import { brokenMembership, type Membership } from "../entries/cluster-members.ts";
+import { brokenLink, type Entry, type LogPoint } from "../entries/entry.ts";
 import type { Conflict, RaftEvent, RaftMessage } from "./protocol.ts";
 
 type SnapshotReceived = Extract<RaftEvent, { kind: "snapshot-received" }>;

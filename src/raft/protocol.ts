@@ -5,20 +5,6 @@
 // the bytes of the log. Names follow the Raft paper ("paper") and Ongaro's thesis ("thesis").
 // Index ranges include both ends unless written (a, b].
 
-import type { Member, MemberProcess, Membership } from "../base/cluster-members.ts";
-import type {
-  Draft,
-  Entry,
-  EntryHead,
-  EntryId,
-  HardState,
-  LogPoint,
-  LogWrite,
-  Seal,
-  Snapshot,
-  TermRun,
-} from "../base/entry.ts";
-import type { Founding } from "../base/founding.ts";
 import type {
   Instant,
   LogIndex,
@@ -30,6 +16,20 @@ import type {
   WriteId,
 } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
+import type { Member, MemberProcess, Membership } from "../entries/cluster-members.ts";
+import type {
+  Draft,
+  Entry,
+  EntryHead,
+  EntryId,
+  HardState,
+  LogPoint,
+  LogWrite,
+  Seal,
+  Snapshot,
+  TermRun,
+} from "../entries/entry.ts";
+import type { Founding } from "../entries/founding.ts";
 import type { RecoveryTarget } from "./lost-entries.ts";
 
 // Messages between servers ------------------------------------------------------------------------

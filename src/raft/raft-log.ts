@@ -2,7 +2,6 @@
 // offset, time and size of recent entries. journal.ts knows what is durable.
 
 import { assert } from "../base/assert.ts";
-import { type EntryHead, FRAME_HEADER_BYTES, type LogPoint, type TermRun } from "../base/entry.ts";
 import {
   type LogIndex,
   NO_INDEX,
@@ -11,6 +10,12 @@ import {
   type Term,
   type WallMs,
 } from "../base/ids.ts";
+import {
+  type EntryHead,
+  FRAME_HEADER_BYTES,
+  type LogPoint,
+  type TermRun,
+} from "../entries/entry.ts";
 import type { RaftRestored } from "./protocol.ts";
 
 /** The default of RaftOptions.recentEntriesMax. */

@@ -2,7 +2,9 @@
 // vote, the log, the commit index, and what is to be written and sent. Each role works on it.
 
 import { assert } from "../base/assert.ts";
-import { brokenMembership, type Membership } from "../base/cluster-members.ts";
+import type { LogIndex, MemberId, Micros, Term } from "../base/ids.ts";
+import type { Prng } from "../base/prng.ts";
+import { brokenMembership, type Membership } from "../entries/cluster-members.ts";
 import {
   type Entry,
   type EntryId,
@@ -10,9 +12,7 @@ import {
   LOG_START,
   type LogPoint,
   type Snapshot,
-} from "../base/entry.ts";
-import type { LogIndex, MemberId, Micros, Term } from "../base/ids.ts";
-import type { Prng } from "../base/prng.ts";
+} from "../entries/entry.ts";
 import { Configuration } from "./configuration.ts";
 import { DISK_PATIENCE_TIMEOUTS, DiskHealth } from "./disk-health.ts";
 import { ForwardedReads } from "./forwarded-reads.ts";

@@ -7,7 +7,7 @@
 // addresses.
 
 import type { Fault } from "../base/faults.ts";
-import { DEFAULT_TOPIC } from "../base/topics.ts";
+import { DEFAULT_TOPIC } from "../entries/topics.ts";
 import type { Authorizer } from "../ports/authorizer.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { Caller } from "./caller.ts";

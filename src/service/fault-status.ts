@@ -2,7 +2,7 @@
 // endpoints. The compiler rejects a table that lacks a fault.
 
 import type { Fault, FaultCode, Limit } from "../base/faults.ts";
-import { GROUP_MEMBERS_MAX } from "../base/groups.ts";
+import { GROUP_MEMBERS_MAX } from "../entries/groups.ts";
 
 const REMEDIES: Readonly<Record<Limit, string>> = {
   groups: "delete unused groups, or raise the cluster's setting groups-max",

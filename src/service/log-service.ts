@@ -4,7 +4,7 @@
 import type { Fault } from "../base/faults.ts";
 import { AGEING_LEVEL, KAFKA_LEVEL } from "../base/features.ts";
 import { after, type Instant, type Micros, millis, type Offset } from "../base/ids.ts";
-import { DEFAULT_TOPIC, type TopicPlace } from "../base/topics.ts";
+import { DEFAULT_TOPIC, type TopicPlace } from "../entries/topics.ts";
 import type { NodeHost } from "../node/ports.ts";
 import type { Authorizer } from "../ports/authorizer.ts";
 import type {
@@ -20,17 +20,12 @@ import type { Packing } from "../ports/packing.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { AppendRequest, ReadRequest, TopicTarget } from "../proto/rpc-messages.ts";
 import { Access, DESCRIBE, type Need, needFor, PRODUCE, transactionNeed } from "./access.ts";
-import { AdminRequests } from "./admin-requests.ts";
-import { BackupRequests } from "./backup-requests.ts";
-import { type AdmittedBatch, BatchAdmission } from "./batch-admission.ts";
-import { type Batches, BatchReads, type BatchSink, endOf } from "./batch-reads.ts";
+import { type AdmittedBatch, BatchAdmission } from "./appends/batch-admission.ts";
+import { type BeforeTurn, GatheredRecords } from "./appends/gathered-records.ts";
+import { MessageLimits, type NodeBounds } from "./appends/message-limits.ts";
+import { type ProduceSink, ProduceStream } from "./appends/produce-stream.ts";
 import type { Caller } from "./caller.ts";
-import { CursorRequests } from "./cursor-requests.ts";
-import { type FetchSink, FetchStream, type FetchStreams } from "./fetch-stream.ts";
-import { type BeforeTurn, GatheredRecords } from "./gathered-records.ts";
-import { GroupRequests } from "./group-requests.ts";
 import type { Respond } from "./in-flight.ts";
-import { MessageLimits, type NodeBounds } from "./message-limits.ts";
 import {
   type AppendConditions,
   type Faulted,
@@ -40,13 +35,18 @@ import {
   notLeaderOf,
   type Tail,
 } from "./node-requests.ts";
-import { type ProduceSink, ProduceStream } from "./produce-stream.ts";
 import { CATCH_UP, Readiness } from "./readiness.ts";
-import { type ConsumedRecord, recordsInParts, recordsOf } from "./records.ts";
-import { SettingRequests } from "./setting-requests.ts";
+import { type Batches, BatchReads, type BatchSink, endOf } from "./reads/batch-reads.ts";
+import { type FetchSink, FetchStream, type FetchStreams } from "./reads/fetch-stream.ts";
+import { type ConsumedRecord, recordsInParts, recordsOf } from "./reads/records.ts";
+import { AdminRequests } from "./requests/admin.ts";
+import { BackupRequests } from "./requests/backups.ts";
+import { CursorRequests } from "./requests/cursors.ts";
+import { GroupRequests } from "./requests/groups.ts";
+import { SettingRequests } from "./requests/settings.ts";
+import { TopicRequests } from "./requests/topics.ts";
+import { TransactionRequests } from "./requests/transactions.ts";
 import { AppendPlaces, placeOf } from "./topic-places.ts";
-import { TopicRequests } from "./topic-requests.ts";
-import { TransactionRequests } from "./transaction-requests.ts";
 
 export interface LogServiceOptions extends NodeBounds {
   /** Requests without an answer. As many more may wait for records. */

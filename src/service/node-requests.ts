@@ -3,12 +3,12 @@
 // checked before a request comes here.
 
 import { assert } from "../base/assert.ts";
-import { controlDraft } from "../base/control.ts";
-import type { Control, Draft } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import { after, type Instant, type Micros, millis, type RequestId } from "../base/ids.ts";
-import type { PartitionInfo, TopicPlace } from "../base/topics.ts";
-import { faultOfChange, type ProducerChange, type ProducerEpoch } from "../base/transactions.ts";
+import { controlDraft } from "../entries/control.ts";
+import type { Control, Draft } from "../entries/entry.ts";
+import type { PartitionInfo, TopicPlace } from "../entries/topics.ts";
+import { faultOfChange, type ProducerChange, type ProducerEpoch } from "../entries/transactions.ts";
 import type { NodeHost } from "../node/ports.ts";
 import type { Answer, ClientRequest, NodeStatus } from "../ports/client-requests.ts";
 import { DEFAULT_PLACE } from "../ports/client-requests.ts";
@@ -17,7 +17,7 @@ import type { Consistency } from "../proto/rpc-messages.ts";
 import type { LimitUsage } from "../state/limits.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import { type Access, needFor } from "./access.ts";
-import { isDraft } from "./batch-admission.ts";
+import { isDraft } from "./appends/batch-admission.ts";
 import type { Caller, CallSpan } from "./caller.ts";
 import { InFlight, type InFlightBounds, type Respond } from "./in-flight.ts";
 

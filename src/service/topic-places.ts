@@ -2,8 +2,8 @@
 
 import type { Fault } from "../base/faults.ts";
 import { murmur2 } from "../base/partitioner.ts";
-import type { NewRecord } from "../base/record-batch.ts";
-import { DEFAULT_TOPIC, type TopicPlace } from "../base/topics.ts";
+import type { NewRecord } from "../entries/record-batch.ts";
+import { DEFAULT_TOPIC, type TopicPlace } from "../entries/topics.ts";
 import { DEFAULT_PLACE } from "../ports/client-requests.ts";
 import type { AppendRequest, TopicTarget } from "../proto/rpc-messages.ts";
 

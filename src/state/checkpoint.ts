@@ -1,8 +1,6 @@
 // The bytes of a checkpoint: the state after an entry of the log. src/log writes them to a file
 // with a checksum.
 
-import { decodeMembership, encodeMembership, type Membership } from "../base/cluster-members.ts";
-import { decodeSettings, encodeSettings, type SettingChanges } from "../base/cluster-settings.ts";
 import {
   concat,
   type FrozenBytes,
@@ -13,7 +11,6 @@ import {
   writeU64,
 } from "../base/encoding/bytes.ts";
 import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
-import type { LogPoint } from "../base/entry.ts";
 import {
   DEFAULT_PARTITION,
   isCount,
@@ -22,7 +19,14 @@ import {
   type Offset,
   type WallMs,
 } from "../base/ids.ts";
-import { DEFAULT_TOPIC, TOPIC_SETTINGS } from "../base/topics.ts";
+import { decodeMembership, encodeMembership, type Membership } from "../entries/cluster-members.ts";
+import {
+  decodeSettings,
+  encodeSettings,
+  type SettingChanges,
+} from "../entries/cluster-settings.ts";
+import type { LogPoint } from "../entries/entry.ts";
+import { DEFAULT_TOPIC, TOPIC_SETTINGS } from "../entries/topics.ts";
 import type { Cursor } from "./cursors.ts";
 import { decodeGroups, encodeGroups, type GroupWithOffsets } from "./groups.ts";
 import { decodeGaps, encodeGaps, type Gap } from "./idle-clock.ts";

@@ -2,9 +2,9 @@
 // equal on all nodes.
 
 import { assert } from "../base/assert.ts";
-import type { Control } from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import type { LogIndex, Offset, WallMs } from "../base/ids.ts";
+import type { Control } from "../entries/entry.ts";
 import { type History, VersionedMap } from "./history.ts";
 
 export interface Cursor {

@@ -3,23 +3,22 @@
 // From feature level 3 on, a group expires when an entry names it (idle-rows.ts). Below it, every
 // member takes a group without members for gone after a week of log time.
 
-import { type ClusterSettings, withStandards } from "../base/cluster-settings.ts";
 import { concat, type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
 import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
 import { FieldReader, FieldWriter } from "../base/encoding/varint.ts";
-import { type Fault, limitReached } from "../base/faults.ts";
+import { type Fault, type GroupFault, limitReached } from "../base/faults.ts";
+import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
+import { type ClusterSettings, withStandards } from "../entries/cluster-settings.ts";
 import {
   type Generation,
   type GroupChange,
   type GroupCommit,
-  type GroupFault,
   type GroupOffset,
   putGeneration,
   putOffsets,
   readGeneration,
   readOffsets,
-} from "../base/groups.ts";
-import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
+} from "../entries/groups.ts";
 import { assertFits } from "./contradiction.ts";
 import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
 import type { Steps } from "./steps.ts";

@@ -11,9 +11,9 @@
 //
 // Nothing goes while it has an open transaction or members.
 
-import type { ClusterSettings } from "../base/cluster-settings.ts";
-import type { ProducerPair } from "../base/expiry.ts";
 import type { WallMs } from "../base/ids.ts";
+import type { ClusterSettings } from "../entries/cluster-settings.ts";
+import type { ProducerPair } from "../entries/expiry.ts";
 import { type Gap, idleSince } from "./idle-clock.ts";
 import { isKafka, type Producer } from "./producers.ts";
 import type { State } from "./state.ts";

@@ -1,9 +1,9 @@
 // The limits of the replicated state: how much of each is used, who uses most, and what to do about
 // it. Metrics, `cairn status` and the log all read this table.
 
-import { MEMBERS_MAX } from "../base/cluster-members.ts";
 import type { WallMs } from "../base/ids.ts";
-import { ALL_PARTITIONS_MAX } from "../base/topics.ts";
+import { MEMBERS_MAX } from "../entries/cluster-members.ts";
+import { ALL_PARTITIONS_MAX } from "../entries/topics.ts";
 import { type AgeingTable, IdleRows } from "./idle-rows.ts";
 import type { State } from "./state.ts";
 import { ABORTED_RANGES_MAX, OPEN_TRANSACTIONS_MAX } from "./transactions/transactions.ts";

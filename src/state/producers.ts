@@ -6,17 +6,17 @@
 // every member replaces the longest idle producer of a full table by itself.
 
 import { assert } from "../base/assert.ts";
+import type { Fault } from "../base/faults.ts";
+import type { LogIndex, PartitionId, WallMs } from "../base/ids.ts";
 import {
   type EntryHead,
   type PartitionSpan,
   partitionOf,
   recordCount,
   spanOf,
-} from "../base/entry.ts";
-import type { ProducerPair } from "../base/expiry.ts";
-import type { Fault } from "../base/faults.ts";
-import type { LogIndex, PartitionId, WallMs } from "../base/ids.ts";
-import { KAFKA_PRODUCER_MIN, TRANSIENT_EPOCH_MIN } from "../base/record-batch.ts";
+} from "../entries/entry.ts";
+import type { ProducerPair } from "../entries/expiry.ts";
+import { KAFKA_PRODUCER_MIN, TRANSIENT_EPOCH_MIN } from "../entries/record-batch.ts";
 import { assertFits } from "./contradiction.ts";
 import { type History, VersionedMap } from "./history.ts";
 import {

@@ -1,11 +1,11 @@
 // The settings of the cluster, as the entries of the log have changed them.
 
+import type { LogIndex } from "../base/ids.ts";
 import {
   type ClusterSettings,
   type SettingChanges,
   withStandards,
-} from "../base/cluster-settings.ts";
-import type { LogIndex } from "../base/ids.ts";
+} from "../entries/cluster-settings.ts";
 import { type History, LATEST, Versioned } from "./history.ts";
 
 export class SettingTable {

@@ -2,9 +2,9 @@
 
 import { assert } from "../base/assert.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
-import { type EntryHead, ownerOf, partitionOf } from "../base/entry.ts";
 import { DEFAULT_PARTITION, type LogIndex, type Offset, type PartitionId } from "../base/ids.ts";
-import type { StartOf } from "../base/start-of.ts";
+import { type EntryHead, ownerOf, partitionOf } from "../entries/entry.ts";
+import type { StartOf } from "../entries/start-of.ts";
 import { partitionsIn, startOffsetIn } from "./checkpoint.ts";
 import type { Partition } from "./topic.ts";
 import { type DecodedPage, decodePage, PAGE_PARTITIONS } from "./topic-pages.ts";

@@ -3,8 +3,8 @@
 // the latest checkpoint and applies the entries after it.
 
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
-import type { EntryHead } from "../base/entry.ts";
-import { faultOfTopicName } from "../base/topics.ts";
+import type { EntryHead } from "../entries/entry.ts";
+import { faultOfTopicName } from "../entries/topics.ts";
 import type { Place } from "./topic-state.ts";
 
 /**
@@ -19,7 +19,7 @@ export interface StateMachine {
    */
   readonly topics?: readonly string[] | undefined;
   /**
-   * Applies a committed entry. `body` is the encoded batch, which src/base/record-batch.ts decodes.
+   * Applies a committed entry. `body` is the encoded batch, which src/entries/record-batch.ts decodes.
    * It may be kept, but not changed. `head.timestamp` is the current time, in log time. It goes
    * back only if clocks were wrong and log time was set back. `head.offset` counts in the partition
    * `place`, which only a machine with `topics` is given.

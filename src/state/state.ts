@@ -4,10 +4,19 @@
 // be committed before it, and each check is done only once. The node reports what was appended,
 // truncated and committed; history.ts undoes what was truncated.
 
-import { listedSpanOf } from "../base/abort-list.ts";
 import { assert } from "../base/assert.ts";
-import { type Membership, NO_MEMBERS } from "../base/cluster-members.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../base/encoding/bytes.ts";
+import type { Fault } from "../base/faults.ts";
+import { AGEING_LEVEL } from "../base/features.ts";
+import {
+  DEFAULT_PARTITION,
+  type LogIndex,
+  type Offset,
+  type PartitionId,
+  type WallMs,
+} from "../base/ids.ts";
+import { listedSpanOf } from "../entries/abort-list.ts";
+import { type Membership, NO_MEMBERS } from "../entries/cluster-members.ts";
 import {
   brokenLink,
   type Control,
@@ -18,18 +27,9 @@ import {
   partitionOf,
   pointAfter,
   spanOf,
-} from "../base/entry.ts";
-import type { Fault } from "../base/faults.ts";
-import { AGEING_LEVEL } from "../base/features.ts";
-import {
-  DEFAULT_PARTITION,
-  type LogIndex,
-  type Offset,
-  type PartitionId,
-  type WallMs,
-} from "../base/ids.ts";
-import type { TopicPlace } from "../base/topics.ts";
-import type { ProducerChange, TransactionCondition } from "../base/transactions.ts";
+} from "../entries/entry.ts";
+import type { TopicPlace } from "../entries/topics.ts";
+import type { ProducerChange, TransactionCondition } from "../entries/transactions.ts";
 import {
   type CheckpointState,
   decodeCheckpoint,

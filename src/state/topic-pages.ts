@@ -17,7 +17,7 @@ import {
   kafkaNamesIn,
   TOPIC_SETTINGS,
   type TopicSettings,
-} from "../base/topics.ts";
+} from "../entries/topics.ts";
 import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
 import type { Steps } from "./steps.ts";
 import { firstKept, NOTHING_KEPT, type Partition, type Topic } from "./topic.ts";

@@ -1,16 +1,7 @@
 // The topics of the log: their settings, and where the records of each partition begin and end.
 // Readers get the committed topics. Appends and changes are checked against the latest ones.
 
-import { listedSpanOf } from "../base/abort-list.ts";
 import { assert } from "../base/assert.ts";
-import { withClusterDefaults } from "../base/cluster-settings.ts";
-import {
-  type Control,
-  type EntryHead,
-  type PartitionSpan,
-  partitionOf,
-  recordCount,
-} from "../base/entry.ts";
 import type { Fault } from "../base/faults.ts";
 import { KAFKA_LEVEL } from "../base/features.ts";
 import {
@@ -20,6 +11,15 @@ import {
   type Offset,
   type PartitionId,
 } from "../base/ids.ts";
+import { listedSpanOf } from "../entries/abort-list.ts";
+import { withClusterDefaults } from "../entries/cluster-settings.ts";
+import {
+  type Control,
+  type EntryHead,
+  type PartitionSpan,
+  partitionOf,
+  recordCount,
+} from "../entries/entry.ts";
 import {
   ALL_PARTITIONS_MAX,
   type PartitionInfo,
@@ -28,7 +28,7 @@ import {
   type TopicPlace,
   type TopicSettings,
   UNLIMITED,
-} from "../base/topics.ts";
+} from "../entries/topics.ts";
 import { assertFits } from "./contradiction.ts";
 import type { GroupTable } from "./groups.ts";
 import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";

@@ -1,7 +1,7 @@
 // A topic and a partition, as the replicated state has them.
 
 import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
-import type { TopicSettings } from "../base/topics.ts";
+import type { TopicSettings } from "../entries/topics.ts";
 
 export interface Topic {
   readonly name: string;

@@ -8,10 +8,10 @@ import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type AgentConfig, loadAgentConfig } from "../agent/config/config.ts";
 import type { NodeAssembly } from "../agent/node-assembly.ts";
-import { type ClusterSettingName, parseSettings } from "../base/cluster-settings.ts";
 import type { Notice } from "../base/notice.ts";
 import { findFreePorts } from "../cli/dev/free-ports.ts";
 import { type CairnClient, connect } from "../client/client.ts";
+import { type ClusterSettingName, parseSettings } from "../entries/cluster-settings.ts";
 import { killNode, startNode } from "./test-node.ts";
 
 export interface ClusterOptions {

@@ -3,7 +3,7 @@
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { ConnectionTable } from "../../src/adapters/connection-table.ts";
+import { ConnectionTable } from "../../src/adapters/sockets/connection-table.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

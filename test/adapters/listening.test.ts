@@ -4,7 +4,7 @@
 import { createServer, type Server } from "node:net";
 import { afterEach, expect, test } from "vitest";
 
-import { listenOn } from "../../src/adapters/listening.ts";
+import { listenOn } from "../../src/adapters/sockets/listening.ts";
 
 const servers: Server[] = [];
 const host = "127.0.0.1";

@@ -3,7 +3,7 @@
 import type { Socket } from "node:net";
 
 import { PeerLinks, type PeerLinksOptions } from "../../src/adapters/peers/peer-links.ts";
-import { PortMux, type PortMuxOptions } from "../../src/adapters/port-mux.ts";
+import { PortMux, type PortMuxOptions } from "../../src/adapters/sockets/port-mux.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 

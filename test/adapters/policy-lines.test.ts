@@ -7,7 +7,7 @@ import {
   DEFAULT_MODEL,
   DEFAULT_POLICY,
   openCasbinAuthorizer,
-} from "../../src/adapters/casbin-authorizer.ts";
+} from "../../src/adapters/access/casbin-authorizer.ts";
 import { faultOfRule } from "../../src/service/access.ts";
 import { naming } from "../naming.ts";
 

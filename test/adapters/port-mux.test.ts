@@ -6,7 +6,7 @@ import { connect as connectTls, createServer as createTlsServer } from "node:tls
 import { afterEach, describe, expect, test } from "vitest";
 
 import { PEER_BYTE } from "../../src/adapters/peers/peer-links.ts";
-import type { PortMuxOptions } from "../../src/adapters/port-mux.ts";
+import type { PortMuxOptions } from "../../src/adapters/sockets/port-mux.ts";
 import { Ear } from "../contract/network.contract.ts";
 import { memberSubject, TestAuthority } from "./certificates.ts";
 import { listenAsPeer, type PeerEnd, until } from "./peer-end.ts";

@@ -3,7 +3,7 @@
 import type { PeerCertificate } from "node:tls";
 import { describe, expect, test } from "vitest";
 
-import { subjectOf } from "../../src/adapters/subject.ts";
+import { subjectOf } from "../../src/adapters/tls/subject.ts";
 
 const certificate = (CN: unknown, subjectaltname?: string) =>
   ({ subject: CN === undefined ? {} : { CN }, subjectaltname }) as unknown as PeerCertificate;

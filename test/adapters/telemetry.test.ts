@@ -3,7 +3,7 @@
 import { pino } from "pino";
 import { describe, expect, test } from "vitest";
 
-import { RefusalLog } from "../../src/adapters/refusal-log.ts";
+import { RefusalLog } from "../../src/adapters/sockets/refusal-log.ts";
 import { RepeatedNotices } from "../../src/adapters/telemetry/repeated-notices.ts";
 import { PinoTelemetry } from "../../src/adapters/telemetry/telemetry-pino.ts";
 import type { Notice } from "../../src/base/notice.ts";

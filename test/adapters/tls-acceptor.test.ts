@@ -5,7 +5,7 @@ import { type AddressInfo, connect, createServer } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { expect, test } from "vitest";
 
-import { TlsAcceptor } from "../../src/adapters/tls-acceptor.ts";
+import { TlsAcceptor } from "../../src/adapters/tls/tls-acceptor.ts";
 import { memberSubject, TestAuthority } from "./certificates.ts";
 
 test("a refused client is logged with its address, also if it has disconnected", async () => {

@@ -4,7 +4,7 @@
 import type { TLSSocket } from "node:tls";
 import { expect, test } from "vitest";
 
-import { whyUntrusted } from "../../src/adapters/tls-trust.ts";
+import { whyUntrusted } from "../../src/adapters/tls/tls-trust.ts";
 
 const socketOf = (authorized: boolean, certificate: object) => {
   return { authorized, getPeerCertificate: () => certificate } as unknown as TLSSocket;

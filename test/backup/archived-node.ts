@@ -8,11 +8,10 @@ import { SimWall } from "../../sim/world/sim-clock.ts";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
 import { messagesOf } from "../../src/agent/agent-backups.ts";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
-import { BackupBucket } from "../../src/backup/backup-bucket.ts";
-import { takeBackup } from "../../src/backup/bucket-backup.ts";
-import { controlDraft } from "../../src/base/control.ts";
+import { BackupBucket } from "../../src/backup/bucket/bucket.ts";
+import { takeBackup } from "../../src/backup/bucket/upload.ts";
+import type { KnownBackup } from "../../src/backup/format/files.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import type { Control, Draft } from "../../src/base/entry.ts";
 import { ARCHIVE_LEVEL } from "../../src/base/features.ts";
 import {
   millis,
@@ -21,14 +20,15 @@ import {
   type RequestId,
   type WallMs,
 } from "../../src/base/ids.ts";
-import { draftOf } from "../../src/base/record-batch.ts";
-import { TOPIC_SETTINGS, type TopicSettings } from "../../src/base/topics.ts";
-import type { ProducerEpoch } from "../../src/base/transactions.ts";
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import type { Control, Draft } from "../../src/entries/entry.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../src/entries/topics.ts";
+import type { ProducerEpoch } from "../../src/entries/transactions.ts";
 import type { Answer } from "../../src/ports/client-requests.ts";
-import type { KnownBackup } from "../../src/service/backup-files.ts";
-import { BackupRequests } from "../../src/service/backup-requests.ts";
+import { BackupRequests } from "../../src/service/requests/backups.ts";
 import { killNode, startNode } from "../../src/testing/test-node.ts";
 import { type LoneNode, runAlone } from "../node/lone-node.ts";
 import { MemoryStore } from "./memory-store.ts";

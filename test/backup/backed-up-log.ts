@@ -1,16 +1,16 @@
-// A committed log whose members serve backups with the real service (backup-requests.ts). Members
+// A committed log whose members serve backups with the real service (requests/backups.ts). Members
 // may begin their logs at different entries, as after a trim.
 
 import { messagesOf } from "../../src/agent/agent-backups.ts";
+import type { KnownBackup } from "../../src/backup/format/files.ts";
 import { EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex, Micros, Offset, RequestId, Term } from "../../src/base/ids.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
 import type { Answer, BackupBase, NodeStatus } from "../../src/ports/client-requests.ts";
-import type { KnownBackup } from "../../src/service/backup-files.ts";
-import { type BackupMessage, BackupRequests } from "../../src/service/backup-requests.ts";
 import type { Caller } from "../../src/service/caller.ts";
 import type { NodeRequest } from "../../src/service/node-requests.ts";
+import { type BackupMessage, BackupRequests } from "../../src/service/requests/backups.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";
 import { entryAfter } from "../log/driver.ts";
 

@@ -3,15 +3,15 @@
 
 import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
-import { BackupBucket } from "../../src/backup/backup-bucket.ts";
-import { BackupKeys } from "../../src/backup/backup-keys.ts";
-import { type BucketBackupOptions, takeBackup } from "../../src/backup/bucket-backup.ts";
-import { type BucketBackup, UNFINISHED_KEY } from "../../src/backup/bucket-manifest.ts";
-import { bucketSource, chosenBackup } from "../../src/backup/bucket-source.ts";
+import { BackupBucket } from "../../src/backup/bucket/bucket.ts";
+import { BackupKeys } from "../../src/backup/bucket/keys.ts";
+import { type BucketBackup, UNFINISHED_KEY } from "../../src/backup/bucket/manifest.ts";
+import { bucketSource, chosenBackup } from "../../src/backup/bucket/source.ts";
+import { type BucketBackupOptions, takeBackup } from "../../src/backup/bucket/upload.ts";
+import { BackupCheck } from "../../src/backup/check.ts";
+import { BACKUP_MANIFEST_FILE, decodeBackupManifest } from "../../src/backup/format/manifest.ts";
 import { decodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import type { Entry } from "../../src/base/entry.ts";
-import { BackupCheck } from "../../src/offline/backup-check.ts";
-import { BACKUP_MANIFEST_FILE, decodeBackupManifest } from "../../src/offline/backup-manifest.ts";
+import type { Entry } from "../../src/entries/entry.ts";
 import { BackedUpLog, SEGMENT_BYTES } from "./backed-up-log.ts";
 import { MemoryStore } from "./memory-store.ts";
 

@@ -5,15 +5,14 @@ import { mkdirSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
 import { messagesOf } from "../../src/agent/agent-backups.ts";
-import { BackupBucket } from "../../src/backup/backup-bucket.ts";
-import { takeBackup } from "../../src/backup/bucket-backup.ts";
-import { type BucketBackup, encodeObject } from "../../src/backup/bucket-manifest.ts";
-import { bucketSource, chosenBackup } from "../../src/backup/bucket-source.ts";
-import { loadBackup } from "../../src/backup/load-backup.ts";
-import { controlDraft } from "../../src/base/control.ts";
+import { BackupBucket } from "../../src/backup/bucket/bucket.ts";
+import { loadBackup } from "../../src/backup/bucket/load.ts";
+import { type BucketBackup, encodeObject } from "../../src/backup/bucket/manifest.ts";
+import { bucketSource, chosenBackup } from "../../src/backup/bucket/source.ts";
+import { takeBackup } from "../../src/backup/bucket/upload.ts";
+import { BackupCheck } from "../../src/backup/check.ts";
+import { BACKUP_MANIFEST_FILE } from "../../src/backup/format/manifest.ts";
 import { decodeUtf8, encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import { bodyOf, type Draft, type Entry, isEmptied } from "../../src/base/entry.ts";
-import type { Founding } from "../../src/base/founding.ts";
 import {
   millis,
   type NodeId,
@@ -21,13 +20,14 @@ import {
   type RequestId,
   type WallMs,
 } from "../../src/base/ids.ts";
-import { decodeBatch, draftOf } from "../../src/base/record-batch.ts";
-import { TOPIC_SETTINGS, type TopicChange } from "../../src/base/topics.ts";
 import { restore } from "../../src/cli/storage/restore.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import { bodyOf, type Draft, type Entry, isEmptied } from "../../src/entries/entry.ts";
+import type { Founding } from "../../src/entries/founding.ts";
+import { decodeBatch, draftOf } from "../../src/entries/record-batch.ts";
+import { TOPIC_SETTINGS, type TopicChange } from "../../src/entries/topics.ts";
 import { compactedFrame, withFrame } from "../../src/log/format/frame.ts";
-import { BackupCheck } from "../../src/offline/backup-check.ts";
-import { BACKUP_MANIFEST_FILE } from "../../src/offline/backup-manifest.ts";
-import { BackupRequests } from "../../src/service/backup-requests.ts";
+import { BackupRequests } from "../../src/service/requests/backups.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { runAlone } from "../node/lone-node.ts";
 import { MemoryStore } from "./memory-store.ts";

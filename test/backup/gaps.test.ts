@@ -1,8 +1,8 @@
 // Which gaps among archived frames count as lost records, for a topic whose settings have changed.
 
 import { expect, test } from "vitest";
-import type { EntryHead } from "../../src/base/entry.ts";
-import type { Cleanup } from "../../src/base/topics.ts";
+import type { EntryHead } from "../../src/entries/entry.ts";
+import type { Cleanup } from "../../src/entries/topics.ts";
 import { FrameRuns } from "../../src/offline/base-records.ts";
 import type { State } from "../../src/state/state.ts";
 

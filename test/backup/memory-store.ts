@@ -1,6 +1,6 @@
 // Object storage in memory, with a clock that the test moves and failures that it asks for.
 
-import type { ObjectPage, ObjectStore } from "../../src/adapters/object-store.ts";
+import type { ObjectPage, ObjectStore } from "../../src/adapters/object-store/object-store.ts";
 
 const PAGE = 3;
 

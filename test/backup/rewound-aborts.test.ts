@@ -1,10 +1,10 @@
 // What a restore to a time makes of frames from which lists, markers or records are missing.
 
 import { expect, test } from "vitest";
-import { abortListDraft } from "../../src/base/abort-list.ts";
-import type { Entry } from "../../src/base/entry.ts";
+import { RewoundAborts } from "../../src/backup/rewind/rewound-aborts.ts";
 import type { Offset, PartitionId } from "../../src/base/ids.ts";
-import { RewoundAborts } from "../../src/offline/rewound-aborts.ts";
+import { abortListDraft } from "../../src/entries/abort-list.ts";
+import type { Entry } from "../../src/entries/entry.ts";
 import { State } from "../../src/state/state.ts";
 
 const id = 1 as PartitionId;

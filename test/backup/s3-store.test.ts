@@ -4,8 +4,8 @@ import dns from "node:dns";
 import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { S3Store } from "../../src/adapters/s3-store.ts";
-import { openBucket } from "../../src/backup/open-bucket.ts";
+import { S3Store } from "../../src/adapters/object-store/s3-store.ts";
+import { openBucket } from "../../src/backup/bucket/open.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { BUCKET, refuse, serveS3 } from "./s3-server.ts";
 

@@ -2,9 +2,9 @@
 // due. Failures and wrong clocks delay it, and never end the schedule.
 
 import { beforeEach, expect, test } from "vitest";
-import { BackupBucket } from "../../src/backup/backup-bucket.ts";
-import { takeBackup } from "../../src/backup/bucket-backup.ts";
-import { ScheduledBackups } from "../../src/backup/scheduled-backups.ts";
+import { BackupBucket } from "../../src/backup/bucket/bucket.ts";
+import { ScheduledBackups } from "../../src/backup/bucket/schedule.ts";
+import { takeBackup } from "../../src/backup/bucket/upload.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { BackedUpLog, SEGMENT_BYTES } from "./backed-up-log.ts";
 import { MemoryStore } from "./memory-store.ts";

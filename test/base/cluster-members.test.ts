@@ -2,6 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import type { LogIndex, MemberId, NodeId, Offset, WallMs } from "../../src/base/ids.ts";
 import {
   brokenMembership,
   decodeMembership,
@@ -14,10 +15,9 @@ import {
   NO_MEMBERS,
   nameOf,
   sortedIds,
-} from "../../src/base/cluster-members.ts";
-import { controlDraft, decodeControl } from "../../src/base/control.ts";
-import { FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
-import type { LogIndex, MemberId, NodeId, Offset, WallMs } from "../../src/base/ids.ts";
+} from "../../src/entries/cluster-members.ts";
+import { controlDraft, decodeControl } from "../../src/entries/control.ts";
+import { FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
 import { naming } from "../naming.ts";
 
 const FOUNDING = {

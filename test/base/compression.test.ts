@@ -2,11 +2,11 @@
 
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
-import { unlz4 } from "../../src/base/compression/lz4.ts";
-import { unsnappy } from "../../src/base/compression/snappy.ts";
-import { decompress } from "../../src/base/compression/streams.ts";
-import { unzstd } from "../../src/base/compression/zstd.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { unlz4 } from "../../src/entries/compression/lz4.ts";
+import { unsnappy } from "../../src/entries/compression/snappy.ts";
+import { decompress } from "../../src/entries/compression/streams.ts";
+import { unzstd } from "../../src/entries/compression/zstd.ts";
 import { cases } from "../effort.ts";
 
 const SAMPLES: Record<string, string> = JSON.parse(

@@ -3,11 +3,16 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { GZIP_PACKING as gzip } from "../../src/adapters/gzip-packing.ts";
-import { draftIn } from "../../src/base/control.ts";
 import { concat } from "../../src/base/encoding/bytes.ts";
-import { bodyOf, type Draft, type Entry, headOf, LOG_START } from "../../src/base/entry.ts";
-import { cairnBatchOf, kafkaBatchOf, kafkaDraft, recordsIn } from "../../src/base/entry-records.ts";
 import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
+import { draftIn } from "../../src/entries/control.ts";
+import { bodyOf, type Draft, type Entry, headOf, LOG_START } from "../../src/entries/entry.ts";
+import {
+  cairnBatchOf,
+  kafkaBatchOf,
+  kafkaDraft,
+  recordsIn,
+} from "../../src/entries/entry-records.ts";
 import {
   checkKafkaBatch,
   encodeKafkaBody,
@@ -17,8 +22,8 @@ import {
   kafkaPrefix,
   readKafkaHead,
   readKafkaRecords,
-} from "../../src/base/kafka-batch.ts";
-import { decodeBatch, draftOf, type RecordView } from "../../src/base/record-batch.ts";
+} from "../../src/entries/kafka-batch.ts";
+import { decodeBatch, draftOf, type RecordView } from "../../src/entries/record-batch.ts";
 import {
   compactedFrame,
   decodeFrame,
@@ -26,7 +31,7 @@ import {
   sealFrame,
 } from "../../src/log/format/frame.ts";
 import { LatestRecords } from "../../src/node/duties/latest-records.ts";
-import { batchesOf } from "../../src/service/records.ts";
+import { batchesOf } from "../../src/service/reads/records.ts";
 import { cases } from "../effort.ts";
 
 const NOW = 1_800_000_000_000 as WallMs;

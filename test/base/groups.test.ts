@@ -2,6 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import type { Offset, PartitionId } from "../../src/base/ids.ts";
 import {
   decodeGroupChange,
   encodeGroupChange,
@@ -9,8 +10,7 @@ import {
   faultOfOffsets,
   type GroupChange,
   type GroupOffset,
-} from "../../src/base/groups.ts";
-import type { Offset, PartitionId } from "../../src/base/ids.ts";
+} from "../../src/entries/groups.ts";
 
 const name = fc.string({ minLength: 1, maxLength: 4, unit: "grapheme" });
 const count = fc.maxSafeNat();

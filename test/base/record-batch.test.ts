@@ -6,9 +6,9 @@ import protobuf from "protobufjs";
 import { describe, expect, test } from "vitest";
 
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import { FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
 import type { WallMs } from "../../src/base/ids.ts";
-import { decodeBatch, draftOf, encodeBatch } from "../../src/base/record-batch.ts";
+import { FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
+import { decodeBatch, draftOf, encodeBatch } from "../../src/entries/record-batch.ts";
 import { cases } from "../effort.ts";
 
 const header = fc.record({ name: fc.string({ unit: "binary" }), value: fc.uint8Array() });

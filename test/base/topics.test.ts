@@ -1,15 +1,15 @@
 // Names, settings and changes of topics, and the control entries that have them.
 
 import { expect, it } from "vitest";
-import { decodeControl, encodeControl } from "../../src/base/control.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import type { Control } from "../../src/base/entry.ts";
+import { decodeControl, encodeControl } from "../../src/entries/control.ts";
+import type { Control } from "../../src/entries/entry.ts";
 import {
   decodeTopicChange,
   faultOfTopicName,
   faultOfTopicSettings,
   TOPIC_SETTINGS,
-} from "../../src/base/topics.ts";
+} from "../../src/entries/topics.ts";
 
 const CONTROLS = [
   { kind: "trim", startOffset: 7 },

@@ -3,8 +3,8 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { checkBackups } from "../../sim/checks/history/backups.ts";
 import type { BackupFacts, Call } from "../../sim/clients/history.ts";
-import { type EntryHead, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex, Offset } from "../../src/base/ids.ts";
+import { type EntryHead, LOG_START, pointAfter } from "../../src/entries/entry.ts";
 import { State } from "../../src/state/state.ts";
 import { appendedAt, asked, headsOf, NODE } from "./entries.ts";
 

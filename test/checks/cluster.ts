@@ -5,10 +5,10 @@ import { Promises } from "../../sim/checks/raft/promises.ts";
 import { type Durability, Safety } from "../../sim/checks/raft/safety.ts";
 import { voteOf } from "../../sim/checks/raft/vote.ts";
 import type { Finding } from "../../sim/checks/violation.ts";
-import { membershipOf } from "../../src/base/cluster-members.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { Entry, HardState } from "../../src/base/entry.ts";
 import type { LogIndex, MemberId, NodeId, Offset, Term, WallMs } from "../../src/base/ids.ts";
+import { membershipOf } from "../../src/entries/cluster-members.ts";
+import type { Entry, HardState } from "../../src/entries/entry.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 
 export const N1 = "n1" as NodeId;

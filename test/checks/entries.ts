@@ -2,7 +2,6 @@
 // each, at the next index, offset and log time.
 
 import type { Call, Facts, Outcome, Question } from "../../sim/clients/history.ts";
-import type { Control, EntryHead } from "../../src/base/entry.ts";
 import {
   type Instant,
   type LogIndex,
@@ -12,6 +11,7 @@ import {
   type Term,
   type WallMs,
 } from "../../src/base/ids.ts";
+import type { Control, EntryHead } from "../../src/entries/entry.ts";
 
 /** One entry: its control, or how many records; by a producer's epoch, where one is named. */
 export interface Written {

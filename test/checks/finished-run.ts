@@ -7,8 +7,8 @@ import type { Computer, Observer, Stage, Violation } from "../../sim/observe/obs
 import { Observers } from "../../sim/observe/observers.ts";
 import { type Plan, planOf } from "../../sim/plan/plan.ts";
 import { World } from "../../sim/world.ts";
-import type { EntryHead } from "../../src/base/entry.ts";
 import type { PartitionId } from "../../src/base/ids.ts";
+import type { EntryHead } from "../../src/entries/entry.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import { entry } from "./cluster.ts";
 

@@ -3,9 +3,9 @@
 
 import { expect, test } from "vitest";
 import type { Property } from "../../sim/checks/violation.ts";
-import { type Membership, membershipOf } from "../../src/base/cluster-members.ts";
-import { type Entry, pointAfter } from "../../src/base/entry.ts";
 import { NO_TERM, type NodeId, type WallMs } from "../../src/base/ids.ts";
+import { type Membership, membershipOf } from "../../src/entries/cluster-members.ts";
+import { type Entry, pointAfter } from "../../src/entries/entry.ts";
 import {
   appendReply,
   appendRequest,

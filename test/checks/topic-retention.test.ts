@@ -5,9 +5,9 @@ import { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
 import { TopicRetention } from "../../sim/checks/retention/topic-retention.ts";
 import { TopicModel } from "../../sim/checks/state/topic-model.ts";
 import { planOf } from "../../sim/plan/plan.ts";
-import type { EntryHead } from "../../src/base/entry.ts";
 import type { Instant, LogIndex, Offset, PartitionId, Term } from "../../src/base/ids.ts";
-import { TOPIC_SETTINGS, type TopicSettings } from "../../src/base/topics.ts";
+import type { EntryHead } from "../../src/entries/entry.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../src/entries/topics.ts";
 import type { ClientRequest } from "../../src/ports/client-requests.ts";
 import { headsOf, NODE } from "./entries.ts";
 

@@ -23,7 +23,7 @@ import {
   openAuthority,
 } from "../../src/cli/security/certificate-authority.ts";
 import { runCertsCluster, runCertsNode } from "../../src/cli/security/certs.ts";
-import { CommandError } from "../../src/console/exit.ts";
+import { CommandError } from "../../src/terminal/exit.ts";
 import { naming } from "../naming.ts";
 import { temporaryFolder } from "./temporary.ts";
 

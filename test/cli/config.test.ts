@@ -8,7 +8,7 @@ import { describe, expect, test } from "vitest";
 
 import { type AgentConfig, loadAgentConfig } from "../../src/agent/config/config.ts";
 import { environmentName, SETTINGS } from "../../src/agent/config/settings.ts";
-import { CommandError } from "../../src/console/exit.ts";
+import { CommandError } from "../../src/terminal/exit.ts";
 import { naming } from "../naming.ts";
 import { temporaryFolder } from "./temporary.ts";
 

@@ -2,13 +2,13 @@
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { type ConsoleServer, serveConsole } from "../../src/cli/console/server.ts";
+import { type ConsoleServer, serveConsole } from "../../src/console/server.ts";
 import type {
   RecordDetails,
   RecordPage,
   RecordQuery,
   TopicDetails,
-} from "../../src/cli/console/view/model.ts";
+} from "../../src/console/view/model.ts";
 import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
 
 let cluster: TestCluster;

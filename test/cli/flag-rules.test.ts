@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import { expect, test } from "vitest";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
 import { createProgram } from "../../src/cli/commands.ts";
-import type { CommandError } from "../../src/console/exit.ts";
+import type { CommandError } from "../../src/terminal/exit.ts";
 
 /** The flags that are refused. No command really runs. */
 function refusedIn(line: string): Promise<unknown> {

@@ -11,7 +11,7 @@ import {
   restBoundsOf,
   serviceBoundsOf,
 } from "../../src/agent/config/node-options.ts";
-import { CommandError } from "../../src/console/exit.ts";
+import { CommandError } from "../../src/terminal/exit.ts";
 import { temporaryFolder } from "./temporary.ts";
 
 const folder = temporaryFolder();

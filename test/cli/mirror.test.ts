@@ -2,10 +2,10 @@
 
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { runMirror } from "../../src/cli/mirror/command.ts";
-import { Mirror } from "../../src/cli/mirror/mirror.ts";
-import type { Mirrored, MirrorOptions } from "../../src/cli/mirror/session.ts";
+import { runMirror } from "../../src/cli/mirror.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
+import { Mirror } from "../../src/mirror/mirror.ts";
+import type { Mirrored, MirrorOptions } from "../../src/mirror/session.ts";
 import { TestServer, type TestServerOptions } from "../service/grpc-harness.ts";
 import { MemoryCluster } from "../service/memory-node.ts";
 import { until } from "../service/stock-client.ts";

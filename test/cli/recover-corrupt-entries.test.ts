@@ -9,9 +9,11 @@ import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 import { FileDisk } from "../../src/adapters/disk/file-disk.ts";
 import { chooseIndex } from "../../src/adapters/disk/index-maps.ts";
 import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
-import { memberId, membershipOf } from "../../src/base/cluster-members.ts";
-import { controlDraft } from "../../src/base/control.ts";
 import { EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
+import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../src/base/ids.ts";
+import { recover } from "../../src/cli/storage/recover.ts";
+import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
+import { controlDraft } from "../../src/entries/control.ts";
 import {
   type Control,
   type Draft,
@@ -20,15 +22,13 @@ import {
   headOf,
   LOG_START,
   pointAfter,
-} from "../../src/base/entry.ts";
-import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../src/base/ids.ts";
-import { draftOf } from "../../src/base/record-batch.ts";
-import { recover } from "../../src/cli/storage/recover.ts";
+} from "../../src/entries/entry.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
 import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
 import { storeFile } from "../../src/log/format/file-names.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
 import { OfflineLog, offlineOptions } from "../../src/offline/offline-log.ts";
-import { largest, type Part, partsOf } from "../../src/offline/recover-parts.ts";
+import { largest, type Part, partsOf } from "../../src/offline/recover/parts.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";
 import { temporaryFolder } from "./temporary.ts";
 

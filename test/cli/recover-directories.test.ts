@@ -8,9 +8,11 @@ import { FileDisk } from "../../src/adapters/disk/file-disk.ts";
 import { chooseIndex } from "../../src/adapters/disk/index-maps.ts";
 import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
 import { assert } from "../../src/base/assert.ts";
-import { memberId, membershipOf } from "../../src/base/cluster-members.ts";
-import { controlDraft } from "../../src/base/control.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
+import type { LogIndex, NodeId, Term, WallMs } from "../../src/base/ids.ts";
+import { recover } from "../../src/cli/storage/recover.ts";
+import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
+import { controlDraft } from "../../src/entries/control.ts";
 import {
   bodyOf,
   type Draft,
@@ -20,15 +22,13 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../src/base/entry.ts";
-import type { LogIndex, NodeId, Term, WallMs } from "../../src/base/ids.ts";
-import { recover } from "../../src/cli/storage/recover.ts";
-import { CommandError } from "../../src/console/exit.ts";
+} from "../../src/entries/entry.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
 import { decodeManifest } from "../../src/log/format/manifest.ts";
 import type { Identity } from "../../src/log/protocol.ts";
 import { OfflineLog, offlineOptions } from "../../src/offline/offline-log.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";
+import { CommandError } from "../../src/terminal/exit.ts";
 import { temporaryFolder } from "./temporary.ts";
 
 // From 2025 on, the clock gives the term of the new cluster (test/kafka/leader-epochs.test.ts).

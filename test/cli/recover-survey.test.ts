@@ -1,9 +1,9 @@
 // Which directory of a lost cluster has the most complete log, which nodes would be a quorum, and
 // which records may be lost.
 import { describe, expect, test } from "vitest";
-import { memberId, membershipOf } from "../../src/base/cluster-members.ts";
-import type { EntryHead, LogPoint } from "../../src/base/entry.ts";
 import type { LogIndex, MemberId, NodeId, Offset } from "../../src/base/ids.ts";
+import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
+import type { EntryHead, LogPoint } from "../../src/entries/entry.ts";
 import {
   areQuorum,
   canElectLeader,
@@ -11,7 +11,7 @@ import {
   laterTerm,
   possibleLoss,
   type Survey,
-} from "../../src/offline/recover-survey.ts";
+} from "../../src/offline/recover/survey.ts";
 
 const instance = "ab".repeat(16);
 const idOf = (name: string) => memberId(name as NodeId, instance);

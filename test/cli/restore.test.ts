@@ -17,19 +17,25 @@ import tar from "tar-stream";
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { lockDataDirectory } from "../../src/adapters/disk/data-lock.ts";
 import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
-import { memberId, membershipOf } from "../../src/base/cluster-members.ts";
-import { controlDraft } from "../../src/base/control.ts";
+import { BackupCheck } from "../../src/backup/check.ts";
+import { BackupWriter } from "../../src/backup/format/files.ts";
+import { type BackupManifest, encodeBackupManifest } from "../../src/backup/format/manifest.ts";
 import { concat, EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import { type Entry, headOf, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId, Term, WallMs } from "../../src/base/ids.ts";
 import { restore, runVerifyBackup, verifyBackup } from "../../src/cli/storage/restore.ts";
+import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import {
+  type Entry,
+  headOf,
+  LOG_START,
+  type LogPoint,
+  pointAfter,
+} from "../../src/entries/entry.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
-import { BackupCheck } from "../../src/offline/backup-check.ts";
-import { type BackupManifest, encodeBackupManifest } from "../../src/offline/backup-manifest.ts";
 import { finishRestore } from "../../src/offline/new-directory.ts";
 import { OfflineLog, offlineOptions } from "../../src/offline/offline-log.ts";
-import { BackupWriter } from "../../src/service/backup-files.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";
 import { entryAfter } from "../log/driver.ts";
 import { temporaryFolder } from "./temporary.ts";

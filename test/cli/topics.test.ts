@@ -1,7 +1,6 @@
 // The flags and tables of `cairn topics`.
 
 import { expect, test } from "vitest";
-import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
 import { placeFlagsOf } from "../../src/cli/hints.ts";
 import {
   drawTopic,
@@ -11,6 +10,7 @@ import {
   timeOf,
   titleOf,
 } from "../../src/cli/topics.ts";
+import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
 
 test("flags become settings, and only those that were given", () => {
   expect(settingsOf({})).toEqual({});

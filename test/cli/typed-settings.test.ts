@@ -7,8 +7,8 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 
 import { type AgentConfig, loadAgentConfig } from "../../src/agent/config/config.ts";
 import { doubtOfPlace } from "../../src/agent/config/data-dir.ts";
-import { CommandError } from "../../src/console/exit.ts";
 import { encodeManifest, type Manifest } from "../../src/log/format/manifest.ts";
+import { CommandError } from "../../src/terminal/exit.ts";
 import { naming } from "../naming.ts";
 import { temporaryFolder } from "./temporary.ts";
 

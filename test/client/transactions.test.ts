@@ -1,8 +1,6 @@
 // Transactions of the client library on a real node, and what each kind of reader sees of them.
 
 import { afterAll, afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
-import { Mirror } from "../../src/cli/mirror/mirror.ts";
-import { Positions } from "../../src/cli/mirror/positions.ts";
 import { startsOfLast } from "../../src/cli/records/last-records.ts";
 import {
   CairnError,
@@ -12,6 +10,8 @@ import {
 } from "../../src/client/client.ts";
 import { Channel } from "../../src/client/connection/channel.ts";
 import { startCluster } from "../../src/exports/testing.ts";
+import { Mirror } from "../../src/mirror/mirror.ts";
+import { Positions } from "../../src/mirror/positions.ts";
 import { until } from "../until.ts";
 import { errorOf } from "./servers.ts";
 

@@ -8,8 +8,8 @@ import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 
 import { lockDataDirectory } from "../../src/adapters/disk/data-lock.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
-import { FRAME_HEADER_BYTES, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
+import { FRAME_HEADER_BYTES, LOG_START, pointAfter } from "../../src/entries/entry.ts";
 import { CATALOGUE_FILE, indexFile, sealFile, storeFile } from "../../src/log/format/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { checkLog } from "../../src/offline/log-check.ts";

@@ -1,7 +1,6 @@
 // Runs the machine of consumer groups with the state of a log: every change that it proposes is
 // committed when the test says so.
 
-import type { GroupChange } from "../../src/base/groups.ts";
 import type {
   Instant,
   LogIndex,
@@ -10,6 +9,7 @@ import type {
   Term,
   WallMs,
 } from "../../src/base/ids.ts";
+import type { GroupChange } from "../../src/entries/groups.ts";
 import type { GroupAnswer, GroupRequest } from "../../src/groups/group-requests.ts";
 import { GROUP_OPTIONS, Groups } from "../../src/groups/groups.ts";
 import type { GroupEvent } from "../../src/groups/protocol.ts";

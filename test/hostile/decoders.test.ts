@@ -8,10 +8,10 @@ import { describe, expect, test } from "vitest";
 import { LinkDecoder } from "../../src/adapters/peers/link-decoder.ts";
 import { consumeBodyOf, produceBodyOf, routeOf } from "../../src/adapters/rest/rest-requests.ts";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
-import { LOG_START } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId, Term, WallMs } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { decodeBatch, draftOf, encodeBatch } from "../../src/base/record-batch.ts";
+import { LOG_START } from "../../src/entries/entry.ts";
+import { decodeBatch, draftOf, encodeBatch } from "../../src/entries/record-batch.ts";
 import {
   decodeCompressed,
   PLAIN_BYTES_MAX,

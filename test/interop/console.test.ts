@@ -5,7 +5,7 @@ import { text } from "node:stream/consumers";
 import { type Browser, chromium } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 
-import { type ConsoleServer, serveConsole } from "../../src/cli/console/server.ts";
+import { type ConsoleServer, serveConsole } from "../../src/console/server.ts";
 import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
 import { executablePath, isExcused } from "./chromium.ts";
 

@@ -3,8 +3,8 @@
 
 import { expect, test } from "vitest";
 import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
-import type { Entry, PartitionSpan } from "../../src/base/entry.ts";
-import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../src/base/kafka-batch.ts";
+import type { Entry, PartitionSpan } from "../../src/entries/entry.ts";
+import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../src/entries/kafka-batch.ts";
 import type { Call, Handler } from "../../src/kafka/broker/handler.ts";
 import { FETCH_HANDLERS } from "../../src/kafka/broker/records/fetch.ts";
 import type { Fetch } from "../../src/kafka/protocol/record-apis.ts";

@@ -2,9 +2,13 @@
 // through the codecs.
 
 import { expect, test } from "vitest";
-import { decodeTopicLists, encodeTopicLists } from "../../src/base/consumer-protocol.ts";
 import { AGEING_LEVEL } from "../../src/base/features.ts";
-import { decodeGroupChange, encodeGroupChange, type GroupChange } from "../../src/base/groups.ts";
+import { decodeTopicLists, encodeTopicLists } from "../../src/entries/consumer-protocol.ts";
+import {
+  decodeGroupChange,
+  encodeGroupChange,
+  type GroupChange,
+} from "../../src/entries/groups.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import * as APIS from "../../src/kafka/protocol/group-apis.ts";
 import { Caller } from "../../src/service/caller.ts";

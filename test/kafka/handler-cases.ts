@@ -1,9 +1,9 @@
 // One request that succeeds for each API, with the rights that it needs. The matrices of rights and
 // of passing faults run all of them, and fail if a handler has none.
 
-import { encodeTopicLists } from "../../src/base/consumer-protocol.ts";
 import { FEATURE_LEVEL_MAX } from "../../src/base/features.ts";
-import { encodeKafkaBody } from "../../src/base/kafka-batch.ts";
+import { encodeTopicLists } from "../../src/entries/consumer-protocol.ts";
+import { encodeKafkaBody } from "../../src/entries/kafka-batch.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import {
   ConsumerGroupHeartbeat,

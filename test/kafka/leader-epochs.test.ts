@@ -3,10 +3,10 @@
 import path from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
-import { termAfterLoss } from "../../src/base/founding.ts";
 import type { WallMs } from "../../src/base/ids.ts";
 import { restore } from "../../src/cli/storage/restore.ts";
 import { connect } from "../../src/client/client.ts";
+import { termAfterLoss } from "../../src/entries/founding.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import { Fetch, ListOffsets, OffsetForLeaderEpoch } from "../../src/kafka/protocol/record-apis.ts";
 import { killNode, startNode } from "../../src/testing/test-node.ts";

@@ -3,14 +3,14 @@
 import { expect, onTestFinished, test } from "vitest";
 import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
 import { concat, writeU32 } from "../../src/base/encoding/bytes.ts";
+import type { Notice } from "../../src/base/notice.ts";
+import { Prng } from "../../src/base/prng.ts";
 import {
   checkKafkaBatch,
   encodeKafkaBody,
   filterKafkaBody,
   readKafkaRecords,
-} from "../../src/base/kafka-batch.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import { Prng } from "../../src/base/prng.ts";
+} from "../../src/entries/kafka-batch.ts";
 import { startCluster } from "../../src/exports/testing.ts";
 import { Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
 import { JoinGroup, SyncGroup } from "../../src/kafka/protocol/group-apis.ts";

@@ -1,8 +1,8 @@
 // What Kafka's tools ask about a cluster, and the versions from which they infer its release.
 
 import { expect, test } from "vitest";
-import { encodeKafkaBody } from "../../src/base/kafka-batch.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { encodeKafkaBody } from "../../src/entries/kafka-batch.ts";
 import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
 import { DescribeTopicPartitions, Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";

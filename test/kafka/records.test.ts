@@ -7,7 +7,7 @@ import {
   type KafkaHead,
   kafkaPrefix,
   readKafkaRecords,
-} from "../../src/base/kafka-batch.ts";
+} from "../../src/entries/kafka-batch.ts";
 import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import {

@@ -1,7 +1,10 @@
 // A user with the name of a role would have its rights without any rule that says so.
 
 import { expect, test } from "vitest";
-import { DEFAULT_MODEL, openCasbinAuthorizer } from "../../src/adapters/casbin-authorizer.ts";
+import {
+  DEFAULT_MODEL,
+  openCasbinAuthorizer,
+} from "../../src/adapters/access/casbin-authorizer.ts";
 import { Sasl } from "../../src/adapters/kafka/sasl.ts";
 import { deriveCredential } from "../../src/adapters/kafka/users.ts";
 import { runUsersAdd } from "../../src/cli/security/users.ts";

@@ -2,8 +2,8 @@
 // something that exists.
 
 import { concat } from "../../src/base/encoding/bytes.ts";
-import { encodeKafkaBody, type KafkaRecord, kafkaPrefix } from "../../src/base/kafka-batch.ts";
 import type { Prng } from "../../src/base/prng.ts";
+import { encodeKafkaBody, type KafkaRecord, kafkaPrefix } from "../../src/entries/kafka-batch.ts";
 import * as cluster from "../../src/kafka/protocol/cluster-apis.ts";
 import * as groups from "../../src/kafka/protocol/group-apis.ts";
 import * as operators from "../../src/kafka/protocol/operator-apis.ts";

@@ -4,7 +4,7 @@ import path from "node:path";
 import { expect, test, vi } from "vitest";
 import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
 import { TimeIndexer } from "../../src/adapters/kafka/time-indexer.ts";
-import type { PartitionInfo } from "../../src/base/topics.ts";
+import type { PartitionInfo } from "../../src/entries/topics.ts";
 import { PartitionTimes, TimeIndex } from "../../src/kafka/broker/records/time-index.ts";
 import { TimeSearch } from "../../src/kafka/broker/records/time-search.ts";
 import { Caller } from "../../src/service/caller.ts";

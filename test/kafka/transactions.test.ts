@@ -3,7 +3,7 @@
 
 import { Kafka, logLevel, Partitioners } from "kafkajs";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { encodeKafkaBody } from "../../src/base/kafka-batch.ts";
+import { encodeKafkaBody } from "../../src/entries/kafka-batch.ts";
 import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import { ConsumerGroupHeartbeat, OffsetFetch } from "../../src/kafka/protocol/group-apis.ts";

@@ -1,8 +1,8 @@
 // Each assertion of the archive gets a change that it must refuse.
 
 import { describe, expect, it } from "vitest";
-import { type EntryHead, LOG_START } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, PartitionId } from "../../src/base/ids.ts";
+import { type EntryHead, LOG_START } from "../../src/entries/entry.ts";
 import type { FileReader } from "../../src/log/archive/file-reader.ts";
 import {
   assertChange,

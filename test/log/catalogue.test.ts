@@ -2,9 +2,8 @@
 // is found at its first read, reported with file and position, and never served. A catalogue that
 // is wrong, or may become wrong, is not trusted and is removed.
 import { describe, expect, test } from "vitest";
-
-import { type Entry, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
+import { type Entry, LOG_START, pointAfter } from "../../src/entries/entry.ts";
 import { decodeCatalogue } from "../../src/log/format/catalogue.ts";
 import {
   baseOfSeal,

@@ -6,6 +6,8 @@ import { describe, expect, test } from "vitest";
 import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { decodeUtf8, encodeUtf8 } from "../../src/base/encoding/utf8.ts";
+import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
+import { Prng } from "../../src/base/prng.ts";
 import {
   bodyOf,
   type Entry,
@@ -14,14 +16,12 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../src/base/entry.ts";
-import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { draftOf, type NewRecord } from "../../src/base/record-batch.ts";
+} from "../../src/entries/entry.ts";
+import { draftOf, type NewRecord } from "../../src/entries/record-batch.ts";
 import { compactedFrame, sealFrame } from "../../src/log/format/frame.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { LatestRecords } from "../../src/node/duties/latest-records.ts";
-import { recordsOf } from "../../src/service/records.ts";
+import { recordsOf } from "../../src/service/reads/records.ts";
 import { cases } from "../effort.ts";
 import { crashImages } from "./crash-images.ts";
 import { type LogDriver, OPTIONS, openedLog, reopened } from "./driver.ts";

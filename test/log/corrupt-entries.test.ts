@@ -5,11 +5,11 @@ import { describe, expect, test } from "vitest";
 import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 
 import { assert } from "../../src/base/assert.ts";
-import { NO_MEMBERS } from "../../src/base/cluster-members.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
-import { type Entry, FRAME_HEADER_BYTES, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { NO_MEMBERS } from "../../src/entries/cluster-members.ts";
+import { type Entry, FRAME_HEADER_BYTES, LOG_START, pointAfter } from "../../src/entries/entry.ts";
 import { baseOfStore, storeFile } from "../../src/log/format/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { CORRUPT_ENTRIES_MAX, isFrameOf } from "../../src/log/repair/corrupt-entries.ts";

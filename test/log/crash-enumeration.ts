@@ -4,9 +4,9 @@
 import { type ScannedStore, scanStore } from "../../sim/checks/disk/scanned-store.ts";
 import { assert } from "../../src/base/assert.ts";
 import { EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
-import type { Entry } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
+import type { Entry } from "../../src/entries/entry.ts";
 import {
   CHECKPOINT_HEADER_BYTES,
   decodeCheckpointHeader,

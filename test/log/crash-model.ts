@@ -2,14 +2,14 @@
 // requested. Says why a recovered log is none of these.
 
 import { type FrozenBytes, freeze, viewOf } from "../../src/base/encoding/bytes.ts";
+import type { LogIndex, Offset } from "../../src/base/ids.ts";
 import {
   type Entry,
   type HardState,
   type LogPoint,
   pointAfter,
   type TermRun,
-} from "../../src/base/entry.ts";
-import type { LogIndex, Offset } from "../../src/base/ids.ts";
+} from "../../src/entries/entry.ts";
 import type { LogOpened, LogOptions } from "../../src/log/protocol.ts";
 import { stateAt } from "./driver.ts";
 

@@ -2,10 +2,10 @@
 // requested and what was acknowledged. Also creates random workloads.
 
 import { assert } from "../../src/base/assert.ts";
-import { NO_MEMBERS } from "../../src/base/cluster-members.ts";
-import { type Entry, LOG_START, type LogPoint, type LogWrite } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
+import { NO_MEMBERS } from "../../src/entries/cluster-members.ts";
+import { type Entry, LOG_START, type LogPoint, type LogWrite } from "../../src/entries/entry.ts";
 import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
 import { indexOfCheckpoint } from "../../src/log/format/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";

@@ -9,8 +9,9 @@ import { describe, expect, test } from "vitest";
 import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 
 import { assert } from "../../src/base/assert.ts";
-import { NO_MEMBERS } from "../../src/base/cluster-members.ts";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
+import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
+import { NO_MEMBERS } from "../../src/entries/cluster-members.ts";
 import {
   type Entry,
   FRAME_HEADER_BYTES,
@@ -18,8 +19,7 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../src/base/entry.ts";
-import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
+} from "../../src/entries/entry.ts";
 import {
   baseOfIndex,
   baseOfStore,

@@ -5,8 +5,8 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { crc32c, crc32cJoined } from "../../src/base/encoding/crc32c.ts";
-import { LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
+import { LOG_START, pointAfter } from "../../src/entries/entry.ts";
 import { digestAfter, digestBehind, digestJoined, NO_DIGEST } from "../../src/log/format/digest.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { entriesAfter, OPTIONS, openedLog, reopened } from "./driver.ts";

@@ -6,8 +6,8 @@ import { describe, expect, test } from "vitest";
 import { InvariantViolation } from "../../src/base/assert.ts";
 import { type DiskErrorCode, type DiskOperation, isReadOnly } from "../../src/base/disk.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import { type LogIndex, NEVER } from "../../src/base/ids.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
 import { checkpointFile } from "../../src/log/format/file-names.ts";
 import { cases } from "../effort.ts";
 import {

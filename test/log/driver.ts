@@ -2,21 +2,8 @@
 // progress. Also creates entries that follow each other, as a leader would.
 
 import { assert } from "../../src/base/assert.ts";
-import { controlDraft } from "../../src/base/control.ts";
 import { concat, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import {
-  clockDraft,
-  type Entry,
-  type EntryHead,
-  FRAME_HEADER_BYTES,
-  type HardState,
-  headOf,
-  LOG_START,
-  type LogPoint,
-  type LogWrite,
-  pointAfter,
-} from "../../src/base/entry.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type {
   Instant,
@@ -29,6 +16,19 @@ import type {
   WallMs,
   WriteId,
 } from "../../src/base/ids.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import {
+  clockDraft,
+  type Entry,
+  type EntryHead,
+  FRAME_HEADER_BYTES,
+  type HardState,
+  headOf,
+  LOG_START,
+  type LogPoint,
+  type LogWrite,
+  pointAfter,
+} from "../../src/entries/entry.ts";
 import type { Checkpoint, CheckpointHeader } from "../../src/log/format/checkpoint.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
 import { Log } from "../../src/log/log.ts";

@@ -5,8 +5,8 @@ import { describe, expect, test } from "vitest";
 
 import { InvariantViolation } from "../../src/base/assert.ts";
 import { concat, freeze, putU64, viewOf } from "../../src/base/encoding/bytes.ts";
-import { LOG_START, type LogPoint } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId, Offset, Position, Term } from "../../src/base/ids.ts";
+import { LOG_START, type LogPoint } from "../../src/entries/entry.ts";
 import { decodeCheckpoint, encodeCheckpoint } from "../../src/log/format/checkpoint.ts";
 import { baseOfIndex, baseOfStore, indexFile, storeFile } from "../../src/log/format/file-names.ts";
 import { decodeFrame, FRAME_LIMITS } from "../../src/log/format/frame.ts";

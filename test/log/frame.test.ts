@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { InvariantViolation } from "../../src/base/assert.ts";
 import { concat, putU64, viewOf } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import { type EntryHead, FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
+import { type EntryHead, FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
 import {
   decodeFrame,
   decodeHead,

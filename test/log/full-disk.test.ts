@@ -4,10 +4,10 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
-import { NO_MEMBERS } from "../../src/base/cluster-members.ts";
 import type { DiskOperation } from "../../src/base/disk.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import { type LogIndex, NEVER, type Offset, type Term } from "../../src/base/ids.ts";
+import { NO_MEMBERS } from "../../src/entries/cluster-members.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
 import { MANIFEST_FILE, RESERVE_FILE } from "../../src/log/format/file-names.ts";
 import { decodeManifest } from "../../src/log/format/manifest.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";

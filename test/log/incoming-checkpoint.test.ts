@@ -2,10 +2,10 @@
 // are dropped, and which a restarted node trusts.
 
 import { describe, expect, test } from "vitest";
-import { NO_MEMBERS } from "../../src/base/cluster-members.ts";
 import { equalBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogPoint } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
+import { NO_MEMBERS } from "../../src/entries/cluster-members.ts";
+import type { LogPoint } from "../../src/entries/entry.ts";
 import {
   CHECKPOINT_HEADER_BYTES,
   type Checkpoint,

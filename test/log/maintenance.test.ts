@@ -4,8 +4,10 @@
 import { describe, expect, test } from "vitest";
 
 import { assert } from "../../src/base/assert.ts";
-import { membershipOf, NO_MEMBERS } from "../../src/base/cluster-members.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
+import type { LogIndex, MemberId, Offset, Term, WallMs } from "../../src/base/ids.ts";
+import { Prng } from "../../src/base/prng.ts";
+import { membershipOf, NO_MEMBERS } from "../../src/entries/cluster-members.ts";
 import {
   type Entry,
   type EntryHead,
@@ -13,9 +15,7 @@ import {
   type LogPoint,
   pointAfter,
   type Snapshot,
-} from "../../src/base/entry.ts";
-import type { LogIndex, MemberId, Offset, Term, WallMs } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
+} from "../../src/entries/entry.ts";
 import {
   checkpointFile,
   indexOfCheckpoint,

@@ -4,8 +4,8 @@
 import { describe, expect, test } from "vitest";
 import type { DiskOperation } from "../../src/base/disk.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
-import { LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
+import { LOG_START, pointAfter } from "../../src/entries/entry.ts";
 import { encodeSlot, SLOT_POSITIONS } from "../../src/log/format/hard-state.ts";
 import {
   entriesAfter,

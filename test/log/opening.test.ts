@@ -2,8 +2,8 @@
 import { describe, expect, test } from "vitest";
 
 import { viewOf } from "../../src/base/encoding/bytes.ts";
-import { LOG_START } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId } from "../../src/base/ids.ts";
+import { LOG_START } from "../../src/entries/entry.ts";
 import { checkpointFile, installFile } from "../../src/log/format/file-names.ts";
 import { closeSector } from "../../src/log/format/sector.ts";
 import {

@@ -3,9 +3,9 @@
 import { describe, expect, test } from "vitest";
 
 import { rangesOf } from "../../src/base/disk.ts";
-import { type Entry, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex, PartitionId, WallMs } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { type Entry, LOG_START, pointAfter } from "../../src/entries/entry.ts";
 import { baseOfStore, baseOfTopics } from "../../src/log/format/file-names.ts";
 import { compactedFrame } from "../../src/log/format/frame.ts";
 import type { LogOptions, LogRead, ReadFrom } from "../../src/log/protocol.ts";

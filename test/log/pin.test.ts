@@ -2,9 +2,9 @@
 // does.
 
 import { beforeEach, expect, test } from "vitest";
-import { NO_MEMBERS } from "../../src/base/cluster-members.ts";
-import { type Entry, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
+import { NO_MEMBERS } from "../../src/entries/cluster-members.ts";
+import { type Entry, LOG_START, pointAfter } from "../../src/entries/entry.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { entriesAfter, type LogDriver, OPTIONS, openedLog, stateAt } from "./driver.ts";
 

@@ -1,9 +1,8 @@
 // When a segment ends because of its age, and which segments are too old or too many: all by log
 // time.
 import { describe, expect, test } from "vitest";
-
-import { LOG_START, type LogPoint } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
+import { LOG_START, type LogPoint } from "../../src/entries/entry.ts";
 import { retained, type SegmentExtent } from "../../src/log/retention/retention.ts";
 import { entriesAfter, entryAfter, OPTIONS, openedLog, reopened } from "./driver.ts";
 

@@ -6,8 +6,8 @@ import { type ScannedEntry, scanStore } from "../../sim/checks/disk/scanned-stor
 import type { DiskOperation } from "../../src/base/disk.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import { FRAME_HEADER_BYTES, LOG_START } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
+import { FRAME_HEADER_BYTES, LOG_START } from "../../src/entries/entry.ts";
 import { digestAfter, NO_DIGEST } from "../../src/log/format/digest.ts";
 import { baseOfStore, sealFile, storeFile } from "../../src/log/format/file-names.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";

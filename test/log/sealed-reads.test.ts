@@ -2,10 +2,9 @@
 // from the end; how many disk reads they take; and index files with any content.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
 import { baseOfIndex, baseOfStore } from "../../src/log/format/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { cases } from "../effort.ts";

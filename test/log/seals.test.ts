@@ -1,9 +1,8 @@
 // Seals without a catalogue: opening reads only header and seal of a sealed segment, however long
 // it is. It trusts no seal that is torn, corrupt, of another segment, or older than a truncation.
 import { describe, expect, test } from "vitest";
-
-import { type Entry, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex, Position, Term } from "../../src/base/ids.ts";
+import { type Entry, LOG_START, pointAfter } from "../../src/entries/entry.ts";
 import { digestAfter, NO_DIGEST } from "../../src/log/format/digest.ts";
 import {
   baseOfSeal,

@@ -1,9 +1,8 @@
 // Trims of logs with topics: which segments may go, what the next opening knows of it, and which
 // records of a partition exceed its limits.
 import { describe, expect, test } from "vitest";
-
-import { type Entry, LOG_START } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../../src/base/ids.ts";
+import { type Entry, LOG_START } from "../../src/entries/entry.ts";
 import { storeFile } from "../../src/log/format/file-names.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import type { PartitionLimits } from "../../src/log/retention/retention.ts";

@@ -8,7 +8,7 @@ import {
   type Membership,
   type MembershipOptions,
   openMembership,
-} from "../../src/service/gossip/membership-api.ts";
+} from "../../src/gossip-host/membership-api.ts";
 
 export interface MembershipBench {
   /** `startJoinAddrs` are the `localAddr` of others. */

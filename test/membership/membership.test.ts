@@ -7,8 +7,8 @@ import type {
   Member,
   Membership,
   MembershipOptions,
-} from "../../src/service/gossip/membership-api.ts";
-import type { QueryOptions, UserEvent } from "../../src/service/gossip/membership-messages.ts";
+} from "../../src/gossip-host/membership-api.ts";
+import type { QueryOptions, UserEvent } from "../../src/gossip-host/membership-messages.ts";
 import { inTheSimulator, type MembershipBench, onSockets } from "./bench.ts";
 
 const benches: readonly (readonly [string, () => MembershipBench])[] = [

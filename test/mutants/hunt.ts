@@ -4,7 +4,7 @@
 
 import { type Print, UsageError } from "../../sim/commands/command-line.ts";
 import type { Profile } from "../../sim/plan/profiles.ts";
-import { Progress } from "../../src/console/terminal.ts";
+import { Progress } from "../../src/terminal/terminal.ts";
 import { buildSwitched } from "./build.ts";
 import { type Edit, isStale } from "./mutant.ts";
 import type { Kill } from "./seed-runner.ts";

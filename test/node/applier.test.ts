@@ -1,11 +1,11 @@
 // A user's state machine that fails: no entry is skipped, and nothing more is applied.
 
 import { describe, expect, test } from "vitest";
-import { draftIn } from "../../src/base/control.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
-import { type Entry, headOf, LOG_START } from "../../src/base/entry.ts";
 import type { Instant, LogIndex } from "../../src/base/ids.ts";
-import { draftOf } from "../../src/base/record-batch.ts";
+import { draftIn } from "../../src/entries/control.ts";
+import { type Entry, headOf, LOG_START } from "../../src/entries/entry.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
 import { Applier } from "../../src/node/replica/applier.ts";
 import type { StateMachine } from "../../src/state/state-machine.ts";

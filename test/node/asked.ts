@@ -1,8 +1,8 @@
 // Replaces the replica in tests of the node's parts: keeps each request, so that the test can
 // answer it at any time.
 
-import type { Draft } from "../../src/base/entry.ts";
 import type { Instant, LogIndex } from "../../src/base/ids.ts";
+import type { Draft } from "../../src/entries/entry.ts";
 import type { LogBase, LogEvent, LogRead } from "../../src/log/protocol.ts";
 import type { Then } from "../../src/node/replica/pending.ts";
 import type { BasePlace, ReadPlace } from "../../src/node/replica.ts";

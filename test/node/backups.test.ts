@@ -4,9 +4,9 @@
 import { beforeEach, expect, test } from "vitest";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import { type Entry, LOG_START, type LogPoint } from "../../src/base/entry.ts";
 import type { MemberId, Offset, RequestId, Term } from "../../src/base/ids.ts";
 import { after, type Instant, type LogIndex } from "../../src/base/ids.ts";
+import { type Entry, LOG_START, type LogPoint } from "../../src/entries/entry.ts";
 import { OutputDraft } from "../../src/node/output.ts";
 import { BACKUP_TIME_MAX, type BackupSource, Backups } from "../../src/node/requests/backups.ts";
 import { entriesAfter } from "../log/driver.ts";

@@ -1,8 +1,8 @@
 // When a cluster is founded, by which node, and with which members.
 
 import { describe, expect, test } from "vitest";
-import { memberId } from "../../src/base/cluster-members.ts";
 import type { NodeId } from "../../src/base/ids.ts";
+import { memberId } from "../../src/entries/cluster-members.ts";
 import { decodeFrame } from "../../src/log/format/frame.ts";
 import { founderOf, foundingMembership } from "../../src/node/membership/bootstrap.ts";
 import type { Greeting } from "../../src/node/peers/links.ts";

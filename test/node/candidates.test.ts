@@ -1,8 +1,8 @@
 // Which nodes found a cluster, and which membership change is next, as tables of gossip and log.
 
 import { describe, expect, test } from "vitest";
-import type { Founding } from "../../src/base/founding.ts";
 import type { NodeId, WallMs } from "../../src/base/ids.ts";
+import type { Founding } from "../../src/entries/founding.ts";
 import {
   type Candidate,
   type ChangeView,

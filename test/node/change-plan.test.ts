@@ -1,13 +1,13 @@
 // The next step of a membership change, given the current members and the nodes that answer.
 
 import { describe, expect, test } from "vitest";
+import type { NodeId, WallMs } from "../../src/base/ids.ts";
 import {
   type Member,
   type MemberProcess,
   memberId,
   membershipOf,
-} from "../../src/base/cluster-members.ts";
-import type { NodeId, WallMs } from "../../src/base/ids.ts";
+} from "../../src/entries/cluster-members.ts";
 import { type Change, planChange } from "../../src/node/membership/change-plan.ts";
 import { naming } from "../naming.ts";
 

@@ -1,9 +1,7 @@
 // Which membership changes a leader begins by itself, and when they wait for others.
 
 import { expect, test } from "vitest";
-import { type Member, memberId, membershipOf } from "../../src/base/cluster-members.ts";
 import type { Fault } from "../../src/base/faults.ts";
-import type { Founding } from "../../src/base/founding.ts";
 import {
   type Instant,
   type LogIndex,
@@ -15,6 +13,8 @@ import {
   type Term,
   type WallMs,
 } from "../../src/base/ids.ts";
+import { type Member, memberId, membershipOf } from "../../src/entries/cluster-members.ts";
+import type { Founding } from "../../src/entries/founding.ts";
 import { Changes } from "../../src/node/membership/changes.ts";
 import { OutputDraft } from "../../src/node/output.ts";
 

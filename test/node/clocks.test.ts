@@ -2,8 +2,8 @@
 // passed.
 
 import { describe, expect, test } from "vitest";
-import { membershipOf } from "../../src/base/cluster-members.ts";
 import type { Instant, MemberId, WallMs } from "../../src/base/ids.ts";
+import { membershipOf } from "../../src/entries/cluster-members.ts";
 import { LEAP_MS } from "../../src/log/retention/retention.ts";
 import { Clocks } from "../../src/node/duties/clocks.ts";
 

@@ -1,9 +1,9 @@
 // Which messages of a peer have an entry from which records were removed.
 
 import { expect, test } from "vitest";
-import { type Entry, headOf, LOG_START } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
-import { draftOf } from "../../src/base/record-batch.ts";
+import { type Entry, headOf, LOG_START } from "../../src/entries/entry.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
 import { compactedFrame, sealFrame } from "../../src/log/format/frame.ts";
 import type { PeerPayload } from "../../src/node/peers/wire/wire.ts";
 import { hasCompactedEntry } from "../../src/node/requests/compacted-entries.ts";

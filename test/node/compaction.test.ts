@@ -2,8 +2,6 @@
 
 import { expect, test } from "vitest";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import type { Draft, Entry } from "../../src/base/entry.ts";
-import { FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
 import type {
   Instant,
   LogIndex,
@@ -13,8 +11,10 @@ import type {
   PartitionId,
   WallMs,
 } from "../../src/base/ids.ts";
-import { draftOf } from "../../src/base/record-batch.ts";
-import { TOPIC_SETTINGS, type TopicSettings } from "../../src/base/topics.ts";
+import type { Draft, Entry } from "../../src/entries/entry.ts";
+import { FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../src/entries/topics.ts";
 import type { LogRead } from "../../src/log/protocol.ts";
 import { Compacting } from "../../src/node/duties/compaction.ts";
 import type { Replica } from "../../src/node/replica.ts";

@@ -1,12 +1,12 @@
 // Consumer groups of a running node: what members and readers learn, and when groups are idle.
 
 import { expect, test } from "vitest";
-import { controlDraft } from "../../src/base/control.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import type { Control } from "../../src/base/entry.ts";
 import type { Instant, Offset, PartitionId, RequestId, WallMs } from "../../src/base/ids.ts";
-import { draftOf } from "../../src/base/record-batch.ts";
-import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import type { Control } from "../../src/entries/entry.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
+import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
 import type { GroupRequest } from "../../src/groups/group-requests.ts";
 import { runAlone } from "./lone-node.ts";
 

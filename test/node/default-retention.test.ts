@@ -1,8 +1,6 @@
 // The sweep of retention includes `default` once files can be merged.
 
 import { expect, test } from "vitest";
-import { controlDraft } from "../../src/base/control.ts";
-import { type Draft, headOf } from "../../src/base/entry.ts";
 import {
   DEFAULT_PARTITION,
   type Instant,
@@ -11,7 +9,9 @@ import {
   type Term,
   type WallMs,
 } from "../../src/base/ids.ts";
-import { draftOf } from "../../src/base/record-batch.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import { type Draft, headOf } from "../../src/entries/entry.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
 import { TopicRetention } from "../../src/node/duties/topic-retention.ts";
 import { State } from "../../src/state/state.ts";
 

@@ -1,8 +1,8 @@
 // A leader proposes the digest of a sealed segment again if Raft has refused it.
 
 import { expect, test } from "vitest";
-import type { Draft } from "../../src/base/entry.ts";
 import { type Instant, type LogIndex, NEVER } from "../../src/base/ids.ts";
+import type { Draft } from "../../src/entries/entry.ts";
 import { OutputDraft } from "../../src/node/output.ts";
 import type { NodeOptions } from "../../src/node/protocol.ts";
 import { LogComparison } from "../../src/node/repair/log-comparison.ts";

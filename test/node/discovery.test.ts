@@ -2,14 +2,14 @@
 // alone removes no member.
 
 import { expect, test } from "vitest";
+import type { Instant, LogIndex, MemberId, NodeId, WallMs } from "../../src/base/ids.ts";
+import { millis } from "../../src/base/ids.ts";
 import {
   type Member,
   type MemberProcess,
   memberId,
   membershipOf,
-} from "../../src/base/cluster-members.ts";
-import type { Instant, LogIndex, MemberId, NodeId, WallMs } from "../../src/base/ids.ts";
-import { millis } from "../../src/base/ids.ts";
+} from "../../src/entries/cluster-members.ts";
 import { type Seen, tagsOf } from "../../src/node/membership/candidates.ts";
 import { Discovery, type DiscoveryView, ownTags } from "../../src/node/membership/discovery.ts";
 import type { MemberInfo, NodeStatus } from "../../src/ports/client-requests.ts";

@@ -2,13 +2,13 @@
 
 import { expect, test } from "vitest";
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
-import { controlDraft } from "../../src/base/control.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import type { Control, Draft } from "../../src/base/entry.ts";
 import { AGEING_LEVEL } from "../../src/base/features.ts";
 import { millis, type Offset, type WallMs } from "../../src/base/ids.ts";
-import { draftOf } from "../../src/base/record-batch.ts";
-import { TOPIC_SETTINGS, type TopicSettings } from "../../src/base/topics.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import type { Control, Draft } from "../../src/entries/entry.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../src/entries/topics.ts";
 import { runAlone } from "./lone-node.ts";
 
 /** The manual promises that space is freed within one round. */

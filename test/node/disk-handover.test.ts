@@ -1,7 +1,7 @@
 // When a leader whose disk fills up hands over: early, and not because of an old warning.
 import { expect, test } from "vitest";
-import { type Member, memberId, membershipOf } from "../../src/base/cluster-members.ts";
 import { type Instant, millis, type NodeId, type Term } from "../../src/base/ids.ts";
+import { type Member, memberId, membershipOf } from "../../src/entries/cluster-members.ts";
 import { DiskHandover } from "../../src/node/duties/disk-handover.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 

@@ -2,9 +2,9 @@
 // right, and without a majority none is called wrong.
 
 import { beforeEach, expect, test } from "vitest";
-import { type Membership, membershipOf } from "../../src/base/cluster-members.ts";
-import type { SegmentDigest } from "../../src/base/entry.ts";
 import { type Instant, type LogIndex, type MemberId, NEVER } from "../../src/base/ids.ts";
+import { type Membership, membershipOf } from "../../src/entries/cluster-members.ts";
+import type { SegmentDigest } from "../../src/entries/entry.ts";
 import { OutputDraft } from "../../src/node/output.ts";
 import { type DisputeSource, Disputes } from "../../src/node/repair/disputes.ts";
 import { changeTo } from "../../src/raft/leader/membership-change.ts";

@@ -1,8 +1,8 @@
 // Two processes on copies of one data directory, as seen by the nodes that they contact.
 
 import { describe, expect, test } from "vitest";
-import { memberId } from "../../src/base/cluster-members.ts";
 import type { NodeId } from "../../src/base/ids.ts";
+import { memberId } from "../../src/entries/cluster-members.ts";
 import { DuplicateProcesses } from "../../src/node/peers/duplicate-processes.ts";
 
 const member = memberId("n3" as NodeId, "0123456789abcdef0123456789abcdef");

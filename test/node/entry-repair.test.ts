@@ -1,9 +1,7 @@
 // Corrupt entries that peers replace: which peer is asked for which frame, which answers are
 // accepted, and what a peer sends.
 import { describe, expect, test } from "vitest";
-import { membershipOf } from "../../src/base/cluster-members.ts";
 import { concat, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import { type Entry, LOG_START, pointAfter } from "../../src/base/entry.ts";
 import {
   type Instant,
   type LinkId,
@@ -15,6 +13,8 @@ import {
   type Position,
 } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
+import { membershipOf } from "../../src/entries/cluster-members.ts";
+import { type Entry, LOG_START, pointAfter } from "../../src/entries/entry.ts";
 import type { LogEvent } from "../../src/log/protocol.ts";
 import type { CorruptEntry } from "../../src/log/repair/corrupt-entries.ts";
 import { Segment } from "../../src/log/segment.ts";

@@ -2,8 +2,8 @@
 // there on.
 
 import { beforeEach, expect, test } from "vitest";
-import type { Entry } from "../../src/base/entry.ts";
 import type { Instant, LogIndex, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
+import type { Entry } from "../../src/entries/entry.ts";
 import { OutputDraft } from "../../src/node/output.ts";
 import { Fetches } from "../../src/node/requests/fetches.ts";
 import type { FoundPartition } from "../../src/state/topic-state.ts";

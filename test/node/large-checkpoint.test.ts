@@ -1,9 +1,7 @@
 // A checkpoint of a large state is encoded in steps, and taken less often.
 
 import { expect, test } from "vitest";
-import { controlDraft } from "../../src/base/control.ts";
 import { equalBytes } from "../../src/base/encoding/bytes.ts";
-import { type Control, headOf } from "../../src/base/entry.ts";
 import {
   type Instant,
   type LogIndex,
@@ -13,7 +11,9 @@ import {
   type Term,
   type WallMs,
 } from "../../src/base/ids.ts";
-import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import { type Control, headOf } from "../../src/entries/entry.ts";
+import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
 import type { LogEvent } from "../../src/log/protocol.ts";
 import { Checkpoints } from "../../src/node/replica/checkpoints.ts";
 import type { Storage } from "../../src/node/replica/storage.ts";

@@ -2,7 +2,6 @@
 // the time.
 
 import { describe, expect, test } from "vitest";
-import { memberId, peerIdentity } from "../../src/base/cluster-members.ts";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import {
   type Instant,
@@ -13,6 +12,7 @@ import {
   type NodeId,
   type Term,
 } from "../../src/base/ids.ts";
+import { memberId, peerIdentity } from "../../src/entries/cluster-members.ts";
 import type { ClusterInfo } from "../../src/node/peers/cluster-info.ts";
 import { Links, type LinksOutput } from "../../src/node/peers/links.ts";
 import { RouteBytes } from "../../src/node/peers/wire/head.ts";

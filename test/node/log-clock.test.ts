@@ -1,9 +1,9 @@
 // When a leader sets log time back, after wrong clocks that were months ahead were accepted.
 
 import { expect, test } from "vitest";
-import { membershipOf } from "../../src/base/cluster-members.ts";
-import type { Draft } from "../../src/base/entry.ts";
 import type { Instant, LogIndex, MemberId, WallMs } from "../../src/base/ids.ts";
+import { membershipOf } from "../../src/entries/cluster-members.ts";
+import type { Draft } from "../../src/entries/entry.ts";
 import { LEAP_MS } from "../../src/log/retention/retention.ts";
 import { Clocks } from "../../src/node/duties/clocks.ts";
 import { LogClock } from "../../src/node/duties/log-clock.ts";

@@ -2,10 +2,10 @@
 // was told of may be the reason.
 
 import { describe, expect, test } from "vitest";
-import { membershipOf } from "../../src/base/cluster-members.ts";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
-import { LOG_START, type LogPoint } from "../../src/base/entry.ts";
 import { type Instant, type MemberId, millis, type NodeId } from "../../src/base/ids.ts";
+import { membershipOf } from "../../src/entries/cluster-members.ts";
+import { LOG_START, type LogPoint } from "../../src/entries/entry.ts";
 import { NO_TOPICS } from "../../src/log/retention/trimmed.ts";
 import { RouteBytes } from "../../src/node/peers/wire/head.ts";
 import type { RefillMessage } from "../../src/node/peers/wire/refill-wire.ts";

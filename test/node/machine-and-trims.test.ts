@@ -3,10 +3,10 @@
 
 import { expect, test } from "vitest";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
-import { controlDraft } from "../../src/base/control.ts";
-import type { Draft } from "../../src/base/entry.ts";
 import type { Offset, RequestId, WallMs } from "../../src/base/ids.ts";
-import { draftOf } from "../../src/base/record-batch.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import type { Draft } from "../../src/entries/entry.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
 import type { Disk } from "../../src/ports/disk.ts";
 import type { StateMachine } from "../../src/state/state-machine.ts";
 import { runAlone } from "./lone-node.ts";

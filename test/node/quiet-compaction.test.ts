@@ -2,12 +2,12 @@
 // node is a real one on the simulator's clock and disk.
 
 import { beforeEach, expect, test, vi } from "vitest";
-import { controlDraft } from "../../src/base/control.ts";
 import { decodeUtf8, encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import { bodyOf, type Draft, isEmptied } from "../../src/base/entry.ts";
 import { millis, type WallMs } from "../../src/base/ids.ts";
-import { decodeBatch, draftOf } from "../../src/base/record-batch.ts";
-import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import { bodyOf, type Draft, isEmptied } from "../../src/entries/entry.ts";
+import { decodeBatch, draftOf } from "../../src/entries/record-batch.ts";
+import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
 import { Compacting } from "../../src/node/duties/compaction.ts";
 import { runAlone } from "./lone-node.ts";
 

@@ -13,7 +13,7 @@ import {
   type PartitionId,
   type RequestId,
 } from "../../src/base/ids.ts";
-import type { TopicPlace } from "../../src/base/topics.ts";
+import type { TopicPlace } from "../../src/entries/topics.ts";
 import { OutputDraft } from "../../src/node/output.ts";
 import { Reads } from "../../src/node/requests/reads.ts";
 import type { State } from "../../src/state/state.ts";

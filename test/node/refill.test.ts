@@ -1,9 +1,7 @@
 // Lost entries that are fetched from peers: from the leader first, then from others in turn, and
 // only committed ones.
 import { describe, expect, test } from "vitest";
-import { membershipOf } from "../../src/base/cluster-members.ts";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import {
   type Instant,
   type LinkId,
@@ -14,6 +12,8 @@ import {
   type NodeId,
   type Term,
 } from "../../src/base/ids.ts";
+import { membershipOf } from "../../src/entries/cluster-members.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
 import type { LogEvent, WantedEntries } from "../../src/log/protocol.ts";
 import { RouteBytes } from "../../src/node/peers/wire/head.ts";
 import { encodeRefill, type RefillMessage } from "../../src/node/peers/wire/refill-wire.ts";

@@ -1,9 +1,9 @@
 // Which members may have their log repaired by peers: those that the others can do without, as far
 // as the rest of the log shows.
 import { expect, test } from "vitest";
-import { type Membership, memberId, membershipOf } from "../../src/base/cluster-members.ts";
-import { type EntryHead, LOG_START } from "../../src/base/entry.ts";
 import type { MemberId, NodeId } from "../../src/base/ids.ts";
+import { type Membership, memberId, membershipOf } from "../../src/entries/cluster-members.ts";
+import { type EntryHead, LOG_START } from "../../src/entries/entry.ts";
 import { mayRepair } from "../../src/node/repair/repairable.ts";
 import { changeTo } from "../../src/raft/leader/membership-change.ts";
 import { membershipEntry } from "../raft/subject.ts";

@@ -2,8 +2,6 @@
 // records.
 
 import { describe, expect, test } from "vitest";
-import { membershipOf } from "../../src/base/cluster-members.ts";
-import type { Draft } from "../../src/base/entry.ts";
 import {
   type Instant,
   type MemberId,
@@ -11,6 +9,8 @@ import {
   type Offset,
   type WallMs,
 } from "../../src/base/ids.ts";
+import { membershipOf } from "../../src/entries/cluster-members.ts";
+import type { Draft } from "../../src/entries/entry.ts";
 import type { Retained, RetentionLimits } from "../../src/log/retention/retention.ts";
 import { LEAP_MS } from "../../src/log/retention/retention.ts";
 import { Clocks } from "../../src/node/duties/clocks.ts";

@@ -2,7 +2,6 @@
 // trims it meanwhile, and to a receiver that is slow, has no room, or restarts.
 
 import { beforeEach, describe, expect, test } from "vitest";
-import { membershipOf } from "../../src/base/cluster-members.ts";
 import { concat, equalBytes, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import type {
@@ -16,6 +15,7 @@ import type {
   WallMs,
 } from "../../src/base/ids.ts";
 import { millis } from "../../src/base/ids.ts";
+import { membershipOf } from "../../src/entries/cluster-members.ts";
 import { CHECKPOINT_HEADER_BYTES } from "../../src/log/format/checkpoint.ts";
 import { incomingFile } from "../../src/log/format/file-names.ts";
 import { OutputDraft } from "../../src/node/output.ts";

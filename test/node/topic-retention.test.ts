@@ -1,10 +1,10 @@
 // The leader trims the partitions whose topics have limits, and only what is committed.
 
 import { beforeEach, expect, test } from "vitest";
-import { withStandards } from "../../src/base/cluster-settings.ts";
-import type { Draft } from "../../src/base/entry.ts";
 import { type Instant, NEVER, type WallMs } from "../../src/base/ids.ts";
-import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
+import { withStandards } from "../../src/entries/cluster-settings.ts";
+import type { Draft } from "../../src/entries/entry.ts";
+import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
 import type { LogEvent } from "../../src/log/protocol.ts";
 import type { PartitionExcess } from "../../src/log/retention/retention.ts";
 import { TopicRetention } from "../../src/node/duties/topic-retention.ts";

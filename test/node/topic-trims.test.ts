@@ -3,11 +3,11 @@
 
 import { expect, test } from "vitest";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
-import { controlDraft } from "../../src/base/control.ts";
-import type { Draft } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
-import { draftOf } from "../../src/base/record-batch.ts";
-import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import type { Draft } from "../../src/entries/entry.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
+import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
 import type { ClientRequest } from "../../src/ports/client-requests.ts";
 import type { Disk } from "../../src/ports/disk.ts";
 import { State } from "../../src/state/state.ts";

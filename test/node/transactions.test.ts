@@ -1,11 +1,11 @@
 // The leader's duty for transactions, on one node in virtual time.
 
 import { expect, test } from "vitest";
-import { controlDraft } from "../../src/base/control.ts";
-import type { Control } from "../../src/base/entry.ts";
 import type { Offset, PartitionId, RequestId, WallMs } from "../../src/base/ids.ts";
-import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
-import type { ProducerChange } from "../../src/base/transactions.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import type { Control } from "../../src/entries/entry.ts";
+import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
+import type { ProducerChange } from "../../src/entries/transactions.ts";
 import { TRANSACTION_PARTITIONS_MAX } from "../../src/state/transactions/transactions.ts";
 import { runAlone } from "./lone-node.ts";
 

@@ -2,7 +2,6 @@
 
 import { expect, test } from "vitest";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
-import { clockDraft, type Entry, headOf, LOG_START } from "../../src/base/entry.ts";
 import type {
   Instant,
   LogIndex,
@@ -13,6 +12,7 @@ import type {
   WallMs,
 } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { clockDraft, type Entry, headOf, LOG_START } from "../../src/entries/entry.ts";
 import { EMPTY_SUMMARY } from "../../src/log/archive/summary.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
 import type { NodeContext } from "../../src/node/context.ts";

@@ -3,9 +3,9 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { concat, freeze, hexOf } from "../../src/base/encoding/bytes.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../src/base/ids.ts";
-import { draftOf } from "../../src/base/record-batch.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
 import { type DigestMessage, encodeDigest } from "../../src/node/peers/wire/digest-wire.ts";
 import { encodeFrame, type FrameMessage } from "../../src/node/peers/wire/frame-wire.ts";

@@ -4,11 +4,11 @@
 
 import path from "node:path";
 import { expect, test } from "vitest";
-import type { EntryHead } from "../../src/base/entry.ts";
 import { AGEING_LEVEL } from "../../src/base/features.ts";
 import { Prng } from "../../src/base/prng.ts";
-import type { Outcome } from "../../src/base/transactions.ts";
 import { restore } from "../../src/cli/storage/restore.ts";
+import type { EntryHead } from "../../src/entries/entry.ts";
+import type { Outcome } from "../../src/entries/transactions.ts";
 import { archivedFrames } from "../../src/offline/archived-frames.ts";
 import { FrameRuns } from "../../src/offline/base-records.ts";
 import { LogFiles } from "../../src/offline/log-files.ts";

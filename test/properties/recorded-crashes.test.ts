@@ -9,11 +9,11 @@ import { FileDisk } from "../../src/adapters/disk/file-disk.ts";
 import type { IndexKind } from "../../src/adapters/disk/file-index.ts";
 import { chooseIndex } from "../../src/adapters/disk/index-maps.ts";
 import { assert } from "../../src/base/assert.ts";
-import { NO_MEMBERS } from "../../src/base/cluster-members.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
-import { type Entry, LOG_START, type LogPoint, type LogWrite } from "../../src/base/entry.ts";
 import type { Instant, LogIndex, Offset, Term, WallMs, WriteId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { NO_MEMBERS } from "../../src/entries/cluster-members.ts";
+import { type Entry, LOG_START, type LogPoint, type LogWrite } from "../../src/entries/entry.ts";
 import { baseOfIndex } from "../../src/log/format/file-names.ts";
 import { Log } from "../../src/log/log.ts";
 import type {

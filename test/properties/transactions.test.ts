@@ -4,21 +4,6 @@
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import {
-  type AbortList,
-  abortListDraft,
-  decodeAbortList,
-  findRange,
-} from "../../src/base/abort-list.ts";
-import { controlDraft, decodeControl, draftIn, trimOf } from "../../src/base/control.ts";
-import {
-  type Control,
-  clockDraft,
-  type Draft,
-  type EntryHead,
-  FRAME_HEADER_BYTES,
-  headOf,
-} from "../../src/base/entry.ts";
-import {
   type LogIndex,
   NO_INDEX,
   type Offset,
@@ -26,9 +11,24 @@ import {
   type Term,
   type WallMs,
 } from "../../src/base/ids.ts";
-import { TOPIC_SETTINGS } from "../../src/base/topics.ts";
-import { markerDraft } from "../../src/base/transaction-marker.ts";
-import type { Outcome, ProducerEpoch, TransactionChange } from "../../src/base/transactions.ts";
+import {
+  type AbortList,
+  abortListDraft,
+  decodeAbortList,
+  findRange,
+} from "../../src/entries/abort-list.ts";
+import { controlDraft, decodeControl, draftIn, trimOf } from "../../src/entries/control.ts";
+import {
+  type Control,
+  clockDraft,
+  type Draft,
+  type EntryHead,
+  FRAME_HEADER_BYTES,
+  headOf,
+} from "../../src/entries/entry.ts";
+import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
+import { markerDraft } from "../../src/entries/transaction-marker.ts";
+import type { Outcome, ProducerEpoch, TransactionChange } from "../../src/entries/transactions.ts";
 import { State } from "../../src/state/state.ts";
 import { ABORTED_RANGES_MAX, EPOCH_MAX } from "../../src/state/transactions/transactions.ts";
 

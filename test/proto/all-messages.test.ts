@@ -4,7 +4,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { Prng } from "../../src/base/prng.ts";
-import { decodeBatch, encodeBatch } from "../../src/base/record-batch.ts";
+import { decodeBatch, encodeBatch } from "../../src/entries/record-batch.ts";
 import { Malformed } from "../../src/proto/fields.ts";
 import { newRecords } from "./both-sides.ts";
 import { DECODERS, PLAIN_CODECS, randomMessage } from "./messages.ts";

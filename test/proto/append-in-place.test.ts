@@ -2,8 +2,8 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { FRAME_HEADER_BYTES } from "../../src/base/entry.ts";
-import { encodeBatch, type NewRecord } from "../../src/base/record-batch.ts";
+import { FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
+import { encodeBatch, type NewRecord } from "../../src/entries/record-batch.ts";
 import { decodeAppendInPlace, roomFor } from "../../src/proto/append-in-place.ts";
 import {
   APPEND_RECORDS_MAX,

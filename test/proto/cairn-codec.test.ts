@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { encodeBatch } from "../../src/base/record-batch.ts";
+import { encodeBatch } from "../../src/entries/record-batch.ts";
 import {
   type AdminChange,
   type AdminQuery,

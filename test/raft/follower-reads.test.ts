@@ -2,9 +2,9 @@
 // the client determines the deadline.
 import { describe, expect, test } from "vitest";
 import { Cluster } from "../../sim/solo/raft/cluster.ts";
-import { type Entry, pointAfter } from "../../src/base/entry.ts";
 import type { Instant, Micros } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { type Entry, pointAfter } from "../../src/entries/entry.ts";
 import { naming } from "../naming.ts";
 import {
   appendRequest,

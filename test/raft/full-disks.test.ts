@@ -2,8 +2,6 @@
 // leader keeps sending it entries. The leader also knows when a majority has no room.
 // test/log/full-disk.test.ts tests the log's part.
 import { describe, expect, test } from "vitest";
-
-import { controlDraft } from "../../src/base/control.ts";
 import {
   after,
   type LogIndex,
@@ -11,6 +9,7 @@ import {
   type WallMs,
   type WriteId,
 } from "../../src/base/ids.ts";
+import { controlDraft } from "../../src/entries/control.ts";
 import { appendRequest, at, id, logOf, ms, Subject, term, voteRequest } from "./subject.ts";
 
 const FULL = { kind: "disk-full", isFull: true } as const;

@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { mayFollow } from "../../sim/solo/raft/oracle.ts";
-import { brokenMembership, isJoint, type Membership } from "../../src/base/cluster-members.ts";
+import { brokenMembership, isJoint, type Membership } from "../../src/entries/cluster-members.ts";
 import { changeTo, leaveJoint } from "../../src/raft/leader/membership-change.ts";
 import { cases } from "../effort.ts";
 import { memberOf, simple } from "./subject.ts";

@@ -1,9 +1,9 @@
 // Membership changes (paper, section 6; thesis, chapter 4), one test per claim.
 import { describe, expect, test } from "vitest";
 import { Cluster } from "../../sim/solo/raft/cluster.ts";
-import { type Membership, NO_MEMBERS } from "../../src/base/cluster-members.ts";
-import { type Entry, pointAfter } from "../../src/base/entry.ts";
 import { type Instant, NEVER } from "../../src/base/ids.ts";
+import { type Membership, NO_MEMBERS } from "../../src/entries/cluster-members.ts";
+import { type Entry, pointAfter } from "../../src/entries/entry.ts";
 import { Raft } from "../../src/raft/raft.ts";
 import {
   appendRequest,

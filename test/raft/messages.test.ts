@@ -2,9 +2,9 @@
 // contract of the state machine: one step at a time, and equal events give equal outputs.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { Entry } from "../../src/base/entry.ts";
 import type { Instant, WriteId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
+import type { Entry } from "../../src/entries/entry.ts";
 import type { RaftEvent, RaftMessage } from "../../src/raft/protocol.ts";
 import { Raft } from "../../src/raft/raft.ts";
 import { cases } from "../effort.ts";

@@ -3,8 +3,8 @@
 // numbers.
 import { describe, expect, test } from "vitest";
 import { EMPTY_BYTES } from "../../src/base/encoding/bytes.ts";
-import type { Draft } from "../../src/base/entry.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
+import type { Draft } from "../../src/entries/entry.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";
 import { appendRequest, draftOf, Subject } from "./subject.ts";
 

@@ -2,9 +2,9 @@
 // that is committed or newer.
 import { describe, expect, test } from "vitest";
 import { Cluster } from "../../sim/solo/raft/cluster.ts";
-import type { Membership } from "../../src/base/cluster-members.ts";
 import { EMPTY_BYTES } from "../../src/base/encoding/bytes.ts";
-import { type Entry, type LogPoint, pointAfter, type Snapshot } from "../../src/base/entry.ts";
+import type { Membership } from "../../src/entries/cluster-members.ts";
+import { type Entry, type LogPoint, pointAfter, type Snapshot } from "../../src/entries/entry.ts";
 import {
   appendRequest,
   at,

@@ -1,8 +1,6 @@
 // A single Raft under test. The test plays its clock, its disk and its peers.
 
 import { at, draftOf, id, logOf, memberOf, optionsOf, term } from "../../sim/solo/raft/samples.ts";
-import { type Membership, membershipOf } from "../../src/base/cluster-members.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/base/entry.ts";
 import type {
   Instant,
   LogIndex,
@@ -12,6 +10,8 @@ import type {
   Term,
   WriteId,
 } from "../../src/base/ids.ts";
+import { type Membership, membershipOf } from "../../src/entries/cluster-members.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
 import type {
   RaftEvent,
   RaftMessage,

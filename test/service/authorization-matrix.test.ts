@@ -8,17 +8,20 @@ import { connect as connectTls } from "node:tls";
 import { ChannelCredentials, Client } from "@grpc/grpc-js";
 import { afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 
-import { DEFAULT_MODEL, openCasbinAuthorizer } from "../../src/adapters/casbin-authorizer.ts";
+import {
+  DEFAULT_MODEL,
+  openCasbinAuthorizer,
+} from "../../src/adapters/access/casbin-authorizer.ts";
 import { PEER_BYTE, PeerLinks } from "../../src/adapters/peers/peer-links.ts";
-import { PortMux } from "../../src/adapters/port-mux.ts";
 import { REST_ROUTES } from "../../src/adapters/rest/rest-requests.ts";
 import { RestServer } from "../../src/adapters/rest/rest-server.ts";
+import { PortMux } from "../../src/adapters/sockets/port-mux.ts";
 import type { Instant, NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
+import { GossipFeed } from "../../src/gossip-host/gossip-feed.ts";
+import { RunningQuery } from "../../src/gossip-host/membership-messages.ts";
 import { isBound } from "../../src/node/peers/identity.ts";
 import { ACCESS } from "../../src/service/access.ts";
-import { GossipFeed } from "../../src/service/gossip/gossip-feed.ts";
-import { RunningQuery } from "../../src/service/gossip/membership-messages.ts";
 import { TestAuthority } from "../adapters/certificates.ts";
 import { Ear } from "../contract/network.contract.ts";
 import { methodTypes } from "../proto/reference-proto.ts";

@@ -3,18 +3,18 @@
 
 import { beforeEach, expect, test } from "vitest";
 import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { BackupReader } from "../../src/backup/format/files.ts";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
 import type { BackupHead } from "../../src/proto/rpc-messages.ts";
-import { BackupReader } from "../../src/service/backup-files.ts";
+import { Caller } from "../../src/service/caller.ts";
+import { LogService } from "../../src/service/log-service.ts";
 import {
   BACKUP_PART_BYTES,
   type BackupMessage,
   joined,
-} from "../../src/service/backup-requests.ts";
-import { Caller } from "../../src/service/caller.ts";
-import { LogService } from "../../src/service/log-service.ts";
+} from "../../src/service/requests/backups.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
 

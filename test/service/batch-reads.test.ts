@@ -6,11 +6,11 @@ import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
 import { millis } from "../../src/base/ids.ts";
-import { decodeBatch } from "../../src/base/record-batch.ts";
+import { decodeBatch } from "../../src/entries/record-batch.ts";
 import type { ReadRequest } from "../../src/proto/rpc-messages.ts";
-import type { Batches, BatchSink } from "../../src/service/batch-reads.ts";
 import { Caller } from "../../src/service/caller.ts";
 import { LogService } from "../../src/service/log-service.ts";
+import type { Batches, BatchSink } from "../../src/service/reads/batch-reads.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
 

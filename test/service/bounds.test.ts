@@ -7,7 +7,7 @@ import { connect as connectTcp } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 
-import { PortMux } from "../../src/adapters/port-mux.ts";
+import { PortMux } from "../../src/adapters/sockets/port-mux.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { Malformed } from "../../src/proto/fields.ts";
 import { rpcStatus } from "../../src/proto/rpc-status.ts";

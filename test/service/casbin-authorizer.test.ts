@@ -6,7 +6,7 @@ import {
   DEFAULT_MODEL,
   DEFAULT_POLICY,
   openCasbinAuthorizer,
-} from "../../src/adapters/casbin-authorizer.ts";
+} from "../../src/adapters/access/casbin-authorizer.ts";
 
 /** As the seeds ship it: all three compared exactly. */
 const SEED_MODEL = `# Request definition

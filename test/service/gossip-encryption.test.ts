@@ -11,8 +11,8 @@ import {
   type EncryptionStage,
   FRAME_BYTES_WAITING_MAX,
   GossipEncryptor,
-} from "../../src/service/gossip/gossip-encryption.ts";
-import { Membership } from "../../src/service/gossip/membership-api.ts";
+} from "../../src/gossip-host/gossip-encryption.ts";
+import { Membership } from "../../src/gossip-host/membership-api.ts";
 
 const key = generateGossipKey();
 const id = (stream: number) => stream as StreamId;

@@ -4,7 +4,6 @@ import { freeze } from "../../src/base/encoding/bytes.ts";
 import { type Instant, millis, type NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import type { GossipRequestId } from "../../src/gossip/protocol.ts";
-import { Caller } from "../../src/service/caller.ts";
 import {
   GossipFeed,
   ITEMS_WAITING_MAX,
@@ -12,8 +11,9 @@ import {
   SUBSCRIBERS_MAX,
   streamFeed,
   streamReplies,
-} from "../../src/service/gossip/gossip-feed.ts";
-import { type QuerySummary, RunningQuery } from "../../src/service/gossip/membership-messages.ts";
+} from "../../src/gossip-host/gossip-feed.ts";
+import { type QuerySummary, RunningQuery } from "../../src/gossip-host/membership-messages.ts";
+import { Caller } from "../../src/service/caller.ts";
 
 const payload = Uint8Array.of(1, 2, 3);
 const event = (name: string) => ({ name, payload, coalesced: false, time: 7 });

@@ -12,7 +12,7 @@ import {
   GossipHost,
   PACKETS_WAITING_MAX,
   STREAM_BYTES_WAITING_MAX,
-} from "../../src/service/gossip/gossip-host.ts";
+} from "../../src/gossip-host/gossip-host.ts";
 
 function makeHost() {
   const world = new GossipWorld({ seed: "host", network: USUAL_NETWORK, driftPpmMax: 0 });

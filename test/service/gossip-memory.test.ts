@@ -16,8 +16,8 @@ import {
   encodeRemembered,
   type GossipMemory,
   type Remembered,
-} from "../../src/service/gossip/gossip-memory.ts";
-import { Membership, openMembership } from "../../src/service/gossip/membership-api.ts";
+} from "../../src/gossip-host/gossip-memory.ts";
+import { Membership, openMembership } from "../../src/gossip-host/membership-api.ts";
 
 const remembered: Remembered = {
   incarnation: 7 as Incarnation,

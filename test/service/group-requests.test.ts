@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { connect } from "../../src/client/client.ts";
 import type { TopicPartition } from "../../src/proto/rpc-messages.ts";
 import { Caller } from "../../src/service/caller.ts";
-import type { Membership } from "../../src/service/group-requests.ts";
+import type { Membership } from "../../src/service/requests/groups.ts";
 import { startCluster } from "../../src/testing/test-cluster.ts";
 import { loneService } from "./lone-service.ts";
 

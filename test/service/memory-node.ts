@@ -2,18 +2,7 @@
 // usual checks to a log in memory, and a script makes requests fail. `cluster.leader` sets the
 // leader.
 
-import { withDefaults, withStandards } from "../../src/base/cluster-settings.ts";
-import { controlDraft, draftIn } from "../../src/base/control.ts";
-import {
-  type Entry,
-  type EntryHead,
-  FRAME_HEADER_BYTES,
-  LOG_START,
-  pointAfter,
-  spanOf,
-} from "../../src/base/entry.ts";
 import type { Fault } from "../../src/base/faults.ts";
-import type { Founding } from "../../src/base/founding.ts";
 import type {
   Instant,
   LogIndex,
@@ -23,8 +12,19 @@ import type {
   Term,
   WallMs,
 } from "../../src/base/ids.ts";
-import { decodeBatch } from "../../src/base/record-batch.ts";
-import type { TopicInfo, TopicPlace } from "../../src/base/topics.ts";
+import { withDefaults, withStandards } from "../../src/entries/cluster-settings.ts";
+import { controlDraft, draftIn } from "../../src/entries/control.ts";
+import {
+  type Entry,
+  type EntryHead,
+  FRAME_HEADER_BYTES,
+  LOG_START,
+  pointAfter,
+  spanOf,
+} from "../../src/entries/entry.ts";
+import type { Founding } from "../../src/entries/founding.ts";
+import { decodeBatch } from "../../src/entries/record-batch.ts";
+import type { TopicInfo, TopicPlace } from "../../src/entries/topics.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
 import type { ReadFrom } from "../../src/log/protocol.ts";
 import type { NodeHost } from "../../src/node/ports.ts";

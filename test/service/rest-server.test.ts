@@ -8,7 +8,10 @@ import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { DEFAULT_MODEL, openCasbinAuthorizer } from "../../src/adapters/casbin-authorizer.ts";
+import {
+  DEFAULT_MODEL,
+  openCasbinAuthorizer,
+} from "../../src/adapters/access/casbin-authorizer.ts";
 import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
 import { RestServer, type RestServerOptions } from "../../src/adapters/rest/rest-server.ts";
 import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";

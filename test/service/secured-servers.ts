@@ -6,7 +6,7 @@ import {
   DEFAULT_MODEL,
   DEFAULT_POLICY,
   openCasbinAuthorizer,
-} from "../../src/adapters/casbin-authorizer.ts";
+} from "../../src/adapters/access/casbin-authorizer.ts";
 import type { Authorizer } from "../../src/ports/authorizer.ts";
 import { TestServer, type TestServerOptions } from "./grpc-harness.ts";
 import { MemoryCluster } from "./memory-node.ts";

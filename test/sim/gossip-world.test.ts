@@ -7,7 +7,7 @@ import { withDeterminismGuard } from "../../sim/observe/determinism-guard.ts";
 import type { GossipNetworkProfile } from "../../sim/world/sim-gossip-network.ts";
 import { describeAddress } from "../../src/base/address.ts";
 import { millis } from "../../src/base/ids.ts";
-import { Membership } from "../../src/service/gossip/membership-api.ts";
+import { Membership } from "../../src/gossip-host/membership-api.ts";
 
 interface Fleet {
   readonly world: GossipWorld;

@@ -12,9 +12,9 @@ import { SECTOR_BYTES } from "../../sim/world/sim-file.ts";
 import { Timeline } from "../../sim/world/timeline.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
-import { FRAME_HEADER_BYTES, LOG_START } from "../../src/base/entry.ts";
 import type { OpId, Position } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { FRAME_HEADER_BYTES, LOG_START } from "../../src/entries/entry.ts";
 import { entriesAfter, openedLog } from "../log/driver.ts";
 
 type WithoutId<T> = T extends unknown ? Omit<T, "opId"> : never;

@@ -7,8 +7,8 @@ import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
 import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { EntryHead } from "../../src/base/entry.ts";
-import { decodeBatch } from "../../src/base/record-batch.ts";
+import type { EntryHead } from "../../src/entries/entry.ts";
+import { decodeBatch } from "../../src/entries/record-batch.ts";
 import type { StateMachine } from "../../src/state/state-machine.ts";
 import { someOf } from "../effort.ts";
 

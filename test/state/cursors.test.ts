@@ -2,8 +2,8 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { Control, EntryHead } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
+import type { Control, EntryHead } from "../../src/entries/entry.ts";
 import { State } from "../../src/state/state.ts";
 import { cases } from "../effort.ts";
 

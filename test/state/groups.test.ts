@@ -2,8 +2,8 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { GroupChange, GroupMember, MemberProtocol } from "../../src/base/groups.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../../src/base/ids.ts";
+import type { GroupChange, GroupMember, MemberProtocol } from "../../src/entries/groups.ts";
 import { decodeGroups, encodeGroups, GROUP_IDLE_MS, GroupTable } from "../../src/state/groups.ts";
 import { History } from "../../src/state/history.ts";
 

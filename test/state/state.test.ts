@@ -2,10 +2,10 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { memberId, membershipOf, NO_MEMBERS } from "../../src/base/cluster-members.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
-import { type Control, type EntryHead, LOG_START } from "../../src/base/entry.ts";
 import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../src/base/ids.ts";
+import { memberId, membershipOf, NO_MEMBERS } from "../../src/entries/cluster-members.ts";
+import { type Control, type EntryHead, LOG_START } from "../../src/entries/entry.ts";
 import { BATCHES_REMEMBERED, PRODUCER_IDLE_MS } from "../../src/state/producers.ts";
 import { RECENT_ENTRIES } from "../../src/state/recent-batches.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";

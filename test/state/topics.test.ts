@@ -3,10 +3,10 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { controlDraft } from "../../src/base/control.ts";
-import { type Control, type Draft, headOf } from "../../src/base/entry.ts";
 import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
-import { TOPIC_SETTINGS, type TopicChange } from "../../src/base/topics.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import { type Control, type Draft, headOf } from "../../src/entries/entry.ts";
+import { TOPIC_SETTINGS, type TopicChange } from "../../src/entries/topics.ts";
 import { keptFromIn } from "../../src/state/checkpoint.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";
 import { NOTHING_KEPT } from "../../src/state/topic.ts";

@@ -3,7 +3,7 @@
 import kafkajs from "kafkajs";
 import { expect, test, vi } from "vitest";
 
-import { parseSetting } from "../../src/base/cluster-settings.ts";
+import { parseSetting } from "../../src/entries/cluster-settings.ts";
 import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
 
 const { Kafka, logLevel, CompressionTypes, ConfigResourceTypes, ConfigSource } = kafkajs;

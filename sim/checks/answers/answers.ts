@@ -1,7 +1,6 @@
 // Checks each answer to a client when it leaves the node: it rests on entries that a quorum of
 // disks has, and was true at some moment since the request.
 
-import { type Entry, recordCount } from "../../../src/base/entry.ts";
 import type { Fault } from "../../../src/base/faults.ts";
 import {
   type LogIndex,
@@ -12,6 +11,7 @@ import {
   type RequestId,
   type Term,
 } from "../../../src/base/ids.ts";
+import { type Entry, recordCount } from "../../../src/entries/entry.ts";
 import type { Answer, ClientRequest, CursorInfo } from "../../../src/ports/client-requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { GroupAnswers } from "../answers/groups.ts";

@@ -2,8 +2,8 @@
 // generation, pass on what the members have sent, and remove no member before its time.
 
 import { equalBytes } from "../../../src/base/encoding/bytes.ts";
-import type { Generation } from "../../../src/base/groups.ts";
 import type { Instant } from "../../../src/base/ids.ts";
+import type { Generation } from "../../../src/entries/groups.ts";
 import type {
   ClassicJoinRequest,
   ClassicSyncRequest,

@@ -2,10 +2,10 @@
 // that a later one replaces, or that deleted their key long ago; and a deleted key never comes
 // back.
 
-import { nameOf } from "../../../src/base/cluster-members.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { Entry, EntryHead } from "../../../src/base/entry.ts";
 import { type Instant, type LogIndex, millis, type NodeId } from "../../../src/base/ids.ts";
+import { nameOf } from "../../../src/entries/cluster-members.ts";
+import type { Entry, EntryHead } from "../../../src/entries/entry.ts";
 import { decodeFrame, FRAME_LIMITS } from "../../../src/log/format/frame.ts";
 import { isFrameType } from "../../../src/node/peers/wire/frame-wire.ts";
 import { isRefillType } from "../../../src/node/peers/wire/refill-wire.ts";

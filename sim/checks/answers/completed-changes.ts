@@ -1,8 +1,8 @@
 // Checks that a change of members is answered as done only when a committed membership has it,
 // that the leader notes whom an operator has removed, and that it knows its members.
 
-import { isJoint, type Membership, nameOf } from "../../../src/base/cluster-members.ts";
 import type { MemberId, NodeId, RequestId } from "../../../src/base/ids.ts";
+import { isJoint, type Membership, nameOf } from "../../../src/entries/cluster-members.ts";
 import type {
   Answer,
   ClientRequest,

@@ -1,7 +1,7 @@
 // The node fills in what a change of a topic leaves to the cluster's settings.
 
-import type { Draft, EntryHead } from "../../../src/base/entry.ts";
-import { CLUSTER_DEFAULT } from "../../../src/base/topics.ts";
+import type { Draft, EntryHead } from "../../../src/entries/entry.ts";
+import { CLUSTER_DEFAULT } from "../../../src/entries/topics.ts";
 
 /** Whether the entry is the draft's change, apart from values for which the draft asks the cluster. */
 export function isCompleted({ control: asked }: Draft, { control: stored }: EntryHead): boolean {

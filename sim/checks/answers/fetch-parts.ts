@@ -1,7 +1,7 @@
 // Splits a fetch of many partitions into fetches of one, to which the same rules apply.
 
 import type { RequestId } from "../../../src/base/ids.ts";
-import { DEFAULT_TOPIC } from "../../../src/base/topics.ts";
+import { DEFAULT_TOPIC } from "../../../src/entries/topics.ts";
 import { answerOf } from "../../../src/node/requests/fetches.ts";
 import type { Answer, ClientRequest, FetchPart } from "../../../src/ports/client-requests.ts";
 

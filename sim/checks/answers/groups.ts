@@ -2,8 +2,8 @@
 // have processed: each partition has one owner in a generation, and no record was skipped.
 
 import type { Fault } from "../../../src/base/faults.ts";
-import type { GroupChange } from "../../../src/base/groups.ts";
 import type { NodeId, PartitionId } from "../../../src/base/ids.ts";
+import type { GroupChange } from "../../../src/entries/groups.ts";
 import type { Assigned } from "../../../src/groups/group-requests.ts";
 import type {
   Answer,

@@ -2,8 +2,8 @@
 // answer that the outcome is unknown. It must not refuse it, because the entry may yet be
 // committed.
 
-import type { Draft, EntryHead } from "../../../src/base/entry.ts";
 import { NO_TERM, type RequestId } from "../../../src/base/ids.ts";
+import type { Draft, EntryHead } from "../../../src/entries/entry.ts";
 import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

@@ -2,10 +2,10 @@
 // moment between the request and the answer, as far as the node knew. A linearizable answer must
 // include everything that any node had committed when the request came.
 
-import type { Entry, EntryHead } from "../../../src/base/entry.ts";
 import type { Fault } from "../../../src/base/faults.ts";
 import type { Instant, LogIndex, NodeId, Offset } from "../../../src/base/ids.ts";
-import type { TopicInfo, TopicPlace } from "../../../src/base/topics.ts";
+import type { Entry, EntryHead } from "../../../src/entries/entry.ts";
+import type { TopicInfo, TopicPlace } from "../../../src/entries/topics.ts";
 import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { Call } from "../../clients/history.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";

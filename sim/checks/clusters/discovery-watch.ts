@@ -2,9 +2,9 @@
 // and only a member itself raises its incarnation. After healing, all running members know which
 // members are alive. sim/world.ts sets the time for that.
 
-import { nameOf } from "../../../src/base/cluster-members.ts";
 import type { Instant, NodeId, RequestId } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
+import { nameOf } from "../../../src/entries/cluster-members.ts";
 import type { DiscoveryView } from "../../../src/node/membership/discovery.ts";
 import type {
   Answer,

@@ -4,11 +4,11 @@
 // first, and a node without a log joins the founding whose entries it accepts.
 // each-log.ts checks each log by itself.
 
-import { type Membership, nameOf } from "../../../src/base/cluster-members.ts";
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { EntryHead, LogPoint } from "../../../src/base/entry.ts";
 import type { Instant, LogIndex, MemberId, NodeId, RequestId } from "../../../src/base/ids.ts";
+import { type Membership, nameOf } from "../../../src/entries/cluster-members.ts";
+import type { EntryHead, LogPoint } from "../../../src/entries/entry.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";
 import type { Answer } from "../../../src/ports/client-requests.ts";
 import type { Lane } from "../../../src/ports/network.ts";

@@ -1,9 +1,9 @@
 // Checks plans in which the disks of a majority may be emptied: acknowledged records may be gone
 // only if a majority of the voters lost its disks, and then every remaining node must report it.
 
-import { type Membership, nameOf } from "../../../src/base/cluster-members.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
+import { type Membership, nameOf } from "../../../src/entries/cluster-members.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
 import type { RecordId } from "../../clients/history.ts";
 import { AUDITOR_BASE } from "../../clients/workload.ts";

@@ -2,7 +2,7 @@
 // the tables, so a bug in them is not repeated here.
 
 import { viewOf } from "../../../src/base/encoding/bytes.ts";
-import type { EntryHead } from "../../../src/base/entry.ts";
+import type { EntryHead } from "../../../src/entries/entry.ts";
 import { decodeFrame, FRAME_LIMITS, FRAME_VERSION } from "../../../src/log/format/frame.ts";
 
 /** The place of an entry in its file. */

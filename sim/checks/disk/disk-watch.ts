@@ -4,6 +4,7 @@
 
 import type { DiskOperation } from "../../../src/base/disk.ts";
 import { viewOf } from "../../../src/base/encoding/bytes.ts";
+import { type LogIndex, NO_INDEX, NO_TERM, type Term } from "../../../src/base/ids.ts";
 import {
   brokenLink,
   type Entry,
@@ -11,8 +12,7 @@ import {
   type HardState,
   type LogPoint,
   pointAfter,
-} from "../../../src/base/entry.ts";
-import { type LogIndex, NO_INDEX, NO_TERM, type Term } from "../../../src/base/ids.ts";
+} from "../../../src/entries/entry.ts";
 import type { Checkpoint } from "../../../src/log/format/checkpoint.ts";
 import {
   baseOfIndex,

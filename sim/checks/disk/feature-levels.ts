@@ -2,8 +2,8 @@
 // member accepts it, or before its hard state makes an older release refuse the directory.
 
 import type { DiskOperation } from "../../../src/base/disk.ts";
-import type { EntryHead } from "../../../src/base/entry.ts";
 import { ARCHIVE_LEVEL } from "../../../src/base/features.ts";
+import type { EntryHead } from "../../../src/entries/entry.ts";
 import { HARD_STATE_FILE } from "../../../src/log/format/file-names.ts";
 import { decodeHardState } from "../../../src/log/format/hard-state.ts";
 import { splitSections } from "../../../src/state/sections.ts";

@@ -3,9 +3,9 @@
 
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { SegmentDigest } from "../../../src/base/entry.ts";
 import type { LogIndex, NodeId } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
+import type { SegmentDigest } from "../../../src/entries/entry.ts";
 import { baseOfStore } from "../../../src/log/format/file-names.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";
 import type { Lane } from "../../../src/ports/network.ts";

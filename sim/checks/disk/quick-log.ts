@@ -1,9 +1,9 @@
 // A log without a node, on a disk of its own that takes no time.
 
 import { assert } from "../../../src/base/assert.ts";
-import type { LogWrite } from "../../../src/base/entry.ts";
 import type { Instant, WriteId } from "../../../src/base/ids.ts";
 import { Prng } from "../../../src/base/prng.ts";
+import type { LogWrite } from "../../../src/entries/entry.ts";
 import { Log } from "../../../src/log/log.ts";
 import type { LogEvent, LogOptions, LogOutput } from "../../../src/log/protocol.ts";
 import type { DiskImage } from "../../world/disk-view.ts";

@@ -4,9 +4,9 @@
 
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import { type Entry, isEmptied, isMarker } from "../../../src/base/entry.ts";
 import type { LogIndex, NodeId, PartitionId, RequestId } from "../../../src/base/ids.ts";
-import type { AbortedRange } from "../../../src/base/transactions.ts";
+import { type Entry, isEmptied, isMarker } from "../../../src/entries/entry.ts";
+import type { AbortedRange } from "../../../src/entries/transactions.ts";
 import { CHECKPOINT_HEADER_BYTES } from "../../../src/log/format/checkpoint.ts";
 import { incomingFile, indexOfIncoming } from "../../../src/log/format/file-names.ts";
 import { COMPACTED } from "../../../src/node/peers/wire/compaction-wire.ts";

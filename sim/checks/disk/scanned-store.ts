@@ -1,13 +1,13 @@
 // The entries of a whole store file, read as recovery reads them; for checkers and tests.
 
 import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
+import type { LogIndex, Position } from "../../../src/base/ids.ts";
 import {
   type Entry,
   type EntryHead,
   FRAME_HEADER_BYTES,
   type LogPoint,
-} from "../../../src/base/entry.ts";
-import type { LogIndex, Position } from "../../../src/base/ids.ts";
+} from "../../../src/entries/entry.ts";
 import { decodeSegmentHeader, type SegmentHeader } from "../../../src/log/format/segment-header.ts";
 import {
   type ScanOptions,

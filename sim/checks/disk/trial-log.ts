@@ -2,7 +2,6 @@
 // of all entries, without indexes, tables or caches.
 
 import { EMPTY_BYTES, equalBytes, freeze } from "../../../src/base/encoding/bytes.ts";
-import { type Entry, isEmptied, spanOf } from "../../../src/base/entry.ts";
 import {
   DEFAULT_PARTITION,
   type LogIndex,
@@ -10,6 +9,7 @@ import {
   type WallMs,
 } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { type Entry, isEmptied, spanOf } from "../../../src/entries/entry.ts";
 import { decodeCopy } from "../../../src/log/archive/manifest.ts";
 import { ARCHIVE_MANIFESTS, archiveFile } from "../../../src/log/format/file-names.ts";
 import type { LogOpened, ReadFrom } from "../../../src/log/protocol.ts";

@@ -3,11 +3,11 @@
 // and be whole after the repair. A run itself has little damage, and gives up a node that refuses
 // its damaged disk.
 
-import { decodeControl } from "../../../src/base/control.ts";
 import { freeze } from "../../../src/base/encoding/bytes.ts";
-import { type Entry, FRAME_HEADER_BYTES } from "../../../src/base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { decodeControl } from "../../../src/entries/control.ts";
+import { type Entry, FRAME_HEADER_BYTES } from "../../../src/entries/entry.ts";
 import {
   baseOfStore,
   CATALOGUE_FILE,

@@ -2,7 +2,7 @@
 
 import { freeze } from "../../../src/base/encoding/bytes.ts";
 import { allocateInSlab } from "../../../src/base/encoding/slab.ts";
-import type { LogPoint } from "../../../src/base/entry.ts";
+import type { LogPoint } from "../../../src/entries/entry.ts";
 import { type Checkpoint, decodeCheckpoint } from "../../../src/log/format/checkpoint.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../src/log/format/segment-header.ts";
 import { type Framed, framesIn } from "./archived-frames.ts";

@@ -1,8 +1,8 @@
 // Collects the records that were committed and read during a run. At its end, compares the calls
 // of all clients with them.
 
-import { type Entry, isMarker } from "../../../src/base/entry.ts";
 import type { Offset, RequestId } from "../../../src/base/ids.ts";
+import { type Entry, isMarker } from "../../../src/entries/entry.ts";
 import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { SeenRecord } from "../../clients/history.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";

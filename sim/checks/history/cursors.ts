@@ -2,7 +2,7 @@
 // a client asked and from where the client expected it, and reads return a position that is as
 // fresh as required. The model here shares no code with src/state.
 
-import type { EntryHead } from "../../../src/base/entry.ts";
+import type { EntryHead } from "../../../src/entries/entry.ts";
 import type { CursorInfo } from "../../../src/ports/client-requests.ts";
 import type { Call, Facts, Question } from "../../clients/history.ts";
 import { printOf } from "../raft/lineage.ts";

@@ -2,11 +2,16 @@
 // nobody can read. This compares the files with the committed log, so it does not matter when a
 // record was trimmed, or how often the node has restarted since.
 
-import { listedSpanOf } from "../../../src/base/abort-list.ts";
-import { type EntryHead, FRAME_HEADER_BYTES, isEmptied, spanOf } from "../../../src/base/entry.ts";
 import { ARCHIVE_LEVEL } from "../../../src/base/features.ts";
 import type { LogIndex, RequestId } from "../../../src/base/ids.ts";
-import type { TopicSettings } from "../../../src/base/topics.ts";
+import { listedSpanOf } from "../../../src/entries/abort-list.ts";
+import {
+  type EntryHead,
+  FRAME_HEADER_BYTES,
+  isEmptied,
+  spanOf,
+} from "../../../src/entries/entry.ts";
+import type { TopicSettings } from "../../../src/entries/topics.ts";
 import {
   baseOfIndex,
   baseOfSeal,

@@ -3,8 +3,8 @@
 // For plans whose disks are small from the start, and that no other program fills.
 
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
-import { spanOf } from "../../../src/base/entry.ts";
 import type { RequestId } from "../../../src/base/ids.ts";
+import { spanOf } from "../../../src/entries/entry.ts";
 import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";

@@ -4,8 +4,8 @@
 // Messages count as received when they enter the mailbox, and rounds as begun when a frame shows
 // them. Both errors favour the node.
 
-import type { Membership } from "../../../src/base/cluster-members.ts";
 import { type LogIndex, NO_INDEX, type NodeId, type RequestId } from "../../../src/base/ids.ts";
+import type { Membership } from "../../../src/entries/cluster-members.ts";
 import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";

@@ -1,8 +1,8 @@
 // Checks that a node respects the limits of its options, and that a leader accepts no records for
 // which the cluster has no room.
 
-import { recordCount } from "../../../src/base/entry.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
+import { recordCount } from "../../../src/entries/entry.ts";
 import { isBoundedMail, MAIL_CLASSES } from "../../../src/node/mailbox.ts";
 import type { NodeHost } from "../../../src/node/ports.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";

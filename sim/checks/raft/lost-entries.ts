@@ -3,8 +3,8 @@
 // its disk really lost, has to say so to its peers, and must have everything again when it says
 // that it does.
 
-import type { LogPoint } from "../../../src/base/entry.ts";
 import type { LogIndex, NodeId, Term } from "../../../src/base/ids.ts";
+import type { LogPoint } from "../../../src/entries/entry.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { DiskWatch } from "../disk/disk-watch.ts";

@@ -1,6 +1,7 @@
 // Checks what a membership has besides its voters: a step must keep the cluster's identity, the
 // removals of operators and the addresses, and gives a vote only to a member that is to get one.
 
+import type { NodeId } from "../../../src/base/ids.ts";
 import {
   isJoint,
   isVoterIn,
@@ -8,8 +9,7 @@ import {
   type Member,
   type Membership,
   nameOf,
-} from "../../../src/base/cluster-members.ts";
-import type { NodeId } from "../../../src/base/ids.ts";
+} from "../../../src/entries/cluster-members.ts";
 import type { MembershipChange } from "../../../src/ports/client-requests.ts";
 
 /** What the step changes without a reason; null if there is nothing. */

@@ -3,8 +3,6 @@
 // an entry of its own term, and overlapping majorities. A node must use the last membership in its
 // log, committed or not.
 
-import { isVoterIn, type Membership, nameOf } from "../../../src/base/cluster-members.ts";
-import type { EntryHead } from "../../../src/base/entry.ts";
 import {
   type LogIndex,
   type MemberId,
@@ -12,6 +10,8 @@ import {
   type NodeId,
   type Term,
 } from "../../../src/base/ids.ts";
+import { isVoterIn, type Membership, nameOf } from "../../../src/entries/cluster-members.ts";
+import type { EntryHead } from "../../../src/entries/entry.ts";
 import type { MembershipChange } from "../../../src/ports/client-requests.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Report } from "../violation.ts";

@@ -2,9 +2,9 @@
 // elections, the logs of leaders, commits and restarts. The cost of a check depends only on what
 // the turn changed.
 
-import { type Membership, NO_MEMBERS, nameOf } from "../../../src/base/cluster-members.ts";
-import type { EntryHead, LogPoint } from "../../../src/base/entry.ts";
 import type { LogIndex, MemberId, NodeId, Offset, Term } from "../../../src/base/ids.ts";
+import { type Membership, NO_MEMBERS, nameOf } from "../../../src/entries/cluster-members.ts";
+import type { EntryHead, LogPoint } from "../../../src/entries/entry.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Property, Report } from "../violation.ts";

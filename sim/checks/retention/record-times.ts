@@ -3,8 +3,8 @@
 // uses its own only if that is less than a day ahead, or if it has nothing to compare it with.
 
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { EntryHead } from "../../../src/base/entry.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
+import type { EntryHead } from "../../../src/entries/entry.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";

@@ -3,9 +3,9 @@
 // operator may trim, and that does not count. Neither do records that a leader had to judge by
 // wrong clocks, because the nodes with the right ones were not voters.
 
-import { nameOf } from "../../../src/base/cluster-members.ts";
 import type { Offset, Term } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
+import { nameOf } from "../../../src/entries/cluster-members.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";

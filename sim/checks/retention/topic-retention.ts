@@ -2,9 +2,9 @@
 // that exceed the limits. Old limits no longer count once a client knows that they were changed.
 // retention.ts does it for the default topic.
 
-import { type EntryHead, FRAME_HEADER_BYTES } from "../../../src/base/entry.ts";
 import { earlier, type Instant, type LogIndex, NEVER, NO_INDEX } from "../../../src/base/ids.ts";
-import type { TopicSettings } from "../../../src/base/topics.ts";
+import { type EntryHead, FRAME_HEADER_BYTES } from "../../../src/entries/entry.ts";
+import type { TopicSettings } from "../../../src/entries/topics.ts";
 import type { ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";

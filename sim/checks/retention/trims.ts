@@ -4,8 +4,8 @@
 // with full disks before it is committed, and other members may get their logs from those.
 
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { EntryHead, LogPoint } from "../../../src/base/entry.ts";
 import { type LogIndex, NO_INDEX, type NodeId, type Offset } from "../../../src/base/ids.ts";
+import type { EntryHead, LogPoint } from "../../../src/entries/entry.ts";
 import type { ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";

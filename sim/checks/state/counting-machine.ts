@@ -4,8 +4,8 @@
 
 import { type FrozenBytes, getU64, viewOf, writeU64 } from "../../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../../src/base/encoding/crc32c.ts";
-import type { EntryHead } from "../../../src/base/entry.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
+import type { EntryHead } from "../../../src/entries/entry.ts";
 import type { StateMachine } from "../../../src/state/state-machine.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

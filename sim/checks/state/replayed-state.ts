@@ -3,8 +3,8 @@
 // other, so it cannot see a bug that all of them have.
 
 import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { EntryHead } from "../../../src/base/entry.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
+import type { EntryHead } from "../../../src/entries/entry.ts";
 import { decodeCheckpoint } from "../../../src/state/checkpoint.ts";
 import { CURSORS_MAX, encodeStateAt, State } from "../../../src/state/state.ts";
 import { decodePages } from "../../../src/state/topics-checkpoint.ts";

@@ -4,8 +4,8 @@
 
 import { InvariantViolation } from "../../../src/base/assert.ts";
 import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { EntryHead, LogPoint } from "../../../src/base/entry.ts";
 import type { LogIndex, NodeId, Offset } from "../../../src/base/ids.ts";
+import type { EntryHead, LogPoint } from "../../../src/entries/entry.ts";
 import type { Checkpoint } from "../../../src/log/format/checkpoint.ts";
 import { decodeCheckpoint, encodeCheckpoint } from "../../../src/state/checkpoint.ts";
 import { encodeStateAt, State } from "../../../src/state/state.ts";

@@ -1,10 +1,10 @@
 // What a checkpoint has to contain after each entry of a log, as docs/formats.md describes it. It
 // shares no code with src/state, so that a bug there is not repeated here.
 
-import type { Membership } from "../../../src/base/cluster-members.ts";
-import { type EntryHead, isMarker } from "../../../src/base/entry.ts";
-import type { Generation, GroupChange, GroupOffset } from "../../../src/base/groups.ts";
-import type { TopicChange, TopicSettings } from "../../../src/base/topics.ts";
+import type { Membership } from "../../../src/entries/cluster-members.ts";
+import { type EntryHead, isMarker } from "../../../src/entries/entry.ts";
+import type { Generation, GroupChange, GroupOffset } from "../../../src/entries/groups.ts";
+import type { TopicChange, TopicSettings } from "../../../src/entries/topics.ts";
 import { hasExpired } from "./group-model.ts";
 import { TransactionModel } from "./transaction-model.ts";
 

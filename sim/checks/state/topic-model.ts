@@ -1,11 +1,11 @@
 // Topics and their partitions as the committed entries describe them, at any index. It shares no
 // code with src/state/topic-state.ts, so that a bug there is not repeated here.
 
-import { listedSpanOf } from "../../../src/base/abort-list.ts";
-import type { SettingChanges } from "../../../src/base/cluster-settings.ts";
-import { type EntryHead, isMarker } from "../../../src/base/entry.ts";
 import type { LogIndex, Offset, PartitionId } from "../../../src/base/ids.ts";
-import type { TopicSettings } from "../../../src/base/topics.ts";
+import { listedSpanOf } from "../../../src/entries/abort-list.ts";
+import type { SettingChanges } from "../../../src/entries/cluster-settings.ts";
+import { type EntryHead, isMarker } from "../../../src/entries/entry.ts";
+import type { TopicSettings } from "../../../src/entries/topics.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import { printOf } from "../raft/lineage.ts";
 import type { Report } from "../violation.ts";

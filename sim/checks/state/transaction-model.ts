@@ -1,9 +1,9 @@
 // Which entries decide transactions, as docs/formats.md describes it. The models of topics, groups and
 // checkpoints each follow the log with one of these. It shares no code with src/state.
 
-import type { EntryHead } from "../../../src/base/entry.ts";
-import type { GroupCommit } from "../../../src/base/groups.ts";
-import type { TransactionChange } from "../../../src/base/transactions.ts";
+import type { EntryHead } from "../../../src/entries/entry.ts";
+import type { GroupCommit } from "../../../src/entries/groups.ts";
+import type { TransactionChange } from "../../../src/entries/transactions.ts";
 
 /** How a transaction ended. Its batches share this object. */
 export interface Decision {

@@ -7,7 +7,7 @@
 // - a new owner reads every offset that was acknowledged before;
 // - once the faults are over, all members settle in one generation.
 
-import { decodeTopicLists, encodeTopicLists } from "../../../src/base/consumer-protocol.ts";
+import { decodeTopicLists, encodeTopicLists } from "../../../src/entries/consumer-protocol.ts";
 import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
 import {
   ConsumerGroupDescribe,

@@ -4,13 +4,13 @@
 import { assert } from "../../../src/base/assert.ts";
 import { EMPTY_BYTES, readU32, readU64 } from "../../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../../src/base/encoding/crc32c.ts";
+import type { ReadRecord } from "../../../src/client/client.ts";
 import {
   KAFKA_PREFIX_BYTES,
   type KafkaHead,
   readKafkaHead,
   readKafkaRecords,
-} from "../../../src/base/kafka-batch.ts";
-import type { ReadRecord } from "../../../src/client/client.ts";
+} from "../../../src/entries/kafka-batch.ts";
 import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
 import { Fetch, ListOffsets } from "../../../src/kafka/protocol/record-apis.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";

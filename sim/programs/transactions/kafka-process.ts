@@ -1,7 +1,7 @@
 // A process that runs transactions in Kafka's old protocol or in version 2. All processes of a worker
 // share a transactional id, except copiers of version 2: as in Kafka Streams, their group fences them.
 
-import { encodeTopicLists } from "../../../src/base/consumer-protocol.ts";
+import { encodeTopicLists } from "../../../src/entries/consumer-protocol.ts";
 import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
 import { JoinGroup, OffsetFetch, SyncGroup } from "../../../src/kafka/protocol/group-apis.ts";
 import { InitProducerId, Produce } from "../../../src/kafka/protocol/record-apis.ts";

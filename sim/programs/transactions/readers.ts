@@ -2,8 +2,8 @@
 // that it has passed, so the checker knows which records it hid.
 
 import { EMPTY_BYTES } from "../../../src/base/encoding/bytes.ts";
-import type { RecordView } from "../../../src/base/record-batch.ts";
 import type { CairnClient, ReadRecord } from "../../../src/client/client.ts";
+import type { RecordView } from "../../../src/entries/record-batch.ts";
 import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
 import { Fetch } from "../../../src/kafka/protocol/record-apis.ts";
 import { UNREADABLE } from "../../checks/history/client-log.ts";

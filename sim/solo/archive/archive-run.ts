@@ -2,10 +2,10 @@
 // other snapshots and repairs, and meet crashes, full disks and harmed files. They drop tombstones
 // without any agreement, as a cluster does while a node is removed.
 
-import { membershipOf } from "../../../src/base/cluster-members.ts";
 import { type LogIndex, NO_INDEX, type WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { StartOf } from "../../../src/base/start-of.ts";
+import { membershipOf } from "../../../src/entries/cluster-members.ts";
+import type { StartOf } from "../../../src/entries/start-of.ts";
 import { isLive } from "../../../src/log/archive/runs.ts";
 import { ARCHIVE_MANIFESTS, idOfArchived } from "../../../src/log/format/file-names.ts";
 import type { FramesTarget } from "../../../src/log/protocol.ts";

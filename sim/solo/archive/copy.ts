@@ -1,7 +1,6 @@
 // One copy of the log in the archive's fuzzer, with the checks of what it serves.
 
 import { EMPTY_BYTES, equalBytes } from "../../../src/base/encoding/bytes.ts";
-import { type Entry, type LogWrite, spanOf } from "../../../src/base/entry.ts";
 import { ARCHIVE_LEVEL } from "../../../src/base/features.ts";
 import type {
   LogIndex,
@@ -13,6 +12,7 @@ import type {
 } from "../../../src/base/ids.ts";
 import { NO_INDEX } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { type Entry, type LogWrite, spanOf } from "../../../src/entries/entry.ts";
 import { HARD_STATE_FILE } from "../../../src/log/format/file-names.ts";
 import { decodeHardState } from "../../../src/log/format/hard-state.ts";
 import type { Log } from "../../../src/log/log.ts";

@@ -2,7 +2,6 @@
 // each entry stands for a value or a tombstone of a key.
 
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import { type Entry, type EntryHead, spanOf } from "../../../src/base/entry.ts";
 import {
   DEFAULT_PARTITION,
   type LogIndex,
@@ -10,7 +9,8 @@ import {
   type PartitionId,
 } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { StartOf } from "../../../src/base/start-of.ts";
+import { type Entry, type EntryHead, spanOf } from "../../../src/entries/entry.ts";
+import type { StartOf } from "../../../src/entries/start-of.ts";
 import type { Compaction } from "../../../src/log/protocol.ts";
 import { type Decided, type Entries, LogModel, PARTITIONS, stateOf } from "../log/log-model.ts";
 

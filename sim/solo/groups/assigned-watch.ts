@@ -1,8 +1,8 @@
 // Checks a group whose partitions the server assigns, in the solo run of groups: who is a member
 // and for how long, what each one owns, and that the leader does its part in time.
 
-import type { Generation } from "../../../src/base/groups.ts";
 import type { PartitionId } from "../../../src/base/ids.ts";
+import type { Generation } from "../../../src/entries/groups.ts";
 import type {
   Assigned,
   GroupRequest,

@@ -2,7 +2,7 @@
 // and for how long, when all have to join again, and what is passed on to them.
 
 import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { Generation, ProtocolOffer } from "../../../src/base/groups.ts";
+import type { Generation, ProtocolOffer } from "../../../src/entries/groups.ts";
 import type {
   ClassicJoinRequest,
   GroupRequest,

@@ -1,8 +1,8 @@
 // What the run of consumer groups and the watchers of its two kinds of groups know of each other.
 
-import type { Generation } from "../../../src/base/groups.ts";
 import type { PartitionId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import type { Generation } from "../../../src/entries/groups.ts";
 import type {
   GroupAnswer,
   GroupDescription,

@@ -3,9 +3,9 @@
 // Now and then all behave, and then each group must settle.
 
 import { EMPTY_BYTES } from "../../../src/base/encoding/bytes.ts";
-import { type Generation, GROUP_MEMBERS_MAX } from "../../../src/base/groups.ts";
 import type { Instant, PartitionId, RequestId, Term } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { type Generation, GROUP_MEMBERS_MAX } from "../../../src/entries/groups.ts";
 import type {
   ClassicJoinRequest,
   GroupRequest,

@@ -2,9 +2,9 @@
 // only if this damage explains it.
 
 import { equalBytes } from "../../../src/base/encoding/bytes.ts";
-import { FRAME_HEADER_BYTES } from "../../../src/base/entry.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { FRAME_HEADER_BYTES } from "../../../src/entries/entry.ts";
 import { baseOfStore } from "../../../src/log/format/file-names.ts";
 import {
   decodeHead,

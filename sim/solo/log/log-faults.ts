@@ -2,10 +2,10 @@
 // checks that each failure and each report of damage has a cause.
 
 import { equalBytes } from "../../../src/base/encoding/bytes.ts";
-import { FRAME_HEADER_BYTES, type LogPoint } from "../../../src/base/entry.ts";
 import type { Fault } from "../../../src/base/faults.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { FRAME_HEADER_BYTES, type LogPoint } from "../../../src/entries/entry.ts";
 import { checkpointFile, indexOfCheckpoint } from "../../../src/log/format/file-names.ts";
 import { isBodyWhole } from "../../../src/log/format/frame.ts";
 import type { LogOpened, LogOutput, OpenRefusal } from "../../../src/log/protocol.ts";

@@ -1,8 +1,10 @@
 // What a log should contain, for its solo run: a list of entries, and how far they are committed
 // and trimmed. It has no segments, indexes or caches.
 
-import { memberId } from "../../../src/base/cluster-members.ts";
 import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
+import type { LogIndex, NodeId, Offset, PartitionId, Term, WallMs } from "../../../src/base/ids.ts";
+import type { Prng } from "../../../src/base/prng.ts";
+import { memberId } from "../../../src/entries/cluster-members.ts";
 import {
   clockDraft,
   type Draft,
@@ -12,10 +14,8 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../../src/base/entry.ts";
-import type { LogIndex, NodeId, Offset, PartitionId, Term, WallMs } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { draftOf } from "../../../src/base/record-batch.ts";
+} from "../../../src/entries/entry.ts";
+import { draftOf } from "../../../src/entries/record-batch.ts";
 import { sealFrame, withFrame } from "../../../src/log/format/frame.ts";
 import type { Trimmed } from "../../../src/log/retention/trimmed.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";

@@ -2,9 +2,9 @@
 // for the log's base, and checks that a repaired log is complete.
 
 import { crc32c } from "../../../src/base/encoding/crc32c.ts";
-import type { Entry } from "../../../src/base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import type { Entry } from "../../../src/entries/entry.ts";
 import { checkpointFile } from "../../../src/log/format/file-names.ts";
 import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../../../src/log/format/frame.ts";
 import type { LogBase, LogOutput, WantedEntries } from "../../../src/log/protocol.ts";

@@ -3,9 +3,9 @@
 // an entry that is truncated by now.
 
 import { equalBytes } from "../../../src/base/encoding/bytes.ts";
-import { type Entry, isEmptied, LOG_START, type LogPoint } from "../../../src/base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { type Entry, isEmptied, LOG_START, type LogPoint } from "../../../src/entries/entry.ts";
 import type { LogEvent, LogRead, ReadFrom } from "../../../src/log/protocol.ts";
 import { answerOf } from "../../checks/disk/trial-log.ts";
 import { demand } from "../expectations.ts";

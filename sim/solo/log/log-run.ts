@@ -3,12 +3,12 @@
 // way. Every answer is compared with a list of entries (log-model.ts). With faults, the disk also
 // fails and files are damaged (log-faults.ts), and a peer repairs the log (log-peer.ts).
 
-import { membershipOf } from "../../../src/base/cluster-members.ts";
 import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../../src/base/encoding/crc32c.ts";
-import { LOG_START, type LogPoint, type LogWrite } from "../../../src/base/entry.ts";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { membershipOf } from "../../../src/entries/cluster-members.ts";
+import { LOG_START, type LogPoint, type LogWrite } from "../../../src/entries/entry.ts";
 import type { CheckpointHeader } from "../../../src/log/format/checkpoint.ts";
 import { digestAfter, NO_DIGEST } from "../../../src/log/format/digest.ts";
 import type { LogOpened, LogOutput, LogReceived } from "../../../src/log/protocol.ts";

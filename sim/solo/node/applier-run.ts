@@ -2,9 +2,9 @@
 // the log, the node restarts, and the machine throws. It must get each record once and in order.
 
 import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
-import { clockDraft, type EntryHead } from "../../../src/base/entry.ts";
 import { type LogIndex, NEVER } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { clockDraft, type EntryHead } from "../../../src/entries/entry.ts";
 import type { LogOpened } from "../../../src/log/protocol.ts";
 import { Applier } from "../../../src/node/replica/applier.ts";
 import type { ReadPlace } from "../../../src/node/replica.ts";

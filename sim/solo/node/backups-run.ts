@@ -3,9 +3,9 @@
 
 import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../../src/base/encoding/crc32c.ts";
-import { type Entry, pointAfter } from "../../../src/base/entry.ts";
 import type { LogIndex, RequestId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { type Entry, pointAfter } from "../../../src/entries/entry.ts";
 import { OutputDraft } from "../../../src/node/output.ts";
 import {
   BACKUP_PATIENCE,

@@ -2,6 +2,8 @@
 // directories between the changes, and some changes are given up half way. Each step must be safe,
 // and a change that is possible must end with what was asked for.
 
+import type { MemberId, NodeId } from "../../../src/base/ids.ts";
+import type { Prng } from "../../../src/base/prng.ts";
 import {
   brokenMembership,
   type Member,
@@ -9,10 +11,8 @@ import {
   memberId,
   membershipOf,
   nameOf,
-} from "../../../src/base/cluster-members.ts";
-import type { Founding } from "../../../src/base/founding.ts";
-import type { MemberId, NodeId } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
+} from "../../../src/entries/cluster-members.ts";
+import type { Founding } from "../../../src/entries/founding.ts";
 import {
   type Change,
   type ChangeStep,

@@ -3,15 +3,7 @@
 // answered truly, in time and not too soon. Now and then all is calm, and the leader must complete
 // the automatic changes although nothing else happens.
 
-import {
-  type Member,
-  type Membership,
-  memberId,
-  membershipOf,
-  nameOf,
-} from "../../../src/base/cluster-members.ts";
 import type { Fault } from "../../../src/base/faults.ts";
-import type { Founding } from "../../../src/base/founding.ts";
 import {
   type Instant,
   type LogIndex,
@@ -24,6 +16,14 @@ import {
   type WallMs,
 } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import {
+  type Member,
+  type Membership,
+  memberId,
+  membershipOf,
+  nameOf,
+} from "../../../src/entries/cluster-members.ts";
+import type { Founding } from "../../../src/entries/founding.ts";
 import { Changes } from "../../../src/node/membership/changes.ts";
 import { OutputDraft } from "../../../src/node/output.ts";
 import type { Greeting } from "../../../src/node/peers/links.ts";

@@ -2,11 +2,11 @@
 // (docs/guarantees.md#clocks). In some runs a minority of the voters has any time. In the others all
 // clocks leap ahead together and are corrected. No record may be removed before its time.
 
-import { memberId, membershipOf } from "../../../src/base/cluster-members.ts";
-import { type Draft, type LogPoint, logTimeOf } from "../../../src/base/entry.ts";
-import type { Founding } from "../../../src/base/founding.ts";
 import type { Instant, MemberId, NodeId, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { memberId, membershipOf } from "../../../src/entries/cluster-members.ts";
+import { type Draft, type LogPoint, logTimeOf } from "../../../src/entries/entry.ts";
+import type { Founding } from "../../../src/entries/founding.ts";
 import {
   type RetentionLimits,
   retained,

@@ -2,10 +2,7 @@
 // more and less progress, and reads fail, also in the middle of a pass. Each record that a pass
 // removes must have a reason, and in the end nothing that has one may be left.
 
-import { membershipOf } from "../../../src/base/cluster-members.ts";
-import { controlDraft } from "../../../src/base/control.ts";
 import { freeze } from "../../../src/base/encoding/bytes.ts";
-import { bodyOf, type Entry, FRAME_HEADER_BYTES } from "../../../src/base/entry.ts";
 import {
   type Instant,
   type LogIndex,
@@ -14,7 +11,10 @@ import {
   type PartitionId,
 } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import { decodeBatch, draftOf } from "../../../src/base/record-batch.ts";
+import { membershipOf } from "../../../src/entries/cluster-members.ts";
+import { controlDraft } from "../../../src/entries/control.ts";
+import { bodyOf, type Entry, FRAME_HEADER_BYTES } from "../../../src/entries/entry.ts";
+import { decodeBatch, draftOf } from "../../../src/entries/record-batch.ts";
 import type { LogRead } from "../../../src/log/protocol.ts";
 import { type CompactedLog, Compacting } from "../../../src/node/duties/compaction.ts";
 import type { Topic } from "../../../src/state/topic.ts";

@@ -2,10 +2,10 @@
 // fail, messages are lost, logs are trimmed and voters change. A node stops if a majority holds the
 // same other entries, and only then.
 
-import { memberId, membershipOf } from "../../../src/base/cluster-members.ts";
-import type { Control, Draft, Entry, SegmentDigest } from "../../../src/base/entry.ts";
 import type { Instant, LogIndex, MemberId, NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { memberId, membershipOf } from "../../../src/entries/cluster-members.ts";
+import type { Control, Draft, Entry, SegmentDigest } from "../../../src/entries/entry.ts";
 import { digestAfter, NO_DIGEST } from "../../../src/log/format/digest.ts";
 import { OutputDraft } from "../../../src/node/output.ts";
 import { Digests } from "../../../src/node/repair/digests.ts";

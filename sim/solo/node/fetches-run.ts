@@ -2,12 +2,12 @@
 // and while the log reads for them. A reader must not miss a record without being told, and must
 // not wait for a record that is there.
 
-import { controlDraft } from "../../../src/base/control.ts";
-import { type Entry, pointAfter } from "../../../src/base/entry.ts";
 import type { Fault } from "../../../src/base/faults.ts";
 import type { LogIndex, Offset, PartitionId, RequestId, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import { DEFAULT_TOPIC } from "../../../src/base/topics.ts";
+import { controlDraft } from "../../../src/entries/control.ts";
+import { type Entry, pointAfter } from "../../../src/entries/entry.ts";
+import { DEFAULT_TOPIC } from "../../../src/entries/topics.ts";
 import type { LogRead, ReadFrom } from "../../../src/log/protocol.ts";
 import { byIndexOfDefault } from "../../../src/log/reads/reader.ts";
 import { Fetches } from "../../../src/node/requests/fetches.ts";

@@ -2,11 +2,11 @@
 // of two clusters and learn right and wrong addresses. A message must reach only the instance that
 // it is meant for. Once the inputs calm down, all links that can work must be up, and stay up.
 
-import { instanceOf, memberId, peerIdentity } from "../../../src/base/cluster-members.ts";
 import { EMPTY_BYTES } from "../../../src/base/encoding/bytes.ts";
-import type { Founding } from "../../../src/base/founding.ts";
 import { type Instant, type LogIndex, millis, type NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { instanceOf, memberId, peerIdentity } from "../../../src/entries/cluster-members.ts";
+import type { Founding } from "../../../src/entries/founding.ts";
 import type { ClusterInfo, LogReach } from "../../../src/node/peers/cluster-info.ts";
 import { GREETING_TIME, Links, type ReceivedMessage } from "../../../src/node/peers/links.ts";
 import { encodeDigest } from "../../../src/node/peers/wire/digest-wire.ts";

@@ -2,8 +2,8 @@
 // any later time. A process listens on all addresses that begin with its name.
 
 import { concat, type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
-import type { Founding } from "../../../src/base/founding.ts";
 import type { LinkId, MemberId, NodeId } from "../../../src/base/ids.ts";
+import type { Founding } from "../../../src/entries/founding.ts";
 import type { Links } from "../../../src/node/peers/links.ts";
 import type { Dial, MemberAddress } from "../../../src/node/protocol.ts";
 

@@ -1,17 +1,17 @@
 // Runs the exchange of lost entries between three members alone. Two get corrupt entries and
 // lose the start of their logs, also at the same time. The logs are plain lists that answer late.
 
-import { membershipOf } from "../../../src/base/cluster-members.ts";
 import { equalBytes } from "../../../src/base/encoding/bytes.ts";
+import type { Instant, LogIndex, MemberId, Micros, Offset, Term } from "../../../src/base/ids.ts";
+import type { Prng } from "../../../src/base/prng.ts";
+import { membershipOf } from "../../../src/entries/cluster-members.ts";
 import {
   type Entry,
   headOf,
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../../src/base/entry.ts";
-import type { Instant, LogIndex, MemberId, Micros, Offset, Term } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
+} from "../../../src/entries/entry.ts";
 import { sealFrame, withFrame } from "../../../src/log/format/frame.ts";
 import type { LogEvent, WantedEntries } from "../../../src/log/protocol.ts";
 import type { CorruptEntry } from "../../../src/log/repair/corrupt-entries.ts";

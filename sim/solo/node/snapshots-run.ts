@@ -1,7 +1,6 @@
 // Runs the transfer of snapshots alone. Two members lead in turn, and send to a third that has a
 // real log. The run plays Raft, the wire and the logs of the senders.
 
-import { membershipOf } from "../../../src/base/cluster-members.ts";
 import {
   EMPTY_BYTES,
   equalBytes,
@@ -9,9 +8,10 @@ import {
   freeze,
 } from "../../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../../src/base/encoding/crc32c.ts";
-import { LOG_START, type Snapshot } from "../../../src/base/entry.ts";
 import type { Instant, LogIndex, MemberId, Micros, Term, WriteId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { membershipOf } from "../../../src/entries/cluster-members.ts";
+import { LOG_START, type Snapshot } from "../../../src/entries/entry.ts";
 import type { CheckpointHeader } from "../../../src/log/format/checkpoint.ts";
 import type { LogBase, LogReceived } from "../../../src/log/protocol.ts";
 import { UNTRIMMED } from "../../../src/log/retention/trimmed.ts";

@@ -1,8 +1,8 @@
 // Invalid messages, made from valid ones by changing a single value. The tests check that they have
 // no effect.
 
-import type { Entry } from "../../../src/base/entry.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
+import type { Entry } from "../../../src/entries/entry.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 
 type Change = (message: RaftMessage) => RaftMessage | null;

@@ -2,10 +2,10 @@
 // random choices, decides every delivery, loss, write, crash, trim and membership change. oracle.ts
 // checks the safety properties after each of them.
 
-import { type Membership, membershipOf, NO_MEMBERS } from "../../../src/base/cluster-members.ts";
-import type { Entry, HardState, LogWrite, Snapshot } from "../../../src/base/entry.ts";
 import type { Instant, MemberId, Term } from "../../../src/base/ids.ts";
 import { Prng } from "../../../src/base/prng.ts";
+import { type Membership, membershipOf, NO_MEMBERS } from "../../../src/entries/cluster-members.ts";
+import type { Entry, HardState, LogWrite, Snapshot } from "../../../src/entries/entry.ts";
 import { describeMessage } from "../../../src/raft/describe.ts";
 import type {
   RaftEvent,

@@ -1,8 +1,8 @@
 // Raft events, outputs and states as one short line each, for transcripts and failure reports.
 
 import { unreachable } from "../../../src/base/assert.ts";
-import { isJoint, type Member, type Membership } from "../../../src/base/cluster-members.ts";
-import type { LogPoint, LogWrite, Snapshot } from "../../../src/base/entry.ts";
+import { isJoint, type Member, type Membership } from "../../../src/entries/cluster-members.ts";
+import type { LogPoint, LogWrite, Snapshot } from "../../../src/entries/entry.ts";
 import { describeMessage, rangeOf } from "../../../src/raft/describe.ts";
 import type {
   RaftEvent,

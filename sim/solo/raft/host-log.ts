@@ -1,8 +1,9 @@
 // The log as a host keeps it: its start, the membership there, and the entries. Each node has one
 // on disk and one in memory.
 
-import type { Membership } from "../../../src/base/cluster-members.ts";
 import { EMPTY_BYTES } from "../../../src/base/encoding/bytes.ts";
+import type { LogIndex } from "../../../src/base/ids.ts";
+import type { Membership } from "../../../src/entries/cluster-members.ts";
 import {
   type Entry,
   LOG_START,
@@ -11,8 +12,7 @@ import {
   pointAfter,
   type Snapshot,
   type TermRun,
-} from "../../../src/base/entry.ts";
-import type { LogIndex } from "../../../src/base/ids.ts";
+} from "../../../src/entries/entry.ts";
 import type { RaftRestored } from "../../../src/raft/protocol.ts";
 
 export class HostLog {

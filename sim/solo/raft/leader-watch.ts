@@ -1,9 +1,9 @@
 // Checks the duties of a Raft while it leads: what it accepts and commits, how much it sends and
 // when, and when it gives up its role. server-watch.ts checks what holds in every role.
 
-import type { Member } from "../../../src/base/cluster-members.ts";
-import { FRAME_HEADER_BYTES } from "../../../src/base/entry.ts";
 import type { Instant, LogIndex, MemberId } from "../../../src/base/ids.ts";
+import type { Member } from "../../../src/entries/cluster-members.ts";
+import { FRAME_HEADER_BYTES } from "../../../src/entries/entry.ts";
 import type {
   PeerStatus,
   RaftEvent,

@@ -1,8 +1,8 @@
 // Checks that a Raft and its writes describe the same log, and that a follower acknowledges only
 // what it has compared with the log of its leader.
 
-import type { LogWrite } from "../../../src/base/entry.ts";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
+import type { LogWrite } from "../../../src/entries/entry.ts";
 import type {
   RaftEvent,
   RaftOutput,

@@ -2,9 +2,9 @@
 // before the state behind it is durable, and the rules of membership changes. It uses none of the
 // code under test, only disks, logs and messages.
 
-import type { Membership } from "../../../src/base/cluster-members.ts";
-import type { Entry, HardState, LogWrite, Snapshot } from "../../../src/base/entry.ts";
 import type { MemberId, Term } from "../../../src/base/ids.ts";
+import type { Membership } from "../../../src/entries/cluster-members.ts";
+import type { Entry, HardState, LogWrite, Snapshot } from "../../../src/entries/entry.ts";
 import { describeMessage } from "../../../src/raft/describe.ts";
 import type { RaftMessage, TransferVerdict } from "../../../src/raft/protocol.ts";
 import type { Raft } from "../../../src/raft/raft.ts";

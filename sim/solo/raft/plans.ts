@@ -2,8 +2,8 @@
 // delivery, a crash, a membership change. This file decides how likely each event is; oracle.ts
 // checks the results.
 
-import { type Membership, membershipOf } from "../../../src/base/cluster-members.ts";
 import { Prng } from "../../../src/base/prng.ts";
+import { type Membership, membershipOf } from "../../../src/entries/cluster-members.ts";
 import { describeMessage } from "../../../src/raft/describe.ts";
 import type { RaftOptions } from "../../../src/raft/protocol.ts";
 import { Raft } from "../../../src/raft/raft.ts";

@@ -1,8 +1,10 @@
 // Creates options, logs, entries and proposals for a Raft that runs without a node.
 
-import type { Member, Membership } from "../../../src/base/cluster-members.ts";
-import { controlDraft } from "../../../src/base/control.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
+import type { LogIndex, MemberId, Micros, Term, WallMs } from "../../../src/base/ids.ts";
+import { Prng } from "../../../src/base/prng.ts";
+import type { Member, Membership } from "../../../src/entries/cluster-members.ts";
+import { controlDraft } from "../../../src/entries/control.ts";
 import {
   type Draft,
   type Entry,
@@ -11,9 +13,7 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../../src/base/entry.ts";
-import type { LogIndex, MemberId, Micros, Term, WallMs } from "../../../src/base/ids.ts";
-import { Prng } from "../../../src/base/prng.ts";
+} from "../../../src/entries/entry.ts";
 import type { RaftOptions } from "../../../src/raft/protocol.ts";
 
 export const ms = (count: number): Micros => (count * 1000) as Micros;

@@ -1,10 +1,10 @@
 // Asks a state everything that a node can ask it, and compares the answers with the model. Many
 // answers are cached or counted, and no checkpoint shows them.
 
-import { NO_MEMBERS } from "../../../src/base/cluster-members.ts";
 import type { LogIndex, PartitionId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { TopicPlace } from "../../../src/base/topics.ts";
+import { NO_MEMBERS } from "../../../src/entries/cluster-members.ts";
+import type { TopicPlace } from "../../../src/entries/topics.ts";
 import type { State } from "../../../src/state/state.ts";
 import type { RecordFacts } from "../../../src/state/topic-state.ts";
 import { hasExpired } from "../../checks/state/group-model.ts";

@@ -1,13 +1,17 @@
 // Draws what is proposed to a state: mostly what its tables accept, and often what is wrong in one
 // respect. Names are few, and numbers and texts are unusual for the formats.
 
-import { memberId, membershipOf } from "../../../src/base/cluster-members.ts";
-import { controlDraft } from "../../../src/base/control.ts";
-import { type Control, clockDraft, type Draft } from "../../../src/base/entry.ts";
-import type { GroupChange, GroupMember } from "../../../src/base/groups.ts";
 import type { LogIndex, NodeId, Offset, PartitionId, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import { TOPIC_SETTINGS, type TopicChange, type TopicSettings } from "../../../src/base/topics.ts";
+import { memberId, membershipOf } from "../../../src/entries/cluster-members.ts";
+import { controlDraft } from "../../../src/entries/control.ts";
+import { type Control, clockDraft, type Draft } from "../../../src/entries/entry.ts";
+import type { GroupChange, GroupMember } from "../../../src/entries/groups.ts";
+import {
+  TOPIC_SETTINGS,
+  type TopicChange,
+  type TopicSettings,
+} from "../../../src/entries/topics.ts";
 import type { Conditions } from "../../../src/state/state.ts";
 import { NEW_PARTITION, type Tables } from "../../checks/state/state-model.ts";
 

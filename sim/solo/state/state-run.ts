@@ -2,8 +2,10 @@
 // released, and the state restarts from checkpoints. Its tables are small, so that they are often
 // full. The model predicts each decision, each answer and each checkpoint.
 
-import { controlDraft } from "../../../src/base/control.ts";
 import { EMPTY_BYTES, equalBytes, freeze } from "../../../src/base/encoding/bytes.ts";
+import type { LogIndex, PartitionId, Term, WallMs } from "../../../src/base/ids.ts";
+import type { Prng } from "../../../src/base/prng.ts";
+import { controlDraft } from "../../../src/entries/control.ts";
 import {
   clockDraft,
   type Draft,
@@ -12,10 +14,8 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../../src/base/entry.ts";
-import type { LogIndex, PartitionId, Term, WallMs } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { ALL_PARTITIONS_MAX, TOPIC_SETTINGS } from "../../../src/base/topics.ts";
+} from "../../../src/entries/entry.ts";
+import { ALL_PARTITIONS_MAX, TOPIC_SETTINGS } from "../../../src/entries/topics.ts";
 import { keptFromIn, startOffsetIn } from "../../../src/state/checkpoint.ts";
 import { startsIn } from "../../../src/state/starts.ts";
 import { type Admission, encodeStateAt, State } from "../../../src/state/state.ts";

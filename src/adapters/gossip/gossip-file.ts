@@ -1,16 +1,15 @@
 // Stores a gossip member's memory in a file. It is read once, and each update replaces the whole
-// file. The format is in src/service/gossip/gossip-memory.ts.
+// file. The format is in src/gossip-host/gossip-memory.ts.
 
 import { readFileSync } from "node:fs";
 import path from "node:path";
-
-import type { Telemetry } from "../../ports/telemetry.ts";
 import {
   decodeRemembered,
   encodeRemembered,
   type GossipMemory,
   type Remembered,
-} from "../../service/gossip/gossip-memory.ts";
+} from "../../gossip-host/gossip-memory.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
 import { replaceFiles } from "../disk/durable-files.ts";
 
 export class GossipFile implements GossipMemory {

@@ -10,7 +10,7 @@ import { type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import type { StreamId } from "../../base/ids.ts";
 import type { GossipInbox, GossipNetwork } from "../../ports/gossip.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { RefusalLog } from "../refusal-log.ts";
+import { RefusalLog } from "../sockets/refusal-log.ts";
 
 export interface GossipSocketsOptions {
   /** Port 0 picks one that is free for both UDP and TCP. */

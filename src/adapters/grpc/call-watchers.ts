@@ -13,8 +13,8 @@ import {
   trace,
 } from "@opentelemetry/api";
 import type { Logger } from "pino";
-import { subjectOf } from "../subject.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
+import { subjectOf } from "../tls/subject.ts";
 import { requestIdOf } from "./grpc-gate.ts";
 import type { BegunCall, CallWatch, CallWatcher } from "./grpc-interceptor.ts";
 import { REQUEST_ID } from "./grpc-status.ts";

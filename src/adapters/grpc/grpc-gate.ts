@@ -18,7 +18,7 @@ import { millis } from "../../base/ids.ts";
 import { CLUSTER_METADATA } from "../../proto/rpc-messages.ts";
 import { Caller, type CallOrigin, type CallSpan } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
-import { subjectOf } from "../subject.ts";
+import { subjectOf } from "../tls/subject.ts";
 import { gatherWrites } from "./gathered-writes.ts";
 import type { BegunCall, CallGuard, Connection } from "./grpc-interceptor.ts";
 import { grpcStatusOf, REQUEST_ID } from "./grpc-status.ts";

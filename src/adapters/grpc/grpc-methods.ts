@@ -1,7 +1,9 @@
 // The gRPC methods: they decode requests, call the service, and encode its answers. They also pass
 // on cancellation and back-pressure.
 
+import type { KnownBackup } from "../../backup/format/files.ts";
 import type { Fault } from "../../base/faults.ts";
+import type { FeedMessage, QueryMessage } from "../../gossip-host/gossip-feed.ts";
 import type {
   CursorInfo,
   DiskStatus,
@@ -37,16 +39,14 @@ import {
 } from "../../proto/log-v1.ts";
 import { emptyMessage } from "../../proto/message.ts";
 import type { AppendRequest, ReadResponse } from "../../proto/rpc-messages.ts";
-import type { AdminRequests } from "../../service/admin-requests.ts";
-import type { KnownBackup } from "../../service/backup-files.ts";
+import { type ProduceSink, ProduceStream } from "../../service/appends/produce-stream.ts";
 import type { Caller } from "../../service/caller.ts";
-import type { FeedMessage, QueryMessage } from "../../service/gossip/gossip-feed.ts";
 import { BUSY_RETRY_MS } from "../../service/in-flight.ts";
 import type { LogService } from "../../service/log-service.ts";
 import type { Faulted } from "../../service/node-requests.ts";
-import { type ProduceSink, ProduceStream } from "../../service/produce-stream.ts";
-import type { ConsumedRecord } from "../../service/records.ts";
-import { inSlices } from "../../service/topic-requests.ts";
+import type { ConsumedRecord } from "../../service/reads/records.ts";
+import type { AdminRequests } from "../../service/requests/admin.ts";
+import { inSlices } from "../../service/requests/topics.ts";
 import { FramedMessages, MESSAGE_HEADER_BYTES, putMessageHeader } from "./framed-messages.ts";
 import type {
   DuplexCall,

@@ -7,10 +7,10 @@ import { type ConnectionInjector, Server, ServerCredentials } from "@grpc/grpc-j
 import { assert } from "../../base/assert.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { LogService } from "../../service/log-service.ts";
-import { ConnectionTable } from "../connection-table.ts";
-import { RefusalLog } from "../refusal-log.ts";
 import { SharedInterval } from "../shared-interval.ts";
-import { type ServerTls, TlsAcceptor } from "../tls-acceptor.ts";
+import { ConnectionTable } from "../sockets/connection-table.ts";
+import { RefusalLog } from "../sockets/refusal-log.ts";
+import { type ServerTls, TlsAcceptor } from "../tls/tls-acceptor.ts";
 import { serveDirectly } from "./direct-calls.ts";
 import { widenWindows } from "./gathered-writes.ts";
 import { clusterGuardOf, guardOf, serveMethods } from "./grpc-gate.ts";

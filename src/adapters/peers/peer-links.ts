@@ -21,10 +21,10 @@ import { assert } from "../../base/assert.ts";
 import type { LinkId, NodeId } from "../../base/ids.ts";
 import type { Lane, Network, NetworkInbox } from "../../ports/network.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { RefusalLog } from "../refusal-log.ts";
 import { SharedInterval } from "../shared-interval.ts";
-import { contextOptions, whyRefused } from "../tls-acceptor.ts";
-import { whyUntrusted } from "../tls-trust.ts";
+import { RefusalLog } from "../sockets/refusal-log.ts";
+import { contextOptions, whyRefused } from "../tls/tls-acceptor.ts";
+import { whyUntrusted } from "../tls/tls-trust.ts";
 import { identityOf } from "./peer-identity.ts";
 import { type LinkLimits, PeerLink } from "./peer-link.ts";
 

@@ -3,7 +3,7 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Fault } from "../../base/faults.ts";
 import { GRPC, type HttpError, httpAnswerOf } from "../../service/fault-status.ts";
-import { hasBody } from "../http-rules.ts";
+import { hasBody } from "../sockets/http-rules.ts";
 
 /** A refusal for which the log has no fault. `reason` is stable, as in the error of a fault. */
 export class HttpRefusal {

@@ -2,9 +2,9 @@
 
 import type { Fault } from "../../base/faults.ts";
 import { isCount } from "../../base/ids.ts";
-import { type NewRecord, type RecordHeader, withExtras } from "../../base/record-batch.ts";
+import { type NewRecord, type RecordHeader, withExtras } from "../../entries/record-batch.ts";
 import { APPEND_RECORDS_MAX } from "../../proto/cairn-append.ts";
-import type { ConsumedRecord } from "../../service/records.ts";
+import type { ConsumedRecord } from "../../service/reads/records.ts";
 
 /** A request without its body. */
 export type RestRequest =

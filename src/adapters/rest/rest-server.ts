@@ -11,15 +11,15 @@ import type { TopicTarget } from "../../proto/rpc-messages.ts";
 import { CLUSTER_METADATA } from "../../proto/rpc-messages.ts";
 import { Caller, type CallOrigin } from "../../service/caller.ts";
 import type { ConsumeSink, LogService } from "../../service/log-service.ts";
-import type { ConsumedRecord } from "../../service/records.ts";
-import { ConnectionTable } from "../connection-table.ts";
+import type { ConsumedRecord } from "../../service/reads/records.ts";
 import { requestIdOf } from "../grpc/grpc-gate.ts";
 import { REQUEST_ID } from "../grpc/grpc-status.ts";
-import { preconditionOf, targetOf } from "../http-rules.ts";
-import { listenOn, whenItSends } from "../listening.ts";
-import { RefusalLog } from "../refusal-log.ts";
-import { subjectOf } from "../subject.ts";
-import { type ServerTls, TlsAcceptor } from "../tls-acceptor.ts";
+import { ConnectionTable } from "../sockets/connection-table.ts";
+import { preconditionOf, targetOf } from "../sockets/http-rules.ts";
+import { listenOn, whenItSends } from "../sockets/listening.ts";
+import { RefusalLog } from "../sockets/refusal-log.ts";
+import { subjectOf } from "../tls/subject.ts";
+import { type ServerTls, TlsAcceptor } from "../tls/tls-acceptor.ts";
 import {
   answerError,
   answerJson,

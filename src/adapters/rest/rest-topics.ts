@@ -3,12 +3,12 @@
 import { setImmediate as pause } from "node:timers/promises";
 import type { Fault } from "../../base/faults.ts";
 import { partitionOfKey } from "../../base/partitioner.ts";
-import type { NewRecord } from "../../base/record-batch.ts";
-import type { PartitionInfo, TopicInfo } from "../../base/topics.ts";
+import type { NewRecord } from "../../entries/record-batch.ts";
+import type { PartitionInfo, TopicInfo } from "../../entries/topics.ts";
 import type { TopicTarget } from "../../proto/rpc-messages.ts";
 import type { Caller } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
-import { inSlices } from "../../service/topic-requests.ts";
+import { inSlices } from "../../service/requests/topics.ts";
 import { isFault, malformed, numberOf } from "./rest-requests.ts";
 
 export interface Place extends PartitionInfo {

@@ -3,8 +3,8 @@
 // network. It shows no records.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
-import { targetOf } from "../http-rules.ts";
-import { listenOn } from "../listening.ts";
+import { targetOf } from "../sockets/http-rules.ts";
+import { listenOn } from "../sockets/listening.ts";
 
 export interface MetricsServerOptions {
   readonly host: string;

@@ -2,7 +2,7 @@
 // its gossip. They have the same sources as `cairn status` and `cairn members`.
 
 import { Counter, Gauge, type Registry } from "prom-client";
-import { nameOf } from "../../base/cluster-members.ts";
+import { nameOf } from "../../entries/cluster-members.ts";
 import type { NodeHost } from "../../node/ports.ts";
 import type { DiskStatus, NodeStatus } from "../../ports/client-requests.ts";
 

@@ -4,12 +4,11 @@
 
 import { hostname } from "node:os";
 import path from "node:path";
-import { CLUSTER_SETTING_NAMES, type SettingChanges } from "../../base/cluster-settings.ts";
 import { AGEING_LEVEL } from "../../base/features.ts";
-
-import { CommandError, EXIT } from "../../console/exit.ts";
-import { readText } from "../../console/text-file.ts";
-import type { EncryptionStage } from "../../service/gossip/gossip-encryption.ts";
+import { CLUSTER_SETTING_NAMES, type SettingChanges } from "../../entries/cluster-settings.ts";
+import type { EncryptionStage } from "../../gossip-host/gossip-encryption.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { readText } from "../../terminal/text-file.ts";
 import { AUTHORITY_BASE, certificateFiles } from "../security/certificate-files.ts";
 import { type PodName, podNameOf } from "../stateful-set.ts";
 import { parseConfigFile } from "./config-file.ts";

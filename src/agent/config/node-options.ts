@@ -4,7 +4,7 @@
 import type { GrpcServerOptions } from "../../adapters/grpc/grpc-server.ts";
 import type { RestServerOptions } from "../../adapters/rest/rest-server.ts";
 import { type Micros, millis, type NodeId } from "../../base/ids.ts";
-import { BATCH_BYTES_MAX } from "../../base/topics.ts";
+import { BATCH_BYTES_MAX } from "../../entries/topics.ts";
 import type { NodeOptions } from "../../node/protocol.ts";
 import { uncommittedBytesMaxOf } from "../../node/replica/reserve.ts";
 import type { LogServiceOptions } from "../../service/log-service.ts";

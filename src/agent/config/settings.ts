@@ -3,14 +3,14 @@
 
 import { z } from "zod";
 import { splitHostPort } from "../../base/address.ts";
+import { FEATURE_LEVEL_DEFAULT, FEATURE_LEVEL_MAX } from "../../base/features.ts";
 import {
   CLUSTER_SETTING_NAMES,
   CLUSTER_SETTINGS,
   type ClusterSettingName,
   formatSetting,
   parseSetting,
-} from "../../base/cluster-settings.ts";
-import { FEATURE_LEVEL_DEFAULT, FEATURE_LEVEL_MAX } from "../../base/features.ts";
+} from "../../entries/cluster-settings.ts";
 import { encodeTags } from "../../gossip/codec/tags.ts";
 import { OWN_TAGS } from "../../node/membership/candidates.ts";
 import { listenerList, protocolMap } from "./kafka-config.ts";

@@ -8,13 +8,13 @@ import {
   type NamedText,
   openCasbinAuthorizer,
   PolicyError,
-} from "../../adapters/casbin-authorizer.ts";
-import { readCertificates } from "../../adapters/pem-certificates.ts";
-import { CommandError, describeError, EXIT } from "../../console/exit.ts";
-import { readText } from "../../console/text-file.ts";
+} from "../../adapters/access/casbin-authorizer.ts";
+import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
 import type { Authorizer } from "../../ports/authorizer.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { faultOfRule } from "../../service/access.ts";
+import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
+import { readText } from "../../terminal/text-file.ts";
 import type { AgentConfig, TlsFiles } from "../config/config.ts";
 import { expiryOf } from "./certificate-expiry.ts";
 import { ExpiryWarnings, Reloader, type ReloadSource } from "./reload.ts";

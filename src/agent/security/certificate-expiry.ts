@@ -2,7 +2,7 @@
 
 import type { X509Certificate } from "node:crypto";
 
-import { commonNameIn } from "../../adapters/pem-certificates.ts";
+import { commonNameIn } from "../../adapters/tls/pem-certificates.ts";
 import { DAY_MS } from "../../base/encoding/utc.ts";
 
 /** "Soon" is this long before the end, but at most a third of the certificate's lifetime. */

@@ -3,10 +3,10 @@
 // expire soon.
 
 import { FileWatch } from "../../adapters/disk/file-watch.ts";
-import { readCertificates } from "../../adapters/pem-certificates.ts";
+import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
 import { DAY_MS } from "../../base/encoding/utc.ts";
-import { describeError } from "../../console/exit.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
+import { describeError } from "../../terminal/exit.ts";
 import { expiryOf } from "./certificate-expiry.ts";
 
 /** Something that is read from files. */

@@ -3,11 +3,15 @@
 
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
-import { pemText, readCertificates, writeCertificates } from "../../adapters/pem-certificates.ts";
-import { peerIdentity } from "../../base/cluster-members.ts";
+import {
+  pemText,
+  readCertificates,
+  writeCertificates,
+} from "../../adapters/tls/pem-certificates.ts";
 import { describeOthers, partsOfPem } from "../../base/encoding/pem.ts";
-import { CommandError, describeError, EXIT } from "../../console/exit.ts";
-import { readBytes } from "../../console/text-file.ts";
+import { peerIdentity } from "../../entries/cluster-members.ts";
+import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
+import { readBytes } from "../../terminal/text-file.ts";
 import type { TlsFiles } from "../config/config.ts";
 
 /** The parsed contents of three PEM files that belong together, written again as PEM. */

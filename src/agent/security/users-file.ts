@@ -1,8 +1,8 @@
 // Reads the file of users with passwords, for the agent and for `cairn users`.
 
 import { parseUsers, type Users } from "../../adapters/kafka/users.ts";
-import { CommandError, EXIT } from "../../console/exit.ts";
-import { readText } from "../../console/text-file.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { readText } from "../../terminal/text-file.ts";
 
 /** Throws a CommandError that begins with `setting`. */
 export function readUsers(file: string, setting: string): Users {

@@ -4,7 +4,7 @@
 import { lstatSync, readdirSync, readFileSync, statSync } from "node:fs";
 import path from "node:path";
 
-import { CommandError, EXIT } from "../../console/exit.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { type Line, LineSplitter } from "../records/lines.ts";
 
 export const DEMO_LINES_MIN = 10_000;

@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import path from "node:path";
-import { readCertificates } from "../../adapters/pem-certificates.ts";
+import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
 import type { AgentReady } from "../../agent/agent.ts";
 import { expiryOf } from "../../agent/security/certificate-expiry.ts";
 import {
@@ -13,9 +13,9 @@ import {
   certificateFiles,
   clientBase,
 } from "../../agent/security/certificate-files.ts";
-import type { SettingChanges } from "../../base/cluster-settings.ts";
 import type { Profile } from "../../client/profile.ts";
-import { CommandError } from "../../console/exit.ts";
+import type { SettingChanges } from "../../entries/cluster-settings.ts";
+import { CommandError } from "../../terminal/exit.ts";
 import {
   createAuthority,
   createClientCertificate,

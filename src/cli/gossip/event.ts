@@ -2,8 +2,8 @@
 // one member receives.
 
 import { CairnError, type WatchMessage } from "../../client/client.ts";
-import { CommandError, EXIT } from "../../console/exit.ts";
-import { Output, printNote, printResult } from "../../console/terminal.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { Output, printNote, printResult } from "../../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, withClient } from "../connect.ts";
 import type { OutputFlags } from "../hints.ts";
 import { payloadFields, shownPayload, shownText } from "./gossip-text.ts";

@@ -3,8 +3,8 @@
 
 import { generateGossipKey } from "../../adapters/gossip/gossip-keyring.ts";
 import { CairnError } from "../../client/client.ts";
-import { EXIT } from "../../console/exit.ts";
-import { paint, printNote, printResult } from "../../console/terminal.ts";
+import { EXIT } from "../../terminal/exit.ts";
+import { paint, printNote, printResult } from "../../terminal/terminal.ts";
 import { connectTo, findTarget, type Target, withClient } from "../connect.ts";
 import type { OutputFlags } from "../hints.ts";
 

@@ -1,9 +1,9 @@
 // `cairn query`: sends a query to members by gossip, and prints acks and responses as they arrive.
 
 import type { QueryMessage } from "../../client/client.ts";
-import { CommandError, EXIT } from "../../console/exit.ts";
-import { Output } from "../../console/terminal.ts";
-import { RELAY_FACTOR_MAX } from "../../service/gossip/membership-messages.ts";
+import { RELAY_FACTOR_MAX } from "../../gossip-host/membership-messages.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { Output } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";
 import type { ClusterFlags } from "../hints.ts";
 import { payloadFields, plural, shownPayload, shownText } from "./gossip-text.ts";

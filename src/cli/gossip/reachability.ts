@@ -1,8 +1,8 @@
 // `cairn reachability`: checks that gossip packets reach each member and come back. It sends a ping
 // query and compares the acks with the members that are alive.
 
-import { EXIT } from "../../console/exit.ts";
-import { printResult } from "../../console/terminal.ts";
+import { EXIT } from "../../terminal/exit.ts";
+import { printResult } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";
 import type { OutputFlags } from "../hints.ts";
 import { plural, shownText } from "./gossip-text.ts";

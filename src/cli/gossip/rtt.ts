@@ -1,7 +1,7 @@
 // `cairn rtt`: prints the round-trip time between two members, as the member that is asked
 // estimates it.
 
-import { printResult } from "../../console/terminal.ts";
+import { printResult } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";
 import type { OutputFlags } from "../hints.ts";
 

@@ -1,6 +1,5 @@
 // `cairn consume` and `cairn tail`: write records to standard output, as text or JSON.
 
-import { DEFAULT_TOPIC } from "../../base/topics.ts";
 import {
   type CairnClient,
   CairnError,
@@ -10,8 +9,9 @@ import {
   type ReadOptions,
   type TopicReadOptions,
 } from "../../client/client.ts";
-import { CommandError, EXIT } from "../../console/exit.ts";
-import { grouped, Output, Progress, printNote, Rate } from "../../console/terminal.ts";
+import { DEFAULT_TOPIC } from "../../entries/topics.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { grouped, Output, Progress, printNote, Rate } from "../../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "../connect.ts";
 import { type ClusterFlags, type PlaceFlags, placeFlagsOf } from "../hints.ts";
 import { startsOfLast } from "./last-records.ts";

@@ -1,6 +1,6 @@
 // Backslash escapes in separators and formats, as kcat and awk take them.
 
-import { CommandError, EXIT } from "../../console/exit.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
 
 const ESCAPES: Readonly<Record<string, string>> = {
   t: "\t",

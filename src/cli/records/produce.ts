@@ -4,8 +4,8 @@ import { isUtf8 } from "node:buffer";
 import { fstatSync } from "node:fs";
 
 import { type CairnClient, CairnError, type RecordToAppend } from "../../client/client.ts";
-import { CommandError, describeError, EXIT } from "../../console/exit.ts";
-import { grouped, Output, Progress, paint, printNote, Rate } from "../../console/terminal.ts";
+import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
+import { grouped, Output, Progress, paint, printNote, Rate } from "../../terminal/terminal.ts";
 import { describeCairnError, findTarget, type Target, withClient } from "../connect.ts";
 import { type ClusterFlags, hintOf, type PlaceFlags, placeFlagsOf, quoted } from "../hints.ts";
 import { type Line, LineSplitter, LineTooLong, OtherEncoding } from "./lines.ts";

@@ -1,7 +1,7 @@
 // Makes a record of each line that `cairn produce` reads.
 
 import type { RecordToAppend } from "../../client/client.ts";
-import { CommandError, EXIT } from "../../console/exit.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { separatorOf } from "./escapes.ts";
 import { headersOf, type Line } from "./lines.ts";
 import { recordOfJson } from "./record-json.ts";

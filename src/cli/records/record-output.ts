@@ -1,9 +1,9 @@
 // Makes the bytes that `cairn consume` writes for each record.
 
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
-import { DEFAULT_TOPIC } from "../../base/topics.ts";
 import type { ReadRecord } from "../../client/client.ts";
-import { CommandError, EXIT } from "../../console/exit.ts";
+import { DEFAULT_TOPIC } from "../../entries/topics.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { separatorOf, unescaped } from "./escapes.ts";
 import { around } from "./lines.ts";
 import { jsonOf } from "./record-json.ts";

@@ -9,12 +9,12 @@ import {
   DEFAULT_MODEL,
   DEFAULT_POLICY,
   type Explained,
-} from "../../adapters/casbin-authorizer.ts";
+} from "../../adapters/access/casbin-authorizer.ts";
 import { makeDirectory, replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { openRules } from "../../agent/security/agent-security.ts";
-import { CommandError, describeError, EXIT } from "../../console/exit.ts";
-import { paint, printNote, printResult } from "../../console/terminal.ts";
 import { ACTIONS, sufficientFor, WHOLE_LOG } from "../../service/access.ts";
+import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
+import { paint, printNote, printResult } from "../../terminal/terminal.ts";
 
 export interface AclFlags {
   readonly dir?: string;

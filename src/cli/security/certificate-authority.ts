@@ -2,8 +2,8 @@
 // clients and one for peers), and one per client. They use ECDSA P-256 and are written as PEM
 // files; only the owner can read the keys.
 
-import { PEER_SUFFIX, peerIdentity } from "../../base/cluster-members.ts";
 import { DAY_MS } from "../../base/encoding/utc.ts";
+import { PEER_SUFFIX, peerIdentity } from "../../entries/cluster-members.ts";
 import "reflect-metadata";
 
 import { webcrypto } from "node:crypto";
@@ -11,7 +11,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { isIP } from "node:net";
 import * as x509 from "@peculiar/x509";
 import { makeDirectory, replaceFiles } from "../../adapters/disk/durable-files.ts";
-import { readCertificates } from "../../adapters/pem-certificates.ts";
+import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
 import {
   AUTHORITY_BASE,
   type CertificateFiles,
@@ -21,7 +21,7 @@ import {
   serverBase,
 } from "../../agent/security/certificate-files.ts";
 import { readKey } from "../../agent/security/tls-files.ts";
-import { CommandError, describeError, EXIT } from "../../console/exit.ts";
+import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 
 type CryptoKey = webcrypto.CryptoKey;
 

@@ -5,7 +5,7 @@ import type { X509Certificate } from "node:crypto";
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { isIP } from "node:net";
 import path from "node:path";
-import { commonNameIn, readCertificates } from "../../adapters/pem-certificates.ts";
+import { commonNameIn, readCertificates } from "../../adapters/tls/pem-certificates.ts";
 import { type Expiry, expiryOf } from "../../agent/security/certificate-expiry.ts";
 import {
   AUTHORITY_BASE,
@@ -15,10 +15,10 @@ import {
   serverBase,
 } from "../../agent/security/certificate-files.ts";
 import { authorityOf, signerOf } from "../../base/authority-names.ts";
-import { PEER_SUFFIX } from "../../base/cluster-members.ts";
-import { CommandError, describeError, EXIT } from "../../console/exit.ts";
-import { paint, printResult } from "../../console/terminal.ts";
-import { readBytes, whyUnreadable } from "../../console/text-file.ts";
+import { PEER_SUFFIX } from "../../entries/cluster-members.ts";
+import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
+import { paint, printResult } from "../../terminal/terminal.ts";
+import { readBytes, whyUnreadable } from "../../terminal/text-file.ts";
 import {
   type Authority,
   checkCertificateName,

@@ -6,9 +6,9 @@ import { text } from "node:stream/consumers";
 import { replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { credentialsOf, formatUsers, USER_NAME, type Users } from "../../adapters/kafka/users.ts";
 import { readUsers } from "../../agent/security/users-file.ts";
-import { CommandError, describeError, EXIT } from "../../console/exit.ts";
-import { Output, printNote } from "../../console/terminal.ts";
 import { ROLE_PREFIX } from "../../service/access.ts";
+import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
+import { Output, printNote } from "../../terminal/terminal.ts";
 
 export interface UsersFlags {
   readonly file: string;

@@ -3,7 +3,16 @@
 // cannot pass for a complete one.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { isBucketAddress } from "../../adapters/object-store.ts";
+import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
+import { BackupCheck } from "../../backup/check.ts";
+import { versionOf } from "../../backup/format/files.ts";
+import {
+  BACKUP_MANIFEST_FILE,
+  type BackupManifest,
+  decodeBackupManifest,
+  encodeBackupManifest,
+} from "../../backup/format/manifest.ts";
+import { type BackupTarget, FILE_BYTES_MAX, STREAM, withTarget } from "../../backup/tar.ts";
 import { concat, freeze } from "../../base/encoding/bytes.ts";
 import {
   type BackupEvent,
@@ -11,23 +20,9 @@ import {
   type CairnClient,
   CairnError,
 } from "../../client/client.ts";
-import { CommandError, EXIT } from "../../console/exit.ts";
-import { grouped, Progress, printNote, printResult, Rate } from "../../console/terminal.ts";
-import {
-  type BackupTarget,
-  FILE_BYTES_MAX,
-  STREAM,
-  withTarget,
-} from "../../offline/backup-archive.ts";
-import { BackupCheck } from "../../offline/backup-check.ts";
-import {
-  BACKUP_MANIFEST_FILE,
-  type BackupManifest,
-  decodeBackupManifest,
-  encodeBackupManifest,
-} from "../../offline/backup-manifest.ts";
 import { filesAndBytes, mebibytes } from "../../offline/log-files.ts";
-import { versionOf } from "../../service/backup-files.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { grouped, Progress, printNote, printResult, Rate } from "../../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "../connect.ts";
 import type { ClusterFlags } from "../hints.ts";
 import { type BucketFlags, backUpTo, printTaken, withBucket } from "./bucket.ts";

@@ -1,18 +1,18 @@
 // Backups in object storage for the commands `backup`, `backup verify`, `backup list` and
 // `restore`: opens the bucket, shows what fails meanwhile, and ends it all with Ctrl-C.
 
-import { StoreError } from "../../adapters/object-store.ts";
-import type { BackupBucket } from "../../backup/backup-bucket.ts";
-import { type TakenBackup, takeBackup } from "../../backup/bucket-backup.ts";
-import { keyIdsOf, splitBackupAddress } from "../../backup/bucket-manifest.ts";
-import { namedBackup } from "../../backup/bucket-source.ts";
-import { openBucket, randomSuffix } from "../../backup/open-bucket.ts";
+import { StoreError } from "../../adapters/object-store/object-store.ts";
+import type { BackupBucket } from "../../backup/bucket/bucket.ts";
+import { keyIdsOf, splitBackupAddress } from "../../backup/bucket/manifest.ts";
+import { openBucket, randomSuffix } from "../../backup/bucket/open.ts";
+import { namedBackup } from "../../backup/bucket/source.ts";
+import { type TakenBackup, takeBackup } from "../../backup/bucket/upload.ts";
 import type { BackupHead, CairnClient } from "../../client/client.ts";
 import { CairnError } from "../../client/client.ts";
-import { CommandError, EXIT } from "../../console/exit.ts";
-import { grouped, Output, printNote } from "../../console/terminal.ts";
 import { filesAndBytes } from "../../offline/log-files.ts";
-import type { BackupMessage } from "../../service/backup-requests.ts";
+import type { BackupMessage } from "../../service/requests/backups.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { grouped, Output, printNote } from "../../terminal/terminal.ts";
 
 export interface BucketFlags {
   readonly s3Endpoint?: string;

@@ -3,18 +3,18 @@
 // an error.
 
 import { GZIP_PACKING } from "../../adapters/gzip-packing.ts";
-import { listedSpanOf } from "../../base/abort-list.ts";
-import { bodyOf, type EntryHead, isMarker, spanOf } from "../../base/entry.ts";
-import { recordsOfBody } from "../../base/entry-records.ts";
 import type { LogIndex, Position } from "../../base/ids.ts";
-import { CommandError, EXIT } from "../../console/exit.ts";
-import { Output } from "../../console/terminal.ts";
+import { listedSpanOf } from "../../entries/abort-list.ts";
+import { bodyOf, type EntryHead, isMarker, spanOf } from "../../entries/entry.ts";
+import { recordsOfBody } from "../../entries/entry-records.ts";
 import { storeFile } from "../../log/format/file-names.ts";
 import type { StoreVerdict } from "../../log/recovery/store-scan.ts";
 import { archivedFrames, describeRange } from "../../offline/archived-frames.ts";
 import { type LogFiles, withLogFiles } from "../../offline/log-files.ts";
 import { PartitionNames } from "../../offline/partition-names.ts";
 import { TransactionOutcomes } from "../../offline/transaction-outcomes.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { Output } from "../../terminal/terminal.ts";
 import { textOrBase64 } from "../records/record-json.ts";
 
 export interface DumpFlags {

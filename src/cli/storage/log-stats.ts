@@ -1,6 +1,7 @@
 // `cairn log stats`: counts the entries, records, batches and producers of a stopped node's log.
 // Reads every frame once, in constant memory.
 
+import type { LogIndex } from "../../base/ids.ts";
 import {
   type EntryHead,
   FRAME_HEADER_BYTES,
@@ -8,10 +9,7 @@ import {
   type LogPoint,
   pointAfter,
   spanOf,
-} from "../../base/entry.ts";
-import type { LogIndex } from "../../base/ids.ts";
-import { CommandError } from "../../console/exit.ts";
-import { grouped, printResult } from "../../console/terminal.ts";
+} from "../../entries/entry.ts";
 import { decodeCheckpoint } from "../../log/format/checkpoint.ts";
 import { indexOfCheckpoint, storeFile } from "../../log/format/file-names.ts";
 import type { SegmentHeader } from "../../log/format/segment-header.ts";
@@ -25,6 +23,8 @@ import {
 } from "../../offline/log-files.ts";
 import { PartitionNames } from "../../offline/partition-names.ts";
 import { startOffsetIn } from "../../state/checkpoint.ts";
+import { CommandError } from "../../terminal/exit.ts";
+import { grouped, printResult } from "../../terminal/terminal.ts";
 
 /** The number of producers that are counted one by one. */
 const PRODUCERS_MAX = 100_000;

@@ -8,13 +8,13 @@ import { lockDataDirectory } from "../../adapters/disk/data-lock.ts";
 import { copyDurably, makeDirectory, syncDirectory } from "../../adapters/disk/durable-files.ts";
 import { FileDisk } from "../../adapters/disk/file-disk.ts";
 import { chooseIndex } from "../../adapters/disk/index-maps.ts";
-import { type ConfirmFlags, confirm } from "../../console/confirm.ts";
-import { CommandError, EXIT } from "../../console/exit.ts";
-import { grouped, paint, printNote, printResult } from "../../console/terminal.ts";
 import { describeRefusal } from "../../node/node-status.ts";
 import { type Checked, checkLog, type Finding } from "../../offline/log-check.ts";
 import { filesAndBytes, mebibytes, withLogFiles } from "../../offline/log-files.ts";
 import { onlyBodies, openAndClose, trialOptions } from "../../offline/trial-opening.ts";
+import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { grouped, paint, printNote, printResult } from "../../terminal/terminal.ts";
 
 export interface VerifyFlags {
   readonly json?: boolean;

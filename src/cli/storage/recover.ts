@@ -10,28 +10,25 @@ import { connect } from "node:net";
 import path from "node:path";
 import { type DataLock, lockDataDirectory } from "../../adapters/disk/data-lock.ts";
 import { splitHostPort } from "../../base/address.ts";
-import { nameOf } from "../../base/cluster-members.ts";
-import type { EntryHead, LogPoint } from "../../base/entry.ts";
 import type { Damage } from "../../base/faults.ts";
-import { termAfterLoss } from "../../base/founding.ts";
 import type { LogIndex, MemberId, Term, WallMs } from "../../base/ids.ts";
-import { type ConfirmFlags, confirm } from "../../console/confirm.ts";
-import { CommandError, describeError, EXIT } from "../../console/exit.ts";
-import { grouped, printNote, printResult } from "../../console/terminal.ts";
+import { nameOf } from "../../entries/cluster-members.ts";
+import type { EntryHead, LogPoint } from "../../entries/entry.ts";
+import { termAfterLoss } from "../../entries/founding.ts";
 import { MANIFEST_FILE } from "../../log/format/file-names.ts";
 import type { Identity } from "../../log/protocol.ts";
 import { describeOffsets } from "../../offline/log-files.ts";
 import { makeCluster } from "../../offline/new-cluster.ts";
 import { freeDirectory, isEmptyDirectory } from "../../offline/new-directory.ts";
-import { RecoveredArchive } from "../../offline/recover-archive.ts";
+import { RecoveredArchive } from "../../offline/recover/archive.ts";
 import {
   type Filled,
   filledFrom,
   machineIn,
   PartCopy,
   withTopicRecords,
-} from "../../offline/recover-copy.ts";
-import { largest, type Part, partsOf } from "../../offline/recover-parts.ts";
+} from "../../offline/recover/copy.ts";
+import { largest, type Part, partsOf } from "../../offline/recover/parts.ts";
 import {
   canElectLeader,
   greatest,
@@ -42,7 +39,10 @@ import {
   type SurveyedLog,
   survey,
   type Unusable,
-} from "../../offline/recover-survey.ts";
+} from "../../offline/recover/survey.ts";
+import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
+import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
+import { grouped, printNote, printResult } from "../../terminal/terminal.ts";
 import { startHint } from "../hints.ts";
 
 export interface RecoverFlags extends ConfirmFlags {

@@ -2,35 +2,39 @@
 // a new cluster of one node. The directory gets its files only after the whole backup was verified.
 
 import { randomBytes } from "node:crypto";
-import { isBucketAddress } from "../../adapters/object-store.ts";
+import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import { refusalOfName, splitAddress } from "../../agent/config/member-names.ts";
-import { keyIdsOf, splitBackupAddress } from "../../backup/bucket-manifest.ts";
+import { keyIdsOf, splitBackupAddress } from "../../backup/bucket/manifest.ts";
 import {
   bucketSource,
   type ChosenBackup,
   chosenBackup,
   namedBackup,
   untilOf,
-} from "../../backup/bucket-source.ts";
-import { decodeUtf8 } from "../../base/encoding/utf8.ts";
-import type { LogPoint } from "../../base/entry.ts";
-import { termAfterLoss } from "../../base/founding.ts";
-import type { NodeId, WallMs } from "../../base/ids.ts";
-import { CommandError, EXIT } from "../../console/exit.ts";
-import { grouped, Progress, printNote, printResult } from "../../console/terminal.ts";
-import type { Identity } from "../../log/protocol.ts";
-import { type BackupSource, sourceOf } from "../../offline/backup-archive.ts";
-import { BackupCheck } from "../../offline/backup-check.ts";
+} from "../../backup/bucket/source.ts";
+import { BackupCheck } from "../../backup/check.ts";
 import {
   BACKUP_MANIFEST_FILE,
   type BackupManifest,
   decodeBackupManifest,
-} from "../../offline/backup-manifest.ts";
+} from "../../backup/format/manifest.ts";
+import { type Gap, type Losses, noLosses } from "../../backup/rewind/losses.ts";
+import {
+  type OlderBackup,
+  PointInTime,
+  type TakeContent,
+} from "../../backup/rewind/point-in-time.ts";
+import { type BackupSource, sourceOf } from "../../backup/tar.ts";
+import { decodeUtf8 } from "../../base/encoding/utf8.ts";
+import type { NodeId, WallMs } from "../../base/ids.ts";
+import type { LogPoint } from "../../entries/entry.ts";
+import { termAfterLoss } from "../../entries/founding.ts";
+import type { Identity } from "../../log/protocol.ts";
 import { describeOffsets, filesAndBytes, mebibytes } from "../../offline/log-files.ts";
-import { type Gap, type Losses, noLosses } from "../../offline/losses.ts";
 import { makeCluster, type NewEnd, type NewLog } from "../../offline/new-cluster.ts";
 import { freeDirectory, hasLogEntries } from "../../offline/new-directory.ts";
-import { type OlderBackup, PointInTime, type TakeContent } from "../../offline/point-in-time.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
 import { startHint } from "../hints.ts";
 import { type BucketFlags, withBucket } from "./bucket.ts";
 

@@ -3,7 +3,7 @@
 // after an unexpected answer the log is asked which of them it still has.
 
 import { crc32c } from "../../base/encoding/crc32c.ts";
-import { type NewRecord, TRANSIENT_EPOCH_MIN } from "../../base/record-batch.ts";
+import { type NewRecord, TRANSIENT_EPOCH_MIN } from "../../entries/record-batch.ts";
 import { recordsOfBatch } from "../../proto/cairn-read.ts";
 import { Malformed } from "../../proto/fields.ts";
 import { NO_SEQUENCE, type TopicTarget } from "../../proto/rpc-messages.ts";

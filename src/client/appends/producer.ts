@@ -7,7 +7,7 @@
 // once it is in the log, the earlier batch can no longer be appended after it.
 
 import { gzipSync } from "node:zlib";
-import { encodeBatch, type NewRecord, TRANSIENT_EPOCH_MIN } from "../../base/record-batch.ts";
+import { encodeBatch, type NewRecord, TRANSIENT_EPOCH_MIN } from "../../entries/record-batch.ts";
 import { type AppendResponse, encodeAppendRequest } from "../../proto/cairn-append.ts";
 import type { TransactionStamp } from "../../proto/cairn-transactions.ts";
 import type { TopicTarget } from "../../proto/rpc-messages.ts";

@@ -3,7 +3,7 @@
 // one has its name, appends that are certainly not in the old one go there.
 
 import { partitionOfKey } from "../../base/partitioner.ts";
-import type { NewRecord } from "../../base/record-batch.ts";
+import type { NewRecord } from "../../entries/record-batch.ts";
 import type { TopicDescription } from "../../proto/cairn-topics.ts";
 import type { TopicTarget } from "../../proto/rpc-messages.ts";
 import { unlessAborted } from "../abort-signals.ts";

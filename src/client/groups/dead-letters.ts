@@ -2,7 +2,7 @@
 // headers that say where it came from and why it failed.
 
 import { DEAD_HEADER_PREFIX } from "../../base/dead-letters.ts";
-import { MESSAGE_BYTES_MAX } from "../../base/topics.ts";
+import { MESSAGE_BYTES_MAX } from "../../entries/topics.ts";
 import type { RecordInput } from "../arguments.ts";
 import { CairnError, remedyOf } from "../errors.ts";
 import type { LogRecord } from "../reads/reader.ts";

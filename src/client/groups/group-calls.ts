@@ -1,6 +1,6 @@
 // A consumer group as programs use it: to consume, to describe it, and to set its offsets.
 
-import { DEFAULT_TOPIC } from "../../base/topics.ts";
+import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import {
   commitOffsetsRequest,
   deleteGroupRequest,

@@ -2,7 +2,7 @@
 // batches to the program, and commits its progress. A partition is given up only after its batch has
 // come back and is committed.
 
-import { COMMIT_OFFSETS_MAX } from "../../base/groups.ts";
+import { COMMIT_OFFSETS_MAX } from "../../entries/groups.ts";
 import { aborted, isAborted, onAbort, unlessAborted, within } from "../abort-signals.ts";
 import { CairnError } from "../errors.ts";
 import type { ReadRecord } from "../reads/reader.ts";

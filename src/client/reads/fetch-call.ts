@@ -2,7 +2,7 @@
 // same requests are served by a ReadStream for each partition.
 
 import type { ClientReadableStream, ServiceError } from "@grpc/grpc-js";
-import { DEFAULT_TOPIC } from "../../base/topics.ts";
+import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import { decodeFetchResponse, fetchRequest } from "../../proto/cairn-fetch.ts";
 import { decodeReadResponse, encodeReadRequest } from "../../proto/cairn-read.ts";
 import { Malformed } from "../../proto/fields.ts";

@@ -1,7 +1,7 @@
 // Reads any number of partitions over one stream, each offset once and ascending, with one budget
 // of memory. When the stream breaks or stalls, it continues at the next offsets on another server.
 
-import { DEFAULT_TOPIC } from "../../base/topics.ts";
+import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import { CHANGES_MAX } from "../../proto/cairn-fetch.ts";
 import {
   type FetchRequest,

@@ -7,7 +7,7 @@ import {
   type RecordHeader,
   timeOf,
   withExtras,
-} from "../../base/record-batch.ts";
+} from "../../entries/record-batch.ts";
 import { recordsOfBatch } from "../../proto/cairn-read.ts";
 import { Malformed } from "../../proto/fields.ts";
 

@@ -1,6 +1,6 @@
 // The topics that tools must not take for those of applications.
 
-import { DEFAULT_TOPIC } from "../../base/topics.ts";
+import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 
 /**
  * Cairn keeps this state elsewhere. A tool that reads such a topic must find none, because from an

@@ -5,9 +5,9 @@ import { splitHostPort } from "../../base/address.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { encodeUtf8 } from "../../base/encoding/utf8.ts";
 import { type Micros, millis } from "../../base/ids.ts";
-import type { TopicInfo } from "../../base/topics.ts";
+import type { TopicInfo } from "../../entries/topics.ts";
 import type { NodeStatus } from "../../ports/client-requests.ts";
-import { inSlices } from "../../service/topic-requests.ts";
+import { inSlices } from "../../service/requests/topics.ts";
 import { type Call, Disconnect } from "./handler.ts";
 import { addressOn, type Listener, SOLE_LISTENER } from "./listener.ts";
 

@@ -6,9 +6,9 @@ import {
   faultOfTopicName,
   NEW_TOPIC_SETTINGS,
   type TopicInfo,
-} from "../../base/topics.ts";
+} from "../../entries/topics.ts";
 import { type Action, ADMIN, DESCRIBE, topicNeed } from "../../service/access.ts";
-import { inSlices } from "../../service/topic-requests.ts";
+import { inSlices } from "../../service/requests/topics.ts";
 import { DescribeCluster, DescribeTopicPartitions, Metadata } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";
 import { encodeSlice } from "../protocol/messages.ts";

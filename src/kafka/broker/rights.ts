@@ -2,7 +2,7 @@
 // its request, so the handler never sees it.
 
 import type { Fault } from "../../base/faults.ts";
-import { faultOfGroupName } from "../../base/groups.ts";
+import { faultOfGroupName } from "../../entries/groups.ts";
 import {
   type Action,
   ADMIN,

@@ -8,9 +8,9 @@
 
 import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
-import type { EntryHead, LogPoint } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import { type LogIndex, NO_INDEX, type PartitionId, type Position } from "../../base/ids.ts";
+import type { EntryHead, LogPoint } from "../../entries/entry.ts";
 import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flow.ts";
 import { digestAfter, NO_DIGEST } from "../format/digest.ts";
 import { archiveFile } from "../format/file-names.ts";

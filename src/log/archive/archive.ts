@@ -7,9 +7,9 @@
 //     '--------- archive ---------'----------- log -----------
 
 import { assert } from "../../base/assert.ts";
-import type { LogPoint } from "../../base/entry.ts";
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import type { LogIndex } from "../../base/ids.ts";
+import type { LogPoint } from "../../entries/entry.ts";
 import { type DiskSpace, isFull } from "../disk-space.ts";
 import { DiskError, type Flow, Mutex } from "../flow.ts";
 import { archiveFile, tableFile } from "../format/file-names.ts";

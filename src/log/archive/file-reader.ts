@@ -4,9 +4,9 @@
 
 import type { FileRange } from "../../base/disk.ts";
 import { EMPTY_BYTES, type FrozenBytes, viewOf } from "../../base/encoding/bytes.ts";
-import { type Entry, type EntryHead, FRAME_HEADER_BYTES } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { LogIndex, PartitionId, Position } from "../../base/ids.ts";
+import { type Entry, type EntryHead, FRAME_HEADER_BYTES } from "../../entries/entry.ts";
 import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flow.ts";
 import { archiveFile, tableFile } from "../format/file-names.ts";
 import { decodeFrame, decodeHead, FRAME_LIMITS, isBodyWhole } from "../format/frame.ts";

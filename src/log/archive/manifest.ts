@@ -8,8 +8,8 @@
 import { readU32, writeU32 } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { decodeUtf8, encodeUtf8 } from "../../base/encoding/utf8.ts";
-import { LOG_START, type LogPoint } from "../../base/entry.ts";
 import type { LogIndex, Position, WallMs } from "../../base/ids.ts";
+import { LOG_START, type LogPoint } from "../../entries/entry.ts";
 import { isFull } from "../disk-space.ts";
 import {
   attempt,

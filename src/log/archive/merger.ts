@@ -4,9 +4,9 @@
 // restart never asks for a record that is gone.
 
 import { assert } from "../../base/assert.ts";
-import { bodyOf, type Entry, type EntryHead } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import { type LogIndex, NO_INDEX, type Offset, type PartitionId } from "../../base/ids.ts";
+import { bodyOf, type Entry, type EntryHead } from "../../entries/entry.ts";
 import type { Checkpoints } from "../checkpoints.ts";
 import { type DiskSpace, isFull } from "../disk-space.ts";
 import { DiskError, type Flow, type FlowRunner } from "../flow.ts";

@@ -2,9 +2,9 @@
 // The caller repeats a read if the files change meanwhile.
 
 import { viewOf } from "../../base/encoding/bytes.ts";
-import type { Entry, EntryHead } from "../../base/entry.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
+import type { Entry, EntryHead } from "../../entries/entry.ts";
 import type { Flow } from "../flow.ts";
 import { archiveFile } from "../format/file-names.ts";
 import { decodeFrame, FRAME_LIMITS } from "../format/frame.ts";

@@ -4,9 +4,9 @@
 
 import { assert } from "../../base/assert.ts";
 import { equalBytes } from "../../base/encoding/bytes.ts";
-import { type Entry, FRAME_HEADER_BYTES, type LogPoint } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import { type LogIndex, NO_INDEX, type Position } from "../../base/ids.ts";
+import { type Entry, FRAME_HEADER_BYTES, type LogPoint } from "../../entries/entry.ts";
 import { type DiskSpace, isFull } from "../disk-space.ts";
 import { type DiskError, type Flow, type FlowRunner, Mutex, perform } from "../flow.ts";
 import { archiveFile } from "../format/file-names.ts";

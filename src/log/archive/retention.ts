@@ -1,7 +1,7 @@
 // The archive's part of retention. A merged file may span weeks, so limits apply to single entries.
 
-import { LOG_START, type LogPoint } from "../../base/entry.ts";
 import type { LogIndex, WallMs } from "../../base/ids.ts";
+import { LOG_START, type LogPoint } from "../../entries/entry.ts";
 import type { Flow } from "../flow.ts";
 import {
   newestOf,

@@ -5,6 +5,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { type FrozenBytes, freeze, viewOf } from "../../base/encoding/bytes.ts";
+import type { LogIndex, Position } from "../../base/ids.ts";
 import {
   type Entry,
   type EntryHead,
@@ -13,8 +14,7 @@ import {
   partitionOf,
   pointAfter,
   storedSpanOf,
-} from "../../base/entry.ts";
-import type { LogIndex, Position } from "../../base/ids.ts";
+} from "../../entries/entry.ts";
 import type { DiskSpace } from "../disk-space.ts";
 import { type Flow, listFiles, perform } from "../flow.ts";
 import { archiveFile, tableFile } from "../format/file-names.ts";

@@ -2,9 +2,9 @@
 // The summary travels with the frames, and says whether frames of two copies can be mixed.
 
 import { decodeUtf8, encodeUtf8 } from "../../base/encoding/utf8.ts";
-import { LOG_START, type LogPoint } from "../../base/entry.ts";
 import { isCount, type LogIndex, NO_INDEX, type PartitionId } from "../../base/ids.ts";
-import type { StartOf } from "../../base/start-of.ts";
+import { LOG_START, type LogPoint } from "../../entries/entry.ts";
+import type { StartOf } from "../../entries/start-of.ts";
 
 /** The entries after `after`, up to and including `last`. */
 export interface IndexRange {

@@ -10,9 +10,14 @@
 
 import { getU64, putU64, readU32, viewOf, writeU32 } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
-import { type EntryHead, FRAME_HEADER_BYTES, isEmptied, storedSpanOf } from "../../base/entry.ts";
 import type { LogIndex, Offset, PartitionId, Position, WallMs } from "../../base/ids.ts";
-import type { StartOf } from "../../base/start-of.ts";
+import {
+  type EntryHead,
+  FRAME_HEADER_BYTES,
+  isEmptied,
+  storedSpanOf,
+} from "../../entries/entry.ts";
+import type { StartOf } from "../../entries/start-of.ts";
 import { FRAME_ALIGNMENT } from "../format/frame.ts";
 import type { ArchiveFile } from "./manifest.ts";
 

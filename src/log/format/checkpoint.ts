@@ -18,8 +18,8 @@ import {
   writeU64,
 } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
-import type { LogPoint } from "../../base/entry.ts";
 import { isCount, type LogIndex, type Offset, type Term, type WallMs } from "../../base/ids.ts";
+import type { LogPoint } from "../../entries/entry.ts";
 
 export const CHECKPOINT_VERSION = 1;
 export const CHECKPOINT_HEADER_BYTES = 64;

@@ -3,7 +3,7 @@
 
 import { putU64, viewOf } from "../../base/encoding/bytes.ts";
 import { crc32c, crc32cJoined } from "../../base/encoding/crc32c.ts";
-import type { EntryHead } from "../../base/entry.ts";
+import type { EntryHead } from "../../entries/entry.ts";
 
 /** Digest of an empty range. */
 export const NO_DIGEST = 0;

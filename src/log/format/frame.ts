@@ -30,9 +30,10 @@
 // body checksum, and so ties index and term to the body.
 
 import { assert } from "../../base/assert.ts";
-import { decodeControl } from "../../base/control.ts";
 import { type FrozenBytes, freeze, getU64, putU64, viewOf } from "../../base/encoding/bytes.ts";
 import { crc32c, crc32cOfView } from "../../base/encoding/crc32c.ts";
+import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../base/ids.ts";
+import { decodeControl } from "../../entries/control.ts";
 import {
   type Entry,
   type EntryHead,
@@ -42,8 +43,7 @@ import {
   KAFKA_CODEC,
   ownerOf,
   type PartitionSpan,
-} from "../../base/entry.ts";
-import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../base/ids.ts";
+} from "../../entries/entry.ts";
 
 export const FRAME_VERSION = 1;
 /**

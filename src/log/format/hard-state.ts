@@ -12,7 +12,7 @@
 //                                     488   8  records before this offset are trimmed, or 0
 //  24   8  term                       496   8  the loss being recovered from, or 0
 // 304   1  1 with a founding           508   4  CRC-32C
-// 305  57  the cluster's founding (src/base/founding.ts)
+// 305  57  the cluster's founding (src/entries/founding.ts)
 // 464  16  index and term of an entry that was committed at the last clean stop, or zeros
 //
 // The version is 1, or 2 during a loss. From feature level 1 on it is 2 plus the level, so a release
@@ -23,9 +23,7 @@
 import { assert } from "../../base/assert.ts";
 import { getU64, putU64, viewOf } from "../../base/encoding/bytes.ts";
 import { decodeUtf8, encodeUtf8 } from "../../base/encoding/utf8.ts";
-import type { EntryId, HardState } from "../../base/entry.ts";
 import { FEATURE_LEVEL_MAX } from "../../base/features.ts";
-import { type Founding, getFounding, putFounding } from "../../base/founding.ts";
 import {
   isCount,
   type LogIndex,
@@ -34,6 +32,8 @@ import {
   type Position,
   type Term,
 } from "../../base/ids.ts";
+import type { EntryId, HardState } from "../../entries/entry.ts";
+import { type Founding, getFounding, putFounding } from "../../entries/founding.ts";
 import { type Flow, Mutex, type Operation, perform } from "../flow.ts";
 import { HARD_STATE_FILE } from "./file-names.ts";
 import { areCounts, beginSector, closeSector, openSector, SECTOR_BYTES } from "./sector.ts";

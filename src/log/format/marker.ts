@@ -9,8 +9,8 @@
 import { type FrozenBytes, putId, writeU64 } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { allocateInSlab } from "../../base/encoding/slab.ts";
-import { FRAME_HEADER_BYTES, type LogPoint } from "../../base/entry.ts";
 import type { LogIndex, Position } from "../../base/ids.ts";
+import { FRAME_HEADER_BYTES, type LogPoint } from "../../entries/entry.ts";
 import { sealFrame } from "./frame.ts";
 
 export interface MarkerPlace {

@@ -19,7 +19,6 @@
 
 import { getU64, putU64, viewOf } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
-import type { LogPoint, TermRun } from "../../base/entry.ts";
 import {
   isCount,
   type LogIndex,
@@ -28,6 +27,7 @@ import {
   type Term,
   type WallMs,
 } from "../../base/ids.ts";
+import type { LogPoint, TermRun } from "../../entries/entry.ts";
 import type { Operation } from "../flow.ts";
 import { sealFile } from "./file-names.ts";
 

@@ -10,8 +10,8 @@
 //                                     508   4  CRC-32C
 
 import { getId, getU64, putId, putU64, viewOf } from "../../base/encoding/bytes.ts";
-import type { LogPoint } from "../../base/entry.ts";
 import type { LogIndex, Offset, Term, WallMs } from "../../base/ids.ts";
+import type { LogPoint } from "../../entries/entry.ts";
 import { areCounts, beginSector, closeSector, openSector, SECTOR_BYTES } from "./sector.ts";
 
 export const SEGMENT_VERSION = 1;

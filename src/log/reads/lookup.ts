@@ -3,8 +3,8 @@
 // possible; otherwise it takes O(log segments + log entries) reads from the disk.
 
 import { viewOf } from "../../base/encoding/bytes.ts";
-import { type EntryHead, FRAME_HEADER_BYTES, type LogPoint } from "../../base/entry.ts";
 import type { LogIndex, Offset, Position, WallMs } from "../../base/ids.ts";
+import { type EntryHead, FRAME_HEADER_BYTES, type LogPoint } from "../../entries/entry.ts";
 import { type Flow, readAt } from "../flow.ts";
 import { decodeHead, FRAME_LIMITS, paddedLength } from "../format/frame.ts";
 import type { ReadFrom } from "../protocol.ts";

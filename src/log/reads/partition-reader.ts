@@ -5,9 +5,9 @@
 import { assert } from "../../base/assert.ts";
 import type { FileRange } from "../../base/disk.ts";
 import { type FrozenBytes, viewOf } from "../../base/encoding/bytes.ts";
-import { type Entry, isEmptied, type LogPoint } from "../../base/entry.ts";
 import type { LogIndex, Offset, PartitionId, Position } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
+import { type Entry, isEmptied, type LogPoint } from "../../entries/entry.ts";
 import { type Flow, type Operation, perform } from "../flow.ts";
 import { decodeFrame, type FrameLimits } from "../format/frame.ts";
 import type { ReadFrom } from "../protocol.ts";

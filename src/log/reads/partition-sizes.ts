@@ -1,8 +1,8 @@
 // Adds up the disk space of each partition from the tables of segments and archive files. It reads
 // no records. Trimmed records count until their file is removed or merged.
 
-import { type LogPoint, ownerOf } from "../../base/entry.ts";
 import { DEFAULT_PARTITION, type LogIndex, type PartitionId } from "../../base/ids.ts";
+import { type LogPoint, ownerOf } from "../../entries/entry.ts";
 import type { Archive } from "../archive/archive.ts";
 import { ifReadable } from "../archive/file-reader.ts";
 import { CLOCKS } from "../archive/table.ts";

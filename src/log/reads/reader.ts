@@ -4,9 +4,9 @@
 // that a wrong index is rebuilt.
 
 import { viewOf } from "../../base/encoding/bytes.ts";
-import { brokenLink, type Entry, type LogPoint, pointAfter } from "../../base/entry.ts";
 import type { Damage, Fault } from "../../base/faults.ts";
 import { DEFAULT_PARTITION, type LogIndex, type Offset, type Position } from "../../base/ids.ts";
+import { brokenLink, type Entry, type LogPoint, pointAfter } from "../../entries/entry.ts";
 import type { Archive } from "../archive/archive.ts";
 import { findOffset, findTime, type RowPlace, readKept, readRows } from "../archive/reads.ts";
 import { isLive } from "../archive/runs.ts";

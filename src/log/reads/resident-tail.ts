@@ -2,8 +2,8 @@
 // hold. They have no gaps, and end with the log.
 
 import { assert } from "../../base/assert.ts";
-import type { Entry } from "../../base/entry.ts";
 import type { LogIndex, Offset, WallMs } from "../../base/ids.ts";
+import type { Entry } from "../../entries/entry.ts";
 
 /**
  * The array is shortened once its front has this many empty places and they are more than half of

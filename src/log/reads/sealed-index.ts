@@ -3,9 +3,9 @@
 // has the index rebuilt if that is another entry.
 
 import { getU64, viewOf } from "../../base/encoding/bytes.ts";
-import { FRAME_HEADER_BYTES } from "../../base/entry.ts";
 import type { LogIndex, Position } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
+import { FRAME_HEADER_BYTES } from "../../entries/entry.ts";
 import { DiskError, type Flow, Mutex, perform, readAt } from "../flow.ts";
 import { paddedLength } from "../format/frame.ts";
 import { INDEX_SLOT_BYTES, IndexTable } from "../format/index-file.ts";

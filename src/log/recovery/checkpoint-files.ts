@@ -2,10 +2,10 @@
 
 import { type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
-import type { LogPoint } from "../../base/entry.ts";
 import type { Damage } from "../../base/faults.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
+import type { LogPoint } from "../../entries/entry.ts";
 import { type Flow, perform, readAt } from "../flow.ts";
 import {
   CHECKPOINT_HEADER_BYTES,

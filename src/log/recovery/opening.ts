@@ -2,9 +2,9 @@
 // durable. This file handles identity, hard state, clean-stop mark, interrupted installations and
 // leftover files; segment-recovery.ts recovers the segments.
 
-import { type EntryHead, LOG_START, type LogPoint } from "../../base/entry.ts";
 import type { Damage } from "../../base/faults.ts";
 import { type LogIndex, NO_INDEX, NO_TERM } from "../../base/ids.ts";
+import { type EntryHead, LOG_START, type LogPoint } from "../../entries/entry.ts";
 import {
   installedAt,
   ManifestCopies,

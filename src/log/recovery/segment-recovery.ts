@@ -7,6 +7,8 @@
 // clean-stop mark, and the checkpoint.
 
 import { equalBytes, zeros } from "../../base/encoding/bytes.ts";
+import type { Damage } from "../../base/faults.ts";
+import type { LogIndex, Offset, Position } from "../../base/ids.ts";
 import {
   brokenLink,
   type EntryHead,
@@ -15,9 +17,7 @@ import {
   LOG_START,
   type LogPoint,
   type TermRun,
-} from "../../base/entry.ts";
-import type { Damage } from "../../base/faults.ts";
-import type { LogIndex, Offset, Position } from "../../base/ids.ts";
+} from "../../entries/entry.ts";
 import { isFull } from "../disk-space.ts";
 import { attempt, type Flow, type Operation, perform, readAt, sizesOf } from "../flow.ts";
 import { type FoundCatalogue, NO_CATALOGUE, readSeals, type Seals } from "../format/catalogue.ts";

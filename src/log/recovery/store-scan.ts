@@ -13,16 +13,16 @@
 //   wrong, the scan continues after it (corrupt-entries.ts).
 
 import { assert } from "../../base/assert.ts";
-import { decodeControl } from "../../base/control.ts";
 import { equalBytes, type FrozenBytes, viewOf } from "../../base/encoding/bytes.ts";
+import type { LogIndex, Position } from "../../base/ids.ts";
+import { decodeControl } from "../../entries/control.ts";
 import {
   brokenLink,
   type EntryHead,
   FRAME_HEADER_BYTES,
   type LogPoint,
   pointAfter,
-} from "../../base/entry.ts";
-import type { LogIndex, Position } from "../../base/ids.ts";
+} from "../../entries/entry.ts";
 import {
   decodeHead,
   FRAME_ALIGNMENT,

@@ -9,8 +9,8 @@
 
 import { assert } from "../../base/assert.ts";
 import { equalBytes, type FrozenBytes } from "../../base/encoding/bytes.ts";
-import { type Entry, type EntryHead, FRAME_HEADER_BYTES } from "../../base/entry.ts";
 import type { LogIndex, Position } from "../../base/ids.ts";
+import { type Entry, type EntryHead, FRAME_HEADER_BYTES } from "../../entries/entry.ts";
 import { DiskError, type Flow, perform, readAt } from "../flow.ts";
 import { decodeFrame, FRAME_LIMITS } from "../format/frame.ts";
 import type { Identity } from "../protocol.ts";

@@ -10,6 +10,7 @@
 // left stays.
 
 import { zeros } from "../../base/encoding/bytes.ts";
+import type { LogIndex, Position } from "../../base/ids.ts";
 import {
   brokenLink,
   type Entry,
@@ -18,8 +19,7 @@ import {
   type LogPoint,
   pointAfter,
   type TermRun,
-} from "../../base/entry.ts";
-import type { LogIndex, Position } from "../../base/ids.ts";
+} from "../../entries/entry.ts";
 import type { Checkpoints } from "../checkpoints.ts";
 import type { DiskSpace } from "../disk-space.ts";
 import {

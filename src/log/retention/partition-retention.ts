@@ -2,8 +2,8 @@
 // of them. A size limit removes the records of one segment together. An age limit also looks inside
 // a segment, which a quiet cluster may not fill for days. The leader proposes the trims.
 
-import type { LogPoint } from "../../base/entry.ts";
 import type { LogIndex, WallMs } from "../../base/ids.ts";
+import type { LogPoint } from "../../entries/entry.ts";
 import type { Archive } from "../archive/archive.ts";
 import { archivedExcess } from "../archive/retention.ts";
 import type { Flow } from "../flow.ts";

@@ -2,8 +2,8 @@
 // leader and applied alike on every member. src/node/duties/retention.ts gives the time, and
 // maintenance.ts removes the files.
 
-import type { LogPoint } from "../../base/entry.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../../base/ids.ts";
+import type { LogPoint } from "../../entries/entry.ts";
 import type { Leap } from "../archive/summary.ts";
 
 export interface RetentionLimits {

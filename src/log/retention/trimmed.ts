@@ -3,8 +3,8 @@
 // trimmed on its own, and the log knows only the first entry that any of them still needs.
 
 import type { FrozenBytes } from "../../base/encoding/bytes.ts";
-import type { LogPoint } from "../../base/entry.ts";
 import type { LogIndex, Offset } from "../../base/ids.ts";
+import type { LogPoint } from "../../entries/entry.ts";
 import type { HardStateSlot } from "../format/hard-state.ts";
 import type { LogOptions } from "../protocol.ts";
 

@@ -14,8 +14,6 @@
 // was committed at which time, and who was a member. It uses its monotonic clock, because log time
 // may stand still or leap.
 
-import { nameOf } from "../../base/cluster-members.ts";
-import type { EntryHead } from "../../base/entry.ts";
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
   type Instant,
@@ -25,6 +23,8 @@ import {
   millis,
   NO_INDEX,
 } from "../../base/ids.ts";
+import { nameOf } from "../../entries/cluster-members.ts";
+import type { EntryHead } from "../../entries/entry.ts";
 import type { State } from "../../state/state.ts";
 import type { Topic } from "../../state/topic.ts";
 import type { ChangeStep } from "../membership/change-plan.ts";

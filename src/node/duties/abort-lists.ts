@@ -1,10 +1,10 @@
 // Keeps the aborted ranges in the state few. When there are too many, the leader moves those of all
-// partitions into abort lists (src/base/abort-list.ts). Only the ranges behind an open transaction
+// partitions into abort lists (src/entries/abort-list.ts). Only the ranges behind an open transaction
 // stay, until it ends.
 
-import { abortListDraft } from "../../base/abort-list.ts";
 import { AGEING_LEVEL } from "../../base/features.ts";
 import { after, type Instant, millis, NEVER, type PartitionId } from "../../base/ids.ts";
+import { abortListDraft } from "../../entries/abort-list.ts";
 import type { NodeContext } from "../context.ts";
 import type { DiskGuard } from "./disk-guard.ts";
 import type { Duty } from "./duties.ts";

@@ -2,7 +2,6 @@
 // member does this on its own, in rounds: adopt, read the keys of compacted topics, merge. While
 // its disk is nearly full, a round takes seconds instead of a minute.
 
-import { ownerOf } from "../../base/entry.ts";
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
   after,
@@ -16,7 +15,8 @@ import {
   NO_INDEX,
   type PartitionId,
 } from "../../base/ids.ts";
-import { compactWithinMs } from "../../base/topics.ts";
+import { ownerOf } from "../../entries/entry.ts";
+import { compactWithinMs } from "../../entries/topics.ts";
 import type { StartOf } from "../../log/archive/summary.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import { startsIn } from "../../state/starts.ts";

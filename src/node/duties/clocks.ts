@@ -7,8 +7,8 @@
 // ignored for an hour, so that an operator can correct it. Right after a start, a leap cannot be
 // distinguished from a long time without records, so only retention waits (retention.ts).
 
-import type { Membership } from "../../base/cluster-members.ts";
 import type { Instant, MemberId, WallMs } from "../../base/ids.ts";
+import type { Membership } from "../../entries/cluster-members.ts";
 import { LEAP_MS } from "../../log/retention/retention.ts";
 import type { NodeOptions } from "../protocol.ts";
 

@@ -9,8 +9,6 @@
 //
 // A pass stops at a partition's first open transaction.
 
-import { controlDraft } from "../../base/control.ts";
-import type { Entry } from "../../base/entry.ts";
 import {
   type Instant,
   type LogIndex,
@@ -23,7 +21,9 @@ import {
   type WallMs,
 } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
-import { compactWithinMs } from "../../base/topics.ts";
+import { controlDraft } from "../../entries/control.ts";
+import type { Entry } from "../../entries/entry.ts";
+import { compactWithinMs } from "../../entries/topics.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import type { Packing } from "../../ports/packing.ts";
 import type { Raft } from "../../raft/raft.ts";

@@ -6,12 +6,12 @@
 // left out: one small disk, or one that other programs fill, is a fault that must not stop the
 // cluster. Such a member gives up leadership, and disk-guard.ts takes over when it is really full.
 
-import { nameOf } from "../../base/cluster-members.ts";
-import { makesRoom } from "../../base/control.ts";
-import type { EntryHead } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import { AGEING_LEVEL } from "../../base/features.ts";
 import { after, type Instant, type MemberId, type Micros, millis, NEVER } from "../../base/ids.ts";
+import { nameOf } from "../../entries/cluster-members.ts";
+import { makesRoom } from "../../entries/control.ts";
+import type { EntryHead } from "../../entries/entry.ts";
 import type { LogMeasured, LogOutput, SpaceFigures } from "../../log/protocol.ts";
 import type { PeerStatus } from "../../raft/protocol.ts";
 import { reachedByQuorum } from "../../raft/quorum.ts";

@@ -2,10 +2,10 @@
 // when a newcomer finds a table full. src/state/idle-rows.ts says which may go. All of it follows from
 // the replicated state, so a new leader goes on where the last one stopped.
 
-import { controlDraft } from "../../base/control.ts";
-import type { Control } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import { after, type Instant, millis, NEVER, type WallMs } from "../../base/ids.ts";
+import { controlDraft } from "../../entries/control.ts";
+import type { Control } from "../../entries/entry.ts";
 import { type AgeingTable, type IdleRow, IdleRows, type Take } from "../../state/idle-rows.ts";
 import { AGEING_TABLES, limitOf } from "../../state/limits.ts";
 import { PRODUCERS_FULL } from "../../state/producers.ts";

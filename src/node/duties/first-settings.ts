@@ -1,10 +1,10 @@
 // Writes the settings of the cluster that this node was started with into the log, each only if no
 // entry has ever named it. So a restart never undoes what an operator has changed since.
 
-import { CLUSTER_SETTING_NAMES, formatSetting } from "../../base/cluster-settings.ts";
-import { controlDraft } from "../../base/control.ts";
 import { AGEING_LEVEL } from "../../base/features.ts";
 import { after, type Instant, NEVER, type WallMs } from "../../base/ids.ts";
+import { CLUSTER_SETTING_NAMES, formatSetting } from "../../entries/cluster-settings.ts";
+import { controlDraft } from "../../entries/control.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "./duties.ts";
 

@@ -8,10 +8,10 @@
 // An aborted record replaces nothing, and is removed at once. A transaction's marker is removed like
 // a tombstone, so it outlasts the aborted records before it on every member.
 
-import { type Entry, type EntryHead, isMarker, type PartitionSpan } from "../../base/entry.ts";
-import { bodyWith, recordsIn, recordsOfBody } from "../../base/entry-records.ts";
 import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
-import { isTombstone } from "../../base/record-batch.ts";
+import { type Entry, type EntryHead, isMarker, type PartitionSpan } from "../../entries/entry.ts";
+import { bodyWith, recordsIn, recordsOfBody } from "../../entries/entry-records.ts";
+import { isTombstone } from "../../entries/record-batch.ts";
 import type { Compaction, Remains } from "../../log/protocol.ts";
 import type { Packing } from "../../ports/packing.ts";
 import { KeyOffsets } from "./key-offsets.ts";

@@ -7,8 +7,8 @@
 // clocks leap forward once more, that is again ignored at first.
 
 import { utcText } from "../../base/encoding/utc.ts";
-import { clockDraft, type EntryHead, type LogPoint } from "../../base/entry.ts";
 import { after, type Instant, type Micros, millis, NEVER } from "../../base/ids.ts";
+import { clockDraft, type EntryHead, type LogPoint } from "../../entries/entry.ts";
 import { LEAP_MS } from "../../log/retention/retention.ts";
 import type { Replica } from "../replica.ts";
 import { CLOCK_TOLERANCE_MS, type Clocks } from "./clocks.ts";

@@ -2,9 +2,6 @@
 // that exceeds them. A sweep goes through the topics in slices, so that no step takes long.
 // retention.ts adds the limits of the node's files, and says which ages can be trusted.
 
-import type { ClusterSettings } from "../../base/cluster-settings.ts";
-import { controlDraft, trimOf } from "../../base/control.ts";
-import type { Draft } from "../../base/entry.ts";
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
   after,
@@ -21,7 +18,10 @@ import {
   type Term,
   type WallMs,
 } from "../../base/ids.ts";
-import { CLUSTER_DEFAULT, DEFAULT_TOPIC, PARTITIONS_MAX, UNLIMITED } from "../../base/topics.ts";
+import type { ClusterSettings } from "../../entries/cluster-settings.ts";
+import { controlDraft, trimOf } from "../../entries/control.ts";
+import type { Draft } from "../../entries/entry.ts";
+import { CLUSTER_DEFAULT, DEFAULT_TOPIC, PARTITIONS_MAX, UNLIMITED } from "../../entries/topics.ts";
 import type { PartitionExcess, PartitionLimits } from "../../log/retention/retention.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { State } from "../../state/state.ts";

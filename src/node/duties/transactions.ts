@@ -2,8 +2,6 @@
 // transactions that have timed out. Both follow from the replicated state, so a new leader takes over
 // without a recovery, and a proposal that fails is simply made again.
 
-import { controlDraft } from "../../base/control.ts";
-import type { Draft, EntryHead } from "../../base/entry.ts";
 import {
   after,
   earlier,
@@ -13,7 +11,9 @@ import {
   NEVER,
   type WallMs,
 } from "../../base/ids.ts";
-import { markerDraft } from "../../base/transaction-marker.ts";
+import { controlDraft } from "../../entries/control.ts";
+import type { Draft, EntryHead } from "../../entries/entry.ts";
+import { markerDraft } from "../../entries/transaction-marker.ts";
 import type { TransactionalProducer } from "../../state/transactions/checkpoint.ts";
 import type { NodeContext } from "../context.ts";
 import type { DiskGuard } from "./disk-guard.ts";

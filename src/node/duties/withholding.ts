@@ -2,8 +2,8 @@
 // only if no other member can: it declines transfers, lets the others stand for election first
 // (src/raft/raft.ts), and hands over if it leads nevertheless. It still votes and acknowledges.
 
-import type { EntryHead } from "../../base/entry.ts";
 import { after, type Instant, type Micros, millis, NEVER } from "../../base/ids.ts";
+import type { EntryHead } from "../../entries/entry.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "./duties.ts";

@@ -1,10 +1,10 @@
 // Requests of operators that only the leader accepts: membership changes and leadership transfers.
 // The steps of a membership change are in changes.ts.
 
-import { nameOf } from "../../base/cluster-members.ts";
-import type { EntryHead } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { Instant, MemberId, NodeId, RequestId } from "../../base/ids.ts";
+import { nameOf } from "../../entries/cluster-members.ts";
+import type { EntryHead } from "../../entries/entry.ts";
 import type { ClientRequest } from "../../ports/client-requests.ts";
 import type { TransferVerdict } from "../../raft/protocol.ts";
 import { OldLogs } from "../before-archive/old-logs.ts";

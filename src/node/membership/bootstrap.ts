@@ -13,10 +13,8 @@
 // It learns of the first cluster when they say hello, and then stops acknowledging; see
 // ClusterConflict.
 
-import { type Member, type Membership, membershipOf, nameOf } from "../../base/cluster-members.ts";
 import { hexOf } from "../../base/encoding/bytes.ts";
 import type { Fault } from "../../base/faults.ts";
-import type { Founding } from "../../base/founding.ts";
 import {
   after,
   type Instant,
@@ -27,6 +25,13 @@ import {
   type NodeId,
 } from "../../base/ids.ts";
 import type { Prng } from "../../base/prng.ts";
+import {
+  type Member,
+  type Membership,
+  membershipOf,
+  nameOf,
+} from "../../entries/cluster-members.ts";
+import type { Founding } from "../../entries/founding.ts";
 import type { RaftMessage } from "../../raft/protocol.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";

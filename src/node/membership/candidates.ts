@@ -3,9 +3,9 @@
 // (change-plan.ts), a failed member is removed only when an operator allowed that, and every change
 // is committed by Raft. The timing is in discovery.ts.
 
-import { type Membership, memberId } from "../../base/cluster-members.ts";
-import type { Founding } from "../../base/founding.ts";
 import type { NodeId } from "../../base/ids.ts";
+import { type Membership, memberId } from "../../entries/cluster-members.ts";
+import type { Founding } from "../../entries/founding.ts";
 import type { MemberStatus } from "../../gossip/protocol.ts";
 import type { MemberInfo, MembershipChange, NodeStatus } from "../../ports/client-requests.ts";
 import type { MemberAddress } from "../protocol.ts";

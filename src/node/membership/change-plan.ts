@@ -2,6 +2,7 @@
 // again after every step. A new node is a learner first, and becomes a voter in a step of its own
 // when Raft finds that it has caught up.
 
+import type { MemberId, NodeId } from "../../base/ids.ts";
 import {
   instanceOf,
   isVoterIn,
@@ -10,9 +11,8 @@ import {
   type MemberProcess,
   type Membership,
   nameOf,
-} from "../../base/cluster-members.ts";
-import type { Founding } from "../../base/founding.ts";
-import type { MemberId, NodeId } from "../../base/ids.ts";
+} from "../../entries/cluster-members.ts";
+import type { Founding } from "../../entries/founding.ts";
 import type { ClientRequest } from "../../ports/client-requests.ts";
 import type { MembershipTarget } from "../../raft/protocol.ts";
 import type { Greeting } from "../peers/links.ts";

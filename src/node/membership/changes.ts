@@ -4,9 +4,7 @@
 // disk is automatically replaced by the new instance at its address (docs/design.md). Which changes
 // are safe is decided by Raft.
 
-import { isJoint, type Membership, NO_MEMBERS, nameOf } from "../../base/cluster-members.ts";
 import type { Fault } from "../../base/faults.ts";
-import type { Founding } from "../../base/founding.ts";
 import {
   after,
   type Instant,
@@ -17,6 +15,8 @@ import {
   type NodeId,
   type RequestId,
 } from "../../base/ids.ts";
+import { isJoint, type Membership, NO_MEMBERS, nameOf } from "../../entries/cluster-members.ts";
+import type { Founding } from "../../entries/founding.ts";
 import type { ClientRequest } from "../../ports/client-requests.ts";
 import type { MembershipTarget, Verdict } from "../../raft/protocol.ts";
 import type { AnswerOutput } from "../output.ts";

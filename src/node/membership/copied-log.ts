@@ -9,9 +9,9 @@
 // tells it, and so do the logs of all other voters together, which lets a whole cluster be moved by
 // copying. From then on it votes only for logs that reach as far, until its own does.
 
-import { nameOf } from "../../base/cluster-members.ts";
-import { type EntryId, isBehind, LOG_START } from "../../base/entry.ts";
 import type { Instant, MemberId } from "../../base/ids.ts";
+import { nameOf } from "../../entries/cluster-members.ts";
+import { type EntryId, isBehind, LOG_START } from "../../entries/entry.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { OutputDraft } from "../output.ts";
 import type { Greeting, Links } from "../peers/links.ts";

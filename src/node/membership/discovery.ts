@@ -1,12 +1,12 @@
 // Discovery on one node. It decides what the node says about itself in gossip, when a cluster is
 // founded, and, on the leader, which change of the members is due. It only decides.
-// src/service/gossip/discovery-loop.ts, or the simulator, passes the results to gossip and to the node.
+// src/gossip-host/discovery-loop.ts, or the simulator, passes the results to gossip and to the node.
 // The rules are in candidates.ts.
 
-import { instanceOf, nameOf } from "../../base/cluster-members.ts";
 import type { Fault } from "../../base/faults.ts";
 import { after, type Instant, type Micros, millis, type NodeId } from "../../base/ids.ts";
 import type { Notice } from "../../base/notice.ts";
+import { instanceOf, nameOf } from "../../entries/cluster-members.ts";
 import type { MembershipChange, NodeStatus } from "../../ports/client-requests.ts";
 import type { RaftStatus } from "../../raft/protocol.ts";
 import type { Finding, MemberAddress } from "../protocol.ts";

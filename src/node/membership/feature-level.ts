@@ -2,11 +2,11 @@
 // its sender accepts, and the leader proposes the lowest of them. Only open links count: a member
 // that is down may come back with an older release.
 
-import { nameOf } from "../../base/cluster-members.ts";
-import { controlDraft } from "../../base/control.ts";
-import type { EntryHead } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import { after, type Instant, type MemberId, NEVER, type WallMs } from "../../base/ids.ts";
+import { nameOf } from "../../entries/cluster-members.ts";
+import { controlDraft } from "../../entries/control.ts";
+import type { EntryHead } from "../../entries/entry.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Links } from "../peers/links.ts";

@@ -1,7 +1,7 @@
 // The members as this node knows them, for status, client hints and dialing.
 
-import { instanceOf, type Member, type Membership, nameOf } from "../../base/cluster-members.ts";
 import type { MemberId, NodeId } from "../../base/ids.ts";
+import { instanceOf, type Member, type Membership, nameOf } from "../../entries/cluster-members.ts";
 import type { MemberInfo } from "../../ports/client-requests.ts";
 import type { PeerStatus, RaftStatus } from "../../raft/protocol.ts";
 import type { Greeting } from "../peers/links.ts";

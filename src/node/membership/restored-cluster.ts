@@ -2,10 +2,11 @@
 // cluster's log: an entry that says where the log is from, and a membership with the one node that
 // has it.
 
-import { memberId, membershipOf } from "../../base/cluster-members.ts";
-import { controlDraft } from "../../base/control.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { encodeUtf8 } from "../../base/encoding/utf8.ts";
+import type { LogIndex, Term, WallMs } from "../../base/ids.ts";
+import { memberId, membershipOf } from "../../entries/cluster-members.ts";
+import { controlDraft } from "../../entries/control.ts";
 import {
   type Draft,
   type Entry,
@@ -13,9 +14,8 @@ import {
   headOf,
   type LogPoint,
   pointAfter,
-} from "../../base/entry.ts";
-import type { Founding } from "../../base/founding.ts";
-import type { LogIndex, Term, WallMs } from "../../base/ids.ts";
+} from "../../entries/entry.ts";
+import type { Founding } from "../../entries/founding.ts";
 import { sealFrame } from "../../log/format/frame.ts";
 import type { Identity } from "../../log/protocol.ts";
 

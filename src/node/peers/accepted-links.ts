@@ -3,8 +3,8 @@
 // a hello is accepted.
 
 import { assert } from "../../base/assert.ts";
-import { nameOf } from "../../base/cluster-members.ts";
 import { earlier, type Instant, type LinkId, type MemberId, NEVER } from "../../base/ids.ts";
+import { nameOf } from "../../entries/cluster-members.ts";
 import type { Lane } from "../../ports/network.ts";
 import type { LinkClose, MemberAddress } from "../protocol.ts";
 import type { RouteBytes } from "./wire/head.ts";

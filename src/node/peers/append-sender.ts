@@ -2,8 +2,8 @@
 // at once, and the rest is read from the log first. An outdated message is dropped, as a network
 // might do.
 
-import type { Entry } from "../../base/entry.ts";
 import type { Instant, LogIndex, WallMs } from "../../base/ids.ts";
+import type { Entry } from "../../entries/entry.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import type { RaftMessage, Send } from "../../raft/protocol.ts";
 import type { OutputDraft } from "../output.ts";

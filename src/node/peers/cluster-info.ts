@@ -7,8 +7,8 @@
 // sends it the first entry. While a leader sends it messages, it ignores those of other clusters.
 
 import { utcText } from "../../base/encoding/utc.ts";
-import type { Founding } from "../../base/founding.ts";
 import type { LogIndex, NodeId, Term } from "../../base/ids.ts";
+import type { Founding } from "../../entries/founding.ts";
 
 /** What a node says about itself in a hello. */
 export interface ClusterInfo {

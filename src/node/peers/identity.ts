@@ -1,8 +1,8 @@
 // How a peer proves that it is the member it claims to be: by a certificate for its name, and a
 // protocol that both ends speak.
 
-import { peerIdentity } from "../../base/cluster-members.ts";
 import type { NodeId } from "../../base/ids.ts";
+import { peerIdentity } from "../../entries/cluster-members.ts";
 import { type Hello, PROTOCOL_MAX, PROTOCOL_MIN } from "./wire/wire.ts";
 
 /** True when the certificate is for this member, or the transport has no certificates. */

@@ -9,9 +9,7 @@
 // dials, sends and closes for it, and reports what was opened, received and closed.
 
 import { assert } from "../../base/assert.ts";
-import { MEMBERS_MAX, memberId, nameOf } from "../../base/cluster-members.ts";
 import type { FrozenBytes } from "../../base/encoding/bytes.ts";
-import type { Founding } from "../../base/founding.ts";
 import {
   after,
   earlier,
@@ -23,6 +21,8 @@ import {
   type NodeId,
 } from "../../base/ids.ts";
 import type { Notice } from "../../base/notice.ts";
+import { MEMBERS_MAX, memberId, nameOf } from "../../entries/cluster-members.ts";
+import type { Founding } from "../../entries/founding.ts";
 import type { Lane } from "../../ports/network.ts";
 import type { Dial, LinkClose, LinkSend, MemberAddress } from "../protocol.ts";
 import { AcceptedLinks, type Dialer } from "./accepted-links.ts";

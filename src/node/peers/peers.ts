@@ -1,10 +1,10 @@
 // Carries messages between the links and Raft, and hands all others to the duties. It also decides
 // which cluster an empty node listens to.
 
-import { nameOf } from "../../base/cluster-members.ts";
 import type { FrozenBytes } from "../../base/encoding/bytes.ts";
-import type { Founding } from "../../base/founding.ts";
 import { type Instant, type LinkId, type MemberId, NO_TERM, type NodeId } from "../../base/ids.ts";
+import { nameOf } from "../../entries/cluster-members.ts";
+import type { Founding } from "../../entries/founding.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { RaftEvent, RaftMessage, Send } from "../../raft/protocol.ts";
 import type { NodeContext } from "../context.ts";

@@ -4,8 +4,6 @@
 // restart, are computed by reading the entries again. If two members differ, disputes.ts decides
 // which of them is right.
 
-import { controlDraft } from "../../base/control.ts";
-import type { EntryHead, SegmentDigest } from "../../base/entry.ts";
 import {
   after,
   earlier,
@@ -18,6 +16,8 @@ import {
 } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
 import { takeAll } from "../../base/machine.ts";
+import { controlDraft } from "../../entries/control.ts";
+import type { EntryHead, SegmentDigest } from "../../entries/entry.ts";
 import { digestAfter, NO_DIGEST } from "../../log/format/digest.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import type { DigestMessage } from "../peers/wire/digest-wire.ts";

@@ -8,8 +8,8 @@
 //   3. Each member counts the answers by itself. Without a majority no node stops, and all report
 //      the difference.
 
-import type { SegmentDigest } from "../../base/entry.ts";
 import { after, type Instant, type MemberId, millis, NEVER } from "../../base/ids.ts";
+import type { SegmentDigest } from "../../entries/entry.ts";
 import { jointOutcome } from "../../raft/quorum.ts";
 import type { OutputDraft } from "../output.ts";
 import type { DigestMessage } from "../peers/wire/digest-wire.ts";

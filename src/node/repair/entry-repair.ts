@@ -7,7 +7,6 @@
 // An entry that all other members have trimmed stays missing. Only a follower that is equally far
 // behind still needs it; a leader that cannot serve it gives up leadership (disk-handover.ts).
 
-import type { Entry, EntryHead, LogPoint } from "../../base/entry.ts";
 import {
   after,
   type Instant,
@@ -16,6 +15,7 @@ import {
   type Micros,
   NEVER,
 } from "../../base/ids.ts";
+import type { Entry, EntryHead, LogPoint } from "../../entries/entry.ts";
 import type { LogRead, ReadFrom } from "../../log/protocol.ts";
 import { type CorruptEntry, isFrameOf, isVersionOf } from "../../log/repair/corrupt-entries.ts";
 import type { Raft } from "../../raft/raft.ts";

@@ -1,8 +1,8 @@
 // Compares this log with those of the other members (digests.ts), and has it refused if a majority
 // disagrees with it (disputes.ts).
 
-import type { EntryHead } from "../../base/entry.ts";
 import { earlier, type Instant, type MemberId } from "../../base/ids.ts";
+import type { EntryHead } from "../../entries/entry.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";

@@ -10,8 +10,6 @@
 // release, which did not notice lost files. So a member reports only a start that trims which it
 // was told of explain. A member that is alone needs no such proof, because no other copy exists.
 
-import { controlDraft } from "../../base/control.ts";
-import type { Control, LogPoint } from "../../base/entry.ts";
 import {
   after,
   DEFAULT_PARTITION,
@@ -25,6 +23,8 @@ import {
   type PartitionId,
   type WallMs,
 } from "../../base/ids.ts";
+import { controlDraft } from "../../entries/control.ts";
+import type { Control, LogPoint } from "../../entries/entry.ts";
 import { advanced, mayDrop, NO_TOPICS } from "../../log/retention/trimmed.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { OutputDraft } from "../output.ts";

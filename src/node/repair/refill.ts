@@ -3,7 +3,6 @@
 // Entries are accepted if they join the log at both ends. While the start is missing, the node
 // votes and acknowledges, but does not become leader (entry-repair.ts).
 
-import { type EntryHead, LOG_START, type LogPoint } from "../../base/entry.ts";
 import {
   after,
   type Instant,
@@ -12,6 +11,7 @@ import {
   type Micros,
   NEVER,
 } from "../../base/ids.ts";
+import { type EntryHead, LOG_START, type LogPoint } from "../../entries/entry.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { State } from "../../state/state.ts";
 import type { Duty } from "../duties/duties.ts";

@@ -3,8 +3,8 @@
 // another voter must exist, which can lead meanwhile. Otherwise the directory stays as it is, for
 // `cairn recover`.
 
-import { type Membership, memberId } from "../../base/cluster-members.ts";
 import type { MemberId } from "../../base/ids.ts";
+import { type Membership, memberId } from "../../entries/cluster-members.ts";
 import type { IncompleteLog } from "../../log/protocol.ts";
 import { majorityOf } from "../../raft/quorum.ts";
 import { State } from "../../state/state.ts";

@@ -4,8 +4,6 @@
 import { assert } from "../../base/assert.ts";
 import { concat, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
-import { bodyOf, type Entry, KAFKA_CODEC, type PartitionSpan, spanOf } from "../../base/entry.ts";
-import { recordsIn } from "../../base/entry-records.ts";
 import {
   after,
   DEFAULT_PARTITION,
@@ -17,7 +15,15 @@ import {
   type PartitionId,
 } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
-import { withRecords } from "../../base/record-batch.ts";
+import {
+  bodyOf,
+  type Entry,
+  KAFKA_CODEC,
+  type PartitionSpan,
+  spanOf,
+} from "../../entries/entry.ts";
+import { recordsIn } from "../../entries/entry-records.ts";
+import { withRecords } from "../../entries/record-batch.ts";
 import type { IndexRange } from "../../log/archive/summary.ts";
 import type { LogOpened, LogRead } from "../../log/protocol.ts";
 import type { Packing } from "../../ports/packing.ts";

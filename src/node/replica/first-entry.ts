@@ -1,9 +1,9 @@
 // The entry with which a cluster is bootstrapped. No leader writes it.
 
-import type { Membership } from "../../base/cluster-members.ts";
-import { controlDraft } from "../../base/control.ts";
-import { type Entry, headOf, LOG_START } from "../../base/entry.ts";
 import type { LogIndex, Term, WallMs } from "../../base/ids.ts";
+import type { Membership } from "../../entries/cluster-members.ts";
+import { controlDraft } from "../../entries/control.ts";
+import { type Entry, headOf, LOG_START } from "../../entries/entry.ts";
 import { sealFrame } from "../../log/format/frame.ts";
 
 /** The term of the first entry; every election has a later one. */

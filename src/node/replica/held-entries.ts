@@ -3,8 +3,8 @@
 // for a transaction.
 
 import { concat, type FrozenBytes, viewOf } from "../../base/encoding/bytes.ts";
-import { type Entry, partitionOf } from "../../base/entry.ts";
 import type { PartitionId } from "../../base/ids.ts";
+import { type Entry, partitionOf } from "../../entries/entry.ts";
 import { decodeFrame, FRAME_LIMITS } from "../../log/format/frame.ts";
 
 const COUNT_BYTES = 4;

@@ -1,13 +1,18 @@
 // Reads a partition together with the outcomes of its transactions. The state has those of recent
-// records, and abort lists in the log have the others (src/base/abort-list.ts). A read ends before
+// records, and abort lists in the log have the others (src/entries/abort-list.ts). A read ends before
 // the first batch whose list is not at hand, so a missing list never makes records count as committed.
 
-import { type AbortList, decodeAbortList, findRange, listOffsetOf } from "../../base/abort-list.ts";
 import { assert } from "../../base/assert.ts";
-import { bodyOf, type EntryHead, listsOf, type PartitionSpan } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { Instant, LogIndex, PartitionId } from "../../base/ids.ts";
-import type { AbortedRange } from "../../base/transactions.ts";
+import {
+  type AbortList,
+  decodeAbortList,
+  findRange,
+  listOffsetOf,
+} from "../../entries/abort-list.ts";
+import { bodyOf, type EntryHead, listsOf, type PartitionSpan } from "../../entries/entry.ts";
+import type { AbortedRange } from "../../entries/transactions.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import type { TopicState } from "../../state/topic-state.ts";
 import type { ReadPlace, Replica } from "../replica.ts";

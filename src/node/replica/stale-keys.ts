@@ -6,7 +6,6 @@
 // A snapshot may hide a removal, so the log records an absence for it, too. That one has a summary,
 // and stays until a checkpoint lists this node: it tells a new member from a removed one at a start.
 
-import type { EntryHead } from "../../base/entry.ts";
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
   type Instant,
@@ -15,6 +14,7 @@ import {
   NO_INDEX,
   type PartitionId,
 } from "../../base/ids.ts";
+import type { EntryHead } from "../../entries/entry.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
 import type { Checkpoints } from "./checkpoints.ts";

@@ -1,9 +1,9 @@
 // Tells the log which files it may delete. Normally that follows from committed trims. A full disk
 // cannot wait for those, so this also tracks the entries and announcements that get it unstuck.
 
-import { makesRoom } from "../../base/control.ts";
-import type { Entry } from "../../base/entry.ts";
 import { type LogIndex, NO_INDEX, type Offset, type Term } from "../../base/ids.ts";
+import { makesRoom } from "../../entries/control.ts";
+import type { Entry } from "../../entries/entry.ts";
 import { further, NO_TOPICS, type Trimmed, UNTRIMMED } from "../../log/retention/trimmed.ts";
 import type { AppendRequest } from "../../raft/follower.ts";
 import { NOTHING_KEPT } from "../../state/topic.ts";

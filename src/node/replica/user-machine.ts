@@ -2,7 +2,7 @@
 // each checkpoint, and restores it from snapshots.
 
 import type { Instant, LogIndex } from "../../base/ids.ts";
-import { DEFAULT_TOPIC } from "../../base/topics.ts";
+import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import type { LogOpened } from "../../log/protocol.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { NodeContext } from "../context.ts";

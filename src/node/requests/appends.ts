@@ -3,8 +3,6 @@
 // answered exactly once.
 
 import { assert } from "../../base/assert.ts";
-import { draftIn, isClientControl, makesRoom } from "../../base/control.ts";
-import { type Draft, FRAME_HEADER_BYTES } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import { AGEING_LEVEL } from "../../base/features.ts";
 import {
@@ -17,8 +15,10 @@ import {
   type RequestId,
   type Term,
 } from "../../base/ids.ts";
-import { BATCH_BYTES_MAX } from "../../base/topics.ts";
-import type { ProducerEpoch } from "../../base/transactions.ts";
+import { draftIn, isClientControl, makesRoom } from "../../entries/control.ts";
+import { type Draft, FRAME_HEADER_BYTES } from "../../entries/entry.ts";
+import { BATCH_BYTES_MAX } from "../../entries/topics.ts";
+import type { ProducerEpoch } from "../../entries/transactions.ts";
 import { type Answer, type ClientRequest, DEFAULT_PLACE } from "../../ports/client-requests.ts";
 import type { Verdict } from "../../raft/protocol.ts";
 import type { AcceptedBatch } from "../../state/recent-batches.ts";

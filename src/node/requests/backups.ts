@@ -1,6 +1,6 @@
 // Gives a client a copy of the committed log, for a backup. There is one at a time, read from this
 // member's own disk, up to an index that a quorum has confirmed (Raft thesis, 6.4). The form of the
-// copy is in src/service/backup-files.ts.
+// copy is in src/backup/format/files.ts.
 //
 //   1. the index is confirmed (reads.ts): the copy ends there
 //   2. the log is pinned from its first entry on, so that base and entries belong together
@@ -13,9 +13,7 @@
 // A trim that is committed meanwhile applies to all readers at once, but this member keeps the
 // files until the backup has them. It merges no archive files either.
 
-import { instanceOf } from "../../base/cluster-members.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
-import type { LogPoint } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import {
   after,
@@ -28,6 +26,8 @@ import {
   type RequestId,
   type Term,
 } from "../../base/ids.ts";
+import { instanceOf } from "../../entries/cluster-members.ts";
+import type { LogPoint } from "../../entries/entry.ts";
 import { type ArchiveSummary, encodeSummary, type StartOf } from "../../log/archive/summary.ts";
 import { checkpointFile } from "../../log/format/file-names.ts";
 import type { LogBase, LogOutput, LogRead, ReadFrom } from "../../log/protocol.ts";

@@ -1,7 +1,7 @@
 // Tells whether a message of a peer has an entry from which the peer has removed records. The peer
 // may have done that because of entries that a backup of this node does not include.
 
-import type { EntryHead } from "../../base/entry.ts";
+import type { EntryHead } from "../../entries/entry.ts";
 import { decodeHead, FRAME_LIMITS } from "../../log/format/frame.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
 

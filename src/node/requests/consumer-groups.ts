@@ -1,11 +1,11 @@
 // Consumer groups at this node. While it leads, the machine of src/groups decides who owns which
 // partition, and each of its generations becomes an entry of the log.
 
-import { controlDraft } from "../../base/control.ts";
 import type { Fault } from "../../base/faults.ts";
 import { KAFKA_LEVEL } from "../../base/features.ts";
-import { CONSUMER_TYPE, type Generation, type GroupCommit } from "../../base/groups.ts";
 import type { Instant, LogIndex, NodeId, RequestId, Term } from "../../base/ids.ts";
+import { controlDraft } from "../../entries/control.ts";
+import { CONSUMER_TYPE, type Generation, type GroupCommit } from "../../entries/groups.ts";
 import {
   type GroupAnswer,
   type GroupDescription,

@@ -4,7 +4,6 @@
 // A partition at its end costs nothing until an entry for it is committed. The others are read one
 // after the other, each with the bytes that the earlier ones have left.
 
-import { type EntryHead, FRAME_HEADER_BYTES, partitionOf } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import {
   after,
@@ -14,6 +13,7 @@ import {
   type PartitionId,
   type RequestId,
 } from "../../base/ids.ts";
+import { type EntryHead, FRAME_HEADER_BYTES, partitionOf } from "../../entries/entry.ts";
 import {
   type Answer,
   type ClientRequest,

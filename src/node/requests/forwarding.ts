@@ -2,7 +2,6 @@
 // themselves, but Kafka's ask any broker. The follower has checked the client's rights. A change is
 // sent once, and its outcome is unknown if no answer comes.
 
-import { controlDraft } from "../../base/control.ts";
 import { AGEING_LEVEL, KAFKA_LEVEL } from "../../base/features.ts";
 import {
   after,
@@ -13,6 +12,7 @@ import {
   NEVER,
   type RequestId,
 } from "../../base/ids.ts";
+import { controlDraft } from "../../entries/control.ts";
 import type { Answer } from "../../ports/client-requests.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";

@@ -1,8 +1,8 @@
 // What clients and metrics read about consumer groups, topics and partitions. Any member answers, from
 // its committed state.
 
-import { CONSUMER_TYPE } from "../../base/groups.ts";
 import type { PartitionId } from "../../base/ids.ts";
+import { CONSUMER_TYPE } from "../../entries/groups.ts";
 import type { GroupDescription } from "../../groups/group-requests.ts";
 import type {
   Answer,

@@ -2,9 +2,15 @@
 // compaction has left from records that were trimmed or that this node lacks. This is also the one
 // place that hides open and aborted transactions, and markers, from readers.
 
-import { type Entry, isMarker, type PartitionSpan, pointAfter, spanOf } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { Instant, LogIndex, Offset, PartitionId } from "../../base/ids.ts";
+import {
+  type Entry,
+  isMarker,
+  type PartitionSpan,
+  pointAfter,
+  spanOf,
+} from "../../entries/entry.ts";
 import type { LogRead, ReadFrom } from "../../log/protocol.ts";
 import type { FetchPart, PartitionEntries } from "../../ports/client-requests.ts";
 import type { FoundPartition, TopicState } from "../../state/topic-state.ts";

@@ -13,7 +13,7 @@ import {
   type RequestId,
 } from "../../base/ids.ts";
 import { takeAll } from "../../base/machine.ts";
-import type { TopicPlace } from "../../base/topics.ts";
+import type { TopicPlace } from "../../entries/topics.ts";
 import { type ClientRequest, DEFAULT_PLACE } from "../../ports/client-requests.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { AnswerOutput } from "../output.ts";

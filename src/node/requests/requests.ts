@@ -1,9 +1,6 @@
 // Gives each request of a client to the part that answers it, or refuses it when this node cannot.
 
 import { unreachable } from "../../base/assert.ts";
-import { withDefaults } from "../../base/cluster-settings.ts";
-import { controlDraft } from "../../base/control.ts";
-import type { Draft, EntryHead } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import { AGEING_LEVEL, KAFKA_LEVEL } from "../../base/features.ts";
 import {
@@ -14,7 +11,10 @@ import {
   type NodeId,
   type RequestId,
 } from "../../base/ids.ts";
-import { hasKafkaSettings } from "../../base/topics.ts";
+import { withDefaults } from "../../entries/cluster-settings.ts";
+import { controlDraft } from "../../entries/control.ts";
+import type { Draft, EntryHead } from "../../entries/entry.ts";
+import { hasKafkaSettings } from "../../entries/topics.ts";
 import type { Answer, ClientRequest } from "../../ports/client-requests.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Administration, AdminRequest } from "../membership/administration.ts";

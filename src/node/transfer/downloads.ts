@@ -2,8 +2,6 @@
 // Otherwise it repairs the gaps that lost or corrupt archive files have left, asking the members in
 // turn until one can help or a trim has made the gap needless.
 
-import { nameOf } from "../../base/cluster-members.ts";
-import type { LogPoint } from "../../base/entry.ts";
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
   after,
@@ -14,6 +12,8 @@ import {
   NO_INDEX,
 } from "../../base/ids.ts";
 import type { Prng } from "../../base/prng.ts";
+import { nameOf } from "../../entries/cluster-members.ts";
+import type { LogPoint } from "../../entries/entry.ts";
 import type { ArchiveSummary, IndexRange } from "../../log/archive/summary.ts";
 import type { Checkpoint } from "../../log/format/checkpoint.ts";
 import { startsIn } from "../../state/starts.ts";

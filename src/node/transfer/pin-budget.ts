@@ -3,9 +3,9 @@
 // The peer keeps what it has, and continues after the pause.
 
 import { assert } from "../../base/assert.ts";
-import { makesRoom } from "../../base/control.ts";
-import type { EntryHead } from "../../base/entry.ts";
 import { after, type Instant, type LogIndex, type Micros, millis, NEVER } from "../../base/ids.ts";
+import { makesRoom } from "../../entries/control.ts";
+import type { EntryHead } from "../../entries/entry.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";

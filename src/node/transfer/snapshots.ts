@@ -19,9 +19,7 @@
 // slowly.
 
 import { assert } from "../../base/assert.ts";
-import type { Membership } from "../../base/cluster-members.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
-import type { Snapshot } from "../../base/entry.ts";
 import {
   after,
   earlier,
@@ -32,6 +30,8 @@ import {
   NEVER,
   type Term,
 } from "../../base/ids.ts";
+import type { Membership } from "../../entries/cluster-members.ts";
+import type { Snapshot } from "../../entries/entry.ts";
 import type { CheckpointHeader } from "../../log/format/checkpoint.ts";
 import type { LogBase, LogReceived } from "../../log/protocol.ts";
 import type { RaftEvent, Send } from "../../raft/protocol.ts";

@@ -6,10 +6,7 @@
 // server.
 
 import { assert } from "../../base/assert.ts";
-import { isJoint, type Membership } from "../../base/cluster-members.ts";
-import { controlDraft, makesRoom } from "../../base/control.ts";
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
-import { type Draft, type Entry, FRAME_HEADER_BYTES, logTimeOf } from "../../base/entry.ts";
 import {
   after,
   earlier,
@@ -22,6 +19,9 @@ import {
   type Term,
   type WallMs,
 } from "../../base/ids.ts";
+import { isJoint, type Membership } from "../../entries/cluster-members.ts";
+import { controlDraft, makesRoom } from "../../entries/control.ts";
+import { type Draft, type Entry, FRAME_HEADER_BYTES, logTimeOf } from "../../entries/entry.ts";
 import type { Tally, VoteReply } from "../candidate.ts";
 import type { WaitingRead } from "../forwarded-reads.ts";
 import type { MembershipTarget, PeerStatus, RaftMessage, Refusal, Verdict } from "../protocol.ts";

@@ -2,6 +2,7 @@
 // through a joint configuration. leader.ts decides when a step may be appended.
 
 import { assert } from "../../base/assert.ts";
+import type { MemberId } from "../../base/ids.ts";
 import {
   brokenMembership,
   compareIds,
@@ -10,8 +11,7 @@ import {
   type Membership,
   membershipOf,
   nameOf,
-} from "../../base/cluster-members.ts";
-import type { MemberId } from "../../base/ids.ts";
+} from "../../entries/cluster-members.ts";
 import type { MembershipTarget } from "../protocol.ts";
 
 export type Change =

@@ -2,8 +2,8 @@
 // were removed, so that they learn of it. Also computes what a majority of the voters has reached.
 
 import { assert } from "../../base/assert.ts";
-import type { Member } from "../../base/cluster-members.ts";
 import { after, type Instant, type LogIndex, type MemberId } from "../../base/ids.ts";
+import type { Member } from "../../entries/cluster-members.ts";
 import type { RecoveryTarget } from "../lost-entries.ts";
 import type { MembershipTarget, PeerStatus } from "../protocol.ts";
 import { majorityOf, reachedByQuorum } from "../quorum.ts";

@@ -13,14 +13,14 @@ import {
 } from "../../base/encoding/layout.ts";
 import { FieldWriter } from "../../base/encoding/varint.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../../base/ids.ts";
-import type { Marker } from "../../base/transaction-marker.ts";
+import type { Marker } from "../../entries/transaction-marker.ts";
 import {
   OFFSETS,
   OUTCOME,
   type PendingOffsets,
   type ProducerEpoch,
   type TransactionPhase,
-} from "../../base/transactions.ts";
+} from "../../entries/transactions.ts";
 import type { Steps } from "../steps.ts";
 import type { DecidedRange, OpenRange, PartitionRanges } from "./ranges.ts";
 

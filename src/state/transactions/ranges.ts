@@ -5,20 +5,20 @@
 //                '- aborted -'
 //                         ^ stable offset
 //
-// An aborted range stays here until it is in an abort list (src/base/abort-list.ts), or until a trim
+// An aborted range stays here until it is in an abort list (src/entries/abort-list.ts), or until a trim
 // or a deletion has removed its records.
 
+import { assert } from "../../base/assert.ts";
+import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
 import {
   type AbortList,
   byProducerAndOffset,
   findRange,
   LIST_OFFSETS_MAX,
   listOffsetOf,
-} from "../../base/abort-list.ts";
-import { assert } from "../../base/assert.ts";
-import type { EntryHead, PartitionSpan } from "../../base/entry.ts";
-import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
-import type { AbortedRange } from "../../base/transactions.ts";
+} from "../../entries/abort-list.ts";
+import type { EntryHead, PartitionSpan } from "../../entries/entry.ts";
+import type { AbortedRange } from "../../entries/transactions.ts";
 import { assertFits } from "../contradiction.ts";
 import { type History, Versioned, VersionedMap } from "../history.ts";
 import type { Partition } from "../topic.ts";

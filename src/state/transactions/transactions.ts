@@ -17,11 +17,11 @@
 // - All markers of a transaction precede the records of its producer's next one.
 
 import { assert } from "../../base/assert.ts";
-import type { EntryHead, PartitionSpan } from "../../base/entry.ts";
 import type { Fault } from "../../base/faults.ts";
 import { AGEING_LEVEL } from "../../base/features.ts";
 import { DEFAULT_PARTITION, type LogIndex, type PartitionId, type WallMs } from "../../base/ids.ts";
-import type { Marker } from "../../base/transaction-marker.ts";
+import type { EntryHead, PartitionSpan } from "../../entries/entry.ts";
+import type { Marker } from "../../entries/transaction-marker.ts";
 import {
   faultOfPending,
   type Outcome,
@@ -30,7 +30,7 @@ import {
   type ProducerEpoch,
   type TransactionChange,
   type TransactionCondition,
-} from "../../base/transactions.ts";
+} from "../../entries/transactions.ts";
 import { assertFits } from "../contradiction.ts";
 import type { GroupTable } from "../groups.ts";
 import { type History, VersionedMap } from "../history.ts";

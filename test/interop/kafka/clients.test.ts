@@ -2,7 +2,7 @@
 // has the feature, through the programs in drivers/.
 
 import { beforeEach, describe, expect, onTestFinished, test } from "vitest";
-import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../../src/base/kafka-batch.ts";
+import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../../src/entries/kafka-batch.ts";
 import { DescribeGroups, OffsetFetch } from "../../../src/kafka/protocol/group-apis.ts";
 import { Fetch } from "../../../src/kafka/protocol/record-apis.ts";
 import { Running } from "../../e2e/program.ts";

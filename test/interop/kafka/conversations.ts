@@ -1,6 +1,6 @@
 // The requests of the oracle test, ordinary and wrong ones. They state no expected answers.
 
-import { encodeKafkaBody, type KafkaHead, kafkaPrefix } from "../../../src/base/kafka-batch.ts";
+import { encodeKafkaBody, type KafkaHead, kafkaPrefix } from "../../../src/entries/kafka-batch.ts";
 import * as cluster from "../../../src/kafka/protocol/cluster-apis.ts";
 import * as group from "../../../src/kafka/protocol/group-apis.ts";
 import * as operator from "../../../src/kafka/protocol/operator-apis.ts";

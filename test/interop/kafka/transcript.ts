@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { crc32c } from "../../../src/base/encoding/crc32c.ts";
-import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../../src/base/kafka-batch.ts";
+import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../../src/entries/kafka-batch.ts";
 import type { Api, DecodedOf, GivenOf } from "../../../src/kafka/protocol/schema.ts";
 import { RawClient } from "../../kafka/raw-client.ts";
 

@@ -1,9 +1,9 @@
 // What a leader that runs alone can know from its events and its own output: when each peer last
 // answered and what it said, how long its disk has taken, and since when entries have waited.
 
-import type { Membership } from "../../../../src/base/cluster-members.ts";
-import { FRAME_HEADER_BYTES } from "../../../../src/base/entry.ts";
 import { type MemberId, NEVER } from "../../../../src/base/ids.ts";
+import type { Membership } from "../../../../src/entries/cluster-members.ts";
+import { FRAME_HEADER_BYTES } from "../../../../src/entries/entry.ts";
 import type {
   RaftEvent,
   RaftOptions,

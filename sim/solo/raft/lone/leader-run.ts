@@ -3,10 +3,7 @@
 // arrive. In a cluster, healing hides a leader that is late or gives up too soon. Here all times
 // are exact (leader-timing.ts). A new leader begins when the last one has stepped down.
 
-import { memberId, membershipOf } from "../../../../src/base/cluster-members.ts";
-import { controlDraft } from "../../../../src/base/control.ts";
 import { freeze } from "../../../../src/base/encoding/bytes.ts";
-import { type Draft, FRAME_HEADER_BYTES, LOG_START } from "../../../../src/base/entry.ts";
 import {
   type Instant,
   type MemberId,
@@ -21,6 +18,9 @@ import {
   type WriteId,
 } from "../../../../src/base/ids.ts";
 import type { Prng } from "../../../../src/base/prng.ts";
+import { memberId, membershipOf } from "../../../../src/entries/cluster-members.ts";
+import { controlDraft } from "../../../../src/entries/control.ts";
+import { type Draft, FRAME_HEADER_BYTES, LOG_START } from "../../../../src/entries/entry.ts";
 import type {
   MembershipTarget,
   RaftEvent,

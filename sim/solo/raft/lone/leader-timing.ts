@@ -1,10 +1,10 @@
 // Checks each step of a leader that runs alone against what it knows: it does each duty in time
 // and no sooner, refuses a request exactly if there is a reason, and chooses the best successor.
 
-import { isJoint } from "../../../../src/base/cluster-members.ts";
-import { makesRoom } from "../../../../src/base/control.ts";
-import type { Draft } from "../../../../src/base/entry.ts";
 import { type MemberId, NEVER } from "../../../../src/base/ids.ts";
+import { isJoint } from "../../../../src/entries/cluster-members.ts";
+import { makesRoom } from "../../../../src/entries/control.ts";
+import type { Draft } from "../../../../src/entries/entry.ts";
 import type {
   MembershipTarget,
   RaftEvent,

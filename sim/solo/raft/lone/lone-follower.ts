@@ -1,9 +1,9 @@
 // One follower gets appends and snapshots from a quick succession of leaders whose logs diverge.
 // A cluster needs an election for each such conflict, so it has few of them.
 
-import { type Membership, membershipOf } from "../../../../src/base/cluster-members.ts";
 import type { Instant, Term, WriteId } from "../../../../src/base/ids.ts";
 import type { Prng } from "../../../../src/base/prng.ts";
+import { type Membership, membershipOf } from "../../../../src/entries/cluster-members.ts";
 import type { RaftEvent, RaftOptions } from "../../../../src/raft/protocol.ts";
 import { demandSame } from "../../expectations.ts";
 import { HostLog } from "../host-log.ts";

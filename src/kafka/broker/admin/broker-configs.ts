@@ -6,8 +6,8 @@ import {
   CLUSTER_SETTINGS,
   type ClusterSettingName,
   parseSetting,
-} from "../../../base/cluster-settings.ts";
-import { UNLIMITED } from "../../../base/topics.ts";
+} from "../../../entries/cluster-settings.ts";
+import { UNLIMITED } from "../../../entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { brokerIdsOf, type Cluster } from "../cluster.ts";
 import { OK, type Result, refused, resultOf } from "../errors.ts";

@@ -1,7 +1,7 @@
 // DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. topic-configs.ts and broker-configs.ts
 // have the names and their meaning.
 
-import { TOPIC_SETTINGS, type TopicSettings } from "../../../base/topics.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../../entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { Item, RequestOf } from "../../protocol/schema.ts";
 import {

@@ -1,7 +1,7 @@
 // What administrative requests share: they act on current topics, and have a result for each.
 
 import type { Fault } from "../../../base/faults.ts";
-import { faultOfTopicName, type TopicChange, type TopicInfo } from "../../../base/topics.ts";
+import { faultOfTopicName, type TopicChange, type TopicInfo } from "../../../entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { Api, RequestOf } from "../../protocol/schema.ts";
 import { isReserved } from "../built-in-topics.ts";

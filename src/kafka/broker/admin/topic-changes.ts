@@ -1,6 +1,6 @@
 // Creates or configures a topic for a Kafka client, and tells it which of its settings are not honoured.
 
-import type { TopicChange } from "../../../base/topics.ts";
+import type { TopicChange } from "../../../entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { type Result, refused } from "../errors.ts";
 import type { Call } from "../handler.ts";

@@ -6,7 +6,7 @@ import {
   NEW_TOPIC_SETTINGS,
   TOPIC_SETTINGS,
   type TopicSettings,
-} from "../../../base/topics.ts";
+} from "../../../entries/topics.ts";
 
 /** Kafka's numbers for the types of values, and for where a value comes from. */
 export const TYPE = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const;

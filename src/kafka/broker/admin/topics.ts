@@ -1,13 +1,13 @@
 // CreateTopics, CreatePartitions and DeleteTopics. Every member stores every partition, so
 // replication factors and assignments are accepted and have no effect.
 
-import { withStandards } from "../../../base/cluster-settings.ts";
+import { withStandards } from "../../../entries/cluster-settings.ts";
 import {
   CLUSTER_DEFAULT,
   isPartitionCount,
   NEW_TOPIC_SETTINGS,
   PARTITIONS_MAX,
-} from "../../../base/topics.ts";
+} from "../../../entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { type Item, NO_UUID, type RequestOf } from "../../protocol/schema.ts";
 import { CreatePartitions, CreateTopics, DeleteTopics } from "../../protocol/topic-apis.ts";

@@ -1,8 +1,8 @@
 // DescribeGroups, ListGroups and DeleteGroups. Groups of Cairn's own client appear as classic groups
 // of consumers, so that Kafka's tools show their members and lag.
 
-import { decodeTopicLists, encodeTopicLists } from "../../../base/consumer-protocol.ts";
-import { CONSUMER_TYPE } from "../../../base/groups.ts";
+import { decodeTopicLists, encodeTopicLists } from "../../../entries/consumer-protocol.ts";
+import { CONSUMER_TYPE } from "../../../entries/groups.ts";
 import type { GroupDescription } from "../../../groups/group-requests.ts";
 import type { GroupInfo } from "../../../ports/client-requests.ts";
 import { groupNeed } from "../../../service/access.ts";

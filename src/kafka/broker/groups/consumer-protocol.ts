@@ -3,8 +3,8 @@
 
 import { compileExpression } from "../../../base/expression.ts";
 import type { Fault } from "../../../base/faults.ts";
-import { isSameList, MEMBER_TOPICS_MAX } from "../../../base/groups.ts";
 import type { PartitionId } from "../../../base/ids.ts";
+import { isSameList, MEMBER_TOPICS_MAX } from "../../../entries/groups.ts";
 import type {
   Assigned,
   ConsumerHeartbeatRequest,

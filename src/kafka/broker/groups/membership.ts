@@ -1,13 +1,13 @@
 // JoinGroup, SyncGroup, Heartbeat and LeaveGroup. src/groups/member-assigned.ts decides about them.
 
-import { decodeTopicLists } from "../../../base/consumer-protocol.ts";
 import { freeze } from "../../../base/encoding/bytes.ts";
+import { decodeTopicLists } from "../../../entries/consumer-protocol.ts";
 import {
   CONSUMER_TYPE,
   faultOfGroupName,
   SESSION_MS_MAX,
   SESSION_MS_MIN,
-} from "../../../base/groups.ts";
+} from "../../../entries/groups.ts";
 import type { GroupAnswer, GroupRequest } from "../../../groups/group-requests.ts";
 import { faultOf, NO_TIMEOUT } from "../../../service/node-requests.ts";
 import { ERROR } from "../../protocol/error-codes.ts";

@@ -3,6 +3,7 @@
 
 import { utf8Length } from "../../../base/encoding/utf8.ts";
 import { AGEING_LEVEL, KAFKA_LEVEL } from "../../../base/features.ts";
+import type { Offset, PartitionId } from "../../../base/ids.ts";
 import {
   CONSUMER_TYPE,
   faultOfGroupName,
@@ -11,8 +12,7 @@ import {
   type GroupCommit,
   type GroupOffset,
   OFFSET_METADATA_BYTES_MAX,
-} from "../../../base/groups.ts";
-import type { Offset, PartitionId } from "../../../base/ids.ts";
+} from "../../../entries/groups.ts";
 import type { GroupInfo } from "../../../ports/client-requests.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { OffsetCommit, OffsetDelete, OffsetFetch } from "../../protocol/group-apis.ts";

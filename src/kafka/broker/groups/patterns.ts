@@ -2,8 +2,8 @@
 // it tests each name once, in linear time, and all patterns together get one short slice at a time.
 
 import { compileExpression } from "../../../base/expression.ts";
-import { MEMBER_TOPICS_MAX } from "../../../base/groups.ts";
 import { after, type Instant, millis, NEVER } from "../../../base/ids.ts";
+import { MEMBER_TOPICS_MAX } from "../../../entries/groups.ts";
 import { topicNeed } from "../../../service/access.ts";
 import { pauseOf } from "../cluster.ts";
 import type { Call } from "../handler.ts";

@@ -1,13 +1,13 @@
 // Fetch. The node reads all partitions in one request, and batches of Kafka's producers go out as
 // views of their entries. There are no fetch sessions: each response has every requested partition.
 
-import { type Entry, spanOf } from "../../../base/entry.ts";
-import { kafkaBatchOf, recordsIn } from "../../../base/entry-records.ts";
 import type { Fault } from "../../../base/faults.ts";
 import type { Offset } from "../../../base/ids.ts";
-import { encodeKafkaBody, kafkaPrefix } from "../../../base/kafka-batch.ts";
-import type { TopicPlace } from "../../../base/topics.ts";
-import type { AbortedRange } from "../../../base/transactions.ts";
+import { type Entry, spanOf } from "../../../entries/entry.ts";
+import { kafkaBatchOf, recordsIn } from "../../../entries/entry-records.ts";
+import { encodeKafkaBody, kafkaPrefix } from "../../../entries/kafka-batch.ts";
+import type { TopicPlace } from "../../../entries/topics.ts";
+import type { AbortedRange } from "../../../entries/transactions.ts";
 import type { FetchPart, PartitionEntries } from "../../../ports/client-requests.ts";
 import { Caller } from "../../../service/caller.ts";
 import { faultOf, NO_TIMEOUT } from "../../../service/node-requests.ts";

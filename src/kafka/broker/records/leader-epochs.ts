@@ -7,11 +7,11 @@
 //   restored      | epoch 5 | epoch 62,000,000            |
 //                           ^ 10: the end of epoch 5, to which it returns
 
-import { spanOf } from "../../../base/entry.ts";
 import type { Fault } from "../../../base/faults.ts";
-import { firstTermOf } from "../../../base/founding.ts";
 import type { Offset } from "../../../base/ids.ts";
-import type { PartitionInfo, TopicPlace } from "../../../base/topics.ts";
+import { spanOf } from "../../../entries/entry.ts";
+import { firstTermOf } from "../../../entries/founding.ts";
+import type { PartitionInfo, TopicPlace } from "../../../entries/topics.ts";
 import { faultOf } from "../../../service/node-requests.ts";
 import type { Call } from "../handler.ts";
 

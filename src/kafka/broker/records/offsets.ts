@@ -1,7 +1,7 @@
 // ListOffsets, OffsetForLeaderEpoch and DeleteRecords. Consumers move their position by these
 // answers, so a majority confirms the leader first.
 
-import type { TopicPlace } from "../../../base/topics.ts";
+import type { TopicPlace } from "../../../entries/topics.ts";
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { DeleteRecords, ListOffsets, OffsetForLeaderEpoch } from "../../protocol/record-apis.ts";

@@ -1,6 +1,6 @@
 // What the handlers of records share: whether this member leads a partition, and how far it knows.
 
-import type { TopicPlace } from "../../../base/topics.ts";
+import type { TopicPlace } from "../../../entries/topics.ts";
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { errorOf } from "../errors.ts";

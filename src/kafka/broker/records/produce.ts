@@ -3,17 +3,17 @@
 
 import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
 import { crc32c } from "../../../base/encoding/crc32c.ts";
-import { type Draft, FRAME_HEADER_BYTES } from "../../../base/entry.ts";
-import { kafkaDraft } from "../../../base/entry-records.ts";
 import type { WallMs } from "../../../base/ids.ts";
+import { type Draft, FRAME_HEADER_BYTES } from "../../../entries/entry.ts";
+import { kafkaDraft } from "../../../entries/entry-records.ts";
 import {
   type CheckedKafkaBatch,
   COMPRESSION,
   checkKafkaBatch,
   readKafkaRecords,
   writeKafkaHead,
-} from "../../../base/kafka-batch.ts";
-import type { TransactionCondition } from "../../../base/transactions.ts";
+} from "../../../entries/kafka-batch.ts";
+import type { TransactionCondition } from "../../../entries/transactions.ts";
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { Produce } from "../../protocol/record-apis.ts";

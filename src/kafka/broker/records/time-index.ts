@@ -5,7 +5,7 @@
 import { viewOf } from "../../../base/encoding/bytes.ts";
 import { crc32c } from "../../../base/encoding/crc32c.ts";
 import { encodeUtf8 } from "../../../base/encoding/utf8.ts";
-import type { PartitionInfo } from "../../../base/topics.ts";
+import type { PartitionInfo } from "../../../entries/topics.ts";
 
 const BLOCK_BYTES = 1024 * 1024;
 /** A partition with more blocks gets half as many of twice the size. */

@@ -1,12 +1,12 @@
 // Finds a record by its own time. A search reads the blocks that the index (time-index.ts) cannot
 // rule out, and then the records that are not indexed yet. It adds those, so none is searched twice.
 
-import { type Entry, spanOf } from "../../../base/entry.ts";
-import { maxTimestampOf, recordsIn } from "../../../base/entry-records.ts";
 import type { Fault } from "../../../base/faults.ts";
 import type { Offset } from "../../../base/ids.ts";
-import { timeOf } from "../../../base/record-batch.ts";
-import type { PartitionInfo, TopicPlace } from "../../../base/topics.ts";
+import { type Entry, spanOf } from "../../../entries/entry.ts";
+import { maxTimestampOf, recordsIn } from "../../../entries/entry-records.ts";
+import { timeOf } from "../../../entries/record-batch.ts";
+import type { PartitionInfo, TopicPlace } from "../../../entries/topics.ts";
 import { faultOf } from "../../../service/node-requests.ts";
 import type { Call } from "../handler.ts";
 import type { PartitionTimes } from "./time-index.ts";

@@ -1,7 +1,7 @@
 // The names of the topics that a Fetch gives by id. A consumer names the same ones in each request,
 // so they are cached. No id is ever used again, so an entry is right while its topic exists.
 
-import { ALL_PARTITIONS_MAX } from "../../../base/topics.ts";
+import { ALL_PARTITIONS_MAX } from "../../../entries/topics.ts";
 import { currentTopics, numberOfTopicId, topicsById } from "../cluster.ts";
 import { type Call, Disconnect } from "../handler.ts";
 

@@ -4,7 +4,11 @@
 // remembers the earliest batch of each partition that is not stored yet.
 
 import { after, type Instant, millis } from "../../../base/ids.ts";
-import { KAFKA_HEAD_BYTES, KAFKA_PREFIX_BYTES, readKafkaHead } from "../../../base/kafka-batch.ts";
+import {
+  KAFKA_HEAD_BYTES,
+  KAFKA_PREFIX_BYTES,
+  readKafkaHead,
+} from "../../../entries/kafka-batch.ts";
 
 /** After this time the client has stored the batch through another connection, or has given up. */
 const REMEMBERED = millis(60_000);

@@ -9,7 +9,7 @@ import {
   isTransactionTimeout,
   type ProducerChange,
   type ProducerEpoch,
-} from "../../../base/transactions.ts";
+} from "../../../entries/transactions.ts";
 import { topicNeed } from "../../../service/access.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { InitProducerId } from "../../protocol/record-apis.ts";

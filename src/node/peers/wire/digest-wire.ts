@@ -2,8 +2,8 @@
 // it is sent is decided in disputes.ts.
 
 import { getU64, writeU32, writeU64 } from "../../../base/encoding/bytes.ts";
-import type { SegmentDigest } from "../../../base/entry.ts";
 import { isCount, type LogIndex } from "../../../base/ids.ts";
+import type { SegmentDigest } from "../../../entries/entry.ts";
 import { beginHead, type RouteBytes, sealHead } from "./head.ts";
 
 /** The sender's digest of these entries. */

@@ -1,10 +1,10 @@
 // A change that a follower passes to the leader, and the leader's answer (forwarding.ts).
 // They are rare, so their fields are JSON, as the change is in the log.
 
-import { settingChangesOf } from "../../../base/cluster-settings.ts";
 import { decodeUtf8, encodeUtf8 } from "../../../base/encoding/utf8.ts";
-import type { Control } from "../../../base/entry.ts";
-import { type TopicChange, topicChangeOf } from "../../../base/topics.ts";
+import { settingChangesOf } from "../../../entries/cluster-settings.ts";
+import type { Control } from "../../../entries/entry.ts";
+import { type TopicChange, topicChangeOf } from "../../../entries/topics.ts";
 import type { Answer } from "../../../ports/client-requests.ts";
 import { beginHead, type RouteBytes, sealHead } from "./head.ts";
 

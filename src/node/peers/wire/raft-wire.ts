@@ -10,8 +10,8 @@ import {
   writeU32,
   writeU64,
 } from "../../../base/encoding/bytes.ts";
-import type { Entry } from "../../../base/entry.ts";
 import { isCount, type LogIndex, type Offset, type Term, type WallMs } from "../../../base/ids.ts";
+import type { Entry } from "../../../entries/entry.ts";
 import { decodeFrame } from "../../../log/format/frame.ts";
 import type { RecoveryTarget } from "../../../raft/lost-entries.ts";
 import type { Conflict, RaftMessage } from "../../../raft/protocol.ts";

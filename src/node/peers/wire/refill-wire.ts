@@ -8,8 +8,8 @@ import {
   writeU32,
   writeU64,
 } from "../../../base/encoding/bytes.ts";
-import type { Entry, LogPoint } from "../../../base/entry.ts";
 import { isCount, type LogIndex, type Offset, type Term, type WallMs } from "../../../base/ids.ts";
+import type { Entry, LogPoint } from "../../../entries/entry.ts";
 import { decodeFrame } from "../../../log/format/frame.ts";
 import { beginHead, type RouteBytes, sealHead } from "./head.ts";
 

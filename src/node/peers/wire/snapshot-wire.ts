@@ -4,8 +4,8 @@
 
 import { type FrozenBytes, getU64, writeU32, writeU64 } from "../../../base/encoding/bytes.ts";
 import { crc32c } from "../../../base/encoding/crc32c.ts";
-import type { LogPoint } from "../../../base/entry.ts";
 import { isCount, type LogIndex, type Offset, type Term, type WallMs } from "../../../base/ids.ts";
+import type { LogPoint } from "../../../entries/entry.ts";
 import { beginHead, type RouteBytes, sealHead } from "./head.ts";
 
 /** Identifies one snapshot. */

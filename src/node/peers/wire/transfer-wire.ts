@@ -9,8 +9,8 @@ import {
   writeU64,
 } from "../../../base/encoding/bytes.ts";
 import { crc32c } from "../../../base/encoding/crc32c.ts";
-import type { Entry } from "../../../base/entry.ts";
 import { isCount, type LogIndex } from "../../../base/ids.ts";
+import type { Entry } from "../../../entries/entry.ts";
 import {
   type ArchiveSummary,
   decodeSummary,

@@ -3,7 +3,6 @@
 // malformed, never thrown. Which peer may send what is checked in links.ts.
 
 import { assert } from "../../../base/assert.ts";
-import { ADDRESS_BYTES_MAX } from "../../../base/cluster-members.ts";
 import {
   concat,
   type FrozenBytes,
@@ -17,9 +16,10 @@ import {
   writeU64,
 } from "../../../base/encoding/bytes.ts";
 import { decodeUtf8, encodeUtf8 } from "../../../base/encoding/utf8.ts";
-import { FOUNDING_BYTES, getFounding, putFounding } from "../../../base/founding.ts";
 import { isCount, type LogIndex, type NodeId, type Term } from "../../../base/ids.ts";
 import { parseKafkaAddresses } from "../../../base/kafka-addresses.ts";
+import { ADDRESS_BYTES_MAX } from "../../../entries/cluster-members.ts";
+import { FOUNDING_BYTES, getFounding, putFounding } from "../../../entries/founding.ts";
 import type { Lane } from "../../../ports/network.ts";
 import type { RaftMessage } from "../../../raft/protocol.ts";
 import type { ClusterInfo, LogReach } from "../cluster-info.ts";

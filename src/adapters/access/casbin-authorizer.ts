@@ -1,0 +1,341 @@
+// Access rules with Casbin. Decides synchronously from a model and a policy text, denies by
+// default, and caches decisions. Both texts are checked when they are loaded, so that a typing
+// error is reported with its line instead of silently denying access.
+
+import { type Enforcer, type Model, newEnforcer, newModelFromString } from "casbin";
+import type { Authorizer } from "../../ports/authorizer.ts";
+import { type PolicyLine, readPolicyLines } from "./policy-lines.ts";
+
+/** The contents of a file, with its name for errors. */
+export interface NamedText {
+  readonly file: string;
+  readonly text: string;
+}
+
+/** A model or policy that cannot be used. The message names the file, the line and what to do. */
+export class PolicyError extends Error {
+  override readonly name = "PolicyError";
+}
+
+/**
+ * In the policy the object `*` matches everything, other objects may end in `*`, and a subject may
+ * have roles.
+ */
+export const DEFAULT_MODEL: string = `# How a request (subject, object, action) is compared with the policy.
+
+[request_definition]
+r = sub, obj, act
+
+[policy_definition]
+p = sub, obj, act
+
+# A subject can have roles: "g, ann, role:writer" in the policy.
+[role_definition]
+g = _, _
+
+# A request is allowed if one rule allows it, and denied by default.
+[policy_effect]
+e = some(where (p.eft == allow))
+
+# In the policy, the object * is every object; cursor/* is those that begin with cursor/.
+[matchers]
+m = g(r.sub, p.sub) && (p.obj == "*" || keyMatch(r.obj, p.obj)) && r.act == p.act
+`;
+
+/** By default root may do everything and no other subject anything. */
+export const DEFAULT_POLICY = `# Access rules: p, SUBJECT, OBJECT, ACTION.
+# SUBJECT: the common name of a client's certificate, or a role from below.
+# OBJECT:  * is everything, including the log.
+# ACTION:  produce, consume, admin or describe. Each of the first three includes describe.
+
+p, root, *, produce
+p, root, *, consume
+p, root, *, admin
+
+# Roles. Their names have a colon, which cairn certs allows in no certificate.
+# p, role:reader, *, consume
+# g, ann, role:reader
+`;
+
+/** How many decisions are cached. The oldest is dropped when the cache is full. */
+const DECISIONS_MAX = 10_000;
+
+/** A decision, and the rule that allowed it, if there is one. */
+export interface Explained {
+  readonly isAllowed: boolean;
+  readonly by: PolicyLine | null;
+}
+
+export class CasbinAuthorizer implements Authorizer {
+  readonly #enforcer: Enforcer;
+  readonly #lines: readonly PolicyLine[];
+  readonly #roles: ReadonlySet<string | undefined>;
+  readonly #decisions = new Map<string, boolean>();
+  /** PERF: a stream asks the same for each message, and a key of the cache must be built first. */
+  readonly #last = { subject: "", object: "", action: "", decision: false };
+  /** What is valid in a policy, but probably a mistake. */
+  readonly warnings: readonly string[];
+
+  constructor(enforcer: Enforcer, lines: readonly PolicyLine[], warnings: readonly string[]) {
+    this.#enforcer = enforcer;
+    this.#lines = lines;
+    this.#roles = new Set(lines.map(({ kind, fields }) => (kind === "g" ? fields[1] : undefined)));
+    this.warnings = warnings;
+  }
+
+  /** The number of rules in the policy. */
+  get ruleCount(): number {
+    return this.#lines.length;
+  }
+
+  /** Others may get the rights of root, who is still a user. */
+  isRole(name: string): boolean {
+    return name !== "root" && this.#roles.has(name);
+  }
+
+  /** Like `allows`, and names the rule. Slower and not cached, for the command line. */
+  explain(subject: string, object: string, action: string): Explained {
+    const isAllowed = this.#decide(subject, object, action);
+    try {
+      const [, rule] = this.#enforcer.enforceExSync(
+        subject.normalize(),
+        object.normalize(),
+        action,
+      );
+      const by =
+        rule.length === 0 ? undefined : this.#lines.find(({ fields }) => same(fields, rule));
+      return { isAllowed, by: by ?? null };
+    } catch {
+      return { isAllowed, by: null };
+    }
+  }
+
+  allows(subject: string, object: string, action: string): boolean {
+    const last = this.#last;
+    if (subject !== last.subject || object !== last.object || action !== last.action) {
+      last.decision = this.#cached(subject, object, action);
+      last.subject = subject;
+      last.object = object;
+      last.action = action;
+    }
+    return last.decision;
+  }
+
+  #cached(subject: string, object: string, action: string): boolean {
+    // The lengths come first, so that no two different questions have the same key.
+    const question = `${subject.length}:${object.length}:${subject}${object}${action}`;
+    const known = this.#decisions.get(question);
+    if (known !== undefined) return known;
+    const decision = this.#decide(subject, object, action);
+    if (this.#decisions.size >= DECISIONS_MAX) {
+      const oldest = this.#decisions.keys().next();
+      if (oldest.done !== true) this.#decisions.delete(oldest.value);
+    }
+    this.#decisions.set(question, decision);
+    return decision;
+  }
+
+  #decide(subject: string, object: string, action: string): boolean {
+    try {
+      return this.#enforcer.enforceSync(subject.normalize(), object.normalize(), action);
+    } catch {
+      // The matcher cannot evaluate some names, such as a bad pattern. They have no rights.
+      return false;
+    }
+  }
+}
+
+function same(a: readonly string[], b: readonly string[]): boolean {
+  return a.length === b.length && a.every((field, at) => field === b[at]);
+}
+
+/** Says what is wrong with the object and the action of a rule, or null. */
+export type RuleCheck = (object: string | null, action: string) => string | null;
+
+/**
+ * Loads both texts and checks that they work together. Throws a PolicyError if they do not. With
+ * `check`, rules that can never allow a request are errors, too.
+ */
+export async function openCasbinAuthorizer(
+  model: NamedText,
+  policy: NamedText,
+  check: RuleCheck = () => null,
+): Promise<CasbinAuthorizer> {
+  const parsed = readModel(model);
+  const lines = readPolicy(parsed, policy, check);
+  try {
+    const enforcer = await newEnforcer(parsed);
+    await enforcer.buildRoleLinks();
+    // Casbin compiles the matcher at its first use, and evaluates all of it only for a subject in
+    // the policy.
+    const [subject = "", object = "", action = ""] =
+      enforcer.getModel().getPolicy("p", "p")[0] ?? [];
+    enforcer.enforceSync(subject, object, action);
+    return new CasbinAuthorizer(enforcer, lines, warningsOf(policy.file, lines));
+  } catch (error) {
+    throw new PolicyError(`${model.file}: its matcher cannot be used: ${messageOf(error)}`);
+  }
+}
+
+const MODEL_SECTIONS: readonly (readonly [key: string, section: string])[] = [
+  ["r", "request_definition"],
+  ["p", "policy_definition"],
+  ["e", "policy_effect"],
+  ["m", "matchers"],
+];
+
+function readModel({ file, text }: NamedText): Model {
+  let model: Model;
+  try {
+    model = newModelFromString(text.replace(/\r\n?/g, "\n"));
+  } catch (error) {
+    throw new PolicyError(`${file}: not a Casbin model: ${messageOf(error)}`);
+  }
+  for (const [key, section] of MODEL_SECTIONS) {
+    if (model.model.get(key)?.get(key) === undefined) {
+      throw new PolicyError(`${file}: section [${section}] must define ${key}`);
+    }
+  }
+  const fields = model.model.get("r")?.get("r")?.tokens.length;
+  if (fields !== 3) {
+    throw new PolicyError(`${file}: [request_definition] must be r = sub, obj, act`);
+  }
+  return model;
+}
+
+/**
+ * Puts the rules into the model. Casbin would silently accept misspelt, short and long lines, which
+ * then deny access without an error.
+ */
+function readPolicy(model: Model, { file, text }: NamedText, check: RuleCheck): PolicyLine[] {
+  const meaning = new Meaning(model, check);
+  const faults: string[] = [];
+  const lines: PolicyLine[] = [];
+  for (const line of readPolicyLines(text)) {
+    const fault = line.fault ?? faultOfLine(model, line) ?? meaning.faultOf(line);
+    if (fault !== null) faults.push(`${file}:${line.line}: ${fault}: ${line.text}`);
+    lines.push(line);
+  }
+  if (faults.length === 0) faults.push(...faultsOfRoleChains(file, lines));
+  if (faults.length > FAULTS_MAX) {
+    faults.splice(FAULTS_MAX, faults.length, `${file}: and ${faults.length - FAULTS_MAX} more`);
+  }
+  if (faults.length > 0) throw new PolicyError(faults.join("\n"));
+  for (const { kind, fields } of lines) definitionOf(model, kind)?.policy.push([...fields]);
+  return lines;
+}
+
+/** How many wrong lines are named. */
+const FAULTS_MAX = 20;
+
+function definitionOf(model: Model, kind: string) {
+  const section = kind.charAt(0);
+  return "pg".includes(section) ? model.model.get(section)?.get(kind) : undefined;
+}
+
+function faultOfLine(model: Model, { kind, fields }: PolicyLine): string | null {
+  const definition = definitionOf(model, kind);
+  if (definition !== undefined) return faultOfFields(kind, fields, definition);
+  if (definitionOf(model, kind.toLowerCase()) !== undefined) {
+    return `write ${kind.toLowerCase()} in small letters`;
+  }
+  if (/^[pg]\d?\s/i.test(kind)) return "no commas between the fields";
+  return "the model does not define this kind of line; in most models it begins with p";
+}
+
+/**
+ * Knows which request fields a model compares the rules with. Accepts all rules of a model that it
+ * does not understand.
+ */
+class Meaning {
+  readonly #check: RuleCheck;
+  /** Which fields of a rule the matcher compares with a request; -1 if it does more than that. */
+  readonly #action: number;
+  readonly #object: number;
+
+  constructor(model: Model, check: RuleCheck) {
+    this.#check = check;
+    const matcher = model.model.get("m")?.get("m")?.value ?? "";
+    const asked = model.model.get("r")?.get("r")?.tokens ?? [];
+    const given = model.model.get("p")?.get("p")?.tokens ?? [];
+    this.#action = given.findIndex((token) => {
+      const isUsedOnce = matcher.split(new RegExp(`\\b${token}\\b`)).length === 2;
+      return isUsedOnce && new RegExp(`\\b${asked[2]} *== *${token}\\b`).test(matcher);
+    });
+    this.#object = DEFAULT_OBJECTS.test(matcher) ? given.indexOf("p_obj") : -1;
+  }
+
+  faultOf({ kind, fields }: PolicyLine): string | null {
+    const action = fields[this.#action];
+    if (kind !== "p" || action === undefined) return null;
+    return this.#check(fields[this.#object] ?? null, action);
+  }
+}
+
+/** How the default model compares objects. */
+const DEFAULT_OBJECTS = /\(p_obj *== *"\*" *\|\| *keyMatch\(r_obj, *p_obj\)\)/;
+
+/** Casbin follows a subject's roles, and their roles, this far. */
+const ROLE_LEVELS = 10;
+
+/** Names roles that Casbin would not find: their rights would be denied silently. */
+function faultsOfRoleChains(file: string, lines: readonly PolicyLine[]): readonly string[] {
+  const roles = new Map<string, { readonly role: string; readonly line: number }[]>();
+  for (const { kind, fields, line } of lines) {
+    const [member = "", role = ""] = fields;
+    if (kind !== "g" || fields.length !== 2) continue;
+    roles.set(member, [...(roles.get(member) ?? []), { role, line }]);
+  }
+  for (const subject of roles.keys()) {
+    const found = new Set([subject]);
+    let level = [subject];
+    for (let depth = 1; level.length > 0; depth++) {
+      const next = level.flatMap((member) => roles.get(member) ?? []);
+      const fresh = next.filter(({ role }) => !found.has(role));
+      const [first] = fresh;
+      if (first !== undefined && depth > ROLE_LEVELS) {
+        const far = `through more than ${ROLE_LEVELS} other roles`;
+        return [
+          `${file}:${first.line}: ${subject} has ${first.role} only ${far}: give it a nearer one`,
+        ];
+      }
+      level = [...new Set(fresh.map(({ role }) => role))];
+      for (const role of level) found.add(role);
+    }
+  }
+  return [];
+}
+
+function warningsOf(file: string, lines: readonly PolicyLine[]): readonly string[] {
+  const rules = lines.filter(({ kind }) => kind.startsWith("p"));
+  if (rules.length === 0) return [`${file} has no rule: everybody is denied`];
+  const holders = new Set(lines.map(({ fields }) => fields[0]));
+  return lines.flatMap(({ kind, line, fields }) => {
+    const [subject = "", role = ""] = fields;
+    if (/^CN ?=/i.test(subject)) {
+      return [`${file}:${line}: a subject is the common name alone, without CN=: ${subject}`];
+    }
+    if (kind !== "g" || holders.has(role)) return [];
+    return [`${file}:${line}: no rule gives ${role} a right, so ${subject} gets none from it`];
+  });
+}
+
+function faultOfFields(
+  kind: string,
+  fields: readonly string[],
+  definition: { readonly tokens: readonly string[]; readonly value: string },
+): string | null {
+  const names = definition.tokens.map((token) => token.slice(kind.length + 1));
+  const needed = names.length > 0 ? names.length : definition.value.split("_").length - 1;
+  if (fields.length === 0) return "no commas between the fields";
+  if (fields.length !== needed) {
+    const which = names.length > 0 ? ` (${names.join(", ")})` : "";
+    return `${fields.length} fields after ${kind}, but the model needs ${needed}${which}`;
+  }
+  const empty = fields.indexOf("");
+  return empty < 0 ? null : `field ${empty + 1} after ${kind} is empty`;
+}
+
+function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -1,0 +1,41 @@
+// Says why the other end of a TLS connection is not trusted, and names both authorities if they
+// differ. TLS sockets here accept every certificate at first and call this before they read
+// anything: if Node rejected the connection, the certificate would be lost and could not be logged.
+
+import type { TLSSocket } from "node:tls";
+
+import { authorityOf, signerOf } from "../../base/authority-names.ts";
+import { commonNameIn, readCertificates } from "./pem-certificates.ts";
+
+/** OpenSSL's errors for a certificate of an unknown authority. */
+const OTHER_AUTHORITY: ReadonlySet<string> = new Set([
+  "UNABLE_TO_GET_ISSUER_CERT",
+  "UNABLE_TO_GET_ISSUER_CERT_LOCALLY",
+  "UNABLE_TO_VERIFY_LEAF_SIGNATURE",
+  "SELF_SIGNED_CERT_IN_CHAIN",
+  "DEPTH_ZERO_SELF_SIGNED_CERT",
+  "CERT_SIGNATURE_FAILURE",
+]);
+const REMEDY =
+  "a cluster needs one authority: run `cairn certs init` once, create all certificates there, and " +
+  "copy its ca.pem to every machine";
+
+/** Null if the other end has a valid certificate of an authority in `ca` (PEM), else the reason. */
+export function whyUntrusted(socket: TLSSocket, ca: Buffer | string): string | null {
+  const { issuer, raw } = socket.getPeerCertificate();
+  // This check comes first: Node calls a resumed TLS 1.3 session without a certificate authorized.
+  if (raw === undefined) return "it has no certificate";
+  if (socket.authorized) return null;
+  // A code such as CERT_HAS_EXPIRED, despite the types.
+  const verdict = String(socket.authorizationError ?? "not authorized");
+  if (!OTHER_AUTHORITY.has(verdict)) return verdict;
+  const theirs = signerOf(String(issuer.CN ?? "another authority"), { raw });
+  return `${verdict}: its certificate is from ${theirs}, this end trusts ${describeAuthorities(ca)}; ${REMEDY}`;
+}
+
+function describeAuthorities(ca: Buffer | string): string {
+  const names = readCertificates(ca).map((certificate) =>
+    authorityOf(commonNameIn(certificate.subject) ?? "unnamed", certificate),
+  );
+  return names.join(" and ");
+}

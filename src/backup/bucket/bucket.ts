@@ -1,0 +1,145 @@
+// The backups in one path of object storage: lists, reads and deletes them.
+
+import type {
+  ObjectPage,
+  ObjectStore,
+  StoredObject,
+} from "../../adapters/object-store/object-store.ts";
+import { CommandError } from "../../terminal/exit.ts";
+import type { BackupKeys } from "./keys.ts";
+import {
+  BACKUPS_PREFIX,
+  type BucketBackup,
+  type BucketCluster,
+  CLUSTER_KEY,
+  decodeBackup,
+  decodeCluster,
+  encodeObject,
+  FILES_PREFIX,
+  type ListedBackup,
+  listedBackup,
+  UNFINISHED_KEY,
+} from "./manifest.ts";
+
+const HOUR_MS = 3_600_000;
+/** No backup takes longer (BACKUP_TIME_MAX). */
+export const BACKUP_MS_MAX = 24 * HOUR_MS;
+/**
+ * A file that no backup names may belong to one that is being made. That backup uses no file that
+ * was older than a day when it began, so after three days nothing can need it.
+ */
+const UNNAMED_MS = 3 * BACKUP_MS_MAX;
+
+export class BackupBucket {
+  readonly store: ObjectStore;
+  readonly keys: BackupKeys | null;
+
+  constructor(store: ObjectStore, keys: BackupKeys | null) {
+    this.store = store;
+    this.keys = keys;
+  }
+
+  get name(): string {
+    return this.store.name;
+  }
+
+  /** The cluster that these backups belong to; null while there are none. */
+  async cluster(): Promise<BucketCluster | null> {
+    const bytes = await this.store.get(CLUSTER_KEY);
+    if (bytes !== null) return decodeCluster(`${this.name}/${CLUSTER_KEY}`, bytes);
+    // It is the oldest object, so a lifecycle rule deletes it first.
+    const newest = (await this.backups()).at(-1);
+    const backup = newest === undefined ? null : await this.read(newest.key);
+    return backup === null ? null : { ...backup, version: 1 };
+  }
+
+  /** Throws a CommandError if the path has another cluster's backups. False if it has no owner. */
+  async checkOwner(founding: string | null): Promise<boolean> {
+    const owner = await this.cluster();
+    if (owner === null || owner.founding === founding) return owner !== null;
+    const what = `it has the backups of cluster ${owner.founding}, and this is ${founding ?? "another"}`;
+    throw new CommandError(`${this.name}: ${what}: choose another path`);
+  }
+
+  /** Makes the path this cluster's. Throws as `checkOwner` does. */
+  async claim(cluster: BucketCluster): Promise<void> {
+    if (await this.checkOwner(cluster.founding)) return;
+    const bytes = Buffer.from(encodeObject(cluster, null));
+    if (!(await this.store.put(CLUSTER_KEY, bytes, true))) await this.checkOwner(cluster.founding);
+  }
+
+  /**
+   * All complete backups, the oldest first. A longer log is newer: a machine whose clock was ahead
+   * may have made an older backup, which then counts as old as the next one.
+   */
+  async backups(): Promise<ListedBackup[]> {
+    const found = (await this.#all(BACKUPS_PREFIX)).map(listedBackup);
+    const listed = found.filter((backup) => backup !== null);
+    listed.sort((a, b) => a.lastIndex - b.lastIndex || a.timeMs - b.timeMs);
+    let nextMs = Number.POSITIVE_INFINITY;
+    const corrected = listed.reverse().map((backup) => {
+      nextMs = Math.min(nextMs, backup.timeMs);
+      return { ...backup, timeMs: nextMs };
+    });
+    return corrected.reverse();
+  }
+
+  async files(): Promise<Map<string, StoredObject>> {
+    return new Map((await this.#all(FILES_PREFIX)).map((object) => [object.key, object]));
+  }
+
+  /** Null if it was deleted meanwhile. */
+  async read(key: string): Promise<BucketBackup | null> {
+    const bytes = await this.store.get(key);
+    return bytes === null ? null : decodeBackup(`${this.name}/${key}`, bytes, this.keys);
+  }
+
+  /** Null also if it is corrupt. A store that fails still rejects: the backup may be fine. */
+  readIfIntact(key: string): Promise<BucketBackup | null> {
+    return this.read(key).catch((error: unknown) => {
+      if (error instanceof CommandError) return null;
+      throw error;
+    });
+  }
+
+  async #all(prefix: string): Promise<StoredObject[]> {
+    const all: StoredObject[] = [];
+    let token: string | null = null;
+    do {
+      const page: ObjectPage = await this.store.list(prefix, token);
+      all.push(...page.objects);
+      token = page.next;
+    } while (token !== null);
+    return all;
+  }
+
+  /**
+   * Deletes the backups that are older than `keepMs`, and the files that no other backup names.
+   * Always keeps the newest, and any that a backup under way may continue: those that were the
+   * newest within the last day. Returns how many backups were deleted.
+   *
+   * The time is that of the newest backup by the store's clock, so that a machine with a wrong
+   * clock deletes nothing too early. Call it after a backup.
+   */
+  async prune(keepMs: number): Promise<number> {
+    const files = await this.files();
+    const backups = await this.backups();
+    const nowMs = Math.max(0, ...backups.map(({ writtenMs }) => writtenMs));
+    const old = backups.filter(({ writtenMs }, at) => {
+      const next = backups[at + 1];
+      if (next === undefined || writtenMs >= nowMs - keepMs) return false;
+      return next.writtenMs < nowMs - BACKUP_MS_MAX;
+    });
+    const kept = backups.filter((backup) => !old.includes(backup));
+    const named = new Set<string>();
+    for (const key of [...kept.map((backup) => backup.key), UNFINISHED_KEY]) {
+      // An error ends the pruning: the files of a backup that cannot be read must stay.
+      for (const { object } of (await this.read(key))?.files ?? []) named.add(object);
+    }
+    for (const { key } of old) await this.store.remove(key);
+    for (const { key, writtenMs } of files.values()) {
+      if (!named.has(key) && writtenMs < nowMs - UNNAMED_MS) await this.store.remove(key);
+    }
+    return old.length;
+  }
+}

@@ -1,0 +1,167 @@
+// Takes a backup into object storage each time the newest one there is old enough. All members of a
+// cluster do so: each checks the bucket first, where an object says whether another member is
+// taking one. This only saves work: two backups at once do no harm.
+
+import type { Notice } from "../../base/notice.ts";
+import { describeError } from "../../terminal/exit.ts";
+import type { BackupBucket } from "./bucket.ts";
+import type { TakenBackup } from "./upload.ts";
+
+export interface BackupSchedule {
+  readonly everyMs: number;
+  /** Older backups are deleted; null for never. */
+  readonly keepMs: number | null;
+}
+
+export interface ScheduleTime {
+  /** Wall clock. */
+  now(): number;
+  /** Rejects when the agent stops. */
+  sleep(ms: number): Promise<void>;
+  /** 0 to 1. */
+  random(): number;
+}
+
+export interface ScheduledParts {
+  readonly bucket: BackupBucket;
+  readonly nodeName: string;
+  /** The identity of this node's cluster; null while it has none. */
+  readonly founding: () => string | null;
+  /** `received` is to be awaited for each part of the log. */
+  readonly take: (received: () => Promise<void>) => Promise<TakenBackup>;
+  /** Null while this node cannot be copied. A leader lets the others go first. */
+  readonly role: () => "leader" | "other" | null;
+  readonly notice: (notice: Notice) => void;
+  readonly time: ScheduleTime;
+}
+
+const RUNNING_KEY = "running.json";
+/** The object is written again after this time. If it is older, its member has given up. */
+const RUNNING_EVERY_MS = 60_000;
+const RUNNING_MS = 5 * RUNNING_EVERY_MS;
+/** How much clocks may differ. A backup from further in the future was made with a wrong clock. */
+const CLOCKS_MS = 5 * 60_000;
+/** How often a node that cannot be copied checks whether it can be. */
+const ROLE_MS = 10_000;
+const LOOK_MS_MAX = 600_000;
+const RETRY_MS = 30_000;
+const RETRY_MS_MAX = 3_600_000;
+
+export class ScheduledBackups {
+  readonly #schedule: BackupSchedule;
+  readonly #parts: ScheduledParts;
+  #newestMs: number | null = null;
+  #notedMs = 0;
+
+  constructor(schedule: BackupSchedule, parts: ScheduledParts) {
+    this.#schedule = schedule;
+    this.#parts = parts;
+  }
+
+  /** When the newest backup in the bucket began, of any member; null while none is known. */
+  get newestMs(): number | null {
+    return this.#newestMs;
+  }
+
+  /** Never resolves; rejects when `sleep` does. */
+  async run(): Promise<never> {
+    const { time, notice, bucket } = this.#parts;
+    for (let failures = 0; ; ) {
+      try {
+        await this.#waitUntilDue();
+        await this.#takeOne();
+        failures = 0;
+      } catch (error) {
+        const pauseMs = Math.min(RETRY_MS * 2 ** failures++, RETRY_MS_MAX, this.#schedule.everyMs);
+        // Rejects if the agent stops, which is then the reason of the error, too.
+        await time.sleep(0);
+        const facts = { to: bucket.name, why: describeError(error), retryInMs: pauseMs };
+        notice({ level: "error", what: "backup-failed", facts });
+        await time.sleep(pauseMs);
+      }
+    }
+  }
+
+  async #waitUntilDue(): Promise<void> {
+    const { role, time } = this.#parts;
+    const { everyMs } = this.#schedule;
+    for (;;) {
+      while (role() === null) await time.sleep(ROLE_MS);
+      const dueInMs = await this.#dueInMs();
+      // Members that check the bucket at the same time begin at different times.
+      const apartMs = Math.min(everyMs / 10, 10_000);
+      const laterMs = (time.random() + (role() === "leader" ? 1 : 0)) * apartMs;
+      await time.sleep(Math.min(Math.max(dueInMs, 0) + laterMs, LOOK_MS_MAX));
+      if (dueInMs <= 0 && role() !== null && (await this.#dueInMs()) <= 0) return;
+    }
+  }
+
+  async #dueInMs(): Promise<number> {
+    const { bucket, time, nodeName, founding } = this.#parts;
+    const nowMs = time.now();
+    const backups = await bucket.backups();
+    await bucket.checkOwner(founding());
+    this.#newestMs = backups.findLast(({ timeMs }) => timeMs < nowMs + CLOCKS_MS)?.timeMs ?? null;
+    const dueInMs = (this.#newestMs ?? 0) + this.#schedule.everyMs - nowMs;
+    if (dueInMs > 0) return dueInMs;
+    const { node, atMs } = runningOf(await bucket.store.get(RUNNING_KEY));
+    return node === nodeName || atMs > nowMs + CLOCKS_MS ? 0 : atMs + RUNNING_MS - nowMs;
+  }
+
+  async #takeOne(): Promise<void> {
+    const { bucket, take, notice, time } = this.#parts;
+    await this.#note(time.now());
+    try {
+      const { key, backup, files, bytes } = await take(async () => {
+        if (time.now() - this.#notedMs >= RUNNING_EVERY_MS) await this.#note(time.now());
+      });
+      this.#newestMs = Date.parse(backup.time);
+      const { index: lastIndex, endOffset } = backup.end;
+      const facts = { backup: `${bucket.name}/${key}`, lastIndex, endOffset, files, bytes };
+      notice({ level: "info", what: "backup-stored", facts });
+    } finally {
+      // Not deleted: backups need no permission to delete.
+      await this.#note(0).catch(() => undefined);
+    }
+    await this.#prune();
+  }
+
+  async #prune(): Promise<void> {
+    const { bucket, notice } = this.#parts;
+    const { keepMs } = this.#schedule;
+    if (keepMs === null) return;
+    const from = bucket.name;
+    try {
+      const deleted = await bucket.prune(keepMs);
+      if (deleted > 0) notice({ level: "info", what: "backups-deleted", facts: { from, deleted } });
+    } catch (error) {
+      // The new backup is fine, and the next one tries again.
+      const facts = { from, why: describeError(error) };
+      notice({ level: "warn", what: "backups-not-deleted", facts });
+    }
+  }
+
+  /** Says that this member is taking a backup at this time; 0 once it is not. */
+  async #note(atMs: number): Promise<void> {
+    const { bucket, nodeName } = this.#parts;
+    this.#notedMs = atMs;
+    const text = JSON.stringify({ node: nodeName, atMs });
+    await bucket.store.put(RUNNING_KEY, Buffer.from(text));
+  }
+}
+
+interface Running {
+  readonly node: string;
+  readonly atMs: number;
+}
+
+/** An object that cannot be read counts as missing. */
+function runningOf(note: Uint8Array | null): Running {
+  const nobody = { node: "", atMs: 0 };
+  try {
+    const { node, atMs } = JSON.parse(Buffer.from(note ?? []).toString("utf8"));
+    return typeof node === "string" && Number.isSafeInteger(atMs) ? { node, atMs } : nobody;
+  } catch {
+    return nobody;
+  }
+}

@@ -1,0 +1,501 @@
+// Takes a backup into object storage. It continues the newest one there: the node sends only what
+// comes after its last full segment. The files go first and the manifest last, so that a backup is
+// complete or does not exist.
+//
+// Committed entries are the same on all members, and the names of objects contain a checksum. So
+// backups of different members continue each other, and two at once write the same files.
+//
+// A node with an archive sends its checkpoint, the live frames that the bucket lacks, and the entries
+// after the checkpoint. It sends all frames if the earlier ones cannot be continued (continuedPart).
+//
+// A node without one sends the entries that the bucket lacks. Releases before the archive removed
+// tombstones from their log, while the bucket may still have the values. So a backup that meets an
+// entry which they have compacted goes back to the first record of a topic.
+
+import { createHash } from "node:crypto";
+import type { StoredObject } from "../../adapters/object-store/object-store.ts";
+import { concat, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
+import { type LogIndex, NO_INDEX } from "../../base/ids.ts";
+import {
+  type Entry,
+  isSamePoint,
+  LOG_START,
+  type LogPoint,
+  pointAfter,
+} from "../../entries/entry.ts";
+import {
+  type ArchiveSummary,
+  decodeSummary,
+  encodeSummary,
+  joined,
+} from "../../log/archive/summary.ts";
+import { decodeCheckpoint } from "../../log/format/checkpoint.ts";
+import { storeFile } from "../../log/format/file-names.ts";
+import { paddedLength } from "../../log/format/frame.ts";
+import {
+  decodeSegmentHeader,
+  encodeSegmentHeader,
+  SEGMENT_HEADER_BYTES,
+} from "../../log/format/segment-header.ts";
+import type { BackupHead } from "../../proto/rpc-messages.ts";
+import type { BackupMessage } from "../../service/requests/backups.ts";
+import { PRODUCERS_MAX } from "../../state/producers.ts";
+import { State } from "../../state/state.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import {
+  BACKUP_STORE_BYTES,
+  BackupDamage,
+  BackupReader,
+  framesIn,
+  hasTopicRecords,
+  type KnownBackup,
+  lastPurged,
+  makesCompacted,
+  NOTHING_KNOWN,
+  rangeOfFrames,
+  versionOf,
+} from "../format/files.ts";
+import type { ArchivedFile } from "../tar.ts";
+import { BACKUP_MS_MAX, type BackupBucket } from "./bucket.ts";
+import { encrypted } from "./keys.ts";
+import {
+  type BucketBackup,
+  type BucketFile,
+  backupKey,
+  baseOf,
+  encodeObject,
+  FILES_PREFIX,
+  NO_INSTANCE,
+  UNFINISHED_KEY,
+} from "./manifest.ts";
+import { contentOf } from "./source.ts";
+
+const UPLOADS_MAX = 2;
+/**
+ * The progress of a backup is stored after this many files, or after an eighth of all if that is
+ * more.
+ */
+const NOTED_FILES_MIN = 32;
+
+export interface BucketBackupOptions {
+  readonly bucket: BackupBucket;
+  /** Version of this build. */
+  readonly version: string;
+  /** Opens the stream of a backup from a node, without what is `known`. */
+  readonly open: (known: KnownBackup) => AsyncIterable<BackupMessage>;
+  /** Whether a new stream may succeed after this error. */
+  readonly mayContinue: (error: unknown) => boolean;
+  /** Wall clock, in ms. */
+  readonly now: () => number;
+  /** 8 random hex digits. */
+  readonly random: () => string;
+  /** Called with the bytes that were received; resolves when more may come. */
+  readonly received?: (bytes: number, head: BackupHead) => Promise<void>;
+  /** The size of a full segment. */
+  readonly segmentBytes?: number;
+}
+
+export interface TakenBackup {
+  readonly key: string;
+  readonly backup: BucketBackup;
+  /** What was written; the other files were there already. */
+  readonly files: number;
+  readonly bytes: number;
+}
+
+export async function takeBackup(options: BucketBackupOptions): Promise<TakenBackup> {
+  const run = new BackupRun(options, await options.bucket.files());
+  await run.begin();
+  // Each failed attempt must get further than the last one.
+  for (let failedAt = 0; ; ) {
+    try {
+      const taken = await run.attempt();
+      if (taken !== null) return taken;
+    } catch (error) {
+      const isFurther = run.receivedIndex > failedAt;
+      if (!isFurther || !options.mayContinue(error)) throw error;
+      failedAt = run.receivedIndex;
+    }
+  }
+}
+
+/** What a manifest says about the content of a file. */
+type FileFacts = Required<Pick<BucketFile, "isFull" | "hasTopics" | "compacts">> & {
+  readonly end: LogPoint;
+};
+
+const ARCHIVED = { isFull: true, hasTopics: true, compacts: true };
+
+class BackupRun {
+  readonly #options: BucketBackupOptions;
+  /** The objects that the bucket has. */
+  readonly #stored: Map<string, StoredObject>;
+  /** The log so far, all of it uploaded or being uploaded. */
+  #files: BucketFile[] = [];
+  /** How many of them are in the stored progress. */
+  #noted = 0;
+  /** The last entries of the full segments that the bucket had. */
+  readonly #ends = new Set<number>();
+  /** The objects of the newest backup. They are not deleted while this one runs. */
+  readonly #kept = new Set<string>();
+  /** The node must have the log up to this entry. */
+  #lastIndexMin = 0;
+  /** The end of the last segment or file with frames that a node has sent. */
+  receivedIndex = 0;
+  /** The files up to this entry are not from the current stream. */
+  #knownIndex = 0;
+  /** The current stream has an entry from which an earlier release removed records. */
+  #isRewritten = false;
+  /** The summary of the frames among the files; null without an archive. */
+  #summary: ArchiveSummary | null = null;
+  /** The entries that were received after the last file, and the size of their segment. */
+  #entries: Entry[] = [];
+  #entriesBytes = SEGMENT_HEADER_BYTES;
+  #head: BackupHead | null = null;
+  #timeMs = 0;
+  readonly #uploads = new Set<Promise<unknown>>();
+  #written = { files: 0, bytes: 0 };
+
+  constructor(options: BucketBackupOptions, stored: Map<string, StoredObject>) {
+    this.#options = options;
+    this.#stored = stored;
+  }
+
+  /** Finds the backup to continue: the newest, or one that was interrupted after it. */
+  async begin(): Promise<void> {
+    const { bucket, now } = this.#options;
+    const newest = (await bucket.backups()).at(-1);
+    const unfinished = await bucket.readIfIntact(UNFINISHED_KEY);
+    const isRecent = now() - Date.parse(unfinished?.time ?? "") < BACKUP_MS_MAX / 2;
+    const complete = newest === undefined ? null : await bucket.readIfIntact(newest.key);
+    if (bucket.keys === null && complete?.files.some(({ keyId }) => keyId !== null)) {
+      const what = "the last backup there is encrypted, and this one has no key";
+      const remedy = "give the file with the keys, or choose another path";
+      throw new CommandError(`${bucket.name}: ${what}: ${remedy}`, EXIT.usage);
+    }
+    this.#files = this.#usable(complete);
+    const further = isRecent ? this.#usable(unfinished) : [];
+    if (lastIndexOf(further) > lastIndexOf(this.#files)) this.#files = further;
+    this.#lastIndexMin = lastIndexOf(this.#files);
+    for (const { object, end, isFull } of complete?.files ?? []) {
+      this.#kept.add(object);
+      if (isFull) this.#ends.add(end.index);
+    }
+    if (versionOf(this.#files) === 1) return;
+    const summary = await contentOf(bucket, this.#files[0]).catch((error: unknown) => {
+      if (error instanceof CommandError) return null;
+      throw error;
+    });
+    this.#summary = summary === null ? null : decodeSummary(summary);
+    if (this.#summary === null) this.#files = [];
+  }
+
+  get #mayLackTombstone(): boolean {
+    if (!this.#isRewritten || this.#summary !== null) return false;
+    const files = this.#files;
+    const compacts = files.some((file) => file.compacts) || this.#entries.some(makesCompacted);
+    return compacts && files.some((file) => file.hasTopics && file.end.index <= this.#knownIndex);
+  }
+
+  /** Leaves out the files that a new stream cannot continue. */
+  #goBack(): void {
+    const isStale = this.#mayLackTombstone;
+    const first = this.#files.findIndex((file) => {
+      // Releases without `hasTopics` may have missed a tombstone.
+      if (!file.isFull || file.hasTopics === undefined) return true;
+      return this.#summary === null ? isStale && file.hasTopics : isSegment(file);
+    });
+    if (first === -1) return;
+    for (const { end } of this.#files.splice(first)) this.#ends.add(end.index);
+    this.#noted = Math.min(this.#noted, first);
+  }
+
+  /**
+   * Its full segments and base, if the bucket has all of them and they use the current key; otherwise
+   * none. So a backup needs one key only, and an old key can be retired.
+   */
+  #usable(backup: BucketBackup | null): BucketFile[] {
+    const { keys } = this.#options.bucket;
+    const files = backup?.files.filter(({ isFull }) => isFull) ?? [];
+    const isUsable = files.every(({ object, bytes, keyId }) => {
+      const hasKey = keyId === (keys?.first.id ?? null);
+      return hasKey && this.#stored.get(object)?.bytes === bytes;
+    });
+    return isUsable ? files : [];
+  }
+
+  /** Null if it must go back, which needs a new stream. */
+  async attempt(): Promise<TakenBackup | null> {
+    const { bucket, open, now, random, received } = this.#options;
+    this.#timeMs = now();
+    this.#head = null;
+    this.#goBack();
+    this.#knownIndex = lastIndexOf(this.#files);
+    this.#isRewritten = false;
+    this.#takeEntries();
+    let parts: Uint8Array[] = [];
+    const beforeBase: ArchivedFile[] = [];
+    for await (const message of open(this.#known())) {
+      if (message.kind === "head") await this.#began(message.head);
+      else if (message.kind === "bytes") {
+        parts.push(message.bytes);
+        if (this.#head !== null) await received?.(message.bytes.length, this.#head);
+      } else if (message.kind === "file") {
+        const file = { name: message.file.name, bytes: freeze(concat(parts)) };
+        if (/\.(summary|earlier)$/.test(file.name)) beforeBase.push(file);
+        else await this.#take(file, beforeBase);
+        if (this.#mayLackTombstone) return null;
+        parts = [];
+      }
+    }
+    await this.#endSegment(false);
+    await Promise.all(this.#uploads);
+    const backup = this.#manifest();
+    this.#check(backup);
+    const key = backupKey(backup, random());
+    const text = encodeObject(backup, bucket.keys?.first ?? null);
+    if (!(await bucket.store.put(key, Buffer.from(text), true))) {
+      throw new CommandError(`${bucket.name}/${key} exists already: try again`);
+    }
+    return { key, backup, ...this.#written };
+  }
+
+  /** `beforeBase` has the summary and the earlier checkpoints if the node has an archive. */
+  async #take({ name, bytes }: ArchivedFile, beforeBase: readonly ArchivedFile[]): Promise<void> {
+    // This member has not archived anything yet, unlike the last one.
+    if (beforeBase.length === 0 && this.#summary !== null)
+      [this.#files, this.#summary] = [[], null];
+    try {
+      if (name.endsWith(".checkpoint")) await this.#takeBase(name, bytes, beforeBase);
+      else if (name.endsWith(".frames")) await this.#takeFrames(name, bytes);
+      else await this.#takeSegment(name, bytes);
+    } catch (error) {
+      throw error instanceof BackupDamage ? new CommandError(error.message) : error;
+    }
+  }
+
+  /** Stores the progress of this backup. If it is interrupted, the next one continues there. */
+  async #note(): Promise<void> {
+    if (this.#mayLackTombstone) return;
+    await Promise.all(this.#uploads);
+    const { bucket } = this.#options;
+    const text = encodeObject(this.#manifest(), bucket.keys?.first ?? null);
+    await bucket.store.put(UNFINISHED_KEY, Buffer.from(text));
+    this.#noted = this.#files.length;
+  }
+
+  #known(): KnownBackup {
+    const files = this.#files;
+    const lastIndex = lastIndexOf(files);
+    if (this.#summary === null)
+      return { baseIndex: (baseOf({ files })?.index ?? 0) as LogIndex, lastIndex };
+    const framesBytes = files
+      .filter(({ name }) => rangeOfFrames(name) !== null)
+      .reduce((sum, { bytes }) => sum + bytes, 0);
+    return { ...NOTHING_KNOWN, framesIndex: lastIndex, framesBytes };
+  }
+
+  async #began(head: BackupHead): Promise<void> {
+    if (head.founding === "") {
+      const what = "has no identity yet: it gets one when all members run this version";
+      throw new CommandError(`the cluster ${what}`);
+    }
+    this.#head = head;
+    const { founding, clusterId, lastIndex, node } = head;
+    await this.#options.bucket.claim({ version: 1, founding, clusterId });
+    const stored = Math.max(lastIndexOf(this.#files), this.#summary?.asOf ?? 0, this.#lastIndexMin);
+    if (lastIndex >= stored) return;
+    throw new CommandError(
+      `${this.#options.bucket.name} has the log up to entry ${stored}, but ${node} only up to ${lastIndex}`,
+    );
+  }
+
+  /**
+   * The node has trimmed its log, which now begins after this checkpoint. Earlier segments are left
+   * out. If the node trimmed segments that the bucket does not have, no segment remains.
+   */
+  async #takeBase(
+    name: string,
+    bytes: Uint8Array,
+    [summary, ...earlier]: readonly ArchivedFile[],
+  ): Promise<void> {
+    const checkpoint = decodeCheckpoint(freeze(bytes));
+    if (checkpoint === null) throw new CommandError(`${name}: it cannot be read`);
+    const { at, state } = checkpoint;
+    const compacts = State.restore(PRODUCERS_MAX, at, state)?.topics.compacted.length !== 0;
+    const facts = { end: at, isFull: true, hasTopics: false, compacts };
+    const later = this.#files.filter((file) => isSegment(file) && file.end.index > at.index);
+    const base = await this.#upload(name, bytes, facts);
+    if (summary === undefined) this.#files = [base, ...later];
+    else await this.#takeSummary(summary, earlier, base);
+    this.#noted = Math.min(this.#noted, this.#files.length);
+  }
+
+  /** Keeps the earlier frames between the node's origin and its base, if it continues them. */
+  async #takeSummary(
+    { name, bytes }: ArchivedFile,
+    earlier: readonly ArchivedFile[],
+    base: BucketFile,
+  ): Promise<void> {
+    const theirs = decodeSummary(bytes);
+    if (theirs === null) throw new CommandError(`${name}: it cannot be read`);
+    const own = this.#headNow().framesIndex > 0 ? this.#summary : null;
+    const summary = own === null ? theirs : joined(own, theirs);
+    const end = base.end as LogPoint;
+    if (summary.origin.index > end.index) {
+      throw new CommandError("the member's checkpoint is older than the last backup: try again");
+    }
+    const frames = (own === null ? [] : this.#files).flatMap((file) => {
+      const range = rangeOfFrames(file.name);
+      const isNeeded =
+        range !== null &&
+        Math.max(range.after, summary.origin.index) < Math.min(range.last, end.index);
+      return isNeeded ? { ...file, end } : [];
+    });
+    const first: BucketFile[] = [];
+    for (const file of [{ name, bytes: encodeSummary(summary) }, ...earlier])
+      first.push(await this.#upload(file.name, file.bytes, { ...ARCHIVED, end }));
+    [this.#files, this.#summary] = [[...first, base, ...frames], summary];
+  }
+
+  async #takeFrames(name: string, bytes: FrozenBytes): Promise<void> {
+    const { segmentBytes = BACKUP_STORE_BYTES } = this.#options;
+    const summary = this.#summary;
+    const after = Math.max(lastIndexOf(this.#files), summary?.origin.index ?? 0);
+    if (summary === null || (rangeOfFrames(name)?.after ?? 0) > after) {
+      throw new CommandError(`${name}: it does not follow entry ${after}`);
+    }
+    framesIn(name, bytes);
+    // A backup that continued before a removed tombstone would have to take all frames.
+    const isFull = bytes.length >= segmentBytes || lastPurged(summary) > after;
+    await this.#add(await this.#upload(name, bytes, { ...ARCHIVED, end: this.#end, isFull }));
+  }
+
+  async #takeSegment(name: string, bytes: Uint8Array): Promise<void> {
+    const { segmentBytes = BACKUP_STORE_BYTES } = this.#options;
+    for (const entry of this.#entriesIn(name, bytes)) {
+      this.#entries.push(entry);
+      this.#isRewritten ||= entry.isCompacted === true;
+      this.#entriesBytes += paddedLength(entry.frame.length);
+      const isFull = this.#entriesBytes >= segmentBytes || this.#ends.has(entry.index);
+      if (isFull) await this.#endSegment(true);
+    }
+  }
+
+  /** Verifies a segment that the node has sent. */
+  #entriesIn(name: string, bytes: Uint8Array): readonly Entry[] {
+    const { clusterId, instanceId } = this.#headNow();
+    const decoded = decodeSegmentHeader(bytes);
+    const last = this.#entries.at(-1);
+    const before = last === undefined ? this.#end : pointAfter(last);
+    const isNext = decoded.kind === "header" && isSamePoint(decoded.header.before, before);
+    if (!isNext) throw new CommandError(`${name}: it does not follow entry ${before.index}`);
+    const content = new BackupReader({ clusterId, instanceId }, before).read(name, freeze(bytes));
+    return content.kind === "entries" ? content.entries : [];
+  }
+
+  /** The position after the last file. */
+  get #end(): LogPoint {
+    return (this.#files.at(-1)?.end ?? LOG_START) as LogPoint;
+  }
+
+  #takeEntries(): readonly Entry[] {
+    this.#entriesBytes = SEGMENT_HEADER_BYTES;
+    return this.#entries.splice(0);
+  }
+
+  /** Uploads the entries after the last file as a segment, if there are any. */
+  async #endSegment(isFull: boolean): Promise<void> {
+    const size = this.#entriesBytes;
+    const entries = this.#takeEntries();
+    const last = entries.at(-1);
+    if (last === undefined) return;
+    const before = this.#end;
+    const { clusterId } = this.#headNow();
+    const bytes = new Uint8Array(size);
+    bytes.set(encodeSegmentHeader({ before, clusterId, instanceId: NO_INSTANCE }));
+    let at = SEGMENT_HEADER_BYTES;
+    for (const { frame } of entries) {
+      bytes.set(frame, at);
+      at += paddedLength(frame.length);
+    }
+    const file = await this.#upload(storeFile((before.index + 1) as LogIndex), bytes, {
+      end: pointAfter(last),
+      // Otherwise the next backup would meet the compacted entry, and go back again.
+      isFull: isFull || entries.some(({ isCompacted }) => isCompacted),
+      hasTopics: entries.some(hasTopicRecords),
+      compacts: entries.some(makesCompacted),
+    });
+    await this.#add(file);
+  }
+
+  async #add(file: BucketFile): Promise<void> {
+    const length = this.#files.push(file);
+    this.receivedIndex = lastIndexOf(this.#files);
+    if (length - this.#noted >= Math.max(NOTED_FILES_MIN, length / 8)) await this.#note();
+  }
+
+  /** Resolves when the upload has begun, which waits while too many others are in progress. */
+  async #upload(name: string, content: Uint8Array, facts: FileFacts): Promise<BucketFile> {
+    const { bucket, now } = this.#options;
+    const key = bucket.keys?.first ?? null;
+    const bytes = key === null ? content : encrypted(key, name, content);
+    const sha256 = createHash("sha256").update(bytes).digest("hex");
+    const object = `${FILES_PREFIX}${name}-${sha256.slice(0, 16)}`;
+    const stored = this.#stored.get(object);
+    const isStored =
+      stored?.bytes === bytes.length &&
+      (this.#kept.has(object) || now() - stored.writtenMs < BACKUP_MS_MAX);
+    if (!isStored) {
+      while (this.#uploads.size >= UPLOADS_MAX) await Promise.race(this.#uploads);
+      const upload = bucket.store.put(object, bytes).then(() => {
+        this.#uploads.delete(upload);
+        this.#stored.set(object, { key: object, bytes: bytes.length, writtenMs: now() });
+        this.#written.files++;
+        this.#written.bytes += bytes.length;
+      });
+      // The error is reported by the next `await` of all uploads.
+      upload.catch(() => undefined);
+      this.#uploads.add(upload);
+    }
+    return { name, object, bytes: bytes.length, sha256, keyId: key?.id ?? null, ...facts };
+  }
+
+  #check({ end, files, startOffset, nodeName }: BucketBackup): void {
+    const { lastIndex } = this.#headNow();
+    if (end.index !== lastIndex) {
+      throw new CommandError(`${nodeName} sent its log up to entry ${end.index} of ${lastIndex}`);
+    }
+    const begins = (this.#summary?.origin ?? baseOf({ files }))?.endOffset ?? 0;
+    if (begins <= startOffset) return;
+    const what = `${nodeName} has lost the records at offsets ${startOffset} to ${begins - 1}`;
+    throw new CommandError(`${what}; back up another member instead`);
+  }
+
+  #headNow(): BackupHead {
+    if (this.#head !== null) return this.#head;
+    throw new CommandError("the node's response has no header; does it run another version?");
+  }
+
+  #manifest(): BucketBackup {
+    const { founding, clusterId, node, address, term, hasMachine, startOffset } = this.#headNow();
+    return {
+      version: versionOf(this.#files),
+      cairn: this.#options.version,
+      time: new Date(this.#timeMs).toISOString(),
+      ...{ founding, clusterId, nodeName: node, address, term, hasMachine, startOffset },
+      end: this.#end,
+      files: this.#files,
+    };
+  }
+}
+
+const isSegment = ({ name }: BucketFile) => name.endsWith(".store");
+
+/** The files have what a backup needs of the entries up to this one. */
+function lastIndexOf(files: readonly BucketFile[]): LogIndex {
+  const last = files.at(-1);
+  if (last === undefined || (versionOf(files) > 1 && last.name.endsWith(".checkpoint")))
+    return NO_INDEX;
+  return rangeOfFrames(last.name)?.last ?? (last.end.index as LogIndex);
+}

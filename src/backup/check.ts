@@ -1,0 +1,161 @@
+// Checks a backup while its files are read or written: every checksum, that entries follow each
+// other, the state of the base checkpoint, and finally the manifest against all of it. `cairn
+// backup`, `cairn backup verify` and `cairn restore` use it. It keeps one file in memory, and the
+// state after the entries so far.
+
+import { createHash } from "node:crypto";
+import type { FrozenBytes } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
+import { LOG_START, type LogPoint } from "../entries/entry.ts";
+import {
+  describeTrims,
+  FrameRuns,
+  outstanding,
+  type TopicTrim,
+  trimsOfAll,
+} from "../offline/base-records.ts";
+import { PRODUCERS_MAX } from "../state/producers.ts";
+import { State } from "../state/state.ts";
+import { CommandError } from "../terminal/exit.ts";
+import {
+  type BackupContent,
+  BackupDamage,
+  type BackupOwner,
+  BackupReader,
+} from "./format/files.ts";
+import {
+  BACKUP_MANIFEST_FILE,
+  type BackedUpFile,
+  type BackupManifest,
+  hexOfCrc,
+} from "./format/manifest.ts";
+
+export class BackupCheck {
+  readonly #reader: BackupReader;
+  readonly #files: BackedUpFile[] = [];
+  #state = State.empty(PRODUCERS_MAX);
+  #base: LogPoint = LOG_START;
+  #baseTrims: readonly TopicTrim[] = [];
+  readonly #runs = new FrameRuns();
+  #entries = 0;
+  #bytes = 0;
+
+  /** `owner` is null if it is not known yet whose backup it is. */
+  constructor(owner: BackupOwner | null) {
+    this.#reader = new BackupReader(owner);
+  }
+
+  /** In order. */
+  get files(): readonly BackedUpFile[] {
+    return this.#files;
+  }
+
+  get entries(): number {
+    return this.#entries;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get point(): LogPoint {
+    return this.#reader.point;
+  }
+
+  /** The state after all entries so far, without a user's state machine. */
+  get state(): State {
+    return this.#state;
+  }
+
+  /** They remove the records before the base that the backup lacks. */
+  get baseTrims(): readonly TopicTrim[] {
+    return this.#baseTrims;
+  }
+
+  /** Checks the next file; throws a CommandError that names the wrong byte. */
+  file(name: string, bytes: FrozenBytes): BackupContent {
+    const content = this.#read(name, bytes);
+    if ("checkpoint" in content) {
+      const { at, state } = content.checkpoint;
+      const restored = State.restore(PRODUCERS_MAX, at, state);
+      if (restored === null) throw new CommandError(`${name}: its state cannot be read`);
+      // The base follows the earlier ones.
+      this.#state = restored;
+      this.#base = at;
+      this.#baseTrims = trimsOfAll(restored);
+    } else if (content.kind === "frames") {
+      this.#runs.add(content.entries);
+      this.#entries += content.entries.length;
+      if (!this.#reader.lacksFrames) this.#baseTrims = this.#runs.trims(this.#state);
+    } else if (content.kind === "entries") {
+      for (const entry of content.entries) {
+        this.#state.append(entry);
+        this.#state.commit(entry.index, () => undefined);
+      }
+      this.#state.release(this.#state.committed.index);
+      this.#entries += content.entries.length;
+    }
+    this.#bytes += bytes.length;
+    const sha256 = createHash("sha256").update(bytes).digest("hex");
+    this.#files.push({ name, bytes: bytes.length, crc32c: hexOfCrc(crc32c(bytes)), sha256 });
+    return content;
+  }
+
+  /** There are no more files: the manifest must agree with them. */
+  end(manifest: BackupManifest): void {
+    const { lastIndex, lastTerm, endOffset, baseIndex, files, startOffset } = manifest;
+    const { index, term, endOffset: end } = this.point;
+    const { clusterId, instanceId } = this.#reader.owner ?? manifest;
+    const claims: readonly (readonly [string, unknown, unknown])[] = [
+      ["cluster", manifest.clusterId, clusterId],
+      ["instance", manifest.instanceId, instanceId],
+      ["number of files", files.length, this.#files.length],
+      ["base", baseIndex, this.#base.index],
+      ["last entry", lastIndex, index],
+      ["last term", lastTerm, term],
+      ["end offset", endOffset, end],
+      ["start offset", startOffset, this.#state.startOffset],
+    ];
+    for (const [what, claimed, found] of claims) {
+      if (claimed !== found) throw contradicted(`${what} ${claimed}, but the files have ${found}`);
+    }
+    if (this.#reader.lacksFrames) throw contradicted("nothing of the last archived frames");
+    for (const [nth, claimed] of files.entries()) {
+      const found = this.#files[nth];
+      for (const part of ["name", "bytes", "crc32c", "sha256"] as const) {
+        if (found?.[part] === claimed[part]) continue;
+        throw contradicted(
+          `${claimed.name}: ${part} ${claimed[part]}, but it has ${found?.[part]}`,
+        );
+      }
+    }
+  }
+
+  /**
+   * Records that readers should have and that are missing from the backup, as text for people; null
+   * if none are. Then the node had lost its oldest files.
+   */
+  get missing(): string | null {
+    const lost = describeTrims(this.trims, this.#state);
+    if (lost.length === 0) return null;
+    return `records ${lost.join(", ")} are missing: the node had lost its oldest files`;
+  }
+
+  /** They let the partitions of topics begin after their missing records. */
+  get trims(): readonly TopicTrim[] {
+    return outstanding(this.#baseTrims, this.#state);
+  }
+
+  #read(name: string, bytes: FrozenBytes): BackupContent {
+    try {
+      return this.#reader.read(name, bytes);
+    } catch (error) {
+      if (error instanceof BackupDamage) throw new CommandError(error.message);
+      throw error;
+    }
+  }
+}
+
+function contradicted(what: string): CommandError {
+  return new CommandError(`${BACKUP_MANIFEST_FILE} says ${what}`);
+}

@@ -1,0 +1,214 @@
+// Cuts the log of a backup at a time, and finds the records of that time that the backup lacks. A
+// trim, deletion or compaction after the cut is left out, but may already have removed records:
+//
+//   base | a | b (emptied) | c |  cut  | trim of b |
+//
+// The state at the cut says that b exists. Records before the base can be missing in the same way.
+// If the cut is before the base, among archived frames, rewind.ts takes over.
+
+import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
+import { trimOf } from "../../entries/control.ts";
+import {
+  type Entry,
+  LOG_START,
+  type LogPoint,
+  partitionOf,
+  pointAfter,
+  spanOf,
+} from "../../entries/entry.ts";
+import type { ArchiveSummary } from "../../log/archive/summary.ts";
+import type { Checkpoint } from "../../log/format/checkpoint.ts";
+import { PRODUCERS_MAX } from "../../state/producers.ts";
+import { State } from "../../state/state.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import type { BackupCheck } from "../check.ts";
+import type { BackupContent } from "../format/files.ts";
+import { type Gap, type Losses, noLosses } from "./losses.ts";
+import { Rewind, stateOf } from "./rewind.ts";
+import { RewoundAborts } from "./rewound-aborts.ts";
+
+export type TakeContent = (content: BackupContent) => Promise<void>;
+
+/** What a backup that ended before the cut contributes. */
+export interface OlderBackup {
+  /** The entries up to this one are from it; 0 if none are. */
+  readonly index: number;
+  readonly address?: string | undefined;
+  /** Reads it, if the newer backup has archived the entries after it. Returns its last state. */
+  readonly read?: ((take: TakeContent) => Promise<State>) | undefined;
+}
+
+/** Adjacent records of a partition that were removed, wholly or in part. */
+interface Removed {
+  readonly startOffset: number;
+  endOffset: number;
+  /** The entry of the last one. */
+  index: number;
+}
+
+export class PointInTime {
+  readonly #untilMs: number;
+  readonly #older: OlderBackup;
+  readonly #write: TakeContent;
+  #summary: ArchiveSummary | null = null;
+  readonly #checkpoints: Checkpoint[] = [];
+  #rewind: Rewind | null = null;
+  readonly #removed = new Map<PartitionId, Removed[]>();
+  #state = State.empty(PRODUCERS_MAX);
+  #base = this.#state.committed;
+  #isOver = false;
+  #firstRecordMs: number | null = null;
+
+  /** `write` gets what lies before the cut. */
+  constructor(untilMs: number, older: OlderBackup, write: TakeContent) {
+    this.#untilMs = untilMs;
+    this.#older = older;
+    this.#write = write;
+  }
+
+  /** After the last entry before the cut. */
+  get point(): LogPoint {
+    return this.#rewind?.point ?? this.#state.committed;
+  }
+
+  async take(content: BackupContent): Promise<void> {
+    if ("entries" in content) this.#noteRecords(content.entries);
+    if (content.kind === "summary") this.#summary = content.summary;
+    else if (content.kind === "earlier") this.#checkpoints.push(content.checkpoint);
+    else if (content.kind === "checkpoint") await this.#begin(content.checkpoint);
+    else if (this.#rewind !== null) {
+      if (content.kind === "frames") await this.#writeFrames(this.#rewind.take(content.entries));
+    } else
+      await this.#write(content.kind === "frames" ? content : this.#beforeCut(content.entries));
+  }
+
+  #noteRecords(entries: readonly Entry[]): void {
+    this.#firstRecordMs ??= entries.find((entry) => spanOf(entry) !== null)?.timestamp ?? null;
+  }
+
+  #beforeCut(all: readonly Entry[]): BackupContent {
+    const entries: Entry[] = [];
+    for (const entry of all) {
+      this.#isOver ||= pointAfter(entry).timestamp > this.#untilMs;
+      if (this.#isOver) break;
+      this.#apply(entry);
+      entries.push(entry);
+    }
+    this.#state.release(this.point.index);
+    return { kind: "entries", entries };
+  }
+
+  async #begin(checkpoint: Checkpoint): Promise<void> {
+    const { at } = checkpoint;
+    const summary = this.#summary;
+    const first = (summary?.origin ?? at).timestamp;
+    if (first > this.#untilMs && this.#older.read === undefined) {
+      const what = `the backup begins with the log of ${new Date(first).toISOString()}`;
+      throw new CommandError(`--until: ${what}; an older backup may have more`, EXIT.usage);
+    }
+    this.#state = stateOf(checkpoint);
+    this.#base = at;
+    if (summary !== null && at.timestamp > this.#untilMs)
+      return this.#beginRewind(summary, checkpoint);
+    // The entries that `asOf` refers to may be cut off.
+    if (summary !== null)
+      await this.#write({ kind: "summary", summary: { ...summary, asOf: at.index } });
+    await this.#write({ kind: "checkpoint", checkpoint });
+  }
+
+  /** All records of the older backup become archived frames. */
+  async #beginRewind(newer: ArchiveSummary, checkpoint: Checkpoint): Promise<void> {
+    const summary = { ...newer, origin: LOG_START, asOf: checkpoint.at.index, marks: [] };
+    await this.#write({ kind: "summary", summary });
+    await this.#write({ kind: "checkpoint", checkpoint });
+    const aborts = new RewoundAborts(this.#state);
+    const older = await this.#older.read?.(async (content) => {
+      if (content.kind === "checkpoint") this.#checkpoints.push(content.checkpoint);
+      if ("entries" in content)
+        await this.#writeFrames(content.entries.filter((entry) => aborts.take(entry, false)));
+    });
+    const all = this.#checkpoints.sort((a, b) => a.at.index - b.at.index);
+    // Log time may have been set back. The cut is where it first passes the limit.
+    const after = all.findIndex(({ at }) => at.timestamp > this.#untilMs);
+    this.#rewind = new Rewind(this.#untilMs, {
+      older: older ?? State.empty(PRODUCERS_MAX),
+      checkpoints: after === -1 ? all : all.slice(0, after),
+      origin: newer.origin,
+      later: this.#state,
+      aborts,
+    });
+  }
+
+  async #writeFrames(entries: readonly Entry[]): Promise<void> {
+    this.#noteRecords(entries);
+    const through = entries.at(-1)?.index;
+    if (through !== undefined) await this.#write({ kind: "frames", entries, through });
+  }
+
+  #apply(entry: Entry): void {
+    const { index, partition, isCompacted } = entry;
+    this.#state.append(entry);
+    this.#state.commit(index, () => undefined);
+    if (partition === undefined || isCompacted !== true || index <= this.#older.index) return;
+    const { id, offset, count } = partition;
+    const runs = this.#removed.get(id) ?? [];
+    this.#removed.set(id, runs);
+    const last = runs.at(-1);
+    const end = { endOffset: offset + count, index };
+    if (last?.endOffset === offset) Object.assign(last, end);
+    else runs.push({ startOffset: offset, ...end });
+  }
+
+  /** The whole backup was checked. Throws if the cut is before all its records. */
+  async end({ state: final, baseTrims }: BackupCheck): Promise<Losses> {
+    if (this.#firstRecordMs !== null && this.#firstRecordMs > this.#untilMs) {
+      const first = new Date(this.#firstRecordMs).toISOString();
+      throw new CommandError(`--until: the first record is of ${first}`, EXIT.usage);
+    }
+    const losses = noLosses();
+    if (this.#rewind !== null) {
+      await this.#write({ kind: "checkpoint", checkpoint: this.#rewind.end(losses) });
+      await this.#write({ kind: "frames", entries: [], through: this.#base.index });
+      return losses;
+    }
+    for (const control of baseTrims) {
+      const id = partitionOf({ control });
+      const index = (control.partition?.keptFrom ?? 1) - 1;
+      const first = { startOffset: 0, endOffset: control.startOffset, index };
+      this.#removed.set(id, [first, ...(this.#removed.get(id) ?? [])]);
+    }
+    for (const { partitions, settings } of this.#state.topics.all) {
+      for (const id of partitions)
+        this.#addLosses(losses, id, settings.cleanup === "compact", final);
+    }
+    return losses;
+  }
+
+  #addLosses(losses: Losses, id: PartitionId, onlyCompacts: boolean, final: State): void {
+    const { topics } = this.#state;
+    const then = topics.committedRecords(id);
+    const runs = this.#removed.get(id)?.filter((run) => run.endOffset > then.startOffset) ?? [];
+    const place = topics.placeOf(id);
+    if (runs.length === 0 || place === null) return;
+    const gapOf = (some: readonly Removed[]): Gap => ({
+      ...place,
+      startOffset: Math.max(then.startOffset, some[0]?.startOffset ?? 0),
+      endOffset: some.at(-1)?.endOffset ?? 0,
+    });
+    const later = final.topics.placeOf(id) === null ? null : final.topics.committedRecords(id);
+    const gone = runs.filter(({ startOffset, index }) => {
+      if (later === null || index <= this.#base.index) return true;
+      // Compaction also trims, once the first records are replaced.
+      return !onlyCompacts && later.startOffset > Math.max(startOffset, then.startOffset);
+    });
+    const last = gone.at(-1);
+    if (last !== undefined) {
+      losses.missing.push(gapOf(gone));
+      losses.trims.push(trimOf(id, last.endOffset as Offset, (last.index + 1) as LogIndex));
+    }
+    // An older backup may have a value whose tombstone was removed from the newer one.
+    const isDoubtful = this.#older.index > 0 || later?.changedIndex !== then.changedIndex;
+    const rest = runs.slice(gone.length);
+    if (isDoubtful && rest.length > 0) losses.compacted.push(gapOf(rest));
+  }
+}

@@ -1,0 +1,185 @@
+// Finds the aborted records for a restore to a time (rewind.ts). The backups may have records whose
+// outcome the later state no longer knows, because they were trimmed or deleted since. So a batch
+// counts as aborted unless something proves otherwise: an abort list, a state that knows its
+// offset, or its commit marker with no frame missing in between.
+//
+// The abort lists before the cut stay in the restored log as far as none is missing. The ranges of
+// the others return to the state, and the new leader lists them again.
+
+import type { Offset, PartitionId } from "../../base/ids.ts";
+import { type AbortList, decodeAbortList } from "../../entries/abort-list.ts";
+import {
+  bodyOf,
+  type Entry,
+  isEmptied,
+  isMarker,
+  type PartitionSpan,
+} from "../../entries/entry.ts";
+import type { AbortedRange } from "../../entries/transactions.ts";
+import { ListCoverage } from "../../offline/list-coverage.ts";
+import type { State } from "../../state/state.ts";
+import { CommandError } from "../../terminal/exit.ts";
+
+export const END = Number.MAX_SAFE_INTEGER as Offset;
+
+interface Followed {
+  /** The end of the frames so far, and of the records that are restored. */
+  endOffset: number;
+  restoredTo: number;
+  /** By producer: the first record that waits for its marker. */
+  readonly unmarked: Map<number, Offset>;
+  /** Records that no marker or list has decided. */
+  doubtful: AbortedRange[];
+  /** The ranges of the lists that are not restored. */
+  readonly aborted: AbortedRange[];
+  /** The end of the last list that is restored. */
+  listedTo: Offset;
+  /** Null once a list was left out. */
+  coverage: ListCoverage | null;
+}
+
+export class RewoundAborts {
+  readonly #later: State;
+  readonly #partitions = new Map<PartitionId, Followed>();
+
+  constructor(later: State) {
+    this.#later = later;
+  }
+
+  /** Takes the frames of both backups in log order. Returns whether this one is restored. */
+  take(entry: Entry, isAfterCut: boolean): boolean {
+    if (entry.kind === "abort-list") {
+      const list = decodeAbortList(entry, bodyOf(entry));
+      if (list === null) throw new CommandError(`entry ${entry.index} cannot be read`);
+      return this.#takeList(list, isAfterCut);
+    }
+    if (entry.partition !== undefined) this.#takeRecords(entry, entry.partition, isAfterCut);
+    return !isAfterCut;
+  }
+
+  #takeRecords(entry: Entry, span: PartitionSpan, isAfterCut: boolean): void {
+    const { id, offset, count } = span;
+    const { producerId, transaction } = entry;
+    const followed = this.#followed(id);
+    const { unmarked, doubtful } = followed;
+    if (offset > followed.endOffset) loseMarkers(followed, offset);
+    followed.endOffset = offset + count;
+    if (!isAfterCut && !isEmptied(entry)) followed.restoredTo = offset + count;
+    const firstOffset = unmarked.get(producerId);
+    if (isMarker(entry) && firstOffset !== undefined) {
+      unmarked.delete(producerId);
+      if (transaction === "abort") doubtful.push({ producerId, firstOffset, endOffset: offset });
+    }
+    if (transaction !== "records" || isAfterCut) return;
+    followed.coverage?.addBatch(span);
+    const { topics } = this.#later;
+    const isKnownLater = topics.isKept({ id, offset, count: 1 }) && !topics.ranges.isListed(span);
+    if (firstOffset === undefined && !isKnownLater) unmarked.set(producerId, offset);
+  }
+
+  #takeList(list: AbortList, isAfterCut: boolean): boolean {
+    const { id, offset, count, ranges } = list;
+    const end = (offset + count) as Offset;
+    const followed = this.#followed(id);
+    const { unmarked, coverage } = followed;
+    // New records will follow the restored ones, so no list may reach beyond those.
+    const isRestored =
+      !isAfterCut && end <= followed.restoredTo && coverage?.lacksBefore(offset) === false;
+    for (const [producerId, firstOffset] of unmarked) {
+      if (firstOffset >= end) continue;
+      followed.doubtful.push({ producerId, firstOffset, endOffset: end });
+      unmarked.set(producerId, end);
+    }
+    if (isRestored) {
+      coverage.addList(list);
+      followed.listedTo = end;
+    } else {
+      followed.coverage = null;
+      // Compaction has removed the records of most ranges.
+      for (const range of overlapping(ranges, followed.doubtful)) followed.aborted.push(range);
+    }
+    followed.doubtful = followed.doubtful.flatMap((range) => without(range, offset, end));
+    return isRestored;
+  }
+
+  #followed(id: PartitionId): Followed {
+    const followed = this.#partitions.get(id) ?? {
+      endOffset: 0,
+      restoredTo: 0,
+      unmarked: new Map(),
+      doubtful: [],
+      aborted: [],
+      listedTo: 0 as Offset,
+      coverage: new ListCoverage(),
+    };
+    this.#partitions.set(id, followed);
+    return followed;
+  }
+
+  /**
+   * All frames were taken. Returns where the restored lists of a partition end, and the aborted
+   * ranges after that. `earlier` are states before the cut.
+   */
+  end(id: PartitionId, earlier: readonly State[]): { listedTo: Offset; aborted: AbortedRange[] } {
+    const followed = this.#followed(id);
+    loseMarkers(followed, END);
+    const { listedTo } = followed;
+    const doubtful = earlier.reduce(
+      (ranges, state) => ranges.flatMap(unknownTo(state, id)),
+      followed.doubtful,
+    );
+    const known = [...earlier, this.#later].flatMap(({ topics }) => {
+      // A range before a state's own lists is in none of them: an earlier restore has left it there.
+      const ownTo = topics.ranges.listedTo(id);
+      return topics.ranges
+        .abortedIn(id)
+        .flatMap((range) => (range.endOffset <= ownTo ? range : without(range, 0, listedTo)));
+    });
+    const found = [...followed.aborted, ...doubtful].flatMap((range) =>
+      without(range, 0, listedTo),
+    );
+    return { listedTo, aborted: [...found, ...known] };
+  }
+}
+
+/** Frames are missing before `endOffset`. One of them may have been an abort marker. */
+function loseMarkers({ unmarked, doubtful }: Followed, endOffset: Offset): void {
+  for (const [producerId, firstOffset] of unmarked)
+    doubtful.push({ producerId, firstOffset, endOffset });
+  unmarked.clear();
+}
+
+/** Gives the parts of a range whose outcome is not in `state`. */
+function unknownTo({ topics }: State, id: PartitionId): (range: AbortedRange) => AbortedRange[] {
+  const { startOffset, endOffset } = topics.committedRecords(id);
+  const from = Math.max(startOffset, topics.ranges.listedTo(id)) as Offset;
+  const open = new Map(topics.ranges.openIn(id).map((each) => [each.producerId, each.firstOffset]));
+  return (range) => without(range, from, open.get(range.producerId) ?? endOffset);
+}
+
+/** The parts of a range before `from`, and from `to` on. */
+export function without(range: AbortedRange, from: number, to: number): AbortedRange[] {
+  if (from >= to) return [range];
+  return [
+    { ...range, endOffset: Math.min(range.endOffset, from) as Offset },
+    { ...range, firstOffset: Math.max(range.firstOffset, to) as Offset },
+  ].filter(({ firstOffset, endOffset }) => firstOffset < endOffset);
+}
+
+/** Those of `ranges` that share an offset with one of `others` of the same producer. */
+function overlapping(
+  ranges: readonly AbortedRange[],
+  others: readonly AbortedRange[],
+): AbortedRange[] {
+  const byProducer = new Map<number, AbortedRange[]>();
+  for (const other of others) {
+    const own = byProducer.get(other.producerId) ?? [];
+    own.push(other);
+    byProducer.set(other.producerId, own);
+  }
+  return ranges.filter(({ producerId, firstOffset, endOffset }) =>
+    byProducer
+      .get(producerId)
+      ?.some((other) => other.firstOffset < endOffset && firstOffset < other.endOffset),
+  );
+}

@@ -1,0 +1,125 @@
+// Answers the calls of the console's page. Lists are searched and cut here, so that the browser
+// never gets 10,000 topics.
+
+import { placeOf } from "../cli/records/consume.ts";
+import type { CairnClient } from "../client/client.ts";
+import { MESSAGE_BYTES_MAX, TOPIC_SETTINGS, warningsOfSettings } from "../entries/topics.ts";
+import { lagOf, type Monitor } from "./monitor.ts";
+import { readPage } from "./record-pages.ts";
+import { downloadOf, recordAt } from "./record-reads.ts";
+import { detailsOf } from "./record-text.ts";
+import { optionsOf, textsOf } from "./topic-settings.ts";
+import type { Api, KnownTopic, Listing } from "./view/model.ts";
+
+const ROWS_MAX = 100;
+const HELD_PARTITIONS_MAX = 5;
+
+export function apiOf(monitor: Monitor): Api {
+  return { ...questionsOf(monitor), ...changesOf(monitor.client) };
+}
+
+function questionsOf(monitor: Monitor) {
+  const { client } = monitor;
+  return {
+    members: async () => (await monitor.cluster()).members,
+    limits: async () => (await monitor.cluster()).limits,
+    throughput: () => monitor.topics().then(() => monitor.throughput),
+    async topics({ search }) {
+      const { rows, total } = matching(await monitor.topics(), search);
+      return {
+        rows: rows.map((row) => ({ ...row, sizeBytes: totalOf(monitor.sizesOf(row.id)) })),
+        total,
+      };
+    },
+    groups: async ({ search }) => matching(await monitor.groups(), search),
+    async topic({ name }) {
+      const { id, partitions, settings: given } = await client.describeTopic(name);
+      const settings = { ...TOPIC_SETTINGS, ...given };
+      return {
+        ...{ name, id, partitions, sizes: monitor.sizesOf(id) },
+        settings: textsOf(settings, partitions.length),
+        warnings: warningsOfSettings(settings, MESSAGE_BYTES_MAX),
+      };
+    },
+    records: (query) => readPage(client, query),
+    record: async (place) => detailsOf(await recordAt(client.topic(place.topic), place)),
+    download: (request) => downloadOf(client, request),
+    async group({ name }) {
+      const [group] = await Promise.all([client.group(name).describe(), monitor.groups()]);
+      const positions = group.positions.map((position) => ({ ...position, lag: lagOf(position) }));
+      return {
+        members: group.members,
+        topics: [...new Set(positions.map(({ topic }) => topic))],
+        positions: listing(positions.sort((a, b) => b.lag - a.lag)),
+        lag: monitor.lags.get(name) ?? [],
+      };
+    },
+    async transactions({ topic }) {
+      const rows = (await monitor.transactions()).map((open) => {
+        const held = open.partitions.filter((one) => topic === undefined || one.topic === topic);
+        return { ...open, partitions: listing(held, HELD_PARTITIONS_MAX) };
+      });
+      return listing(rows.filter(({ partitions }) => topic === undefined || partitions.total > 0));
+    },
+  } satisfies Partial<Api>;
+}
+
+function changesOf(client: CairnClient) {
+  const checkSame = async ({ name, id }: KnownTopic): Promise<void> => {
+    if ((await client.describeTopic(name)).id === id) return;
+    throw new Error(
+      `The topic ${name} was deleted and created again meanwhile. Nothing was changed.`,
+    );
+  };
+  return {
+    createTopic: ({ name, partitions }) =>
+      client.createTopic(name, partitions === undefined ? {} : { partitions }),
+    async configureTopic(topic) {
+      const options = withoutFlags(() => optionsOf(topic.changes));
+      await checkSame(topic);
+      await client.configureTopic(topic.name, options);
+    },
+    async deleteTopic(topic) {
+      await checkSame(topic);
+      await client.deleteTopic(topic.name);
+    },
+    async append({ topic, partition, key, value, headers }) {
+      const content = value === null ? { value: "", isNull: true } : { value };
+      const record = { ...content, headers, ...(key !== "" && { key }) };
+      const place = partition === undefined ? {} : { partition };
+      return (await client.topic(topic).append([record], place))[0];
+    },
+    replay: ({ topic, to, skipRefused, dryRun }) =>
+      client.replayDeadLetters(topic, { skipRefused, dryRun, ...(to !== "" && { to }) }),
+    async resetGroup({ name, topic, partition, to }) {
+      const place = withoutFlags(() => placeOf(`${to}`, Date.now()));
+      const target = place === "begin" ? "earliest" : place === "end" ? "latest" : place;
+      const only = partition === undefined ? {} : { partition };
+      await client.group(name).reset(topic, target, { create: false, ...only });
+    },
+    deleteGroup: ({ name }) => client.group(name).delete(),
+    abortTransaction: ({ id }) => client.abortTransaction(id),
+  } satisfies Partial<Api>;
+}
+
+/** The parsers of the commands begin an error with their flag, which the page does not have. */
+function withoutFlags<Result>(parse: () => Result): Result {
+  try {
+    return parse();
+  } catch (error) {
+    throw new Error((error as Error).message.replace(/^--[a-z-]+: expected/, "Expected"));
+  }
+}
+
+function totalOf(sizes: readonly (number | null)[]): number | null {
+  return sizes.reduce((total, bytes) => (bytes === null ? total : (total ?? 0) + bytes), null);
+}
+
+function matching<Row extends { name: string }>(rows: readonly Row[], text: string): Listing<Row> {
+  const wanted = text.trim().toLowerCase();
+  return listing(rows.filter(({ name }) => name.toLowerCase().includes(wanted)));
+}
+
+function listing<Row>(rows: readonly Row[], rowsMax = ROWS_MAX): Listing<Row> {
+  return { rows: rows.slice(0, rowsMax), total: rows.length };
+}

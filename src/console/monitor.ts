@@ -1,0 +1,163 @@
+// Samples members, topics, groups and transactions for the console, and keeps their recent history. It asks the
+// cluster only while a page is open, and all pages share one sample.
+
+import { statusCall } from "../client/calls.ts";
+import {
+  type CairnClient,
+  type ConnectOptions,
+  connect,
+  type GroupPosition,
+  type TopicDescription,
+} from "../client/client.ts";
+import { Channel } from "../client/connection/channel.ts";
+import type { ClusterDetails, GroupRow, MemberRow, Series, TopicRow } from "./view/model.ts";
+
+const SAMPLE_MS = 1500;
+/** A sample is kept this many times as long as it took, so that a large cluster is asked less. */
+const REST_FACTOR = 5;
+/** Sizes are sampled less often, because the leader must read its disk for them. */
+const SIZES_REST_FACTOR = 20;
+const POINTS_MAX = 300;
+const TIMEOUT_MS = 8000;
+/** A busy cluster takes seconds to list 10,000 topics, and a retry would only add to its load. */
+const ATTEMPT_TIMEOUT_MS = 5000;
+const MEMBER_TIMEOUT_MS = 2000;
+
+export class Monitor {
+  readonly client: CairnClient;
+  readonly cluster = sampled(() => this.#cluster());
+  readonly topics = sampled(() => this.#topics());
+  readonly groups = sampled(() => this.#groups());
+  readonly transactions = sampled(() => this.client.listTransactions());
+  throughput: Series = [];
+  lags: ReadonlyMap<string, Series> = new Map();
+  readonly #measure = sampled(() => this.#takeSizes(), SIZES_REST_FACTOR);
+  /** By topic id. */
+  #sized: ReadonlyMap<number, TopicDescription> = new Map();
+  readonly #options: ConnectOptions;
+  readonly #channels = new Map<string, Channel>();
+  /** The sums of the end offsets by topic id, at the last sample. */
+  #ends: { readonly atMs: number; readonly byId: ReadonlyMap<number, number> } | null = null;
+
+  constructor({ from: _, ...options }: ConnectOptions & { readonly from?: string }) {
+    this.#options = options;
+    this.client = connect({
+      ...options,
+      timeoutMs: TIMEOUT_MS,
+      attemptTimeoutMs: ATTEMPT_TIMEOUT_MS,
+    });
+  }
+
+  close(): void {
+    this.client.close();
+    for (const channel of this.#channels.values()) channel.close();
+  }
+
+  /** The bytes of a topic's partitions when they were last measured. No page waits for them. */
+  sizesOf(topicId: number): readonly (number | null)[] {
+    void this.#measure();
+    return this.#sized.get(topicId)?.partitions.map(({ sizeBytes }) => sizeBytes ?? null) ?? [];
+  }
+
+  async #takeSizes(): Promise<void> {
+    const topics = await this.client.listTopics({ sizes: true }).catch(() => []);
+    this.#sized = new Map(topics.map((topic) => [topic.id, topic]));
+  }
+
+  async #cluster(): Promise<ClusterDetails> {
+    const { members, limits } = await this.client.status();
+    const rows = members.map(({ name, address }) => this.#member(name, address));
+    return { members: await Promise.all(rows), limits };
+  }
+
+  async #member(name: string, address: string): Promise<MemberRow> {
+    const channel =
+      this.#channels.get(address) ?? new Channel(address, this.#options.credentials ?? null);
+    this.#channels.set(address, channel);
+    const status = await statusCall(undefined)
+      .attempt(channel, MEMBER_TIMEOUT_MS)
+      .catch(() => null);
+    if (status === null)
+      return { name, address, role: "", storeBytes: null, freeBytes: null, trouble: "no answer" };
+    const { role, state, leader, disk } = status;
+    const troubles = [
+      state !== "serving" && state,
+      leader === "" && "knows no leader",
+      disk?.room === "full" && "disk full",
+      disk?.room === "scarce" && "disk nearly full",
+      disk?.damage,
+    ];
+    const trouble = troubles.filter(Boolean).join("; ");
+    // A member that does not measure its free space reports 0.
+    const [storeBytes, freeBytes] = [disk?.storeBytes ?? null, disk?.freeBytes || null];
+    return { name, address, role, storeBytes, freeBytes, trouble };
+  }
+
+  async #topics(): Promise<readonly (TopicRow & { readonly id: number })[]> {
+    const topics = await this.client.listTopics();
+    const before = this.#ends;
+    const ends = { atMs: performance.now(), byId: new Map<number, number>() };
+    this.#ends = ends;
+    let total = 0;
+    const rows = topics.map(({ id, name, partitions }) => {
+      const end = sum(partitions, ({ endOffset }) => endOffset);
+      ends.byId.set(id, end);
+      const added = Math.max(0, end - (before?.byId.get(id) ?? 0));
+      const rate = before === null ? 0 : (added * 1000) / (ends.atMs - before.atMs);
+      total += rate;
+      return {
+        id,
+        name,
+        partitions: partitions.length,
+        records: end - sum(partitions, ({ startOffset }) => startOffset),
+        recordsPerSecond: Math.round(rate),
+      };
+    });
+    if (before !== null) this.throughput = extended(this.throughput, Math.round(total));
+    return rows;
+  }
+
+  async #groups(): Promise<readonly GroupRow[]> {
+    const rows = (await this.client.listGroups()).map(({ name, members, positions }) => {
+      return { name, members: members.length, lag: sum(positions, lagOf) };
+    });
+    this.lags = new Map(
+      rows.map(({ name, lag }) => [name, extended(this.lags.get(name) ?? [], lag)]),
+    );
+    return rows;
+  }
+}
+
+export function lagOf({ offset, startOffset, endOffset }: GroupPosition): number {
+  return Math.max(0, endOffset - Math.max(startOffset, offset ?? 0));
+}
+
+function sampled<Result>(
+  take: () => Promise<Result>,
+  restFactor = REST_FACTOR,
+): () => Promise<Result> {
+  let latest: Promise<Result>;
+  let expiresMs = 0;
+  return () => {
+    const beganMs = performance.now();
+    if (beganMs < expiresMs) return latest;
+    expiresMs = Infinity;
+    latest = take();
+    const keepFor = (ms: number): void => {
+      expiresMs = beganMs + Math.max(SAMPLE_MS, ms);
+    };
+    latest.then(
+      () => keepFor((performance.now() - beganMs) * restFactor),
+      () => keepFor(0),
+    );
+    return latest;
+  };
+}
+
+function extended(series: Series, value: number): Series {
+  return [...series.slice(1 - POINTS_MAX), [Date.now() / 1000, value]];
+}
+
+function sum<Item>(items: readonly Item[], amountOf: (item: Item) => number): number {
+  return items.reduce((total, item) => total + amountOf(item), 0);
+}

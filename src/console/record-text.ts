@@ -1,0 +1,127 @@
+// Turns the bytes of records into the text that the console displays, and searches that text.
+
+import { isUtf8 } from "node:buffer";
+
+import { DEAD_HEADER_PREFIX } from "../base/dead-letters.ts";
+import type { TopicRecord } from "../client/client.ts";
+import type { RecordDetails, RecordRow, Shown } from "./view/model.ts";
+
+const ROW_BYTES_MAX = 256;
+const VALUE_BYTES_MAX = 256 * 1024;
+const HEADER_BYTES_MAX = 16 * 1024;
+const HEADERS_MAX = 100;
+/** A larger value is displayed as text, because parsing it would stall the console. */
+const JSON_BYTES_MAX = 8 * 1024 * 1024;
+const INDENT_MAX = 20;
+
+export function rowOf(record: TopicRecord): RecordRow {
+  const { partition, offset, timestampMs, key, value, isNull } = record;
+  return {
+    ...{ partition, offset, timestampMs },
+    key: key === undefined ? null : headOf(key, ROW_BYTES_MAX),
+    value: isNull === true ? null : headOf(value, ROW_BYTES_MAX),
+    bytes: sizeOf(record),
+    error: deadFact(record, "error") ?? null,
+  };
+}
+
+export function detailsOf(record: TopicRecord): RecordDetails {
+  const { key, value, isNull, headers = [] } = record;
+  const rows = headers.slice(0, HEADERS_MAX).map((header) => ({
+    name: header.name,
+    value: header.isNull === true ? null : headOf(header.value, HEADER_BYTES_MAX),
+  }));
+  return {
+    key: key === undefined ? null : headOf(key, HEADER_BYTES_MAX),
+    value: isNull === true ? null : shownValue(value),
+    headers: { rows, total: headers.length },
+    source: sourceOf(record),
+  };
+}
+
+export function sizeOf({ key, value, headers = [] }: TopicRecord): number {
+  const bytes = value.length + (key?.length ?? 0);
+  return headers.reduce((sum, header) => sum + header.name.length + header.value.length, bytes);
+}
+
+/**
+ * Finds a text as it is displayed or as it is stored. Case does not matter, nor does the white space
+ * that displaying JSON adds or removes. A header is searched as "name: value".
+ */
+export function searchFor(text: string): (record: TopicRecord) => boolean {
+  const words = text.match(/[{}[\],:]|[^\s{}[\],:]+/g) ?? [];
+  if (words.length === 0) return () => true;
+  const isMark = (word = "") => /^[{}[\],:]$/.test(word);
+  const parts = words.map((word, at) => {
+    const gap = at === 0 ? "" : isMark(word) || isMark(words[at - 1]) ? "\\s*" : "\\s+";
+    return gap + word.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+  });
+  const pattern = new RegExp(parts.join(""), "i");
+  const mayBeHex = /^(.*:)?\s*[\da-f]+\s*$/is.test(text);
+  const has = (bytes: Uint8Array, label = "") =>
+    pattern.test(label + bufferOf(bytes).toString()) ||
+    (mayBeHex && isBinary(bytes) && pattern.test(label + bufferOf(bytes).toString("hex")));
+  return ({ key, value, isNull, headers = [] }) =>
+    (isNull === true ? pattern.test("null") : has(value)) ||
+    (key !== undefined && has(key)) ||
+    headers.some(({ name, value, isNull }) => has(value, `${name}: ${isNull ? "null" : ""}`));
+}
+
+function deadFact({ headers }: TopicRecord, fact: string): string | undefined {
+  const header = headers?.findLast(({ name }) => name === DEAD_HEADER_PREFIX + fact);
+  return header && headOf(header.value, ROW_BYTES_MAX).text;
+}
+
+function sourceOf(record: TopicRecord): RecordDetails["source"] {
+  const [topic, partition = "", offset = ""] = ["topic", "partition", "offset"].map((fact) =>
+    deadFact(record, fact),
+  );
+  if (!topic || !/^\d+$/.test(partition) || !/^\d+$/.test(offset)) return null;
+  return { topic, partition: Number(partition), offset: Number(offset) };
+}
+
+function bufferOf(bytes: Uint8Array): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
+function isBinary(bytes: Uint8Array): boolean {
+  return !isUtf8(bytes) || bufferOf(bytes).includes(0);
+}
+
+function headOf(bytes: Uint8Array, bytesMax: number): Shown {
+  const isHex = isBinary(bytes);
+  let end = Math.min(bytes.length, bytesMax);
+  // The text must not end inside a character.
+  while (!isHex && ((bytes[end] ?? 0) & 0xc0) === 0x80) end--;
+  const text = bufferOf(bytes).toString(isHex ? "hex" : "utf8", 0, end);
+  return { kind: isHex ? "hex" : "text", text, omittedBytes: bytes.length - end };
+}
+
+function shownValue(bytes: Uint8Array): Shown {
+  const head = headOf(bytes, VALUE_BYTES_MAX);
+  if (head.kind === "hex" || bytes.length > JSON_BYTES_MAX || !isJson(bytes)) return head;
+  return { ...head, kind: "json", text: indented(head.text) };
+}
+
+function isJson(bytes: Uint8Array): boolean {
+  try {
+    return typeof JSON.parse(bufferOf(bytes).toString()) === "object";
+  } catch {
+    return false;
+  }
+}
+
+/** Changes only white space, also of JSON that was cut. Parsing would round ids above 2^53. */
+function indented(json: string): string {
+  let depth = 0;
+  const newLine = (change: number): string => {
+    depth += change;
+    return `\n${"  ".repeat(Math.min(depth, INDENT_MAX))}`;
+  };
+  return json.replace(/"[^"\\]*(?:\\.[^"\\]*)*"?|\{\}|\[\]|[{}[\],:]|\s+/g, (token) => {
+    if (token === "{" || token === "[") return token + newLine(1);
+    if (token === "}" || token === "]") return newLine(-1) + token;
+    if (token === ",") return token + newLine(0);
+    return token === ":" ? ": " : token.trim();
+  });
+}

@@ -1,0 +1,27 @@
+// A topic's settings as the texts of the console's form, which are those of `cairn topics configure`.
+
+import { partitionsOf, settingsOf, sizeText, timeText } from "../cli/topics.ts";
+import type { TopicOptions } from "../client/client.ts";
+import { type TopicSettings, UNLIMITED } from "../entries/topics.ts";
+import type { SettingTexts } from "./view/model.ts";
+
+export function textsOf(settings: TopicSettings, partitions: number): SettingTexts {
+  const time = (ms: number | null) =>
+    ms === null || ms >= UNLIMITED ? "unlimited" : ms === 0 ? "0s" : timeText(ms);
+  const size = (bytes: number | null) => (bytes === null ? null : sizeText(bytes, ""));
+  return {
+    partitions: `${partitions}`,
+    cleanup: settings.cleanup,
+    retention: time(settings.retentionMs),
+    retentionBytes: size(settings.retentionBytes) ?? "unlimited",
+    recordBytesMax: size(settings.recordBytesMax) ?? "",
+    compactAfter: time(settings.compactAfterMs),
+    tombstones: time(settings.tombstoneMs),
+  };
+}
+
+/** Has only the given settings, so that a retention which follows the cluster's goes on doing so. */
+export function optionsOf(changes: Partial<SettingTexts>): TopicOptions {
+  const flags = { ...changes, ...(changes.recordBytesMax === "" && { recordBytesMax: "-1" }) };
+  return { ...partitionsOf(flags), settings: settingsOf(flags) };
+}

@@ -1,0 +1,244 @@
+// The settings of a cluster. They are in the log, so all members use the same values. A new setting
+// is a row of this table: the agent's flag, `cairn settings`, Kafka's configuration API and the
+// reference follow from it.
+
+import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
+import { isCount } from "../base/ids.ts";
+import {
+  CLUSTER_DEFAULT,
+  MESSAGE_BYTES_MAX,
+  PARTITIONS_MAX,
+  type TopicChange,
+  type TopicSettings,
+  UNLIMITED,
+} from "./topics.ts";
+import { TRANSACTION_MS_MAX } from "./transactions.ts";
+
+export interface ClusterSetting {
+  readonly unit: "ms" | "bytes" | "count";
+  /** The value while it is not set. */
+  readonly standard: number;
+  readonly low: number;
+  readonly high: number;
+  readonly help: string;
+  /** The name of the same setting in a Kafka broker. */
+  readonly kafka?: string;
+  /** Kafka's value counts in units of this size. Absent: 1. */
+  readonly kafkaUnit?: number;
+}
+
+const DAY_MS = 86_400_000;
+
+const ROWS = {
+  "topic-partitions": {
+    unit: "count",
+    standard: 1,
+    low: 1,
+    high: PARTITIONS_MAX,
+    help: "partitions of a new topic",
+    kafka: "num.partitions",
+  },
+  "topic-retention-ms": {
+    unit: "ms",
+    standard: UNLIMITED,
+    low: 1000,
+    high: UNLIMITED,
+    help: "topics delete records that are older",
+    kafka: "log.retention.ms",
+  },
+  "topic-retention-bytes": {
+    unit: "bytes",
+    standard: UNLIMITED,
+    low: 1024,
+    high: UNLIMITED,
+    help: "size of each partition of a topic",
+    kafka: "log.retention.bytes",
+  },
+  "topic-message-bytes": {
+    unit: "bytes",
+    standard: 0,
+    low: 0,
+    high: MESSAGE_BYTES_MAX,
+    help: "largest message; 0: record-bytes-max",
+    kafka: "message.max.bytes",
+  },
+  "transaction-timeout-max-ms": {
+    unit: "ms",
+    standard: 15 * 60_000,
+    low: 1000,
+    high: TRANSACTION_MS_MAX,
+    help: "longest timeout of a transaction",
+    kafka: "transaction.max.timeout.ms",
+  },
+  "producers-max": {
+    unit: "count",
+    standard: 100_000,
+    low: 1,
+    high: 1_000_000,
+    help: "pairs of producer and partition",
+  },
+  "producer-expiry-ms": {
+    unit: "ms",
+    standard: DAY_MS,
+    low: 1000,
+    high: UNLIMITED,
+    help: "idle time after which a producer is forgotten",
+    kafka: "producer.id.expiration.ms",
+  },
+  "transactional-ids-max": {
+    unit: "count",
+    standard: 50_000,
+    low: 1,
+    high: 1_000_000,
+    help: "transactional ids",
+  },
+  "transactional-id-expiry-ms": {
+    unit: "ms",
+    standard: 7 * DAY_MS,
+    low: 1000,
+    high: UNLIMITED,
+    help: "idle time after which an id is forgotten",
+    kafka: "transactional.id.expiration.ms",
+  },
+  "groups-max": {
+    unit: "count",
+    standard: 10_000,
+    low: 1,
+    high: 100_000,
+    help: "consumer groups",
+  },
+  "group-offsets-max": {
+    unit: "count",
+    standard: 1_000_000,
+    low: 1,
+    high: 5_000_000,
+    help: "committed offsets of all groups",
+  },
+  "offsets-expiry-ms": {
+    unit: "ms",
+    standard: 7 * DAY_MS,
+    low: 1000,
+    high: UNLIMITED,
+    help: "how long an unused group keeps its offsets",
+    kafka: "offsets.retention.minutes",
+    kafkaUnit: 60_000,
+  },
+  "idle-grace-ms": {
+    unit: "ms",
+    standard: 5 * 60_000,
+    low: 1000,
+    high: DAY_MS,
+    help: "least idle time before a full table forgets",
+  },
+} satisfies Record<string, ClusterSetting>;
+
+export type ClusterSettingName = keyof typeof ROWS;
+export const CLUSTER_SETTINGS: Readonly<Record<ClusterSettingName, ClusterSetting>> = ROWS;
+export const CLUSTER_SETTING_NAMES = Object.keys(ROWS) as readonly ClusterSettingName[];
+
+/** The value of every setting. */
+export type ClusterSettings = Readonly<Record<ClusterSettingName, number>>;
+/** What an entry sets, or all entries together. Null returns a setting to its default. */
+export type SettingChanges = Readonly<Partial<Record<ClusterSettingName, number | null>>>;
+
+export function isClusterSetting(name: string): name is ClusterSettingName {
+  return Object.hasOwn(ROWS, name);
+}
+
+export function withStandards(changes: SettingChanges): ClusterSettings {
+  const values = CLUSTER_SETTING_NAMES.map((name) => [name, changes[name] ?? ROWS[name].standard]);
+  return Object.fromEntries(values);
+}
+
+const UNITS = {
+  ms: { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 },
+  bytes: { T: 1024 * (1 << 30), G: 1 << 30, M: 1 << 20, K: 1024 },
+  count: {},
+} as const;
+
+/** A value in the largest unit that divides it, as `parseSetting` reads it. */
+export function formatSetting(name: ClusterSettingName, value: number): string {
+  if (value === UNLIMITED) return "unlimited";
+  const units = Object.entries<number>(UNITS[ROWS[name].unit]);
+  const [suffix, size] = units.find(([, one]) => value > 0 && value % one === 0) ?? ["", 1];
+  return `${value / size}${suffix}`;
+}
+
+/** Reads 604800000, 7d, 10G or unlimited. A string says what was expected instead. */
+export function parseSetting(name: ClusterSettingName, given: unknown): number | string {
+  const { unit, low, high } = CLUSTER_SETTINGS[name];
+  const text = String(given).trim();
+  const plain = unit === "bytes" ? text.replace(/i?B$/, "") : text;
+  const [, digits, suffix = ""] = /^(\d+)([A-Za-z]{1,2})?$/.exec(plain) ?? [];
+  const sizes: Readonly<Record<string, number>> = { "": 1, ...UNITS[unit] };
+  const isUnlimited = text === "unlimited" || text === "-1" || given === Number.POSITIVE_INFINITY;
+  const amount = Number(digits) * (sizes[suffix] ?? Number.NaN);
+  const value = isUnlimited ? UNLIMITED : Math.min(amount, UNLIMITED);
+  if (value >= low && value <= high) return value;
+  const example = { ms: "a time such as 7d", bytes: "a size such as 10M", count: "a number" }[unit];
+  return `expected ${example}, from ${formatSetting(name, low)} to ${formatSetting(name, high)}`;
+}
+
+/** Reads the settings that a client or an operator gave. A string says what is wrong. */
+export function parseSettings(given: Readonly<Record<string, unknown>>): SettingChanges | string {
+  const changes: Partial<Record<ClusterSettingName, number | null>> = {};
+  for (const [name, text] of Object.entries(given)) {
+    if (!isClusterSetting(name))
+      return `unknown setting ${name}; the settings are ${CLUSTER_SETTING_NAMES.join(", ")}`;
+    const value = text === null ? null : parseSetting(name, text);
+    if (typeof value === "string") return `${name}: ${value}, got ${String(text)}`;
+    changes[name] = value;
+  }
+  return changes;
+}
+
+/** JSON, sorted so that the bytes do not depend on the order of the changes. */
+export function encodeSettings(changes: SettingChanges): Uint8Array {
+  return encodeUtf8(JSON.stringify(changes, Object.keys(changes).sort()));
+}
+
+/** Null if the bytes are not valid. */
+export function decodeSettings(bytes: Uint8Array): SettingChanges | null {
+  try {
+    return settingChangesOf(JSON.parse(decodeUtf8(bytes) ?? ""));
+  } catch {
+    return null;
+  }
+}
+
+/** The leader has checked names and ranges. A member with another table must still take the entry. */
+export function settingChangesOf(json: unknown): SettingChanges | null {
+  if (typeof json !== "object" || json === null || Array.isArray(json)) return null;
+  return Object.values(json).every((value) => value === null || isCount(value)) ? json : null;
+}
+
+/** Replaces each CLUSTER_DEFAULT by the cluster's value. */
+export function withClusterDefaults<Settings extends Partial<TopicSettings>>(
+  settings: Settings,
+  cluster: ClusterSettings,
+): Settings {
+  let resolved = settings;
+  for (const [name, from] of INHERITED) {
+    if (settings[name] !== CLUSTER_DEFAULT) continue;
+    resolved = { ...resolved, [name]: cluster[from] === UNLIMITED ? null : cluster[from] };
+  }
+  return resolved;
+}
+
+/** Fills in the partitions of a new topic, and with `isFinal` its retention too. */
+export function withDefaults(
+  change: TopicChange,
+  cluster: ClusterSettings,
+  isFinal: boolean,
+): TopicChange {
+  if (change.kind === "delete") return change;
+  const settings = isFinal ? withClusterDefaults(change.settings, cluster) : change.settings;
+  if (change.kind === "configure") return { ...change, settings };
+  const partitions = change.partitions || cluster["topic-partitions"];
+  return { ...change, partitions, settings: { ...change.settings, ...settings } };
+}
+
+const INHERITED = [
+  ["retentionMs", "topic-retention-ms"],
+  ["retentionBytes", "topic-retention-bytes"],
+] as const;

@@ -1,0 +1,208 @@
+// The records of an entry, whichever codec its body has. A body is stored as it came, and converted
+// only for a reader of the other API. record-batch.ts and kafka-batch.ts have the two formats.
+
+import { EMPTY_BYTES } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
+import { allocateInSlab } from "../base/encoding/slab.ts";
+import { KAFKA_LEVEL } from "../base/features.ts";
+import { isCount, type WallMs } from "../base/ids.ts";
+import {
+  bodyOf,
+  type Draft,
+  type Entry,
+  type EntryHead,
+  FRAME_HEADER_BYTES,
+  GZIP_CODEC,
+  KAFKA_CODEC,
+  spanOf,
+} from "./entry.ts";
+import {
+  type CheckedKafkaBatch,
+  encodeKafkaBody,
+  filterKafkaBody,
+  type KafkaRecord,
+  kafkaPrefix,
+  readKafkaHead,
+  readKafkaRecords,
+  writeKafkaHead,
+} from "./kafka-batch.ts";
+import {
+  CREATED_MS_MAX,
+  decodeBatch,
+  isTombstone,
+  KAFKA_PRODUCER_MIN,
+  type ReadBatch,
+  type RecordView,
+  timeOf,
+  withRecords,
+} from "./record-batch.ts";
+
+/** The port Packing. */
+interface Gzip {
+  unpack(packed: Uint8Array, bytesMax: number): Uint8Array | null;
+  pack(plain: Uint8Array): Uint8Array;
+}
+
+/** The raw length of what compaction has left is not recorded. No frame is larger than this. */
+const REMAINS_BYTES_MAX = 256 * 1024 * 1024;
+
+function rawBytesMax({ isCompacted, rawLength }: EntryHead): number {
+  return isCompacted === true ? REMAINS_BYTES_MAX : rawLength;
+}
+
+/** An entry for a batch of a Kafka producer. It copies the body. */
+export function kafkaDraft(batch: CheckedKafkaBatch, timestamp: WallMs): Draft {
+  const { head, body, maxTimestamp } = batch;
+  const bytes = allocateInSlab(FRAME_HEADER_BYTES + body.length);
+  bytes.set(body, FRAME_HEADER_BYTES);
+  // Searches by time rely on the head, so it is corrected, as Kafka does.
+  const isRight = head.maxTimestamp === maxTimestamp && !head.isLogAppendTime;
+  if (!isRight) {
+    writeKafkaHead(bytes.subarray(FRAME_HEADER_BYTES), {
+      ...head,
+      maxTimestamp,
+      isLogAppendTime: false,
+    });
+  }
+  const isIdempotent = head.producerId >= 0;
+  return {
+    kind: "records",
+    codec: KAFKA_CODEC,
+    critical: true,
+    count: batch.count,
+    timestamp,
+    bodyCrc: isRight ? batch.bodyCrc : crc32c(bytes, 0, FRAME_HEADER_BYTES),
+    rawLength: batch.rawLength,
+    producerId: isIdempotent ? producerIdOf(head.producerId) : 0,
+    epoch: isIdempotent ? Math.max(0, head.epoch) : 0,
+    sequence: isIdempotent ? head.sequence : 0,
+    bytes,
+    featureLevel: KAFKA_LEVEL,
+    ...(head.isTransactional ? { transaction: "records" } : undefined),
+  };
+}
+
+/** An id that no broker has handed out must not be taken for that of one of Cairn's producers. */
+function producerIdOf(id: number): number {
+  return id >= KAFKA_PRODUCER_MIN && isCount(id)
+    ? id
+    : KAFKA_PRODUCER_MIN + (id % KAFKA_PRODUCER_MIN);
+}
+
+/** Null if the body is malformed. `timeOf` in record-batch.ts gives the time of each record. */
+export function recordsIn(entry: Entry, gzip: Gzip | null): RecordView[] | null {
+  return recordsOfBody(entry, bodyOf(entry), gzip);
+}
+
+/** Without `gzip`, only plain bodies can be read. */
+export function recordsOfBody(
+  head: EntryHead,
+  body: Uint8Array,
+  gzip: Gzip | null,
+): RecordView[] | null {
+  if (head.codec === 0) return decodeBatch(body);
+  if (gzip === null) return null;
+  if (head.codec === KAFKA_CODEC) {
+    return readKafkaRecords(body, 0, gzip, rawBytesMax(head))?.map(viewOf) ?? null;
+  }
+  const plain = head.codec === GZIP_CODEC ? gzip.unpack(body, rawBytesMax(head)) : null;
+  return plain === null ? null : decodeBatch(plain);
+}
+
+function viewOf({
+  offsetDelta,
+  timestampDelta: time,
+  key,
+  value,
+  headers,
+}: KafkaRecord): RecordView {
+  const view: RecordView & { isNull?: boolean; createdMs?: number } = {
+    offsetDelta,
+    timestampDelta: 0,
+    key,
+    headers: headers.map(({ name, value }) =>
+      value === null ? { name, value: EMPTY_BYTES, isNull: true } : { name, value },
+    ),
+    value: value ?? EMPTY_BYTES,
+  };
+  // Kafka writes -1 for a record without a time.
+  if (time >= 0 && time <= CREATED_MS_MAX) view.createdMs = time;
+  if (view.value.length === 0) view.isNull = value === null;
+  return view;
+}
+
+/** A body of the same codec with only `kept`, which are some of its records. */
+export function bodyWith(
+  head: EntryHead,
+  body: Uint8Array,
+  kept: readonly RecordView[],
+  gzip: Gzip | null,
+): Uint8Array | null {
+  if (head.codec === 0) return withRecords(kept);
+  if (gzip === null) return null;
+  if (head.codec === GZIP_CODEC) return gzip.pack(withRecords(kept));
+  const deltas = new Set(kept.map(({ offsetDelta }) => offsetDelta));
+  return filterKafkaBody(body, (delta) => deltas.has(delta), gzip, rawBytesMax(head));
+}
+
+/** The latest time of the records. An entry that cannot be read has its log time. */
+export function maxTimestampOf(entry: Entry, gzip: Gzip): number {
+  if (entry.codec === KAFKA_CODEC) return readKafkaHead(bodyOf(entry)).maxTimestamp;
+  const times = recordsIn(entry, gzip)?.map((record) => timeOf(record, entry.timestamp));
+  return times?.reduce((a, b) => Math.max(a, b)) ?? entry.timestamp;
+}
+
+/**
+ * The entry for a Kafka consumer; null if its body is malformed. In a compacted topic, an empty
+ * value that deletes its key becomes null.
+ */
+export function kafkaBatchOf(
+  entry: Entry,
+  gzip: Gzip,
+  isCompactedTopic = false,
+): readonly [prefix: Uint8Array, body: Uint8Array] | null {
+  const { offset, count } = spanOf(entry) ?? entry;
+  if (entry.codec === KAFKA_CODEC) {
+    const body = bodyOf(entry);
+    return [kafkaPrefix(body, offset, entry.term, entry.remainsCrc ?? entry.bodyCrc), body];
+  }
+  const records = recordsIn(entry, gzip)?.map(
+    (record): KafkaRecord => ({
+      offsetDelta: record.offsetDelta,
+      timestampDelta: timeOf(record, entry.timestamp) - entry.timestamp,
+      key: record.key,
+      value: (isCompactedTopic ? isTombstone(record) : record.isNull) ? null : record.value,
+      headers: record.headers.map(({ name, value, isNull }) => ({
+        name,
+        value: isNull ? null : value,
+      })),
+    }),
+  );
+  if (records === undefined) return null;
+  const body = encodeKafkaBody(records, entry.timestamp, {
+    lastOffsetDelta: count - 1,
+    ...(entry.transaction && {
+      isTransactional: true,
+      producerId: entry.producerId,
+      epoch: entry.epoch,
+    }),
+  });
+  return [kafkaPrefix(body, offset, entry.term), body];
+}
+
+/** The entry for a reader of Cairn's API; null if its body is malformed. */
+export function cairnBatchOf(entry: Entry, gzip: Gzip): ReadBatch | null {
+  const { timestamp, codec } = entry;
+  const { offset, count } = spanOf(entry) ?? entry;
+  if (codec !== KAFKA_CODEC)
+    return { offset, count, timestampMs: timestamp, codec, body: bodyOf(entry) };
+  const records: (RecordView & { timestampDelta: number })[] | null = recordsIn(entry, gzip);
+  if (records === null) return null;
+  // Clients that do not know `createdMs` add a delta, which cannot be negative.
+  const timestampMs = records.reduce(
+    (first: number, each) => Math.min(first, timeOf(each, timestamp)),
+    timestamp,
+  );
+  for (const record of records) record.timestampDelta = timeOf(record, timestamp) - timestampMs;
+  return { offset, count, timestampMs, codec: 0, body: withRecords(records) };
+}

@@ -1,0 +1,42 @@
+// The marker that ends a transaction in one partition. It is Kafka's control batch, with one record:
+//
+//   key:    i16 version = 0, i16 0 for an abort or 1 for a commit
+//   value:  i16 version = 0, i32 epoch of the coordinator = 0
+
+import { concat } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
+import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
+import { type Draft, FRAME_HEADER_BYTES, KAFKA_CODEC } from "./entry.ts";
+import { encodeKafkaBody } from "./kafka-batch.ts";
+import type { Outcome, ProducerEpoch } from "./transactions.ts";
+
+export interface Marker extends ProducerEpoch {
+  readonly partition: PartitionId;
+  readonly outcome: Outcome;
+  /** The entry that decided the outcome. The frame has it in place of a sequence. */
+  readonly index: LogIndex;
+}
+
+/** `offset` is the end of the partition. */
+export function markerDraft(marker: Marker, offset: Offset, timestamp: WallMs): Draft {
+  const { producerId, epoch, outcome } = marker;
+  const key = Uint8Array.of(0, 0, 0, outcome === "commit" ? 1 : 0);
+  const record = { offsetDelta: 0, timestampDelta: 0, key, value: new Uint8Array(6), headers: [] };
+  const head = { isTransactional: true, isControl: true, producerId, epoch };
+  const body = encodeKafkaBody([record], timestamp, head);
+  return {
+    kind: "topic-records",
+    codec: KAFKA_CODEC,
+    critical: true,
+    count: 0,
+    partition: { id: marker.partition, offset, count: 1 },
+    transaction: outcome,
+    timestamp,
+    bodyCrc: crc32c(body),
+    rawLength: body.length,
+    producerId,
+    epoch,
+    sequence: marker.index,
+    bytes: concat([new Uint8Array(FRAME_HEADER_BYTES), body]),
+  };
+}

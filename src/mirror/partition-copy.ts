@@ -1,0 +1,275 @@
+// Copies one partition, each record once, however often the mirror is killed.
+//
+// To the target the mirror is a producer, and the target counts a producer's records atomically
+// with appending them. A new process asks for that count, and continues at the source offset
+//
+//   base + skipped + sequence
+//
+// Transactions and compaction leave offsets without records. `skipped` is stored after the append
+// that passed them, so the mirror notes before the append where it will lead. Not in a compacted
+// topic, where the same number of records can end elsewhere later: a crash there repeats records of
+// one batch, in order, and never loses one.
+
+import { createHash } from "node:crypto";
+import {
+  CairnError,
+  type PartitionBounds,
+  type ReadOptions,
+  type ReadRecord,
+  type RecordToAppend,
+  type TopicDescription,
+} from "../client/client.ts";
+import { DEFAULT_TOPIC } from "../entries/topics.ts";
+import { NO_SEQUENCE } from "../proto/rpc-messages.ts";
+import { CommandError } from "../terminal/exit.ts";
+import { batchesOf } from "./batches.ts";
+import type { Origins } from "./origins.ts";
+import type { Positions } from "./positions.ts";
+import type { Session } from "./session.ts";
+import { MirrorError, nullIf } from "./side.ts";
+
+/** A busy partition stores its last record after this many batches, an idle one at once. */
+const STORE_EVERY = 100;
+
+/** A topic at the source, and its copy. */
+export interface TopicPair {
+  readonly from: TopicDescription;
+  readonly to: TopicDescription;
+  readonly origins: Origins;
+}
+
+export class PartitionCopy {
+  readonly #session: Session;
+  readonly #pair: TopicPair;
+  readonly #partition: number;
+  readonly #positions: Positions;
+  readonly #topic: string;
+  /** The same in every process, so that two of them cannot both append a record. 48 bits. */
+  readonly #producer: number;
+  readonly #isCompacted: boolean;
+  #isOpen = false;
+  #base = 0;
+  #sequence = 0;
+  /** The next source offset to copy. */
+  #next = 0;
+
+  constructor(session: Session, pair: TopicPair, partition: number, positions: Positions) {
+    this.#session = session;
+    this.#pair = pair;
+    this.#partition = partition;
+    this.#positions = positions;
+    this.#topic = pair.from.name;
+    this.#isCompacted = pair.from.settings.cleanup?.includes("compact") === true;
+    const name = positions.prefix.slice("mirror/".length);
+    this.#producer = 1 + createHash("sha256").update(`mirror of ${name}`).digest().readUIntBE(0, 6);
+  }
+
+  /** Copies at least the records that the source had when it gave this description. */
+  async catchUp({ partitions }: TopicDescription, signal: AbortSignal): Promise<void> {
+    const bounds = partitions[this.#partition];
+    if (bounds === undefined || (this.#isOpen && this.#next >= bounds.endOffset)) return;
+    await this.#session.slots.run(signal, async () => {
+      if (!this.#isOpen) await this.#open(bounds);
+      if (this.#next < bounds.endOffset) await this.copy(false, signal);
+      // The last offsets may have no records.
+      if (this.#next < bounds.endOffset) await this.#moveTo(bounds.endOffset);
+    });
+  }
+
+  /** Copies up to the end of the source, or with `follow` until `signal` is aborted. */
+  async copy(follow: boolean, signal: AbortSignal): Promise<void> {
+    for (;;) {
+      try {
+        return await this.#session.source.call(() => this.#stream(follow, signal));
+      } catch (error) {
+        if (!(error instanceof MirrorError) || error.code !== "offset-out-of-range") throw error;
+        const start = Number(error.failure?.facts["startOffset"] ?? 0);
+        if (start <= this.#next) throw error;
+        await this.#passGap(start);
+      }
+    }
+  }
+
+  /** Finds where to continue. Rejects if that would lose or repeat records. */
+  async #open({ startOffset, endOffset }: PartitionBounds): Promise<void> {
+    const { begin } = this.#session;
+    const positions = this.#positions;
+    const stored = positions.get("");
+    this.#base = stored ?? begin ?? startOffset;
+    this.#sequence = await this.#askSequence();
+    if (begin !== null && begin !== this.#base) {
+      const what = `the mirror began at offset ${stored} already`;
+      throw new MirrorError("target", "begin", `${what}; leave out --begin, or use --name NEW`);
+    }
+    if (stored === undefined && (this.#base < startOffset || this.#base > endOffset)) {
+      const text = `--begin must be an offset from ${startOffset} to ${endOffset}`;
+      throw new MirrorError("source", "begin", text);
+    }
+    if (stored === undefined && this.#sequence > 0) {
+      const what = `it has records of this mirror, but not the cursor ${positions.prefix}`;
+      throw new MirrorError("target", "position-lost", `${what}; ${startAgain(this.#topic)}`);
+    }
+    const counted = Math.max(
+      this.#base + (positions.get("/skipped") ?? 0) + this.#sequence,
+      positions.get(`/after/${this.#sequence}`) ?? 0,
+    );
+    const ends = positions.under("/last/").map(([, offset]) => offset + 1);
+    const next = Math.max(counted, positions.get("/done") ?? 0, ...ends);
+    if (endOffset < next) {
+      const why = `it ends at offset ${endOffset}, and the target has its records up to ${next}`;
+      throw restoredError(this.#topic, why);
+    }
+    if (endOffset > startOffset) await this.#checkRecords(stored === undefined && begin === null);
+    if (next > counted && !this.#isCompacted) {
+      const what = `it has forgotten the mirror's producer for partition ${this.#partition}`;
+      const how = `continuing at offset ${next}, which repeats records only after a crash there`;
+      this.#notice("producer-forgotten", `target: ${what}; ${how}`);
+    }
+    await positions.set("", this.#base);
+    await this.#moveTo(next);
+    this.#advanced(next, 0);
+    this.#isOpen = true;
+  }
+
+  /** Rejects unless the source is still the log from which the target was copied. */
+  async #checkRecords(isNew: boolean): Promise<void> {
+    const firsts = this.#positions.under("/first/");
+    for (const [hash, offset] of [...firsts, ...this.#positions.under("/last/")]) {
+      if (((await this.#hashAt(offset)) ?? hash) === hash) continue;
+      const why = `it has another record at offset ${offset} than the target got`;
+      throw restoredError(this.#topic, why);
+    }
+    if (!isNew || this.#pair.to.partitions[this.#partition]?.endOffset === 0) return;
+    const first = `/first/${await this.#hashAt(this.#base)}`;
+    const twin = this.#session.known.find(({ name }) => name.endsWith(first));
+    if (twin === undefined || twin.timestampMs < this.#pair.to.createdMs) return;
+    const name = twin.name.slice("mirror/".length, -first.length).split("/topic/")[0];
+    throw restoredError(this.#topic, `the target has its records from the mirror ${name}`);
+  }
+
+  async #stream(follow: boolean, signal: AbortSignal): Promise<void> {
+    const reading = this.#read({ from: this.#next, follow, signal });
+    let batches = 0;
+    let last: ReadRecord | undefined;
+    for await (const records of batchesOf(reading, this.#session.pollMs)) {
+      signal.throwIfAborted();
+      if (last === undefined) await this.#checkTopic();
+      await this.#copyBatch(records);
+      last = records.at(-1) ?? last;
+      if (records.length === 0 || batches++ % STORE_EVERY === 0) await this.#storeLast(last);
+    }
+    await this.#storeLast(last);
+  }
+
+  /** A read finds its topic by name, which may belong to a new topic by now. */
+  async #checkTopic(): Promise<void> {
+    if (this.#topic === DEFAULT_TOPIC) return;
+    if ((await this.#session.source.topic(this.#topic))?.id === this.#pair.from.id) return;
+    throw new CairnError("topic-deleted", "the topic was deleted");
+  }
+
+  async #copyBatch(records: readonly ReadRecord[]): Promise<void> {
+    const [first, last, from] = [records[0], records.at(-1), this.#next];
+    if (first === undefined || last === undefined) return;
+    await this.#pair.origins.passOn();
+    if (first.offset === this.#base) {
+      await this.#positions.set(`/first/${this.#hashOf(first)}`, first.offset);
+    }
+    if (last.offset + 1 - from > records.length && !this.#isCompacted)
+      await this.#positions.set(`/after/${this.#sequence + records.length}`, last.offset + 1);
+    await this.#append(this.#sequence, records);
+    this.#sequence += records.length;
+    await this.#moveTo(last.offset + 1);
+    this.#advanced(from, records.length);
+  }
+
+  async #passGap(start: number): Promise<void> {
+    await this.#session.source.call(() => this.#checkTopic());
+    const offsets = `offsets ${this.#next} to ${start - 1} of partition ${this.#partition}`;
+    const what = `${offsets} were trimmed before they were copied`;
+    // In a compacted topic they may all have been replaced by later records.
+    if (!this.#isCompacted && !this.#session.skipGaps) {
+      throw new MirrorError("source", "gap", `${what}; to continue without them, add --skip-gaps`);
+    }
+    this.#notice("gap-skipped", `source: ${what}; continuing at ${start}`);
+    await this.#moveTo(start);
+  }
+
+  async #moveTo(next: number): Promise<void> {
+    this.#next = next;
+    const skipped = next - this.#base - this.#sequence;
+    if (skipped > 0) await this.#positions.set("/skipped", skipped);
+    for (const [sequence, offset] of this.#positions.under("/after/"))
+      if (offset <= next) await this.#positions.delete(`/after/${sequence}`);
+  }
+
+  /** The target forgets idle producers but never a cursor, so this is also a fallback position. */
+  async #storeLast(record: ReadRecord | undefined): Promise<void> {
+    if (record === undefined) return;
+    const hash = this.#hashOf(record);
+    await this.#positions.set(`/last/${hash}`, record.offset);
+    await this.#positions.delete("/done");
+    for (const [old] of this.#positions.under("/last/")) {
+      if (old !== hash) await this.#positions.delete(`/last/${old}`);
+    }
+  }
+
+  /** An append with an impossible sequence number is refused with the expected one. */
+  async #askSequence(): Promise<number> {
+    try {
+      await this.#append(NO_SEQUENCE, [{ key: "?", value: "" }]);
+    } catch (error) {
+      if (!(error instanceof MirrorError) || error.code !== "sequence-gap") throw error;
+      return Number(error.failure?.facts["expected"]);
+    }
+    throw new CommandError("the target accepted an impossible sequence number: it cannot be used");
+  }
+
+  async #append(sequence: number, records: readonly RecordToAppend[]): Promise<void> {
+    const position = { id: this.#producer, epoch: 0, sequence };
+    await this.#session.target.call((client) => {
+      if (this.#topic === DEFAULT_TOPIC) return client.appendAs(position, records);
+      return client.topic(this.#topic).appendAs(position, records, { partition: this.#partition });
+    });
+  }
+
+  #read(options: ReadOptions): AsyncGenerator<ReadRecord, void> {
+    const { client } = this.#session.source;
+    if (this.#topic === DEFAULT_TOPIC) return client.read(options);
+    return client.topic(this.#topic).read({ ...options, partition: this.#partition });
+  }
+
+  /** Null if the record was trimmed or compacted. */
+  #hashAt(from: number): Promise<string | null> {
+    return this.#session.source.call(async () => {
+      const read = await this.#read({ from, limit: 1 }).next().catch(nullIf("offset-out-of-range"));
+      return read?.value?.offset === from ? this.#hashOf(read.value) : null;
+    });
+  }
+
+  /** Partitions may begin with the same record, so the hash includes the partition. */
+  #hashOf({ offset, timestampMs, value }: ReadRecord): string {
+    const log = this.#topic === DEFAULT_TOPIC ? "" : `${this.#topic}/${this.#partition} `;
+    const hash = createHash("sha256").update(`${log}${offset} ${timestampMs} `).update(value);
+    return hash.digest("hex").slice(0, 16);
+  }
+
+  #advanced(from: number, records: number): void {
+    const place = { topic: this.#topic, partition: this.#partition };
+    this.#session.advanced({ ...place, from, end: this.#next, records });
+  }
+
+  #notice(code: string, message: string): void {
+    this.#session.notice({ topic: this.#topic, code, message });
+  }
+}
+
+export function restoredError(topic: string, why: string): MirrorError {
+  const what = "it was restored from a backup, or is a new cluster";
+  return new MirrorError("source", "source-restored", `${what}: ${why}; ${startAgain(topic)}`);
+}
+
+function startAgain(topic: string): string {
+  if (topic !== DEFAULT_TOPIC) return "to copy the topic again, delete it at the target";
+  return "to continue, name the first offset that the target lacks: --name NEW --begin OFFSET";
+}

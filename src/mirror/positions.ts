@@ -1,0 +1,66 @@
+// What a mirror remembers. It is all in cursors of the target, so the mirror needs no files.
+//
+//   cursor                  value
+//   TOPIC/into/CLUSTER      the id of the target's topic; CLUSTER is the id of the source
+//   LOG                     the source offset at which the copy began
+//   LOG/skipped             how many source offsets since then have no sequence number
+//   LOG/after/SEQUENCE      the next source offset, once the target has so many records
+//   LOG/first/HASH          the offset of the first record, which a restored source shares
+//   LOG/last/HASH           the offset of a recent one, which differs in a rolled-back source
+//   LOG/done, LOG/of/CLUSTER    what earlier releases wrote for `last` and `into`
+//
+// TOPIC is mirror/NAME/topic/orders, and LOG is TOPIC/ID/PARTITION with the id of the source's
+// topic. For the default topic both are mirror/NAME.
+
+import { createHash } from "node:crypto";
+import type { Cursor } from "../client/client.ts";
+import { DEFAULT_TOPIC } from "../entries/topics.ts";
+import type { Side } from "./side.ts";
+
+/** The name of a cursor has at most 255 bytes. */
+const TOPIC_IN_NAME_MAX = 120;
+
+export function shortName(topic: string): string {
+  if (topic.length <= TOPIC_IN_NAME_MAX) return topic;
+  return createHash("sha256").update(topic).digest("hex").slice(0, 32);
+}
+
+export function topicPrefix(mirror: string, topic: string): string {
+  return `mirror/${mirror}${topic === DEFAULT_TOPIC ? "" : `/topic/${shortName(topic)}`}`;
+}
+
+/** The cursors of one topic or partition. Keys are their names without the prefix. */
+export class Positions {
+  readonly prefix: string;
+  readonly #target: Side;
+  readonly #values: Map<string, number>;
+
+  constructor(target: Side, prefix: string, cursors: readonly Cursor[]) {
+    this.prefix = prefix;
+    this.#target = target;
+    const own = cursors.filter(({ name }) => name === prefix || name.startsWith(`${prefix}/`));
+    this.#values = new Map(own.map(({ name, offset }) => [name.slice(prefix.length), offset]));
+  }
+
+  get(key: string): number | undefined {
+    return this.#values.get(key);
+  }
+
+  /** The rest of each key that begins with `start`, and its value. */
+  under(start: string): [string, number][] {
+    const found = [...this.#values].filter(([key]) => key.startsWith(start));
+    return found.map(([key, value]) => [key.slice(start.length), value]);
+  }
+
+  async set(key: string, value: number): Promise<void> {
+    if (this.#values.get(key) === value) return;
+    await this.#target.store(this.prefix + key, value);
+    this.#values.set(key, value);
+  }
+
+  async delete(key: string): Promise<void> {
+    if (!this.#values.has(key)) return;
+    await this.#target.delete(this.prefix + key);
+    this.#values.delete(key);
+  }
+}

@@ -1,0 +1,107 @@
+// One of the two clusters of a mirror. All calls go through it, so every error names its side.
+
+import {
+  type CairnClient,
+  CairnError,
+  type CairnErrorCode,
+  type Cursor,
+  type TopicDescription,
+} from "../client/client.ts";
+import { DEFAULT_TOPIC } from "../entries/topics.ts";
+import { CommandError } from "../terminal/exit.ts";
+
+export type SideName = "source" | "target";
+
+/** The mirror's own reasons to stop a topic. Each needs a decision of the operator. */
+export type Refusal = "cycle" | "gap" | "source-restored" | "position-lost" | "begin" | "no-match";
+
+export class MirrorError extends CommandError {
+  readonly side: SideName;
+  readonly code: Refusal | CairnErrorCode;
+  /** The failed call. Null for a refusal. */
+  readonly failure: CairnError | null;
+
+  constructor(side: SideName, reason: Refusal | CairnError, text: string) {
+    const code = typeof reason === "string" ? reason : reason.code;
+    super(`${side}: ${text} [${code}]`);
+    this.side = side;
+    this.code = code;
+    this.failure = typeof reason === "string" ? null : reason;
+  }
+}
+
+const REMEDIES: Partial<Record<CairnErrorCode, string>> = {
+  unreachable: "check that the cluster runs, and its addresses and certificates",
+  unauthenticated: "check the client certificate",
+  "permission-denied": "add the right to that cluster's policy",
+  "record-too-large": "raise topic-message-bytes on that cluster, or record-bytes-max on its nodes",
+  "topic-exists": "delete that topic, or leave this one out of --topics",
+  "topics-unsupported": "upgrade these members",
+  "too-many-partitions": "delete topics there, or mirror fewer",
+  "topic-deleted": "the next attempt looks the topic up again",
+  "unknown-topic": "the next attempt looks the topic up again",
+  "sequence-gap": "if this repeats, check that only one mirror of this name runs",
+  "duplicate-forgotten": "check that only one mirror of this name runs",
+  "disk-full": "add space there",
+  overloaded: "if this lasts, lower that cluster's load or mirror fewer partitions",
+};
+
+export class Side {
+  readonly name: SideName;
+  readonly client: CairnClient;
+
+  constructor(name: SideName, client: CairnClient) {
+    this.name = name;
+    this.client = client;
+  }
+
+  async call<Result>(work: (client: CairnClient) => Promise<Result>): Promise<Result> {
+    try {
+      return await work(this.client);
+    } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+      const remedy = REMEDIES[error.code] ?? "check that cluster with `cairn status`";
+      throw new MirrorError(this.name, error, `${error.message}; ${remedy}`);
+    }
+  }
+
+  /** The client's own timeout pauses while the process is busy, as with many streams that retry. */
+  callWithin<Result>(ms: number, work: (client: CairnClient) => Promise<Result>): Promise<Result> {
+    let timer: NodeJS.Timeout;
+    const late = new Promise<never>((_, reject) => {
+      timer = setTimeout(reject, ms, new CairnError("deadline-exceeded", `no answer in ${ms} ms`));
+    });
+    const answer = this.call((client) => Promise.race([work(client), late]));
+    return answer.finally(() => clearTimeout(timer));
+  }
+
+  /** Null if there is no such topic. Clusters from before topics describe the default one, too. */
+  topic(name: string): Promise<TopicDescription | null> {
+    return this.call(async (client) => {
+      if (name !== DEFAULT_TOPIC) return client.describeTopic(name).catch(nullIf("unknown-topic"));
+      const { startOffset } = await client.status();
+      const partitions = [{ startOffset, endOffset: await client.checkTail() }];
+      return { name, id: 0, partitions, settings: {}, createdMs: 0 };
+    });
+  }
+
+  cursors(prefix: string): Promise<readonly Cursor[]> {
+    return this.call((client) => client.listCursors(prefix));
+  }
+
+  store(cursor: string, value: number): Promise<void> {
+    return this.call((client) => client.commitCursor(cursor, value, { anyOffset: true }));
+  }
+
+  async delete(cursor: string): Promise<void> {
+    await this.call((client) => client.deleteCursor(cursor).catch(nullIf("cursor-not-found")));
+  }
+}
+
+/** A handler for `catch` that turns one error into null. */
+export function nullIf(code: CairnErrorCode): (error: unknown) => null {
+  return (error) => {
+    if (error instanceof CairnError && error.code === code) return null;
+    throw error;
+  };
+}

@@ -1,0 +1,167 @@
+// Copies one topic: creates it at the target, keeps its settings equal, and runs the copies of its
+// partitions. It never deletes a topic, so that a mistake at the source does not destroy the copy.
+
+import { setTimeout as pause } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
+import { CairnError, type Cursor, type TopicDescription } from "../client/client.ts";
+import { DEFAULT_TOPIC, MESSAGE_BYTES_MAX, type TopicSettings } from "../entries/topics.ts";
+import { Origins } from "./origins.ts";
+import { PartitionCopy, restoredError, type TopicPair } from "./partition-copy.ts";
+import { Positions, topicPrefix } from "./positions.ts";
+import type { Session } from "./session.ts";
+import { MirrorError } from "./side.ts";
+
+export class TopicCopy {
+  readonly #session: Session;
+  readonly #pair: TopicPair;
+  readonly #prefix: string;
+  #partitions: readonly PartitionCopy[] = [];
+  /** The settings of the target's topic. */
+  #settings: Partial<TopicSettings>;
+
+  private constructor(session: Session, from: TopicDescription, to: TopicDescription) {
+    this.#session = session;
+    this.#pair = { from, to, origins: new Origins(session, from, to) };
+    this.#prefix = topicPrefix(session.name, from.name);
+    this.#settings = to.settings;
+  }
+
+  static async open(session: Session, name: string): Promise<TopicCopy> {
+    const { source, target } = session;
+    const from = await source.call(async () => {
+      const found = await source.topic(name);
+      if (found === null) throw new CairnError("topic-deleted", "the topic was deleted");
+      return found;
+    });
+    const to =
+      (await target.topic(name)) ??
+      (await target.call(async (client) => {
+        const { settings, partitions } = from;
+        await client.createTopic(name, { settings, partitions: partitions.length });
+        return client.describeTopic(name);
+      }));
+    const copy = new TopicCopy(session, from, to);
+    await copy.#prepare();
+    return copy;
+  }
+
+  get targetId(): number {
+    return this.#pair.to.id;
+  }
+
+  async #prepare(): Promise<void> {
+    const { target, sourceId, sourceIds } = this.#session;
+    const { from, to, origins } = this.#pair;
+    await origins.check();
+    const cursors = await this.#validCursors();
+    const topic = new Positions(target, this.#prefix, cursors);
+    const logs = from.partitions.map((_, partition) => {
+      if (from.name === DEFAULT_TOPIC) return topic;
+      return new Positions(target, `${this.#prefix}/${from.id}/${partition}`, cursors);
+    });
+    const earlier = logs.flatMap((log) => log.under("/of/"));
+    for (const [id] of [...topic.under("/into/"), ...earlier]) {
+      if (!sourceIds.includes(id)) throw restoredError(from.name, `the copy is of cluster ${id}`);
+    }
+    await topic.set(`/into/${sourceId}`, to.id);
+    if (earlier.length > 0) await origins.passOn();
+    for (const log of logs) await log.delete(`/of/${sourceId}`);
+    if (from.name !== DEFAULT_TOPIC) await this.#forgetReplaced(topic);
+    if (to.partitions.length < logs.length) {
+      await target.call((client) => client.configureTopic(to.name, { partitions: logs.length }));
+    }
+    this.#partitions = logs.map((log, n) => new PartitionCopy(this.#session, this.#pair, n, log));
+  }
+
+  /** The topic's cursors. If they describe a topic that the target has deleted, they go, too. */
+  async #validCursors(): Promise<readonly Cursor[]> {
+    const { target } = this.#session;
+    const { to } = this.#pair;
+    if (to.name === DEFAULT_TOPIC) return target.cursors(this.#prefix);
+    const cursors = await target.cursors(`${this.#prefix}/`);
+    // Earlier releases did not store the id, but their cursors are younger than their topic.
+    const into = cursors.find(({ name }) => name.startsWith(`${this.#prefix}/into/`));
+    const proof = into ?? cursors.find(({ timestampMs }) => timestampMs < to.createdMs);
+    if (proof === undefined || into?.offset === to.id) return cursors;
+    this.#notice("target-replaced", "target: the topic was deleted; copying it from its start");
+    // The proof goes last, so that the next process finishes this after a crash.
+    for (const { name } of cursors) if (name !== proof.name) await target.delete(name);
+    await target.delete(proof.name);
+    return [];
+  }
+
+  /** Deletes the positions in earlier source topics of this name: a cluster has few cursors. */
+  async #forgetReplaced(topic: Positions): Promise<void> {
+    const old = topic.under("/").filter(([key]) => Number.parseInt(key, 10) < this.#pair.from.id);
+    if (old.length === 0) return;
+    const what = "source: the topic was replaced; its records follow the old ones in the copy";
+    this.#notice("source-replaced", `${what}; for only the new ones, delete it at the target`);
+    for (const [key] of old) await topic.delete(`/${key}`);
+  }
+
+  /** Copies the records that the source has now, and its settings. */
+  async catchUp(signal: AbortSignal): Promise<void> {
+    const { from } = this.#pair;
+    try {
+      await this.#copyUpTo(from, signal);
+    } catch (error) {
+      if (!isRecordRefused(error) || from.name === DEFAULT_TOPIC) throw error;
+      // Records can be older than the rules that their topic has today, and Kafka's limit counts
+      // compressed bytes.
+      const before = this.#settings;
+      const keepAll = { cleanup: "delete", retentionMs: null, retentionBytes: null } as const;
+      const rest = before.cleanup === "delete" ? {} : keepAll;
+      await this.#configure({ ...before, recordBytesMax: MESSAGE_BYTES_MAX, ...rest });
+      try {
+        await this.#copyUpTo(from, signal);
+      } finally {
+        await this.#configure(from.settings);
+      }
+    }
+    // Only now is it certain that the source is the right one.
+    await this.#configure(from.settings);
+  }
+
+  /** Copies new records until `stop` is aborted. `latest` describes the source's topic. */
+  async follow(latest: () => TopicDescription, stop: AbortController): Promise<void> {
+    const { signal } = stop;
+    const session = this.#session;
+    while (session.streamsLeft < this.#partitions.length) {
+      await pause(session.pollMs, undefined, { signal });
+      await this.#copyUpTo(latest(), signal);
+    }
+    session.streamsLeft -= this.#partitions.length;
+    const streams = this.#partitions.map((partition) => partition.copy(true, signal));
+    try {
+      await Promise.all(streams);
+    } finally {
+      stop.abort();
+      await Promise.allSettled(streams);
+      session.streamsLeft += this.#partitions.length;
+    }
+  }
+
+  /** A partition that fails does not stop the others. */
+  async #copyUpTo(topic: TopicDescription, signal: AbortSignal): Promise<void> {
+    const copies = this.#partitions.map((partition) => partition.catchUp(topic, signal));
+    await Promise.allSettled(copies);
+    await Promise.all(copies);
+  }
+
+  async #configure(settings: Partial<TopicSettings>): Promise<void> {
+    if (isDeepStrictEqual(settings, this.#settings)) return;
+    const { name } = this.#pair.to;
+    await this.#session.target.call((client) => client.configureTopic(name, { settings }));
+    this.#settings = settings;
+  }
+
+  #notice(code: string, message: string): void {
+    this.#session.notice({ topic: this.#pair.from.name, code, message });
+  }
+}
+
+/** The target refused a record for its size, or because it has no key. */
+function isRecordRefused(error: unknown): boolean {
+  if (!(error instanceof MirrorError) || error.side !== "target") return false;
+  return error.code === "record-too-large" || error.code === "malformed";
+}
