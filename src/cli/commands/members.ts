@@ -1,0 +1,105 @@
+// The commands that show and change the members: members, status, top, console and admin.
+
+import type { Command } from "../../terminal/help.ts";
+import { adderTo, withCluster } from "./shared.ts";
+
+export function addMembers(root: Command): void {
+  withCluster(
+    root
+      .command("members")
+      .summary("list the members and their roles")
+      .description(
+        "List the members: role, vote, replication lag, gossip status and response time. " +
+          "Nodes that only gossip are listed, too.",
+      )
+      .option("--json", "one JSON object per member")
+      .option("--watch", "refresh every second; in a pipe, one JSON object per change"),
+  )
+    .notes("Example:\n  cairn members --watch")
+    .action(async (flags) => (await import("../members.ts")).runMembers(flags));
+}
+
+export function addStatus(root: Command): void {
+  withCluster(
+    root
+      .command("status")
+      .summary("show the state of each member: role, term, log, disk")
+      .description(
+        "Show the state of each member: role, term, log and disk; and limits that are half used.",
+      )
+      .option("--limits", "show all limits of the cluster's state")
+      .option("--json", "one JSON object per member"),
+  )
+    .notes(`The exit code is 1 if a member does not answer or does not serve.
+
+Example:
+  cairn status`)
+    .action(async (flags) => (await import("../status.ts")).runStatus(flags));
+}
+
+export function addTop(root: Command): void {
+  withCluster(
+    root
+      .command("top")
+      .summary("watch the whole cluster on one screen")
+      .description("Watch the whole cluster on one screen, refreshed every second. q quits.")
+      .option("--json", "print one JSON object per second instead"),
+  )
+    .notes("Example:\n  cairn top")
+    .action(async (flags) => (await import("../top.ts")).runTop(flags));
+}
+
+export function addConsole(root: Command): void {
+  withCluster(
+    root
+      .command("console")
+      .summary("see topics, records and groups in a browser")
+      .description("Serve a page on loopback that shows the cluster, with your access rights.")
+      .option("--port <number>", "the port to listen on (default: any free one)")
+      .option("--json", "print the address as JSON"),
+  )
+    .notes("Example:\n  cairn console")
+    .action(async (flags) => (await import("../console.ts")).runConsole(flags));
+}
+
+export function addAdmin(root: Command): void {
+  const admin = root
+    .command("admin")
+    .summary("change members, leadership and the start of the log")
+    .description("Change the cluster. The access rules must allow the action `admin`.")
+    .notes("Example:\n  cairn admin add n4 10.0.0.4:8400");
+  addMembershipChanges(admin);
+  const what = "Delete old records. All before the offset BEFORE are removed.";
+  adderTo(admin)("trim <BEFORE>", what, "trim 100000")
+    .option("--topic <NAME>", "in this topic [the log itself]")
+    .option("--partition <N>", "in this partition of the topic, from 0")
+    .action(async (before, flags) => (await import("../admin.ts")).runTrim(before, flags));
+}
+
+const CHANGES_BY_NAME = {
+  remove: "Remove a member.",
+  promote: "Make a learner a voter.",
+  demote: "Make a voter a learner.",
+} as const;
+
+function addMembershipChanges(admin: Command): void {
+  const module = () => import("../admin.ts");
+  const add = adderTo(admin);
+  const added = "Add a member. Waits until it has caught up with the log.";
+  add("add <NAME> <ADDRESS>", added, "add n4 10.0.0.4:8400")
+    .option("--learner", "a member that receives the log and does not vote")
+    .action(async (name, address, flags) => (await module()).runAdd(name, address, flags));
+  for (const [kind, what] of Object.entries(CHANGES_BY_NAME)) {
+    add(`${kind} <NAME>`, what, `${kind} n4`).action(async (name, flags) =>
+      (await module()).runByName(kind as keyof typeof CHANGES_BY_NAME, name, flags),
+    );
+  }
+  const replaced = "Replace a member. Use the same name for a node that lost its disk.";
+  add("replace <NAME> <WITH> <ADDRESS>", replaced, "replace n3 n3 10.0.0.3:8400").action(
+    async (name, withName, address, flags) =>
+      (await module()).runReplace([name, withName, address], flags),
+  );
+  add("transfer [NAME]", "Make another voter the leader.", "transfer n2").action(
+    async (name, flags) => (await module()).runTransfer(name, flags),
+  );
+}

@@ -1,0 +1,57 @@
+// The commands that run nodes: agent, dev and demo.
+
+import { Option } from "commander";
+import type { Command } from "../../terminal/help.ts";
+import type { Program } from "./shared.ts";
+
+export function addAgent(root: Command, program: Program): void {
+  const agent = root
+    .command("agent")
+    .summary("run one node")
+    .description("Run one node. Flag > environment (CAIRN_DATA_DIR) > --config-file > default.")
+    .notes(`Example, one of three machines (in full: docs/deploy.md):
+  cairn agent --node-name n1 --data-dir /var/lib/cairn --certs-dir certs \\
+    --peers n1=10.0.0.1:8400,n2=10.0.0.2:8400,n3=10.0.0.3:8400`);
+  for (const { name, argument, help } of program.settings?.SETTINGS.values() ?? []) {
+    const flag = argument === "" ? `--${name} [true|false]` : `--${name} <${argument}>`;
+    agent.addOption(
+      new Option(flag, help).hideHelp(!program.settings?.EVERYDAY_SETTINGS.has(name)),
+    );
+  }
+  agent.action(async () => {
+    const flags: Record<string, unknown> = {};
+    for (const option of agent.options) {
+      const value: unknown = agent.getOptionValue(option.attributeName());
+      if (value !== undefined) flags[option.long?.slice(2) ?? ""] = value;
+    }
+    const { runAgent } = await import("../../agent/agent.ts");
+    await runAgent(flags, program.version);
+  });
+}
+
+export function addLocalClusters(root: Command, program: Program): void {
+  root
+    .command("dev")
+    .summary("run three nodes on this machine until Ctrl-C")
+    .description("Run three nodes on this machine until Ctrl-C. Their data is kept in .cairn/.")
+    .option("--dir <DIR>", "the directory that holds .cairn/", ".")
+    .option("--fresh", "delete the old data first")
+    .option("--kafka [PORT]", "serve Kafka clients on this port and the next two [9092]")
+    .option("--set <NAME=VALUE...>", "change settings of the cluster, as `cairn settings` does")
+    .option("--start-again", "start the ended nodes of the cluster that runs here")
+    .option("--json", "print one JSON object when the nodes are ready")
+    .notes("Example:\n  cairn dev --fresh")
+    .action(async (flags) => (await import("../dev/dev.ts")).runDev(flags, program.mainFile));
+  root
+    .command("demo")
+    .summary("kill a leader and check that no record was lost")
+    .description(
+      "Append a text to three nodes, kill the leader half-way, and check that every line " +
+        "is in all three logs exactly once.",
+    )
+    .option("--file <FILE>", "the text [a file of 10,000 lines in node_modules]")
+    .option("--keep", "keep the nodes' data and logs")
+    .option("--json", "print one JSON object per line")
+    .notes("Example:\n  npm run demo")
+    .action(async (flags) => (await import("../dev/demo.ts")).runDemo(flags, program.mainFile));
+}

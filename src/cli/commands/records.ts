@@ -1,0 +1,150 @@
+// The commands that write and read records: produce, consume, tail, mirror and bench.
+
+import { Option } from "commander";
+import type { Command } from "../../terminal/help.ts";
+import { rare, withCluster } from "./shared.ts";
+
+export function addProduce(root: Command): void {
+  withCluster(
+    root
+      .command("produce")
+      .summary("append each line of standard input as a record")
+      .description("Append each line of standard input as a record, exactly once.")
+      .option("-t, --topic <NAME>", "append to this topic [default]")
+      .option("-p, --partition <N>", "to this partition, from 0 [by key]")
+      .addOption(
+        new Option("-k, --key <TEXT>", "the key of all records").conflicts([
+          "keySeparator",
+          "fromJson",
+        ]),
+      )
+      .option("--key-separator <TEXT>", "lines are KEY, this text and VALUE: `:`, `\\t`")
+      .option(
+        "-H, --header <K=V>",
+        "a header of all records; may be repeated",
+        (one, all: string[] = []) => [...all, one],
+      )
+      .addOption(
+        new Option("--from-json", "lines are what `consume --json` writes").conflicts(
+          "keySeparator",
+        ),
+      )
+      .option("--json", "print one JSON object at the end"),
+  )
+    .notes(`Unusual line ends are kept in a header, so \`cairn consume\` writes them back.
+
+Example:
+  echo 'ann:paid' | cairn produce --topic orders --key-separator :`)
+    .action(async (flags) => (await import("../records/produce.ts")).runProduce(flags));
+}
+
+const withFormats = (command: Command) =>
+  command
+    .option("--key-separator <TEXT>", "write KEY, this text and VALUE")
+    .addOption(
+      new Option("--format <TEXT>", "as in kcat, such as '%t %p %o %T %k %h %s\\n'").conflicts(
+        "keySeparator",
+      ),
+    )
+    .addOption(
+      new Option("--json", "one object per record, with key and headers").conflicts([
+        "keySeparator",
+        "format",
+      ]),
+    );
+
+export function addConsume(root: Command): void {
+  withCluster(
+    withFormats(root.command("consume"))
+      .summary("write records to standard output")
+      .description("Write records to standard output, one per line, up to the end of the log.")
+      .option("-t, --topic <NAME>", "read this topic, all partitions at once [default]")
+      .option("-p, --partition <N>", "only this partition of the topic, from 0")
+      .option("--from <PLACE>", "an offset, a time, an age (10m) or `end` [begin]")
+      .option("--count <N>", "stop after N records; wait until there are so many")
+      .option("-f, --follow", "wait for new records until Ctrl-C")
+      .addOption(
+        new Option("-g, --group <NAME>", "follow as a member of this group, and commit").conflicts([
+          "from",
+          "partition",
+        ]),
+      ),
+  )
+    .notes(`Example:
+  cairn consume --from 0 --count 100 | diff - access.log`)
+    .action(async (flags) => (await import("../records/consume.ts")).runConsume(flags));
+}
+
+export function addTail(root: Command): void {
+  withCluster(
+    withFormats(root.command("tail"))
+      .summary("write the last records to standard output")
+      .description("Write the last records to standard output, one per line.")
+      .option("-t, --topic <NAME>", "of this topic, from each partition [default]")
+      .option("-p, --partition <N>", "only from this partition of the topic, from 0")
+      .option("-n, --last <N>", "how many records", "10")
+      .option("-f, --follow", "wait for new records until Ctrl-C"),
+  )
+    .notes("Example:\n  cairn tail -n 3 -f")
+    .action(async (flags) => (await import("../records/consume.ts")).runConsume(flags));
+}
+
+export function addMirror(root: Command): void {
+  root
+    .command("mirror")
+    .summary("copy the records of one cluster to another")
+    .description("Copy the records of one cluster to another, each once. Resumes where it stopped.")
+    .option("--from <LIST>", "members of the source: host:port,...")
+    .option("--to <LIST>", "members of the target: host:port,...")
+    .option("--from-profile <FILE>", "profile of the source")
+    .option("--to-profile <FILE>", "profile of the target")
+    .option("--from-certs-dir <DIR>", "has ca.pem, SUBJECT-client.pem and its key")
+    .option("--to-certs-dir <DIR>", "the same for the target")
+    .option("--as <SUBJECT>", "the client certificates to use [root]")
+    .option("--topics <LIST>", "topics to copy, such as orders,team-* [default]")
+    .option("--name <NAME>", "name of this mirror [the source's cluster id]")
+    .addOption(rare("--begin <OFFSET>", "first offset of a new mirror [the source's first]"))
+    .addOption(rare("--skip-gaps", "continue after records that the source has trimmed"))
+    .option("--follow", "wait for new records until Ctrl-C")
+    .option("--json", "print one JSON object at the end")
+    .notes(`Offsets and times are the target's own (docs/operate.md#mirror).
+
+Example:
+  cairn mirror --from 10.0.0.1:8400 --from-certs-dir certs \\
+    --to 10.1.0.1:8400 --to-certs-dir other/certs --follow`)
+    .action(async (flags) => (await import("../mirror.ts")).runMirror(flags));
+}
+
+export function addBench(root: Command): void {
+  const bench = root
+    .command("bench")
+    .summary("measure the throughput and latency of a running cluster")
+    .description("Measure the throughput and latency of a running cluster, as a client sees them.")
+    .notes("Example:\n  cairn bench append --clients 16");
+  const common = (command: Command) =>
+    withCluster(command)
+      .option("--seconds <N>", "how long to measure", "5")
+      .option("--clients <N>", "clients at once, each with its own connections", "4")
+      .option("--json", "print one JSON object");
+  common(
+    bench
+      .command("append")
+      .summary("append random records; they stay in the log")
+      .description(
+        "Append random records, which stay in the log. A client has one append at a time.",
+      )
+      .option("--size <BYTES>", "size of a record's value", "256")
+      .option("--batch <N>", "records per append", "64")
+      .option("--yes", "append even if the log already has records"),
+  )
+    .notes("Example:\n  cairn bench append --clients 16 --batch 1")
+    .action(async (flags) => (await import("../bench.ts")).runBenchAppend(flags));
+  common(
+    bench
+      .command("read")
+      .summary("read the whole log repeatedly")
+      .description("Read the whole log repeatedly, and check every record."),
+  )
+    .notes("Example:\n  cairn bench read --seconds 10 --json")
+    .action(async (flags) => (await import("../bench.ts")).runBenchRead(flags));
+}

@@ -1,0 +1,162 @@
+// The commands for data directories and backups: log, backup, restore and recover.
+
+import type { Command } from "../../terminal/help.ts";
+import { rare, withCluster } from "./shared.ts";
+
+export function addLog(root: Command): void {
+  const log = root
+    .command("log")
+    .summary("inspect and repair the data directory of a stopped node")
+    .description("Inspect and repair the data directory of a stopped node, or a copy of it.")
+    .notes("Example:\n  cairn log verify /var/lib/cairn");
+  log
+    .command("dump <DIR>")
+    .description("Print the log entries, one per line.")
+    .option("--from <INDEX>", "first entry", "1")
+    .option("--count <N>", "how many entries [all]")
+    .option("--values", "also print the records of each entry")
+    .option("--json", "one JSON object per entry")
+    .notes("Example:\n  cairn log dump /var/lib/cairn --from 1000 --count 5")
+    .action(async (directory, flags) =>
+      (await import("../storage/log-dump.ts")).runDump(directory, flags),
+    );
+  log
+    .command("verify <DIR>")
+    .description("Check every file and entry. Changes nothing.")
+    .option("--json", "print one JSON object")
+    .notes(`Each finding has a level:
+  note     the next start corrects it; nothing is wrong
+  repair   \`cairn log repair\` corrects it
+  corrupt  an entry that the node can fetch from its peers ("hole" with --json)
+  damage   cannot be repaired here
+Exit codes: 0 intact, 1 not intact, 64 no data directory.
+
+Example:
+  cairn log verify /var/lib/cairn`)
+    .action(async (directory, flags) =>
+      (await import("../storage/log-verify.ts")).runVerify(directory, flags),
+    );
+  log
+    .command("stats <DIR>")
+    .description("Count entries, records, bytes and batches.")
+    .option("--json", "print one JSON object")
+    .notes("Example:\n  cairn log stats /var/lib/cairn")
+    .action(async (directory, flags) =>
+      (await import("../storage/log-stats.ts")).runStats(directory, flags),
+    );
+  log
+    .command("repair <DIR>")
+    .description(
+      "Repair what can be repaired without losing an entry. Asks before it changes files.",
+    )
+    .option("--yes", "do not ask")
+    .option("--json", "print the findings as one JSON object")
+    .notes(`Copies the files that change to DIR.before-repair-TIME first. If a repair would
+lose an entry, nothing is changed and the exit code is 1.
+
+Example:
+  cairn log repair /var/lib/cairn --yes`)
+    .action(async (directory, flags) =>
+      (await import("../storage/log-verify.ts")).runRepair(directory, flags),
+    );
+}
+
+export function addBackup(root: Command, version: string): void {
+  const backup = root
+    .command("backup")
+    .summary("back up the log of a running node")
+    .description(
+      "Copy the log of a running node, and verify the copy. It has every record acknowledged " +
+        "before the start. Needs the action `admin`. See docs/backups.md.",
+    )
+    .configureHelp({ subcommandTerm: (command) => command.name() })
+    .option("--to <PATH>", "a new directory, s3://bucket/path, or - for a tar stream")
+    .option("--rate <BYTES>", "limit per second, such as 20M [none]")
+    .option("--json", "print one JSON object at the end");
+  withBucket(backup);
+  withCluster(backup)
+    .notes(`Example:
+  cairn backup --to - | ssh vault 'cat > monday.tar'
+  cairn backup --to s3://backups/orders --key-file backup.key`)
+    .action(async (flags) => (await import("../storage/backup.ts")).runBackup(flags, version));
+  const verify = backup
+    .command("verify <PATH>")
+    .summary("check every byte of a backup")
+    .description(
+      "Check every byte of a backup: a directory, a tar file, the newest at s3://bucket/path, or - " +
+        "for standard input.",
+    )
+    .option("--json", "print one JSON object")
+    .notes("Example:\n  cairn backup verify backup-monday")
+    .action(async (from, _flags, command: Command) =>
+      (await import("../storage/restore.ts")).runVerifyBackup(from, command.optsWithGlobals()),
+    );
+  withBucket(verify);
+  const list = backup
+    .command("list <ADDRESS>")
+    .summary("list the backups at s3://bucket/path")
+    .description("List the complete backups at s3://bucket/path, the oldest first.")
+    .option("--json", "one JSON object per backup")
+    .notes("Example:\n  cairn backup list s3://backups/orders")
+    .action(async (from, _flags, command: Command) =>
+      (await import("../storage/bucket.ts")).runListBackups(from, command.optsWithGlobals()),
+    );
+  withBucket(list);
+}
+
+/** The options of commands that use backups in object storage. */
+function withBucket(command: Command): Command {
+  return command
+    .option("--key-file <FILE>", "keys that encrypt an s3:// backup [none]")
+    .addOption(rare("--s3-credentials-dir <DIR>", "has the files AWS_ACCESS_KEY_ID, ..."))
+    .addOption(rare("--s3-endpoint <URL>", "server of an s3:// address [Amazon's]"));
+}
+
+export function addRestore(root: Command): void {
+  const restore = root
+    .command("restore <BACKUP> <DIR>")
+    .summary("create a new cluster from a backup")
+    .description(
+      "Create the data directory DIR from a backup: a directory, a tar file, the newest at " +
+        "s3://bucket/path, or - for standard input. It is a new cluster of one node, with a new " +
+        "cluster id. DIR is filled only if the whole backup is intact.",
+    )
+    .option("--until <TIME>", "only records up to this time, such as 2026-01-31T12:00:00Z")
+    .addOption(rare("--if-empty", "do nothing if DIR has a log"))
+    .addOption(rare("--if-node <NAME>", "do nothing unless --node-name is NAME"))
+    .option("--node-name <NAME>", "the node's name [as in the backup; required for tar]")
+    .option("--address <HOST:PORT>", "where other members reach it [as in the backup]")
+    .option("--json", "print one JSON object at the end")
+    .notes(`Example:
+  cairn restore backup-monday /var/lib/cairn
+  ssh vault 'cat monday.tar' | cairn restore - /var/lib/cairn --node-name n1
+  cairn restore s3://backups/orders /var/lib/cairn --until 2026-01-31T12:00:00Z`)
+    .action(async (from, directory, flags) =>
+      (await import("../storage/restore.ts")).runRestore(from, directory, flags),
+    );
+  withBucket(restore);
+}
+
+export function addRecover(root: Command): void {
+  root
+    .command("recover <DIR...>")
+    .summary("create a new cluster after a majority was lost for good")
+    .description(
+      "Create a new cluster of one node after a majority was lost for good. Takes the most " +
+        "complete log of the given data directories, which stay unchanged. Shows what may " +
+        "be lost, and asks, before it writes anything.",
+    )
+    .option("--into <DIR>", "the new data directory [the chosen one's name, -recovered]")
+    .option("--part <N>", "which part of a log with gaps [the one with most records]")
+    .option("--yes", "do not ask")
+    .option("--json", "print one JSON object at the end")
+    .notes(`Refuses if the given nodes and those that answer are a majority: start them
+instead. Corrupt entries are copied from the other directories. Read
+docs/backups.md first.
+
+Example:
+  cairn recover /var/lib/cairn-n2`)
+    .action(async (directories, flags) =>
+      (await import("../storage/recover.ts")).runRecover(directories, flags),
+    );
+}

@@ -1,0 +1,108 @@
+// The commands for topics, groups, transactions and the settings of the cluster.
+
+import type { Command } from "../../terminal/help.ts";
+import { adderTo, rare } from "./shared.ts";
+
+const withSettings = (command: Command) =>
+  command
+    .option("--retention <TIME>", "delete records that are older, such as 7d [the cluster's]")
+    .option("--retention-bytes <SIZE>", "size of each partition, such as 10G [the cluster's]")
+    .option("--cleanup <HOW>", "delete, compact, or compact,delete [delete]")
+    .addOption(rare("--record-bytes-max <SIZE>", "the largest record [the cluster's limit]"))
+    .addOption(rare("--compact-after <TIME>", "compact only records that are older [0s]"))
+    .addOption(rare("--tombstones <TIME>", "how long the deletion of a key stays [1d]"));
+
+export function addTopics(root: Command): void {
+  const topics = root
+    .command("topics")
+    .summary("create, list, configure and delete topics")
+    .description("Create, list, configure and delete topics: named logs with partitions.")
+    .notes("Example:\n  cairn topics create orders --partitions 3");
+  const module = () => import("../topics.ts");
+  const add = adderTo(topics);
+  withSettings(add("create <NAME>", "Create a topic.", "create orders --partitions 3"))
+    .option("--partitions <N>", "how many; more can be added later [the cluster's]")
+    .action(async (name, flags) => (await module()).runTopicCreate(name, flags));
+  add("list", "List the topics.", "list", "one JSON object per topic")
+    .option("--sizes", "add the disk space of each topic")
+    .action(async (flags) => (await module()).runTopicList(flags));
+  const described = "Show the settings and partitions of a topic.";
+  add("describe <NAME>", described, "describe orders").action(async (name, flags) =>
+    (await module()).runTopicDescribe(name, flags),
+  );
+  const configured = "Change settings of a topic, or add partitions. Others stay as they are.";
+  withSettings(add("configure <NAME>", configured, "configure orders --partitions 6"))
+    .option("--partitions <N>", "the new number, never fewer than before")
+    .action(async (name, flags) => (await module()).runTopicConfigure(name, flags));
+  add("delete <NAME>", "Delete a topic with all its records.", "delete orders")
+    .option("--yes", "do not ask")
+    .action(async (name, flags) => (await module()).runTopicDelete(name, flags));
+  const replayed = "Append the dead letters of a topic to their own topics again, each once.";
+  add("replay <NAME>", replayed, "replay orders-dead")
+    .option("--to <NAME>", "append all of them to this topic instead")
+    .option("--skip-refused", "pass over letters that cannot be replayed, for good")
+    .option("--dry-run", "only count them")
+    .action(async (name, flags) => (await import("../replay.ts")).runReplay(name, flags));
+}
+
+export function addGroups(root: Command): void {
+  const groups = root
+    .command("groups")
+    .summary("list, describe, reset and delete consumer groups")
+    .description("List, describe, reset and delete consumer groups: clients that share topics.")
+    .notes("Example:\n  cairn groups describe billing");
+  const module = () => import("../groups.ts");
+  const add = adderTo(groups);
+  const listed = "List the consumer groups, and how many offsets they are behind.";
+  add("list", listed, "list", "one JSON object per group").action(async (flags) =>
+    (await module()).runGroupList(flags),
+  );
+  const described = "Show the members of a group, and where it is in each partition.";
+  add("describe <NAME>", described, "describe billing").action(async (name, flags) =>
+    (await module()).runGroupDescribe(name, flags),
+  );
+  const reset = "Set where a group continues in a topic. Stop its members first.";
+  add("reset <NAME>", reset, "reset billing --topic orders --to 1h")
+    .option("--topic <NAME>", "the topic")
+    .option("--partition <N>", "only this partition")
+    .option("--to <PLACE>", "begin, end, an offset, a time, or how long ago, such as 1h", "begin")
+    .option("--create", "create the group if it does not exist")
+    .option("--yes", "do not ask")
+    .action(async (name, flags) => (await module()).runGroupReset(name, flags));
+  add("delete <NAME>", "Delete a group without members, and its offsets.", "delete billing")
+    .option("--yes", "do not ask")
+    .action(async (name, flags) => (await module()).runGroupDelete(name, flags));
+}
+
+export function addTransactions(root: Command): void {
+  const transactions = root
+    .command("transactions")
+    .summary("list the open transactions, or abort one")
+    .description("List the open transactions, or abort one. Readers wait for them.")
+    .notes("Example:\n  cairn transactions");
+  const module = () => import("../transactions.ts");
+  const listed = "List the open transactions, and the partitions that they hold back.";
+  adderTo(transactions, true)("list", listed, "list", "one JSON object per transaction").action(
+    async (flags) => (await module()).runTransactionList(flags),
+  );
+  adderTo(transactions)("abort <ID>", "Abort an open transaction.", "abort billing-1")
+    .option("--yes", "do not ask")
+    .action(async (id, flags) => (await module()).runTransactionAbort(id, flags));
+}
+
+export function addSettings(root: Command): void {
+  const settings = root
+    .command("settings")
+    .summary("list or change the settings of the cluster")
+    .description("List or change the settings of the cluster, such as the defaults of topics.")
+    .notes("Example:\n  cairn settings set topic-retention-ms=7d");
+  const module = () => import("../settings.ts");
+  const listed = "List the settings of the cluster.";
+  adderTo(settings, true)("list", listed, "list", "one JSON object per setting").action(
+    async (flags) => (await module()).runSettings([], flags),
+  );
+  const set = "Change settings of the cluster. The value `default` undoes a setting.";
+  adderTo(settings)("set <NAME=VALUE...>", set, "set topic-partitions=6").action(
+    async (pairs, flags) => (await module()).runSettings(pairs, flags),
+  );
+}
