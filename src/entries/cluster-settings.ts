@@ -7,6 +7,7 @@ import { isCount } from "../base/ids.ts";
 import {
   CLUSTER_DEFAULT,
   MESSAGE_BYTES_MAX,
+  OFFLOAD_NAMES,
   PARTITIONS_MAX,
   type TopicChange,
   type TopicSettings,
@@ -15,7 +16,8 @@ import {
 import { TRANSACTION_MS_MAX } from "./transactions.ts";
 
 export interface ClusterSetting {
-  readonly unit: "ms" | "bytes" | "count";
+  /** A switch is 0 or 1. */
+  readonly unit: "ms" | "bytes" | "count" | "switch";
   /** The value while it is not set. */
   readonly standard: number;
   readonly low: number;
@@ -61,6 +63,43 @@ const ROWS = {
     high: MESSAGE_BYTES_MAX,
     help: "largest message; 0: record-bytes-max",
     kafka: "message.max.bytes",
+  },
+  "topic-offload": {
+    unit: "switch",
+    standard: 0,
+    low: 0,
+    high: 1,
+    help: "topics move old records to object storage",
+  },
+  "topic-local-retention-ms": {
+    unit: "ms",
+    standard: DAY_MS,
+    low: 1000,
+    high: UNLIMITED,
+    help: "offloaded records leave the disks at this age",
+    kafka: "log.local.retention.ms",
+  },
+  "topic-local-retention-bytes": {
+    unit: "bytes",
+    standard: UNLIMITED,
+    low: 1024,
+    high: UNLIMITED,
+    help: "local size of a partition that offloads",
+    kafka: "log.local.retention.bytes",
+  },
+  "offload-keep-ms": {
+    unit: "ms",
+    standard: 7 * DAY_MS,
+    low: 1000,
+    high: UNLIMITED,
+    help: "how long an expired object stays, for backups",
+  },
+  "offload-backlog-bytes": {
+    unit: "bytes",
+    standard: 8 * (1 << 30),
+    low: 1024,
+    high: UNLIMITED,
+    help: "most bytes that wait for their upload",
   },
   "transaction-timeout-max-ms": {
     unit: "ms",
@@ -154,11 +193,15 @@ const UNITS = {
   ms: { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 },
   bytes: { T: 1024 * (1 << 30), G: 1 << 30, M: 1 << 20, K: 1024 },
   count: {},
+  switch: {},
 } as const;
+
+const SWITCH: Readonly<Record<string, number>> = { off: 0, false: 0, 0: 0, on: 1, true: 1, 1: 1 };
 
 /** A value in the largest unit that divides it, as `parseSetting` reads it. */
 export function formatSetting(name: ClusterSettingName, value: number): string {
   if (value === UNLIMITED) return "unlimited";
+  if (ROWS[name].unit === "switch") return value === 0 ? "off" : "on";
   const units = Object.entries<number>(UNITS[ROWS[name].unit]);
   const [suffix, size] = units.find(([, one]) => value > 0 && value % one === 0) ?? ["", 1];
   return `${value / size}${suffix}`;
@@ -168,6 +211,8 @@ export function formatSetting(name: ClusterSettingName, value: number): string {
 export function parseSetting(name: ClusterSettingName, given: unknown): number | string {
   const { unit, low, high } = CLUSTER_SETTINGS[name];
   const text = String(given).trim();
+  if (unit === "switch")
+    return Object.hasOwn(SWITCH, text) ? Number(SWITCH[text]) : "expected on or off";
   const plain = unit === "bytes" ? text.replace(/i?B$/, "") : text;
   const [, digits, suffix = ""] = /^(\d+)([A-Za-z]{1,2})?$/.exec(plain) ?? [];
   const sizes: Readonly<Record<string, number>> = { "": 1, ...UNITS[unit] };
@@ -212,30 +257,41 @@ export function settingChangesOf(json: unknown): SettingChanges | null {
   return Object.values(json).every((value) => value === null || isCount(value)) ? json : null;
 }
 
-/** Replaces each CLUSTER_DEFAULT by the cluster's value. */
+/**
+ * Replaces each CLUSTER_DEFAULT by the cluster's value. The cluster's retention by size does not apply
+ * to a topic that offloads or has objects: it counts local records, and would discard all older ones.
+ */
 export function withClusterDefaults<Settings extends Partial<TopicSettings>>(
   settings: Settings,
   cluster: ClusterSettings,
+  isOffloaded = false,
 ): Settings {
   let resolved = settings;
   for (const [name, from] of INHERITED) {
     if (settings[name] !== CLUSTER_DEFAULT) continue;
-    resolved = { ...resolved, [name]: cluster[from] === UNLIMITED ? null : cluster[from] };
+    const isUnlimited = cluster[from] === UNLIMITED || (isOffloaded && name === "retentionBytes");
+    resolved = { ...resolved, [name]: isUnlimited ? null : cluster[from] };
   }
   return resolved;
 }
 
-/** Fills in the partitions of a new topic, and with `isFinal` its retention too. */
+/**
+ * Fills in the partitions of a new topic. With `isFinal`, for older releases, it also fills in the
+ * retention, and leaves out the settings of offloading, which they would not apply.
+ */
 export function withDefaults(
   change: TopicChange,
   cluster: ClusterSettings,
   isFinal: boolean,
 ): TopicChange {
   if (change.kind === "delete") return change;
-  const settings = isFinal ? withClusterDefaults(change.settings, cluster) : change.settings;
+  const settings = {
+    ...(isFinal ? withClusterDefaults(change.settings, cluster) : change.settings),
+  };
+  if (isFinal) for (const name of OFFLOAD_NAMES) delete settings[name];
   if (change.kind === "configure") return { ...change, settings };
   const partitions = change.partitions || cluster["topic-partitions"];
-  return { ...change, partitions, settings: { ...change.settings, ...settings } };
+  return { ...change, partitions, settings: settings as TopicSettings };
 }
 
 const INHERITED = [

@@ -23,6 +23,12 @@ export interface TopicSettings {
    * A record without a value deletes its key. It stays for this long after it could be compacted.
    */
   readonly tombstoneMs: number;
+  /** Whether old records move to object storage. Absent or null: the cluster's default. */
+  readonly offload?: boolean | null;
+  /** Offloaded records leave the disks at this age. Absent or null: the cluster's default. */
+  readonly localRetentionMs?: number | null;
+  /** They also leave when a partition has more than this on a disk. */
+  readonly localRetentionBytes?: number | null;
   /** The configuration that Kafka clients gave, under their names; null: the default. */
   readonly [name: `kafka.${string}`]: string | null | undefined;
 }
@@ -94,10 +100,18 @@ export function faultOfTopicName(name: string): string | null {
   return "a topic's name consists of letters, digits, '.', '_' and '-'";
 }
 
-export function kafkaNamesIn(settings: object): `kafka.${string}`[] {
+function kafkaNamesIn(settings: object): `kafka.${string}`[] {
   return Object.keys(settings).filter((name): name is `kafka.${string}` =>
     name.startsWith("kafka."),
   );
+}
+
+/** These need feature level 3. */
+export const OFFLOAD_NAMES = ["offload", "localRetentionMs", "localRetentionBytes"] as const;
+
+/** The names among these settings that a topic need not have. Null means the same as absent. */
+export function optionalNamesIn(settings: object): (keyof TopicSettings)[] {
+  return [...OFFLOAD_NAMES.filter((name) => name in settings), ...kafkaNamesIn(settings)];
 }
 
 /** The topic's `max.compaction.lag.ms`, less the time for which its records must not be compacted. */
@@ -137,13 +151,15 @@ export function faultOfStoredSettings(settings: Partial<TopicSettings>): string 
 export function faultOfTopicSettings(settings: Partial<TopicSettings>): string | null {
   const odd = kafkaNamesIn(settings).find((name) => typeof (settings[name] ?? "") !== "string");
   if (odd !== undefined) return `${odd}: a text`;
-  const { cleanup } = settings;
+  const { cleanup, offload } = settings;
+  if (typeof (offload ?? false) !== "boolean") return "offload: true or false";
   if (cleanup !== undefined && !CLEANUPS.has(cleanup)) {
     return `cleanup: ${[...CLEANUPS].join(" or ")}, not ${cleanup}`;
   }
   for (const [name, least] of Object.entries(LEAST) as [keyof typeof LEAST, number][]) {
     const value = settings[name];
-    if (value === undefined || (value === null && MAY_BE_NULL.has(name))) continue;
+    const mayBeNull = NULL_IS_UNLIMITED.has(name) || name.startsWith("local");
+    if (value === undefined || (value === null && mayBeNull)) continue;
     if (isCount(value) && value >= least) continue;
     return `${name}: a whole number from ${least} on, or -1 for unlimited`;
   }
@@ -158,7 +174,7 @@ export function withUnlimited(settings: Partial<TopicSettings>): Partial<TopicSe
   const entries = Object.entries(settings).map(([name, value]) => {
     const isUnlimited = typeof value === "number" && (value === -1 || value >= UNLIMITED);
     if (!isUnlimited) return [name, value];
-    return [name, MAY_BE_NULL.has(name) ? null : UNLIMITED];
+    return [name, NULL_IS_UNLIMITED.has(name) ? null : UNLIMITED];
   });
   return Object.fromEntries(entries);
 }
@@ -187,8 +203,10 @@ const LEAST = {
   recordBytesMax: 1,
   compactAfterMs: 0,
   tombstoneMs: 0,
+  localRetentionMs: 1,
+  localRetentionBytes: 1,
 } as const;
-const MAY_BE_NULL: ReadonlySet<string> = new Set([
+const NULL_IS_UNLIMITED: ReadonlySet<string> = new Set([
   "retentionMs",
   "retentionBytes",
   "recordBytesMax",
@@ -236,7 +254,7 @@ export function isPartitionCount(value: unknown): value is number {
 /** The settings that this release knows; null if one of them is invalid. */
 function settingsOf(json: unknown): Partial<TopicSettings> | null {
   if (typeof json !== "object" || json === null) return null;
-  const names = [...Object.keys(TOPIC_SETTINGS), ...kafkaNamesIn(json)];
+  const names = [...Object.keys(TOPIC_SETTINGS), ...optionalNamesIn(json)];
   const given = names.filter((name) => Object.hasOwn(json, name));
   const settings = Object.fromEntries(
     given.map((name) => [name, (json as Record<string, unknown>)[name]]),

@@ -14,7 +14,7 @@ import {
 } from "../base/ids.ts";
 import {
   faultOfStoredSettings,
-  kafkaNamesIn,
+  optionalNamesIn,
   TOPIC_SETTINGS,
   type TopicSettings,
 } from "../entries/topics.ts";
@@ -204,7 +204,7 @@ function changedSettings(settings: TopicSettings): string {
   const changed = names.filter((name) => settings[name] !== TOPIC_SETTINGS[name]);
   // Sorted, so that the bytes do not depend on whether a member began from a checkpoint.
   changed.push(
-    ...kafkaNamesIn(settings)
+    ...optionalNamesIn(settings)
       .filter((name) => settings[name] !== null)
       .sort(),
   );

@@ -20,6 +20,7 @@ import {
   partitionOf,
   recordCount,
 } from "../entries/entry.ts";
+import { offloadOf } from "../entries/offload-settings.ts";
 import {
   ALL_PARTITIONS_MAX,
   type PartitionInfo,
@@ -167,7 +168,8 @@ export class TopicState {
 
   /** The settings that apply to a topic, with the cluster's where it follows them. */
   settingsOf({ settings }: Topic): TopicSettings {
-    return withClusterDefaults(settings, this.#settings.committed);
+    const cluster = this.#settings.committed;
+    return withClusterDefaults(settings, cluster, offloadOf(settings, cluster) !== null);
   }
 
   /** Topics in which a record replaces earlier ones with the same key. */

@@ -267,7 +267,7 @@ function firstSetting(name: ClusterSettingName): [string, Setting] {
     context.addIssue({ code: "custom", message: value });
     return z.NEVER;
   });
-  const argument = { ms: "TIME", bytes: "SIZE", count: "N" }[unit];
+  const argument = { ms: "TIME", bytes: "SIZE", count: "N", switch: "on|off" }[unit];
   return setting(name, argument, `${help} [${formatSetting(name, standard)}]`, schema);
 }
 

@@ -219,6 +219,12 @@ export class Requests implements Duty {
   /** Why the leader refuses a newer format, or a change of topics or groups, before the log is asked. */
   #refusalOf(now: Instant, { control, featureLevel }: Draft): Fault | null {
     const { standing, replica, groups } = this.#parts;
+    // A follower checks this too, because an older leader would not.
+    const change = control?.kind === "topic" ? control.change : null;
+    if (change !== null && change.kind !== "delete" && change.settings.offload === true) {
+      const fault = standing.featureFault(AGEING_LEVEL);
+      if (fault !== null) return fault;
+    }
     if (replica.raft?.role !== "leader") return null;
     if (featureLevel !== undefined) return standing.featureFault(featureLevel);
     if (control?.kind === "settings") return standing.featureFault(AGEING_LEVEL);

@@ -1,0 +1,52 @@
+// Which topics offload their old records to object storage, and how much of them stays local.
+// A topic's own settings come first, then the cluster's defaults.
+
+import type { ClusterSettings } from "./cluster-settings.ts";
+import { CLUSTER_DEFAULT, type TopicSettings, UNLIMITED } from "./topics.ts";
+
+/** An offloaded record leaves the disks when it exceeds either limit. Null: no such limit. */
+export interface LocalRetention {
+  readonly localMs: number | null;
+  /** For each partition. */
+  readonly localBytes: number | null;
+}
+
+/** Null if a topic with these stored settings does not offload. Not for the topic `default`. */
+export function offloadOf(
+  settings: Partial<TopicSettings>,
+  cluster: ClusterSettings,
+): LocalRetention | null {
+  // Below feature level 3, only the text that a Kafka client gave was stored.
+  const isDeclined = settings["kafka.remote.storage.enable"]?.toLowerCase() === "false";
+  const isOn = settings.offload ?? (cluster["topic-offload"] === 1 && !isDeclined);
+  if (!isOn || obstacleIn(settings) !== null) return null;
+  const localMs = settings.localRetentionMs ?? cluster["topic-local-retention-ms"];
+  const localBytes = settings.localRetentionBytes ?? cluster["topic-local-retention-bytes"];
+  return {
+    localMs: localMs === UNLIMITED ? null : localMs,
+    localBytes: localBytes === UNLIMITED ? null : localBytes,
+  };
+}
+
+/** Why a topic cannot have these stored settings; null if it can. */
+export function faultOfOffload(settings: TopicSettings, hasObjects: boolean): string | null {
+  const { offload, localRetentionMs: localMs, retentionMs } = settings;
+  const obstacle = obstacleIn(settings);
+  if (obstacle !== null && hasObjects) return `a topic with offloaded records cannot ${obstacle}`;
+  if (offload !== true) return null;
+  if (obstacle !== null) return `a topic that offloads cannot ${obstacle}`;
+  if (!localMs || localMs === UNLIMITED || !retentionMs || localMs <= retentionMs) return null;
+  return `the local retention (${localMs} ms) is longer than the retention (${retentionMs} ms)`;
+}
+
+function obstacleIn({ cleanup = "delete", retentionBytes }: Partial<TopicSettings>): string | null {
+  if (cleanup !== "delete") return "be compacted, because objects are never rewritten";
+  if ((retentionBytes ?? CLUSTER_DEFAULT) === CLUSTER_DEFAULT) return null;
+  return "have a retention by size; limit its age, or its local size";
+}
+
+/** In Cairn's own API a local retention switches offloading on, so that one setting is enough. */
+export function withImpliedOffload(settings: Partial<TopicSettings>): Partial<TopicSettings> {
+  const hasLimit = Boolean(settings.localRetentionMs || settings.localRetentionBytes);
+  return hasLimit && settings.offload === undefined ? { ...settings, offload: true } : settings;
+}
