@@ -56,7 +56,7 @@ export type Fault =
       readonly partitions: number;
       readonly partitionsMax: number;
     }
-  /** These members run a release that does not know topics, or have not been reached. */
+  /** COMPAT 0.1a: these members do not know topics, or have not been reached. */
   | { readonly code: "topics-unsupported"; readonly nodes: string }
   /** The request needs this feature level. These members lack it, hold it back or are down. */
   | { readonly code: "feature-unavailable"; readonly level: number; readonly nodes: string }

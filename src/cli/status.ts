@@ -65,7 +65,7 @@ const COLUMNS = [
   "level",
 ] as const;
 
-/** The offsets of all partitions added up. Older servers report only those of `default`. */
+/** The offsets of all partitions added up. COMPAT 0.1b: it reports only those of `default`. */
 export function totalsOf(status: ServerStatus): { startOffset: number; endOffset: number } {
   return {
     startOffset: status.recordsTrimmed || status.startOffset,

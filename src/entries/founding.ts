@@ -20,8 +20,8 @@ export interface Founding {
   /** The cluster id in messages between nodes; 32 hex digits. Two clusters may have the same. */
   readonly clusterId: string;
   /**
-   * The cluster was founded by a release without identities and got this one later. Members that do
-   * not know it yet are recognized by `clusterId` alone.
+   * COMPAT 0.1a: the cluster was created without an identity, and got this one later. Members that
+   * do not know it yet are recognized by `clusterId` alone.
    */
   readonly isNamedLater: boolean;
   /** The cluster whose log this one began with, if it was restored or recovered. */
@@ -71,7 +71,7 @@ export function timeOfFirstTerm(term: Term): WallMs {
   return (TERMS_SINCE_MS + 1000 * term) as WallMs;
 }
 
-/** No record of this term or a later one was lost. It is too high after a restore by older releases. */
+/** No record of this term or a later one was lost. COMPAT 0.1c: too high after its restores. */
 export function firstTermOf({ at, madeOf }: Founding): number {
   return madeOf === null ? 0 : Math.ceil((at - TERMS_SINCE_MS) / 1000);
 }

@@ -76,7 +76,10 @@ export type TopicChange =
       readonly name: string;
       readonly partitions: number;
       readonly settings: TopicSettings;
-      /** As in Kafka, the name may differ from that of another topic only by case. */
+      /**
+       * As in Kafka, `Orders` and `orders` are two topics. Without this flag, the second name is
+       * refused.
+       */
       readonly isCaseSensitive?: true;
     }
   | {
@@ -134,7 +137,7 @@ export function largestLimitOf(topics: readonly { readonly settings: TopicSettin
   return largest;
 }
 
-/** Releases without the Kafka listener would drop such settings. */
+/** COMPAT 0.1b: it would drop such settings. */
 export function hasKafkaSettings(change: TopicChange): boolean {
   return change.kind !== "delete" && kafkaNamesIn(change.settings).length > 0;
 }

@@ -339,7 +339,8 @@ export class MemberAssignedGroup implements LedGroup {
 
   notBegun(now: Instant, generation: number, fault?: Fault): void {
     if (fault !== undefined) {
-      // A retry would fail too, so all that wait are told why, and new members are removed.
+      // A retry would fail too, so every waiting member gets the fault, and new members are
+      // removed.
       this.#refuseSyncs(now, fault);
       for (const member of this.#members.values())
         if (member.since === null) this.#remove(member, fault);

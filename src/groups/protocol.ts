@@ -24,7 +24,9 @@ export interface GroupLog {
   partitionsOf(topic: string): readonly PartitionId[];
   /** The number of the last generation of a group; 0 if it had none. */
   generationOf(group: string): number;
-  /** Whether its topic is gone. Clients are not told of such a partition, so they cannot release it. */
+  /**
+   * Whether its topic is gone. Answers leave such a partition out, so clients cannot release it.
+   */
   isDeleted?(partition: PartitionId): boolean;
 }
 
@@ -45,7 +47,7 @@ export type GroupEvent =
   | { readonly kind: "cancelled"; readonly id: RequestId; readonly group: string }
   /** The entry of a generation that this machine has proposed is committed. */
   | { readonly kind: "begun"; readonly group: string; readonly generation: number }
-  /** It could not be proposed now. New members are told of the `fault`, if it is known. */
+  /** It could not be proposed now. New members receive the `fault`, if it is known. */
   | {
       readonly kind: "not-begun";
       readonly group: string;

@@ -4,11 +4,11 @@
 // the next generation, after the old one has released it or was removed.
 //
 // Cairn's clients and those of Kafka's consumer protocol can share a group. The epoch of a Kafka
-// member is the last generation that it was told of.
+// member is the last generation that the leader sent to it.
 //
 // Invariants:
 // - A partition has one owner at most, and only its owner is asked to give it up.
-// - A member is told only of partitions that the last committed generation gives it.
+// - A member receives only partitions that the last committed generation gives it.
 // - One generation is proposed at a time, and it takes no partition from its present owner.
 
 import { assert } from "../base/assert.ts";

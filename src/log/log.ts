@@ -978,7 +978,10 @@ function archivingOf(
   return { archive: parts.archive, merger, reception };
 }
 
-/** A frame of another length does not fit into its place. The archive repairs it after adoption. */
+/**
+ * Overwrites a corrupt entry with a peer's copy. A copy of another length cannot be written in
+ * place, so it is kept until the segment moves to the archive.
+ */
 function restore(
   { corruptEntries, maintenance }: Opened,
   event: Extract<LogEvent, { kind: "fill" }>,

@@ -76,7 +76,7 @@ export interface NodeHost {
   committedState(): EncodedState | null;
   /** The state after all entries, including uncommitted ones. */
   latestState(): EncodedState | null;
-  /** @deprecated Private state, for observers written against earlier releases. */
+  /** @deprecated Private state, for observers written against the build 0.1b (COMPAT 0.1b). */
   memory(): NodeMemory | null;
   /** For the simulator: see Node.checkTurn. */
   checkTurn(): void;

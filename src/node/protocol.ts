@@ -132,7 +132,10 @@ export type NodeEvent =
   | { readonly kind: "deadline" }
   /** The wall clock: at first, and whenever it deviates from the monotonic clock. */
   | { readonly kind: "wall"; readonly wall: WallMs }
-  /** The deadline has come while messages of peers still wait: see RaftEvent. */
+  /**
+   * The deadline has come, but messages from peers are still unread. A leader sends its heartbeats,
+   * but no peer counts as silent yet.
+   */
   | { readonly kind: "beat" };
 
 /** What discovery tells a node. */

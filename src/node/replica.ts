@@ -125,7 +125,7 @@ export class Replica implements Storage {
    */
   #founding: Founding | null = null;
   #isFoundingWritten = true;
-  /** The highest feature level that the log was told of since the start. */
+  /** The highest feature level that was passed to the log since the start. */
   #writtenLevel = 0;
   /** As the directory names it. */
   #clusterId: string;

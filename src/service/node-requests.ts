@@ -327,7 +327,9 @@ export function faultOf(answer: Answer | Faulted): Fault {
   return answer.kind === "fault" ? answer.fault : { code: "not-serving", state: "stopping" };
 }
 
-/** The answer to a request that only has to succeed. */
+/**
+ * For a request without a result: "done" if the answer has the expected kind, or else its fault.
+ */
 export function doneIf(answer: Answer | Faulted, kind: Answer["kind"]): Done | Faulted {
   return answer.kind === kind ? { kind: "done" } : { kind: "fault", fault: faultOf(answer) };
 }

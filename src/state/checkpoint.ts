@@ -49,7 +49,7 @@ import {
   type TransactionsCheckpoint,
 } from "./transactions/checkpoint.ts";
 
-/** Written for a log that has never had a topic, so that releases before topics can read it. */
+/** COMPAT 0.1a: written for a log that has never had a topic, so that this build can read it. */
 const VERSION = 2;
 const VERSION_WITH_TOPICS = 3;
 /**

@@ -32,7 +32,7 @@ export interface SplitCheckpoint {
 
 const UNREADABLE: SplitCheckpoint = { featureLevel: 0, sections: {}, core: EMPTY_BYTES };
 
-/** At level 0 only the core is written, which older releases can read. */
+/** COMPAT 0.1b: at level 0 only the core is written, because that build reads no sections. */
 export function joinSections(
   featureLevel: number,
   sections: Sections,

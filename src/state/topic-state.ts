@@ -277,7 +277,7 @@ export class TopicState {
 
   // ---- for appends: with everything in the log ----
 
-  /** Whether the log has what releases without topics cannot read: a created topic or a group. */
+  /** Whether the log has a created topic or a group. COMPAT 0.1a: it can read neither. */
   get isUsed(): boolean {
     return this.#nextPartition.latest > 1 || this.#groups.size > 0;
   }
@@ -319,7 +319,7 @@ export class TopicState {
     const dependsOn = known?.changedIndex ?? this.#changedIndex.latest;
     if (change.kind === "create") {
       assert(change.partitions > 0, "the leader has filled in the partitions of a new topic");
-      // Older releases would take names that differ only by case for one topic.
+      // COMPAT 0.1b: it would take names that differ only by case for one topic.
       const isExact = change.isCaseSensitive === true && featureLevel >= KAFKA_LEVEL;
       const lower = name.toLowerCase();
       const other =

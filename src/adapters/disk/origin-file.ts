@@ -15,7 +15,10 @@ const ORIGIN_FILE = ".origin";
 const TICK_MS = 15;
 const MODE = 0o640;
 
-/** False without the file: the directory is new, from an older release, or trusted by an operator. */
+/**
+ * False without the file: the directory is new, from a build before 0.1c, or trusted by an
+ * operator.
+ */
 export function isCopiedDirectory(directory: string): boolean {
   const file = path.join(directory, ORIGIN_FILE);
   const stats = statSync(file, { bigint: true, throwIfNoEntry: false });

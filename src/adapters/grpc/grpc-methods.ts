@@ -385,7 +385,8 @@ function topicMethods({ topics }: LogService): ServedMethods {
     "/cairn.v1.Topics/ListTopics": unary(
       topicMessages.listTopicsRequest.decode,
       async (caller, request) => {
-        // Access rules and encoding take seconds for the most topics, which would depose a leader.
+        // With the maximum number of topics, checking access and encoding take seconds. Pause
+        // between slices, or the leader would miss its heartbeats.
         const pause = () => new Promise((resolve) => setImmediate(resolve));
         const answer = await topics.list(caller, request, pause);
         if (answer.kind === "fault") return answer;

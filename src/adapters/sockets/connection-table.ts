@@ -24,7 +24,7 @@ export class ConnectionTable {
   readonly #countByHost = new Map<string, number>();
   #sampling: NodeJS.Timeout | null = null;
 
-  /** `closed` is told of each connection that the table closes. */
+  /** `closed` is called for each connection that the table closes. */
   constructor(sizeMax: number, clients: string, closed: (why: string, host: string) => void) {
     this.#sizeMax = sizeMax;
     this.#closed = closed;

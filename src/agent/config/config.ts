@@ -361,7 +361,7 @@ function buildConfig(settings: Settings, securesLinks: boolean): AgentConfig | n
     peerTls,
   } as const;
   if (place === null) return null;
-  // Older versions read a cluster-id of 0042 as 42. A log that was founded as 42 keeps that id.
+  // COMPAT 0.1a: it read a cluster-id of 0042 as 42. A log that was created as 42 keeps that id.
   const older = settings.takeOtherwise<string>("cluster-id");
   const isOlder = older !== undefined && clusterIdOfLog(rest.dataDir) === older;
   return { ...place, ...rest, ...(isOlder ? { clusterId: older } : {}) };

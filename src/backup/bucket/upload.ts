@@ -8,9 +8,9 @@
 // A node with an archive sends its checkpoint, the live frames that the bucket lacks, and the entries
 // after the checkpoint. It sends all frames if the earlier ones cannot be continued (continuedPart).
 //
-// A node without one sends the entries that the bucket lacks. Releases before the archive removed
-// tombstones from their log, while the bucket may still have the values. So a backup that meets an
-// entry which they have compacted goes back to the first record of a topic.
+// A node without one sends the entries that the bucket lacks. COMPAT 0.1b: that build removed
+// tombstones from its log, while the bucket may still have the values. So a backup that meets an
+// entry which it has compacted goes back to the first record of a topic.
 
 import { createHash } from "node:crypto";
 import type { StoredObject } from "../../adapters/object-store/object-store.ts";
@@ -144,7 +144,7 @@ class BackupRun {
   receivedIndex = 0;
   /** The files up to this entry are not from the current stream. */
   #knownIndex = 0;
-  /** The current stream has an entry from which an earlier release removed records. */
+  /** COMPAT 0.1b: the current stream has an entry from which that build removed records. */
   #isRewritten = false;
   /** The summary of the frames among the files; null without an archive. */
   #summary: ArchiveSummary | null = null;
@@ -201,7 +201,7 @@ class BackupRun {
   #goBack(): void {
     const isStale = this.#mayLackTombstone;
     const first = this.#files.findIndex((file) => {
-      // Releases without `hasTopics` may have missed a tombstone.
+      // COMPAT 0.1a: a backup without `hasTopics` may have missed a tombstone.
       if (!file.isFull || file.hasTopics === undefined) return true;
       return this.#summary === null ? isStale && file.hasTopics : isSegment(file);
     });

@@ -42,7 +42,7 @@ interface Queued {
 const PATH = "/cairn.v1.Log/AppendBatches";
 /** Further batches wait here, where the time of their attempt does not run yet. */
 const CALLS_MAX = 8;
-/** The same for a server of an earlier release, which needs a call for each batch. */
+/** COMPAT 0.1b: the same for a server without AppendBatches, which needs a call for each batch. */
 const SINGLE_CALLS_MAX = 128;
 
 export class AppendCalls {

@@ -54,7 +54,7 @@ export async function openDeadLetters(
           if (await maybeRaiseLimit(topics, name, record, failure)) continue;
         }
         if (failure.code === "record-too-large" && details !== null) {
-          // A node of an earlier release counts these headers.
+          // COMPAT 0.1c: it counts these headers against the size limit.
           details = null;
           continue;
         }

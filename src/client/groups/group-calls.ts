@@ -346,7 +346,7 @@ function positionsOf(
   const owners = new Map(
     members.flatMap(({ id, partitions }) => partitions.map((place) => [keyOf(place), id] as const)),
   );
-  // Older servers do not send `topics`.
+  // COMPAT 0.1b: it does not send `topics`.
   const names = new Set([
     ...topics,
     ...members.flatMap((member) => member.topics),

@@ -1,4 +1,4 @@
-// The stream of a reader to one server. A server of an earlier release has no Fetch, so there the
+// The stream of a reader to one server. COMPAT 0.1b: such a server has no Fetch, so there the
 // same requests are served by a ReadStream for each partition.
 
 import type { ClientReadableStream, ServiceError } from "@grpc/grpc-js";

@@ -206,7 +206,8 @@ export class PartitionReader {
       // A server that is behind may not know a topic yet. The default one is read without a leader.
       const isLocal = add.every(({ topic }) => topic === DEFAULT_TOPIC);
       call.send({ ...(isLocal ? NO_CHANGE : CHECK), add });
-      // A check finds an offset that is beyond the end.
+      // A local read cannot tell an offset beyond the end from a server that lags. A linearizable
+      // request can.
       if (isLocal && add.some(({ offset, endOffset }) => offset > 0 && endOffset === null))
         call.send(CHECK);
     }

@@ -1,4 +1,5 @@
-// One of a broker's ports. Clients are told the addresses of the listener on which they came.
+// One of a broker's ports. Metadata names the addresses of the listener to which the client
+// connected.
 
 import { parseKafkaAddresses } from "../../base/kafka-addresses.ts";
 

@@ -164,7 +164,10 @@ export class Archive {
       : gaps;
   }
 
-  /** A manifest exists before any file does, so files without one prove that it was lost. */
+  /**
+   * Returns the id for a new file. The manifest is written before the first file, so a start that
+   * finds files but no manifest knows that the manifest was lost.
+   */
   *takeId(): Flow<number> {
     yield* this.#markDirectory();
     if (!this.#copies.exists) yield* this.locked(() => this.commit({}));
@@ -172,8 +175,8 @@ export class Archive {
   }
 
   /**
-   * An older release would ignore the files, so it must refuse the directory. A member that gets a
-   * snapshot may never have written the entry that raised the feature level.
+   * COMPAT 0.1b: that build would ignore the files, so it must refuse the directory. A member that
+   * gets a snapshot may never have written the entry that raised the feature level.
    */
   *#markDirectory(): Flow<void> {
     const { hardState } = this.#parts;

@@ -18,7 +18,7 @@
 // The version is 1, or 2 during a loss. From feature level 1 on it is 2 plus the level, so a release
 // that lacks the level refuses the directory before it reads or changes anything else.
 //
-// A release that does not know foundings ignores this one, and leaves it out when it writes.
+// COMPAT 0.1a: it ignores the cluster's identity, and leaves it out when it writes.
 
 import { assert } from "../../base/assert.ts";
 import { getU64, putU64, viewOf } from "../../base/encoding/bytes.ts";
@@ -40,7 +40,7 @@ import { areCounts, beginSector, closeSector, openSector, SECTOR_BYTES } from ".
 
 const LOSS_VERSION = 2;
 export const HARD_STATE_VERSION: number = LOSS_VERSION + FEATURE_LEVEL_MAX;
-/** Used while no entries are lost, so that older releases can read it. */
+/** Used while no entries are lost. COMPAT 0.1a: builds before that one read no other version. */
 const WHOLE_VERSION = 1;
 const COMMITTED_AT = 464;
 const KEPT_FROM_AT = 480;
@@ -230,7 +230,8 @@ export class HardStateFile {
  */
 export function withLoss(state: HardStateSlot, from: LogIndex): HardStateSlot {
   const sequence = state.sequence + 1;
-  // Entries before the loss were durable; otherwise its end would not have counted as lost.
+  // Only durable entries can count as lost, so all entries before the first lost one were durable
+  // too.
   const durableIndex = (from - 1) as LogIndex;
   const hardState = { ...state.hardState, loss: sequence };
   return { ...state, hardState, sequence, truncateFrom: from, durableIndex };

@@ -33,8 +33,7 @@ import { sealFile } from "./file-names.ts";
 
 export const SEAL_VERSION = 1;
 /**
- * The version of segments with records of topics. Releases that know only version 1 cannot read
- * them.
+ * The version of segments with records of topics. COMPAT 0.1a: it reads only version 1.
  */
 const TOPICS_VERSION = 2;
 const SEAL_HEADER_BYTES = 104;

@@ -27,7 +27,9 @@ import { TopicLookup } from "./topic-lookup.ts";
 
 /** Reads that are performed at the same time. */
 export const READS_IN_FLIGHT_MAX = 16;
-/** Reads that may wait for that; further ones are refused as overloaded. */
+/**
+ * Reads that may wait for a place among those in flight. Further reads are refused as overloaded.
+ */
 export const READS_WAITING_MAX = 1024;
 /** Most bytes that one read requests from the disk, unless one entry is longer. */
 export const READ_BYTES_MAX = 4 * 1024 * 1024;

@@ -246,7 +246,8 @@ export class SealedIndexes {
           this.#failed(thrown);
           throw thrown;
         }
-        // The file may stay wrong: the next start finds that out in the same way.
+        // The disk is full, so the rebuilt index stays in memory. After a restart, a read finds the
+        // file wrong again and rebuilds it.
         this.#unwritten.set(segment, slots);
       }
       if (segment.hasTopics) segment.topics = topics;

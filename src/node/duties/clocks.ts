@@ -31,7 +31,7 @@ export class Clocks {
    */
   #own: number | null = null;
   readonly #others = new Map<MemberId, number>();
-  /** Members that have answered without a clock, as older releases do. */
+  /** COMPAT 0.1a: members that have answered without a clock. */
   readonly #silent = new Set<MemberId>();
   /** The answer of a learner does not count, because its clock is not among those of the median. */
   #hasVoterAnswered = false;

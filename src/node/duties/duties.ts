@@ -92,7 +92,10 @@ export class Duties {
     for (const duty of this.wake()) duty.start?.(now);
   }
 
-  /** Wakes the duties for the rest of the turn. Returns them, so that they can be told why. */
+  /**
+   * Wakes the duties for the rest of the turn. Returns them, so that the caller can pass them the
+   * reason.
+   */
   wake(): readonly Duty[] {
     this.#isAwake = true;
     return this.#duties;

@@ -209,7 +209,7 @@ export class Bootstrap implements Duty {
     const { greetings } = links;
     const membership = foundingMembership(self, this.#list, greetings);
     if (membership === null) return;
-    // Founders with an older release cannot read a log with an identity.
+    // COMPAT 0.1a: an initial member with that build cannot read a log with an identity.
     const isReadable = greetings.every(({ clusterInfo }) => clusterInfo !== undefined);
     const founding = isReadable ? this.make(now, false) : null;
     const voters = membership.voters.join(", ");

@@ -29,7 +29,7 @@ export interface Candidate {
   readonly instance: string;
   /** How many founders it waits for; null when it founds nothing. */
   readonly expect: number | null;
-  /** See NodeStatus; absent from older releases. */
+  /** See NodeStatus. COMPAT 0.1a: it sends none. */
   readonly start?: number;
 }
 
@@ -150,9 +150,9 @@ export function leftToOperator(
 }
 
 /**
- * The same for a cluster without an identity, whose log does not say which members are left to the
- * operator, because some of them may run a release that cannot read it. Each node then guesses: it
- * takes every removal and demotion of a member that was present for an operator's.
+ * COMPAT 0.1a: the same for a cluster without an identity, whose log does not say which members are
+ * left to the operator, because some of them may be unable to read that field. Each node then
+ * guesses: it takes every removal and demotion of a member that was present for an operator's.
  */
 export class OperatorChanges {
   readonly #names = new Set<string>();

@@ -66,7 +66,7 @@ export class CopiedLog implements Duty {
     for (const voter of voters) {
       const greeting = greetings.find(({ member }) => member === voter);
       if (greeting === undefined && this.#committed === null) return "unknown";
-      // The first release does not say where its log ends.
+      // COMPAT 0.1a: it does not say where its log ends.
       const reach = greeting?.clusterInfo?.reach;
       if (reach === undefined) continue;
       const last = { index: reach.lastIndex, term: reach.lastTerm };

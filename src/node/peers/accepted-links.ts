@@ -20,7 +20,7 @@ export interface Dialer {
   readonly route: RouteBytes;
   /** Number of its process, as in its hello; 0 for none. */
   readonly start: number;
-  /** What its last hello said about its cluster; absent from older releases. */
+  /** What its last hello said about its cluster. COMPAT 0.1a: it says nothing. */
   readonly clusterInfo: HelloClusterInfo | undefined;
 }
 
@@ -31,7 +31,7 @@ interface Accepted {
   readonly remote: string;
   /** Null until its hello was accepted. */
   dialer?: Dialer;
-  /** It was told why it is refused, and should close the link itself. */
+  /** The peer has received the reason for its refusal, and should close the link itself. */
   isDeclined?: true;
 }
 

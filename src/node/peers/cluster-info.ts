@@ -21,7 +21,7 @@ export interface ClusterInfo {
   readonly founding: Founding | null;
   /** The members in its log. */
   readonly members: readonly NodeId[];
-  /** Absent from older releases. */
+  /** COMPAT 0.1a: it sends none. */
   readonly reach?: LogReach;
   /** Where Kafka clients reach the node (base/kafka-addresses.ts); absent without a listener. */
   readonly kafkaAddress?: string | undefined;
@@ -37,8 +37,8 @@ export interface LogReach {
 }
 
 /**
- * Why two nodes must not exchange messages; null when they may. `theirs` is null for a release that
- * names only its cluster id.
+ * Why two nodes must not exchange messages; null when they may. COMPAT 0.1a: it names only its
+ * cluster id, so `theirs` is null.
  */
 export function clusterMismatch(
   ours: ClusterInfo,
@@ -66,8 +66,8 @@ function identityMismatch(ours: ClusterInfo, theirs: ClusterInfo): string | null
   }
   const isSameId = ours.clusterId === theirs.clusterId;
   if (ours.hasLog && theirs.hasLog) {
-    // At least one of them has no identity yet. They can be of one cluster only if the identity of
-    // the other was added later.
+    // At least one of them has no identity yet. If the other has one, they belong to the same
+    // cluster only if that cluster was created without an identity and got it later.
     const founding = ours.founding ?? theirs.founding;
     const isOpen = founding === null || founding.isNamedLater;
     return isSameId && isOpen ? null : twoClusters(ours, theirs);
@@ -78,7 +78,7 @@ function identityMismatch(ours: ClusterInfo, theirs: ClusterInfo): string | null
   if (empty.isClusterIdGiven && (other.hasLog || other.isClusterIdGiven)) {
     return `one node is configured for cluster ${empty.clusterId} (cluster-id), the other is of ${other.clusterId}`;
   }
-  // The members of that cluster may run releases that know only this id.
+  // COMPAT 0.1a: the members of that cluster may know only this id.
   if (other.hasLog && other.founding === null) {
     return "the cluster has no identity yet: it gets one once all its members run this release";
   }

@@ -7,7 +7,7 @@ import type { MemberId } from "../../base/ids.ts";
 
 /** One process of a member. */
 export interface Run {
-  /** Drawn at its start; 0 for a release that draws none. */
+  /** Drawn at its start. COMPAT 0.1a: it draws none, so this is 0. */
   readonly start: number;
   /** The remote address of its last link; empty when it is not known. */
   readonly from: string;

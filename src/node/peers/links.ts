@@ -98,7 +98,7 @@ export interface Greeting {
   readonly address: string;
   /** See Hello.awaits. */
   readonly awaits: boolean;
-  /** Absent from releases that know clusters only by their ids. */
+  /** COMPAT 0.1a: it sends none, and knows clusters only by their ids. */
   readonly clusterInfo?: ClusterInfo;
 }
 
@@ -106,7 +106,7 @@ export interface Greeting {
 export interface Claimant {
   readonly name: NodeId;
   readonly claim: Exclude<Claim, "none">;
-  /** Null from an older release, which does not send it. */
+  /** COMPAT 0.1a: it sends none, so this is null. */
   readonly clusterInfo: ClusterInfo | null;
   readonly receivedAt: Instant;
 }
@@ -449,7 +449,7 @@ export class Links {
   }
 
   /**
-   * How far the log of that node reaches; null if its release does not say. "asked": no recent
+   * How far the log of that node reaches; null if it does not say (COMPAT 0.1a). "asked": no recent
    * hello says it. A link may be weeks old, so a new hello is sent, which the node answers.
    */
   reachOf(now: Instant, member: MemberId): LogReach | "asked" | null {

@@ -111,7 +111,7 @@ export class Peers implements Duty {
   }
 
   #raftReceived(now: Instant, from: MemberId, message: RaftMessage): void {
-    // A refusal has no room for a clock, and must not count as the answer of an older release.
+    // A refusal has no room for a clock, and must not count as an answer without one (COMPAT 0.1a).
     if (message.kind === "append-reply" && message.conflict === null) {
       const { clocks, duties } = this.#context;
       const { membership } = this.#replica.state;

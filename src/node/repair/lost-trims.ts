@@ -6,9 +6,9 @@
 // the member tells the leader where its log begins, and the leader trims all records before that.
 //
 // This must remove nothing but what a trim or the deletion of a topic has asked for. A log that
-// begins late is no proof of that: it may come from a snapshot or a backup of a node of an older
-// release, which did not notice lost files. So a member reports only a start that trims which it
-// was told of explain. A member that is alone needs no such proof, because no other copy exists.
+// begins late is no proof of that: it may come from a snapshot or a backup of a node that did not
+// notice lost files (COMPAT 0.1a). So a member reports its start only if an announced trim explains
+// it. A member that is alone needs no such proof, because no other copy exists.
 
 import {
   after,
@@ -116,7 +116,7 @@ export class LostTrims implements Duty {
     return raft?.role === "leader" && memberships.every(({ members }) => members.length === 1);
   }
 
-  /** It has the form of an answer that nobody has asked for, which older releases ignore. */
+  /** The report has the form of an answer that nobody asked for. COMPAT 0.1a: it ignores those. */
   #report(): void {
     const { raft, self } = this.#replica;
     const { origin: start } = this.#replica.log;

@@ -77,7 +77,10 @@ export class Trims {
 
   // ---- a full disk ----
 
-  /** The furthest trims that this node was told of while its disk was full. Some may be lost. */
+  /**
+   * The furthest trims that the leader announced to this node while its disk was full. Some may be
+   * lost.
+   */
   get announced(): Trimmed {
     return further(this.#announced, this.#replica.log.notedTrim);
   }

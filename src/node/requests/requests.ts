@@ -58,7 +58,7 @@ export interface Standing {
   /** The same for reads of committed records, which a node with a failed disk still serves. */
   notReading(): Fault | null;
   notLeader(): Fault;
-  /** Other members that have no link, or run a release that does not know topics. */
+  /** COMPAT 0.1a: other members that have no link, or do not know topics. */
   withoutTopics(): readonly NodeId[];
   /** Why the leader cannot append an entry that needs this feature level; null if it can. */
   featureFault(level: number): Fault | null;
@@ -202,8 +202,8 @@ export class Requests implements Duty {
   }
 
   /**
-   * The leader fills in the partitions of a new topic. Below feature level 3 every member fills in all
-   * defaults, because older releases cannot read CLUSTER_DEFAULT.
+   * The leader fills in the partitions of a new topic. COMPAT 0.1c: below feature level 3 every
+   * member fills in all defaults, because that build cannot read CLUSTER_DEFAULT.
    */
   #withDefaults(request: AppendRequest): AppendRequest {
     const { replica } = this.#parts;
@@ -230,8 +230,8 @@ export class Requests implements Duty {
     if (control?.kind === "settings") return standing.featureFault(AGEING_LEVEL);
     if (control?.kind === "transaction") return standing.featureFault(KAFKA_LEVEL);
     if (control?.kind !== "topic" && control?.kind !== "group") return null;
-    // Older releases refuse a log with topics. So the first topic is refused until every member has
-    // reported that it can read one.
+    // COMPAT 0.1a: it refuses a log with topics. So the first topic is refused until every member
+    // has reported that it can read one.
     const nodes = replica.state.topics.isUsed ? [] : standing.withoutTopics();
     if (nodes.length > 0) return { code: "topics-unsupported", nodes: nodes.join(", ") };
     if (control.kind === "topic" && hasKafkaSettings(control.change))

@@ -112,7 +112,7 @@ function checkSizes(
   return null;
 }
 
-/** Checks null values and own times, which older releases would lose in compaction. */
+/** Checks null values and own times. COMPAT 0.1b: its compaction would lose them. */
 function admitted(
   draft: Draft,
   facts: BatchFacts,

@@ -55,7 +55,7 @@ export class MessageLimits {
   refresh(): void {
     const { featureLevel = 0, settings } = this.#node.status() ?? {};
     const { batchBytesMax, raisedBytesMax = batchBytesMax } = this.#own;
-    // Older members would close their links to a leader that sends a larger entry.
+    // COMPAT 0.1c: it would close its link to a leader that sends a larger entry.
     this.#raisedBytesMax = featureLevel < AGEING_LEVEL ? batchBytesMax : raisedBytesMax;
     this.#clusterBytes = settings?.["topic-message-bytes"] ?? 0;
     this.#usual = this.#clusterBytes === 0 ? this.#own : this.#boundsFor(this.#clusterBytes);

@@ -124,7 +124,7 @@ export function validOf<Partition extends Outcome>(topics: Topics<Partition>): P
 
 /** Resolves with the error code. */
 async function store({ service, caller }: Call, change: GroupChange): Promise<number> {
-  // Older members could not read the entry.
+  // COMPAT 0.1b: it cannot read the entry.
   if ((service.status()?.featureLevel ?? 0) < KAFKA_LEVEL) return ERROR.coordinatorNotAvailable;
   const result = await service.node.change(caller, { kind: "group", change });
   return result.kind === "fault" ? codeOf(result.fault) : ERROR.none;
@@ -132,7 +132,7 @@ async function store({ service, caller }: Call, change: GroupChange): Promise<nu
 
 type Committed = Item<Item<RequestOf<typeof OffsetCommit>["topics"]>["partitions"]>;
 
-/** Older members could not read a negative offset. */
+/** COMPAT 0.1c: it cannot read a negative offset. */
 export function storesNegatives({ service }: Call): boolean {
   return (service.status()?.featureLevel ?? 0) >= AGEING_LEVEL;
 }

@@ -287,7 +287,7 @@ async function end(request: RequestOf<typeof EndTxn>, call: Call): Promise<Reply
     commits: [],
   });
   if (result.errorCode !== ERROR.producerFenced || call.version < PROTOCOL_2_SINCE) return result;
-  // In protocol 2, a producer whose transaction has timed out is told that it was aborted.
+  // In protocol 2, a producer whose transaction has timed out learns that it was aborted.
   const read = await readTransactions(call, { ids: [request.transactionalId] });
   const found = typeof read === "number" ? undefined : read[0];
   const hasTimedOut = found?.phase === "aborted" && found.epoch === request.producerEpoch + 1;

@@ -80,15 +80,15 @@ export interface Hello {
   readonly awaits: boolean;
   /** Whether the sender can send entries that its peer has lost. */
   readonly givesEntries: boolean;
-  /** Whether the sender can read entries of topics; absent from older releases. */
+  /** Whether the sender can read entries of topics. COMPAT 0.1a: it cannot. */
   readonly knowsTopics?: boolean;
   /** host:port where the sender listens; empty when it must not be dialed. */
   readonly address: string;
-  /** Drawn when its process started, below 65,536; absent from older releases. */
+  /** Drawn when its process started, below 65,536. COMPAT 0.1a: it sends none. */
   readonly start?: number;
   /** The receiver runs on a copy of a data directory, and is refused. */
   readonly toCopy?: boolean;
-  /** Absent from releases that know clusters only by their ids. */
+  /** COMPAT 0.1a: it sends none, and knows clusters only by their ids. */
   readonly clusterInfo?: HelloClusterInfo;
 }
 
@@ -100,7 +100,7 @@ export interface HelloClusterInfo extends ClusterInfo {
   readonly claim: Claim;
 }
 
-/** Behind the feature bits, where older releases ignore it. */
+/** Behind the feature bits. COMPAT 0.1a: it ignores that place. */
 const START_SHIFT = 16;
 /** The byte between them has the committed and the accepted feature level, in four bits each. */
 const LEVELS_AT = 23;
@@ -189,7 +189,9 @@ function encodeClusterInfo(clusterInfo: HelloClusterInfo | undefined): Uint8Arra
   ]);
 }
 
-/** Older releases read only the first address. If listeners have names, the whole list follows. */
+/**
+ * COMPAT 0.1c: it reads only the first address. If listeners have names, the whole list follows.
+ */
 function encodeKafkaAddresses(text = ""): Uint8Array[] {
   const [first] = parseKafkaAddresses(text);
   if (first === undefined) return [];
