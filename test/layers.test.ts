@@ -39,12 +39,15 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   offline: HOST,
   backup: [...HOST, "offline", "type proto"],
   agent: [...HOST, "offline", "backup"],
+  notation: [...BASE, "terminal", "type client"],
+  mirror: [...BASE, "terminal", "client", "proto"],
+  console: [...BASE, "terminal", "client", "proto", "notation", "adapters"],
   // It loads the mutants from test/.
   sim: [...HOST, "proto", "client", "test"],
 };
 
 /** The commands and the entries of the package, which may import every layer. */
-const TOP = ["cli", "console", "mirror", "exports", "testing", "src"];
+const TOP = ["cli", "exports", "testing", "src"];
 
 function layerOf(file: string): string {
   const [top = "", folder, below] = path.dirname(file).split(path.sep);
@@ -62,7 +65,7 @@ function importsOf(file: string) {
 
 test.each(["src", "sim"])("%s imports only from lower layers", (folder) => {
   const imports = readdirSync(path.join(root, folder), { recursive: true, encoding: "utf8" })
-    .filter((name) => name.endsWith(".ts"))
+    .filter((name) => /\.tsx?$/.test(name))
     .flatMap((name) => importsOf(path.join(folder, name)));
   const forbidden = imports.filter(({ file, kind, target }) => {
     const [from, to] = [layerOf(file), layerOf(target)];

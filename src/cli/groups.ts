@@ -2,12 +2,12 @@
 
 import type { GroupDescription, GroupPosition } from "../client/client.ts";
 import { CairnError } from "../client/errors.ts";
+import { type Place, placeOf } from "../notation/place.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import { type OutputFlags, type PlaceFlags, placeFlagsOf } from "./hints.ts";
-import { type Place, placeOf } from "./records/consume.ts";
 
 export async function runGroupList(flags: OutputFlags): Promise<void> {
   const groups = await withClient(findTarget(flags), {}, (client) => client.listGroups());

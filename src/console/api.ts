@@ -1,9 +1,9 @@
 // Answers the calls of the console's page. Lists are searched and cut here, so that the browser
 // never gets 10,000 topics.
 
-import { placeOf } from "../cli/records/consume.ts";
 import type { CairnClient } from "../client/client.ts";
 import { MESSAGE_BYTES_MAX, TOPIC_SETTINGS, warningsOfSettings } from "../entries/topics.ts";
+import { placeOf } from "../notation/place.ts";
 import { lagOf, type Monitor } from "./monitor.ts";
 import { readPage } from "./record-pages.ts";
 import { downloadOf, recordAt } from "./record-reads.ts";

@@ -1,8 +1,8 @@
 // Finds the page of records that a link of the console names. The partitions of a topic are merged
 // by time, and a cursor has an offset for each of them.
 
-import { startsOfLast } from "../cli/records/last-records.ts";
 import type { CairnClient, PartitionBounds, Topic, TopicDescription } from "../client/client.ts";
+import { startsOfLast } from "../client/reads/last-records.ts";
 import { firstRecord, PAGE_RECORDS, type Run, readBackward, scan } from "./record-reads.ts";
 import { searchFor } from "./record-text.ts";
 import type { RecordPage, RecordQuery, RecordRow } from "./view/model.ts";

@@ -1,8 +1,8 @@
 // Reads records of one topic for the console. A record may have 100 MiB, so each read stops after a
 // number of bytes, and keeps only a short row of each record.
 
-import { jsonOf } from "../cli/records/record-json.ts";
 import type { CairnClient, Topic, TopicReadOptions, TopicRecord } from "../client/client.ts";
+import { jsonOf } from "../notation/record-json.ts";
 import { rowOf, sizeOf } from "./record-text.ts";
 import type { Download, RecordPlace, RecordRow } from "./view/model.ts";
 

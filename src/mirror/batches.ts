@@ -1,9 +1,10 @@
 // Joins the records of a read into batches for appends.
 
-import { APPEND_BYTES_MAX } from "../cli/records/produce.ts";
 import { bytesOf } from "../client/appends/append-queue.ts";
 import type { ReadRecord } from "../client/client.ts";
 
+/** Small enough for any cluster, and large enough to be worth a sync. */
+const BATCH_BYTES_MAX = 512 * 1024;
 const BATCH_RECORDS_MAX = 10_000;
 /** How long the first record of a batch waits for more. */
 const LINGER_MS = 20;
@@ -34,7 +35,7 @@ export async function* batchesOf(
         next = null;
         if (batch.push(result.value) === 1) due = after(LINGER_MS);
         bytes += bytesOf([result.value]);
-        if (bytes < APPEND_BYTES_MAX && batch.length < BATCH_RECORDS_MAX) continue;
+        if (bytes < BATCH_BYTES_MAX && batch.length < BATCH_RECORDS_MAX) continue;
       }
       yield batch;
       due = batch.length === 0 ? null : after(idleMs);

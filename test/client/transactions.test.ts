@@ -1,7 +1,6 @@
 // Transactions of the client library on a real node, and what each kind of reader sees of them.
 
 import { afterAll, afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
-import { startsOfLast } from "../../src/cli/records/last-records.ts";
 import {
   CairnError,
   connect,
@@ -9,6 +8,7 @@ import {
   type Transaction,
 } from "../../src/client/client.ts";
 import { Channel } from "../../src/client/connection/channel.ts";
+import { startsOfLast } from "../../src/client/reads/last-records.ts";
 import { startCluster } from "../../src/exports/testing.ts";
 import { Mirror } from "../../src/mirror/mirror.ts";
 import { Positions } from "../../src/mirror/positions.ts";

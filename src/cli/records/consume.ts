@@ -9,12 +9,13 @@ import {
   type ReadOptions,
   type TopicReadOptions,
 } from "../../client/client.ts";
+import { startsOfLast } from "../../client/reads/last-records.ts";
 import { DEFAULT_TOPIC } from "../../entries/topics.ts";
+import { type Place, placeOf } from "../../notation/place.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Output, Progress, printNote, Rate } from "../../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "../connect.ts";
 import { type ClusterFlags, type PlaceFlags, placeFlagsOf } from "../hints.ts";
-import { startsOfLast } from "./last-records.ts";
 import { type FormatFlags, type Formatter, formatterOf } from "./record-output.ts";
 
 export interface ConsumeFlags extends ClusterFlags, PlaceFlags, FormatFlags {
@@ -68,27 +69,6 @@ export async function runConsume(flags: ConsumeFlags): Promise<void> {
   // Ctrl-C is the normal end of --follow. Otherwise the output is incomplete.
   const isComplete = (flags.follow === true || flags.group !== undefined) && count === null;
   if (interrupted.signal.aborted && !isComplete) process.exitCode = EXIT.interrupted;
-}
-
-/** Where to start: an offset, a time by the log's clock, or an end of the log. */
-export type Place = number | Date | "begin" | "end";
-
-const AGO_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
-
-/** Throws a CommandError for an invalid place. */
-export function placeOf(text: string | undefined, nowMs: number): Place {
-  if (text === undefined || text === "begin") return "begin";
-  if (text === "end") return "end";
-  const offset = Number(text);
-  if (/^\d+$/.test(text) && Number.isSafeInteger(offset)) return offset;
-  const [, amount, unit] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
-  if (amount !== undefined) {
-    return new Date(nowMs - Number(amount) * AGO_MS[unit as keyof typeof AGO_MS]);
-  }
-  const timeMs = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
-  if (!Number.isNaN(timeMs)) return new Date(timeMs);
-  const known = "an offset, `begin`, `end`, a time (2026-01-31T12:00Z) or how long ago (10m)";
-  throw new CommandError(`--from: expected ${known}, got "${text}"`, EXIT.usage);
 }
 
 /** A read waits for ever if no member can be reached, so ask once before. */

@@ -39,7 +39,7 @@ const ASK_AFTER_MS = 2_000;
 const ASK_MS = 1_000;
 const RETURN = 0x0d;
 /** Small enough for any cluster, and large enough to be worth a sync. */
-export const APPEND_BYTES_MAX = 512 * 1024;
+const APPEND_BYTES_MAX = 512 * 1024;
 
 export async function runProduce(flags: ProduceFlags): Promise<void> {
   const target = findTarget(flags);

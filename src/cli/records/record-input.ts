@@ -1,10 +1,10 @@
 // Makes a record of each line that `cairn produce` reads.
 
 import type { RecordToAppend } from "../../client/client.ts";
+import { recordOfJson } from "../../notation/record-json.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { separatorOf } from "./escapes.ts";
 import { headersOf, type Line } from "./lines.ts";
-import { recordOfJson } from "./record-json.ts";
 
 export interface InputFlags {
   readonly key?: string;

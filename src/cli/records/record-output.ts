@@ -3,10 +3,10 @@
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import type { ReadRecord } from "../../client/client.ts";
 import { DEFAULT_TOPIC } from "../../entries/topics.ts";
+import { jsonOf } from "../../notation/record-json.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { separatorOf, unescaped } from "./escapes.ts";
 import { around } from "./lines.ts";
-import { jsonOf } from "./record-json.ts";
 
 export interface FormatFlags {
   readonly topic?: string;

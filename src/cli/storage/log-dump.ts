@@ -9,13 +9,13 @@ import { bodyOf, type EntryHead, isMarker, spanOf } from "../../entries/entry.ts
 import { recordsOfBody } from "../../entries/entry-records.ts";
 import { storeFile } from "../../log/format/file-names.ts";
 import type { StoreVerdict } from "../../log/recovery/store-scan.ts";
+import { textOrBase64 } from "../../notation/record-json.ts";
 import { archivedFrames, describeRange } from "../../offline/archived-frames.ts";
 import { type LogFiles, withLogFiles } from "../../offline/log-files.ts";
 import { PartitionNames } from "../../offline/partition-names.ts";
 import { TransactionOutcomes } from "../../offline/transaction-outcomes.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { Output } from "../../terminal/terminal.ts";
-import { textOrBase64 } from "../records/record-json.ts";
 
 export interface DumpFlags {
   readonly from?: string;

@@ -1,8 +1,8 @@
 // A record as one line of JSON, which `consume --json` writes and `produce --from-json` reads.
 
-import { isCount } from "../../base/ids.ts";
-import type { ReadRecord, RecordToAppend } from "../../client/client.ts";
-import { withExtras } from "../../entries/record-batch.ts";
+import { isCount } from "../base/ids.ts";
+import type { ReadRecord, RecordToAppend } from "../client/client.ts";
+import { withExtras } from "../entries/record-batch.ts";
 
 /** The latest time that a Date can represent. A compressed batch may claim a later one. */
 const DATE_MS_MAX = 8.64e15;

@@ -1,7 +1,7 @@
 // Finds where the last records of a topic's partitions begin. Offsets alone do not tell, because
 // transactions and compaction leave some without a record.
 
-import type { CairnClient, TopicDescription } from "../../client/client.ts";
+import type { CairnClient, TopicDescription } from "../client.ts";
 
 /** How many more offsets than records are searched at most. */
 const GAPS_MAX = 100_000;
