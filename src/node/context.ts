@@ -9,6 +9,7 @@ import type { Lifecycle } from "./lifecycle.ts";
 import type { OutputDraft } from "./output.ts";
 import type { NodeOptions } from "./protocol.ts";
 import type { Replica } from "./replica.ts";
+import type { Store } from "./store.ts";
 
 export interface NodeContext {
   readonly options: NodeOptions;
@@ -18,6 +19,7 @@ export interface NodeContext {
   /** Distinguishes this process from earlier ones with the same directory. */
   readonly start: number;
   readonly replica: Replica;
+  readonly store: Store;
   readonly clocks: Clocks;
   readonly duties: Duties;
   readonly lifecycle: Lifecycle;

@@ -11,6 +11,7 @@ import type { ClientRequest, NodeStatus } from "../ports/client-requests.ts";
 import type { ClockInbox } from "../ports/clock.ts";
 import type { DiskInbox } from "../ports/disk.ts";
 import type { NetworkInbox } from "../ports/network.ts";
+import type { StoreInbox, StoreResult } from "../ports/object-store.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
 import type { LimitUsage } from "../state/limits.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
@@ -26,7 +27,7 @@ export function createNode(options: NodeOptions, ports: NodePorts): NodeHost {
   return new Host(options, ports);
 }
 
-class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox {
+class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox {
   readonly #options: NodeOptions;
   readonly #ports: NodePorts;
   readonly #node: Node;
@@ -58,6 +59,7 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox {
     this.#mailbox = new Mailbox(options.mailboxEventsMax);
     ports.clock.attach(this);
     ports.disk.attach(this);
+    ports.store?.attach(this);
     ports.network.attach(this);
   }
 
@@ -167,6 +169,10 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox {
     if (isAwaited) this.#ports.clock.wakeSoon();
   }
 
+  storeDone(storeId: number, result: StoreResult): void {
+    this.#offer("admin", { kind: "store-done", storeId, result });
+  }
+
   nextLinkId(): LinkId {
     const link = this.#nextAccepted as LinkId;
     this.#nextAccepted += 2;
@@ -245,8 +251,10 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox {
   }
 
   #perform(output: NodeOutput): void {
-    const { disk, network, clients, telemetry, stopped } = this.#ports;
+    const { disk, store, network, clients, telemetry, stopped } = this.#ports;
     for (const operation of output.operations) disk.submit(operation);
+    if (output.storeRequests !== undefined)
+      for (const request of output.storeRequests) store?.submit(request);
     for (const { link, peer, address, lane } of output.dials) {
       network.dial(link, peer, address, lane);
     }

@@ -54,6 +54,7 @@ import type {
 } from "./protocol.ts";
 import { UserMachine } from "./replica/user-machine.ts";
 import { Replica, type ReplicaListener } from "./replica.ts";
+import { Store } from "./store.ts";
 import { type TopicMetrics, topicMetrics } from "./topic-metrics.ts";
 
 export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
@@ -88,6 +89,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
       packing,
       start: prng.fork("node.start").below(65_535) + 1,
       replica: this.#replica,
+      store: new Store(this.#output),
       clocks: new Clocks(options),
       duties: this.#duties,
       lifecycle: this.#lifecycle,
@@ -118,6 +120,9 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
         return;
       case "disk-done":
         this.#replica.stepLog(now, event);
+        return;
+      case "store-done":
+        this.#context.store.done(now, event.storeId, event.result);
         return;
       case "link-frame":
         serving?.peers.received(now, event.link, event.frame);

@@ -3,6 +3,7 @@
 import type { DiskOperation } from "../base/disk.ts";
 import type { Notice } from "../base/notice.ts";
 import type { Answer } from "../ports/client-requests.ts";
+import type { StoreRequest } from "../ports/object-store.ts";
 import type { LinksOutput } from "./peers/links.ts";
 import type { Dial, LinkClose, LinkSend, NodeOutput, Stopped } from "./protocol.ts";
 
@@ -11,6 +12,7 @@ export type AnswerOutput = Pick<OutputDraft, "answer">;
 
 export class OutputDraft {
   #operations: DiskOperation[] = [];
+  #storeRequests: StoreRequest[] = [];
   #dials: Dial[] = [];
   #sends: LinkSend[] = [];
   #closes: LinkClose[] = [];
@@ -22,6 +24,11 @@ export class OutputDraft {
   operations(operations: readonly DiskOperation[]): void {
     for (const operation of operations) this.#operations.push(operation);
     if (operations.length > 0) this.#empty = false;
+  }
+
+  store(request: StoreRequest): void {
+    this.#storeRequests.push(request);
+    this.#empty = false;
   }
 
   links(links: LinksOutput): void {
@@ -72,6 +79,7 @@ export class OutputDraft {
     this.#notices = [];
     this.#stopped = null;
     this.#empty = true;
-    return output;
+    if (this.#storeRequests.length === 0) return output;
+    return { ...output, storeRequests: this.#storeRequests.splice(0) };
   }
 }

@@ -12,6 +12,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { CrashPoints } from "../ports/crash-points.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Network } from "../ports/network.ts";
+import type { ObjectStorePort } from "../ports/object-store.ts";
 import type { Packing } from "../ports/packing.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
@@ -26,6 +27,8 @@ import type { TopicMetrics } from "./topic-metrics.ts";
 export interface NodePorts {
   readonly clock: Clock;
   readonly disk: Disk;
+  /** Present exactly if the options have `offloadTo`. */
+  readonly store?: ObjectStorePort | undefined;
   readonly network: Network;
   readonly clients: Clients;
   readonly telemetry: Telemetry;

@@ -10,6 +10,7 @@ import type { SettingChanges } from "../entries/cluster-settings.ts";
 import type { Founding } from "../entries/founding.ts";
 import type { Answer, ClientRequest } from "../ports/client-requests.ts";
 import type { Lane } from "../ports/network.ts";
+import type { StoreRequest, StoreResult } from "../ports/object-store.ts";
 import type { RaftOptions } from "../raft/protocol.ts";
 
 export interface MemberAddress {
@@ -109,12 +110,15 @@ export interface NodeOptions extends Omit<RaftOptions, "self" | "startOffset" | 
   readonly autoReplaceWiped: boolean;
   /** The cluster does not go beyond this feature level while this node is a member; absent: 0. */
   readonly featureLevelMax?: number | undefined;
+  /** The address of the object store, for messages and backups; absent if the node has none. */
+  readonly offloadTo?: string | undefined;
 }
 
 export type NodeEvent =
   /** The first event: opens the log. */
   | { readonly kind: "start" }
   | { readonly kind: "disk-done"; readonly opId: OpId; readonly result: DiskResult }
+  | { readonly kind: "store-done"; readonly storeId: number; readonly result: StoreResult }
   | {
       readonly kind: "link-opened";
       readonly link: LinkId;
@@ -188,6 +192,8 @@ export interface LinkClose {
 /** The output of one turn. Its lists may be performed at once and in any order. */
 export interface NodeOutput {
   readonly operations: readonly DiskOperation[];
+  /** Absent if there are none. */
+  readonly storeRequests?: readonly StoreRequest[];
   readonly dials: readonly Dial[];
   readonly sends: readonly LinkSend[];
   readonly closes: readonly LinkClose[];
