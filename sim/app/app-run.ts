@@ -2,7 +2,7 @@
 
 import { createHook } from "node:async_hooks";
 import { syncBuiltinESMExports } from "node:module";
-import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
+import type { Answer, ClientRequest } from "../cluster/requests.ts";
 import type { Computer } from "../observe/observer.ts";
 import { type Environment, ProgramHost, sleep } from "../programs/program-host.ts";
 import { World } from "../world.ts";

@@ -7,12 +7,11 @@ import { type Draft, isMarker } from "../../src/entries/entry.ts";
 import type { GroupOffset } from "../../src/entries/groups.ts";
 import type { TopicPlace } from "../../src/entries/topics.ts";
 import {
-  type Answer,
-  type ClientRequest,
   DEFAULT_PLACE,
   type FetchPart,
   type PartitionEntries,
 } from "../../src/ports/client-requests.ts";
+import type { Answer, ClientRequest } from "../cluster/requests.ts";
 import type { EventLoop } from "../programs/event-loop.ts";
 import type { AppPoint } from "./app-plan.ts";
 import type { Process } from "./process.ts";

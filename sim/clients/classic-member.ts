@@ -7,7 +7,7 @@ import type { Offset, PartitionId } from "../../src/base/ids.ts";
 import { controlDraft } from "../../src/entries/control.ts";
 import type { GroupCommit } from "../../src/entries/groups.ts";
 import type { GroupAnswer, GroupRequest, JoinedMember } from "../../src/groups/group-requests.ts";
-import type { Answer } from "../../src/ports/client-requests.ts";
+import type { Answer } from "../cluster/requests.ts";
 import type { RequestMaker } from "./client-path.ts";
 import type { PlannedMember } from "./group-member.ts";
 import { ATTEMPT_MICROS, type Caller } from "./sim-caller.ts";

@@ -4,8 +4,9 @@
 import type { Fault } from "../../src/base/faults.ts";
 import type { RequestId, WallMs } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
-import type { Answer, ClientRequest, NodeStatus } from "../../src/ports/client-requests.ts";
+import type { NodeStatus } from "../../src/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
+import type { Answer, ClientRequest } from "../cluster/requests.ts";
 import type { NetworkProfile } from "../plan/plan.ts";
 import { drawExponential } from "../world/exponential.ts";
 import type { Timeline } from "../world/timeline.ts";

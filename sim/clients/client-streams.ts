@@ -3,7 +3,7 @@
 // After a refusal the client first finds a node that accepts a few of them.
 
 import { draftOf } from "../../src/entries/record-batch.ts";
-import type { Answer } from "../../src/ports/client-requests.ts";
+import type { Answer } from "../cluster/requests.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
 import type { Reply, RequestMaker } from "./client-path.ts";
 import type { Call, Question, RecordId } from "./history.ts";

@@ -14,8 +14,8 @@ import {
   type TopicPlace,
   type TopicSettings,
 } from "../../src/entries/topics.ts";
-import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
+import type { Answer, ClientRequest } from "../cluster/requests.ts";
 import { WORKERS_PREFIX } from "../plan/programs.ts";
 import type { PlannedTopicTask } from "../plan/topic-operations.ts";
 import type { RequestMaker } from "./client-path.ts";

@@ -2,7 +2,7 @@
 // ends once it owns all partitions, everything in them is committed, and it is alone in the group.
 
 import type { Offset, PartitionId } from "../../src/base/ids.ts";
-import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
+import type { Answer, ClientRequest } from "../cluster/requests.ts";
 import type { RequestMaker } from "./client-path.ts";
 import { freshnessOf } from "./client-reads.ts";
 import { GroupMember, namesOf, type PlannedMember } from "./group-member.ts";

@@ -3,8 +3,8 @@
 
 import type { Offset } from "../../src/base/ids.ts";
 import type { TopicInfo, TopicPlace } from "../../src/entries/topics.ts";
-import type { Answer } from "../../src/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
+import type { Answer } from "../cluster/requests.ts";
 import { type ClientTopics, endOf } from "./client-topics.ts";
 import type { ClientContext } from "./sim-caller.ts";
 

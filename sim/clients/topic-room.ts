@@ -2,8 +2,8 @@
 // Operator.makeRoom does the same for the default topic.
 
 import type { TopicInfo } from "../../src/entries/topics.ts";
-import type { Answer } from "../../src/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
+import type { Answer } from "../cluster/requests.ts";
 import type { ClientTopics } from "./client-topics.ts";
 import type { ClientContext } from "./sim-caller.ts";
 

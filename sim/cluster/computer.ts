@@ -3,6 +3,7 @@
 
 import { assert } from "../../src/base/assert.ts";
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
+import type { RequestId } from "../../src/base/ids.ts";
 import { type Micros, millis, type NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import type { Prng } from "../../src/base/prng.ts";
@@ -18,7 +19,7 @@ import type {
   NodeOptions,
   Stopped,
 } from "../../src/node/protocol.ts";
-import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
+import type { Answer as NodeAnswer } from "../../src/ports/client-requests.ts";
 import type { CrashPoint, CrashPoints } from "../../src/ports/crash-points.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import { SIM_PACKING } from "../clients/sim-packing.ts";
@@ -32,6 +33,7 @@ import type { ClockTurn } from "../world/sim-clock.ts";
 import type { SimGossipNetwork } from "../world/sim-gossip-network.ts";
 import type { SimEndpoint } from "../world/sim-network.ts";
 import { NODE_FILES } from "./node-files.ts";
+import { type Answer, type ClientRequest, longFetch, shortAnswer } from "./requests.ts";
 import { loadedDisk, type SimBackup } from "./restored-disk.ts";
 import { contactsOf, isLate, type KeptGossip, SimDiscovery } from "./sim-discovery.ts";
 
@@ -102,6 +104,7 @@ export class SimComputer extends SimServer implements Computer {
   backup: SimBackup | null = null;
   /** Overrides the plan from the next start on; undefined: no change. */
   retentionMs: number | undefined = undefined;
+  readonly #shortFetches = new Set<RequestId>();
   readonly #parts: ComputerParts;
   readonly #clusterPlan: ClusterPlan;
   /** Wrong addresses in its settings. */
@@ -351,9 +354,10 @@ export class SimComputer extends SimServer implements Computer {
     this.#parts.observers.notify("noticed", this, notice);
   }
 
-  #answered(answer: Answer): void {
+  #answered(answer: NodeAnswer): void {
     if (this.#discovery?.maybeAnswered(answer) === true) return;
-    this.#parts.answered(this, answer);
+    const isShort = this.#shortFetches.delete(answer.requestId);
+    this.#parts.answered(this, isShort ? shortAnswer(answer) : answer);
   }
 
   /** Starts the node if it is down and may be started. */
@@ -448,7 +452,9 @@ export class SimComputer extends SimServer implements Computer {
 
   /** False if the node is down or its mailbox is full. */
   offer(request: ClientRequest): boolean {
-    if (this.#host === null || !this.#host.offer(request)) return false;
+    const isShort = request.kind === "fetch";
+    if (this.#host?.offer(isShort ? longFetch(request) : request) !== true) return false;
+    if (isShort) this.#shortFetches.add(request.requestId);
     this.#parts.observers.notifyOffered(this, request);
     return true;
   }
@@ -458,6 +464,7 @@ export class SimComputer extends SimServer implements Computer {
     this.#discovery?.halt();
     this.#discovery = null;
     this.#host = null;
+    this.#shortFetches.clear();
     this.#raft = null;
     this.endLife(kind);
     this.#parts.wentDown(this);

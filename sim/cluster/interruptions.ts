@@ -2,9 +2,9 @@
 // so faults at fixed times hardly ever meet the rare kinds.
 
 import type { RequestId } from "../../src/base/ids.ts";
-import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import type { Computer, Observer } from "../observe/observer.ts";
 import type { PlannedMishap } from "../plan/plan.ts";
+import type { Answer, ClientRequest } from "./requests.ts";
 
 export type PlannedInterruption = Extract<PlannedMishap, { kind: "interrupt" }>;
 
@@ -69,6 +69,8 @@ function kindOf(request: ClientRequest): Interrupted | null {
         : "control";
     case "fetch":
       return request.wait ? null : "read";
+    case "fetch-partitions":
+      return request.parts.every(({ wait }) => !wait) ? "read" : null;
     case "begin-backup":
     case "read-backup":
       return "backup";

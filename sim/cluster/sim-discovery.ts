@@ -22,7 +22,7 @@ import {
   ownTags,
 } from "../../src/node/membership/discovery.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
-import type { Answer, MembershipChange } from "../../src/ports/client-requests.ts";
+import type { MembershipChange } from "../../src/ports/client-requests.ts";
 import type { Telemetry } from "../../src/ports/telemetry.ts";
 import type { Digest } from "../observe/digest.ts";
 import type { ClusterPlan, Plan } from "../plan/plan.ts";
@@ -30,6 +30,7 @@ import type { SimClock } from "../world/sim-clock.ts";
 import { SimGossipNetwork } from "../world/sim-gossip-network.ts";
 import type { SimNetwork } from "../world/sim-network.ts";
 import type { Timeline } from "../world/timeline.ts";
+import type { Answer } from "./requests.ts";
 
 type PlannedDiscovery = NonNullable<Plan["discovery"]>;
 

@@ -5,10 +5,10 @@ import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import type { Instant, NodeId } from "../../src/base/ids.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
-import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import { describeMessage } from "../../src/raft/describe.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
+import type { Answer, ClientRequest } from "../cluster/requests.ts";
 import type { CrashKind, CrashLoss } from "../world/disk-view.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
 

@@ -6,9 +6,9 @@ import type { NodeId } from "../../src/base/ids.ts";
 import { RouteBytes } from "../../src/node/peers/wire/head.ts";
 import { isRaftType } from "../../src/node/peers/wire/raft-wire.ts";
 import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
-import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
+import type { Answer, ClientRequest } from "../cluster/requests.ts";
 import type { Computer, Observer, Violation } from "./observer.ts";
 
 type Hook = keyof Observer;

@@ -8,8 +8,8 @@ import type { Entry } from "../../src/entries/entry.ts";
 import type { GroupAnswer } from "../../src/groups/group-requests.ts";
 import { decodeCopy } from "../../src/log/archive/manifest.ts";
 import { ARCHIVE_MANIFESTS } from "../../src/log/format/file-names.ts";
-import type { Answer } from "../../src/ports/client-requests.ts";
 import { isArchiveFile } from "../checks/disk/archived-frames.ts";
+import type { Answer } from "../cluster/requests.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
 
 export const SUBJECT_MARKS = {

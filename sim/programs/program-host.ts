@@ -16,8 +16,8 @@ import {
   connect,
 } from "../../src/client/client.ts";
 import { ProgramTime } from "../../src/client/client-time.ts";
-import type { Answer } from "../../src/ports/client-requests.ts";
 import type { ClientContext } from "../clients/sim-caller.ts";
+import type { Answer } from "../cluster/requests.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import { addressOf } from "../world/server.ts";
 import type { Verdict, World } from "../world.ts";
@@ -137,7 +137,8 @@ export class ProgramHost implements Observer {
   }
 
   answered(node: Computer, answer: Answer): void {
-    if (answer.requestId >= REQUEST_IDS) this.#services.get(node)?.answered(answer);
+    if (answer.requestId >= REQUEST_IDS && answer.kind !== "fetched")
+      this.#services.get(node)?.answered(answer);
   }
 
   nodeCrashed(node: Computer): void {

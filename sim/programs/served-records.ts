@@ -5,12 +5,12 @@ import type { RequestId } from "../../src/base/ids.ts";
 import type { ReadRecord } from "../../src/client/client.ts";
 import { recordCount } from "../../src/entries/entry.ts";
 import { DEFAULT_TOPIC } from "../../src/entries/topics.ts";
-import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import { byPartition } from "../checks/answers/fetch-parts.ts";
 import type { Finding } from "../checks/violation.ts";
 import type { RecordId } from "../clients/history.ts";
 import { recordsIn } from "../clients/sim-packing.ts";
 import { type RecordValues, recordIdOf } from "../clients/sim-record.ts";
+import type { Answer, ClientRequest } from "../cluster/requests.ts";
 import type { Computer, Observer } from "../observe/observer.ts";
 import { REQUEST_IDS } from "./node-service.ts";
 

@@ -284,7 +284,6 @@ const WALL_CHANGE_MS_MIN = 1000;
 const CONTROL_BYTES_MAX = 1024;
 
 const READS: ReadonlySet<ClientRequest["kind"]> = new Set([
-  "fetch",
   "fetch-partitions",
   "check-tail",
   "read-cursors",

@@ -439,7 +439,7 @@ function isOfRecords(event: NodeEvent): boolean {
   // A batch that opens a transaction starts its timeout.
   if (request.kind === "append")
     return isRecords(request.draft.kind) && request.transaction === undefined;
-  return request.kind === "fetch" || request.kind === "fetch-partitions";
+  return request.kind === "fetch-partitions";
 }
 
 function isRecords(kind: EntryKind): boolean {

@@ -121,11 +121,6 @@ export type ClientRequest =
       /** A kept fetch. Parts that are the same object in the same place cost nothing again. */
       readonly continues?: RequestId;
     }
-  /** The short form for one part, whose fault is the answer. Without `topic`: the default one. */
-  | ({ readonly kind: "fetch"; readonly requestId: RequestId; readonly topic?: TopicPlace } & Omit<
-      FetchPart,
-      "topic"
-    >)
   /** Reads committed topics from this node's log. Null: all of them. */
   | {
       readonly kind: "read-topics";
@@ -283,7 +278,6 @@ export type Answer =
       /** Without parts that wait. Parts that found no room have no entries; a kept fetch omits them. */
       readonly parts: readonly FetchedPart[];
     }
-  | ({ readonly kind: "fetched"; readonly requestId: RequestId } & PartitionEntries)
   | {
       readonly kind: "cursors";
       readonly requestId: RequestId;

@@ -223,5 +223,6 @@ function sizeOf(request: ClientRequest): "ordinary" | "huge" {
 
 /** Whether a request may wait at the end of the log. */
 function isIdle(request: ClientRequest): boolean {
-  return request.kind === "fetch-partitions" || (request.kind === "fetch" && request.wait);
+  if (request.kind !== "fetch-partitions") return false;
+  return request.isKept === true || request.parts.some(({ wait }) => wait);
 }

@@ -29,6 +29,7 @@ import type { Respond } from "./in-flight.ts";
 import {
   type AppendConditions,
   type Faulted,
+  type Fetched,
   faulted,
   NO_TIMEOUT,
   NodeRequests,
@@ -383,12 +384,12 @@ export class LogService implements Clients {
   async consume(caller: Caller, offset: number, topic?: TopicTarget): Promise<Consumed | Faulted> {
     const place = this.#placeToConsume(caller, topic);
     if ("code" in place) return { kind: "fault", fault: place };
-    let answer: Extract<Answer, { kind: "fetched" }>;
+    let answer: Fetched;
     for (let from = offset as Offset; ; ) {
       // With one byte as the limit, only one entry is fetched.
       const request = { from, bytesMax: 1, wait: false, topic: place };
       const fetched = await this.#node.fetchRecords(caller, request);
-      if (fetched.kind !== "fetched") return faulted(fetched);
+      if (fetched.kind !== "fetched") return fetched;
       answer = fetched;
       const first = Math.max(offset, answer.startOffset);
       for (const entry of answer.entries) {
@@ -438,7 +439,7 @@ export class LogService implements Clients {
       }
       const request = { from: from as Offset, bytesMax: fetchBytesMax, wait: limit === null };
       const answer = await this.#node.fetchRecords(caller, { ...request, topic: place });
-      if (answer.kind !== "fetched") return faulted(answer).fault;
+      if (answer.kind !== "fetched") return answer.fault;
       const first = Math.max(from, answer.startOffset);
       for (const records of recordsInParts(answer.entries, first, this.#packing)) {
         if (!Array.isArray(records)) return records;

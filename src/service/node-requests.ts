@@ -10,7 +10,14 @@ import type { Control, Draft } from "../entries/entry.ts";
 import type { PartitionInfo, TopicPlace } from "../entries/topics.ts";
 import { faultOfChange, type ProducerChange, type ProducerEpoch } from "../entries/transactions.ts";
 import type { NodeHost } from "../node/ports.ts";
-import type { Answer, ClientRequest, NodeStatus } from "../ports/client-requests.ts";
+import type {
+  Answer,
+  ClientRequest,
+  FetchedPart,
+  FetchPart,
+  NodeStatus,
+  PartitionEntries,
+} from "../ports/client-requests.ts";
 import { DEFAULT_PLACE } from "../ports/client-requests.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Consistency } from "../proto/rpc-messages.ts";
@@ -34,8 +41,9 @@ export type AppendConditions = Partial<
   Omit<Extract<ClientRequest, { kind: "append" }>, "kind" | "requestId" | "draft">
 >;
 
-/** What to read. */
-export type Fetch = Omit<Extract<ClientRequest, { kind: "fetch" }>, "kind" | "requestId">;
+/** What to read. Without `topic`: the default one. */
+export type Fetch = Omit<FetchPart, "topic"> & { readonly topic?: TopicPlace };
+export type Fetched = { readonly kind: "fetched" } & PartitionEntries;
 
 export const NO_TIMEOUT: Micros = Number.POSITIVE_INFINITY as Micros;
 /** Even if the client's deadline is later. */
@@ -199,7 +207,7 @@ export class NodeRequests {
     request: Fetch,
     end: number | null = null,
     timeout?: Micros,
-  ): Promise<Answer | Faulted> {
+  ): Promise<Fetched | Faulted> {
     const until = after(this.#clock.now(), timeout ?? (request.wait ? NO_TIMEOUT : this.timeout));
     const { notBefore: _, ...byOffset } = request;
     for (let next = request; ; ) {
@@ -213,7 +221,7 @@ export class NodeRequests {
   }
 
   /** Without `timeout`, a fetch that waits at the end of the log has none. */
-  async fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Answer | Faulted> {
+  async fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Fetched | Faulted> {
     const read = () => this.#fetch(caller, request, timeout);
     const answer = await this.confirmed(caller, read);
     if (answer.kind !== "fault" || !isPastEnd(answer.fault)) return answer;
@@ -225,17 +233,27 @@ export class NodeRequests {
     return { kind: "fault", fault: { code: "not-serving", state: "mending" } };
   }
 
-  async #fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Answer> {
-    const requestId = this.inFlight.nextId();
+  async #fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Fetched | Faulted> {
+    const part = { ...request, topic: request.topic ?? DEFAULT_PLACE };
     const usual = request.wait ? NO_TIMEOUT : this.timeout;
-    const until = after(this.#clock.now(), timeout ?? usual);
-    const answer = await new Promise<Answer>((resolve) => {
-      this.#send(caller, { kind: "fetch", requestId, ...request }, until, resolve);
-    });
+    const result = await this.read(caller, part, timeout ?? usual);
+    if ("code" in result) return { kind: "fault", fault: result };
     // The policy may have changed since the request was made.
-    const need = needFor(request.topic, "consume");
-    const fault = answer.kind === "fetched" ? this.#access.refusal(caller, need) : null;
-    return fault === null ? answer : { kind: "fault", requestId, fault };
+    const fault = this.#access.refusal(caller, needFor(request.topic, "consume"));
+    return fault === null ? { kind: "fetched", ...result } : { kind: "fault", fault };
+  }
+
+  /** Reads one partition as far as this member has it, without a check of access. */
+  read(caller: Caller, part: FetchPart, timeout = this.timeout): Promise<PartitionEntries | Fault> {
+    return new Promise((resolve) => {
+      const requestId = this.inFlight.nextId();
+      const { bytesMax } = part;
+      const request = { kind: "fetch-partitions", requestId, parts: [part], bytesMax } as const;
+      this.#send(caller, request, after(this.#clock.now(), timeout), (answer) => {
+        if (answer.kind !== "fetched-partitions") resolve(faultOf(answer));
+        else resolve((answer.parts[0] as FetchedPart).result);
+      });
+    });
   }
 
   /** Where the records of a partition begin and end on this member. */

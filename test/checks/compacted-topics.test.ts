@@ -5,13 +5,13 @@ import { CompactedTopics } from "../../sim/checks/answers/compacted-topics.ts";
 import { ReportedProgress } from "../../sim/checks/disk/reported-progress.ts";
 import type { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
 import type { PartitionModel } from "../../sim/checks/state/topic-model.ts";
+import type { ClientRequest } from "../../sim/cluster/requests.ts";
 import { concat } from "../../src/base/encoding/bytes.ts";
 import type { Instant, LogIndex, PartitionId, WallMs } from "../../src/base/ids.ts";
 import type { Entry } from "../../src/entries/entry.ts";
 import { draftOf } from "../../src/entries/record-batch.ts";
 import { encodeCompacted } from "../../src/node/peers/wire/compaction-wire.ts";
 import { type Route, RouteBytes } from "../../src/node/peers/wire/head.ts";
-import type { ClientRequest } from "../../src/ports/client-requests.ts";
 import { N1 } from "./cluster.ts";
 import { mustFail } from "./finished-run.ts";
 

@@ -4,11 +4,11 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { FoundingTracker } from "../../sim/checks/clusters/foundings.ts";
 import { History } from "../../sim/clients/history.ts";
+import type { Answer } from "../../sim/cluster/requests.ts";
 import type { Computer, Stage, Violation } from "../../sim/observe/observer.ts";
 import type { Instant, MemberId, NodeId, RequestId } from "../../src/base/ids.ts";
 import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
 import type { Control, Entry } from "../../src/entries/entry.ts";
-import type { Answer } from "../../src/ports/client-requests.ts";
 import { entry, first, N1, N2, N3, status } from "./cluster.ts";
 import { appendedAt, asked } from "./entries.ts";
 

@@ -4,11 +4,11 @@ import { expect, test } from "vitest";
 import { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
 import { TopicRetention } from "../../sim/checks/retention/topic-retention.ts";
 import { TopicModel } from "../../sim/checks/state/topic-model.ts";
+import type { ClientRequest } from "../../sim/cluster/requests.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import type { Instant, LogIndex, Offset, PartitionId, Term } from "../../src/base/ids.ts";
 import type { EntryHead } from "../../src/entries/entry.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../src/entries/topics.ts";
-import type { ClientRequest } from "../../src/ports/client-requests.ts";
 import { headsOf, NODE } from "./entries.ts";
 
 const SECOND = 1_000_000;

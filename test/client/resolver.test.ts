@@ -95,7 +95,7 @@ async function untilSpread(client: Client): Promise<void> {
   for (;;) {
     for (let round = 0; round < 6; round++) await call(client, CONSUME, encodeConsumeRequest(0));
     const followers = servers.filter(({ name }) => name !== cluster.leader);
-    const isSpread = followers.every(({ name }) => (asked("fetch")[name] ?? 0) > 0);
+    const isSpread = followers.every(({ name }) => (asked("fetch-partitions")[name] ?? 0) > 0);
     for (const { node } of servers) node.offered.length = 0;
     if (isSpread) return;
   }
@@ -118,7 +118,7 @@ describe("a stock client of a cairn: target", () => {
     await produce(client, "only");
     await untilSpread(client);
     for (let at = 0; at < 6; at++) await call(client, CONSUME, encodeConsumeRequest(0));
-    expect(asked("fetch")).toEqual({ n1: 0, n2: 3, n3: 3 });
+    expect(asked("fetch-partitions")).toEqual({ n1: 0, n2: 3, n3: 3 });
   });
 
   test("consumes from the leader when it is alone", async () => {
@@ -126,7 +126,7 @@ describe("a stock client of a cairn: target", () => {
     const client = clientOf(server("n1").address);
     await produce(client, "only");
     await call(client, CONSUME, encodeConsumeRequest(0));
-    expect(asked("fetch")).toEqual({ n1: 1 });
+    expect(asked("fetch-partitions")).toEqual({ n1: 1 });
   });
 
   test("sends other calls to any server", async () => {

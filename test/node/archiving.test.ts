@@ -272,8 +272,7 @@ function startChangelog(more: Partial<NodeOptions> = {}) {
     entries() {
       const kinds: string[] = [];
       for (let from = 0; ; ) {
-        const answer = node.ask({
-          kind: "fetch",
+        const answer = node.read({
           topic,
           from,
           bytesMax: 1e6,

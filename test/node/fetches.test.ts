@@ -2,6 +2,7 @@
 // there on.
 
 import { beforeEach, expect, test } from "vitest";
+import { longFetch, type ShortFetch, shortAnswer } from "../../sim/cluster/requests.ts";
 import type { Instant, LogIndex, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
 import type { Entry } from "../../src/entries/entry.ts";
 import { OutputDraft } from "../../src/node/output.ts";
@@ -32,7 +33,8 @@ let log: Asked;
 let output: OutputDraft;
 let fetches: Fetches;
 let isBehind = false;
-const answers = () => output.take()?.answers ?? [];
+const ask = (request: ShortFetch) => fetches.request(NOW, longFetch(request));
+const answers = () => (output.take()?.answers ?? []).map(shortAnswer);
 
 function holds(endOffset: number, startOffset = 0): void {
   topics.set("default", { id: 0, startOffset, endOffset } as FoundPartition);
@@ -72,18 +74,18 @@ beforeEach(() => {
 });
 
 test("a fetch by time goes on behind the records of other topics", () => {
-  fetches.request(NOW, fetch(50, false));
+  ask(fetch(50, false));
   const other = { ...entry(5, 0, 45), partition: { id: 1, offset: 0, count: 2 } } as Entry;
   log.giveRead(found(entry(4, 1, 40), other));
   expect(log.reads).toMatchObject([{ from: { partition: 0, offset: 5 } }]);
 });
 
 test("a fetch by time that finds nothing is at the end, or waits there and continues", () => {
-  fetches.request(NOW, fetch(50, false));
+  ask(fetch(50, false));
   log.giveRead(found());
   const fault = { code: "offset-out-of-range", offset: 9, endOffset: 9 };
   expect(answers()).toMatchObject([{ kind: "fault", fault }]);
-  fetches.request(NOW, fetch(50, true));
+  ask(fetch(50, true));
   log.giveRead(found());
   expect(answers()).toEqual([]);
   holds(10);
@@ -99,14 +101,14 @@ test("a fetch by time that finds nothing is at the end, or waits there and conti
 });
 
 test("a fetch by time leaves nothing out after a late record, even if log time was set back", () => {
-  fetches.request(NOW, fetch(50, false));
+  ask(fetch(50, false));
   const late = [entry(5, 1, 900), entry(6, 0, 45), entry(6, 1, 46), entry(7, 1, 51)];
   log.giveRead(found(entry(4, 1, 40), ...late));
   expect(answers()).toMatchObject([{ entries: [{ offset: 5 }, { offset: 6 }, { offset: 7 }] }]);
 });
 
 test("entries that were committed during the search are searched, too", () => {
-  fetches.request(NOW, fetch(50, false));
+  ask(fetch(50, false));
   holds(12);
   log.giveRead(found());
   expect(log.reads).toMatchObject([{ from: { partition: 0, offset: 9 } }]);
@@ -120,7 +122,7 @@ test("a fetch of records that this node has removed early is for another node", 
   ] as const) {
     const orders = { id: 3, keptFrom, commitIndex: 100, startOffset: 0, endOffset: 6 };
     topics.set("orders", orders as unknown as FoundPartition);
-    fetches.request(NOW, {
+    ask({
       kind,
       requestId,
       from: 1 as Offset,
@@ -143,7 +145,7 @@ test("a fetch that waits for a record of a topic learns that it was trimmed", ()
     [0, 12, "not-serving"],
   ] as const) {
     topics.set("orders", orders as unknown as FoundPartition);
-    fetches.request(NOW, { kind, requestId, from: 6 as Offset, bytesMax: 1000, wait: true, topic });
+    ask({ kind, requestId, from: 6 as Offset, bytesMax: 1000, wait: true, topic });
     const now = { ...orders, startOffset, keptFrom, endOffset: 10 };
     topics.set("orders", now as unknown as FoundPartition);
     commit();
@@ -153,7 +155,7 @@ test("a fetch that waits for a record of a topic learns that it was trimmed", ()
   // Compaction leaves gaps, also in topics that are trimmed by age.
   for (const changes of [{ startOffset: 9, isCompacted: true }, { keptFrom: 30 }]) {
     topics.set("orders", orders as unknown as FoundPartition);
-    fetches.request(NOW, { kind, requestId, from: 6 as Offset, bytesMax: 1000, wait: true, topic });
+    ask({ kind, requestId, from: 6 as Offset, bytesMax: 1000, wait: true, topic });
     const compacted = { ...orders, endOffset: 10, ...changes };
     topics.set("orders", compacted as unknown as FoundPartition);
     commit();
@@ -169,7 +171,7 @@ test.each([true, false])(
     const orders = { id: 3, keptFrom: 30, startOffset: 0, endOffset: 6, isCompacted: true };
     const topic = { name: "orders", partition: 0 };
     topics.set("orders", orders as unknown as FoundPartition);
-    fetches.request(NOW, { kind, requestId, from: 4 as Offset, bytesMax: 1000, wait, topic });
+    ask({ kind, requestId, from: 4 as Offset, bytesMax: 1000, wait, topic });
     topics.set("orders", { ...orders, endOffset: 7 } as unknown as FoundPartition);
     commit();
     log.giveRead(found());
@@ -184,7 +186,7 @@ test("a fetch that waits fails when its records are trimmed, also if no later on
   const orders = { id: 3, keptFrom: 30, startOffset: 0, endOffset: 6 };
   const topic = { name: "orders", partition: 0 };
   topics.set("orders", orders as unknown as FoundPartition);
-  fetches.request(NOW, { kind, requestId, from: 6 as Offset, bytesMax: 1000, wait: true, topic });
+  ask({ kind, requestId, from: 6 as Offset, bytesMax: 1000, wait: true, topic });
   const trimmed = { ...orders, keptFrom: 40, startOffset: 7, endOffset: 7 };
   topics.set("orders", trimmed as unknown as FoundPartition);
   commit();
@@ -202,7 +204,7 @@ test("a node that is behind does not skip records that others have removed", () 
       partition: { id: 3, offset, count: 1 },
     }) as unknown as Entry;
   const read = (from: number, wait: boolean, ...offsets: number[]) => {
-    fetches.request(NOW, { kind, requestId, from: from as Offset, bytesMax: 1000, wait, topic });
+    ask({ kind, requestId, from: from as Offset, bytesMax: 1000, wait, topic });
     log.giveRead(found(...offsets.map(records)));
     return answers();
   };
@@ -227,7 +229,7 @@ test("a node that is behind does not skip records that others have removed", () 
 test("a search by time ends at records that are gone", () => {
   const orders = { id: 3, keptFrom: 12, commitIndex: 100, startOffset: 0, endOffset: 6 };
   topics.set("orders", orders as unknown as FoundPartition);
-  fetches.request(NOW, { ...fetch(50, false), topic: { name: "orders", partition: 0 } });
+  ask({ ...fetch(50, false), topic: { name: "orders", partition: 0 } });
   topics.set("orders", { ...orders, endOffset: 9 } as unknown as FoundPartition);
   log.giveRead(found());
   log.giveRead(found());
@@ -241,7 +243,7 @@ const overtaken = () => {
 };
 
 test("a fetch by time searches again if a trim overtakes it", () => {
-  fetches.request(NOW, fetch(50, false));
+  ask(fetch(50, false));
   log.giveRead(found(entry(4, 0, 60)));
   overtaken();
   log.giveRead(found(entry(6, 3, 60)));
@@ -249,7 +251,7 @@ test("a fetch by time searches again if a trim overtakes it", () => {
 });
 
 test("a fetch that a trim overtakes learns only the committed end", () => {
-  fetches.request(NOW, { kind, requestId, from: 4 as Offset, bytesMax: 1000, wait: false });
+  ask({ kind, requestId, from: 4 as Offset, bytesMax: 1000, wait: false });
   overtaken();
   expect(answers()).toMatchObject([{ fault: { startOffset: 6, endOffset: 9 } }]);
 });
@@ -262,7 +264,7 @@ test.each<[string, number, number, object]>([
   const keys = { id: 3, keptFrom, commitIndex: 100, startOffset: 2, endOffset: 9 };
   topics.set("keys", { ...keys, isCompacted: true } as unknown as FoundPartition);
   const topic = { name: "keys", partition: 0 };
-  fetches.request(NOW, {
+  ask({
     kind,
     requestId,
     from: from as Offset,
@@ -275,11 +277,11 @@ test.each<[string, number, number, object]>([
 });
 
 test("a fetch that is cancelled during a read gets what was found, and does not wait", () => {
-  fetches.request(NOW, fetch(50, true));
+  ask(fetch(50, true));
   fetches.maybeCancel(requestId);
   log.giveRead(found(entry(6, 3, 60)));
   expect(answers()).toMatchObject([{ kind: "fetched" }]);
-  fetches.request(NOW, fetch(50, true));
+  ask(fetch(50, true));
   fetches.maybeCancel(requestId);
   log.giveRead(found(entry(4, 0, 60)));
   log.giveRead(found(entry(4, 5, 40)));
@@ -289,7 +291,7 @@ test("a fetch that is cancelled during a read gets what was found, and does not 
 
 test("a fetch by time finds a record that follows only trimmed ones", () => {
   holds(9, 9);
-  fetches.request(NOW, fetch(50, true));
+  ask(fetch(50, true));
   log.giveRead(found(entry(4, 1, 60)));
   holds(10, 9);
   commit();
@@ -302,7 +304,7 @@ test("a fetch learns of a trim that is committed during its read", () => {
     ({ ...entry(0, 0, 45), partition: { id: 3, offset, count: 1 } }) as Entry;
   topics.set("orders", orders as unknown as FoundPartition);
   const topic = { name: "orders", partition: 0 };
-  fetches.request(NOW, { kind, requestId, from: 2 as Offset, bytesMax: 1000, wait: false, topic });
+  ask({ kind, requestId, from: 2 as Offset, bytesMax: 1000, wait: false, topic });
   topics.set("orders", { ...orders, startOffset: 6 } as unknown as FoundPartition);
   log.giveRead(found(at(2), at(6)));
   expect(answers()).toMatchObject([{ fault: { code: "offset-out-of-range", startOffset: 6 } }]);
@@ -324,7 +326,7 @@ test("records do not wait for all other partitions of a slow disk", () => {
   const entries = [{ ...entry(0, 1, 1), bodyLength: 1 }];
   for (const at of [1e6, 2e6])
     log.reads.shift()?.then({ kind: "entries", readId: 0, entries }, at as Instant);
-  expect(answers()).toMatchObject([
+  expect(output.take()?.answers).toMatchObject([
     { parts: [entries, entries, []].map((each) => ({ result: { entries: each } })) },
   ]);
 });

@@ -1,5 +1,6 @@
 // A node without other members, on the simulator's clock and disk.
 
+import { shortAnswer } from "../../sim/cluster/requests.ts";
 import { SimClock, SimWall } from "../../sim/world/sim-clock.ts";
 import { SimDisk } from "../../sim/world/sim-disk.ts";
 import { Timeline } from "../../sim/world/timeline.ts";
@@ -85,6 +86,9 @@ export function runAlone(node: LoneNode) {
       wait(1);
     }
   };
+  /** Reads one partition. */
+  const read = (part: object) =>
+    shortAnswer(ask({ kind: "fetch-partitions", parts: [part], bytesMax: Infinity }));
   /** Stops the node cleanly, and returns a new one on the same disk. */
   const restart = (): NodeHost => {
     host.stop();
@@ -94,5 +98,5 @@ export function runAlone(node: LoneNode) {
     host.start();
     return host;
   };
-  return { restart, host, disk, notices, answers, timeline, wall: rest.wall, wait, ask };
+  return { restart, host, disk, notices, answers, timeline, wall: rest.wall, wait, ask, read };
 }

@@ -38,7 +38,7 @@ function fill(): void {
 
 /** What a reader gets, as "key:value". */
 function records(from = 0): string[] {
-  const answer = node.ask({ kind: "fetch", ...PLACE, from, bytesMax: 65_536, wait: false });
+  const answer = node.read({ ...PLACE, from, bytesMax: 65_536, wait: false });
   if (from > 0 && answer.kind === "fault" && answer.fault.code === "offset-out-of-range") return [];
   if (!("entries" in answer)) throw new Error(JSON.stringify(answer));
   const last = answer.entries.at(-1)?.partition;

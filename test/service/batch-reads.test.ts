@@ -122,7 +122,7 @@ describe("a read", () => {
 
   test("returns at most what the server allows", async () => {
     await service.read(root(), request({ bytesMax: 0xffff_ffff }));
-    const asked = node.offered.findLast(({ kind }) => kind === "fetch");
+    const asked = node.offered.findLast(({ kind }) => kind === "fetch-partitions");
     expect(asked).toMatchObject({ bytesMax: SERVICE_OPTIONS.readBytesMax });
   });
 
@@ -156,7 +156,10 @@ describe("a read", () => {
   test("that is linearizable first asks for the end of the log, and fails if that fails", async () => {
     const consistency = "linearizable" as const;
     expect(shown(await service.read(root(), request({ consistency })))).toHaveLength(3);
-    expect(node.offered.slice(-2).map(({ kind }) => kind)).toEqual(["check-tail", "fetch"]);
+    expect(node.offered.slice(-2).map(({ kind }) => kind)).toEqual([
+      "check-tail",
+      "fetch-partitions",
+    ]);
     cluster.leader = "n2" as NodeId;
     const fault = { code: "not-leader", leader: "n2", address: "h:2" };
     expect(shown(await service.read(root(), request({ consistency })))).toEqual(fault);

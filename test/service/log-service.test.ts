@@ -314,7 +314,7 @@ describe("a consumer of the stream", () => {
     const ended = desk.service.consumeStream(caller, 0, { write: () => null });
     await settle();
     await settle();
-    expect(desk.node.offered.map(({ kind }) => kind)).toEqual(["fetch"]);
+    expect(desk.node.offered.map(({ kind }) => kind)).toEqual(["fetch-partitions"]);
     expect(desk.node.waiting).toBe(1);
     caller.leave();
     await ended;

@@ -399,7 +399,6 @@ export class MemoryNode implements NodeHost {
         this.#perhaps(requestId, () => ({ kind: "done", requestId }));
         return;
       }
-      case "fetch":
       case "fetch-partitions":
         this.#fetches.request(0 as Instant, request);
         return;

@@ -5,7 +5,7 @@
 
 import { describe, expect, test } from "vitest";
 import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
-
+import type { Answer, ClientRequest } from "../../sim/cluster/requests.ts";
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { type RunReport, runPlan } from "../../sim/run.ts";
@@ -21,7 +21,6 @@ import { baseOfStore } from "../../src/log/format/file-names.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
 import type { LogStatus } from "../../src/log/protocol.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
-import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 
 const APPENDS: PlanDraft["operations"] = [
   { kind: "append", client: 0, atMs: 600, times: 200, everyMs: 20, records: 3, bytes: 200 },

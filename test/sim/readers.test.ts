@@ -2,10 +2,10 @@
 // later if not.
 
 import { expect, test } from "vitest";
+import type { Answer } from "../../sim/cluster/requests.ts";
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import type { Answer } from "../../src/ports/client-requests.ts";
 
 /** Appends that come alone, and longer apart than a node remembers a reader that has left. */
 const APPENDS = { kind: "append", client: 0, atMs: 1000, times: 8, everyMs: 1300 } as const;

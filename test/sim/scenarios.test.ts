@@ -6,6 +6,7 @@ import { describe, expect, test } from "vitest";
 
 import type { Call } from "../../sim/clients/history.ts";
 import { recordsIn } from "../../sim/clients/sim-packing.ts";
+import type { Answer, ClientRequest } from "../../sim/cluster/requests.ts";
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
 import { decodePlan, type Plan } from "../../sim/plan/plan.ts";
 import { REQUEST_IDS } from "../../sim/programs/node-service.ts";
@@ -20,7 +21,6 @@ import { decodeFrame, FRAME_LIMITS, paddedLength } from "../../src/log/format/fr
 import { TRANSFER } from "../../src/node/peers/wire/transfer-wire.ts";
 import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
-import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 
 const DIRECTORY = new URL("../../scenarios/", import.meta.url);
 

@@ -3,11 +3,11 @@
 
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
+import type { Answer } from "../../sim/cluster/requests.ts";
 import type { Observer, Stage } from "../../sim/observe/observer.ts";
 import { decodePlan, type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
 import { runPlanAsync } from "../../sim/run-async.ts";
-import type { Answer } from "../../src/ports/client-requests.ts";
 
 const OFTEN = { atMs: 800, times: 60, everyMs: 30, bytes: 200 };
 const WORK: PlanDraft["operations"] = [

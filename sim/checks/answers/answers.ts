@@ -12,7 +12,8 @@ import {
   type Term,
 } from "../../../src/base/ids.ts";
 import { type Entry, recordCount } from "../../../src/entries/entry.ts";
-import type { Answer, ClientRequest, CursorInfo } from "../../../src/ports/client-requests.ts";
+import type { CursorInfo } from "../../../src/ports/client-requests.ts";
+import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { GroupAnswers } from "../answers/groups.ts";
 import { contradict } from "../answers/refusals.ts";

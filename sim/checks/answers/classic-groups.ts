@@ -10,8 +10,8 @@ import type {
   GroupAnswer,
   GroupRequest,
 } from "../../../src/groups/group-requests.ts";
-import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import { assignmentOf } from "../../clients/classic-member.ts";
+import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import type { GroupModel } from "../state/group-model.ts";

@@ -10,8 +10,8 @@ import { decodeFrame, FRAME_LIMITS } from "../../../src/log/format/frame.ts";
 import { isFrameType } from "../../../src/node/peers/wire/frame-wire.ts";
 import { isRefillType } from "../../../src/node/peers/wire/refill-wire.ts";
 import { decodeMessage } from "../../../src/node/peers/wire/wire.ts";
-import type { ClientRequest } from "../../../src/ports/client-requests.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
+import type { ClientRequest } from "../../cluster/requests.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import {
   describePartition,

@@ -3,12 +3,9 @@
 
 import type { MemberId, NodeId, RequestId } from "../../../src/base/ids.ts";
 import { isJoint, type Membership, nameOf } from "../../../src/entries/cluster-members.ts";
-import type {
-  Answer,
-  ClientRequest,
-  MembershipChange,
-} from "../../../src/ports/client-requests.ts";
+import type { MembershipChange } from "../../../src/ports/client-requests.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
+import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import { describeMembership } from "../raft/memberships.ts";

@@ -2,8 +2,8 @@
 
 import type { RequestId } from "../../../src/base/ids.ts";
 import { DEFAULT_TOPIC } from "../../../src/entries/topics.ts";
-import { answerOf } from "../../../src/node/requests/fetches.ts";
-import type { Answer, ClientRequest, FetchPart } from "../../../src/ports/client-requests.ts";
+import type { FetchPart } from "../../../src/ports/client-requests.ts";
+import { type Answer, type ClientRequest, shortAnswer } from "../../cluster/requests.ts";
 
 export function fetchOf(
   requestId: RequestId,
@@ -20,6 +20,6 @@ export function byPartition(request: ClientRequest, answer: Answer): [ClientRequ
     .filter(({ result }) => "code" in result || result.entries.length > 0)
     .map((part) => {
       const fetch = fetchOf(request.requestId, request.parts[part.nth] as FetchPart);
-      return [fetch, answerOf(fetch, [part])];
+      return [fetch, shortAnswer({ ...answer, parts: [part] })];
     });
 }

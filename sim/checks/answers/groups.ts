@@ -5,13 +5,9 @@ import type { Fault } from "../../../src/base/faults.ts";
 import type { NodeId, PartitionId } from "../../../src/base/ids.ts";
 import type { GroupChange } from "../../../src/entries/groups.ts";
 import type { Assigned } from "../../../src/groups/group-requests.ts";
-import type {
-  Answer,
-  ClientRequest,
-  GroupInfo,
-  PartitionPlace,
-} from "../../../src/ports/client-requests.ts";
+import type { GroupInfo, PartitionPlace } from "../../../src/ports/client-requests.ts";
 import type { Call, Question } from "../../clients/history.ts";
+import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import { describeCall } from "../history/client-log.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import type { GroupModel } from "../state/group-model.ts";

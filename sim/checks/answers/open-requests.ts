@@ -5,9 +5,9 @@ import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { Instant, NodeId, RequestId } from "../../../src/base/ids.ts";
 import { FORWARD } from "../../../src/node/peers/wire/forward-wire.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";
-import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
+import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 

@@ -4,7 +4,7 @@
 import type { Fault } from "../../../src/base/faults.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import type { Control } from "../../../src/entries/entry.ts";
-import type { ClientRequest } from "../../../src/ports/client-requests.ts";
+import type { ClientRequest } from "../../cluster/requests.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 
 type Append = Extract<ClientRequest, { kind: "append" }>;

@@ -4,7 +4,7 @@
 
 import { NO_TERM, type RequestId } from "../../../src/base/ids.ts";
 import type { Draft, EntryHead } from "../../../src/entries/entry.ts";
-import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
+import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";

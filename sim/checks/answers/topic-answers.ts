@@ -6,8 +6,8 @@ import type { Fault } from "../../../src/base/faults.ts";
 import type { Instant, LogIndex, NodeId, Offset } from "../../../src/base/ids.ts";
 import type { Entry, EntryHead } from "../../../src/entries/entry.ts";
 import type { TopicInfo, TopicPlace } from "../../../src/entries/topics.ts";
-import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { Call } from "../../clients/history.ts";
+import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import { printOf } from "../raft/lineage.ts";
 import {

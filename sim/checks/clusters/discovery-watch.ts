@@ -6,11 +6,8 @@ import type { Instant, NodeId, RequestId } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
 import { nameOf } from "../../../src/entries/cluster-members.ts";
 import type { DiscoveryView } from "../../../src/node/membership/discovery.ts";
-import type {
-  Answer,
-  ClientRequest,
-  MembershipChange,
-} from "../../../src/ports/client-requests.ts";
+import type { MembershipChange } from "../../../src/ports/client-requests.ts";
+import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 

@@ -10,10 +10,10 @@ import type { Instant, LogIndex, MemberId, NodeId, RequestId } from "../../../sr
 import { type Membership, nameOf } from "../../../src/entries/cluster-members.ts";
 import type { EntryHead, LogPoint } from "../../../src/entries/entry.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";
-import type { Answer } from "../../../src/ports/client-requests.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import type { Call } from "../../clients/history.ts";
+import type { Answer } from "../../cluster/requests.ts";
 import type { Computer, Founding, FoundingLookup, Stage } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import { DiskWatch } from "../disk/disk-watch.ts";

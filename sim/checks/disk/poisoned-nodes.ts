@@ -5,9 +5,9 @@ import { type DiskOperation, type DiskResult, isReadOnly } from "../../../src/ba
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import { RESERVE_FILE } from "../../../src/log/format/file-names.ts";
-import type { Answer } from "../../../src/ports/client-requests.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
+import type { Answer } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 

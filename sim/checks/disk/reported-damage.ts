@@ -11,8 +11,8 @@ import type { LogStatus } from "../../../src/log/protocol.ts";
 import { isFrameType } from "../../../src/node/peers/wire/frame-wire.ts";
 import { decodeMessage } from "../../../src/node/peers/wire/wire.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";
-import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { Lane } from "../../../src/ports/network.ts";
+import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 

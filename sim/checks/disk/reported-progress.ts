@@ -15,10 +15,10 @@ import {
   type SnapshotMessage,
 } from "../../../src/node/peers/wire/snapshot-wire.ts";
 import { decodeMessage } from "../../../src/node/peers/wire/wire.ts";
-import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
+import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { byPartition } from "../answers/fetch-parts.ts";
 import { Checker } from "../checker.ts";

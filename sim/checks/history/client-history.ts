@@ -3,10 +3,10 @@
 
 import type { Offset, RequestId } from "../../../src/base/ids.ts";
 import { type Entry, isMarker } from "../../../src/entries/entry.ts";
-import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { SeenRecord } from "../../clients/history.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
 import { type RecordValues, recordIdOf } from "../../clients/sim-record.ts";
+import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { checkGroupWork } from "../answers/groups.ts";
 import { Checker } from "../checker.ts";

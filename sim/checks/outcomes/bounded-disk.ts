@@ -20,7 +20,7 @@ import {
   storeFile,
   TEMPORARY_SUFFIX,
 } from "../../../src/log/format/file-names.ts";
-import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
+import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { clockErrorMs } from "../retention/retention.ts";

@@ -5,7 +5,7 @@
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
 import type { RequestId } from "../../../src/base/ids.ts";
 import { spanOf } from "../../../src/entries/entry.ts";
-import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
+import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { type Finding, firstOf, violated } from "../violation.ts";

@@ -6,8 +6,8 @@
 
 import { type LogIndex, NO_INDEX, type NodeId, type RequestId } from "../../../src/base/ids.ts";
 import type { Membership } from "../../../src/entries/cluster-members.ts";
-import type { Answer, ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
+import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import { isQuorumOf } from "./majorities.ts";

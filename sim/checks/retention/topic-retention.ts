@@ -5,7 +5,7 @@
 import { earlier, type Instant, type LogIndex, NEVER, NO_INDEX } from "../../../src/base/ids.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../../../src/entries/entry.ts";
 import type { TopicSettings } from "../../../src/entries/topics.ts";
-import type { ClientRequest } from "../../../src/ports/client-requests.ts";
+import type { ClientRequest } from "../../cluster/requests.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import type { CompactedTopics } from "../answers/compacted-topics.ts";

@@ -6,9 +6,9 @@
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX, type NodeId, type Offset } from "../../../src/base/ids.ts";
 import type { EntryHead, LogPoint } from "../../../src/entries/entry.ts";
-import type { ClientRequest } from "../../../src/ports/client-requests.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
+import type { ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { mayFoundAgain, type Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";

@@ -14,18 +14,12 @@ import {
   type RequestId,
 } from "../../base/ids.ts";
 import { type EntryHead, FRAME_HEADER_BYTES, partitionOf } from "../../entries/entry.ts";
-import {
-  type Answer,
-  type ClientRequest,
-  DEFAULT_PLACE,
-  type FetchedPart,
-  type FetchPart,
-} from "../../ports/client-requests.ts";
+import type { ClientRequest, FetchedPart, FetchPart } from "../../ports/client-requests.ts";
 import type { AnswerOutput } from "../output.ts";
 import { Outcomes } from "../replica/outcomes.ts";
 import { type FetchSource, PartitionScan, type ScanResult } from "./partition-scan.ts";
 
-export type FetchRequest = Extract<ClientRequest, { kind: "fetch" | "fetch-partitions" }>;
+export type FetchRequest = Extract<ClientRequest, { kind: "fetch-partitions" }>;
 
 /** An answer has records of at most this many partitions, which bounds the work of a turn. */
 const READS_MAX = 512;
@@ -80,14 +74,13 @@ export class Fetches {
   }
 
   request(now: Instant, request: FetchRequest): void {
-    const { requestId } = request;
+    const { requestId, parts } = request;
     if (this.size >= this.#openMax) {
       const fault: Fault = { code: "overloaded", what: "fetches", retryAfterMs: 100 };
       this.#output.answer({ kind: "fault", requestId, fault });
       return;
     }
     const fetch = this.#begin(request);
-    const parts = partsOf(request);
     const { slots } = fetch;
     for (const slot of slots.splice(parts.length)) this.#drop(slot);
     for (let nth = 0; nth < parts.length; nth++) {
@@ -105,7 +98,7 @@ export class Fetches {
   }
 
   #begin(request: FetchRequest): Fetch {
-    const id = request.kind === "fetch" ? undefined : request.continues;
+    const id = request.continues;
     const kept = id === undefined ? undefined : this.#kept.get(id);
     if (kept === undefined) {
       return {
@@ -164,7 +157,7 @@ export class Fetches {
       reads > 0 && (bytes >= request.bytesMax || reads >= READS_MAX || now >= fetch.dueAt);
     for (const slot of fetch.ready) {
       // They stay ready, and so come first in the next answer.
-      if (isFull && isKept(request)) break;
+      if (isFull && request.isKept === true) break;
       const found = slot.scan.find();
       const result = "code" in found ? found : slot.scan.look(found);
       if ("code" in found || result !== "read") this.#settle(slot, result);
@@ -234,8 +227,12 @@ export class Fetches {
 
   #answer(fetch: Fetch): void {
     const { request, results, phase } = fetch;
-    this.#close(fetch, isKept(request) && phase !== "cancelled");
-    this.#output.answer(answerOf(request, results));
+    this.#close(fetch, request.isKept === true && phase !== "cancelled");
+    this.#output.answer({
+      kind: "fetched-partitions",
+      requestId: request.requestId,
+      parts: results,
+    });
   }
 
   #refuse(fetch: Fetch, fault: Fault): void {
@@ -251,20 +248,4 @@ export class Fetches {
     if (keeps) this.#kept.set(requestId, fetch);
     else for (const slot of fetch.slots) this.#drop(slot);
   }
-}
-
-function isKept(request: FetchRequest): boolean {
-  return request.kind === "fetch-partitions" && request.isKept === true;
-}
-
-function partsOf(request: FetchRequest): readonly FetchPart[] {
-  return request.kind === "fetch" ? [{ topic: DEFAULT_PLACE, ...request }] : request.parts;
-}
-
-export function answerOf({ kind, requestId }: FetchRequest, parts: readonly FetchedPart[]): Answer {
-  if (kind === "fetch-partitions") return { kind: "fetched-partitions", requestId, parts };
-  const { result } = parts[0] as FetchedPart;
-  return "code" in result
-    ? { kind: "fault", requestId, fault: result }
-    : { kind: "fetched", requestId, ...result };
 }

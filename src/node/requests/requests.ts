@@ -81,7 +81,6 @@ export class Requests implements Duty {
       case "append":
         this.#append(now, request);
         return;
-      case "fetch":
       case "fetch-partitions":
         this.#noteReader(now);
         this.#fetch(now, request);

@@ -9,10 +9,9 @@
 
 import type { Fault } from "../../../base/faults.ts";
 import type { Offset } from "../../../base/ids.ts";
-import { spanOf } from "../../../entries/entry.ts";
+import { type Entry, spanOf } from "../../../entries/entry.ts";
 import { firstTermOf } from "../../../entries/founding.ts";
 import type { PartitionInfo, TopicPlace } from "../../../entries/topics.ts";
-import { faultOf } from "../../../service/node-requests.ts";
 import type { Call } from "../handler.ts";
 
 /**
@@ -32,18 +31,17 @@ export async function endOfEpoch(
   // Records before `low` are of this epoch or earlier. The first one from `high` on is at `end`.
   for (let [low, high]: [number, number] = [startOffset, endOffset]; low < high; ) {
     const from = Math.floor((low + high) / 2) as Offset;
-    const answer = await service.node.ask(caller, { kind: "fetch", ...part, from });
-    const entry = answer.kind === "fetched" ? answer.entries[0] : undefined;
-    if (entry !== undefined) {
+    const answer = await service.node.read(caller, { ...part, from });
+    if (!("code" in answer)) {
+      const entry = answer.entries[0] as Entry;
       const { offset, count } = spanOf(entry) ?? entry;
       if (entry.term <= epoch) low = offset + count;
       else [high, end] = [Math.min(from, offset), Math.min(end, Math.max(offset, startOffset))];
       continue;
     }
-    const fault = faultOf(answer);
-    if (fault.code !== "offset-out-of-range") return fault;
+    if (answer.code !== "offset-out-of-range") return answer;
     // A trim has removed the records at `from`, or compaction all from there on.
-    if (from < fault.startOffset) low = fault.startOffset;
+    if (from < answer.startOffset) low = answer.startOffset;
     else high = from;
   }
   return end;

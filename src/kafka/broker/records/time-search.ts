@@ -7,7 +7,6 @@ import { type Entry, spanOf } from "../../../entries/entry.ts";
 import { maxTimestampOf, recordsIn } from "../../../entries/entry-records.ts";
 import { timeOf } from "../../../entries/record-batch.ts";
 import type { PartitionInfo, TopicPlace } from "../../../entries/topics.ts";
-import { faultOf } from "../../../service/node-requests.ts";
 import type { Call } from "../handler.ts";
 import type { PartitionTimes } from "./time-index.ts";
 
@@ -108,12 +107,11 @@ export class TimeSearch {
       bytesMax: READ_BYTES,
       isolation: "uncommitted",
     } as const;
-    const answer = await service.node.ask(caller, { kind: "fetch", ...part, wait: false });
-    if (answer.kind !== "fetched") {
-      const fault = faultOf(answer);
-      if (fault.code !== "offset-out-of-range") return fault;
+    const answer = await service.node.read(caller, { ...part, wait: false });
+    if ("code" in answer) {
+      if (answer.code !== "offset-out-of-range") return answer;
       // A trim has removed the next records, or compaction the last ones.
-      const next = fault.offset < fault.startOffset ? fault.startOffset : endOffset;
+      const next = answer.offset < answer.startOffset ? answer.startOffset : endOffset;
       this.#times.add(next, -1, 0);
       return next;
     }
