@@ -99,19 +99,19 @@ export class ArchivedNode {
     }
   }
 
-  /** Appends a record in the transaction of `id`. */
+  /** Appends a record in the transaction of `id`, and returns its offset. */
   putIn(
     id: string,
     { producerId, epoch }: ProducerEpoch,
     sequence: number,
     topic: string,
     value: string,
-  ): void {
+  ): number {
     const draft = draftOf(
       [{ key: encodeUtf8(value), value: encodeUtf8("1") }],
       this.#now as WallMs,
     );
-    this.#append({ ...draft, producerId, epoch, sequence, transaction: "records" }, topic, {
+    return this.#append({ ...draft, producerId, epoch, sequence, transaction: "records" }, topic, {
       transaction: { id, isImplicit: true },
     });
   }
@@ -177,7 +177,7 @@ export class ArchivedNode {
     return directory;
   }
 
-  #append(draft: Draft, name?: string, conditions = {}): void {
+  #append(draft: Draft, name?: string, conditions = {}): number {
     const place = name === undefined || name === "default" ? {} : { topic: { name, partition: 0 } };
     const send = () => {
       this.node.wait(5);
@@ -193,6 +193,7 @@ export class ArchivedNode {
     let answer = send();
     for (let left = 100; left > 0 && isOverloaded(answer); left--) answer = send();
     expect(answer.kind === "fault" ? answer.fault : null).toBeNull();
+    return answer.kind === "appended" ? answer.offset : 0;
   }
 }
 

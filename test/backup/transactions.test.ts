@@ -60,7 +60,8 @@ async function story(between: (node: ArchivedNode, step: number) => unknown, opt
       const sequence = sequences.get(id + what) ?? 0;
       sequences.set(id + what, sequence + 1);
       open.set(id, name);
-      return node.putIn(id, byOf(id), sequence, what, name);
+      node.putIn(id, byOf(id), sequence, what, name);
+      return;
     }
     if (what === "commit") committed.push(open.get(id) as string);
     const offsets = [

@@ -1,6 +1,6 @@
 // Random transactions on a node that lists each aborted range at once, with merges, compaction,
 // trims, a deletion and incremental backups in between. A restore to any time must hide every record
-// that was not committed then, and show the others unless they were trimmed or deleted since.
+// that was not committed then, and either show each of the others or report it as lost.
 
 import path from "node:path";
 import { expect, test } from "vitest";
@@ -26,16 +26,23 @@ const TOPICS = ["plain", "compacted", "trimmed", "deleted"] as const;
 const PRODUCERS = [7, 8, 9];
 const SEEDS = Array.from({ length: 2 * Number(process.env.CAIRN_EFFORT ?? 1) }, (_, n) => n);
 
+interface Written {
+  readonly topic: string;
+  readonly offset: number;
+  /** `topic key=1` */
+  readonly text: string;
+}
+
 class Story {
   readonly node: ArchivedNode;
-  /** As `topic key=1`. */
-  readonly committed: string[] = [];
+  readonly #committed: Written[] = [];
   readonly #prng: Prng;
   readonly #topics = new Set<string>(TOPICS);
-  readonly #open = new Map<number, string[]>();
+  readonly #open = new Map<number, Written[]>();
   readonly #sequences = new Map<string, number>();
   #records = 0;
   #trimmable = 0;
+  #trimmedTo = 0;
 
   constructor(address: string, prng: Prng) {
     const logSizes = { abortedRangesMax: prng.pick([0, 3]), listRangesMax: prng.pick([1, 9]) };
@@ -51,13 +58,24 @@ class Story {
     }
   }
 
+  /** The committed records that were neither trimmed nor deleted. */
+  get committed(): Written[] {
+    return this.#committed.filter(({ topic, offset }) =>
+      topic === "trimmed" ? offset >= this.#trimmedTo : this.#topics.has(topic),
+    );
+  }
+
+  /** As text, also those that were. A restore may bring them back. */
+  get everCommitted(): string[] {
+    return this.#committed.map(({ text }) => text);
+  }
+
   transact(steps: number): void {
     const prng = this.#prng;
     for (let left = steps; left > 0; left--) {
       const producerId = prng.pick(PRODUCERS);
-      // Its marker there outlasts compaction, and tells a restore when the transaction ended.
-      if (!this.#open.has(producerId)) this.#write(producerId, "plain");
-      else if (prng.chance(1, 3)) this.#end(producerId, prng.pick(["abort", "commit"] as const));
+      if (this.#open.has(producerId) && prng.chance(1, 3))
+        this.#end(producerId, prng.pick(["abort", "commit"] as const));
       else this.#write(producerId, prng.pick([...this.#topics]));
       if (prng.chance(1, 8)) this.node.node.wait(300);
     }
@@ -73,7 +91,11 @@ class Story {
     const prng = this.#prng;
     if (prng.chance(1, 2)) node.put("padding", ...Array<string>(4).fill(`k=${"x".repeat(900)}`));
     if (prng.chance(1, 2)) node.put("compacted", "hot=1", "hot=1");
-    if (prng.chance(1, 3)) node.trim("trimmed", prng.below(this.#trimmable + 1));
+    if (prng.chance(1, 3)) {
+      const before = prng.below(this.#trimmable + 1);
+      node.trim("trimmed", before);
+      this.#trimmedTo = Math.max(this.#trimmedTo, before);
+    }
     if (prng.chance(1, 2)) node.churn(6);
   }
 
@@ -86,8 +108,17 @@ class Story {
     const key = `r${++this.#records}`;
     const sequence = this.#sequences.get(producerId + topic) ?? 0;
     this.#sequences.set(producerId + topic, sequence + 1);
-    this.node.putIn(`p${producerId}`, { producerId, epoch: 0 }, sequence, topic, key);
-    this.#open.set(producerId, [...(this.#open.get(producerId) ?? []), `${topic} ${key}=1`]);
+    const offset = this.node.putIn(
+      `p${producerId}`,
+      { producerId, epoch: 0 },
+      sequence,
+      topic,
+      key,
+    );
+    this.#open.set(producerId, [
+      ...(this.#open.get(producerId) ?? []),
+      { topic, offset, text: `${topic} ${key}=1` },
+    ]);
     if (topic === "trimmed") this.#trimmable++;
   }
 
@@ -95,17 +126,22 @@ class Story {
     const by = { producerId, epoch: 0 };
     const change = { id: `p${producerId}`, by, outcome, raisesEpoch: false, commits: [] };
     this.node.control({ kind: "transaction", change: { kind: "end", ...change } });
-    if (outcome === "commit") this.committed.push(...(this.#open.get(producerId) ?? []));
+    if (outcome === "commit") this.#committed.push(...(this.#open.get(producerId) ?? []));
     this.#open.delete(producerId);
   }
 }
 
-const isComplete = (record: string) => /^(plain|compacted) /.test(record);
+interface Moment extends Pick<Story, "committed" | "everCommitted"> {
+  readonly until?: string;
+}
 
 /** Also aborts new records, which take the offsets after the restored ones. */
-async function expectRestored(committed: readonly string[], until?: string): Promise<void> {
+async function expectRestored({ committed, everCommitted, until }: Moment): Promise<void> {
   const address = await addressOf();
-  const { into } = await restore(BUCKET, newPath(), { address, ...(until && { until }) });
+  const { into, missing, doubtful, hidden } = await restore(BUCKET, newPath(), {
+    address,
+    ...(until && { until }),
+  });
   const client = await clientOf(into, address, AGEING_LEVEL);
   const aborting = client.transaction(async (transaction) => {
     for (const topic of ["plain", "compacted"])
@@ -116,8 +152,15 @@ async function expectRestored(committed: readonly string[], until?: string): Pro
   const read = Object.entries(await recordsOf(client))
     .flatMap(([topic, records]) => records.map((record) => `${topic} ${record}`))
     .filter((record) => / r\d/.test(record));
-  expect(committed).toEqual(expect.arrayContaining(read));
-  expect(read.filter(isComplete).sort()).toEqual(committed.filter(isComplete).sort());
+  expect(everCommitted).toEqual(expect.arrayContaining(read));
+  const reported = [...missing, ...doubtful, ...hidden];
+  const isReported = ({ topic, offset }: Written) =>
+    reported.some(
+      (gap) => gap.topic === topic && gap.startOffset <= offset && offset < gap.endOffset,
+    );
+  expect(committed.filter((each) => !read.includes(each.text) && !isReported(each))).toEqual([]);
+  // This topic keeps all its markers.
+  expect(reported.filter(({ topic }) => topic === "plain")).toEqual([]);
 }
 
 test.each(SEEDS)(
@@ -127,20 +170,58 @@ test.each(SEEDS)(
     const story = new Story(await addressOf(), prng);
     const { node } = story;
     await serveS3(node.store);
-    const times: { until?: string; committed: string[] }[] = [];
+    const times: Moment[] = [];
     for (let round = 0; round < 6; round++) {
       story.transact(25);
       if (round % 2 === seed % 2)
-        times.push({ until: node.time(), committed: [...story.committed] });
+        times.push({
+          until: node.time(),
+          committed: story.committed,
+          everCommitted: story.everCommitted,
+        });
       if (round === 4) story.delete();
       story.age();
       if (prng.chance(1, 4)) await node.backUp();
     }
     await node.backUp();
-    for (const { until, committed } of [...times, { committed: story.committed }])
-      await expectRestored(committed, until);
+    for (const moment of [...times, story]) await expectRestored(moment);
   },
 );
+
+test("of transactions whose markers are compacted, only those within a timeout are hidden and reported", async () => {
+  const options = { featureLevelMax: AGEING_LEVEL };
+  const node = new ArchivedNode(await addressOf(), undefined, { options });
+  await serveS3(node.store);
+  node.create("table", { cleanup: "compact", compactAfterMs: 0 });
+  const [id, by] = ["p", { producerId: 7, epoch: 0 }];
+  const init = { kind: "init", id, by: null, timeoutMs: 1000, newProducerId: 7 } as const;
+  node.control({ kind: "transaction", change: init });
+  let sequence = 0;
+  const commit = (key: string) => {
+    const offset = node.putIn(id, by, sequence++, "table", key);
+    const change = { id, by, outcome: "commit", raisesEpoch: false, commits: [] } as const;
+    node.control({ kind: "transaction", change: { kind: "end", ...change } });
+    return offset;
+  };
+  commit("old");
+  node.node.wait(15_000);
+  const offset = commit("recent");
+  const until = node.time();
+  commit("later");
+  for (let round = 0; round < 3; round++) {
+    node.put("table", "hot=1", "hot=1");
+    node.churn();
+  }
+  await node.backUp();
+  const address = await addressOf();
+  const { into, hidden } = await restore(BUCKET, newPath(), { address, until });
+  expect(hidden).toEqual([
+    { topic: "table", partition: 0, startOffset: offset, endOffset: offset + 1 },
+  ]);
+  expect(await recordsOf(await clientOf(into, address, AGEING_LEVEL))).toEqual({
+    table: ["old=1"],
+  });
+});
 
 test("the state forgets the ranges, and records whose list is lost are trimmed", async () => {
   const story = new Story(await addressOf(), new Prng("lost list"));

@@ -18,16 +18,19 @@ export interface Losses {
   readonly doubtful: Gap[];
   /** Compacted, either before or after the cut: the log does not say when. */
   readonly compacted: Gap[];
+  /** Restored as aborted, although their transactions may have been committed before the cut. */
+  readonly hidden: Gap[];
   /** The cursors and groups that are restored to an earlier position. */
   readonly rewound: string[];
   /** The topics whose settings of that time are unknown. They have later ones. */
   readonly reconfigured: string[];
-  /** The last time before the cut at which consumers are known exactly. */
+  /** The last time before the cut at which consumers and transactions are known exactly. */
   exactUntil?: string;
   /** They let the partitions begin after `missing`, since readers would wait for those records. */
   readonly trims: Control[];
 }
 
 export function noLosses(): Losses {
-  return { missing: [], doubtful: [], compacted: [], rewound: [], reconfigured: [], trims: [] };
+  const gaps = { missing: [], doubtful: [], compacted: [], hidden: [] };
+  return { ...gaps, rewound: [], reconfigured: [], trims: [] };
 }

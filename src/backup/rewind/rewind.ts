@@ -127,7 +127,7 @@ export class Rewind {
 
   /** They are followed from where the earlier state has stopped. */
   get #transactions(): RewoundTransactions {
-    this.#followed ??= new RewoundTransactions(this.#earlier, this.#later);
+    this.#followed ??= new RewoundTransactions(this.#earlier, this.#later, this.#untilMs);
     return this.#followed;
   }
 
@@ -210,15 +210,10 @@ export class Rewind {
     );
     const pages = pagesOf(marked, partitions);
     const { machine, startOffset } = this.#machine(topics, partitions, losses);
-    // The entry that gave a group its offsets may also have decided a transaction.
-    const settled = nearest.groups.filter(({ timestamp }) => timestamp <= this.#untilMs);
-    const decidedTo = Math.max(this.#point.index, ...settled.map(({ index }) => index)) as LogIndex;
     const state: StateAt = {
       ...later,
       settings: this.#isExact ? earlier.settings : withLongerRetention(earlier, later),
-      transactions: this.#transactions.end(decidedTo, partitions, (id) =>
-        this.#sources.aborts.end(id, [this.#sources.older, this.#earlier]),
-      ),
+      transactions: this.#ranges(nearest, topics, partitions, losses),
       ...{ at, startOffset, fence, producers: producersOf(nearest.producers) },
       ...this.#consumers(earlier, nearest, partitions, losses),
       topics: { nextPartition, pages, keptFrom, producers: producersOf(nearest.topics?.producers) },
@@ -226,6 +221,33 @@ export class Rewind {
     if (!this.#isExact && earlier.at.index > 0)
       losses.exactUntil = new Date(earlier.at.timestamp).toISOString();
     return { at, state: encodeStateAt(state, machine) };
+  }
+
+  /** Aborts what was not committed at the cut. */
+  #ranges(
+    { groups }: StateAt,
+    topics: readonly Topic[],
+    partitions: ReadonlyMap<PartitionId, Partition>,
+    losses: Losses,
+  ): StateAt["transactions"] {
+    // The entry that gave a group its offsets may also have decided a transaction.
+    const settled = groups.filter(({ timestamp }) => timestamp <= this.#untilMs);
+    const cut = Math.max(this.#point.index, ...settled.map(({ index }) => index)) as LogIndex;
+    const { checkpoint, uncertain } = this.#transactions.end(
+      { cut, isExact: this.#isExact },
+      partitions,
+      (id) => this.#sources.aborts.end(id, [this.#sources.older, this.#earlier]),
+    );
+    for (const { name: topic, partitions: ids } of topics) {
+      for (const [partition, id] of ids.entries()) {
+        const ranges = uncertain.get(id) ?? [];
+        if (ranges.length === 0) continue;
+        const startOffset = ranges.reduce((low, each) => Math.min(low, each.firstOffset), Infinity);
+        const endOffset = ranges.reduce((high, each) => Math.max(high, each.endOffset), 0);
+        losses.hidden.push({ topic, partition, startOffset, endOffset });
+      }
+    }
+    return checkpoint;
   }
 
   /** The topics at the cut. The arguments are the next partition ids of the two states. */

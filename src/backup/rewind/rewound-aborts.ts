@@ -1,7 +1,8 @@
 // Finds the aborted records for a restore to a time (rewind.ts). The backups may have records whose
 // outcome the later state no longer knows, because they were trimmed or deleted since. So a batch
 // counts as aborted unless something proves otherwise: an abort list, a state that knows its
-// offset, or its commit marker with no frame missing in between.
+// offset, or its commit marker with no frame missing in between. The restore reports the batches
+// that it hides without a proof.
 //
 // The abort lists before the cut stay in the restored log as far as none is missing. The ranges of
 // the others return to the state, and the new leader lists them again.
@@ -22,14 +23,26 @@ import { CommandError } from "../../terminal/exit.ts";
 
 export const END = Number.MAX_SAFE_INTEGER as Offset;
 
+/** `isMarked`: an abort marker ends it. */
+type Doubtful = AbortedRange & { readonly isMarked?: true };
+
+export interface PartitionAborts {
+  /** The end of the lists that are restored. */
+  readonly listedTo: Offset;
+  /** The ranges that those lists lack. */
+  readonly aborted: AbortedRange[];
+  /** Those of them whose outcome is unknown. */
+  readonly unproven: AbortedRange[];
+}
+
 interface Followed {
   /** The end of the frames so far, and of the records that are restored. */
   endOffset: number;
   restoredTo: number;
   /** By producer: the first record that waits for its marker. */
   readonly unmarked: Map<number, Offset>;
-  /** Records that no marker or list has decided. */
-  doubtful: AbortedRange[];
+  /** Records that no commit marker or list has decided. */
+  doubtful: Doubtful[];
   /** The ranges of the lists that are not restored. */
   readonly aborted: AbortedRange[];
   /** The end of the last list that is restored. */
@@ -68,7 +81,8 @@ export class RewoundAborts {
     const firstOffset = unmarked.get(producerId);
     if (isMarker(entry) && firstOffset !== undefined) {
       unmarked.delete(producerId);
-      if (transaction === "abort") doubtful.push({ producerId, firstOffset, endOffset: offset });
+      if (transaction === "abort")
+        doubtful.push({ producerId, firstOffset, endOffset: offset, isMarked: true });
     }
     if (transaction !== "records" || isAfterCut) return;
     followed.coverage?.addBatch(span);
@@ -116,15 +130,12 @@ export class RewoundAborts {
     return followed;
   }
 
-  /**
-   * All frames were taken. Returns where the restored lists of a partition end, and the aborted
-   * ranges after that. `earlier` are states before the cut.
-   */
-  end(id: PartitionId, earlier: readonly State[]): { listedTo: Offset; aborted: AbortedRange[] } {
+  /** All frames were taken. `earlier` are states before the cut. */
+  end(id: PartitionId, earlier: readonly State[]): PartitionAborts {
     const followed = this.#followed(id);
     loseMarkers(followed, END);
     const { listedTo } = followed;
-    const doubtful = earlier.reduce(
+    const doubtful: Doubtful[] = earlier.reduce(
       (ranges, state) => ranges.flatMap(unknownTo(state, id)),
       followed.doubtful,
     );
@@ -138,7 +149,10 @@ export class RewoundAborts {
     const found = [...followed.aborted, ...doubtful].flatMap((range) =>
       without(range, 0, listedTo),
     );
-    return { listedTo, aborted: [...found, ...known] };
+    const unproven = doubtful.flatMap((range) =>
+      range.isMarked ? [] : without(range, 0, listedTo),
+    );
+    return { listedTo, aborted: [...found, ...known], unproven };
   }
 }
 

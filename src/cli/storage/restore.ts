@@ -215,7 +215,7 @@ function warnOf(losses: Omit<Losses, "trims">): void {
   const warn = (what: string, lines: readonly string[]) => {
     if (lines.length > 0) printNote([`warning: ${what}:`, ...lines].join("\n"));
   };
-  const { missing, doubtful, compacted, rewound, reconfigured, exactUntil } = losses;
+  const { missing, doubtful, compacted, hidden, rewound, reconfigured, exactUntil } = losses;
   const indented = (name: string) => `  ${name}`;
   warn(
     "these records of that time are missing; they were removed before the backup was taken",
@@ -226,6 +226,13 @@ function warnOf(losses: Omit<Losses, "trims">): void {
     doubtful.map(describeGap),
   );
   warn("compaction may have removed values or tombstones of that time", compacted.map(describeGap));
+  warn(
+    "some of these records are restored as aborted, although they may have been committed by then; " +
+      "the markers of their transactions are gone",
+    hidden.map(describeGap),
+  );
+  if (hidden.length > 0 && exactUntil !== undefined)
+    printNote(`all transactions are known with --until ${exactUntil}`);
   warn("these consumers are restored to an earlier position", rewound.map(indented));
   if (rewound.length > 0 && exactUntil !== undefined)
     printNote(`to have no record processed twice, restore with --until ${exactUntil}`);
