@@ -2,6 +2,7 @@
 
 import { constants, gunzipSync, gzipSync } from "node:zlib";
 import type { Packing } from "../ports/packing.ts";
+import { decodeZstdFrame } from "./zstd.ts";
 
 export const GZIP_PACKING: Packing = {
   unpack(packed, bytesMax) {
@@ -13,4 +14,5 @@ export const GZIP_PACKING: Packing = {
   },
   // PERF: the default level takes three times as long.
   pack: (plain) => gzipSync(plain, { level: constants.Z_BEST_SPEED }),
+  decodeZstdFrame,
 };

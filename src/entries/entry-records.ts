@@ -18,6 +18,7 @@ import {
 } from "./entry.ts";
 import {
   type CheckedKafkaBatch,
+  type Codecs,
   encodeKafkaBody,
   filterKafkaBody,
   type KafkaRecord,
@@ -36,12 +37,6 @@ import {
   timeOf,
   withRecords,
 } from "./record-batch.ts";
-
-/** The port Packing. */
-interface Gzip {
-  unpack(packed: Uint8Array, bytesMax: number): Uint8Array | null;
-  pack(plain: Uint8Array): Uint8Array;
-}
 
 /** The raw length of what compaction has left is not recorded. No frame is larger than this. */
 const REMAINS_BYTES_MAX = 256 * 1024 * 1024;
@@ -90,22 +85,22 @@ function producerIdOf(id: number): number {
 }
 
 /** Null if the body is malformed. `timeOf` in record-batch.ts gives the time of each record. */
-export function recordsIn(entry: Entry, gzip: Gzip | null): RecordView[] | null {
-  return recordsOfBody(entry, bodyOf(entry), gzip);
+export function recordsIn(entry: Entry, codecs: Codecs | null): RecordView[] | null {
+  return recordsOfBody(entry, bodyOf(entry), codecs);
 }
 
-/** Without `gzip`, only plain bodies can be read. */
+/** Without `codecs`, only plain bodies can be read. */
 export function recordsOfBody(
   head: EntryHead,
   body: Uint8Array,
-  gzip: Gzip | null,
+  codecs: Codecs | null,
 ): RecordView[] | null {
   if (head.codec === 0) return decodeBatch(body);
-  if (gzip === null) return null;
+  if (codecs === null) return null;
   if (head.codec === KAFKA_CODEC) {
-    return readKafkaRecords(body, 0, gzip, rawBytesMax(head))?.map(viewOf) ?? null;
+    return readKafkaRecords(body, 0, codecs, rawBytesMax(head))?.map(viewOf) ?? null;
   }
-  const plain = head.codec === GZIP_CODEC ? gzip.unpack(body, rawBytesMax(head)) : null;
+  const plain = head.codec === GZIP_CODEC ? codecs.unpack(body, rawBytesMax(head)) : null;
   return plain === null ? null : decodeBatch(plain);
 }
 
@@ -136,19 +131,19 @@ export function bodyWith(
   head: EntryHead,
   body: Uint8Array,
   kept: readonly RecordView[],
-  gzip: Gzip | null,
+  codecs: Codecs | null,
 ): Uint8Array | null {
   if (head.codec === 0) return withRecords(kept);
-  if (gzip === null) return null;
-  if (head.codec === GZIP_CODEC) return gzip.pack(withRecords(kept));
+  if (codecs === null) return null;
+  if (head.codec === GZIP_CODEC) return codecs.pack(withRecords(kept));
   const deltas = new Set(kept.map(({ offsetDelta }) => offsetDelta));
-  return filterKafkaBody(body, (delta) => deltas.has(delta), gzip, rawBytesMax(head));
+  return filterKafkaBody(body, (delta) => deltas.has(delta), codecs, rawBytesMax(head));
 }
 
 /** The latest time of the records. An entry that cannot be read has its log time. */
-export function maxTimestampOf(entry: Entry, gzip: Gzip): number {
+export function maxTimestampOf(entry: Entry, codecs: Codecs): number {
   if (entry.codec === KAFKA_CODEC) return readKafkaHead(bodyOf(entry)).maxTimestamp;
-  const times = recordsIn(entry, gzip)?.map((record) => timeOf(record, entry.timestamp));
+  const times = recordsIn(entry, codecs)?.map((record) => timeOf(record, entry.timestamp));
   return times?.reduce((a, b) => Math.max(a, b)) ?? entry.timestamp;
 }
 
@@ -158,7 +153,7 @@ export function maxTimestampOf(entry: Entry, gzip: Gzip): number {
  */
 export function kafkaBatchOf(
   entry: Entry,
-  gzip: Gzip,
+  codecs: Codecs,
   isCompactedTopic = false,
 ): readonly [prefix: Uint8Array, body: Uint8Array] | null {
   const { offset, count } = spanOf(entry) ?? entry;
@@ -166,7 +161,7 @@ export function kafkaBatchOf(
     const body = bodyOf(entry);
     return [kafkaPrefix(body, offset, entry.term, entry.remainsCrc ?? entry.bodyCrc), body];
   }
-  const records = recordsIn(entry, gzip)?.map(
+  const records = recordsIn(entry, codecs)?.map(
     (record): KafkaRecord => ({
       offsetDelta: record.offsetDelta,
       timestampDelta: timeOf(record, entry.timestamp) - entry.timestamp,
@@ -191,12 +186,12 @@ export function kafkaBatchOf(
 }
 
 /** The entry for a reader of Cairn's API; null if its body is malformed. */
-export function cairnBatchOf(entry: Entry, gzip: Gzip): ReadBatch | null {
+export function cairnBatchOf(entry: Entry, codecs: Codecs): ReadBatch | null {
   const { timestamp, codec } = entry;
   const { offset, count } = spanOf(entry) ?? entry;
   if (codec !== KAFKA_CODEC)
     return { offset, count, timestampMs: timestamp, codec, body: bodyOf(entry) };
-  const records: (RecordView & { timestampDelta: number })[] | null = recordsIn(entry, gzip);
+  const records: (RecordView & { timestampDelta: number })[] | null = recordsIn(entry, codecs);
   if (records === null) return null;
   // Clients that do not know `createdMs` add a delta, which cannot be negative.
   const timestampMs = records.reduce(

@@ -23,7 +23,7 @@ import { FieldReader, putVarint, varintLength } from "../base/encoding/varint.ts
 import { unlz4 } from "./compression/lz4.ts";
 import { unsnappy } from "./compression/snappy.ts";
 import { decompress, type UnpackFailure } from "./compression/streams.ts";
-import { unzstd } from "./compression/zstd.ts";
+import { type FrameDecoder, unzstd } from "./compression/zstd.ts";
 import type { BatchFacts } from "./record-batch.ts";
 
 export const KAFKA_PREFIX_BYTES = 21;
@@ -47,9 +47,10 @@ const CONTROL = 0x20;
 const SCRATCH = new Uint8Array(MIB);
 
 /** The port Packing. */
-interface Gzip {
+export interface Codecs {
   unpack(packed: Uint8Array, bytesMax: number): Uint8Array | null;
   pack(plain: Uint8Array): Uint8Array;
+  readonly decodeZstdFrame?: FrameDecoder;
 }
 
 export interface KafkaHead {
@@ -119,6 +120,11 @@ export function readKafkaHead(body: Uint8Array): KafkaHead {
   };
 }
 
+/** `batch` need not be valid. */
+export function isCompressedBatch(batch: Uint8Array | null): batch is Uint8Array {
+  return ((batch?.[KAFKA_PREFIX_BYTES + 1] ?? 0) & COMPRESSION_MASK) !== COMPRESSION.none;
+}
+
 /** Overwrites the head, which changes the body's checksum. */
 export function writeKafkaHead(body: Uint8Array, head: KafkaHead): void {
   const kind = (head.isTransactional ? TRANSACTIONAL : 0) | (head.isControl ? CONTROL : 0);
@@ -154,8 +160,8 @@ export function kafkaPrefix(
  */
 export function checkKafkaBatch(
   batch: Uint8Array,
-  gzip: Gzip,
-  unpackedBytesMax: number,
+  codecs: Codecs,
+  bytesMax: number,
 ): CheckedKafkaBatch | KafkaBatchRefusal {
   if (batch.length < KAFKA_PREFIX_BYTES || readU32(batch, 8) !== batch.length - LENGTH_END) {
     return invalid("expected exactly one batch for each partition");
@@ -169,8 +175,7 @@ export function checkKafkaBatch(
   const head = readKafkaHead(body);
   if (head.isControl) return invalid("clients cannot write control batches");
   if (head.producerId >= 0 && head.sequence < 0) return invalid("the sequence is negative");
-  const bytesMax = Math.min(unpackedBytesMax, quickBytesMax(head, body.length));
-  const plain = unpackRecords(body, gzip, bytesMax, SCRATCH);
+  const plain = unpackRecords(body, codecs, bytesMax, SCRATCH);
   if (typeof plain === "string") {
     const what = `the records do not decompress to at most ${bytesMax} bytes`;
     return { refusal: plain === "corrupt" ? "invalid" : plain, what };
@@ -211,15 +216,6 @@ export function checkKafkaBatch(
   };
 }
 
-/**
- * Every member decompresses a batch in one step, which must end well within an election timeout. Our
- * Zstandard takes about 80 ms for each compressed MiB, unless the data could not be compressed.
- */
-function quickBytesMax({ compression }: KafkaHead, bytes: number): number {
-  const isSlow = compression === COMPRESSION.zstd && bytes > 6 * MIB;
-  return isSlow ? Math.max(32 * MIB, bytes + MIB) : Number.POSITIVE_INFINITY;
-}
-
 function invalid(what: string): KafkaBatchRefusal {
   return { refusal: "invalid", what };
 }
@@ -231,10 +227,10 @@ function invalid(what: string): KafkaBatchRefusal {
 export function readKafkaRecords(
   body: Uint8Array,
   since: number,
-  gzip: Gzip,
+  codecs: Codecs,
   bytesMax: number,
 ): KafkaRecord[] | null {
-  const plain = unpackRecords(body, gzip, bytesMax);
+  const plain = unpackRecords(body, codecs, bytesMax);
   if (typeof plain === "string") return null;
   const { isLogAppendTime, baseTimestamp, maxTimestamp, count } = readKafkaHead(body);
   const records: KafkaRecord[] = [];
@@ -255,10 +251,10 @@ export function readKafkaRecords(
 export function filterKafkaBody(
   body: Uint8Array,
   keeps: (offsetDelta: number) => boolean,
-  gzip: Gzip,
+  codecs: Codecs,
   bytesMax: number,
 ): Uint8Array | null {
-  const plain = unpackRecords(body, gzip, bytesMax);
+  const plain = unpackRecords(body, codecs, bytesMax);
   if (typeof plain === "string") return null;
   const head = readKafkaHead(body);
   const kept: Uint8Array[] = [];
@@ -271,7 +267,7 @@ export function filterKafkaBody(
     latest = Math.max(latest, head.baseTimestamp + cursor.timestampDelta);
   }
   const isPacked = head.compression !== COMPRESSION.none && kept.length > 0;
-  const records = isPacked ? [gzip.pack(concat(kept))] : kept;
+  const records = isPacked ? [codecs.pack(concat(kept))] : kept;
   const filtered = concat([body.subarray(0, KAFKA_HEAD_BYTES), ...records]);
   writeKafkaHead(filtered, {
     ...head,
@@ -352,7 +348,7 @@ function zigzag(value: number): number {
 
 function unpackRecords(
   body: Uint8Array,
-  gzip: Gzip,
+  codecs: Codecs,
   bytesMax: number,
   memory?: Uint8Array,
 ): Uint8Array | UnpackFailure {
@@ -364,13 +360,13 @@ function unpackRecords(
     case COMPRESSION.gzip:
       return declaresMore(records, bytesMax)
         ? "too-large"
-        : (gzip.unpack(records, bytesMax) ?? "corrupt");
+        : (codecs.unpack(records, bytesMax) ?? "corrupt");
     case COMPRESSION.snappy:
       return decompress(unsnappy, records, bytesMax, memory);
     case COMPRESSION.lz4:
       return decompress(unlz4, records, bytesMax, memory);
     case COMPRESSION.zstd:
-      return decompress(unzstd, records, bytesMax, memory);
+      return codecs.decodeZstdFrame ? unzstd(codecs.decodeZstdFrame, records, bytesMax) : "corrupt";
     default:
       return "corrupt";
   }

@@ -196,7 +196,7 @@ test("a gzip batch beyond the limit is too large without being decompressed, and
   });
 });
 
-test("a long zstd batch may decompress to its own size, but not to much more", () => {
+test("a long zstd batch may decompress up to the limit, whatever its own size", () => {
   const MIB = 1 << 20;
   const BLOCK = 128 * 1024;
   const block = (type: number, length: number, isLast: boolean) => {
@@ -223,9 +223,8 @@ test("a long zstd batch may decompress to its own size, but not to much more", (
     const checked = checkKafkaBatch(concat([kafkaPrefix(body, 0, 0), body]), gzip, 100 * MIB);
     return "refusal" in checked ? checked.refusal : null;
   };
-  expect([5, 7, 34].map((raw) => refusalOf(33 * MIB, raw * MIB))).toEqual([
+  expect([refusalOf(99 * MIB, 7 * MIB), refusalOf(100 * MIB, 7 * MIB)]).toEqual([
     null,
     "too-large",
-    null,
   ]);
 });

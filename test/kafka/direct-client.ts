@@ -7,6 +7,7 @@ import { type Instant, millis, type WallMs } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { type Call, Disconnect } from "../../src/kafka/broker/handler.ts";
 import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
+import { BatchChecks } from "../../src/kafka/broker/records/batch-checks.ts";
 import { TimeIndex } from "../../src/kafka/broker/records/time-index.ts";
 import { UnstoredBatches } from "../../src/kafka/broker/records/unstored-batches.ts";
 import {
@@ -59,6 +60,7 @@ export function directClient(service: Lone["service"], run: Lone["run"]) {
       ...context,
       caller: new Caller(subject),
       clientHost: "127.0.0.1",
+      checks: new BatchChecks(context, () => undefined),
       unstored: new UnstoredBatches(),
     };
     const handler = HANDLERS.find((each) => each.api === api);

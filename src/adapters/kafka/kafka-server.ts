@@ -18,6 +18,7 @@ import { listenOn, whenItSends } from "../sockets/listening.ts";
 import { RefusalLog } from "../sockets/refusal-log.ts";
 import { subjectOf } from "../tls/subject.ts";
 import { type ServerTls, TlsAcceptor } from "../tls/tls-acceptor.ts";
+import { CheckThreadPool } from "./check-threads.ts";
 import { type Observers, watcherOf } from "./request-watcher.ts";
 import { Sasl } from "./sasl.ts";
 import { SocketTransport } from "./socket-transport.ts";
@@ -53,6 +54,7 @@ export interface KafkaServerOptions {
 export class KafkaServer {
   readonly #options: KafkaServerOptions;
   readonly #broker: Broker;
+  readonly #threads: CheckThreadPool;
   readonly #indexer: TimeIndexer;
   readonly #servers: Server[] = [];
   readonly #acceptors: TlsAcceptor[] = [];
@@ -69,8 +71,10 @@ export class KafkaServer {
     this.#options = options;
     this.#tls = tls;
     this.#refusals = new RefusalLog(telemetry);
+    this.#threads = new CheckThreadPool(telemetry);
     const context = {
       ...given,
+      threads: this.#threads,
       dataDir: path.resolve(options.dataDir),
       users: () => users?.() ?? new Map(),
       after,
@@ -117,6 +121,7 @@ export class KafkaServer {
     });
     await Promise.all(this.#servers.map((server) => new Promise((done) => server.close(done))));
     cancel();
+    await this.#threads.close();
     await this.#indexer.close();
   }
 

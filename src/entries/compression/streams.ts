@@ -1,4 +1,4 @@
-// The input and output of the decompressors. Snappy, LZ4 and Zstandard all produce two things:
+// The input and output of the decompressors. Snappy and LZ4 both produce two things:
 // literal bytes, and copies of earlier output. Both are checked here, so time and memory are bounded
 // by the output's limit, whatever sizes a stream declares.
 
@@ -13,8 +13,12 @@ const LOOP_BYTES_MAX = 32;
 /** The same for a loop that copies four bytes at once. */
 const WORD_LOOP_BYTES_MAX = 256;
 
+export function fail(failure: UnpackFailure): never {
+  throw new UnpackError(failure);
+}
+
 export function check(condition: boolean): asserts condition {
-  if (!condition) throw new UnpackError("corrupt");
+  if (!condition) fail("corrupt");
 }
 
 export class Input {
@@ -105,7 +109,7 @@ export class Output {
     const at = this.length;
     this.length += count;
     if (this.length > this.bytes.length) {
-      if (this.length > this.#bytesMax) throw new UnpackError("too-large");
+      if (this.length > this.#bytesMax) fail("too-large");
       const larger = new Uint8Array(Math.min(4 * this.length, this.#bytesMax));
       larger.set(this.bytes);
       this.bytes = larger;
@@ -125,9 +129,15 @@ export function decompress(
   memory: Uint8Array = new Uint8Array(Math.min(4 * packed.length, bytesMax)),
 ): Uint8Array | UnpackFailure {
   const output = new Output(memory, bytesMax);
-  try {
+  return orFailure(() => {
     decompressor(new Input(packed), output);
     return output.bytes.subarray(0, output.length);
+  });
+}
+
+export function orFailure(unpack: () => Uint8Array): Uint8Array | UnpackFailure {
+  try {
+    return unpack();
   } catch (error) {
     if (error instanceof UnpackError) return error.message as UnpackFailure;
     throw error;

@@ -12,6 +12,7 @@ import { Frames } from "./frames.ts";
 import { type BrokerContext, Disconnect, type Handler } from "./handler.ts";
 import type { Listener } from "./listener.ts";
 import type { Passwords } from "./passwords.ts";
+import { BatchChecks, CROWDED_WAIT_MS } from "./records/batch-checks.ts";
 import { UnstoredBatches } from "./records/unstored-batches.ts";
 import { Session, versionsOf } from "./session.ts";
 import type { Upload, Uploads } from "./uploads.ts";
@@ -20,8 +21,6 @@ import type { Upload, Uploads } from "./uploads.ts";
 const SMALL_BYTES = 16 * 1024;
 /** Small requests can decompress to many bytes. After this time the node gets a turn. */
 const BUSY_MAX = millis(20);
-/** How long a producer waits while the node has many appends in progress. */
-const CROWDED_WAIT_MS = 10;
 
 export interface ConnectionLimits {
   readonly requestBytesMax: number;
@@ -92,6 +91,7 @@ export class Connection {
   readonly #frames = new Frames();
   readonly #running: Running[] = [];
   readonly #unstored = new UnstoredBatches();
+  readonly #checks: BatchChecks;
   readonly #openedAt: Instant;
   #activeAt: Instant;
   /** A complete request that waits for its turn. */
@@ -112,6 +112,7 @@ export class Connection {
     this.#listener = listener;
     const passwords = listener.hasSasl ? shared.passwords : null;
     this.#session = new Session(client.subject, passwords, shared.handlers);
+    this.#checks = new BatchChecks(shared.context, this.#advance);
     this.#openedAt = this.#activeAt = shared.context.clock.now();
     shared.connections.add(this);
   }
@@ -232,6 +233,7 @@ export class Connection {
     const { limits, context } = this.#shared;
     const runningMax = isPipelined && this.#running[0]?.isPipelined ? limits.pipelinedMax : 1;
     if (this.#congestion !== null || this.#running.length >= runningMax) return false;
+    if (this.#checks.isFull) return false;
     // A refused batch would make the producer's later ones fail, too.
     if (!isPipelined || !context.service.node.inFlight.isCrowded) return true;
     this.#yield(CROWDED_WAIT_MS);
@@ -306,6 +308,7 @@ export class Connection {
         listener: this.#listener,
         isMemoryShort: this.#isMemoryShort,
         unstored: this.#unstored,
+        checks: this.#checks,
         caller,
         ...this.#shared.context,
       });

@@ -7,6 +7,7 @@ import type { Caller } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
 import type { Api, RequestOf, ResponseOf } from "../protocol/schema.ts";
 import type { Listener } from "./listener.ts";
+import type { BatchChecks, CheckThreads } from "./records/batch-checks.ts";
 import type { TimeIndex } from "./records/time-index.ts";
 import type { UnstoredBatches } from "./records/unstored-batches.ts";
 
@@ -15,6 +16,8 @@ export interface BrokerContext {
   readonly service: LogService;
   readonly clock: Pick<Clock, "now" | "wall">;
   readonly packing: Packing;
+  /** Absent: the handler of Produce checks all batches itself. */
+  readonly threads?: CheckThreads;
   readonly times: TimeIndex;
   /** Whether Metadata creates the topics that it is asked for. */
   readonly createsTopics: boolean;
@@ -39,6 +42,7 @@ export interface Call extends BrokerContext {
   readonly clientHost: string;
   /** Those of the connection. */
   readonly unstored: UnstoredBatches;
+  readonly checks: BatchChecks;
   /** It leaves when the connection closes, which cancels its latest request to the node. */
   readonly caller: Caller;
   readonly listener: Listener;

@@ -21,6 +21,7 @@ import type { Item, RequestOf } from "../../protocol/schema.ts";
 import { type Result as Failure, resultOf } from "../errors.ts";
 import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
 import { both, denialOfTopic, denialOfTransaction, forEach, forRequest } from "../rights.ts";
+import { type CheckedBatches, UNPACKED_BATCHES_MAX, unpackedBytesOf } from "./batch-checks.ts";
 import { aheadMsMax } from "./partitions.ts";
 
 /** The response for one partition. It is filled in when the node answers. */
@@ -41,21 +42,28 @@ const BATCH_ERRORS = {
   invalid: ERROR.invalidRecord,
   "too-large": ERROR.messageTooLarge,
 };
-/** One request unpacks to about this many times `batchBytesMax`; clients retry the rest. */
-const UNPACKED_BATCHES_MAX = 8;
-/** Zstandard compresses best: 4 bytes can stand for 128 KiB. */
-const RATIO_MAX = 32_768;
 /** The refusal of a longer batch does not name its invalid records. */
 const RECORD_ERRORS_MAX = 1000;
 const ZSTD_SINCE = 7;
 /** From this version on, a batch adds its partition to its transaction. */
 const IMPLICIT_SINCE = 12;
 
+function checkAndProduce(
+  request: RequestOf<typeof Produce>,
+  call: Call,
+): Promise<Reply<typeof Produce>> {
+  const batches: (Uint8Array | null)[] = [];
+  for (const { partitionData } of request.topicData)
+    for (const { records } of partitionData) batches.push(records);
+  return call.checks.inOrder(batches, (checked) => produce(request, call, checked));
+}
+
 async function produce(
   { transactionalId, acks, topicData }: RequestOf<typeof Produce>,
   call: Call,
+  checked: CheckedBatches,
 ): Promise<Reply<typeof Produce>> {
-  const appends = new BatchAppends(call, transactionalId);
+  const appends = new BatchAppends(call, transactionalId, checked);
   const refusal: Refusal | null = Math.abs(acks) > 1 ? [ERROR.invalidRequiredAcks, null] : null;
   const responses = topicData.map(({ name, partitionData }) => {
     const partitionResponses = partitionData.map(({ index, records }) => {
@@ -101,6 +109,7 @@ function refusalOfTopic(
 /** The batches of one request. The node gets them together, so they share an fsync. */
 class BatchAppends {
   readonly #call: Call;
+  readonly #checked: CheckedBatches;
   readonly #now: WallMs;
   /** Absent unless the request has a transactional id. */
   readonly #transaction: TransactionCondition | undefined;
@@ -108,9 +117,10 @@ class BatchAppends {
   #open = 0;
   #resolve: (() => void) | null = null;
 
-  constructor(call: Call, id: string | null) {
+  constructor(call: Call, id: string | null, checked: CheckedBatches) {
     if (id !== null) this.#transaction = { id, isImplicit: call.version >= IMPLICIT_SINCE };
     this.#call = call;
+    this.#checked = checked;
     this.#now = call.clock.wall();
   }
 
@@ -178,9 +188,9 @@ class BatchAppends {
       ];
     if (this.#unpackedBytes > UNPACKED_BATCHES_MAX * batchBytesMax)
       return [ERROR.notEnoughReplicas, "the request unpacks to too many bytes"];
-    const batch = checkKafkaBatch(records, packing, limits.unpackedBytesMax);
-    this.#unpackedBytes +=
-      "refusal" in batch ? costOfRefusal(records, limits.unpackedBytesMax) : batch.rawLength;
+    const batch =
+      this.#checked.get(records) ?? checkKafkaBatch(records, packing, limits.unpackedBytesMax);
+    this.#unpackedBytes += unpackedBytesOf(batch, records, limits.unpackedBytesMax);
     if ("refusal" in batch) return [BATCH_ERRORS[batch.refusal], batch.what];
     const { isTransactional, compression } = batch.head;
     if (isTransactional && this.#transaction === undefined)
@@ -219,11 +229,6 @@ class BatchAppends {
   }
 }
 
-/** A refused batch may have been decompressed up to the limit, but a short one cannot reach that. */
-function costOfRefusal(records: Uint8Array, unpackedBytesMax: number): number {
-  return Math.min(unpackedBytesMax, RATIO_MAX * records.length);
-}
-
 /** All records get the broker's time. That changes only the head and the checksum. */
 function stampedDraft(batch: CheckedKafkaBatch, now: WallMs): Draft {
   const draft = kafkaDraft(batch, now);
@@ -249,7 +254,7 @@ export const PRODUCE_HANDLERS: readonly Handler[] = [
         refusalOfTopic,
       ),
     ),
-    produce,
+    checkAndProduce,
     { isPipelined: true },
   ),
 ];
