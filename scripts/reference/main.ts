@@ -30,12 +30,13 @@ function table(head: Row, rows: readonly Row[]): string {
 }
 
 function settings(): Row[] {
-  return [...SETTINGS.values()].map(({ name, argument, help, schema }) => {
+  return [...SETTINGS].map(([name, { argument, help, schema, option }]) => {
     // A numeric setting names its range when it refuses a value.
     const refusal = schema.safeParse(-1).error?.issues[0]?.message ?? "";
     const range = argument.includes(":") ? undefined : /from (\d+ to \d+)$/.exec(refusal)?.[1];
     const values = range?.replace(`to ${Number.MAX_SAFE_INTEGER}`, "or more");
-    return [code(`${name} ${argument}`.trim()), values === undefined ? help : `${help}; ${values}`];
+    const meaning = [help, values, option && `in \`createNode\`: ${code(option)}`];
+    return [code(`${name} ${argument}`.trim()), meaning.filter(Boolean).join("; ")];
   });
 }
 

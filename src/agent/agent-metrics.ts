@@ -19,11 +19,11 @@ export class AgentMetrics {
   /** The observers of client calls. */
   readonly watchers: readonly CallWatcher[];
   readonly observers: Observers;
-  readonly #address: AgentConfig["metrics"];
+  readonly #address: AgentConfig["metricsAddr"];
   readonly #metrics: Metrics | null;
   #server: MetricsServer | null = null;
 
-  constructor({ metrics: address }: AgentConfig, version: string, logger: Logger) {
+  constructor({ metricsAddr: address }: AgentConfig, version: string, logger: Logger) {
     this.#address = address;
     this.#metrics = address === null ? null : new Metrics(version);
     this.observers = { metrics: this.#metrics, logger };

@@ -27,7 +27,7 @@ import { type AgentLog, LastTurns, openAgentLog, Recorders } from "./agent-log.t
 import { AgentMetrics } from "./agent-metrics.ts";
 import { type AgentConfig, loadAgentConfig } from "./config/config.ts";
 import { doubtOfPlace, missingFolders, removeEmpty } from "./config/data-dir.ts";
-import { ANONYMOUS } from "./config/kafka-config.ts";
+import { ANONYMOUS } from "./config/kafka-listeners.ts";
 import { isUnspecified, splitAddress } from "./config/member-names.ts";
 import { NodeAssembly } from "./node-assembly.ts";
 import { AgentSecurity } from "./security/agent-security.ts";
@@ -142,7 +142,7 @@ class Agent {
       serverTls,
       peerTls,
       authorizer,
-      anonymousSubject: config.allowsEveryone ? ANONYMOUS : null,
+      anonymousSubject: config.allowEveryone ? ANONYMOUS : null,
       telemetry,
       index: this.#openIndex(),
       machine: null,
@@ -169,7 +169,7 @@ class Agent {
     this.#logger.info({ address: `${listenHost}:${listenPort}` }, "listening");
     await this.#node.servers.listen();
     await this.#metrics.listen(this.#sources(), () => this.#node.isReady, this.#telemetry);
-    if (this.#config.allowsEveryone) {
+    if (this.#config.allowEveryone) {
       const why = "every client may read, change and delete everything (setting allow-everyone)";
       this.#logger.warn({ why }, "everyone-allowed");
     } else if (this.#config.serverTls === null) {
@@ -212,7 +212,7 @@ class Agent {
   }
 
   #openRecorder(options: NodeOptions, seed: string): Recorders {
-    const { recordDir } = this.#config;
+    const { record: recordDir } = this.#config;
     if (recordDir === null) return new Recorders([this.#lastTurns]);
     this.#recording = openRecording(recordDir, options, seed);
     const why = "every event is recorded (setting record): the file grows fast";

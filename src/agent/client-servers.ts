@@ -41,9 +41,9 @@ export class ClientServers implements CertificateUser {
     this.#service = service;
     this.#parts = parts;
     this.#telemetry = telemetry;
-    const { forLoghouse } = config;
+    const { loghouse: forLoghouse } = config;
     this.#grpc = new GrpcServer(service, { ...grpcBoundsOf(config), ...parts, forLoghouse });
-    const { rest } = config;
+    const { restAddr: rest } = config;
     this.#rest =
       rest === null
         ? null
@@ -70,10 +70,10 @@ export class ClientServers implements CertificateUser {
   }
 
   async #listenForKafka(): Promise<void> {
-    const { kafka, limits } = this.#config;
+    const { kafka } = this.#config;
     if (kafka === null) return;
     const { KafkaListener } = await import("./kafka-listener.ts");
-    this.#kafka = new KafkaListener(kafka, limits, {
+    this.#kafka = new KafkaListener(kafka, this.#config, {
       ...this.#parts,
       service: this.#service,
       table: this.#grpc.table,
@@ -83,7 +83,7 @@ export class ClientServers implements CertificateUser {
   }
 
   async #listenForRest(): Promise<void> {
-    const { rest } = this.#config;
+    const { restAddr: rest } = this.#config;
     if (this.#rest === null || rest === null) return;
     try {
       await this.#rest.listen();

@@ -10,8 +10,8 @@ import { addressOn, type Listener } from "../kafka/broker/listener.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { LogService } from "../service/log-service.ts";
 import { CommandError } from "../terminal/exit.ts";
+import type { AgentConfig } from "./config/config.ts";
 import { describeListeners, type KafkaConfig, type ListenerConfig } from "./config/kafka-config.ts";
-import type { Limits } from "./config/limits.ts";
 import { bracketed, isLoopback } from "./config/member-names.ts";
 import { Reloader, type ReloadSource } from "./security/reload.ts";
 import { readUsers } from "./security/users-file.ts";
@@ -31,8 +31,8 @@ export class KafkaListener {
   #missing = "";
   #users: Users = new Map();
 
-  constructor(config: KafkaConfig, limits: Limits, { service, clock, ...parts }: Parts) {
-    const { usersFile, createsTopics } = config;
+  constructor(config: KafkaConfig, settings: AgentConfig, { service, clock, ...parts }: Parts) {
+    const { limits, kafkaUsersFile: usersFile } = settings;
     this.#listeners = config.listeners.map((each, at) => ({ ...each, isFirst: at === 0 }));
     this.#telemetry = parts.telemetry;
     const sources = usersFile === null ? [] : [this.#loadUsers(usersFile)];
@@ -41,7 +41,7 @@ export class KafkaListener {
         service,
         clock,
         packing: GZIP_PACKING,
-        createsTopics,
+        createsTopics: settings.kafkaAutoCreateTopics,
         listenerConfig: describeListeners(config.listeners),
         sessionMs: limits["kafka-session-ms"],
       },

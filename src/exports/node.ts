@@ -9,6 +9,7 @@ import { chooseIndex } from "../adapters/disk/index-maps.ts";
 import { AppliedMachine } from "../agent/applied-machine.ts";
 import { type AgentConfig, loadAgentConfig } from "../agent/config/config.ts";
 import { isLoopback, splitAddress } from "../agent/config/member-names.ts";
+import { SETTINGS, type SettingOption } from "../agent/config/settings.ts";
 import { NodeAssembly } from "../agent/node-assembly.ts";
 import { checkPeerCertificate, type TlsPems } from "../agent/security/tls-files.ts";
 import { finishSettingAside, setLogAside } from "../agent/superseded-log.ts";
@@ -294,7 +295,7 @@ function pemsOf({ cert, key, ca }: NodePems): TlsPems {
 
 /** Checks the options as the agent checks its settings, and fills in the agent's defaults. */
 function configOf(options: CreateNodeOptions): AgentConfig {
-  const { name, dataDir, address, peers, clusterId, electionTimeoutMs } = options;
+  const { name, address, peers, kafka, tls } = options;
   const place = splitAddress(address);
   if (/:0$/.test(address)) {
     const remedy = 'for free ports in tests, use startCluster from "cairnlog/testing"';
@@ -307,37 +308,32 @@ function configOf(options: CreateNodeOptions): AgentConfig {
   if (Object.hasOwn(peers, name) && peers[name] !== address) {
     throw refused("address", `${address}, but in peers ${name} has ${peers[name]}`);
   }
-  if (options.tls === undefined) {
+  if (tls === undefined) {
     for (const [peer, where] of Object.entries(peers)) checkLoopback(peer, where);
   }
-  const flags = {
-    "node-name": name,
-    "data-dir": dataDir,
-    peers,
-    ...(clusterId === undefined ? {} : { "cluster-id": clusterId }),
-    ...(electionTimeoutMs === undefined ? {} : { "election-timeout-ms": electionTimeoutMs }),
-    ...kafkaFlagsOf(options),
-  };
+  if (kafka?.plaintext === false && tls === undefined)
+    throw refused("kafka.plaintext", "false needs tls");
   try {
     const givenBy = { originOf: () => "createNode", securesLinks: true };
-    return loadAgentConfig(flags, {}, givenBy);
+    return loadAgentConfig(settingsOf(options), {}, givenBy);
   } catch (error) {
     throw new Error(describeError(error), { cause: error });
   }
 }
 
-function kafkaFlagsOf({ kafka, tls }: CreateNodeOptions): Record<string, unknown> {
-  if (kafka === undefined) return {};
-  if (kafka.plaintext === false && tls === undefined)
-    throw refused("kafka.plaintext", "false needs tls");
-  const flags = {
-    "kafka-addr": kafka.address,
-    "kafka-advertised-addr": kafka.advertisedAddress,
-    "kafka-plaintext": tls === undefined || kafka.plaintext,
-    "kafka-users-file": kafka.usersFile,
-    "kafka-auto-create-topics": kafka.autoCreateTopics,
-  };
-  return Object.fromEntries(Object.entries(flags).filter(([, value]) => value !== undefined));
+type Option = keyof CreateNodeOptions | `kafka.${keyof Required<CreateNodeOptions>["kafka"]}`;
+
+/** The options that the table of settings names, by the names of their settings. */
+function settingsOf(options: CreateNodeOptions): Record<string, unknown> {
+  const settings: Record<string, unknown> = {};
+  for (const [name, { option }] of SETTINGS) {
+    // This does not compile if the table names an option that CreateNodeOptions lacks.
+    const path: Option | undefined = option as SettingOption | undefined;
+    const value = path?.split(".").reduce<unknown>((above, key) => Object(above)[key], options);
+    if (value !== undefined) settings[name] = value;
+  }
+  if (options.kafka !== undefined && options.tls === undefined) settings["kafka-plaintext"] = true;
+  return settings;
 }
 
 function checkLoopback(peer: string, address: string): void {

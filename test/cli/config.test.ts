@@ -56,7 +56,7 @@ describe("defaults", () => {
       aclModelFile: null,
       aclPolicyFile: null,
       directWrites: true,
-      recordDir: null,
+      record: null,
       index: "auto",
     });
     expect(config.members).toEqual([{ id: hostname(), address: "127.0.0.1:8400" }]);
@@ -265,7 +265,10 @@ describe("mistakes", () => {
     expect(load({}, links("CAIRN", "10.96.0.12")).listenPort).toBe(8400);
     // CAIRN_RPC_PORT is a setting, too.
     const both = { ...links("CAIRN_RPC", "fd00::12", "[fd00::12]"), CAIRN_REST_ADDR: "n1:8080" };
-    expect(load({}, both)).toMatchObject({ listenPort: 8400, rest: { host: "n1", port: 8080 } });
+    expect(load({}, both)).toMatchObject({
+      listenPort: 8400,
+      restAddr: { host: "n1", port: 8080 },
+    });
   });
 
   test("a name or a value that only resembles those of a Service is refused", () => {

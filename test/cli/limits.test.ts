@@ -87,9 +87,12 @@ describe("limits", () => {
 
 describe("the address of REST", () => {
   test("is none, or a host and a port", () => {
-    expect(load({}).rest).toBeNull();
-    expect(load({ "rest-addr": "127.0.0.1:8402" }).rest).toEqual({ host: "127.0.0.1", port: 8402 });
-    expect(load({ "rest-addr": "[::1]:8402" }).rest).toEqual({ host: "::1", port: 8402 });
+    expect(load({}).restAddr).toBeNull();
+    expect(load({ "rest-addr": "127.0.0.1:8402" }).restAddr).toEqual({
+      host: "127.0.0.1",
+      port: 8402,
+    });
+    expect(load({ "rest-addr": "[::1]:8402" }).restAddr).toEqual({ host: "::1", port: 8402 });
     for (const wrong of ["8402", ":8402", "h:0", "h:99999", 8402]) {
       expect(complaintOf({ "rest-addr": wrong })).toContain("rest-addr: expected host:port");
     }

@@ -69,7 +69,7 @@ describe("a YAML file", () => {
         "loghouse: TRUE\ndirect-writes: off\nlimits: { calls: 7 }\n",
     );
     expect(config).toMatchObject({ listenPort: 8400, retentionBytes: 1e9, segmentBytes: 65_536 });
-    expect(config).toMatchObject({ forLoghouse: true, directWrites: false, limits: { calls: 7 } });
+    expect(config).toMatchObject({ loghouse: true, directWrites: false, limits: { calls: 7 } });
   });
 
   const PLAIN = "# a node\nnode-name: n7\nrpc-port: 8500\nlimits:\n  calls: 7\n";

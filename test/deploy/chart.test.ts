@@ -47,10 +47,9 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
     const values = 'kafka={"enabled":true,"usersSecret":"people"}';
     const settings = parseAllDocuments(objectOf("ConfigMap", values).data["cairn.yaml"])[0]?.toJS();
     const node = { "node-name": "cairn-0", "advertise-addr": "cairn-0.example.org" };
-    expect(loadAgentConfig({ ...settings, ...node }, {}).kafka).toMatchObject({
-      advertised: "cairn-0.example.org:9092",
-      listeners: [{ hasTls: true }],
-      usersFile: "/kafka-users/users.txt",
+    expect(loadAgentConfig({ ...settings, ...node }, {})).toMatchObject({
+      kafka: { advertised: "cairn-0.example.org:9092", listeners: [{ hasTls: true }] },
+      kafkaUsersFile: "/kafka-users/users.txt",
     });
     const pods = JSON.stringify(objectOf("StatefulSet", values, 'kafka.advertisedAddr="a:1"'));
     for (const part of ['"secretName":"people"', '"/kafka-users"', "--kafka-advertised-addr=a:1"])

@@ -2,6 +2,7 @@
 // in the configuration file. `npm run docs` copies their comments into the reference.
 
 import { z } from "zod";
+import { refuse } from "./setting-values.ts";
 
 interface Limit {
   readonly standard: number;
@@ -80,24 +81,20 @@ const RULE = "expected name=number,name=number,...";
 
 /** Takes the text of a flag or a map from names to numbers. Others keep their defaults. */
 export const limits = z.unknown().transform((value, context): Limits => {
-  const refuse = (message: string) => {
-    context.addIssue({ code: "custom", message });
-    return z.NEVER;
-  };
   const pairs = pairsOf(value);
-  if (pairs === null) return refuse(RULE);
+  if (pairs === null) return refuse(context, RULE);
   const given: Record<string, number> = { ...DEFAULT_LIMITS };
   const seen = new Set<string>();
   for (const [name, text] of pairs) {
     const limit = names.find((known) => known === name);
     if (limit === undefined)
-      return refuse(`unknown limit ${name}; the limits are ${names.join(", ")}`);
-    if (seen.has(name)) return refuse(`${name} is given twice`);
+      return refuse(context, `unknown limit ${name}; the limits are ${names.join(", ")}`);
+    if (seen.has(name)) return refuse(context, `${name} is given twice`);
     seen.add(name);
     const { low, high } = LIMITS[limit];
     const number = Number(text);
     if (!/^\d{1,15}$/.test(text) || number < low || number > high) {
-      return refuse(`${name}: expected a whole number from ${low} to ${high}`);
+      return refuse(context, `${name}: expected a whole number from ${low} to ${high}`);
     }
     given[limit] = number;
   }

@@ -41,7 +41,7 @@ export function batchBytesMax({ recordBytesMax }: AgentConfig): number {
 export const PEER_FRAME_BYTES_MAX: number = BATCH_BYTES_MAX + 64 * KIB;
 
 export function nodeOptionsOf(config: AgentConfig): NodeOptions {
-  const { givesUpFounding } = config;
+  const { giveUpFounding: givesUpFounding } = config;
   return {
     name: config.nodeName as NodeId,
     clusterId: config.clusterId,
@@ -85,7 +85,7 @@ export function nodeOptionsOf(config: AgentConfig): NodeOptions {
     retentionMs: config.retentionMs,
     scrubBytesPerSecond: 4 * MIB,
     scrubEvery: millis(24 * 60 * 60 * 1000),
-    featureLevelMax: config.featureLevelMax,
+    featureLevelMax: config.featureLevel,
     ...(config.firstSettings && { firstSettings: config.firstSettings }),
     autoReplaceWiped: config.autoReplaceWiped,
   };

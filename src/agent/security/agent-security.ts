@@ -63,7 +63,7 @@ export class AgentSecurity {
 
   /** Decides by the current rules, unless everyone is allowed. */
   get authorizer(): Authorizer {
-    if (this.#config.allowsEveryone) return { allows: () => true };
+    if (this.#config.allowEveryone) return { allows: () => true };
     return {
       allows: (subject, object, action) => this.#rules.casbin.allows(subject, object, action),
       isRole: (name) => this.#rules.casbin.isRole(name),

@@ -12,11 +12,9 @@ export function addAgent(root: Command, program: Program): void {
     .notes(`Example, one of three machines (in full: docs/deploy.md):
   cairn agent --node-name n1 --data-dir /var/lib/cairn --certs-dir certs \\
     --peers n1=10.0.0.1:8400,n2=10.0.0.2:8400,n3=10.0.0.3:8400`);
-  for (const { name, argument, help } of program.settings?.SETTINGS.values() ?? []) {
+  for (const [name, { argument, help, isEveryday }] of program.settings?.SETTINGS ?? []) {
     const flag = argument === "" ? `--${name} [true|false]` : `--${name} <${argument}>`;
-    agent.addOption(
-      new Option(flag, help).hideHelp(!program.settings?.EVERYDAY_SETTINGS.has(name)),
-    );
+    agent.addOption(new Option(flag, help).hideHelp(isEveryday !== true));
   }
   agent.action(async () => {
     const flags: Record<string, unknown> = {};

@@ -13,7 +13,7 @@ export interface Program {
    * The agent's settings, which are its flags. Null for every other command: loading them takes
    * half as long as the rest of the start.
    */
-  readonly settings: Pick<typeof Settings, "SETTINGS" | "EVERYDAY_SETTINGS"> | null;
+  readonly settings: Pick<typeof Settings, "SETTINGS"> | null;
 }
 
 /** A flag that only --help-all lists. */

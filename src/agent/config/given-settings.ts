@@ -1,0 +1,197 @@
+// Reads and checks the values of the settings. A flag takes precedence over the environment, that
+// over the configuration file, and that over the default. Every problem is one line with the
+// setting and where its value came from.
+
+import { hostname } from "node:os";
+import { CommandError } from "../../terminal/exit.ts";
+import { readText } from "../../terminal/text-file.ts";
+import { parseConfigFile } from "./config-file.ts";
+import { isKubernetesVariable } from "./kubernetes-variables.ts";
+import {
+  environmentName,
+  fieldName,
+  SETTINGS,
+  type SettingName,
+  type SettingValues,
+  type ValueOf,
+} from "./settings.ts";
+import { faultOfText } from "./typed-text.ts";
+
+/** Variables that begin with CAIRN_ and are not settings of an agent. */
+const OTHER_CAIRN_NAMES = new Set([
+  "CAIRN_PROFILE",
+  "CAIRN_REQUIRE_ALL",
+  "CAIRN_TESTS",
+  "CAIRN_TOOLS",
+]);
+
+interface Given {
+  /** As typed. */
+  readonly value: unknown;
+  /** Another meaning, for a value that is not valid as typed. */
+  readonly otherwise: unknown;
+  /** Where the value was set: "--rpc-port", "CAIRN_RPC_PORT" or "node.yaml:3". */
+  readonly origin: string;
+}
+
+export class GivenSettings {
+  /** A value that is wrong is among the problems, and has its default here. */
+  readonly values: SettingValues;
+  readonly problems: string[] = [];
+  readonly #given = new Map<SettingName, Given>();
+
+  /** `flags` are by the names of the settings, and `originOf` says where each of them was set. */
+  constructor(
+    flags: Readonly<Record<string, unknown>>,
+    environment: NodeJS.ProcessEnv,
+    originOf: (name: string) => string,
+  ) {
+    for (const [name, value] of Object.entries(flags)) {
+      if (isSetting(name)) this.#give(name, value, originOf(name));
+    }
+    this.#readEnvironment(environment);
+    const configFile = this.#check("config-file");
+    if (typeof configFile === "string") this.#readFile(configFile);
+    this.#give("node-name", hostname(), "default: this machine's host name");
+    const values = [...SETTINGS].map(([name, { schema, standard }]) => {
+      const value = name === "config-file" ? configFile : this.#check(name);
+      return [fieldName(name), value ?? (standard === undefined ? null : schema.parse(standard))];
+    });
+    this.values = Object.fromEntries(values);
+  }
+
+  /** The settings that were given, even if their values are wrong. */
+  get names(): Iterable<SettingName> {
+    return this.#given.keys();
+  }
+
+  has(name: SettingName): boolean {
+    return this.#given.has(name);
+  }
+
+  /** The same as in `values`, for a name that is computed. */
+  valueOf<Name extends SettingName>(name: Name): ValueOf<Name> {
+    return this.values[fieldName(name) as keyof SettingValues] as ValueOf<Name>;
+  }
+
+  /** What a value means if it is not taken as typed. Null if that makes no difference. */
+  otherMeaningOf(name: SettingName): unknown {
+    const { value, otherwise } = this.#given.get(name) ?? {};
+    return value === otherwise
+      ? null
+      : (SETTINGS.get(name)?.schema.safeParse(otherwise).data ?? null);
+  }
+
+  originOf(name: SettingName): string {
+    return this.#given.get(name)?.origin ?? "default";
+  }
+
+  refuse(name: SettingName, what: string): void {
+    this.problems.push(
+      this.has(name) ? `${name}: ${what} (${this.originOf(name)})` : `${name}: ${what}`,
+    );
+  }
+
+  /** Keeps the first value that is given for a setting. */
+  #give(name: SettingName, value: unknown, origin: string, otherwise = value): void {
+    if (!this.has(name)) this.#given.set(name, { value, otherwise, origin });
+  }
+
+  /** The checked value, or null if it was not given or is wrong. */
+  #check(name: SettingName): unknown {
+    const given = this.#given.get(name);
+    const schema = SETTINGS.get(name)?.schema;
+    if (given === undefined || schema === undefined) return null;
+    const { origin, otherwise } = given;
+    const value = typeof given.value === "string" ? given.value.trim() : given.value;
+    const place = origin === environmentName(name) ? "environment" : "elsewhere";
+    const fault = typeof value === "string" ? faultOfText(value, place) : null;
+    const parsed = schema.safeParse(value);
+    const best = parsed.success ? parsed : schema.safeParse(otherwise);
+    if (fault === null && best.success) return best.data;
+    const what = fault ?? parsed.error?.issues[0]?.message ?? "invalid value";
+    this.refuse(name, `${what}, got ${describeValue(otherwise)}`);
+    return null;
+  }
+
+  #readEnvironment(environment: NodeJS.ProcessEnv): void {
+    const keys = new Map([...SETTINGS.keys()].map((key) => [environmentName(key), key]));
+    for (const [name, value] of Object.entries(environment)) {
+      if (!name.startsWith("CAIRN_") || OTHER_CAIRN_NAMES.has(name)) continue;
+      if (isKubernetesVariable(name, value ?? "")) continue;
+      const key = keys.get(name);
+      if (key === undefined) {
+        const near = nearestKey(name, keys.keys());
+        const hint = near === null ? "" : `; did you mean ${near}?`;
+        this.problems.push(`${name}: not a setting${hint} (environment)`);
+      } else if (value !== undefined && value !== "") {
+        // An empty variable counts as not set: compose files and unit files write those.
+        this.#give(key, value, name);
+      }
+    }
+  }
+
+  #readFile(file: string): void {
+    let content: string;
+    try {
+      content = readText(file, "config-file");
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      this.problems.push(`${error.message} (${this.originOf("config-file")})`);
+      return;
+    }
+    const parsed = parseConfigFile(content);
+    for (const { what, line } of parsed.problems) {
+      this.problems.push(`config-file: ${what} (${file}:${line})`);
+    }
+    for (const { key, typed, value, line } of parsed.settings) {
+      const at = `${file}:${line}`;
+      if (isSetting(key) && key !== "config-file") {
+        this.#give(key, typed, at, value);
+        continue;
+      }
+      const near = nearestKey(key, SETTINGS.keys());
+      const hint = near === null || near === key ? "" : `; did you mean ${near}?`;
+      this.problems.push(`${key}: not a setting of the configuration file${hint} (${at})`);
+    }
+  }
+}
+
+function isSetting(name: string): name is SettingName {
+  return SETTINGS.has(name as SettingName);
+}
+
+function describeValue(value: unknown): string {
+  if (value === null) return "no value";
+  const shown = JSON.stringify(value) ?? String(value);
+  return shown.length > 80 ? `${shown.slice(0, 77)}...` : shown;
+}
+
+/** The known key that differs from an unknown one by a typing error, if there is one. */
+function nearestKey(unknown: string, known: Iterable<string>): string | null {
+  let best: string | null = null;
+  let bestDistance = 3;
+  const plain = (key: string) =>
+    key
+      .toLowerCase()
+      .replace(/^(?:cairn|-)[-_]/, "")
+      .replaceAll("_", "-");
+  for (const key of known) {
+    const distance = editDistance(plain(unknown), plain(key));
+    if (distance < bestDistance) [best, bestDistance] = [key, distance];
+  }
+  return best;
+}
+
+function editDistance(a: string, b: string): number {
+  let before = Array.from({ length: b.length + 1 }, (_, at) => at);
+  for (let i = 1; i <= a.length; i++) {
+    const row = [i];
+    for (let j = 1; j <= b.length; j++) {
+      const swap = (before[j - 1] ?? 0) + (a[i - 1] === b[j - 1] ? 0 : 1);
+      row.push(Math.min(swap, (before[j] ?? 0) + 1, (row[j - 1] ?? 0) + 1));
+    }
+    before = row;
+  }
+  return before[b.length] ?? 0;
+}
