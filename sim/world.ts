@@ -25,6 +25,7 @@ import { explainsStop } from "./cluster/supervisor.ts";
 import type { DigestTape } from "./observe/digest-tape.ts";
 import type { Computer, Observer, Stage, Violation } from "./observe/observer.ts";
 import type { Plan, PlannedMishap } from "./plan/plan.ts";
+import type { SimStore } from "./world/sim-store.ts";
 import { Timeline } from "./world/timeline.ts";
 
 /** How a run ended. Only the first violation counts. */
@@ -229,6 +230,10 @@ export class World implements Stage {
   /** Digest of all events and outputs so far. */
   get digest(): string {
     return this.#datacenter.digest.toString();
+  }
+
+  get store(): SimStore | null {
+    return this.#datacenter.store;
   }
 
   /** The clients of the first cluster. */

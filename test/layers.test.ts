@@ -34,6 +34,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "service",
     "kafka",
     "proto",
+    "terminal",
     "type node",
   ],
   offline: HOST,

@@ -21,6 +21,7 @@ import type {
 } from "../../src/node/protocol.ts";
 import type { Answer as NodeAnswer } from "../../src/ports/client-requests.ts";
 import type { CrashPoint, CrashPoints } from "../../src/ports/crash-points.ts";
+import type { ObjectStorePort } from "../../src/ports/object-store.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import { SIM_PACKING } from "../clients/sim-packing.ts";
 import type { Digest } from "../observe/digest.ts";
@@ -32,6 +33,7 @@ import { addressOf, nameOf, type ServerParts, SimServer } from "../world/server.
 import type { ClockTurn } from "../world/sim-clock.ts";
 import type { SimGossipNetwork } from "../world/sim-gossip-network.ts";
 import type { SimEndpoint } from "../world/sim-network.ts";
+import { SIM_STORE_ADDRESS, type SimStore } from "../world/sim-store.ts";
 import { NODE_FILES } from "./node-files.ts";
 import { type Answer, type ClientRequest, longFetch, shortAnswer } from "./requests.ts";
 import { loadedDisk, type SimBackup } from "./restored-disk.ts";
@@ -59,6 +61,7 @@ export interface ComputerParts extends ServerParts {
   readonly members: readonly MemberAddress[];
   /** Null in plans without discovery. */
   readonly gossip: SimGossipNetwork | null;
+  readonly store: SimStore | null;
   readonly machineOf: MachineOf;
   /** A node is about to start on what its disk holds. */
   readonly starts: (computer: SimComputer) => void;
@@ -258,6 +261,7 @@ export class SimComputer extends SimServer implements Computer {
       packing: SIM_PACKING,
       clock,
       disk: this.disk,
+      store: this.#plugStore(),
       network: endpoint,
       clients: { answer: (answer) => this.#answered(answer) },
       telemetry: { notice: (notice) => this.#noticed(notice) },
@@ -275,6 +279,16 @@ export class SimComputer extends SimServer implements Computer {
     if (this.backup !== null) this.#host.discovered(backupFinding(this.backup));
     this.#host.start();
     if (plan.discovery !== null) this.#awaitServing(origin, prng.fork("discovery"));
+  }
+
+  #plugStore(): ObjectStorePort | undefined {
+    const { life, name } = this;
+    const deliver = (arrive: () => void): void => {
+      if (this.#host === null || this.life !== life) return;
+      if (this.isPaused) this.whenAwake(() => deliver(arrive));
+      else arrive();
+    };
+    return this.#parts.store?.plug({ name, deliver });
   }
 
   /** Observers learn of closed links before they see the messages of the same turn. */
@@ -592,6 +606,7 @@ function nodeOptionsOf(
       plan.programs?.some(({ kind }) => kind.startsWith("kafka-") || kind === "transactions")) && {
       kafkaAddress: address,
     }),
+    ...(plan.store && { offloadTo: SIM_STORE_ADDRESS }),
     members,
     electionTimeoutMin: millis(electionTimeoutMinMs),
     electionTimeoutMax: millis(electionTimeoutMaxMs),

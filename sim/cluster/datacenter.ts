@@ -14,6 +14,7 @@ import { type ClusterPlan, clusterPlansOf, mayFoundAgain, type Plan } from "../p
 import { nameOf } from "../world/server.ts";
 import type { SimGossipNetwork } from "../world/sim-gossip-network.ts";
 import { type FrameWitness, SimNetwork } from "../world/sim-network.ts";
+import { SimStore } from "../world/sim-store.ts";
 import type { Timeline } from "../world/timeline.ts";
 import { SimCluster } from "./cluster.ts";
 import { type ComputerParts, type MachineOf, membersOf, SimComputer } from "./computer.ts";
@@ -42,6 +43,8 @@ export class Datacenter {
   readonly observers: Observers;
   readonly foundings: FoundingTracker | null;
   readonly network: SimNetwork;
+  /** Null in plans without one. */
+  readonly store: SimStore | null;
   readonly computers: readonly SimComputer[];
   readonly clusters: readonly SimCluster[];
   /** Most plans have only this cluster. */
@@ -72,6 +75,7 @@ export class Datacenter {
 
     this.network = this.#makeNetwork(prng.fork("sim.network"));
     this.#gossip = this.#makeGossip(prng.fork("sim.gossip-network"));
+    this.store = this.#makeStore(prng.fork("sim.store"));
     this.#clientPath = new ClientPath(
       this.timeline,
       plan.network,
@@ -139,6 +143,7 @@ export class Datacenter {
   #calmNetworks(): void {
     this.network.calm();
     this.#gossip?.calm();
+    this.store?.calm();
     this.#clientPath.isRough = false;
   }
 
@@ -183,6 +188,16 @@ export class Datacenter {
     return makeGossipNetwork(discovery, { ...parts, prng, names, sent, isCut });
   }
 
+  #makeStore(prng: Prng): SimStore | null {
+    if (this.plan.store === undefined) return null;
+    const store = new SimStore(this.timeline, this.plan.store, prng);
+    store.witness = (by, operation, result) => {
+      this.digest.mixText(result.kind === "stored" ? result.name : result.kind);
+      this.observers.notify("storeApplied", this.#find(by), operation, result);
+    };
+    return store;
+  }
+
   #makeComputers(prng: Prng, machineOf: MachineOf): SimComputer[] {
     const parts: ComputerParts = {
       plan: this.plan,
@@ -193,6 +208,7 @@ export class Datacenter {
       prng,
       members: membersOf(this.plan),
       gossip: this.#gossip,
+      store: this.store,
       machineOf,
       starts: (computer) => {
         this.faults.disks.beforeStart(computer);

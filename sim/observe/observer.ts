@@ -11,6 +11,7 @@ import type { NodeHost } from "../../src/node/ports.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
 import type { MembershipChange } from "../../src/ports/client-requests.ts";
 import type { Lane } from "../../src/ports/network.ts";
+import type { StoreOperation, StoreResult } from "../../src/ports/object-store.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
 import type { Call, History } from "../clients/history.ts";
 import type { LostStore } from "../cluster/named-files.ts";
@@ -18,6 +19,7 @@ import type { Answer, ClientRequest } from "../cluster/requests.ts";
 import type { Moment, Plan, PlannedMishap, PlannedOutsider } from "../plan/plan.ts";
 import type { CrashKind, CrashLoss, DiskView } from "../world/disk-view.ts";
 import type { LostWrite } from "../world/lost-writes.ts";
+import type { SimStore } from "../world/sim-store.ts";
 
 /** One computer of the simulated cluster. It stays the same when its node restarts. */
 export interface Computer {
@@ -85,6 +87,8 @@ export interface Stage {
   readonly history: History;
   /** Null if the plan cannot lead to a second log. */
   readonly foundings?: FoundingLookup | null;
+  /** Null in plans without an object store. */
+  readonly store?: SimStore | null;
   report(violation: Violation): void;
 }
 
@@ -105,6 +109,8 @@ export interface Violation {
 export interface Observer {
   /** Called once, before the first node starts. */
   attach?(stage: Stage): void;
+  /** An operation of the object store took effect. The node may be down by now. */
+  storeApplied?(node: Computer, operation: StoreOperation, result: StoreResult): void;
   nodeStarted?(node: Computer): void;
   /** The node has crashed: `host` is null, and the disk is as the crash left it. */
   nodeCrashed?(node: Computer, kind: CrashKind, loss: CrashLoss): void;

@@ -98,6 +98,21 @@ const disk = z
   })
   .prefault({});
 
+/** The object store to which topics may offload (sim/world/sim-store.ts). */
+const store = z.strictObject({
+  meanMicros: count.default(5000),
+  /** An operation without an answer fails after this time. */
+  timeoutMs: z.int().min(1).default(300),
+  /** Operations that fail without an effect. */
+  refusedPerMille: perMille.default(0),
+  /** Operations that take effect, and fail. */
+  lostAnswerPerMille: perMille.default(0),
+  /** Writes and deletions that fail, and take effect up to `lateMsMax` later. */
+  latePerMille: perMille.default(0),
+  lateMsMax: z.int().min(1).default(2000),
+  shortReadPerMille: perMille.default(0),
+});
+
 /**
  * Nodes find each other by gossip instead of a list of members. The first `expect` nodes bootstrap
  * a cluster once they have met. Later nodes join it: they start to gossip after `lateMs` and become
@@ -643,6 +658,8 @@ const planForm = z
     discovery: discovery.nullable().default(null),
     /** How far each node's wall clock is ahead, by place; 0 if absent. */
     wallAheadMs: z.array(z.int()).default([]),
+    /** Absent: the nodes have no object store. */
+    store: store.optional(),
     /** By place: a node that starts before this time holds the feature level at 0. */
     upgradeAtMs: z.array(count).optional(),
     /** How much too fast each node's monotonic clock runs, by place, in parts per million. */
@@ -752,6 +769,7 @@ const planForm = z
 export type Plan = Readonly<z.infer<typeof planForm>>;
 export type NetworkProfile = Readonly<z.infer<typeof network>>;
 export type DiskProfile = Readonly<z.infer<typeof disk>>;
+export type StoreProfile = Readonly<z.infer<typeof store>>;
 /** What one client does. */
 export type PlannedOperation = Readonly<z.infer<typeof operation>>;
 /** One fault, and when it strikes. */

@@ -1,4 +1,4 @@
-// A MemoryStore behind as much of S3's protocol as backups use, on loopback. It serves one bucket.
+// A MemoryStore behind as much of S3's protocol as Cairn uses, on loopback. It serves one bucket.
 
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
@@ -60,17 +60,26 @@ async function answer(s3: S3Server, request: IncomingMessage, response: ServerRe
     const isWritten = await store.put(key, body, "if-none-match" in request.headers);
     return isWritten ? response.end() : refuse(response, 412, "PreconditionFailed");
   }
+  if (request.method === "DELETE") return store.remove(key).then(() => response.end());
   const found = await store.get(key);
-  return found === null ? refuse(response, 404, "NoSuchKey") : response.end(found);
+  if (found === null) return refuse(response, 404, "NoSuchKey");
+  const [first, last = 0] = request.headers.range?.match(/\d+/g)?.map(Number) ?? [];
+  if (first === undefined) return response.end(found);
+  if (first >= found.length) return refuse(response, 416, "InvalidRange");
+  const part = found.subarray(first, last + 1);
+  response.setHeader("content-range", `bytes ${first}-${first + part.length - 1}/${found.length}`);
+  response.statusCode = 206;
+  return response.end(part);
 }
 
 async function listing(store: MemoryStore, query: URLSearchParams): Promise<string> {
   const tag = (name: string, text: unknown) => `<${name}>${text}</${name}>`;
   const token = query.get("continuation-token")?.slice(1) ?? null;
   const { objects, next } = await store.list(query.get("prefix") ?? "", token);
-  const rows = objects.map(({ key, bytes }) =>
-    tag("Contents", tag("Key", key) + tag("Size", bytes)),
-  );
+  const rows = objects.map(({ key, bytes, writtenMs }) => {
+    const written = tag("LastModified", new Date(writtenMs).toISOString());
+    return tag("Contents", tag("Key", key) + tag("Size", bytes) + written);
+  });
   if (next !== null) rows.push(tag("IsTruncated", true), tag("NextContinuationToken", `t${next}`));
   return tag("ListBucketResult", rows.join(""));
 }

@@ -5,6 +5,7 @@ import { SimClock, SimWall } from "../../sim/world/sim-clock.ts";
 import { SimDisk } from "../../sim/world/sim-disk.ts";
 import { SimGossipNetwork } from "../../sim/world/sim-gossip-network.ts";
 import { SimNetwork } from "../../sim/world/sim-network.ts";
+import { SimStore } from "../../sim/world/sim-store.ts";
 import { Timeline } from "../../sim/world/timeline.ts";
 import type { Address } from "../../src/base/address.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
@@ -14,6 +15,7 @@ import { clockContract } from "./clock.contract.ts";
 import { type DiskUnderTest, diskContract } from "./disk.contract.ts";
 import { gossipNetworkContract } from "./gossip-network.contract.ts";
 import { type NetworkUnderTest, networkContract } from "./network.contract.ts";
+import { storeContract } from "./store.contract.ts";
 
 /** Rounds without any event after which a test is waiting for what will never happen. */
 const IDLE_ROUNDS_MAX = 1000;
@@ -126,5 +128,23 @@ gossipNetworkContract("SimGossipNetwork", async () => {
     nobody: addressOf(9),
     drive: driver(timeline),
     close: async () => undefined,
+  };
+});
+
+storeContract("SimStore", async () => {
+  const timeline = new Timeline();
+  const rates = {
+    refusedPerMille: 0,
+    lostAnswerPerMille: 0,
+    latePerMille: 0,
+    shortReadPerMille: 0,
+  };
+  const profile = { meanMicros: 5000, timeoutMs: 300, lateMsMax: 1, ...rates };
+  const store = new SimStore(timeline, profile, new Prng("store"));
+  return {
+    port: store.plug({ name: "n0" as NodeId, deliver: (arrive) => arrive() }),
+    drive: driver(timeline),
+    nowMs: () => store.nowMs,
+    goAway: async () => store.goAway(60_000),
   };
 });

@@ -37,6 +37,23 @@ export interface ObjectStore {
   remove(key: string): Promise<void>;
 }
 
+/** How the caller of an operation ends it, and learns that it makes progress. */
+export interface Watch {
+  readonly signal: AbortSignal;
+  moved(): void;
+}
+
+/** A store for large objects, which are written in parts and read in ranges. Rejects like ObjectStore. */
+export interface RangeStore {
+  readonly name: string;
+  /** Null if there is no such object. There are fewer bytes only at its end. */
+  read(key: string, position: number, length: number, watch: Watch): Promise<Uint8Array | null>;
+  write(key: string, parts: readonly Uint8Array[], watch: Watch): Promise<void>;
+  list(prefix: string, token: string | null, watch: Watch): Promise<ObjectPage>;
+  remove(key: string, watch: Watch): Promise<void>;
+  close(): void;
+}
+
 /** Why an operation on the store failed, as text for operators. */
 export class StoreError extends Error {
   override readonly name = "StoreError";

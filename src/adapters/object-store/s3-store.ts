@@ -5,9 +5,17 @@
 // objects, and no checksums in trailers, which many refuse.
 
 import { createHash } from "node:crypto";
+import { Readable } from "node:stream";
 import type { S3Client, S3ClientConfig } from "@aws-sdk/client-s3";
 import { concat } from "../../base/encoding/bytes.ts";
-import { type ObjectPage, type ObjectStore, StoreError } from "./object-store.ts";
+import { inRounds } from "./object-cipher.ts";
+import {
+  type ObjectPage,
+  type ObjectStore,
+  type RangeStore,
+  StoreError,
+  type Watch,
+} from "./object-store.ts";
 
 type Sdk = typeof import("@aws-sdk/client-s3");
 
@@ -38,6 +46,7 @@ const CONNECT_MS = 10_000;
 const SILENT_MS = 30_000;
 /** Each byte that a request moves extends its time limit, as if it went at this speed. */
 const BYTES_A_MS_MIN = 4;
+const BEYOND_THE_END = 416;
 const NOT_IMPLEMENTED = 501;
 const KEYS_MAX = 1000;
 /** About the size of a full page of a listing. */
@@ -50,7 +59,7 @@ export function s3PlaceOf(address: string, endpoint: string | null): S3Place | n
   return { bucket, path: path.replace(/^\/+|\/+$/g, ""), endpoint };
 }
 
-export class S3Store implements ObjectStore {
+export class S3Store implements ObjectStore, RangeStore {
   readonly name: string;
   readonly #sdk: Sdk;
   readonly #config: S3ClientConfig;
@@ -87,20 +96,56 @@ export class S3Store implements ObjectStore {
     return new S3Store(sdk, place, options);
   }
 
-  async get(key: string): Promise<Uint8Array | null> {
-    const command = new this.#sdk.GetObjectCommand(this.#at(key));
+  get(key: string): Promise<Uint8Array | null> {
+    return this.#download(key, null);
+  }
+
+  read(key: string, position: number, length: number, watch: Watch): Promise<Uint8Array | null> {
+    return this.#download(key, [position, position + length], watch);
+  }
+
+  async #download(
+    key: string,
+    range: readonly [start: number, end: number] | null,
+    watch?: Watch,
+  ): Promise<Uint8Array | null> {
+    const part = range === null ? {} : { Range: `bytes=${range[0]}-${range[1] - 1}` };
+    const command = new this.#sdk.GetObjectCommand({ ...this.#at(key), ...part });
     try {
-      return await this.#request(0, async (abortSignal, moved) => {
-        const { Body: body, ContentLength: length } = await this.#client.send(command, {
-          abortSignal,
-        });
+      return await this.#request(0, watch, async (abortSignal, moved) => {
+        const answer = await this.#client.send(command, { abortSignal });
+        const { Body: body, ContentLength: length, ContentRange: sent } = answer;
         const bytes = await download(body as AsyncIterable<Uint8Array>, moved);
-        if (length === undefined || length === bytes.length) return bytes;
-        throw new StoreError(`the answer has ${bytes.length} of ${length} bytes`, true);
+        if (length !== undefined && length !== bytes.length)
+          throw new StoreError(`the answer has ${bytes.length} of ${length} bytes`, true);
+        // A server may answer a range with the whole object.
+        return range === null || sent !== undefined ? bytes : bytes.slice(...range);
       });
     } catch (error) {
       if (nameOf(error) === "NoSuchKey") return null;
+      if (statusOf(error) === BEYOND_THE_END) return new Uint8Array(0);
       throw this.#described(`reading ${key}`, error);
+    }
+  }
+
+  /** The body is a stream, because the SDK would hash an array in one step of the event loop. */
+  async write(key: string, parts: readonly Uint8Array[], watch: Watch): Promise<void> {
+    const md5 = createHash("md5");
+    await inRounds(parts, (part) => md5.update(part));
+    const bytes = parts.reduce((sum, part) => sum + part.length, 0);
+    const input = { ...this.#at(key), ContentLength: bytes, ContentMD5: md5.digest("base64") };
+    try {
+      await this.#request(bytes, watch, (abortSignal) => {
+        const body = Readable.from(watched(parts, watch), { objectMode: false });
+        const command = new this.#sdk.PutObjectCommand({ ...input, Body: body });
+        return this.#client.send(command, { abortSignal });
+      });
+    } catch (error) {
+      // The SDK gives no verdict on a stream.
+      const status = statusOf(error);
+      const mayPass = status < 300 || status === 429 || status >= 500;
+      if (mayPass && ADVICE[nameOf(error)] === undefined) retryable.add(Object(error));
+      throw this.#described(`writing ${key}`, error);
     }
   }
 
@@ -112,7 +157,7 @@ export class S3Store implements ObjectStore {
     const input = { ...this.#at(key), Body: bytes, ...checksum, ...condition };
     const command = new this.#sdk.PutObjectCommand(input);
     try {
-      await this.#request(bytes.length, (abortSignal) => {
+      await this.#request(bytes.length, undefined, (abortSignal) => {
         return this.#client.send(command, { abortSignal });
       });
       return true;
@@ -126,7 +171,7 @@ export class S3Store implements ObjectStore {
     }
   }
 
-  async list(prefix: string, token: string | null): Promise<ObjectPage> {
+  async list(prefix: string, token: string | null, watch?: Watch): Promise<ObjectPage> {
     const command = new this.#sdk.ListObjectsV2Command({
       Bucket: this.#bucket,
       Prefix: this.#prefix + prefix,
@@ -134,7 +179,7 @@ export class S3Store implements ObjectStore {
       MaxKeys: KEYS_MAX,
     });
     try {
-      const page = await this.#request(PAGE_BYTES, (abortSignal) => {
+      const page = await this.#request(PAGE_BYTES, watch, (abortSignal) => {
         return this.#client.send(command, { abortSignal });
       });
       const { Contents: found = [], IsTruncated: hasMore, NextContinuationToken: next = "" } = page;
@@ -150,13 +195,17 @@ export class S3Store implements ObjectStore {
     }
   }
 
-  async remove(key: string): Promise<void> {
+  async remove(key: string, watch?: Watch): Promise<void> {
     const command = new this.#sdk.DeleteObjectCommand(this.#at(key));
     try {
-      await this.#request(0, (abortSignal) => this.#client.send(command, { abortSignal }));
+      await this.#request(0, watch, (abortSignal) => this.#client.send(command, { abortSignal }));
     } catch (error) {
       if (nameOf(error) !== "NoSuchKey") throw this.#described(`deleting ${key}`, error);
     }
+  }
+
+  close(): void {
+    this.#client.destroy();
   }
 
   #at(key: string): { Bucket: string; Key: string } {
@@ -164,14 +213,19 @@ export class S3Store implements ObjectStore {
   }
 
   /** A client keeps the credentials that it has found. After a refusal, a new one looks again. */
-  async #request<Result>(bytes: number, attempt: Attempt<Result>): Promise<Result> {
+  async #request<Result>(
+    bytes: number,
+    watch: Watch | undefined,
+    attempt: Attempt<Result>,
+  ): Promise<Result> {
+    const run = () => (watch ? attempt(watch.signal, watch.moved) : this.#limited(bytes, attempt));
     try {
-      return await this.#limited(bytes, attempt);
+      return await run();
     } catch (error) {
       if (![400, 401, 403].includes(statusOf(error)) || isTemporary(error)) throw error;
       const { requestHandler, systemClockOffset } = this.#client.config;
       this.#client = new this.#sdk.S3Client({ ...this.#config, requestHandler, systemClockOffset });
-      return this.#limited(bytes, attempt);
+      return run();
     }
   }
 
@@ -210,6 +264,13 @@ export class S3Store implements ObjectStore {
 
 type Attempt<Result> = (signal: AbortSignal, moved: (bytes: number) => void) => Promise<Result>;
 
+function* watched(parts: readonly Uint8Array[], { moved }: Watch): Generator<Uint8Array> {
+  for (const part of parts) {
+    yield part;
+    moved();
+  }
+}
+
 async function download(
   body: AsyncIterable<Uint8Array>,
   moved: (bytes: number) => void,
@@ -239,6 +300,8 @@ const RETRY_STRATEGY: NonNullable<S3ClientConfig["retryStrategy"]> = {
   recordSuccess: () => undefined,
 };
 
+const ignore = (): void => undefined;
+
 function configOf(
   endpoint: string | null,
   { environment, credentials: read }: S3Options,
@@ -254,6 +317,8 @@ function configOf(
   };
   return {
     retryStrategy: RETRY_STRATEGY,
+    // Without a logger the SDK prints a warning for each stream that fails.
+    logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },
     requestHandler: { connectionTimeout: CONNECT_MS, socketTimeout: SILENT_MS },
     requestChecksumCalculation: "WHEN_REQUIRED",
     responseChecksumValidation: "WHEN_REQUIRED",
@@ -279,7 +344,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   NoSuchBucket: "the bucket does not exist",
   AccessDenied:
     "access denied: the key or role needs s3:ListBucket, s3:GetObject, s3:PutObject and, to " +
-    "delete old backups, s3:DeleteObject",
+    "delete old backups or records, s3:DeleteObject",
   InvalidAccessKeyId: "the server does not know the access key",
   SignatureDoesNotMatch: "the secret key is wrong",
   ExpiredToken: "the credentials have expired",

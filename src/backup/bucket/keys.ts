@@ -10,8 +10,7 @@
 //                                                    32+n  16  authentication tag
 
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from "node:crypto";
-import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { readText } from "../../terminal/text-file.ts";
+import { readSecrets } from "../../adapters/object-store/open.ts";
 
 const KEY_BYTES = 32;
 const MAC_BYTES = 32;
@@ -41,15 +40,7 @@ export class BackupKeys {
 
   /** `named` is the option or setting with the file's name. */
   static read(file: string, named: string): BackupKeys {
-    const lines = readText(file, named)
-      .split(/\r\n|\r|\n/)
-      .map((line) => line.trim());
-    const secrets = lines.filter((line) => line !== "" && !line.startsWith("#")).map(keyOf);
-    const whole = secrets.filter((secret) => secret !== null);
-    if (whole.length > 0 && whole.length === secrets.length) return new BackupKeys(whole, file);
-    const how = `create one with: openssl rand -hex 32 > ${file}`;
-    const what = "expected keys of 32 bytes, one per line, as 64 hex digits or in base64";
-    throw new CommandError(`${named}: ${file}: ${what}; ${how}`, EXIT.usage);
+    return new BackupKeys(readSecrets(file, named), file);
   }
 
   /** The key that encrypts. */
@@ -64,11 +55,6 @@ export class BackupKeys {
   describe(): string {
     return `${this.#file} has ${this.#keys.map(({ id }) => id).join(", ")}`;
   }
-}
-
-function keyOf(line: string): Uint8Array | null {
-  const bytes = Buffer.from(line, /^[0-9a-f]{64}$/i.test(line) ? "hex" : "base64");
-  return bytes.length === KEY_BYTES ? bytes : null;
 }
 
 function derived(

@@ -1,0 +1,155 @@
+// A folder as an object store, for `cairn dev`, tests and single nodes. An object is a file. It is
+// written in the folder .incoming, made durable, and renamed, so it is whole or absent.
+
+import { randomUUID } from "node:crypto";
+import { mkdir, open, readdir, rename, rm, stat } from "node:fs/promises";
+import path from "node:path";
+import { type ObjectPage, type RangeStore, StoreError, type Watch } from "./object-store.ts";
+
+const INCOMING = ".incoming";
+const PAGE_OBJECTS = 1000;
+/** A file that has been incoming for this long was left by a crash. */
+const INCOMING_MS_MAX = 3_600_000;
+/** One write should not hold a thread of the pool for long, as the log needs them. */
+const PARTS_A_WRITE = 16;
+
+export class FolderStore implements RangeStore {
+  readonly name: string;
+
+  /** The folder is not created. While it is missing the store is away, and its objects are not. */
+  constructor(folder: string) {
+    this.name = path.resolve(folder);
+  }
+
+  /** Creates the folder if necessary, and removes what crashes have left. */
+  async prepare(): Promise<void> {
+    const incoming = path.join(this.name, INCOMING);
+    await this.#doing("preparing it", async () => {
+      const first = await mkdir(incoming, { recursive: true, mode: 0o700 });
+      if (first !== undefined) await syncFolders(this.name, path.dirname(first));
+      for (const name of await readdir(incoming)) {
+        const found = await stat(path.join(incoming, name)).catch(nullIfMissing);
+        if (found !== null && found.mtimeMs < Date.now() - INCOMING_MS_MAX)
+          await rm(path.join(incoming, name), { force: true });
+      }
+    });
+  }
+
+  read(key: string, position: number, length: number, watch: Watch): Promise<Uint8Array | null> {
+    return this.#doing(`reading ${key}`, async () => {
+      const file = await open(this.#pathOf(key)).catch((error) => this.#nullIfMissing(error));
+      if (file === null) return null;
+      try {
+        const { size } = await file.stat();
+        const bytes = new Uint8Array(Math.max(0, Math.min(length, size - position)));
+        watch.moved();
+        const { bytesRead } = await file.read(bytes, 0, bytes.length, position);
+        if (bytesRead === bytes.length) return bytes;
+        throw new StoreError(`got ${bytesRead} of ${bytes.length} bytes`, true);
+      } finally {
+        await file.close();
+      }
+    });
+  }
+
+  write(key: string, parts: readonly Uint8Array[], watch: Watch): Promise<void> {
+    return this.#doing(`writing ${key}`, async () => {
+      const [target, incoming] = [this.#pathOf(key), path.join(this.name, INCOMING, randomUUID())];
+      const file = await open(incoming, "wx", 0o600);
+      try {
+        for (let at = 0; at < parts.length; at += PARTS_A_WRITE) {
+          watch.signal.throwIfAborted();
+          const some = parts.slice(at, at + PARTS_A_WRITE);
+          const { bytesWritten } = await file.writev(some);
+          if (bytesWritten < some.reduce((sum, part) => sum + part.length, 0))
+            throw new StoreError("the disk is full", false);
+          watch.moved();
+        }
+        await file.datasync();
+        await mkdir(path.dirname(target), { recursive: true, mode: 0o700 });
+        await rename(incoming, target);
+        await syncFolders(path.dirname(target), this.name);
+      } finally {
+        await file.close();
+        await rm(incoming, { force: true });
+      }
+    });
+  }
+
+  list(prefix: string, token: string | null, watch: Watch): Promise<ObjectPage> {
+    return this.#doing("listing it", async () => {
+      const all = await this.#keysIn(prefix.slice(0, prefix.lastIndexOf("/") + 1));
+      const rest = all.filter((key) => key.startsWith(prefix) && key > (token ?? "")).sort();
+      const keys = rest.slice(0, PAGE_OBJECTS);
+      const objects = [];
+      for (const key of keys) {
+        const found = await stat(this.#pathOf(key)).catch(nullIfMissing);
+        if (found) objects.push({ key, bytes: found.size, writtenMs: Math.floor(found.mtimeMs) });
+        watch.moved();
+      }
+      return { objects, next: rest.length > keys.length ? (keys.at(-1) as string) : null };
+    });
+  }
+
+  remove(key: string): Promise<void> {
+    return this.#doing(`deleting ${key}`, async () => {
+      const file = this.#pathOf(key);
+      await rm(file, { force: true });
+      const folder = path.dirname(file);
+      await syncFolders(folder, folder).catch((error) => this.#nullIfMissing(error));
+    });
+  }
+
+  close(): void {
+    // No file stays open between operations.
+  }
+
+  /** `folder` is empty, or ends with a slash. */
+  async #keysIn(folder: string): Promise<string[]> {
+    const listing = readdir(this.#pathOf(folder), { withFileTypes: true });
+    let keys: string[] = [];
+    const entries = (await listing.catch((error) => this.#nullIfMissing(error))) ?? [];
+    for (const entry of entries) {
+      if (entry.isFile()) keys.push(folder + entry.name);
+      else if (entry.isDirectory() && entry.name !== INCOMING)
+        keys = keys.concat(await this.#keysIn(`${folder}${entry.name}/`));
+    }
+    return keys;
+  }
+
+  #pathOf(key: string): string {
+    if (key.split(/[/\\]/).includes("..")) throw new StoreError("the name has ..", false);
+    return path.join(this.name, key);
+  }
+
+  /** Throws if the whole store is missing, as when a volume is not mounted. */
+  async #nullIfMissing(error: unknown): Promise<null> {
+    await stat(this.name);
+    return nullIfMissing(error);
+  }
+
+  async #doing<Result>(what: string, work: () => Promise<Result>): Promise<Result> {
+    try {
+      return await work();
+    } catch (error) {
+      const isTemporary = error instanceof StoreError && error.isTemporary;
+      throw new StoreError(
+        `${this.name}: ${what}: ${(error as Error).message}`,
+        isTemporary,
+        error,
+      );
+    }
+  }
+}
+
+function nullIfMissing(error: unknown): null {
+  if ((error as NodeJS.ErrnoException).code === "ENOENT") return null;
+  throw error;
+}
+
+/** Makes the names durable in `from` and in each folder above it, up to `top`. */
+async function syncFolders(from: string, top: string): Promise<void> {
+  const folder = await open(from);
+  await folder.sync().finally(() => folder.close());
+  if (from.length > top.length) await syncFolders(path.dirname(from), top);
+}

@@ -1,0 +1,191 @@
+// The node's port to object storage (src/ports/object-store.ts), on top of a bucket or a folder.
+// It names and encrypts objects, retries briefly, and ends every operation in time. Longer retries
+// are the node's business.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { freeze } from "../../base/encoding/bytes.ts";
+import type {
+  ObjectStorePort,
+  StoreFailure,
+  StoreInbox,
+  StoreOperation,
+  StoreRequest,
+  StoreResult,
+} from "../../ports/object-store.ts";
+import { chunksOf, nameOfContent, type ObjectKey, storedRangeOf } from "./object-cipher.ts";
+import { type RangeStore, StoreError, type Watch } from "./object-store.ts";
+
+export interface OffloadStoreOptions {
+  /** Reads the key file; the first key encrypts. Absent: objects are not encrypted. */
+  readonly readKeys?: (() => readonly ObjectKey[]) | undefined;
+  /** A read that gets no byte for this long is tried again, as the connection may be dead. */
+  readonly readSilenceMs?: number;
+  /** The same for other operations. */
+  readonly silenceMs?: number;
+}
+
+const PAUSES_MS = [50, 250];
+/** An attempt ends after two silences plus its bytes at this speed, even if it is not silent. */
+const BYTES_A_MS_MIN = 50;
+
+type Operation<Kind> = Extract<StoreOperation, { kind: Kind }>;
+
+export class OffloadStore implements ObjectStorePort {
+  readonly #store: RangeStore;
+  readonly #readKeys: (() => readonly ObjectKey[]) | null;
+  readonly #readSilenceMs: number;
+  readonly #silenceMs: number;
+  readonly #attempts = new Set<AbortController>();
+  #keys: readonly ObjectKey[];
+  #inbox: StoreInbox | null = null;
+  #isClosed = false;
+
+  /** Throws what `readKeys` throws. */
+  constructor(store: RangeStore, options: OffloadStoreOptions = {}) {
+    this.#store = store;
+    this.#readKeys = options.readKeys ?? null;
+    this.#readSilenceMs = options.readSilenceMs ?? 3000;
+    this.#silenceMs = options.silenceMs ?? 30_000;
+    this.#keys = this.#readKeys?.() ?? [];
+  }
+
+  /** For people, such as s3://bucket/path. */
+  get name(): string {
+    return this.#store.name;
+  }
+
+  /** The ids of the keys that the file had when it was last read. The first one encrypts. */
+  get keyIds(): string[] {
+    return this.#keys.map(({ id }) => id);
+  }
+
+  attach(inbox: StoreInbox): void {
+    this.#inbox = inbox;
+  }
+
+  submit({ storeId, operation }: StoreRequest): void {
+    void this.perform(operation).then((result) => this.#inbox?.storeDone(storeId, result));
+  }
+
+  /** The same operations for commands. It never rejects. */
+  async perform(operation: StoreOperation): Promise<StoreResult> {
+    try {
+      switch (operation.kind) {
+        case "put":
+          return await this.#put(operation);
+        case "get":
+          return await this.#get(operation);
+        case "list":
+          return await this.#list(operation);
+        case "delete":
+          await this.#retry(this.#silenceMs, 0, (watch) =>
+            this.#store.remove(operation.name, watch),
+          );
+          return { kind: "deleted" };
+      }
+    } catch (error) {
+      return failure("unavailable", (error as Error).message);
+    }
+  }
+
+  /** Ends the operations in progress. The inbox hears nothing more. */
+  close(): void {
+    this.#isClosed = true;
+    this.#inbox = null;
+    for (const attempt of this.#attempts) attempt.abort(new StoreError("closed", false));
+    this.#store.close();
+  }
+
+  async #put({ prefix, parts }: Operation<"put">): Promise<StoreResult> {
+    // If the file cannot be read, nothing is written.
+    const [key = null] = this.#reloadKeys();
+    const chunks = await chunksOf(parts);
+    const name = await nameOfContent(prefix, chunks, key);
+    const stored = key === null ? chunks : await key.encrypt(name, chunks);
+    const bytes = stored.reduce((sum, part) => sum + part.length, 0);
+    await this.#retry(this.#silenceMs, bytes, (watch) => this.#store.write(name, stored, watch));
+    return { kind: "stored", name, keyId: key?.id ?? "" };
+  }
+
+  async #get({ name, keyId, position, length }: Operation<"get">): Promise<StoreResult> {
+    const key = keyId === "" ? null : this.#keyOf(keyId, name);
+    const encrypted = storedRangeOf(position, length);
+    const range = key === null ? { position, length } : encrypted;
+    // S3 has no empty range.
+    const asked = Math.max(1, range.length);
+    const stored = await this.#retry(this.#readSilenceMs, asked, (watch) =>
+      this.#store.read(name, range.position, asked, watch),
+    );
+    if (stored === null) return failure("missing", `${this.name} has no object ${name}`);
+    if (key === null || length === 0)
+      return { kind: "read", bytes: freeze(stored.subarray(0, length)) };
+    const { firstChunk, skip } = encrypted;
+    const content = await key.decrypt(name, firstChunk, stored);
+    if (content === null)
+      return failure("corrupt", `${this.name}: ${name} was changed: its decryption failed`);
+    return { kind: "read", bytes: freeze(content.subarray(skip, skip + length)) };
+  }
+
+  async #list({ prefix, token }: Operation<"list">): Promise<StoreResult> {
+    const page = await this.#retry(this.#silenceMs, 0, (watch) =>
+      this.#store.list(prefix, token, watch),
+    );
+    const objects = page.objects.map(({ key: name, ...rest }) => ({ name, ...rest }));
+    return { kind: "listed", objects, next: page.next };
+  }
+
+  #reloadKeys(): readonly ObjectKey[] {
+    this.#keys = this.#readKeys?.() ?? [];
+    return this.#keys;
+  }
+
+  #keyOf(keyId: string, name: string): ObjectKey {
+    const isIt = ({ id }: ObjectKey) => id === keyId;
+    const key = this.#keys.find(isIt) ?? this.#reloadKeys().find(isIt);
+    if (key !== undefined) return key;
+    const why = this.#readKeys === null ? "is not set" : `has only ${this.keyIds.join(", ")}`;
+    throw new StoreError(`${name} needs the key ${keyId}, but offload-key-file ${why}`, false);
+  }
+
+  async #retry<Result>(silenceMs: number, bytes: number, work: Work<Result>): Promise<Result> {
+    for (const pauseMs of PAUSES_MS) {
+      try {
+        return await this.#attempt(silenceMs, bytes, work);
+      } catch (error) {
+        if (!(error instanceof StoreError && error.isTemporary)) throw error;
+      }
+      await sleep(pauseMs);
+    }
+    return this.#attempt(silenceMs, bytes, work);
+  }
+
+  /** It ends in time even if the work ignores the signal, as a hung file system does. */
+  async #attempt<Result>(silenceMs: number, bytes: number, work: Work<Result>): Promise<Result> {
+    if (this.#isClosed) throw new StoreError("closed", false);
+    const attempt = new AbortController();
+    const { signal } = attempt;
+    const endAfter = (ms: number, why: string, isTemporary: boolean) =>
+      setTimeout(() => attempt.abort(new StoreError(`${this.name} ${why}`, isTemporary)), ms);
+    const silence = endAfter(silenceMs, `was silent for ${silenceMs} ms`, true);
+    const slowness = `is slower than ${BYTES_A_MS_MIN} kB/s`;
+    const deadline = endAfter(2 * silenceMs + bytes / BYTES_A_MS_MIN, slowness, false);
+    this.#attempts.add(attempt);
+    try {
+      return await new Promise<Result>((resolve, reject) => {
+        signal.addEventListener("abort", () => reject(signal.reason));
+        const moved = () => this.#attempts.has(attempt) && silence.refresh();
+        work({ signal, moved }).then(resolve, reject);
+      });
+    } finally {
+      this.#attempts.delete(attempt);
+      clearTimeout(silence);
+      clearTimeout(deadline);
+    }
+  }
+}
+
+type Work<Result> = (watch: Watch) => Promise<Result>;
+
+function failure(reason: StoreFailure["reason"], what: string): StoreFailure {
+  return { kind: "failed", reason, what };
+}

@@ -1,0 +1,90 @@
+// Opens object stores from settings or flags, for agents and commands. Wrong settings are usage errors.
+
+import { existsSync } from "node:fs";
+import path from "node:path";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { readText } from "../../terminal/text-file.ts";
+import { FolderStore } from "./folder-store.ts";
+import { ObjectKey } from "./object-cipher.ts";
+import { isBucketAddress } from "./object-store.ts";
+import { OffloadStore } from "./offload-store.ts";
+import { type S3Credentials, S3Store, s3PlaceOf } from "./s3-store.ts";
+
+const KEY_BYTES = 32;
+
+export interface StorePlace {
+  readonly address: string;
+  /** The option or setting with the address, for errors. */
+  readonly named: string;
+  /** URL of a server other than Amazon's; null as the environment says. */
+  readonly endpoint: string | null;
+  /** Has a file for each variable, as a mounted Secret of Kubernetes does. */
+  readonly credentialsDir?: string | null;
+  /** Null for no encryption. */
+  readonly keyFile: { readonly path: string; readonly named: string } | null;
+}
+
+/** Sends nothing yet. `signal` ends all requests. */
+export async function openS3(
+  { address, named, endpoint, credentialsDir = null }: StorePlace,
+  signal: AbortSignal,
+): Promise<S3Store> {
+  const environment = process.env;
+  const given =
+    endpoint ?? environment["AWS_ENDPOINT_URL_S3"] ?? environment["AWS_ENDPOINT_URL"] ?? null;
+  const place = s3PlaceOf(address, given);
+  if (place === null) {
+    const expected = "expected s3://bucket/path with a bucket name in lower case";
+    throw new CommandError(`${named}: ${expected}, got "${address}"`, EXIT.usage);
+  }
+  if (given !== null && !/^https?:\/\/[^/]/.test(given)) {
+    throw new CommandError(
+      `s3-endpoint: expected http://... or https://..., got "${given}"`,
+      EXIT.usage,
+    );
+  }
+  const files = credentialsDir === null ? {} : { credentials: () => credentialsIn(credentialsDir) };
+  // Reports wrong files now instead of at the first request.
+  files.credentials?.();
+  return S3Store.open(place, { environment, signal, ...files });
+}
+
+/**
+ * The store of offloaded records, in a bucket or a folder. A node, which `writes`, creates its
+ * folder. Close the store afterwards.
+ */
+export async function openOffloadStore(place: StorePlace, writes = false): Promise<OffloadStore> {
+  const { address, keyFile } = place;
+  const readKeys = keyFile
+    ? () => readSecrets(keyFile.path, keyFile.named).map((secret) => new ObjectKey(secret))
+    : undefined;
+  if (isBucketAddress(address))
+    return new OffloadStore(await openS3(place, new AbortController().signal), { readKeys });
+  const folder = new FolderStore(address);
+  const store = new OffloadStore(folder, { readKeys });
+  if (writes) await folder.prepare();
+  return store;
+}
+
+/** The keys in a file, one per line. `named` is the option or setting with the file's name. */
+export function readSecrets(file: string, named: string): Uint8Array[] {
+  const secrets = readText(file, named)
+    .split(/\r\n|\r|\n/)
+    .map((line) => line.trim())
+    .filter((line) => line !== "" && !line.startsWith("#"))
+    .map((line) => Buffer.from(line, /^[0-9a-f]{64}$/i.test(line) ? "hex" : "base64"));
+  if (secrets.length > 0 && secrets.every(({ length }) => length === KEY_BYTES)) return secrets;
+  const how = `create one with: openssl rand -hex 32 > ${file}`;
+  const what = "expected keys of 32 bytes, one per line, as 64 hex digits or in base64";
+  throw new CommandError(`${named}: ${file}: ${what}; ${how}`, EXIT.usage);
+}
+
+function credentialsIn(directory: string): S3Credentials {
+  const read = (name: string) => readText(path.join(directory, name), "s3-credentials-dir").trim();
+  const hasToken = existsSync(path.join(directory, "AWS_SESSION_TOKEN"));
+  return {
+    accessKeyId: read("AWS_ACCESS_KEY_ID"),
+    secretAccessKey: read("AWS_SECRET_ACCESS_KEY"),
+    ...(hasToken ? { sessionToken: read("AWS_SESSION_TOKEN") } : {}),
+  };
+}
