@@ -1,6 +1,7 @@
 // `npm run bench -- NAME`: runs one benchmark and prints its table, or one JSON object per line.
 
 import { Command, CommanderError, InvalidArgumentError } from "commander";
+import type { KafkaFlags } from "./kafka/kafka.ts";
 import { type Row, type Size, table } from "./row.ts";
 import type { TopicsFlags } from "./topics.ts";
 
@@ -8,7 +9,7 @@ import type { TopicsFlags } from "./topics.ts";
 type Bench = (
   size: Size,
   only: readonly string[] | null,
-  sizes: TopicsFlags,
+  flags: TopicsFlags & KafkaFlags,
 ) => Promise<readonly Row[]>;
 type SmallBench = (quick: boolean) => Promise<readonly Row[]>;
 
@@ -32,7 +33,7 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     parts: async () => (await import("./cluster.ts")).CLUSTER_PARTS,
   },
   kafka: {
-    what: "the Kafka listener beside Apache Kafka; needs Java, Maven, 20 minutes and 20 GB",
+    what: "the Kafka listener beside Apache Kafka; needs Java, Maven, 15 minutes and 30 GB",
     load: async () => (await import("./kafka/kafka.ts")).runKafkaBench,
     hasLong: true,
     parts: async () => (await import("./kafka/kafka.ts")).KAFKA_PARTS,
@@ -84,7 +85,7 @@ const BENCHES: Readonly<Record<string, Listed>> = {
 
 const EXIT_USAGE = 64;
 
-interface Options extends TopicsFlags {
+interface Options extends TopicsFlags, KafkaFlags {
   readonly json: boolean;
   readonly quick: boolean;
   readonly long: boolean;
@@ -110,6 +111,11 @@ async function main(): Promise<void> {
     .option("--long", "runs of an hour and more, where there are any", false)
     .option("--only <parts>", "some parts of a bench that has parts, as a,b,c")
     .option("--against <directory>", "cluster only: measure the build there in turn with this one")
+    .option("--alone", "kafka only: measure Cairn without Kafka")
+    .option("--fsync", "kafka only: Kafka fsyncs each append, too")
+    .option("--warm-up <seconds>", "kafka only: the load before the first round (360)", positive)
+    .option("--rounds <n>", "kafka only: the pairs of readings for each row (9)", positive)
+    .option("--wait-for <file>", "kafka only: after the warm-up, wait until this file exists")
     .option("--minutes <n>", "topics only: the length of the steady load (15)", positive)
     .option(
       "--megabytes <n>",
@@ -150,7 +156,7 @@ async function main(): Promise<void> {
       ? await run(size, only, command.opts<Options>())
       : await (await import("./cluster.ts")).runAgainst(against, size, only);
   const text = json ? rows.map((row) => JSON.stringify(row)).join("\n") : table(rows);
-  process.stdout.write(`${text}\n`);
+  if (rows.length > 0) process.stdout.write(`${text}\n`);
 }
 
 /** What is wrong with the arguments for this benchmark; null if nothing is. */

@@ -1,19 +1,32 @@
-// Kafka's Java client in a closed loop. It reads one command a line, and answers each with a line:
+// Kafka's Java client as a load. It reads one command a line, and answers each with a line. Every
+// command begins with the properties file of a cluster, so that one warm JVM drives all of them.
 //
-//   create TOPIC PARTITIONS             the address of the leader of partition 0, once a record is acknowledged
-//   delete TOPIC
-//   produce TOPIC MS IN_FLIGHT CODEC    records a second, the 99th percentile in ms, and the longest wait in ms
-//   transact TOPIC MS PRODUCERS         transactions a second, the 99th percentile and the median in ms
-//   consume TOPIC MS                    records a second
-//   fsync true|false                    whether Apache Kafka fsyncs each append from now on
+//   create TOPIC PARTITIONS              the address of the leader of partition 0
+//   fill TOPIC RECORDS                   appends full batches
+//   delete TOPIC                         also closes the topic's clients
+//   fsync                                makes Apache Kafka fsync each append
+//   first TOPIC                          creates a topic on one node that is starting, and appends a record
+//
+// These run for MS milliseconds. They answer with a count, its rate a second, and in ms the median,
+// the 99th percentile and the longest time.
+//
+//   produce TOPIC MS IN_FLIGHT CODEC BYTES   records in a closed loop
+//   transact TOPIC MS PRODUCERS              transactions of 10 records
+//   consume TOPIC MS                         reads the topic again and again
+//   follow TOPIC MS MB_A_SECOND              appends to partition 0; times are from producer to consumer
+//   catch-up TOPIC MS OTHER MB_A_SECOND      consumes; times are those of appends to the other topic
 //
 // A command that fails is answered with "failed" and the reason.
 import java.io.FileReader;
+import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.*;
+import java.util.concurrent.locks.LockSupport;
+import java.util.function.*;
 import org.HdrHistogram.ConcurrentHistogram;
 import org.apache.kafka.clients.admin.*;
+import org.apache.kafka.clients.consumer.CloseOptions;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
@@ -21,135 +34,256 @@ import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.*;
 
 public class Load {
-  static final Properties base = new Properties();
-  static final byte[][] values = new byte[4096][];
-  /** They are kept between commands, because 16 of them need seconds to connect. */
-  static final List<Producer<byte[], byte[]>> transactional = new ArrayList<>();
+  static final int RECORD_BYTES = 256;
+  static final Map<Integer, byte[][]> values = Map.of(256, valuesOf(256), 1024, valuesOf(1024));
+  static final Executor threads = Executors.newCachedThreadPool();
+
+  final Properties base = new Properties();
+  /** By topic and settings. They are kept, because connecting takes longer than a round. */
+  final Map<String, Producer<byte[], byte[]>> producers = new HashMap<>();
+  final Map<String, Reader> readers = new HashMap<>();
+  final ConcurrentHistogram micros = new ConcurrentHistogram(600_000_000L, 3);
+  volatile Exception failure;
 
   public static void main(String[] args) throws Exception {
-    base.load(new FileReader(args[0]));
-    // Half of each value is random, so that lz4 saves about half.
-    var random = new Random(1);
-    for (int n = 0; n < values.length; n++) {
-      var half = new byte[128];
-      random.nextBytes(half);
-      values[n] = Arrays.copyOf(half, 256);
+    var loads = new HashMap<String, Load>();
+    System.out.println("ready");
+    for (var lines = new Scanner(System.in); lines.hasNextLine(); ) {
+      var in = new Scanner(lines.nextLine());
+      var file = in.next();
+      if (!loads.containsKey(file)) loads.put(file, new Load(file));
+      System.out.println(loads.get(file).answer(in));
     }
-    try (var admin = Admin.create(base)) {
-      System.out.println("ready");
-      for (var in = new Scanner(System.in); in.hasNext(); ) {
-        try {
-          System.out.println(switch (in.next()) {
-            case "create" -> create(admin, in.next(), in.nextInt());
-            case "delete" -> admin.deleteTopics(List.of(in.next())).all().get();
-            case "fsync" -> fsync(admin, in.nextBoolean());
-            case "produce" -> produce(in.next(), in.nextInt(), in.nextInt(), in.next());
-            case "transact" -> transact(in.next(), in.nextInt(), in.nextInt());
-            default -> consume(in.next(), in.nextInt());
-          });
-        } catch (Exception error) {
-          // A producer that has failed would fail all later rounds, too.
-          transactional.forEach(producer -> producer.close(Duration.ZERO));
-          transactional.clear();
-          System.out.println("failed " + error.toString().replace('\n', ' '));
-        }
-      }
+    System.exit(0);
+  }
+
+  Load(String file) throws Exception {
+    base.load(new FileReader(file));
+  }
+
+  Object answer(Scanner in) {
+    micros.reset();
+    failure = null;
+    try {
+      var answer = switch (in.next()) {
+        case "create" -> create(in.next(), in.nextInt());
+        case "fill" -> fill(in.next(), in.nextInt());
+        case "delete" -> delete(in.next());
+        case "fsync" -> fsync();
+        case "first" -> first(in.next());
+        case "produce" -> produce(in.next(), in.nextInt(), in.nextInt(), in.next(), in.nextInt());
+        case "transact" -> transact(in.next(), in.nextInt(), in.nextInt());
+        case "consume" -> consume(in.next(), in.nextInt());
+        case "follow" -> follow(in.next(), in.nextInt(), in.nextInt());
+        case "catch-up" -> catchUp(in.next(), in.nextInt(), in.next(), in.nextInt());
+        default -> throw new IllegalArgumentException("unknown command");
+      };
+      if (failure != null) throw failure;
+      return answer;
+    } catch (Exception error) {
+      // A client that has failed would fail all later rounds, too.
+      close(key -> true);
+      return "failed " + error.toString().replace('\n', ' ');
     }
   }
 
-  static Producer<byte[], byte[]> producer(Map<String, Object> more) {
+  /** Half of each value is random, so that compression saves about half. */
+  static byte[][] valuesOf(int bytes) {
+    var random = new Random(1);
+    var all = new byte[4096][];
+    for (int n = 0; n < all.length; n++) {
+      var half = new byte[bytes / 2];
+      random.nextBytes(half);
+      all[n] = Arrays.copyOf(half, bytes);
+    }
+    return all;
+  }
+
+  static ProducerRecord<byte[], byte[]> record(String topic, int n, int bytes) {
+    return new ProducerRecord<>(topic, ("k" + n).getBytes(), values.get(bytes)[n % 4096]);
+  }
+
+  Producer<byte[], byte[]> newProducer(Map<String, Object> more) {
     var all = (Properties) base.clone();
     all.putAll(more);
     return new KafkaProducer<>(all, new ByteArraySerializer(), new ByteArraySerializer());
   }
 
-  static ProducerRecord<byte[], byte[]> record(String topic, int n) {
-    return new ProducerRecord<>(topic, ("k" + n).getBytes(), values[n % values.length]);
+  Producer<byte[], byte[]> producer(String topic, Map<String, Object> more) {
+    return producers.computeIfAbsent(topic + " " + new TreeMap<>(more), key -> {
+      var producer = newProducer(more);
+      producer.partitionsFor(topic);
+      if (more.containsKey("transactional.id")) producer.initTransactions();
+      return producer;
+    });
   }
 
-  static String create(Admin admin, String topic, int partitions) throws Exception {
-    admin.createTopics(List.of(new NewTopic(topic, partitions, (short) 3))).all().get();
-    try (var producer = producer(Map.of())) {
-      for (int n = 0; n < partitions; n++) producer.send(new ProducerRecord<>(topic, n, null, values[0]));
-      producer.send(new ProducerRecord<>(topic, 0, null, values[0])).get();
+  /** The client reserves a whole batch for each partition, so only a single one gets large batches. */
+  static int batchBytes(String topic) {
+    return topic.endsWith("-1") ? 262_144 : 16_384;
+  }
+
+  /** A consumer of all partitions of a topic, which begins at their ends. */
+  class Reader {
+    final KafkaConsumer<byte[], byte[]> consumer;
+    final List<TopicPartition> partitions;
+    final long total;
+
+    Reader(String topic, int waitMs) {
+      var all = (Properties) base.clone();
+      all.put("fetch.max.wait.ms", waitMs);
+      consumer = new KafkaConsumer<>(all, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+      partitions = consumer.partitionsFor(topic).stream().map(each -> new TopicPartition(topic, each.partition())).toList();
+      consumer.assign(partitions);
+      var ends = consumer.endOffsets(partitions);
+      ends.forEach(consumer::seek);
+      total = ends.values().stream().mapToLong(end -> end).sum();
+    }
+  }
+
+  void close(Predicate<String> isWanted) {
+    for (var key : List.copyOf(producers.keySet())) if (isWanted.test(key)) producers.remove(key).close(Duration.ZERO);
+    for (var key : List.copyOf(readers.keySet())) if (isWanted.test(key)) readers.remove(key).consumer.close(CloseOptions.timeout(Duration.ZERO));
+  }
+
+  void timed(long since, Exception error) {
+    if (error != null) failure = error;
+    micros.recordValue(Math.max(0, System.nanoTime() - since) / 1000);
+  }
+
+  String result(long count, long began) {
+    double rate = count * 1e9 / (System.nanoTime() - began);
+    return count + " " + rate + " " + micros.getValueAtPercentile(50) / 1e3 + " "
+        + micros.getValueAtPercentile(99) / 1e3 + " " + micros.getMaxValue() / 1e3;
+  }
+
+  String create(String topic, int partitions) throws Exception {
+    try (var admin = Admin.create(base); var producer = newProducer(Map.of())) {
+      admin.createTopics(List.of(new NewTopic(topic, partitions, (short) 3))).all().get();
+      for (int n = 0; n < partitions; n++) producer.send(new ProducerRecord<>(topic, n, null, new byte[1]));
+      producer.flush();
       var leader = producer.partitionsFor(topic).get(0).leader();
       return leader.host() + ":" + leader.port();
     }
   }
 
-  static Void fsync(Admin admin, boolean isOn) throws Exception {
-    var entry = new ConfigEntry("log.flush.interval.messages", "1");
-    var change = new AlterConfigOp(entry, isOn ? AlterConfigOp.OpType.SET : AlterConfigOp.OpType.DELETE);
-    var allBrokers = new ConfigResource(ConfigResource.Type.BROKER, "");
-    return admin.incrementalAlterConfigs(Map.of(allBrokers, List.of(change))).all().get();
+  /** The size of the batches does not depend on the system's speed, so all systems store the same. */
+  String fill(String topic, int records) {
+    try (var producer = newProducer(Map.of("linger.ms", 10_000, "batch.size", batchBytes(topic)))) {
+      for (int n = 0; n < records; n++) producer.send(record(topic, n, RECORD_BYTES), (at, error) -> timed(System.nanoTime(), error));
+    }
+    return "done";
   }
 
-  static String produce(String topic, int ms, int inFlight, String codec) throws Exception {
+  String delete(String topic) throws Exception {
+    close(key -> key.startsWith(topic + " "));
+    try (var admin = Admin.create(base)) {
+      admin.deleteTopics(List.of(topic)).all().get();
+    }
+    return "done";
+  }
+
+  String fsync() throws Exception {
+    var change = new AlterConfigOp(new ConfigEntry("log.flush.interval.messages", "1"), AlterConfigOp.OpType.SET);
+    try (var admin = Admin.create(base)) {
+      admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.BROKER, ""), List.of(change))).all().get();
+    }
+    return "done";
+  }
+
+  String first(String topic) throws Exception {
+    try (var admin = Admin.create(base)) {
+      admin.createTopics(List.of(new NewTopic(topic, 1, (short) 1))).all().get();
+    }
+    try (var producer = newProducer(Map.of("linger.ms", 0))) {
+      producer.send(record(topic, 0, RECORD_BYTES)).get();
+    }
+    return "done";
+  }
+
+  String produce(String topic, int ms, int inFlight, String codec, int bytes) throws Exception {
+    var producer = producer(topic, Map.of("linger.ms", inFlight > 256 ? 5 : 0, "batch.size", batchBytes(topic), "compression.type", codec));
     var free = new Semaphore(inFlight);
-    var micros = new ConcurrentHistogram(600_000_000L, 3);
-    var failure = new CompletableFuture<Void>();
-    // The client reserves a whole batch for each partition.
-    int batchBytes = topic.endsWith("-1") ? 262_144 : 16_384;
-    long began, ended;
-    try (var producer = producer(Map.of("linger.ms", inFlight > 256 ? 5 : 0, "batch.size", batchBytes, "compression.type", codec))) {
-      // Connects to all leaders before the clock starts.
-      for (int n = 0; n < 32; n++) producer.send(record(topic, n));
-      producer.flush();
-      began = System.nanoTime();
-      for (int n = 0; System.nanoTime() - began < ms * 1e6; n++) {
-        free.acquire();
-        long sent = System.nanoTime();
-        producer.send(record(topic, n), (at, error) -> {
-          if (error != null) failure.completeExceptionally(error);
-          micros.recordValue((System.nanoTime() - sent) / 1000);
-          free.release();
-        });
-      }
-      producer.flush();
-      ended = System.nanoTime();
+    long began = System.nanoTime();
+    for (int n = 0; System.nanoTime() - began < ms * 1e6; n++) {
+      free.acquire();
+      long sent = System.nanoTime();
+      producer.send(record(topic, n, bytes), (at, error) -> {
+        timed(sent, error);
+        free.release();
+      });
     }
-    failure.getNow(null);
-    double rate = micros.getTotalCount() * 1e9 / (ended - began);
-    return rate + " " + micros.getValueAtPercentile(99) / 1e3 + " " + micros.getMaxValue() / 1e3;
+    producer.flush();
+    return result(micros.getTotalCount(), began);
   }
 
-  static String transact(String topic, int ms, int producers) throws Exception {
-    while (transactional.size() < producers) {
-      var producer = producer(Map.of("transactional.id", "bench-" + transactional.size()));
-      producer.initTransactions();
-      transactional.add(producer);
-    }
-    var micros = new ConcurrentHistogram(600_000_000L, 3);
+  String transact(String topic, int ms, int count) throws Exception {
+    var all = new ArrayList<Producer<byte[], byte[]>>();
+    while (all.size() < count) all.add(producer(topic, Map.of("transactional.id", "bench-" + all.size())));
     long began = System.nanoTime();
-    var loops = transactional.stream().limit(producers).map(producer -> CompletableFuture.runAsync(() -> {
+    var loops = all.stream().map(producer -> CompletableFuture.runAsync(() -> {
       for (int n = 0; System.nanoTime() - began < ms * 1e6; ) {
         long begun = System.nanoTime();
         producer.beginTransaction();
-        for (int end = n + 10; n < end; n++) producer.send(record(topic, n));
+        for (int end = n + 10; n < end; n++) producer.send(record(topic, n, RECORD_BYTES));
         producer.commitTransaction();
-        micros.recordValue((System.nanoTime() - begun) / 1000);
+        timed(begun, null);
       }
-    }, loop -> new Thread(loop).start()));
+    }, threads));
     CompletableFuture.allOf(loops.toArray(CompletableFuture[]::new)).get();
-    double rate = micros.getTotalCount() * 1e9 / (System.nanoTime() - began);
-    return rate + " " + micros.getValueAtPercentile(99) / 1e3 + " " + micros.getValueAtPercentile(50) / 1e3;
+    return result(micros.getTotalCount(), began);
   }
 
-  static double consume(String topic, int ms) {
-    var all = (Properties) base.clone();
-    // Otherwise each round would wait for its last fetch, at the end of the topic.
-    all.put("fetch.max.wait.ms", 1);
-    try (var consumer = new KafkaConsumer<>(all, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
-      var partitions = consumer.partitionsFor(topic).stream().map(each -> new TopicPartition(topic, each.partition())).toList();
-      consumer.assign(partitions);
-      long total = consumer.endOffsets(partitions).values().stream().mapToLong(end -> end).sum();
-      long count = 0, began = System.nanoTime();
-      for (long roundEnd = 0; System.nanoTime() - began < ms * 1e6; count += consumer.poll(Duration.ofMillis(100)).count()) {
-        if (count < roundEnd) continue;
-        for (var partition : partitions) consumer.seek(partition, 0);
-        roundEnd += total;
+  /** Ends at the end of the topic, so that no round gets records that an earlier one has fetched. */
+  String consume(String topic, int ms) {
+    // With a longer wait, each pass would wait for the last fetch of the one before.
+    var reader = readers.computeIfAbsent(topic + " all", key -> new Reader(topic, 1));
+    long count = 0, began = System.nanoTime();
+    do {
+      for (var partition : reader.partitions) reader.consumer.seek(partition, 0);
+      for (long end = count + reader.total; count < end; ) count += poll(reader, began, ms, value -> {});
+    } while (System.nanoTime() - began < ms * 1e6);
+    return result(count, began);
+  }
+
+  static int poll(Reader reader, long began, int ms, Consumer<byte[]> each) {
+    if (System.nanoTime() - began > (ms + 60_000) * 1e6) throw new IllegalStateException("records are missing");
+    var records = reader.consumer.poll(Duration.ofMillis(100));
+    for (var record : records) each.accept(record.value());
+    return records.count();
+  }
+
+  /** Each record begins with the time at which it was due, so that a stall counts for all that it delays. */
+  CompletableFuture<Void> paced(String topic, int ms, int count, BiConsumer<Long, Exception> acknowledged) {
+    var producer = producer(topic, Map.of("linger.ms", 0, "batch.size", batchBytes(topic)));
+    return CompletableFuture.runAsync(() -> {
+      long began = System.nanoTime();
+      for (int n = 0; n < count; n++) {
+        long due = began + n * (ms * 1_000_000L) / count;
+        while (System.nanoTime() < due) LockSupport.parkNanos(Math.max(200_000, due - System.nanoTime()));
+        var value = values.get(RECORD_BYTES)[n % 4096].clone();
+        ByteBuffer.wrap(value).putLong(due);
+        producer.send(new ProducerRecord<>(topic, 0, null, value), (at, error) -> acknowledged.accept(due, error));
       }
-      return count * 1e9 / (System.nanoTime() - began);
-    }
+      producer.flush();
+    }, threads);
+  }
+
+  String follow(String topic, int ms, int megabytes) throws Exception {
+    var reader = readers.computeIfAbsent(topic + " new", key -> new Reader(topic, 500));
+    int count = megabytes * ms * 1000 / RECORD_BYTES;
+    var sent = paced(topic, ms, count, (due, error) -> failure = error == null ? failure : error);
+    long began = System.nanoTime();
+    while (micros.getTotalCount() < count || count == 0 && System.nanoTime() - began < ms * 1e6)
+      poll(reader, began, ms, value -> timed(ByteBuffer.wrap(value).getLong(), null));
+    sent.get();
+    return result(count, began);
+  }
+
+  String catchUp(String topic, int ms, String other, int megabytes) throws Exception {
+    var sent = paced(other, ms, megabytes * ms * 1000 / RECORD_BYTES, this::timed);
+    var read = consume(topic, ms).split(" ");
+    sent.get();
+    return read[0] + " " + read[1] + " " + result(0, 0).split(" ", 3)[2];
   }
 }

@@ -7,7 +7,7 @@ import path from "node:path";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
-import { LOCAL_HOST, LocalCluster } from "../../src/cli/dev/local-cluster.ts";
+import { certificateFolder, LOCAL_HOST, LocalCluster } from "../../src/cli/dev/local-cluster.ts";
 
 /** This file runs from dist/. */
 export const REPOSITORY: string = path.resolve(import.meta.dirname, "../../..");
@@ -77,6 +77,28 @@ export async function cairnBrokers(
     start: (address) => cluster.start(nameOf(address), ["--kafka-addr", address, ...flags]),
     kill: (address) => cluster.end(nameOf(address), "SIGKILL"),
     pidOf: (address) => cluster.pidOf(nameOf(address)),
+  };
+}
+
+/** A cluster of one agent with the certificates in `shared`, not started yet. */
+export async function loneCairn(folder: string, shared: string): Promise<Brokers> {
+  const [address = "", own] = await freeAddresses(2);
+  const words = [
+    ...[path.join(REPOSITORY, "dist/src/main.js"), "agent", "--node-name", "n1"],
+    ...["--data-dir", folder, "--certs-dir", certificateFolder(shared)],
+    ...["--peers", `n1=${own}`, "--kafka-addr", address],
+  ];
+  let child: ChildProcess | null = null;
+  return {
+    addresses: [address],
+    start() {
+      child = spawn(process.execPath, words, { stdio: ["ignore", "ignore", "ignore", "ipc"] });
+      return once(child, "spawn");
+    },
+    async kill() {
+      if (child?.kill("SIGKILL")) await once(child, "exit");
+    },
+    pidOf: () => child?.pid ?? null,
   };
 }
 

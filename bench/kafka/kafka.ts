@@ -1,275 +1,263 @@
-// Cairn's Kafka listener beside Apache Kafka, one after the other. Each has three nodes with mutual
-// TLS, and the same Java client sends keyed records of 256 bytes with acks=all. Each reading
-// goes to standard error at once, which also shows whether the rates have become steady.
+// Cairn's Kafka listener beside Apache Kafka. Both run all the time, and take turns in short rounds,
+// so that a change in the machine's speed affects both readings of a pair. The table goes to standard
+// output, and the progress to standard error.
 
-import { type ChildProcess, spawn } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import {
-  AUTHORITY_BASE,
-  certificateFiles,
-  clientBase,
-} from "../../src/agent/security/certificate-files.ts";
-import { certificateFolder } from "../../src/cli/dev/local-cluster.ts";
-import { cpuMsOf } from "../cluster-bed.ts";
-import { type Row, readable, row, type Size } from "../row.ts";
-import {
-  apacheBrokers,
-  type Brokers,
-  cairnBrokers,
-  forAll,
-  kafkaClasses,
-  type Properties,
-  REPOSITORY,
-  writeProperties,
-} from "./brokers.ts";
+import { type Row, readable, type Size } from "../row.ts";
+import { cairnBrokers, forAll, loneCairn } from "./brokers.ts";
+import { type Case, FIGURES, type Figure, NARROW, WIDE } from "./cases.ts";
+import { Report } from "./report.ts";
+import { JavaClient, System, securedKafka } from "./systems.ts";
 
-export const KAFKA_PARTS: readonly string[] = ["cairn", "kafka"];
+export const KAFKA_PARTS: readonly string[] = [
+  ...[...NARROW, ...WIDE].map(({ name }) => name),
+  ...["memory", "failover", "start"],
+];
 
-/** Kafka's rates rise for about four minutes. Cairn needs half the warm-up, mostly for the client. */
+export interface KafkaFlags {
+  readonly json?: boolean;
+  readonly alone?: boolean;
+  readonly fsync?: boolean;
+  readonly warmUp?: number;
+  readonly rounds?: number;
+  readonly waitFor?: string;
+}
+
+/** Kafka's rates rise for about four minutes of load. `warmUp` is in seconds. */
 const SIZES = {
-  quick: { warmUpMs: 0, passes: 1, ms: 500 },
-  usual: { warmUpMs: 280_000, passes: 3, ms: 2500 },
-  long: { warmUpMs: 600_000, passes: 5, ms: 8000 },
+  quick: { warmUp: 0, rounds: 2, ms: 300, starts: 1, oldRecords: 40_000 },
+  usual: { warmUp: 360, rounds: 9, ms: 500, starts: 3, oldRecords: 250_000 },
+  long: { warmUp: 900, rounds: 31, ms: 1000, starts: 7, oldRecords: 1_000_000 },
 };
-/** Those of kafka-server-start.sh. */
-const KAFKA_JVM = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"];
 const DEFAULT_ELECTION_TIMEOUT_MS = 1000;
-const WITH_FSYNC = "kafka with fsync";
-/** A failure may take a minute, so a case is skipped after this many. */
-const FAILURES_MAX = 2;
+const UNITS = { count: "", rate: "a second", median: "median ms", p99: "p99 ms", longest: "ms" };
 
-/** A command of Load.java, without its duration. */
-type Case = readonly [what: string, command: keyof typeof COMMANDS, topic: string, more?: string];
+/** One system's part of a round. `cpuMs` is as in `System.cpuMs`. */
+type Turn = Record<Figure | "seconds" | "cpu", number> & { readonly cpuMs: readonly number[] };
 
-/** What each command counts, and the latencies that follow the rate in its answer. */
-const COMMANDS = {
-  produce: ["record", "p99"],
-  transact: ["transaction", "p99", "median"],
-  consume: ["record"],
-} as const;
-
-const WRITES: readonly Case[] = [
-  ...[1, 256, 4096].flatMap((inFlight): Case[] => [
-    [`produce, ${inFlight} in flight`, "produce", "plain-1", `${inFlight} none`],
-    [`produce, ${inFlight} in flight, lz4`, "produce", "lz4-1", `${inFlight} lz4`],
-  ]),
-  ["produce, 100 partitions", "produce", "plain-100", "4096 none"],
-  ["transactions, 1 producer", "transact", "transactions-3", "1"],
-  ["transactions, 16 producers", "transact", "transactions-3", "16"],
-];
-const READS: readonly Case[] = [
-  ["consume, 1 partition", "consume", "plain-1"],
-  ["consume, 100 partitions", "consume", "plain-100"],
-];
-const WIDE: readonly Case[] = [["produce, 1,000 partitions", "produce", "plain-1000", "4096 none"]];
-
-type Reading = readonly [what: string, value: number, unit: string];
-/** The readings of each system. */
-type Results = Map<string, Reading[]>;
-
-export async function runKafkaBench(size: Size, only: readonly string[] | null): Promise<Row[]> {
-  const results: Results = new Map();
-  for (const part of only ?? KAFKA_PARTS) {
-    const folder = mkdtempSync(path.join(tmpdir(), "cairn-bench-"));
-    await attempt(part, () => runPart(part, folder, size, results));
-    rmSync(folder, { recursive: true, force: true });
-  }
-  return rowsOf(results);
+export async function runKafkaBench(
+  size: Size,
+  only: readonly string[] | null,
+  flags: KafkaFlags,
+): Promise<Row[]> {
+  const folder = mkdtempSync(path.join(tmpdir(), "cairn-bench-"));
+  const trial = new Trial(folder, { ...SIZES[size], ...flags }, only ?? KAFKA_PARTS);
+  for (const signal of ["SIGINT", "SIGTERM"])
+    process.once(signal, () => void trial.end().finally(() => process.exit(130)));
+  await trial.run().finally(() => trial.end());
+  return flags.json === true ? trial.report.rows : [];
 }
 
-/** The medians of the first system, beside those of each other one. */
-function rowsOf(results: Results): Row[] {
-  const [first = "", ...others] = results.keys();
-  const medianOf = (system: string, what: string) => {
-    const values = results.get(system)?.flatMap(([name, value]) => (name === what ? value : []));
-    return values?.sort((a, b) => a - b)[values.length >> 1];
-  };
-  const units = new Map(results.get(first)?.map(([what, , unit]) => [what, unit]));
-  return [...units].flatMap(([what, unit]) => {
-    const value = medianOf(first, what) ?? Number.NaN;
-    const beside = others.filter((other) => medianOf(other, what) !== undefined);
-    if (beside.length === 0) return row("kafka", what, value, unit);
-    return beside.map((other) => row("kafka", what, value, unit, other, medianOf(other, what)));
-  });
-}
-
-/** Reports a failure and returns false, so that the other cases still run. */
-async function attempt(what: string, work: () => Promise<unknown>): Promise<boolean> {
-  try {
-    await work();
-    return true;
-  } catch (error) {
-    process.stderr.write(`${what}: ${(error as Error).message}\n`);
-    process.exitCode = 1;
-    return false;
-  }
-}
-
-async function runPart(part: string, folder: string, size: Size, results: Results): Promise<void> {
-  // Kafka uses the certificates that this creates, too.
-  const cairn = await cairnBrokers(folder, DEFAULT_ELECTION_TIMEOUT_MS);
-  const brokers =
-    part === "cairn"
-      ? cairn
-      : await apacheBrokers(folder, 3, KAFKA_JVM, {
-          ...tlsOf(folder, "n1"),
-          "listener.security.protocol.map": "BROKER:SSL,CONTROLLER:SSL",
-          "ssl.client.auth": "required",
-        });
-  const client = new JavaClient(folder, brokers);
-  try {
-    await client.ask("");
-    await new Trial(part, brokers, client, size, results).run();
-  } finally {
-    client.process.kill("SIGKILL");
-    await forAll(brokers, "kill");
-  }
-}
-
-class JavaClient {
-  readonly process: ChildProcess;
-  readonly #answers: AsyncIterator<string>;
-
-  constructor(folder: string, { addresses }: Brokers) {
-    const settings = writeProperties(path.join(folder, "client.properties"), {
-      ...tlsOf(folder, clientBase("root")),
-      "security.protocol": "SSL",
-      "bootstrap.servers": addresses.join(),
-      "reconnect.backoff.max.ms": 100,
-    });
-    const program = [...kafkaClasses(), path.join(REPOSITORY, "bench/kafka/Load.java"), settings];
-    const java = spawn("java", program, { stdio: ["pipe", "pipe", "inherit"] });
-    // `ask` reports that the client has ended.
-    java.stdin.on("error", () => {});
-    this.process = java;
-    this.#answers = createInterface(java.stdout)[Symbol.asyncIterator]();
-  }
-
-  /** Returns the words of the answer. */
-  async ask(command: string): Promise<string[]> {
-    this.process.stdin?.write(`${command}\n`);
-    const { value = "failed: the client has ended" } = await this.#answers.next();
-    if (value.startsWith("failed")) throw new Error(`${command} ${value}`);
-    return value.split(" ");
-  }
-}
-
-/** All cases on one system. */
 class Trial {
-  readonly #system: string;
-  readonly #brokers: Brokers;
-  readonly #client: JavaClient;
-  readonly #size: (typeof SIZES)[Size];
-  readonly #results: Results;
-  readonly #failed: Case[] = [];
+  readonly report: Report;
+  readonly #folder: string;
+  readonly #options: (typeof SIZES)[Size] & KafkaFlags;
+  readonly #parts: readonly string[];
+  readonly #client = new JavaClient();
+  /** Cairn comes first. */
+  #systems: System[] = [];
+  readonly #topics = new Set<string>();
 
-  constructor(system: string, brokers: Brokers, client: JavaClient, size: Size, results: Results) {
-    this.#system = system;
-    this.#brokers = brokers;
-    this.#client = client;
-    this.#size = SIZES[size];
-    this.#results = results;
+  constructor(
+    folder: string,
+    options: (typeof SIZES)[Size] & KafkaFlags,
+    parts: readonly string[],
+  ) {
+    this.#folder = folder;
+    this.#options = options;
+    this.#parts = parts;
+    this.report = new Report(options.json !== true);
   }
 
   async run(): Promise<void> {
-    const [system, client] = [this.#system, this.#client];
-    const began = performance.now();
-    await forAll(this.#brokers, "start");
-    await client.ask("create plain-1 1");
-    const startMs = performance.now() - began;
-    this.#note(system, ["from the start to the first acknowledgement", startMs, "ms"]);
-    for (const topic of ["lz4-1 1", "plain-100 100", "transactions-3 3"])
-      await client.ask(`create ${topic}`);
-    const warmUpMs = this.#size.warmUpMs / (system === "cairn" ? 2 : 1);
-    await attempt(system, () => this.#series(WRITES, READS, warmUpMs));
-    // These come last, because idle partitions slow down Kafka's replication.
-    await attempt(system, async () => {
-      await client.ask("create plain-1000 1000");
-      await this.#series(WIDE, [], warmUpMs / 10);
-      const megabytes = Math.max(...this.#pids.map(anonymousMegabytes));
-      this.#note(system, ["memory of the largest node afterwards", megabytes, "MB"]);
-      await client.ask("delete plain-1000");
-      // Kafka deletes in the background, which must not delay its failover.
-      await sleep(warmUpMs / 15);
-    });
-    const [leader = ""] = await client.ask("create failover-1 1");
-    const [[, , longestMs]] = await Promise.all([
-      client.ask("produce failover-1 6000 1 none"),
-      sleep(4000).then(() => this.#brokers.kill(leader)),
-    ]);
-    this.#note(system, ["without an acknowledgement after kill -9", Number(longestMs), "ms"]);
+    const { alone, fsync, warmUp, waitFor } = this.#options;
+    const [folder, client] = [this.#folder, this.#client];
+    const cairn = await cairnBrokers(folder, DEFAULT_ELECTION_TIMEOUT_MS);
+    this.#systems.push(new System("Cairn", cairn, client, folder));
+    if (alone !== true) {
+      const kafka = await securedKafka(path.join(folder, "kafka"), folder, 3);
+      this.#systems.push(new System("Kafka", kafka, client, folder));
+    }
+    await client.answer();
+    for (const { brokers } of this.#systems) await forAll(brokers, "start");
+    if (fsync === true) await this.#systems[1]?.ask("fsync");
+    const [narrow = [], wide = []] = [NARROW, WIDE].map((cases) =>
+      cases.filter(({ name }) => this.#parts.includes(name)),
+    );
+    await this.#warm(narrow, warmUp);
+    if (waitFor !== undefined) {
+      progress(`warm; waiting for ${waitFor}`);
+      while (!existsSync(waitFor)) await sleep(200);
+    }
+    for (const each of narrow) await attempt(each.name, () => this.#measure(each));
+    for (const each of wide) await attempt(each.name, () => this.#measure(each));
+    if (this.#parts.includes("memory")) {
+      const pairs = this.#systems.map((system) => [system.megabytes()]);
+      this.report.add("memory of the largest node after the load", "MB", pairs);
+    }
+    if (this.#parts.includes("failover")) await attempt("failover", () => this.#failover());
+    await this.#kill();
+    if (this.#parts.includes("start")) await attempt("start", () => this.#starts());
   }
 
-  get #pids(): number[] {
-    return this.#brokers.addresses.flatMap((address) => this.#brokers.pidOf(address) ?? []);
+  async end(): Promise<void> {
+    this.#client.process.kill("SIGKILL");
+    await this.#kill();
+    rmSync(this.#folder, { recursive: true, force: true });
   }
 
-  async #series(writes: readonly Case[], reads: readonly Case[], warmUpMs: number): Promise<void> {
-    const all = [...writes, ...reads];
-    const warmAt = performance.now() + warmUpMs;
-    while (performance.now() < warmAt) await this.#pass(null, all);
-    for (let pass = 0; pass < this.#size.passes; pass++) await this.#pass(this.#system, all);
-    if (this.#system === "cairn") return;
-    // The same brokers go on, so they are warm. Their first fsyncs flush all earlier appends.
-    await this.#client.ask("fsync true");
-    await this.#pass(null, writes, this.#size.ms / 5);
-    for (let pass = 0; pass < this.#size.passes; pass++) await this.#pass(WITH_FSYNC, writes);
-    await this.#client.ask("fsync false");
+  async #kill(): Promise<void> {
+    for (const { brokers } of this.#systems) await forAll(brokers, "kill");
   }
 
-  /** `system` is null during a warm-up. */
-  async #pass(system: string | null, cases: readonly Case[], ms = this.#size.ms): Promise<void> {
-    for (const each of cases) {
-      if (this.#failed.filter((failed) => failed === each).length >= FAILURES_MAX) continue;
-      const measure = async () => this.#note(system, ...(await this.#measure(each, ms)));
-      if (!(await attempt(this.#system, measure))) this.#failed.push(each);
+  /** Creates and fills the topics of a case, once. */
+  async #prepare({ topic, command, more }: Case): Promise<void> {
+    for (const name of command === "catch-up" ? [topic, more.split(" ")[0] as string] : [topic]) {
+      if (this.#topics.has(name)) continue;
+      progress(`creating ${name}`);
+      for (const system of this.#systems) {
+        await system.ask(`create ${name} ${name.split("-").at(-1)}`);
+        if (name.startsWith("old")) await system.ask(`fill ${name} ${this.#options.oldRecords}`);
+      }
+      this.#topics.add(name);
     }
   }
 
-  async #measure([what, command, topic, more = ""]: Case, ms: number): Promise<Reading[]> {
-    const [noun, ...latencies] = COMMANDS[command];
-    const sides = Object.entries({ nodes: this.#pids, client: [this.#client.process.pid ?? 0] });
-    const [began, before] = [performance.now(), sides.map(([, pids]) => cpuMsOf(pids))];
-    const [rate, ...times] = await this.#client.ask(`${command} ${topic} ${ms} ${more}`);
-    const elapsedMs = performance.now() - began;
-    return [
-      [what, Number(rate), `${noun}s/s`],
-      ...latencies.map((name, at): Reading => [`${what}: ${name}`, Number(times[at]), "ms"]),
-      ...sides.map(([side, pids], at): Reading => {
-        return [`${what}: ${side}`, (cpuMsOf(pids) - (before[at] ?? 0)) / elapsedMs, "cores"];
-      }),
-    ];
+  /** Kafka gets three quarters of the time, because its code takes longer to be compiled. */
+  async #warm(cases: readonly Case[], seconds: number): Promise<void> {
+    for (const each of cases) await this.#prepare(each);
+    const until = performance.now() + 1000 * seconds;
+    for (let nth = 0; cases.length > 0 && performance.now() < until; nth++) {
+      const each = cases[nth % cases.length] as Case;
+      const rates: string[] = [];
+      for (const system of this.#systems) {
+        await attempt(each.name, async () => {
+          const { rate } = await this.#turn(system, each, system.name === "Kafka" ? 1500 : 500);
+          rates.push(`${system.name} ${readable(rate)}`);
+        });
+      }
+      progress(`warm-up, ${each.name}: ${rates.join(", ")}`);
+    }
   }
 
-  #note(system: string | null, ...readings: Reading[]): void {
-    if (system !== null)
-      this.#results.set(system, [...(this.#results.get(system) ?? []), ...readings]);
-    const texts = readings.map(
-      ([what, value, unit]) => `${what.split(": ").at(-1)}: ${readable(value)} ${unit}`,
-    );
-    const seconds = Math.round(performance.now() / 1000);
-    process.stderr.write(`${seconds} s, ${system ?? "warm-up"}: ${texts.join(", ")}\n`);
+  async #measure(each: Case): Promise<void> {
+    await this.#prepare(each);
+    const { rounds, ms } = this.#options;
+    const turns = new Map(this.#systems.map((system) => [system, [] as Turn[]]));
+    // The first round connects the clients, and is not counted. The order changes in each round.
+    for (let round = -1; round < rounds; round++) {
+      for (const system of round % 2 === 0 ? this.#systems : this.#systems.toReversed()) {
+        const turn = await this.#turn(system, each, ms);
+        if (round >= 0) turns.get(system)?.push(turn);
+      }
+    }
+    const { per, what, figures } = each;
+    const cpu = [...turns.values()].map((all) => cpuOf(all, per));
+    const unit = typeof per === "number" ? "ms/MB" : per === "second" ? "ms/s" : "ms each";
+    const nodes = cpu.map(([all = 0]) => all);
+    const time = { unit, nodes, leader: Math.max(...(cpu[0]?.slice(1) ?? [])) };
+    for (const [at, figure] of figures.entries()) {
+      const pairs = [...turns.values()].map((all) => all.map((turn) => turn[figure]));
+      const name = figure === "cpu" ? "CPU ms a second" : UNITS[figure];
+      this.report.add(at === 0 ? what : "the same", name, pairs, at === 0 ? time : null);
+    }
+    progress(`measured ${each.name}`);
+  }
+
+  async #turn(system: System, { command, topic, more }: Case, ms: number): Promise<Turn> {
+    const [began, before] = [performance.now(), system.cpuMs()];
+    const answer = await system.ask(`${command} ${topic} ${ms} ${more}`);
+    const seconds = (performance.now() - began) / 1000;
+    const cpuMs = system.cpuMs().map((total, at) => total - (before[at] ?? 0));
+    // Otherwise the kernel would write Kafka's records to the disk during Cairn's fsyncs.
+    if (system.name === "Kafka") execFileSync("sync", ["--file-system", this.#folder]);
+    const named = FIGURES.map((name, at) => [name, Number(answer[at])]);
+    const figures = Object.fromEntries(named) as Record<Figure, number>;
+    return { ...figures, seconds, cpu: (cpuMs[0] ?? 0) / seconds, cpuMs };
+  }
+
+  async #failover(): Promise<void> {
+    const pairs: number[][] = [];
+    for (const system of this.#systems) {
+      if (this.#topics.has("old-1000")) await system.ask("delete old-1000");
+    }
+    // Kafka deletes in the background, which must not delay its failover.
+    if (this.#topics.has("old-1000")) await sleep(10_000);
+    for (const system of this.#systems) {
+      const [leader = ""] = await system.ask("create failover-1 1");
+      await system.ask("produce failover-1 100 1 none 256");
+      const [answer] = await Promise.all([
+        system.ask("produce failover-1 1500 1 none 256"),
+        sleep(500).then(() => system.brokers.kill(leader)),
+      ]);
+      pairs.push([Number(answer[FIGURES.indexOf("longest")])]);
+    }
+    this.report.add("no acknowledgement after `kill -9` of the leader", "ms", pairs);
+  }
+
+  /** Kafka's directory is formatted before the clock starts. */
+  async #starts(): Promise<void> {
+    const [shared, client] = [this.#folder, this.#client];
+    const names = this.#systems.map(({ name }) => name);
+    const pairs = names.map((): number[] => []);
+    for (let round = 0; round < this.#options.starts; round++) {
+      for (const [at, name] of names.entries()) {
+        const folder = path.join(shared, `${name}-${round}`);
+        const brokers = await (name === "Cairn"
+          ? loneCairn(folder, shared)
+          : securedKafka(folder, shared, 1));
+        const system = new System(name, brokers, client, shared);
+        this.#systems = [system];
+        const began = performance.now();
+        await Promise.all([
+          forAll(brokers, "start"),
+          untilListening(brokers.addresses[0] as string).then(() => system.ask("first first-1")),
+        ]);
+        pairs[at]?.push(performance.now() - began);
+        await this.#kill();
+      }
+    }
+    this.report.add("one node, from the command to the first acknowledgement", "ms", pairs);
   }
 }
 
-function anonymousMegabytes(pid: number): number {
-  return Number(/RssAnon:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1024;
+/** The times of `Turn.cpuMs`, for each unit of work. */
+function cpuOf(turns: readonly Turn[], per: Case["per"]): number[] {
+  const sum = (of: (turn: Turn) => number) => turns.reduce((total, turn) => total + of(turn), 0);
+  const scale = typeof per === "number" ? per / 1e6 : 1;
+  const work = sum(({ seconds, count }) => (per === "second" ? seconds : count * scale));
+  return turns[0]?.cpuMs.map((_, at) => sum(({ cpuMs }) => cpuMs[at] ?? 0) / work) ?? [];
 }
 
-/** Java wants a key and its certificate in one file. */
-function tlsOf(folder: string, base: string): Properties {
-  const certificates = certificateFolder(folder);
-  const { key, cert } = certificateFiles(certificates, base);
-  const both = path.join(certificates, `${base}.keystore`);
-  writeFileSync(both, `${readFileSync(key)}\n${readFileSync(cert)}`, { mode: 0o600 });
-  return {
-    "ssl.keystore.type": "PEM",
-    "ssl.keystore.location": both,
-    "ssl.truststore.type": "PEM",
-    "ssl.truststore.location": certificateFiles(certificates, AUTHORITY_BASE).cert,
-  };
+/** The client's own attempts to connect would take CPU time from the node that starts. */
+async function untilListening(address: string): Promise<void> {
+  const [host, port] = address.split(":");
+  for (const until = performance.now() + 120_000; performance.now() < until; await sleep(10)) {
+    const socket = connect(Number(port), host);
+    const isOpen = await new Promise((resolve) => {
+      socket.once("connect", () => resolve(true)).once("error", () => resolve(false));
+    });
+    socket.destroy();
+    if (isOpen) return;
+  }
+  throw new Error(`nothing listens on ${address}`);
+}
+
+/** Reports a failure, so that the other cases still run. */
+async function attempt(what: string, work: () => Promise<unknown>): Promise<void> {
+  try {
+    await work();
+  } catch (error) {
+    progress(`${what}: ${(error as Error).message}`);
+    process.exitCode = 1;
+  }
+}
+
+function progress(text: string): void {
+  process.stderr.write(`${Math.round(performance.now() / 1000)} s: ${text}\n`);
 }
