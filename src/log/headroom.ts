@@ -8,36 +8,28 @@
 
 import { type Archive, bytesOf } from "./archive/archive.ts";
 import { SLOT_BYTES } from "./archive/table.ts";
-import type { DiskSpace } from "./disk-space.ts";
-import { attempt, type Flow, type FlowRunner } from "./flow.ts";
+import type { Sees } from "./context.ts";
+import { attempt, type Flow } from "./flow.ts";
 import { INDEX_SLOT_BYTES } from "./format/index-file.ts";
-import type { LogOptions, SpaceFigures } from "./protocol.ts";
-import type { Reports } from "./reports.ts";
-import type { Segments } from "./segments.ts";
+import type { SpaceFigures } from "./protocol.ts";
 
 /** On a small disk, control entries get at most this part of it. */
 const WORK_DIVISOR = 8;
 /** A large log gets this part of its size besides, for other programs and for a busier cluster. */
 const GROWTH_DIVISOR = 64;
 
-export interface HeadroomParts {
-  readonly options: LogOptions;
-  readonly runner: FlowRunner;
-  readonly reports: Reports;
-  readonly space: DiskSpace;
-  readonly segments: Segments;
-  readonly archive: Archive;
-  /** Frame bytes that have become durable since the opening. */
-  readonly writtenBytes: () => number;
-  /** The size of the newest checkpoint. */
-  readonly checkpointBytes: () => number;
+interface HeadroomParts extends Sees<"space" | "segments"> {
+  readonly archive: Pick<Archive, "files" | "bytes">;
 }
 
 export class Headroom {
   readonly #parts: HeadroomParts;
   /** Null until the first measurement, and if the file system does not say. */
   #measured: SpaceFigures | null = null;
-  #cacheBytes = 0;
+  /** The size of the newest checkpoint. */
+  checkpointBytes: number;
+  /** Bytes of frames and caches that were written since the opening. */
+  #usedBytes = 0;
   /** `#usedBytes` when that measurement began. */
   #usedBefore = 0;
   /** The next measurement is due when `#usedBytes` has reached this. */
@@ -45,7 +37,8 @@ export class Headroom {
   #isMeasuring = false;
   #isCopying = false;
 
-  constructor(parts: HeadroomParts) {
+  constructor(parts: HeadroomParts, checkpointBytes: number) {
+    this.checkpointBytes = checkpointBytes;
     this.#parts = parts;
   }
 
@@ -65,12 +58,12 @@ export class Headroom {
     const { figures } = this;
     if (figures === null) return true;
     if (figures.spareBytes - bytes < figures.headroomBytes) return false;
-    this.#cacheBytes += bytes;
+    this.#usedBytes += bytes;
     return true;
   }
 
-  get #usedBytes(): number {
-    return this.#parts.writtenBytes() + this.#cacheBytes;
+  noteWritten(frameBytes: number): void {
+    this.#usedBytes += frameBytes;
   }
 
   request(): void {
@@ -130,7 +123,7 @@ export class Headroom {
   }
 
   #needs(totalBytes: number): Omit<SpaceFigures, "freeBytes" | "totalBytes" | "spareBytes"> {
-    const { options, segments, archive, checkpointBytes } = this.#parts;
+    const { options, segments, archive } = this.#parts;
     // The copy of a file is never larger than the file.
     let largestBytes: number = segments.active.end;
     for (const { end } of segments.ended) largestBytes = Math.max(largestBytes, end);
@@ -140,7 +133,7 @@ export class Headroom {
     // The active segment gets a table in the archive, and so does its copy.
     const tableBytes = 2 * SLOT_BYTES * segments.active.count;
     const segmentBytes = options.indexEntriesMax * INDEX_SLOT_BYTES + options.preallocateBytes;
-    const filesBytes = largestBytes + tableBytes + segmentBytes + 2 * checkpointBytes();
+    const filesBytes = largestBytes + tableBytes + segmentBytes + 2 * this.checkpointBytes;
     const headroomBytes = filesBytes + workBytes + Math.floor(storedBytes / GROWTH_DIVISOR);
     return { headroomBytes, workBytes, largestBytes, storedBytes };
   }

@@ -12,19 +12,9 @@ import { assert } from "../base/assert.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX, type Position } from "../base/ids.ts";
 import type { LogPoint } from "../entries/entry.ts";
-import type { Checkpoints } from "./checkpoints.ts";
-import { type DiskSpace, isFull } from "./disk-space.ts";
-import {
-  attempt,
-  type DiskError,
-  type Flow,
-  type FlowRunner,
-  Mutex,
-  type Operation,
-  perform,
-  readAt,
-  sizesOf,
-} from "./flow.ts";
+import type { Sees } from "./context.ts";
+import { isFull } from "./disk-space.ts";
+import { attempt, type Flow, Mutex, type Operation, perform, readAt, sizesOf } from "./flow.ts";
 import {
   CHECKPOINT_HEADER_BYTES,
   type CheckpointHeader,
@@ -32,12 +22,10 @@ import {
   encodeCheckpointHeader,
 } from "./format/checkpoint.ts";
 import { incomingFile, indexOfIncoming } from "./format/file-names.ts";
-import type { LogEvent, LogOptions } from "./protocol.ts";
+import type { LogEvent } from "./protocol.ts";
 import { readCheckpoint } from "./recovery/checkpoint-files.ts";
 import type { FileNames } from "./recovery/refusal.ts";
-import type { Reports } from "./reports.ts";
 import { removeIndex } from "./segment-files.ts";
-import type { Segments } from "./segments.ts";
 
 /**
  * Bytes that may wait for the disk, and bytes that may be written but not synced, unless the
@@ -52,17 +40,7 @@ export interface Resumable {
   readonly position: number;
 }
 
-export interface IncomingCheckpointParts {
-  readonly options: LogOptions;
-  readonly runner: FlowRunner;
-  readonly space: DiskSpace;
-  readonly segments: Segments;
-  readonly checkpoints: Checkpoints;
-  readonly reports: Reports;
-  readonly resumable: Resumable | null;
-  readonly failed: (error: DiskError) => void;
-}
-
+type IncomingCheckpointParts = Sees<"space" | "segments" | "checkpoints">;
 type Received = Extract<LogEvent, { kind: "receive-base" }>;
 type Forget = Extract<LogEvent, { kind: "forget-received" }>;
 
@@ -87,10 +65,9 @@ export class IncomingCheckpoint {
   #isClaimed = false;
   #isWorking = false;
 
-  constructor(parts: IncomingCheckpointParts) {
+  constructor(parts: IncomingCheckpointParts, resumable: Resumable | null) {
     this.#parts = parts;
-    const { options, resumable } = parts;
-    this.#bytesMax = options.incomingBytesMax ?? INCOMING_BYTES_MAX;
+    this.#bytesMax = parts.options.incomingBytesMax ?? INCOMING_BYTES_MAX;
     this.#wanted = resumable?.base ?? null;
     this.#begun = this.#wanted;
     this.#writtenBytes = resumable?.position ?? 0;

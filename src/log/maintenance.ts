@@ -1,5 +1,5 @@
 // All changes of the directory other than writing entries: stores checkpoints and removes old ones,
-// trims the log, replaces the whole log by a received checkpoint, and restores corrupt entries.
+// trims the log, and replaces the whole log by a received checkpoint.
 //
 // One flow at a time works here, so that a crash interrupts one change at most:
 // - A checkpoint is written under a temporary name, synced and renamed; then the directory is
@@ -19,32 +19,22 @@ import type { Fault } from "../base/faults.ts";
 import type { LogIndex } from "../base/ids.ts";
 import type { LogPoint } from "../entries/entry.ts";
 import { type Archive, bytesOf, ifRoom } from "./archive/archive.ts";
-import { FROM_ZERO } from "./archive/merger.ts";
-import type { Checkpoints } from "./checkpoints.ts";
-import { type DiskSpace, isFull } from "./disk-space.ts";
-import {
-  DiskError,
-  type Flow,
-  type FlowRunner,
-  Gate,
-  type Mutex,
-  type Operation,
-  perform,
-} from "./flow.ts";
+import { FROM_ZERO } from "./archive/summary.ts";
+import type { Bounds } from "./bounds.ts";
+import type { LogContext } from "./context.ts";
+import { isFull } from "./disk-space.ts";
+import { DiskError, type Flow, Gate, type Operation, perform } from "./flow.ts";
 import type { Catalogue } from "./format/catalogue.ts";
 import { type Checkpoint, type CheckpointHeader, encodeCheckpoint } from "./format/checkpoint.ts";
 import { checkpointFile, incomingFile, installFile } from "./format/file-names.ts";
-import type { HardStateFile, HardStateSlot } from "./format/hard-state.ts";
+import type { HardStateSlot } from "./format/hard-state.ts";
 import { encodeTopicFile } from "./format/topic-file.ts";
 import type { Headroom } from "./headroom.ts";
 import type { IncomingCheckpoint } from "./incoming-checkpoint.ts";
-import type { LogMemory } from "./memory.ts";
 import type { LogEvent, LogOptions } from "./protocol.ts";
 import { readCheckpoint, readState, verifyCheckpoint } from "./recovery/checkpoint-files.ts";
-import { type CorruptEntries, isFrameOf, restoreEntry } from "./repair/corrupt-entries.ts";
 import { type Refill, removeSegments } from "./repair/refill.ts";
 import { replaceFile } from "./replace-file.ts";
-import type { Reports } from "./reports.ts";
 import {
   advanced,
   isBeyond,
@@ -68,23 +58,16 @@ import {
 } from "./segment-files.ts";
 import type { Segments } from "./segments.ts";
 
-export interface MaintenanceParts {
-  readonly options: LogOptions;
-  readonly runner: FlowRunner;
-  readonly segments: Segments;
-  readonly corruptEntries: CorruptEntries;
-  readonly hardState: HardStateFile;
-  readonly checkpoints: Checkpoints;
-  /** Held while files of segments or checkpoints are removed or renamed. */
-  readonly mutex: Mutex;
-  readonly catalogue: Catalogue;
-  readonly incoming: IncomingCheckpoint;
-  readonly refill: Refill;
+interface MaintenanceParts extends Omit<LogContext, "lifecycle" | "resident"> {
   readonly archive: Archive;
-  readonly space: DiskSpace;
-  readonly headroom: () => Headroom;
-  readonly reports: Reports;
-  readonly start: LogPoint;
+  readonly catalogue: Pick<Catalogue, "update">;
+  readonly headroom: Headroom;
+  readonly incoming: Pick<IncomingCheckpoint, "claim" | "handOver">;
+  readonly refill: Pick<Refill, "trim" | "giveUp">;
+}
+
+/** What the opening has found. */
+interface Found {
   /** What is trimmed according to the newest checkpoint and the hard state. */
   readonly trimmed: Trimmed;
   /**
@@ -93,56 +76,40 @@ export interface MaintenanceParts {
    * are none.
    */
   readonly oldSegments: LogPoint | null;
-  /** Called when the log begins later than before: entries before `start` can no longer be read. */
-  readonly startMoved: (start: LogPoint) => void;
-  readonly failed: (error: DiskError) => void;
 }
 
 type BasePartRequest = Extract<LogEvent, { kind: "read-base-part" }>;
 
 export class Maintenance {
   readonly #parts: MaintenanceParts;
-  #start: LogPoint;
+  readonly #bounds: Bounds;
   #newestIndex: LogIndex;
   #nextCheckpoint: Checkpoint | null = null;
   /** The size of the last checkpoint since the opening. */
   #stateBytes = 0;
-  #trimmed = UNTRIMMED;
   /** What is trimmed according to the newest durable checkpoint and the hard state. */
   #known: Trimmed;
   /** The trim that was last written to the hard state. */
   #noted: Trimmed | null = null;
   /** What is trimmed according to the newest requested checkpoint, durable or not. */
   #asked: Trimmed;
-  /** Entries from here on, and the checkpoint before them, must stay; null if nothing is pinned. */
-  #pinnedFrom: LogIndex | null = null;
   #isWorking = false;
   #oldSegments: LogPoint | null;
   /** Something was requested since the flow last checked. */
   #hasWork = false;
   /** The newest checkpoint is corrupt, or too old for a snapshot. */
   #isCheckpointWanted = false;
-  /**
-   * The number of installations that are requested but not complete. Until then no other work is
-   * worth doing.
-   */
-  #installing = 0;
   /** Opened when an installation is complete. */
   readonly #installed = new Gate();
   #isReplacing = false;
 
-  constructor(parts: MaintenanceParts) {
+  constructor(parts: MaintenanceParts, found: Found) {
     this.#parts = parts;
-    this.#start = parts.start;
+    this.#bounds = parts.bounds;
     this.#newestIndex = parts.checkpoints.newestIndex;
-    this.#known = parts.trimmed;
-    this.#asked = parts.trimmed;
-    this.#oldSegments = parts.oldSegments;
-  }
-
-  /** The log position before the first entry: that of the base checkpoint, if there is one. */
-  get start(): LogPoint {
-    return this.#start;
+    this.#known = found.trimmed;
+    this.#asked = found.trimmed;
+    this.#oldSegments = found.oldSegments;
   }
 
   /** Index of the newest requested checkpoint, durable or not; nothing before it is truncated. */
@@ -155,45 +122,23 @@ export class Maintenance {
     return this.#isReplacing;
   }
 
-  get isInstalling(): boolean {
-    return this.#installing > 0;
-  }
-
-  get isPinned(): boolean {
-    return this.#pinnedFrom !== null;
-  }
-
-  /** What the host has said to be trimmed. */
-  get trimmed(): Trimmed {
-    return this.#trimmed;
+  get isWorking(): boolean {
+    return this.#isWorking;
   }
 
   /** The archive has taken the entries up to `end`. */
   adopted(end: LogPoint): void {
-    if (end.index > this.#start.index) this.#moveStart(end);
-    this.#maybeWork();
+    if (end.index > this.#bounds.start.index) this.#moveStart(end);
+    this.wake();
   }
 
   #moveStart(base: LogPoint): void {
-    this.#start = base;
-    this.#parts.reports.next.trimmed = { base };
-    this.#parts.startMoved(base);
-  }
-
-  memory(): Pick<LogMemory, "checkpoints" | "work" | "isPinned" | "trimmed"> {
-    const { checkpoints, mutex } = this.#parts;
-    const [maintenance, installation] = [this.#isWorking, this.#installing > 0];
-    const work = { maintenance, installation, lock: mutex.isTaken };
-    const isPinned = this.#pinnedFrom !== null;
-    return { checkpoints: checkpoints.list(), work, isPinned, trimmed: this.#trimmed };
-  }
-
-  get stateBytes(): number {
-    return this.#stateBytes;
-  }
-
-  get droppedCheckpoints(): number {
-    return this.#parts.checkpoints.droppedCount;
+    const { reports, termRuns, corruptEntries, signals } = this.#parts;
+    this.#bounds.start = base;
+    reports.next.trimmed = { base };
+    termRuns.trim(base.index);
+    corruptEntries.forget((index) => index <= base.index);
+    signals.filesChanged();
   }
 
   /** Whether no snapshot or backup can be made until the next checkpoint. */
@@ -204,9 +149,9 @@ export class Maintenance {
   /** Whether a trim or a snapshot waits for a checkpoint, and none was requested. */
   get awaitsCheckpoint(): boolean {
     if (this.#isCheckpointWanted) return true;
-    if (!isBeyond(this.#trimmed, this.#asked)) return false;
+    if (!isBeyond(this.#bounds.trimmed, this.#asked)) return false;
     const endOfFirst = this.#parts.archive.files[0]?.last ?? this.#parts.segments.endOfFirst;
-    const freesSegment = endOfFirst !== null && mayDrop(this.#trimmed, endOfFirst);
+    const freesSegment = endOfFirst !== null && mayDrop(this.#bounds.trimmed, endOfFirst);
     return freesSegment || !this.#hasBase;
   }
 
@@ -217,57 +162,33 @@ export class Maintenance {
     this.#newestIndex = index;
     this.#nextCheckpoint = checkpoint;
     this.#stateBytes = checkpoint.state.length;
+    this.#parts.headroom.checkpointBytes = this.#stateBytes;
     this.#isCheckpointWanted = false;
     this.#asked = trimmedIn(this.#parts.options, checkpoint.state);
-    this.#maybeWork();
-  }
-
-  handle(event: Extract<LogEvent, { kind: "trim" | "forget-trims" | "pin" | "fill" }>): void {
-    if (event.kind === "trim") this.#noteTrim(event);
-    else if (event.kind === "forget-trims") this.#trimmed = UNTRIMMED;
-    else if (event.kind === "pin") this.#pin(event.from);
-    else this.#parts.runner.start(this.#fill(event), this.#parts.failed);
-  }
-
-  /** No segment is removed while it is written to. */
-  *#fill({ index, frame }: Extract<LogEvent, { kind: "fill" }>): Flow<void> {
-    const { corruptEntries } = this.#parts;
-    yield* this.#parts.mutex.lock();
-    const corrupt = corruptEntries.at(index);
-    if (corrupt !== null) {
-      assert(
-        isFrameOf(corrupt.head, frame),
-        "a corrupt entry is restored with its own frame",
-        index,
-      );
-      if (yield* restoreEntry(corrupt, frame)) corruptEntries.forget((filled) => filled === index);
-    }
-    this.#parts.mutex.unlock();
+    this.wake();
   }
 
   /** Removes segments with only trimmed records, now or once a checkpoint allows it. */
-  #noteTrim({ before, keptFrom }: Extract<LogEvent, { kind: "trim" }>): void {
-    const { offset, keptFrom: last } = this.#trimmed;
+  trim({ before, keptFrom }: Extract<LogEvent, { kind: "trim" }>): void {
+    const { offset, keptFrom: last } = this.#bounds.trimmed;
     const isFurther = keptFrom !== undefined && (last === NO_TOPICS || keptFrom > last);
     if (before <= offset && !isFurther) return;
-    this.#trimmed = { offset: later(before, offset), keptFrom: isFurther ? keptFrom : last };
-    this.#parts.refill.trim(this.#trimmed);
-    this.#maybeWork();
+    this.#bounds.trimmed = { offset: later(before, offset), keptFrom: isFurther ? keptFrom : last };
+    this.#parts.refill.trim(this.#bounds.trimmed);
+    this.wake();
   }
 
-  /** The log begins earlier again: peers have refilled its start. */
-  refilled(start: LogPoint): void {
-    this.#start = start;
-    this.#maybeWork();
+  forgetTrims(): void {
+    this.#bounds.trimmed = UNTRIMMED;
   }
 
   /**
    * Delays trims that would remove entries from `from` on. Readers see a trim at the same place on
    * every member; only its files may be removed later on some.
    */
-  #pin(from: LogIndex | null): void {
-    this.#pinnedFrom = from;
-    if (isTrimmed(this.#trimmed)) this.#maybeWork();
+  pin(from: LogIndex | null): void {
+    this.#bounds.pinnedFrom = from;
+    if (isTrimmed(this.#bounds.trimmed)) this.wake();
   }
 
   /** An installation at `at` was requested: work that has not begun is dropped. */
@@ -276,13 +197,13 @@ export class Maintenance {
     this.#parts.archive.beginInstall(at);
     this.#parts.refill.giveUp();
     this.#parts.space.stalledSnapshot = null;
-    this.#installing++;
+    this.#bounds.installations++;
     this.#nextCheckpoint = null;
-    this.#trimmed = UNTRIMMED;
+    this.#bounds.trimmed = UNTRIMMED;
     this.#known = trimmedIn(this.#parts.options, null);
     this.#asked = this.#known;
     this.#newestIndex = at.index;
-    this.#start = at;
+    this.#bounds.start = at;
   }
 
   readBase(readId: number): void {
@@ -307,74 +228,48 @@ export class Maintenance {
    * that would free a segment is tried again.
    */
   retry(): void {
-    if (isBeyond(this.#trimmed, this.#known)) this.#maybeWork();
+    if (isBeyond(this.#bounds.trimmed, this.#known)) this.wake();
     const waiting = this.#nextCheckpoint;
-    if (waiting !== null && !this.#isWorking && this.#freesSegment(waiting.at)) this.#maybeWork();
-  }
-
-  /** Saves what is only in memory, such as seals and tables of topic records. */
-  cachesChanged(): void {
-    this.#maybeWork();
+    if (waiting !== null && !this.#isWorking && this.#freesSegment(waiting.at)) this.wake();
   }
 
   /** A new segment has begun. The one before can be removed if all its records are trimmed. */
   rolled(): void {
     const { segments, checkpoints } = this.#parts;
-    if (segments.first.lastIndex <= this.#start.index) this.#maybeWork();
+    if (segments.first.lastIndex <= this.#bounds.start.index) this.wake();
     // While there was one segment only, it was not worth moving the start to the newest checkpoint.
     else if (segments.count === 2 && segments.first.lastIndex <= checkpoints.newestIndex) {
-      if (isTrimmed(this.#removable)) this.#maybeWork();
+      if (isTrimmed(this.#removable)) this.wake();
     }
   }
 
-  /** Continues what was left undone when the directory was last used. */
-  begin(): void {
-    this.#maybeWork();
-  }
-
-  /**
-   * Makes sure that no seal describes this segment any more, not even after a crash; false if it is
-   * gone.
-   */
-  *invalidateSeal(segment: Segment): Flow<boolean> {
-    const { segments, catalogue } = this.#parts;
-    // Without the lock, a trim could remove the seal a second time, and take that for a failing
-    // disk.
-    yield* this.#parts.mutex.lock();
-    try {
-      if (!segments.has(segment)) return false;
-      yield* catalogue.invalidateSeal(segment);
-      return true;
-    } finally {
-      this.#parts.mutex.unlock();
-    }
-  }
-
-  #maybeWork(): void {
+  /** Looks for anything to save or to remove. A pending installation comes first. */
+  wake(): void {
     this.#hasWork = true;
-    if (this.#isWorking || this.#installing > 0) return;
+    if (this.#isWorking || this.#bounds.isInstalling) return;
     this.#isWorking = true;
     this.#parts.runner.start(this.#work(), this.#parts.failed);
   }
 
   *#work(): Flow<void> {
     yield* this.#parts.mutex.lock();
-    while (this.#hasWork && this.#installing === 0) {
+    while (this.#hasWork && !this.#bounds.isInstalling) {
       this.#hasWork = false;
       yield* ifRoom(this.#parts.archive.saveAbsence());
       const checkpoint = this.#nextCheckpoint;
       if (checkpoint !== null) yield* this.#writeCheckpoint(checkpoint);
       if (this.#parts.space.isFull) yield* this.#maybeNoteTrim();
       yield* this.#parts.archive.trim(this.#removable);
-      const start = this.#start;
+      const start = this.#bounds.start;
       const base = yield* this.#nextBase();
-      if (base !== null) yield* this.#trim(base);
+      if (base !== null) yield* this.#beginAt(base);
       yield* this.#dropTrimmed();
-      if (this.#installing === 0) yield* this.#removeRemains();
-      if (this.#installing === 0) yield* this.#removeSurplus();
-      if (checkpoint !== null && this.#start !== start) yield* this.#maybeWriteAgain(checkpoint);
-      if (this.#installing === 0) yield* this.#parts.catalogue.update();
-      if (this.#installing === 0) yield* this.#saveCaches();
+      if (!this.#bounds.isInstalling) yield* this.#removeRemains();
+      if (!this.#bounds.isInstalling) yield* this.#removeSurplus();
+      if (checkpoint !== null && this.#bounds.start !== start)
+        yield* this.#maybeWriteAgain(checkpoint);
+      if (!this.#bounds.isInstalling) yield* this.#parts.catalogue.update();
+      if (!this.#bounds.isInstalling) yield* this.#saveCaches();
     }
     this.#isWorking = false;
     this.#parts.mutex.unlock();
@@ -389,7 +284,7 @@ export class Maintenance {
       segments.release(newestIndex);
     }
     // What is left of a released reserve is needed for trims.
-    if (!this.#parts.space.lacksReserve) yield* saveTopics(segments, this.#parts.headroom());
+    if (!this.#parts.space.lacksReserve) yield* saveTopics(segments, this.#parts.headroom);
   }
 
   /**
@@ -398,7 +293,7 @@ export class Maintenance {
    */
   *#maybeWriteAgain(checkpoint: Checkpoint): Flow<void> {
     const isWritten = checkpoint.at.index <= this.#parts.checkpoints.newestIndex;
-    if (isWritten || this.#installing > 0 || !this.#freesSegment(checkpoint.at)) return;
+    if (isWritten || this.#bounds.isInstalling || !this.#freesSegment(checkpoint.at)) return;
     yield* this.#writeCheckpoint(checkpoint);
     this.#hasWork = true;
   }
@@ -418,17 +313,17 @@ export class Maintenance {
       yield* this.#freesSegment(at) ? this.#withAllRoom(at, write) : write();
       checkpoints.add(at);
       // Entries up to here are never truncated.
-      if (this.#installing === 0) segments.release(at.index);
+      if (!this.#bounds.isInstalling) segments.release(at.index);
     } catch (thrown) {
       // Older checkpoints are enough until there is room, or until a trim needs this one.
       if (!isFull(thrown)) throw thrown;
-      if (this.#installing > 0) return;
+      if (this.#bounds.isInstalling) return;
       this.#nextCheckpoint ??= checkpoint;
       yield* this.#maybeNoteTrim();
       return;
     }
     // A trim of topics in the hard state counts only once a checkpoint has topics.
-    if (this.#installing === 0) this.#known = knownTrim(options, state, hardState.current);
+    if (!this.#bounds.isInstalling) this.#known = knownTrim(options, state, hardState.current);
   }
 
   /**
@@ -456,8 +351,8 @@ export class Maintenance {
    * the entry that trims may wait for the very room that the trim frees.
    */
   *#maybeNoteTrim(): Flow<void> {
-    const trimmed = this.#trimmed;
-    if (!isBeyond(trimmed, this.#known) || this.#installing > 0) return;
+    const trimmed = this.#bounds.trimmed;
+    if (!isBeyond(trimmed, this.#known) || this.#bounds.isInstalling) return;
     if (trimmed === this.#noted) return;
     try {
       yield* this.#parts.hardState.put((current) => withTrim(current, trimmed));
@@ -466,19 +361,19 @@ export class Maintenance {
       return;
     }
     this.#noted = trimmed;
-    if (this.#installing === 0) this.#known = advanced(this.#known, trimmed);
+    if (!this.#bounds.isInstalling) this.#known = advanced(this.#known, trimmed);
   }
 
   /** Whether a segment that is not needed could be removed if the log began after `at`. */
   #freesSegment(at: LogPoint): boolean {
     const { segments } = this.#parts;
-    if (!mayDrop(this.#trimmed, at) || this.#isPinned(at)) return false;
+    if (!mayDrop(this.#bounds.trimmed, at) || this.#isPinned(at)) return false;
     return segments.count > 1 && segments.first.lastIndex <= at.index;
   }
 
   /** The part of the trim that the next opening will know of. */
   get #removable(): Trimmed {
-    return lesser(this.#trimmed, this.#known);
+    return lesser(this.#bounds.trimmed, this.#known);
   }
 
   /**
@@ -490,8 +385,12 @@ export class Maintenance {
     const { checkpoints, segments } = this.#parts;
     const removable = this.#removable;
     // While nothing is trimmed, control entries before the first record are kept, too.
-    if (!isTrimmed(removable) || this.#installing > 0) return null;
-    const base = yield* checkpoints.lastBetween(this.#start, removable, this.#pinnedFrom);
+    if (!isTrimmed(removable) || this.#bounds.isInstalling) return null;
+    const base = yield* checkpoints.lastBetween(
+      this.#bounds.start,
+      removable,
+      this.#bounds.pinnedFrom,
+    );
     if (base === null) return null;
     const freesSegment = segments.count > 1 && segments.first.lastIndex <= base.index;
     return freesSegment || !this.#hasBase ? base : null;
@@ -499,15 +398,15 @@ export class Maintenance {
 
   get #hasBase(): boolean {
     if (this.#parts.archive.precedesLog) return true;
-    return this.#start.index === 0 || this.#parts.checkpoints.has(this.#start.index);
+    return this.#bounds.start.index === 0 || this.#parts.checkpoints.has(this.#bounds.start.index);
   }
 
-  *#trim(base: LogPoint): Flow<void> {
+  *#beginAt(base: LogPoint): Flow<void> {
     const { checkpoints, options } = this.#parts;
     // From here on the log depends on this file alone.
     const isWhole = (yield* verifyCheckpoint(checkpointFile(base.index), options.sizes)) !== null;
     // Entries may have been pinned while the checkpoint was read.
-    if (this.#installing > 0 || this.#isPinned(base)) return;
+    if (this.#bounds.isInstalling || this.#isPinned(base)) return;
     if (!isWhole) {
       checkpoints.drop(base.index);
       this.#hasWork = true;
@@ -522,8 +421,8 @@ export class Maintenance {
    */
   *#dropTrimmed(): Flow<void> {
     const { segments, space, corruptEntries } = this.#parts;
-    while (this.#installing === 0 && segments.count > 1 && this.#hasBase) {
-      if (segments.first.lastIndex > this.#start.index) break;
+    while (!this.#bounds.isInstalling && segments.count > 1 && this.#hasBase) {
+      if (segments.first.lastIndex > this.#bounds.start.index) break;
       // A search that was under way may have found corrupt entries since the start has moved.
       corruptEntries.forget((index) => index <= segments.first.lastIndex);
       yield* dropFiles(segments.shift());
@@ -533,27 +432,26 @@ export class Maintenance {
 
   /** Whether a log that begins after `base` would lack pinned entries. */
   #isPinned({ index }: LogPoint): boolean {
-    return (
-      this.#pinnedFrom !== null && (index >= this.#pinnedFrom || this.#parts.archive.precedesLog)
-    );
+    const { pinnedFrom } = this.#bounds;
+    return pinnedFrom !== null && (index >= pinnedFrom || this.#parts.archive.precedesLog);
   }
 
   *#removeRemains(): Flow<void> {
     const oldSegments = this.#oldSegments;
-    if (oldSegments === null || !mayDrop(this.#trimmed, oldSegments)) return;
+    if (oldSegments === null || !mayDrop(this.#bounds.trimmed, oldSegments)) return;
     this.#oldSegments = null;
     yield* removeSegments((base) => base <= oldSegments.index);
   }
 
   *#removeSurplus(): Flow<void> {
-    const { checkpoints, segments, refill } = this.#parts;
+    const { checkpoints, segments } = this.#parts;
     // After the refill, the log may begin at one of these checkpoints again.
-    if (refill.isPending) return;
+    if (this.#bounds.lacksStart) return;
     // Any checkpoint may have been the newest when a snapshot or backup began.
-    if (this.isPinned && this.#parts.archive.precedesLog) return;
+    if (this.#bounds.isPinned && this.#parts.archive.precedesLog) return;
     // Peers receive the checkpoint at the start of the log, so it is kept even if the first segment
     // begins before it.
-    const starts = segments.startIndexes.map((index) => later(index, this.#start.index));
+    const starts = segments.startIndexes.map((index) => later(index, this.#bounds.start.index));
     const surplus = checkpoints.takeSurplus(starts, this.#earlier);
     if (surplus.length === 0) return;
     // If a crash undoes a removal, the file is removed again later.
@@ -564,11 +462,11 @@ export class Maintenance {
   get #earlier(): readonly LogIndex[] {
     const { archive, checkpoints, options, space } = this.#parts;
     if (!archive.precedesLog || space.isFull || space.lacksReserve) return [];
-    if (this.#parts.headroom().isUsedUp) return [];
+    if (this.#parts.headroom.isUsedUp) return [];
     const bytesMax = Math.max(options.segmentBytesMax / 2, bytesOf(archive.files) / 16);
     return checkpoints.thinned(
       archive.origin.index,
-      this.#start.index,
+      this.#bounds.start.index,
       bytesMax / this.#stateBytes,
     );
   }
@@ -602,17 +500,17 @@ export class Maintenance {
     yield* mapIndex(segment);
     checkpoints.reset(at.index);
     this.#isReplacing = false;
-    this.#installing--;
+    this.#bounds.installations--;
     space.retry();
     this.#parts.mutex.unlock();
     this.#installed.open();
-    this.#maybeWork();
+    this.wake();
   }
 
   /** The newest checkpoint, which knows of the trims that the archive has followed. */
   *#readNewest(readId: number): Flow<boolean> {
     const { archive, checkpoints, options, reports } = this.#parts;
-    if (this.#installing > 0 || !archive.precedesLog) return false;
+    if (this.#bounds.isInstalling || !archive.precedesLog) return false;
     const file = checkpointFile(checkpoints.newestIndex);
     const checkpoint = yield* readCheckpoint(file, options.sizes);
     if (checkpoint === null) {
@@ -624,7 +522,7 @@ export class Maintenance {
     const base = { at, stateBytes: state.length, stateCrc: crc32c(state) };
     const earlier: CheckpointHeader[] = [];
     // After the first checkpoint in the log, the entries give every state.
-    const first = checkpoints.list().find((index) => index >= this.#start.index) ?? at.index;
+    const first = checkpoints.list().find((index) => index >= this.#bounds.start.index) ?? at.index;
     for (const index of [...this.#earlier, first]) {
       const header = index < at.index ? yield* ifIntact(index, options) : null;
       if (header !== null) earlier.push(header);
@@ -641,16 +539,16 @@ export class Maintenance {
   *#readBase(readId: number): Flow<void> {
     for (;;) {
       // An installation moves the start at once. Its checkpoint gets its name much later.
-      while (this.#installing > 0) yield this.#installed;
+      while (this.#bounds.isInstalling) yield this.#installed;
       const { archive } = this.#parts;
       if (archive.precedesLog || archive.isCommitting) {
         if (yield* archive.locked(() => this.#readNewest(readId))) return;
         continue;
       }
       // A checkpoint alone would leave out the records before it.
-      if (archive.manifest.end.index > 0 && this.#parts.refill.isPending)
+      if (archive.manifest.end.index > 0 && this.#bounds.lacksStart)
         throw new DiskError({ code: "not-serving", state: "mending" });
-      const start = this.#start;
+      const start = this.#bounds.start;
       if (start.index === 0) {
         this.#parts.reports.next.bases.push({ kind: "none", readId });
         return;
@@ -668,7 +566,7 @@ export class Maintenance {
         base = yield* verifyCheckpoint(file, this.#parts.options.sizes);
       } catch (thrown) {
         // It was removed meanwhile, because the log begins later now.
-        if (thrown instanceof DiskError && this.#start !== start) continue;
+        if (thrown instanceof DiskError && this.#bounds.start !== start) continue;
         throw thrown;
       }
       // A later checkpoint cannot replace it, because a peer that began there would lack records

@@ -199,7 +199,7 @@ export type LogEvent =
   /** Free the space of archived records that are dead as of the newest checkpoint. */
   | {
       readonly kind: "merge";
-      /** `Log.archiveGeneration` when the host began to compact. Nothing is copied in a later one. */
+      /** `MergeView.generation` when the host began to compact. Nothing is copied in a later one. */
       readonly generation: number;
       /** Which records are replaced by later ones in the archive; absent: none. */
       readonly compaction?: Compaction | undefined;
@@ -244,11 +244,11 @@ export type LogEvent =
   /**
    * The committed frame of a corrupt entry; it must match the entry's header exactly, unless
    * compaction has removed other records from it (isVersionOf in corrupt-entries.ts). Ignored if
-   * the entry is no longer corrupt. An entry that is still in `Log.corruptEntries` afterwards was
+   * the entry is no longer corrupt. An entry that is still in `LogView.corruptEntries` afterwards was
    * not restored, and the host gives the frame again.
    */
   | { readonly kind: "fill"; readonly index: LogIndex; readonly frame: FrozenBytes }
-  /** Entries that a peer has sent for `Log.wanted`. */
+  /** Entries that a peer has sent for `LogView.wanted`. */
   | { readonly kind: "refill"; readonly supply: Supply }
   /**
    * The node can decide nothing before the entries up to this one are durable. On a full disk they
@@ -321,7 +321,7 @@ export type LogEvent =
 export type FramesTarget =
   /** The frames count once the checkpoint at this point is installed. */
   | { readonly kind: "snapshot"; readonly at: LogPoint; readonly cluster?: string }
-  /** One of `Log.archiveGaps`. The frames count once they are complete. */
+  /** One of `LogView.archiveGaps`. The frames count once they are complete. */
   | { readonly kind: "repair"; readonly range: IndexRange; readonly commitIndex: LogIndex };
 
 /** Says which records are replaced by later ones. It does not change while it is in use. */
@@ -478,7 +478,7 @@ export interface LogOutput {
   readonly room: LogRoom | null;
   /** Entries were found to be corrupt. */
   readonly hasFoundCorrupt: boolean;
-  /** `Log.spaceFigures` are new. */
+  /** `LogView.spaceFigures` are new. */
   readonly hasMeasuredSpace: boolean;
   readonly closed: boolean;
 }

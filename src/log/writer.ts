@@ -27,23 +27,17 @@ import {
   pointAfter,
 } from "../entries/entry.ts";
 import type { Founding } from "../entries/founding.ts";
-import { type DiskSpace, isFull } from "./disk-space.ts";
-import {
-  DiskError,
-  type Flow,
-  type FlowRunner,
-  type Operation,
-  perform,
-  readAt,
-  sizesOf,
-} from "./flow.ts";
+import type { Bounds } from "./bounds.ts";
+import type { Sees } from "./context.ts";
+import { isFull } from "./disk-space.ts";
+import { DiskError, type Flow, type Operation, perform, readAt, sizesOf } from "./flow.ts";
 import { decodeHead, FRAME_ALIGNMENT, FRAME_LIMITS, paddedLength } from "./format/frame.ts";
-import type { HardStateFile, HardStateSlot } from "./format/hard-state.ts";
+import type { HardStateSlot } from "./format/hard-state.ts";
 import { RELATIVE_OFFSET_MAX } from "./format/index-file.ts";
 import { markerSalt, sealMarker } from "./format/marker.ts";
 import { isSealable, writeSeal } from "./format/seal.ts";
-import type { LogOptions } from "./protocol.ts";
-import type { Reports } from "./reports.ts";
+import type { Headroom } from "./headroom.ts";
+import type { Maintenance } from "./maintenance.ts";
 import { Segment } from "./segment.ts";
 import {
   breakSeal,
@@ -55,7 +49,6 @@ import {
   sealEndedIndex,
   writeIndex,
 } from "./segment-files.ts";
-import type { Segments } from "./segments.ts";
 
 /** Frame bytes in one write, unless one entry is longer: limits the latency of its sync. */
 export const GROUP_BYTES_MAX = 4 * 1024 * 1024;
@@ -69,21 +62,9 @@ const LARGE_GROUP_BYTES = 64 * 1024;
 /** Padding, by the number of bytes that are missing to the next multiple of FRAME_ALIGNMENT. */
 const PADDINGS = Array.from({ length: FRAME_ALIGNMENT }, (_, bytes) => new Uint8Array(bytes));
 
-export interface WriterParts {
-  readonly options: LogOptions;
-  readonly runner: FlowRunner;
-  readonly segments: Segments;
-  readonly hardState: HardStateFile;
-  readonly space: DiskSpace;
-  readonly reports: Reports;
-  /** The log's end; everything before it is durable. */
-  readonly end: LogPoint;
-  /** Replaces the log, which then begins after `at`; term and vote stay. */
-  readonly install: (at: LogPoint) => Flow<void>;
-  /** Called when there is another segment. */
-  readonly rolled: () => void;
-  /** Called when the disk fails, possibly more than once; the writer then does nothing more. */
-  readonly failed: (error: DiskError) => void;
+interface WriterParts extends Sees<"bounds" | "segments" | "hardState" | "space"> {
+  readonly headroom: Pick<Headroom, "noteWritten">;
+  readonly maintenance: Pick<Maintenance, "install" | "rolled">;
 }
 
 /** A write that is not complete yet. */
@@ -121,13 +102,12 @@ interface Group {
 export class Writer {
   readonly #parts: WriterParts;
   readonly #queue: PendingWrite[] = [];
-  #durable: LogPoint;
+  readonly #bounds: Bounds;
   #draining = false;
   #stopped = false;
   #preallocating = false;
   /** Frame bytes of the last group: the next one is probably as large. */
   #groupBytes = 0;
-  #persistedId = 0 as WriteId;
   #saidId = 0 as WriteId;
   /** The newest requested hard state and its write. Older ones need not be written. */
   #newest: { readonly hardState: HardState; readonly writeId: WriteId } | null = null;
@@ -140,21 +120,14 @@ export class Writer {
   #isRollForced = false;
   /** Frame bytes that are not durable yet. */
   #backlogBytes = 0;
-  /** Frame bytes that have become durable since the opening. */
-  writtenBytes = 0;
   /** The segment to which `#salt` belongs. */
   #salted: Segment | null = null;
   #salt = 0;
 
   constructor(parts: WriterParts) {
     this.#parts = parts;
-    this.#durable = parts.end;
+    this.#bounds = parts.bounds;
     parts.space.onWait(() => this.#maybeSaveHardState());
-  }
-
-  /** The log position after the last durable entry. */
-  get durable(): LogPoint {
-    return this.#durable;
   }
 
   get idle(): boolean {
@@ -205,15 +178,10 @@ export class Writer {
     this.#parts.space.retry(false);
   }
 
-  /** All writes up to this one are durable. */
-  get persistedId(): WriteId {
-    return this.#persistedId;
-  }
-
-  /** `persistedId` if it has grown since the last call; otherwise null. */
+  /** The last durable write, if that has changed since the last call; otherwise null. */
   takePersisted(): WriteId | null {
-    if (this.#saidId === this.#persistedId) return null;
-    this.#saidId = this.#persistedId;
+    if (this.#saidId === this.#bounds.persistedId) return null;
+    this.#saidId = this.#bounds.persistedId;
     return this.#saidId;
   }
 
@@ -237,7 +205,7 @@ export class Writer {
     const { active } = this.#parts.segments;
     const isForced = this.#isRollForced && active.count > 0;
     this.#isRollWanted = this.#isRollForced = false;
-    if (isForced || active.hasRecords(this.#durable.endOffset)) yield* this.#roll();
+    if (isForced || active.hasRecords(this.#bounds.written.endOffset)) yield* this.#roll();
   }
 
   /**
@@ -315,10 +283,10 @@ export class Writer {
   *#prepare(write: PendingWrite): Flow<void> {
     const { space } = this.#parts;
     const cut = write.truncateFrom;
-    const truncateFrom = cut !== null && cut <= this.#durable.index ? cut : null;
+    const truncateFrom = cut !== null && cut <= this.#bounds.written.index ? cut : null;
     const isNew = write.hardState !== null && write.writeId > this.#hardStateId;
     if (isNew || write.founding !== null || write.featureLevel > 0 || truncateFrom !== null) {
-      const durableIndex = this.#durable.index;
+      const durableIndex = this.#bounds.written.index;
       const begin = (current: HardStateSlot) => {
         const founding = write.founding ?? current.founding;
         const featureLevel = Math.max(write.featureLevel, current.featureLevel ?? 0);
@@ -327,12 +295,12 @@ export class Writer {
       yield* space.retryUntilRoom(() => this.#putHardState(begin));
     }
     if (write.install !== null) {
-      yield* this.#parts.install(write.install);
-      this.#durable = write.install;
+      yield* this.#parts.maintenance.install(write.install);
+      this.#bounds.written = write.install;
     }
     if (truncateFrom !== null) {
       yield* this.#truncate(truncateFrom);
-      const durableIndex = this.#durable.index;
+      const durableIndex = this.#bounds.written.index;
       const end = (current: HardStateSlot) => ({ ...current, truncateFrom: null, durableIndex });
       yield* space.retryUntilRoom(() => this.#putHardState(end));
     }
@@ -358,7 +326,7 @@ export class Writer {
       yield* space.retryUntilRoom(() => perform(...writeIndex(segment)));
       yield* mapIndex(segment);
     }
-    this.#durable = point;
+    this.#bounds.written = point;
   }
 
   /**
@@ -369,12 +337,12 @@ export class Writer {
     const group = this.#gather();
     if (group.operations.length > 0) {
       if (!(yield* this.#maybeWrite(group))) return;
-      this.#durable = group.point;
+      this.#bounds.written = group.point;
       this.#groupBytes = group.bytes;
       this.#backlogBytes -= group.bytes;
-      this.writtenBytes += group.bytes;
+      this.#parts.headroom.noteWritten(group.bytes);
     }
-    if (group.completes !== null) this.#persistedId = group.completes;
+    if (group.completes !== null) this.#bounds.persistedId = group.completes;
     else if (group.isHeldBack) yield* this.#restoreReserve();
     else if (group.operations.length === 0) yield* this.#roll();
   }
@@ -480,7 +448,7 @@ export class Writer {
     }
     const end = at as Position;
     const group = { segment, first, start, end, bytes, done, takenBefore, completes, isHeldBack };
-    if (last === null) return Object.assign(group, { operations: [], point: this.#durable });
+    if (last === null) return Object.assign(group, { operations: [], point: this.#bounds.written });
     const marker = this.#marker(segment, start, count);
     segment.end = end;
     segment.storeFileBytes = Math.max(segment.storeFileBytes, end);
@@ -509,7 +477,7 @@ export class Writer {
   #marker(segment: Segment, position: Position, entries: number): Uint8Array {
     const salt = this.#saltOf(segment);
     const hardSequence = this.#parts.hardState.current.sequence;
-    return sealMarker(this.#durable, entries, { position, salt, hardSequence });
+    return sealMarker(this.#bounds.written, entries, { position, salt, hardSequence });
   }
 
   /** PERF: needed for each group of a segment. */
@@ -525,7 +493,7 @@ export class Writer {
   *#roll(): Flow<void> {
     const { segments, runner, space, failed } = this.#parts;
     const old = segments.active;
-    const segment = new Segment(this.#durable);
+    const segment = new Segment(this.#bounds.written);
     assert(segment.before.index === old.lastIndex, "rolled before the old segment was durable");
     const seal = old.sealAs(segment.before, this.#parts.hardState.current.sequence);
     const sealing = old.corruptCount === 0 && isSealable(seal) ? writeSeal(seal) : [];
@@ -549,7 +517,7 @@ export class Writer {
     this.#parts.reports.next.rolled = segment.before;
     runner.start(sealEndedIndex(old, segments), failed);
     // Last, because the old segment may be removed at once.
-    this.#parts.rolled();
+    this.#parts.maintenance.rolled();
   }
 
   /** False if there was no room for zeros ahead: the files exist, and entries may still fit. */

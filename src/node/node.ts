@@ -193,7 +193,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
     const hasRaftOutput = this.#replica.performRaft();
     // A leader that resigns because it cannot reach a majority has no other output.
     if (this.#replica.raft !== null) this.#followLeadership(this.#replica.raft);
-    const logOutput = this.#replica.log.takeOutput();
+    const logOutput = this.#replica.logMachine.takeOutput();
     if (logOutput !== null) this.#performLog(now, logOutput);
     return hasRaftOutput || logOutput !== null || isAwake !== this.#duties.isAwake;
   }
@@ -354,7 +354,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
    * delivered with the next event.
    */
   isAwaited(succeeded: readonly OpId[]): boolean {
-    return this.#replica.log.isAwaited(succeeded);
+    return this.#replica.logMachine.isAwaited(succeeded);
   }
 
   status(now: Instant): NodeStatus {
@@ -410,11 +410,11 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
 
   /** For the simulator: fails if parts disagree, or a duty slept through a turn that concerned it. */
   checkTurn(): void {
-    const { log, raft } = this.#replica;
+    const { log, logMachine, raft } = this.#replica;
     const memory = this.memory();
     if (memory !== null) {
       assertPartsAgree(memory);
-      if (log.waitingSince === NEVER) assertNothingWaits(memory, log.room === "full");
+      if (logMachine.waitingSince === NEVER) assertNothingWaits(memory, log.room === "full");
       raft?.check();
       this.#parts?.requests.check();
       this.#parts?.links.check(this.#now);

@@ -46,6 +46,7 @@ import type {
   LogOutput,
   LogRead,
 } from "../log/protocol.ts";
+import type { LogView } from "../log/view.ts";
 import type {
   MembershipTarget,
   RaftEvent,
@@ -68,7 +69,7 @@ import { diskPatienceOf, logOptionsOf } from "./replica/options.ts";
 import { Pending, type Then } from "./replica/pending.ts";
 import { uncommittedBytesMaxOf } from "./replica/reserve.ts";
 import { StaleKeys } from "./replica/stale-keys.ts";
-import type { LogView, Storage } from "./replica/storage.ts";
+import type { Storage } from "./replica/storage.ts";
 import { SyncTimes } from "./replica/sync-times.ts";
 import { Trims } from "./replica/trims.ts";
 
@@ -560,6 +561,11 @@ export class Replica implements Storage {
   }
 
   get log(): LogView {
+    return this.#log;
+  }
+
+  /** What the node's turn needs to drive the log. Events go through `stepLog`. */
+  get logMachine(): Pick<Log, "takeOutput" | "isAwaited" | "waitingSince"> {
     return this.#log;
   }
 

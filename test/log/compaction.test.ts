@@ -184,7 +184,7 @@ describe("compaction", () => {
     const before = driver.log.status().storeBytes;
     compact(driver, latestIn(entries)).run();
     expect(driver.log.status().storeBytes).toBeLessThan(before / 2);
-    expect(driver.log.compactedTo).toBe(sealedEnd(driver));
+    expect(driver.log.merges.compactedTo).toBe(sealedEnd(driver));
     expect(recordsFrom(driver, 1, 0).length).toBeLessThan(20);
     const copies = driver.disk.performed.length;
     compact(driver, latestIn(entries.slice(-5))).run();

@@ -110,13 +110,15 @@ export class ArchiveRun {
   }
 
   #merge({ log, host }: Copy, deadMsMax = this.#prng.pick([0, 1e9, 1e9])): void {
-    if (log.isMerging) return;
-    host.step({ kind: "merge", generation: log.archiveGeneration, time: 1 as WallMs, deadMsMax });
+    const { isRunning, generation } = log.merges;
+    if (isRunning) return;
+    host.step({ kind: "merge", generation, time: 1 as WallMs, deadMsMax });
   }
 
   #compact({ log, host }: Copy): void {
     host.drain();
-    const { archiveGeneration: generation, start, summary } = log;
+    const { start, summary } = log;
+    const { generation } = log.merges;
     const before = summary.marks[0]?.cleanTo ?? NO_INDEX;
     const compaction = this.history.compactionUpTo(start.index, before);
     const deletionsBefore = new Map([[COMPACTED, before]]);
@@ -134,7 +136,7 @@ export class ArchiveRun {
     host.step({
       kind: "compacted",
       generation,
-      marks: [{ id: COMPACTED, cleanTo: log.compactedTo, purgedTo: NO_INDEX }],
+      marks: [{ id: COMPACTED, cleanTo: log.merges.compactedTo, purgedTo: NO_INDEX }],
     });
   }
 

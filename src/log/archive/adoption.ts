@@ -8,18 +8,17 @@
 
 import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
-import type { Fault } from "../../base/faults.ts";
 import { type LogIndex, NO_INDEX, type PartitionId, type Position } from "../../base/ids.ts";
 import type { EntryHead, LogPoint } from "../../entries/entry.ts";
+import type { Sees } from "../context.ts";
 import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flow.ts";
 import { digestAfter, NO_DIGEST } from "../format/digest.ts";
 import { archiveFile } from "../format/file-names.ts";
-import type { LogOptions } from "../protocol.ts";
+import type { Maintenance } from "../maintenance.ts";
 import { SCAN_CHUNK_BYTES } from "../recovery/store-scan.ts";
-import type { CorruptEntries } from "../repair/corrupt-entries.ts";
+import type { DamageHandler } from "../repair/damage.ts";
 import { LEAP_MS } from "../retention/retention.ts";
 import type { Segment } from "../segment.ts";
-import type { Segments } from "../segments.ts";
 import type { Archive } from "./archive.ts";
 import { Unreadable } from "./file-reader.ts";
 import { assertDeadSegment } from "./invariants.ts";
@@ -28,16 +27,10 @@ import { isLive, removeExisting, scanFrames } from "./runs.ts";
 import { type CompactionMark, type Leap, type Starts, withMarks, withRemovals } from "./summary.ts";
 import type { TableBuilder } from "./table.ts";
 
-export interface AdoptionParts {
-  readonly options: LogOptions;
+export interface AdoptionParts extends Sees<"bounds" | "segments" | "resident" | "corruptEntries"> {
   readonly archive: Archive;
-  readonly segments: Segments;
-  readonly corruptEntries: CorruptEntries;
-  readonly start: () => LogPoint;
-  readonly lacksStart: () => boolean;
-  /** The log begins after this point from now on. */
-  readonly adopted: (end: LogPoint) => void;
-  readonly damaged: (segment: Segment, fault: Fault) => void;
+  readonly damage: Pick<DamageHandler, "inSealed">;
+  readonly maintenance: Pick<Maintenance, "adopted">;
 }
 
 interface Scanned {
@@ -48,20 +41,20 @@ interface Scanned {
 
 /** Adopts the first segment if it ends at or before `upTo`; false if it did not. */
 export function* adoptFirst(parts: AdoptionParts, upTo: LogIndex, starts: Starts): Flow<boolean> {
-  const { archive, segments, corruptEntries } = parts;
+  const { archive, segments, corruptEntries, bounds } = parts;
   const { first: segment, endOfFirst: last } = segments;
   if (last === null || last.index > Math.min(upTo, starts.at)) return false;
   const mayAdopt = () => {
-    if (archive.isFrozen || archive.manifest.staged !== null || parts.lacksStart()) return false;
+    if (archive.isFrozen || archive.manifest.staged !== null || bounds.lacksStart) return false;
     if (segment.index.mapped || corruptEntries.isBeingSearched(segment)) return false;
-    return segments.first === segment && last.index > parts.start().index;
+    return segments.first === segment && last.index > bounds.start.index;
   };
   if (!mayAdopt()) return false;
   const scanned = (yield* scan(parts, segment, starts)) ?? (yield* scan(parts, segment, starts));
   if (!mayAdopt()) return false;
   if (scanned === null) {
     const what = "the headers of its entries cannot be read";
-    parts.damaged(segment, { code: "damaged", file: segment.store, position: 0, what });
+    parts.damage.inSealed(segment, { code: "damaged", file: segment.store, position: 0, what });
     return false;
   }
   const id = yield* archive.takeId();
@@ -104,7 +97,9 @@ function* commit(
       archive.reader.unsaved.set(file.id, table.encode(file));
     }
     segments.shift();
-    parts.adopted(file.last);
+    // A reader could get a deleted key from the cache after its tombstone is gone.
+    parts.resident.evict(file.last.index, 0);
+    parts.maintenance.adopted(file.last);
   });
   for (const { head, position } of corrupt) {
     if (isLive(head, starts.startOf)) archive.reader.noteDamage(file, position, head);

@@ -10,12 +10,10 @@ import { assert } from "../../base/assert.ts";
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import type { LogPoint } from "../../entries/entry.ts";
+import type { Sees } from "../context.ts";
 import { type DiskSpace, isFull } from "../disk-space.ts";
 import { DiskError, type Flow, Mutex } from "../flow.ts";
 import { archiveFile, tableFile } from "../format/file-names.ts";
-import type { HardStateFile } from "../format/hard-state.ts";
-import type { LogOptions } from "../protocol.ts";
-import type { Reports } from "../reports.ts";
 import { isTrimmed, mayDrop, type Trimmed } from "../retention/trimmed.ts";
 import { type ArchiveDamage, FileReader } from "./file-reader.ts";
 import { assertChange, type Removal } from "./invariants.ts";
@@ -33,21 +31,7 @@ import { FileWriter, RUN_BYTES, removeExisting, removeFiles } from "./runs.ts";
 import { type Absence, type ArchiveSummary, type IndexRange, joined } from "./summary.ts";
 import { tableBytesOf } from "./table.ts";
 
-export interface ArchiveParts {
-  readonly options: LogOptions;
-  readonly space: DiskSpace;
-  readonly reports: Reports;
-  readonly hardState: HardStateFile;
-  /** The log's mutex, which every commit needs. */
-  readonly mutex: Mutex;
-  /** The log position before the log's first entry. */
-  readonly start: () => LogPoint;
-  readonly lacksStart: () => boolean;
-  /** Whether files must stay as they are: the log is pinned, being replaced, or no longer open. */
-  readonly isFrozen: () => boolean;
-  /** Called when the files have changed. */
-  readonly changed: () => void;
-}
+type ArchiveParts = Sees<"lifecycle" | "signals" | "bounds" | "hardState" | "space" | "mutex">;
 
 const NO_GAPS: readonly IndexRange[] = [];
 
@@ -68,6 +52,8 @@ export class Archive {
   #unsaved: Pick<ArchiveManifest, "absence"> | null = null;
   /** How often frames of another copy were added. They may be less compacted. */
   generation = 0;
+  /** The last entry of a range that is being repaired, where a file must end; or null. */
+  repairEnd: LogIndex | null = null;
   /** Since the start. */
   freedBytes = 0;
   copiedBytes = 0;
@@ -107,8 +93,10 @@ export class Archive {
     return this.#parts.options.sizes?.scanChunkBytes ?? RUN_BYTES;
   }
 
+  /** Whether files must stay as they are: the log is pinned, being replaced, or no longer open. */
   get isFrozen(): boolean {
-    return this.#parts.isFrozen();
+    const { lifecycle, bounds } = this.#parts;
+    return !lifecycle.isOpen || bounds.isPinned || bounds.isInstalling;
   }
 
   get isCommitting(): boolean {
@@ -123,13 +111,13 @@ export class Archive {
   /** Whether the log begins where the archive ends. Otherwise it begins at a checkpoint. */
   get precedesLog(): boolean {
     const { index } = this.#manifest.end;
-    return index > 0 && index === this.#parts.start().index;
+    return index > 0 && index === this.#parts.bounds.start.index;
   }
 
   /** Nothing up to this point is left. Lost files do not move it. */
   get origin(): LogPoint {
-    const isKept = this.precedesLog || this.isInstalling || this.#parts.lacksStart();
-    return isKept ? this.#manifest.summary.origin : this.#parts.start();
+    const isKept = this.precedesLog || this.isInstalling || this.#parts.bounds.lacksStart;
+    return isKept ? this.#manifest.summary.origin : this.#parts.bounds.start;
   }
 
   /** It also holds after a commit that is under way, which a pin comes too late to stop. */
@@ -156,12 +144,10 @@ export class Archive {
 
   /** What peers must send again. */
   get gaps(): readonly IndexRange[] {
-    const { lacksStart, start } = this.#parts;
-    if (this.reader.damage.length === 0 && !lacksStart()) return NO_GAPS;
+    const { lacksStart, start } = this.#parts.bounds;
+    if (this.reader.damage.length === 0 && !lacksStart) return NO_GAPS;
     const gaps = this.reader.damage.map(rangeOf).sort((a, b) => a.after - b.after);
-    return lacksStart()
-      ? [...gaps, { after: this.#manifest.end.index, last: start().index }]
-      : gaps;
+    return lacksStart ? [...gaps, { after: this.#manifest.end.index, last: start.index }] : gaps;
   }
 
   /**
@@ -234,7 +220,7 @@ export class Archive {
     const removed = filesOf(old).filter(({ id }) => !kept.has(id));
     for (const { id } of removed) this.reader.unsaved.delete(id);
     this.reader.forgetDamage(({ file }) => !kept.has(file.id));
-    if (next.files !== old.files) this.#parts.changed();
+    if (next.files !== old.files) this.#parts.signals.filesChanged();
     yield* removeFiles(removed);
     if (removed.length > 0) this.#parts.space.retry();
   }

@@ -5,16 +5,18 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
-import { type LogIndex, NO_INDEX, type Offset, type PartitionId } from "../../base/ids.ts";
+import { type LogIndex, NO_INDEX, type PartitionId } from "../../base/ids.ts";
 import { bodyOf, type Entry, type EntryHead } from "../../entries/entry.ts";
-import type { Checkpoints } from "../checkpoints.ts";
-import { type DiskSpace, isFull } from "../disk-space.ts";
-import { DiskError, type Flow, type FlowRunner } from "../flow.ts";
+import type { Sees } from "../context.ts";
+import { isFull } from "../disk-space.ts";
+import { DiskError, type Flow } from "../flow.ts";
 import { checkpointFile } from "../format/file-names.ts";
 import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../format/frame.ts";
 import type { Headroom } from "../headroom.ts";
 import type { LogEvent } from "../protocol.ts";
 import { readCheckpoint } from "../recovery/checkpoint-files.ts";
+import type { Segment } from "../segment.ts";
+import type { MergeView } from "../view.ts";
 import { type AdoptionParts, adoptFirst } from "./adoption.ts";
 import { bytesOf } from "./archive.ts";
 import { Unreadable } from "./file-reader.ts";
@@ -25,6 +27,7 @@ import { readRows } from "./reads.ts";
 import { type FileWriter, isLive, removeFiles } from "./runs.ts";
 import {
   type CompactionMark,
+  FROM_ZERO,
   type StartOf,
   type Starts,
   withMarks,
@@ -32,14 +35,8 @@ import {
 } from "./summary.ts";
 import { CLOCKS, type Extent, tableBytesOf } from "./table.ts";
 
-export interface MergerParts extends AdoptionParts {
-  readonly runner: FlowRunner;
-  readonly space: DiskSpace;
+interface MergerParts extends AdoptionParts, Sees<"space" | "checkpoints"> {
   readonly headroom: Headroom;
-  readonly checkpoints: Checkpoints;
-  /** The last entry of a range that is being repaired, where a file must end; or null. */
-  readonly repairEnd: () => LogIndex | null;
-  readonly failed: (error: DiskError) => void;
 }
 
 export type MergerEvent = Extract<LogEvent, { kind: "adopt" | "merge" | "free" | "compacted" }>;
@@ -53,19 +50,36 @@ interface Measure {
   readonly hasReplaced: boolean;
 }
 
-export class Merger {
+export class Merger implements MergeView {
   readonly #parts: MergerParts;
   #running = 0;
   #starts: Starts | null = null;
   #fault: Fault | null = null;
   passes = 0;
   /** The last pass has removed all replaced records up to this entry. */
-  cleanedTo = NO_INDEX;
+  compactedTo = NO_INDEX;
   /** The checkpoint of the last pass, if that has done all it planned; else 0. */
   mergedAt = NO_INDEX;
 
   constructor(parts: MergerParts) {
     this.#parts = parts;
+  }
+
+  get firstSegment(): Segment {
+    return this.#parts.segments.first;
+  }
+
+  get activeSegment(): Segment {
+    return this.#parts.segments.active;
+  }
+
+  get generation(): number {
+    return this.#parts.archive.generation;
+  }
+
+  get deadSince(): number {
+    const { files } = this.#parts.archive;
+    return files.reduce((since, { deadSince = since }) => Math.min(since, deadSince), Infinity);
   }
 
   get isRunning(): boolean {
@@ -137,11 +151,11 @@ export class Merger {
 
   *#pass(request: Request): Flow<void> {
     const { archive, options, headroom } = this.#parts;
-    this.cleanedTo = NO_INDEX;
+    this.compactedTo = NO_INDEX;
     this.mergedAt = NO_INDEX;
     const starts = yield* this.#newestStarts();
     if (starts === null || archive.isFrozen) return;
-    const { index: end } = this.#parts.start();
+    const { index: end } = this.#parts.bounds.start;
     const measures = yield* this.#dropDead(starts, request);
     yield* this.#ifPossible(archive.locked(() => this.#noteDead(measures, request)));
     const usages = archive.files.map((file) => this.#usageOf(file, measures.get(file.id), request));
@@ -149,7 +163,7 @@ export class Merger {
     const { groups, isWhole } = request.isUrgent
       ? planUrgentMerges(usages, bytesMax)
       : { groups: planMerges(usages, bytesMax), isWhole: true };
-    let isClean = isWhole && !this.#parts.lacksStart();
+    let isClean = isWhole && !this.#parts.bounds.lacksStart;
     isClean &&= archive.files.every(({ id }) => measures.has(id));
     let isDone = isClean;
     const wasUsedUp = headroom.isUsedUp;
@@ -170,7 +184,7 @@ export class Merger {
     }
     yield* archive.saveTables();
     this.passes++;
-    if (isClean) this.cleanedTo = end;
+    if (isClean) this.compactedTo = end;
     if (isDone) this.mergedAt = starts.at;
   }
 
@@ -319,7 +333,7 @@ export class Merger {
     const { archive } = this.#parts;
     const [after = 0, last = 0] = [old[0]?.after, old.at(-1)?.last.index];
     const isValid = () => {
-      const repairEnd = this.#parts.repairEnd() ?? 0;
+      const repairEnd = archive.repairEnd ?? 0;
       if (archive.isFrozen || (repairEnd > after && repairEnd < last)) return false;
       return request.generation === archive.generation && old.every(({ id }) => archive.has(id));
     };
@@ -380,8 +394,6 @@ function isNeeded(head: EntryHead, startOf: StartOf, request?: Request): boolean
   const isOld = request !== undefined && request.time - head.timestamp >= OBSOLETE_MS;
   return isLive(head, startOf) && !(isOld && startOf.isObsolete?.(head) === true);
 }
-
-export const FROM_ZERO: StartOf = () => 0 as Offset;
 
 /** What compaction leaves of an entry; null if nothing. */
 function compacted(

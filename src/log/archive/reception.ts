@@ -7,13 +7,14 @@ import { equalBytes } from "../../base/encoding/bytes.ts";
 import type { Fault } from "../../base/faults.ts";
 import { type LogIndex, NO_INDEX, type Position } from "../../base/ids.ts";
 import { type Entry, FRAME_HEADER_BYTES, type LogPoint } from "../../entries/entry.ts";
-import { type DiskSpace, isFull } from "../disk-space.ts";
-import { type DiskError, type Flow, type FlowRunner, Mutex, perform } from "../flow.ts";
+import type { Sees } from "../context.ts";
+import { isFull } from "../disk-space.ts";
+import { type Flow, Mutex, perform } from "../flow.ts";
 import { archiveFile } from "../format/file-names.ts";
-import type { FramesTarget, LogEvent, LogOptions } from "../protocol.ts";
+import type { FramesTarget, LogEvent } from "../protocol.ts";
 import { isFrameOf } from "../repair/corrupt-entries.ts";
-import type { Reports } from "../reports.ts";
-import { mayDrop, type Trimmed } from "../retention/trimmed.ts";
+import type { Refill } from "../repair/refill.ts";
+import { mayDrop } from "../retention/trimmed.ts";
 import { type Archive, ifRoom } from "./archive.ts";
 import { type ArchiveDamage, ifReadable } from "./file-reader.ts";
 import { type ArchiveFile, filesOf } from "./manifest.ts";
@@ -21,20 +22,10 @@ import type { Merger } from "./merger.ts";
 import { type FileWriter, isLive, removeFiles } from "./runs.ts";
 import { type ArchiveSummary, encodeSummary, type IndexRange, joined, mayJoin } from "./summary.ts";
 
-export interface ReceptionParts {
-  readonly options: LogOptions;
-  readonly runner: FlowRunner;
-  readonly space: DiskSpace;
-  readonly reports: Reports;
+interface ReceptionParts extends Sees<"bounds" | "space"> {
   readonly archive: Archive;
-  readonly merger: Merger;
-  readonly start: () => LogPoint;
-  readonly lacksStart: () => boolean;
-  readonly trimmed: () => Trimmed;
-  readonly isInstalling: () => boolean;
-  /** The archive now has what the log lacked at its start. */
-  readonly startRepaired: () => void;
-  readonly failed: (error: DiskError) => void;
+  readonly merger: Pick<Merger, "adopt">;
+  readonly refill: Pick<Refill, "giveUp">;
 }
 
 type Begin = Extract<LogEvent, { kind: "begin-frames" }>;
@@ -71,22 +62,17 @@ export class Reception {
     this.#parts = parts;
   }
 
-  get repairEnd(): LogIndex | null {
-    const transfer = this.#transfer;
-    return transfer?.at === null && transfer.corrupt === undefined ? transfer.last : null;
-  }
-
   step(event: Begin | Piece): void {
     this.#enqueue(() => this.#answer(event));
   }
 
   /** Drops what is no longer needed, now that the log has the committed entries up to `index`. */
   tidy(index: LogIndex): void {
-    const { archive, space, isInstalling } = this.#parts;
+    const { archive, space, bounds } = this.#parts;
     if ((space.stalledSnapshot ?? NO_INDEX) <= index) space.stalledSnapshot = null;
     const isObsolete = () => {
       const at = this.#transfer === null ? archive.manifest.staged?.at : this.#transfer.at;
-      if (at === undefined || isInstalling()) return false;
+      if (at === undefined || bounds.isInstalling) return false;
       return at === null ? archive.gaps.length === 0 : at.index <= index;
     };
     if (!isObsolete()) return;
@@ -96,21 +82,27 @@ export class Reception {
     });
   }
 
+  #setTransfer(transfer: Transfer | null): void {
+    this.#transfer = transfer;
+    const replacesFiles = transfer?.at === null && transfer.corrupt === undefined;
+    this.#parts.archive.repairEnd = replacesFiles ? transfer.last : null;
+  }
+
   #enqueue(work: () => Flow<void>): void {
     this.#parts.runner.start(this.#queue.around(work), this.#parts.failed);
   }
 
   *#answer(event: Begin | Piece): Flow<void> {
-    const { reports, space, isInstalling } = this.#parts;
+    const { reports, space, bounds } = this.#parts;
     let answer: Answer = NOT_NOW;
     try {
       if (event.kind === "begin-frames") answer = yield* this.#begin(event);
       else answer = yield* this.#take(event);
     } catch (thrown) {
       if (!isFull(thrown)) throw thrown;
-      const at = this.#snapshotOf(event);
+      const at = this.#snapshotPointOf(event);
       // The log now counts as full, so the leader tells it of trims that are not committed yet.
-      if (at !== null && !isInstalling()) space.stalledSnapshot = at.index;
+      if (at !== null && !bounds.isInstalling) space.stalledSnapshot = at.index;
       yield* this.#abandon();
       answer = { code: "disk-full" };
     }
@@ -120,13 +112,13 @@ export class Reception {
     else reports.next.bases.push({ kind: "frames", readId, wanted: answer });
   }
 
-  #snapshotOf(event: Begin | Piece): LogPoint | null {
+  #snapshotPointOf(event: Begin | Piece): LogPoint | null {
     if (event.kind === "frames") return this.#transfer?.at ?? null;
     return event.target.kind === "snapshot" ? event.target.at : null;
   }
 
   *#begin({ target, summary }: Begin): Flow<Answer> {
-    const { archive, merger, isInstalling } = this.#parts;
+    const { archive, merger, bounds } = this.#parts;
     // What this log has need not be sent, nor be on this disk twice.
     if (target.kind === "snapshot") yield* merger.adopt((target.at.index - 1) as LogIndex);
     yield* archive.preparing.lock();
@@ -135,7 +127,7 @@ export class Reception {
         target.kind === "snapshot"
           ? this.#planSnapshot(target, summary)
           : this.#planRepair(target, summary);
-      if (plan === null || isInstalling()) return NOT_NOW;
+      if (plan === null || bounds.isInstalling) return NOT_NOW;
       let transfer = this.#resumed(plan);
       if (transfer === null) {
         yield* this.#discard();
@@ -143,7 +135,7 @@ export class Reception {
         // From here on the archive's end stays where it is.
         if (plan.at !== null && !(yield* this.#stage(transfer))) return NOT_NOW;
       }
-      this.#transfer = transfer;
+      this.#setTransfer(transfer);
       return yield* this.#advance(transfer);
     } finally {
       archive.preparing.unlock();
@@ -154,7 +146,7 @@ export class Reception {
     { at, cluster }: Extract<FramesTarget, { kind: "snapshot" }>,
     summary: ArchiveSummary,
   ): Plan | null {
-    const { archive, space, trimmed } = this.#parts;
+    const { archive, space, bounds } = this.#parts;
     const { origin } = archive;
     const range = { after: archive.manifest.end.index, last: at.index };
     // A restore has the later entries that explain missing records. A member may never get them.
@@ -167,7 +159,7 @@ export class Reception {
     const plan = { at, cluster, summary: sent, ...range };
     if (isKept) return plan;
     // The sender keeps records until their trim is committed. They would fill this disk again.
-    const isAhead = origin.index > summary.origin.index && mayDrop(trimmed(), origin);
+    const isAhead = origin.index > summary.origin.index && mayDrop(bounds.trimmed, origin);
     if (space.stalledSnapshot === null || !isAhead) return { ...plan, after: NO_INDEX };
     return { ...plan, after: NO_INDEX, summary: { ...sent, origin }, trimmedTo: origin.index };
   }
@@ -176,7 +168,7 @@ export class Reception {
     { range, commitIndex }: Extract<FramesTarget, { kind: "repair" }>,
     theirs: ArchiveSummary,
   ): Plan | null {
-    const { archive, start, trimmed } = this.#parts;
+    const { archive, bounds } = this.#parts;
     if (!archive.gaps.some(({ after, last }) => after === range.after && last === range.last))
       return null;
     const corrupt = archive.reader.damage.find(({ head }) => head?.index === range.last);
@@ -186,9 +178,9 @@ export class Reception {
     const own = archive.summary;
     const { after, last } = mayJoin(own, theirs, range)
       ? range
-      : { after: NO_INDEX, last: start().index };
+      : { after: NO_INDEX, last: bounds.start.index };
     const beginsLater = theirs.origin.index > Math.max(after, own.origin.index);
-    if (beginsLater && (theirs.origin.index > last || !mayDrop(trimmed(), theirs.origin)))
+    if (beginsLater && (theirs.origin.index > last || !mayDrop(bounds.trimmed, theirs.origin)))
       return null;
     return {
       after,
@@ -235,7 +227,7 @@ export class Reception {
     if (!isInOrder || through < after || through > last)
       return { code: "malformed", what: "frames are out of order" };
     if (corrupt !== undefined) {
-      this.#transfer = null;
+      this.#setTransfer(null);
       return yield* archive.locked(() => this.#overwrite(corrupt, entries[0]));
     }
     transfer.writer ??= yield* archive.newWriter(transfer.at === null ? undefined : space);
@@ -264,13 +256,13 @@ export class Reception {
 
   /** False if another snapshot was installed meanwhile. */
   #stage(transfer: Transfer): Flow<boolean> {
-    const { archive, space, isInstalling } = this.#parts;
+    const { archive, space, bounds } = this.#parts;
     const { at, cluster, after, through, summary, files } = transfer;
     const isBegun = this.#transfer === transfer;
     assert(transfer.writer === null, "only durable frames are staged", through);
     return archive.locked(function* () {
       const { staged, end } = archive.manifest;
-      if (at === null || isInstalling() || (isBegun && staged === null)) return false;
+      if (at === null || bounds.isInstalling || (isBegun && staged === null)) return false;
       if (after !== NO_INDEX && after !== end.index) return false;
       yield* space.withReserve(() =>
         archive.commit({ staged: { at, cluster, after, through, summary, files } }),
@@ -281,26 +273,27 @@ export class Reception {
 
   /** Puts the files of a repair in place; false if the archive has changed too much meanwhile. */
   *#replace(transfer: Transfer): Flow<boolean> {
-    const { archive, start, lacksStart, startRepaired } = this.#parts;
+    const { archive, bounds, refill } = this.#parts;
     const { after, through, last, summary: theirs } = transfer;
     const isWanted = archive.gaps.some((gap) => gap.after >= after && gap.last <= last);
     const isAcross = (index: LogIndex) =>
       archive.files.some((file) => file.after < index && index < file.last.index);
     if (archive.isFrozen || !isWanted || isAcross(after) || isAcross(last)) return false;
     const isOfStart = last > archive.manifest.end.index;
-    if ((isOfStart && !lacksStart()) || !mayJoin(archive.summary, theirs, transfer)) return false;
+    if ((isOfStart && !bounds.lacksStart) || !mayJoin(archive.summary, theirs, transfer))
+      return false;
     const files = [
       ...archive.files.filter((file) => file.last.index <= after),
       ...transfer.files,
       ...archive.files.filter((file) => file.after >= last),
     ];
-    const end = isOfStart ? start() : archive.manifest.end;
+    const end = isOfStart ? bounds.start : archive.manifest.end;
     assert(through === last, "a repair has all its frames before it replaces files", through, last);
     yield* archive.commit({ files, end, summary: joined(archive.summary, theirs) }, [
       { kind: "repaired", after, through },
     ]);
     archive.generation++;
-    if (isOfStart) startRepaired();
+    if (isOfStart) refill.giveUp();
     return true;
   }
 
@@ -329,7 +322,7 @@ export class Reception {
   /** Ends the transfer, and removes those of its files that the manifest does not list. */
   *#abandon(): Flow<void> {
     const { files = [], writer = null } = this.#transfer ?? {};
-    this.#transfer = null;
+    this.#setTransfer(null);
     const listed = new Set(filesOf(this.#parts.archive.manifest).map(({ id }) => id));
     yield* removeFiles(
       [...files, ...(writer === null ? [] : [writer])].filter(({ id }) => !listed.has(id)),
@@ -338,11 +331,11 @@ export class Reception {
 
   /** Removes the staged files, too. */
   *#discard(): Flow<void> {
-    const { archive, isInstalling } = this.#parts;
+    const { archive, bounds } = this.#parts;
     yield* this.#abandon();
     if (archive.manifest.staged === null) return;
     yield* archive.locked(function* () {
-      if (!isInstalling()) yield* archive.commit({ staged: null });
+      if (!bounds.isInstalling) yield* archive.commit({ staged: null });
     });
   }
 }

@@ -2,7 +2,7 @@
 // The summary travels with the frames, and says whether frames of two copies can be mixed.
 
 import { decodeUtf8, encodeUtf8 } from "../../base/encoding/utf8.ts";
-import { isCount, type LogIndex, NO_INDEX, type PartitionId } from "../../base/ids.ts";
+import { isCount, type LogIndex, NO_INDEX, type Offset, type PartitionId } from "../../base/ids.ts";
 import { LOG_START, type LogPoint } from "../../entries/entry.ts";
 import type { StartOf } from "../../entries/start-of.ts";
 
@@ -44,6 +44,9 @@ export interface ArchiveSummary {
   /** Oldest first. */
   readonly leaps: readonly Leap[];
 }
+
+/** Keeps all records. */
+export const FROM_ZERO: StartOf = () => 0 as Offset;
 
 export const EMPTY_SUMMARY: ArchiveSummary = {
   origin: LOG_START,

@@ -20,18 +20,9 @@ import {
   pointAfter,
   type TermRun,
 } from "../../entries/entry.ts";
-import type { Checkpoints } from "../checkpoints.ts";
-import type { DiskSpace } from "../disk-space.ts";
-import {
-  type DiskError,
-  type Flow,
-  type FlowRunner,
-  Gate,
-  type Mutex,
-  type Operation,
-  perform,
-  readAt,
-} from "../flow.ts";
+import type { Bounds } from "../bounds.ts";
+import type { Sees } from "../context.ts";
+import { type Flow, Gate, type Operation, perform, readAt } from "../flow.ts";
 import {
   baseOfIndex,
   baseOfSeal,
@@ -47,35 +38,15 @@ import {
   misplacedHeader,
   SEGMENT_HEADER_BYTES,
 } from "../format/segment-header.ts";
-import type { LogOptions, Supply, WantedEntries } from "../protocol.ts";
+import type { Supply, WantedEntries } from "../protocol.ts";
 import { StoreScan } from "../recovery/store-scan.ts";
 import { advanced, isTrimmed, mayDrop, type Trimmed } from "../retention/trimmed.ts";
 import { Segment } from "../segment.ts";
 import { createIndex } from "../segment-files.ts";
 
-/** The new start of the log. */
-export interface RefilledStart {
-  readonly start: LogPoint;
-  /** Ascending; the last one ends where the log began before. */
-  readonly segments: readonly Segment[];
-  /** The terms of all their entries. */
-  readonly termRuns: readonly TermRun[];
-}
-
-export interface RefillParts {
-  readonly options: LogOptions;
-  readonly runner: FlowRunner;
-  readonly space: DiskSpace;
-  readonly checkpoints: Checkpoints;
-  /** Held while files of segments or checkpoints are removed or renamed. */
-  readonly mutex: Mutex;
-  /** Entries up to here must be refilled; null if none are missing. */
-  readonly through: LogPoint | null;
-  readonly archiveEnd: LogPoint;
-  readonly trimmed: Trimmed;
-  readonly refilled: (refilled: RefilledStart) => void;
-  readonly failed: (error: DiskError) => void;
-}
+type RefillParts = Sees<
+  "signals" | "bounds" | "segments" | "termRuns" | "checkpoints" | "space" | "mutex"
+>;
 
 interface WholeSegment {
   readonly segment: Segment;
@@ -85,22 +56,18 @@ interface WholeSegment {
 
 export class Refill {
   readonly #parts: RefillParts;
-  /** Null if nothing is missing. */
-  #through: LogPoint | null;
+  readonly #bounds: Bounds;
+  readonly #archiveEnd: LogPoint;
   #trimmed: Trimmed;
   #wanted: WantedEntries | null = null;
   #supply: Supply | null = null;
   readonly #gate = new Gate();
 
-  constructor(parts: RefillParts) {
+  constructor(parts: RefillParts, found: { archiveEnd: LogPoint; trimmed: Trimmed }) {
     this.#parts = parts;
-    this.#through = parts.through;
-    this.#trimmed = parts.trimmed;
-  }
-
-  /** Whether the log's start is missing. */
-  get isPending(): boolean {
-    return this.#through !== null;
+    this.#bounds = parts.bounds;
+    this.#archiveEnd = found.archiveEnd;
+    this.#trimmed = found.trimmed;
   }
 
   /** The entries to request from a peer next; null if none are needed now. */
@@ -109,7 +76,7 @@ export class Refill {
   }
 
   begin(): void {
-    const through = this.#through;
+    const through = this.#bounds.missingThrough;
     if (through !== null) this.#parts.runner.start(this.#work(through), this.#parts.failed);
   }
 
@@ -124,12 +91,13 @@ export class Refill {
   /** More was trimmed: if nothing else is missing, the refill ends. */
   trim(trimmed: Trimmed): void {
     this.#trimmed = advanced(this.#trimmed, trimmed);
-    if (this.#through !== null && mayDrop(this.#trimmed, this.#through)) this.giveUp();
+    const through = this.#bounds.missingThrough;
+    if (through !== null && mayDrop(this.#trimmed, through)) this.giveUp();
   }
 
   /** The log is replaced, or all missing records are trimmed. */
   giveUp(): void {
-    this.#through = null;
+    this.#bounds.missingThrough = null;
     this.#wanted = null;
     this.#gate.open();
   }
@@ -139,7 +107,7 @@ export class Refill {
     let found: WholeSegment[] = [];
     for (let point = begin; point.index < through.index; ) {
       const whole = yield* this.#wholeAfter(point, through);
-      if (this.#through === null) break;
+      if (!this.#bounds.lacksStart) break;
       if (whole === null) {
         const later = yield* this.#fetch(point, through);
         if (later === null) continue;
@@ -166,7 +134,7 @@ export class Refill {
     const { mutex } = this.#parts;
     yield* mutex.lock();
     try {
-      return this.#through === null ? null : yield* work();
+      return this.#bounds.lacksStart ? yield* work() : null;
     } finally {
       mutex.unlock();
     }
@@ -178,12 +146,17 @@ export class Refill {
    */
   *#complete(begin: LogPoint, through: LogPoint, found: readonly WholeSegment[]): Flow<boolean> {
     const start = (yield* this.#baseIn(begin, through)) ?? begin;
-    if (this.#through !== null) yield* removeSegments((base) => base <= begin.index);
-    if (this.#through === null) return false;
-    this.#through = null;
-    const segments = found.map(({ segment }) => segment);
-    const termRuns = found.flatMap(({ runs }) => runs);
-    this.#parts.refilled({ start, segments, termRuns });
+    if (this.#bounds.lacksStart) yield* removeSegments((base) => base <= begin.index);
+    if (!this.#bounds.lacksStart) return false;
+    this.#bounds.missingThrough = null;
+    const { segments, termRuns, signals, reports } = this.#parts;
+    const runs = found.flatMap((whole) => whole.runs);
+    segments.prepend(found.map(({ segment }) => segment));
+    termRuns.prepend(runs);
+    this.#bounds.start = start;
+    signals.filesChanged();
+    signals.maintenanceIsDue();
+    reports.next.refilled = { base: start, termRuns: runs };
     return true;
   }
 
@@ -201,7 +174,7 @@ export class Refill {
    * segment with the first entry after the last checkpoint before which everything is trimmed.
    */
   *#findStart(through: LogPoint): Flow<LogPoint> {
-    const { archiveEnd } = this.#parts;
+    const archiveEnd = this.#archiveEnd;
     const base = yield* this.#baseIn(archiveEnd, through);
     if (base === null) return archiveEnd;
     const bases = (yield* listSegments()).filter((first) => first <= base.index + 1);
@@ -331,9 +304,9 @@ export class Refill {
   /** Null if nothing is missing any more. */
   *#ask(after: LogPoint, last: LogIndex): Flow<Supply | null> {
     this.#supply = null;
-    if (this.#through !== null) this.#wanted = { after, last };
-    while (this.#through !== null && this.#supply === null) yield this.#gate;
-    return this.#through === null ? null : this.#supply;
+    if (this.#bounds.lacksStart) this.#wanted = { after, last };
+    while (this.#bounds.lacksStart && this.#supply === null) yield this.#gate;
+    return this.#bounds.lacksStart ? this.#supply : null;
   }
 }
 

@@ -2,35 +2,25 @@
 // exist. The host decides how much is read and when. Segments that can still be truncated are not
 // read.
 
-import type { Fault } from "../../base/faults.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import type { Archive } from "../archive/archive.ts";
 import { ArchiveScrub } from "../archive/scrub.ts";
-import { DiskError, type Flow, type FlowRunner, perform, readAt, sizesOf } from "../flow.ts";
+import type { Sees } from "../context.ts";
+import { DiskError, type Flow, perform, readAt, sizesOf } from "../flow.ts";
 import { digestAfter, NO_DIGEST } from "../format/digest.ts";
 import { paddedLength } from "../format/frame.ts";
-import type { Identity, ScrubStatus } from "../protocol.ts";
+import type { ScrubStatus } from "../protocol.ts";
 import { StoreScan } from "../recovery/store-scan.ts";
 import type { Segment } from "../segment.ts";
 import { readSealedHeader } from "../segment-files.ts";
-import type { Segments } from "../segments.ts";
-import type { CorruptEntries } from "./corrupt-entries.ts";
+import type { DamageHandler } from "./damage.ts";
 
 /** Files whose sizes are requested at once. */
 const SIZES_AT_ONCE = 64;
 
-export interface ScrubParts {
-  readonly identity: Identity;
-  readonly chunkBytes?: number | undefined;
-  readonly runner: FlowRunner;
-  readonly segments: Segments;
+interface ScrubParts extends Sees<"segments" | "corruptEntries"> {
   readonly archive: Archive;
-  /** The corrupt entries that are already known. */
-  readonly corruptEntries: CorruptEntries;
-  /** Called if a segment was unreadable or damaged twice in a row. */
-  readonly damaged: (segment: Segment, fault: Fault) => void;
-  /** Called if a segment is readable, but its entries are not those that were sealed. */
-  readonly differs: (segment: Segment) => void;
+  readonly damage: Pick<DamageHandler, "inSealed" | "differs">;
 }
 
 /** The segment that is being read. */
@@ -93,7 +83,12 @@ export class Scrub {
         const isShort = yield* this.#isCutShort(segment, position);
         if (!isShort || !this.#parts.segments.has(segment)) continue;
         const what = `the file ends here, but had ${segment.end} bytes when it was sealed`;
-        this.#parts.damaged(segment, { code: "damaged", file: segment.store, position, what });
+        this.#parts.damage.inSealed(segment, {
+          code: "damaged",
+          file: segment.store,
+          position,
+          what,
+        });
       }
     }
   }
@@ -117,7 +112,8 @@ export class Scrub {
 
   /** Whether the frames end before the segment does. Wrong bodies do not matter here. */
   *#lacksFrame(segment: Segment): Flow<boolean> {
-    const { identity, chunkBytes } = this.#parts;
+    const { identity, sizes } = this.#parts.options;
+    const chunkBytes = sizes?.scanChunkBytes;
     const scan = new StoreScan({
       header: { ...identity, before: segment.before },
       chunkBytes,
@@ -191,7 +187,7 @@ export class Scrub {
       this.#nextBase = 1 as LogIndex;
       return null;
     }
-    const header = yield* readSealedHeader(segment, this.#parts.identity);
+    const header = yield* readSealedHeader(segment, this.#parts.options.identity);
     if (typeof header === "string") {
       this.#suspect(segment, 0, header);
       return null;
@@ -201,7 +197,7 @@ export class Scrub {
       digest: NO_DIGEST,
       scan: new StoreScan({
         header,
-        chunkBytes: this.#parts.chunkBytes,
+        chunkBytes: this.#parts.options.sizes?.scanChunkBytes,
         truncateFrom: (segment.lastIndex + 1) as LogIndex,
         mayBeCorrupt: ({ index }) => this.#parts.corruptEntries.at(index) !== null,
         visit: (entry) => {
@@ -232,8 +228,15 @@ export class Scrub {
       this.#nextBase = segment.baseIndex;
       return;
     }
-    if (what === null) this.#parts.differs(segment);
-    else this.#parts.damaged(segment, { code: "damaged", file: segment.store, position, what });
+    if (what === null)
+      this.#parts.damage.differs({ first: segment.baseIndex, last: segment.lastIndex });
+    else
+      this.#parts.damage.inSealed(segment, {
+        code: "damaged",
+        file: segment.store,
+        position,
+        what,
+      });
     this.#goOn(segment);
   }
 

@@ -105,7 +105,7 @@ export class Archiving implements Duty {
   advance(now: Instant): void {
     this.#followGeneration();
     const { state, log } = this.#context.replica;
-    const { storedOffset: offset } = log;
+    const { baseOffset: offset } = log.merges.firstSegment;
     if (state.startOffset <= offset || state.featureLevel < ARCHIVE_LEVEL)
       this.#trimmed.overdueAt = NEVER;
     else if (this.#trimmed.offset !== offset || this.#trimmed.overdueAt === NEVER)
@@ -143,7 +143,7 @@ export class Archiving implements Duty {
     if (state.featureLevel < ARCHIVE_LEVEL) return state.topics.compacted.length > 0;
     if (state.topics.isUsed || log.origin.index < log.start.index) return true;
     if (now >= this.#trimmed.overdueAt || this.#pressure === "full") return true;
-    const { start, sealedEnd } = log;
+    const [start, sealedEnd] = [log.start, log.merges.activeSegment.before];
     return sealedEnd.index - start.index > 2 * Math.max(0, sealedEnd.endOffset - start.endOffset);
   }
 
@@ -157,9 +157,9 @@ export class Archiving implements Duty {
 
   /** Frames of a peer may bring back records that this node had removed. The others must know at once. */
   #followGeneration(): void {
-    const { archiveGeneration } = this.#context.replica.log;
-    if (archiveGeneration === this.#generation) return;
-    this.#generation = archiveGeneration;
+    const { generation } = this.#context.replica.log.merges;
+    if (generation === this.#generation) return;
+    this.#generation = generation;
     this.#tell(this.#compacting.progress.map(([id]) => [id, NO_INDEX]));
     this.#compacting.reset();
     this.#mergedTo = null;
@@ -172,7 +172,7 @@ export class Archiving implements Duty {
     this.#followGeneration();
     if (this.#owesSpace && this.#context.replica.isPinned)
       for (const duty of this.#context.duties.wake()) duty.onPinsInTheWay?.(now);
-    if (log.isMerging) return;
+    if (log.merges.isRunning) return;
     // Reading keys can take minutes, so that waits until the trimmed records are gone.
     if (this.#owesSpace && this.#phase === "reading") this.#compacting.cancel();
     // Without an archive it reports that it has compacted nothing, so others keep their tombstones.
@@ -191,7 +191,7 @@ export class Archiving implements Duty {
   #awaitsCheckpoint(now: Instant): boolean {
     const { log, checkpoints } = this.#context.replica;
     const { decidedBy } = this.#compacting;
-    if (decidedBy <= (log.memory()?.checkpoints.at(-1) ?? NO_INDEX)) return false;
+    if (decidedBy <= log.checkpointIndex) return false;
     if (checkpoints.index < decidedBy) checkpoints.take();
     if (now - this.#readAt >= this.#round) this.#compacting.cancel();
     return true;
@@ -214,7 +214,7 @@ export class Archiving implements Duty {
     this.#roundTrimIndex = replica.isPinned ? this.#freedTrimIndex : this.#lastTrimIndex;
     this.#maybeSeal(now);
     // Only what a checkpoint covers is adopted, and only what it knows to be dead is removed.
-    if (checkpoints.index < Math.max(this.#lastTrimIndex, log.sealedEnd.index))
+    if (checkpoints.index < Math.max(this.#lastTrimIndex, log.merges.activeSegment.before.index))
       checkpoints.request();
     replica.stepLog(now, { kind: "adopt", upTo: this.#adoptable() });
     if (log.room === "full" && !replica.hasMachine) {
@@ -244,7 +244,7 @@ export class Archiving implements Duty {
   #maybeSeal(now: Instant): void {
     const { replica } = this.#context;
     const { log, state } = replica;
-    const { index: sealedIndex } = log.sealedEnd;
+    const { index: sealedIndex } = log.merges.activeSegment.before;
     const startOf = (id: PartitionId) =>
       state.topics.placeOf(ownerOf(id)) === null
         ? null
@@ -256,7 +256,7 @@ export class Archiving implements Duty {
     const hurriedMs = (4 * SEAL_ROUNDS * this.#round) / 1000;
     const isHurried = changed.some(({ settings }) => compactWithinMs(settings) < hurriedMs);
     const hasWork =
-      (this.#lastTrimIndex > sealedIndex && log.hasDeadTail(startOf)) ||
+      (this.#lastTrimIndex > sealedIndex && log.merges.activeSegment.hasDead(startOf)) ||
       log.corruptEntries.some(({ head }) => head.index > sealedIndex) ||
       changed.length > 0;
     const before = this.#waiting.sealedIndex === sealedIndex ? this.#waiting.rounds : 0;
@@ -270,8 +270,9 @@ export class Archiving implements Duty {
   #mustSeal(startOf: StartOf): boolean {
     const { log } = this.#context.replica;
     if (this.#pressure !== "full") return false;
+    const { activeSegment } = log.merges;
     const { workBytes = Infinity } = log.spaceFigures ?? {};
-    return log.activeBytes > workBytes / 4 || log.hasDeadTail(startOf);
+    return activeSegment.end > workBytes / 4 || activeSegment.hasDead(startOf);
   }
 
   #choose(now: Instant): void {
@@ -279,10 +280,10 @@ export class Archiving implements Duty {
     this.#compacting.sealed(log.start.index);
     const isCompacting = this.#compacting.begin(now, log.start.index);
     const hasChanged =
-      this.#mergedTo !== log.start.index || log.mergedAt < Math.max(this.#lastTrimIndex, 1);
+      this.#mergedTo !== log.start.index || log.merges.mergedAt < Math.max(this.#lastTrimIndex, 1);
     // Old fences become dead without any entry.
     const deadMs = Math.max(
-      this.#context.clocks.time(now) - log.deadSince,
+      this.#context.clocks.time(now) - log.merges.deadSince,
       (now - this.#passAt) / 1000,
     );
     const isDue = deadMs >= this.#deadMsMax;
@@ -322,7 +323,7 @@ export class Archiving implements Duty {
   }
 
   #finish(now: Instant): void {
-    this.#compacting.finish(now, this.#context.replica.log.compactedTo);
+    this.#compacting.finish(now, this.#context.replica.log.merges.compactedTo);
     this.#rest(now);
   }
 
@@ -333,7 +334,7 @@ export class Archiving implements Duty {
     this.#report(now);
     const { replica, output } = this.#context;
     replica.staleKeys.review(now);
-    const fault = replica.log.takeMergeFault();
+    const fault = replica.log.merges.takeFault();
     if (fault !== null && !this.#hasFailed)
       output.notice("warn", "merge-failed", { why: fault.code });
     this.#hasFailed = fault !== null;

@@ -18,6 +18,7 @@ import {
 import type { Entry, EntryHead, LogPoint } from "../../entries/entry.ts";
 import type { LogRead, ReadFrom } from "../../log/protocol.ts";
 import { type CorruptEntry, isFrameOf, isVersionOf } from "../../log/repair/corrupt-entries.ts";
+import type { LogView } from "../../log/view.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { State } from "../../state/state.ts";
 import type { Duty } from "../duties/duties.ts";
@@ -26,7 +27,6 @@ import type { OutputDraft } from "../output.ts";
 import type { Links } from "../peers/links.ts";
 import { encodeFrame, type FrameMessage } from "../peers/wire/frame-wire.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
-import type { LogView } from "../replica/storage.ts";
 import type { Replica } from "../replica.ts";
 
 type FrameRequest = Extract<FrameMessage, { kind: "frame-request" }>;

@@ -12,13 +12,13 @@ import {
   NEVER,
 } from "../../base/ids.ts";
 import { type EntryHead, LOG_START, type LogPoint } from "../../entries/entry.ts";
+import type { LogView } from "../../log/view.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { State } from "../../state/state.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Links } from "../peers/links.ts";
 import { encodeRefill, type RefillMessage } from "../peers/wire/refill-wire.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
-import type { LogView } from "../replica/storage.ts";
 import type { Replica } from "../replica.ts";
 import { SERVED_MAX } from "./entry-repair.ts";
 

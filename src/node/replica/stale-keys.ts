@@ -79,7 +79,7 @@ export class StaleKeys implements Duty {
     if (log.absence?.hasSummary === true) {
       if (!this.#isMember) return;
       if (checkpoints.index < this.#addedIndex) checkpoints.take();
-      if ((log.memory()?.checkpoints.at(-1) ?? NO_INDEX) < this.#addedIndex) return;
+      if (log.checkpointIndex < this.#addedIndex) return;
     }
     this.#replica.stepLog(now, { kind: "absence", absence: undefined });
     this.#reset();

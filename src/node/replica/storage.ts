@@ -1,13 +1,10 @@
 // What checkpoints and trims see of their replica.
 
 import type { Instant } from "../../base/ids.ts";
-import type { Log } from "../../log/log.ts";
 import type { LogEvent } from "../../log/protocol.ts";
+import type { LogView } from "../../log/view.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { State } from "../../state/state.ts";
-
-/** The log without `step`: events go through the replica, which knows the time. */
-export type LogView = Omit<Log, "step">;
 
 export interface Storage {
   readonly log: LogView;

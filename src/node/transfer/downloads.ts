@@ -156,8 +156,7 @@ export class Downloads implements Duty {
       // The peer lacks records because of entries up to `asOf`. They must count here after a crash.
       const { checkpoints } = replica;
       if (checkpoints.index < asOf && asOf <= checkpoints.stableIndex) checkpoints.take();
-      const commitIndex = replica.log.memory()?.checkpoints.at(-1) ?? NO_INDEX;
-      return { kind: "repair", range, commitIndex } as const;
+      return { kind: "repair", range, commitIndex: replica.log.checkpointIndex } as const;
     };
     this.#begin(now, { from, opening, range, target }, (then, isDone) => {
       if (!isDone) this.#retryLater(then);

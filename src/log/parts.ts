@@ -1,0 +1,112 @@
+// Builds the parts of a log once its directory is open. A part gets the shared context and the
+// parts that were built before it. It reaches later ones only through `signals`.
+
+import type { LogIndex } from "../base/ids.ts";
+import { Archive } from "./archive/archive.ts";
+import { Merger } from "./archive/merger.ts";
+import { Reception } from "./archive/reception.ts";
+import { Bounds } from "./bounds.ts";
+import { Checkpoints } from "./checkpoints.ts";
+import type { LogContext, Sees } from "./context.ts";
+import { DiskSpace } from "./disk-space.ts";
+import { Mutex } from "./flow.ts";
+import { Catalogue } from "./format/catalogue.ts";
+import { Headroom } from "./headroom.ts";
+import { IncomingCheckpoint } from "./incoming-checkpoint.ts";
+import { Maintenance } from "./maintenance.ts";
+import { Reader } from "./reads/reader.ts";
+import { ResidentTail } from "./reads/resident-tail.ts";
+import type { OpenDirectory } from "./recovery/opening.ts";
+import { CorruptEntries } from "./repair/corrupt-entries.ts";
+import { DamageHandler } from "./repair/damage.ts";
+import { Refill } from "./repair/refill.ts";
+import { Scrub } from "./repair/scrub.ts";
+import { knownTrim } from "./retention/trimmed.ts";
+import { RoomWatch } from "./room-watch.ts";
+import { Segments } from "./segments.ts";
+import { Tail } from "./tail.ts";
+import { Writer } from "./writer.ts";
+
+export interface LogParts extends LogContext {
+  readonly archive: Archive;
+  readonly damage: DamageHandler;
+  readonly reader: Reader;
+  readonly scrub: Scrub;
+  readonly headroom: Headroom;
+  readonly incoming: IncomingCheckpoint;
+  readonly refill: Refill;
+  readonly maintenance: Maintenance;
+  readonly writer: Writer;
+  readonly tail: Tail;
+  readonly room: RoomWatch;
+  readonly merger: Merger;
+  readonly reception: Reception;
+}
+
+export function buildParts(log: Sees<"lifecycle">, directory: OpenDirectory): LogParts {
+  const context: LogContext = {
+    ...contextOf(log, directory),
+    signals: {
+      filesChanged: () => reader.segmentsChanged(),
+      maintenanceIsDue: () => maintenance.wake(),
+    },
+  };
+  const { options, segments, hardState, bounds } = context;
+  const newestState = directory.checkpoints.newest?.state ?? null;
+  const trimmed = knownTrim(options, newestState, hardState.current);
+  const hasRemains = directory.hasOldSegments && !bounds.lacksStart;
+  const oldSegments = hasRemains ? segments.first.before : null;
+
+  const catalogue = new Catalogue(segments, options.identity, directory.catalogue, options.sizes);
+  const archive = new Archive(context, directory.archive);
+  const damage = new DamageHandler({ ...context, catalogue });
+  const reader: Reader = new Reader({
+    ...context,
+    archive,
+    start: () => bounds.start,
+    lacksStart: () => bounds.lacksStart,
+    end: () => bounds.end,
+    durable: () => bounds.durableIndex,
+    topicsRebuilt: context.signals.maintenanceIsDue,
+    damaged: (segment, fault) => damage.inSealed(segment, fault),
+    recentDamaged: (segment, found) => damage.inRecent(segment, found),
+  });
+  const scrub = new Scrub({ ...context, archive, damage });
+  const headroom = new Headroom({ ...context, archive }, newestState?.length ?? 0);
+  const incoming = new IncomingCheckpoint(context, directory.resumable);
+  const refill = new Refill(context, { archiveEnd: archive.manifest.end, trimmed });
+  const maintenance: Maintenance = new Maintenance(
+    { ...context, archive, catalogue, headroom, incoming, refill },
+    { trimmed, oldSegments },
+  );
+  const writer = new Writer({ ...context, headroom, maintenance });
+  const tail = new Tail({ ...context, reader, maintenance, writer });
+  const room = new RoomWatch({ ...context, maintenance, writer });
+  const merger = new Merger({ ...context, archive, damage, headroom, maintenance });
+  const reception = new Reception({ ...context, archive, merger, refill });
+
+  const writing = { tail, writer, room, headroom, maintenance };
+  const receiving = { incoming, reception, refill };
+  return { ...context, ...writing, ...receiving, reader, archive, merger, scrub, damage };
+}
+
+function contextOf(log: Sees<"lifecycle">, directory: OpenDirectory): Omit<LogContext, "signals"> {
+  const { identity, hardState, termRuns, start, end, missing } = directory;
+  const options = { ...log.options, identity };
+  const segments = new Segments(directory.segments);
+  const checkpoints = new Checkpoints(directory.checkpoints.indexes);
+  segments.release(checkpoints.newestIndex);
+  return {
+    ...log,
+    options,
+    segments,
+    checkpoints,
+    hardState,
+    termRuns,
+    bounds: new Bounds(start, end, missing === null ? null : segments.first.before),
+    resident: new ResidentTail((end.index + 1) as LogIndex, options.sizes?.slackMin),
+    corruptEntries: new CorruptEntries(directory.corruptEntries),
+    space: new DiskSpace(options.reserveBytes ?? 0, directory.isReserved),
+    mutex: new Mutex(),
+  };
+}
