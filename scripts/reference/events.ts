@@ -56,10 +56,8 @@ const MADE: Readonly<Record<string, readonly string[]>> = {
 
 export function loggedEvents(): ReadonlySet<string> {
   const files = readdirSync("src", { recursive: true, encoding: "utf8" });
-  // Commands print messages, not events.
-  const sources = files.filter(
-    (file) => file.endsWith(".ts") && !file.startsWith(`cli${path.sep}`),
-  );
+  // Commands and the mirror print messages, not events.
+  const sources = files.filter((file) => file.endsWith(".ts") && !/^(cli|mirror)[\\/]/.test(file));
   const names = sources.flatMap((file) => eventsIn(path.join("src", file)));
   return new Set(names.flatMap((name) => MADE[name] ?? [name]));
 }
