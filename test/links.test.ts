@@ -13,7 +13,7 @@ const files = FOLDERS.flatMap((folder) =>
   .map((entry) => path.join(entry.parentPath, entry.name))
   // The template's links are checked in the page made from it.
   .filter((file) => !file.endsWith("template.md"))
-  .concat("README.md", "CHANGELOG.md");
+  .concat("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md");
 const pages = files.filter((file) => file.endsWith(".md"));
 
 /** A heading as GitHub makes an anchor of it. */
@@ -53,4 +53,9 @@ test("the pages that other files name exist", () => {
     });
   expect(named).not.toEqual([]);
   expect(named.filter(({ link }) => isBroken("README.md", link))).toEqual([]);
+});
+
+test.each(["CONTRIBUTING.md", "src/kafka/README.md"])("the paths in %s exist", (page) => {
+  const paths = readFileSync(page, "utf8").match(/(?<=`)(?:src|sim|test|scripts)\/[\w./-]+(?=`)/g);
+  expect(paths?.filter((name) => !existsSync(name))).toEqual([]);
 });

@@ -1,4 +1,4 @@
-// Keeps Raft, the log and the state of one node in step. This is the way of an entry:
+// Keeps Raft, the log and the state of one node in step. An entry takes these steps:
 //
 //   1. propose        The leader's Raft gives a draft its index and term. The state takes it at once,
 //                     so that the next draft is admitted against it.
