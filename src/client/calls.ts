@@ -7,12 +7,16 @@ import {
   type AdminEvent,
   type AdminStatus,
   changeRequest,
+  type FindOrphansRequest,
   type ForceLeaveRequest,
+  findOrphansRequest,
+  findOrphansResponse,
   forceLeaveRequest,
   type KeysRequest,
   keysRequest,
   keysResponse,
   leaveRequest,
+  type OrphanPage,
   type RoundTrip,
   type RoundTripRequest,
   roundTripRequest,
@@ -342,10 +346,13 @@ const CHANGE_TIMEOUT_MS = 600_000;
 /** The order matters: adding a member and then removing it differs from the reverse. */
 const MEMBERS = "members";
 
-/** Has a longer timeout than the client's other attempts. */
 function changeOf(path: string, request: Buffer, signal: Signal): Call<undefined> {
-  const call = callOf(path, request, nothing, { signal, leader: true, isRepeatable: true });
-  const attempt: Call<undefined>["attempt"] = (channel, _timeoutMs, until) =>
+  return slow(callOf(path, request, nothing, { signal, leader: true, isRepeatable: true }));
+}
+
+/** Has a longer timeout than the client's other attempts. */
+function slow<Answer>(call: Call<Answer>): Call<Answer> {
+  const attempt: Call<Answer>["attempt"] = (channel, _timeoutMs, until) =>
     call.attempt(channel, CHANGE_TIMEOUT_MS, until);
   return { ...call, attempt };
 }
@@ -393,6 +400,17 @@ export function changeSettingsCall(
 ): Call<undefined> {
   const rest = { signal, leader: true, isRepeatable: true, changes: "settings" };
   return callOf(`${ADMIN}/ChangeSettings`, changeSettingsRequest.encode({ values }), nothing, rest);
+}
+
+export function adoptObjectsCall(signal: Signal): Call<undefined> {
+  const rest = { signal, leader: true, isRepeatable: true };
+  return callOf(`${ADMIN}/AdoptObjects`, EMPTY_MESSAGE, nothing, rest);
+}
+
+export function findOrphansCall(request: FindOrphansRequest, signal: Signal): Call<OrphanPage> {
+  const bytes = findOrphansRequest.encode(request);
+  const rest = { signal, leader: true, isRepeatable: true };
+  return slow(callOf(`${ADMIN}/FindOrphans`, bytes, findOrphansResponse.decode, rest));
 }
 
 export function gossipKeysCall(

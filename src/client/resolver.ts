@@ -58,6 +58,8 @@ export const LEADERS_METHODS: ReadonlySet<string> = new Set([
   "Trim",
   "ListSettings",
   "ChangeSettings",
+  "AdoptObjects",
+  "FindOrphans",
   "ChangeMembership",
   "TransferLeadership",
   "ForceLeave",

@@ -131,6 +131,85 @@ const LIMIT = message<AdminLimit>("Limit", {
   max: uint(4),
 });
 
+/** The records in object storage. */
+export interface AdminOffload {
+  /** The bucket or folder of this member; empty if it has none. */
+  readonly address: string;
+  /** The first part of the names that this cluster writes. */
+  readonly writer: string;
+  /** The objects with records that readers can ask for. */
+  readonly objects: number;
+  readonly offloadedBytes: number;
+  /** The local records that are due for an upload. Only the leader knows it. */
+  readonly waitingBytes: number;
+  /** The objects that have expired and are not deleted yet. */
+  readonly expiredObjects: number;
+  readonly expiredBytes: number;
+  /** Those of `objects` that another cluster wrote. */
+  readonly borrowedObjects: number;
+  readonly borrowedBytes: number;
+  /** Whether the cluster is copying the borrowed objects. */
+  readonly isAdopting: boolean;
+  /** The keys that its objects are encrypted with, including expired objects. */
+  readonly keyIds: readonly string[];
+  /** Why uploads, copies or deletions do not proceed; empty if nothing is known to be wrong. */
+  readonly problem: string;
+}
+
+const OFFLOAD = message<AdminOffload>("OffloadStatus", {
+  address: text(1),
+  writer: text(2),
+  objects: uint(3),
+  offloadedBytes: uint(4),
+  waitingBytes: uint(5),
+  expiredObjects: uint(6),
+  expiredBytes: uint(7),
+  borrowedObjects: uint(8),
+  borrowedBytes: uint(9),
+  isAdopting: bool(10),
+  keyIds: repeated(text(11)),
+  problem: text(12),
+});
+
+export interface FindOrphansRequest {
+  /** The `next` of the previous page; empty for the first. */
+  readonly page: string;
+  readonly remove: boolean;
+}
+
+export const findOrphansRequest: Codec<FindOrphansRequest> = message("FindOrphansRequest", {
+  page: text(1),
+  remove: bool(2),
+});
+
+/** An object that this cluster wrote and no topic lists. */
+export interface Orphan {
+  readonly name: string;
+  readonly bytes: number;
+  /** By the store's clock. */
+  readonly writtenMs: number;
+  /** It may still be an upload in progress, so it is not deleted. */
+  readonly isRecent: boolean;
+}
+
+export interface OrphanPage {
+  readonly orphans: readonly Orphan[];
+  /** Empty after the last page. */
+  readonly next: string;
+}
+
+const ORPHAN = message<Orphan>("Orphan", {
+  name: text(1),
+  bytes: uint(2),
+  writtenMs: uint(3),
+  isRecent: bool(4),
+});
+
+export const findOrphansResponse: Codec<OrphanPage> = message("FindOrphansResponse", {
+  orphans: repeated(nested(1, ORPHAN)),
+  next: text(2),
+});
+
 /** What a member reports about itself and the others. */
 export interface AdminStatus {
   readonly name: string;
@@ -169,6 +248,8 @@ export interface AdminStatus {
   readonly disk: AdminDisk | null;
   /** Empty from older servers. */
   readonly limits: readonly AdminLimit[];
+  /** Null if this member has no object store and the cluster has no objects. */
+  readonly offload: AdminOffload | null;
 }
 
 export const statusResponse: Codec<AdminStatus> = message("StatusResponse", {
@@ -192,6 +273,7 @@ export const statusResponse: Codec<AdminStatus> = message("StatusResponse", {
   recordsAppended: uint(22),
   recordsTrimmed: uint(23),
   limits: repeated(nested(30, LIMIT)),
+  offload: optional(nested(31, OFFLOAD)),
 });
 
 /** One change of the members. */

@@ -28,6 +28,8 @@ const CLEANUPS: readonly (Cleanup | undefined)[] = [
   "compact,delete",
 ];
 
+const OFFLOADS: readonly (boolean | null | undefined)[] = [undefined, true, false, null];
+
 /** Settings as they are sent: a 0 stands for null, and null for a setting that is left out. */
 interface WireSettings {
   readonly retentionMs: number | null;
@@ -36,15 +38,21 @@ interface WireSettings {
   readonly recordBytesMax: number | null;
   readonly compactAfterMs: number | null;
   readonly tombstoneMs: number | null;
+  readonly offload: number;
+  readonly localRetentionMs: number | null;
+  readonly localRetentionBytes: number | null;
 }
 
 const SETTINGS = message<WireSettings>("TopicSettings", {
   retentionMs: limit(1),
   retentionBytes: limit(2),
-  cleanup: single(3, 0, readCleanup, (cleanup) => cleanup),
+  cleanup: choice(3, "cleanup", CLEANUPS.length),
   recordBytesMax: limit(4),
   compactAfterMs: limit(5),
   tombstoneMs: limit(6),
+  offload: choice(7, "offload", OFFLOADS.length),
+  localRetentionMs: limit(8),
+  localRetentionBytes: limit(9),
 });
 
 function limit(number: number): Field<number | null> {
@@ -58,14 +66,23 @@ function limit(number: number): Field<number | null> {
   );
 }
 
-function readCleanup(reader: MessageReader): number {
-  const cleanup = reader.uint();
-  if (cleanup >= CLEANUPS.length) reader.refuse("the cleanup is none of 0 to 3");
-  return cleanup;
+function choice(number: number, name: string, count: number): Field<number> {
+  const read = (reader: MessageReader) => {
+    const value = reader.uint();
+    if (value >= count) reader.refuse(`the ${name} is none of 0 to ${count - 1}`);
+    return value;
+  };
+  return single(number, 0, read, (value) => value);
 }
 
-/** For these settings, 0 means that there is no limit. */
-const LIMITS = ["retentionMs", "retentionBytes", "recordBytesMax"] as const;
+/** For these settings, 0 stands for null. */
+const LIMITS = [
+  "retentionMs",
+  "retentionBytes",
+  "recordBytesMax",
+  "localRetentionMs",
+  "localRetentionBytes",
+] as const;
 const TIMES = ["compactAfterMs", "tombstoneMs"] as const;
 
 function toWire(settings: Partial<TopicSettings>): WireSettings {
@@ -75,7 +92,8 @@ function toWire(settings: Partial<TopicSettings>): WireSettings {
   });
   const times = TIMES.map((name) => [name, settings[name] ?? null]);
   const cleanup = Math.max(0, CLEANUPS.indexOf(settings.cleanup));
-  return { ...Object.fromEntries([...limits, ...times]), cleanup } as WireSettings;
+  const offload = Math.max(0, OFFLOADS.indexOf(settings.offload));
+  return { ...Object.fromEntries([...limits, ...times]), cleanup, offload } as WireSettings;
 }
 
 function fromWire(wire: WireSettings): Partial<TopicSettings> {
@@ -84,9 +102,11 @@ function fromWire(wire: WireSettings): Partial<TopicSettings> {
     return value === null ? [] : [[name, value === 0 ? null : value]];
   });
   const times = TIMES.flatMap((name) => (wire[name] === null ? [] : [[name, wire[name]]]));
-  const cleanup = CLEANUPS[wire.cleanup];
-  const rest = cleanup === undefined ? {} : { cleanup };
-  return { ...Object.fromEntries([...limits, ...times]), ...rest };
+  const choices = Object.entries({
+    cleanup: CLEANUPS[wire.cleanup],
+    offload: OFFLOADS[wire.offload],
+  }).filter(([, value]) => value !== undefined);
+  return Object.fromEntries([...limits, ...times, ...choices]);
 }
 
 /** Settings in a field of a message; absent: none is given. */
@@ -142,6 +162,16 @@ export interface PartitionBounds {
   readonly endOffset: number;
   /** Its space on the leader's disk. Only with the option `sizes`, and not from older servers. */
   readonly sizeBytes?: number;
+  /** The offset of the first record on the disks. Absent unless earlier ones are offloaded. */
+  readonly localStartOffset?: number;
+}
+
+/** How much of a topic is in object storage. */
+export interface OffloadSizes {
+  readonly objects: number;
+  readonly offloadedBytes: number;
+  /** The local records that are due for an upload. */
+  readonly waitingBytes: number;
 }
 
 export interface TopicDescription {
@@ -152,20 +182,30 @@ export interface TopicDescription {
   readonly partitions: readonly PartitionBounds[];
   readonly settings: Partial<TopicSettings>;
   readonly createdMs: number;
+  /** Only with the option `sizes`, and for a topic that offloads or has objects. */
+  readonly offloadSizes?: OffloadSizes;
 }
 
 const PARTITION: MessageCodec<PartitionBounds> = message<PartitionBounds>("Partition", {
   startOffset: uint(1),
   endOffset: uint(2),
   sizeBytes: omissible(uint(3)),
+  localStartOffset: omissible(uint(4)),
 });
 
-const TOPIC: MessageCodec<TopicDescription> = message("Topic", {
+const OFFLOAD_SIZES = message<OffloadSizes>("OffloadSizes", {
+  objects: uint(1),
+  offloadedBytes: uint(2),
+  waitingBytes: uint(3),
+});
+
+const TOPIC: MessageCodec<TopicDescription> = message<TopicDescription>("Topic", {
   name: text(1),
   partitions: repeated(nested(2, PARTITION)),
   settings: settings(3),
   createdMs: uint(4),
   id: uint(5),
+  offloadSizes: omissible(nested(6, OFFLOAD_SIZES)),
 });
 
 export const listTopicsResponse: Codec<{ readonly topics: readonly TopicDescription[] }> = message(

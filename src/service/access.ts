@@ -94,6 +94,8 @@ export const ACCESS: AccessTable = {
   "/cairn.v1.Admin/Trim": ADMIN,
   "/cairn.v1.Admin/ListSettings": DESCRIBE,
   "/cairn.v1.Admin/ChangeSettings": ADMIN,
+  "/cairn.v1.Admin/AdoptObjects": ADMIN,
+  "/cairn.v1.Admin/FindOrphans": ADMIN,
   "/cairn.v1.Admin/Backup": ADMIN,
   "/grpc.health.v1.Health/Check": AUTHENTICATED,
   "/grpc.health.v1.Health/Watch": AUTHENTICATED,

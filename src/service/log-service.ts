@@ -44,6 +44,7 @@ import { AdminRequests } from "./requests/admin.ts";
 import { BackupRequests } from "./requests/backups.ts";
 import { CursorRequests } from "./requests/cursors.ts";
 import { GroupRequests } from "./requests/groups.ts";
+import { OffloadRequests } from "./requests/offload.ts";
 import { SettingRequests } from "./requests/settings.ts";
 import { TopicRequests } from "./requests/topics.ts";
 import { TransactionRequests } from "./requests/transactions.ts";
@@ -134,6 +135,7 @@ export class LogService implements Clients {
   readonly groups: GroupRequests;
   readonly transactions: TransactionRequests;
   readonly admin: AdminRequests;
+  readonly offload: OffloadRequests;
   readonly backups: BackupRequests;
   /** Backups for this process itself, without an access check. */
   readonly ownBackups: BackupRequests;
@@ -177,6 +179,7 @@ export class LogService implements Clients {
     this.groups = new GroupRequests(node, this.#access);
     this.transactions = new TransactionRequests(node, this.#access, this.groups);
     this.admin = new AdminRequests(node, this.#access, indexKind);
+    this.offload = new OffloadRequests(this.#access);
     this.backups = new BackupRequests(node, this.#access, requestTimeout);
     this.ownBackups = new BackupRequests(node, { refusal: () => null }, requestTimeout);
     const status = () => node.status();

@@ -127,6 +127,8 @@ const METHODS: Readonly<Record<string, readonly [request: object, row: Row]>> = 
   "/cairn.v1.Admin/Trim": [{ before: 0 }, TO_ADMINISTRATE],
   "/cairn.v1.Admin/ListSettings": [{}, TO_DESCRIBE],
   "/cairn.v1.Admin/ChangeSettings": [{}, TO_ADMINISTRATE],
+  "/cairn.v1.Admin/AdoptObjects": [{}, TO_ADMINISTRATE],
+  "/cairn.v1.Admin/FindOrphans": [{}, TO_ADMINISTRATE],
   "/cairn.v1.Admin/Backup": [{}, TO_ADMINISTRATE],
   "/grpc.health.v1.Health/Check": [{}, TO_PROBE],
   "/grpc.health.v1.Health/Watch": [{}, TO_PROBE],
@@ -292,6 +294,7 @@ async function callGrpc(client: Client, path: string): Promise<Outcome> {
       if (code === 7) resolve("denied");
       // A cursor or topic that is not there was looked for.
       else if (code === 5) resolve("served");
+      else if (details.includes("no object store")) resolve("served");
       else if (code === 14) resolve("no connection");
       else reject(new Error(`${path}: ${code} ${details}`));
     });

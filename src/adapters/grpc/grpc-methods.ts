@@ -46,6 +46,7 @@ import type { LogService } from "../../service/log-service.ts";
 import type { Faulted } from "../../service/node-requests.ts";
 import type { ConsumedRecord } from "../../service/reads/records.ts";
 import type { AdminRequests } from "../../service/requests/admin.ts";
+import type { OffloadRequests } from "../../service/requests/offload.ts";
 import { inSlices } from "../../service/requests/topics.ts";
 import { FramedMessages, MESSAGE_HEADER_BYTES, putMessageHeader } from "./framed-messages.ts";
 import type {
@@ -236,7 +237,7 @@ function adminDiskOf(
   };
 }
 
-export function adminV1Methods({ admin, backups }: LogService): ServedMethods {
+export function adminV1Methods({ admin, backups, offload }: LogService): ServedMethods {
   return {
     "/cairn.v1.Admin/Backup": serverStream(
       messages.backupRequest.decode,
@@ -253,6 +254,7 @@ export function adminV1Methods({ admin, backups }: LogService): ServedMethods {
         messages.statusResponse.encode({
           ...status,
           limits,
+          offload: null,
           founding: status.founding?.id ?? "",
           gossip: gossip.map(({ addr: address, ...rest }) => ({ ...rest, address })),
           leader: status.leader ?? "",
@@ -291,10 +293,26 @@ export function adminV1Methods({ admin, backups }: LogService): ServedMethods {
       messages.roundTripResponse.encode,
     ),
     ...gossipMethods(admin),
+    ...offloadMethods(offload),
     "/cairn.v1.Admin/Trim": unary(
       messages.trimRequest.decode,
       (caller, { before }) => admin.trim(caller, before),
       messages.trimResponse.encode,
+    ),
+  };
+}
+
+function offloadMethods(offload: OffloadRequests): ServedMethods {
+  return {
+    "/cairn.v1.Admin/AdoptObjects": unary(
+      emptyMessage("AdoptObjectsRequest").decode,
+      (caller) => offload.adopt(caller),
+      done,
+    ),
+    "/cairn.v1.Admin/FindOrphans": unary(
+      messages.findOrphansRequest.decode,
+      (caller, request) => offload.findOrphans(caller, request),
+      messages.findOrphansResponse.encode,
     ),
   };
 }
