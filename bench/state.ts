@@ -85,7 +85,7 @@ async function measure(topics: number, size: number): Promise<Row[]> {
     return rowOf(what, timer.lap() / repeats);
   };
   const raft = { role: "leader", term: 1 as Term } as const;
-  const retention = new TopicRetention({ state, raft, stepLog() {}, propose() {} });
+  const retention = new TopicRetention({ state, raft, findExcess() {}, propose() {} });
   const timestamp = PRODUCER_IDLE_MS as WallMs;
   return [
     rowOf("checkpoint, everything changed", checkpointStepMs(state)),

@@ -70,7 +70,6 @@ export function drawLogSizes(prng: Prng, { segmentBytesMax = 65_536 }: Options):
     hintsMax: [0, 2],
     blockSlots: [5, 16],
     largeEntryBytes: [0, 300],
-    rowsAtOnce: [1, 3],
     blocksMax: [2, 8],
     groupBytesMax: [1000, 3000],
     largeGroupBytes: [500],

@@ -10,20 +10,19 @@ export const LOG_SIZE_NAMES = [
   "checkpointPieceBytes",
   // src/node/replica/checkpoints.ts
   "largeCheckpointBytes",
-  // reader.ts
+  // reader.ts and range-reader.ts
   "readsInFlightMax",
   "readBytesMax",
   "probeBytes",
-  // partition-reader.ts
+  // rows.ts and partition-reader.ts
   "gapBytes",
   "spanBytesMax",
   "spanSegmentsMax",
   // Of sealed-index.ts and partition-reader.ts.
   "hintsMax",
-  // sealed-index.ts, topic-lookup.ts and block-cache.ts
+  // sealed-index.ts and caches.ts
   "blockSlots",
   "largeEntryBytes",
-  "rowsAtOnce",
   "blocksMax",
   // writer.ts
   "groupBytesMax",

@@ -22,7 +22,6 @@ import {
 import { type Machine, takeAll } from "../base/machine.ts";
 import { type Entry, LOG_START, type LogPoint, type SegmentDigest } from "../entries/entry.ts";
 import type { MergerEvent } from "./archive/merger.ts";
-import { withArchived } from "./archive/retention.ts";
 import {
   type Absence,
   type ArchiveSummary,
@@ -50,6 +49,7 @@ import { type OpenDirectory, openDirectory, openedOf } from "./recovery/opening.
 import { Refused } from "./recovery/refusal.ts";
 import type { CorruptEntry } from "./repair/corrupt-entries.ts";
 import { NO_REPORT, Reports } from "./reports.ts";
+import { withArchived } from "./retention/ages.ts";
 import { type Retained, type RetentionLimits, retained } from "./retention/retention.ts";
 import { notedIn, type Trimmed } from "./retention/trimmed.ts";
 import type { LogView, MergeView } from "./view.ts";

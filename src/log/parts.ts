@@ -60,17 +60,7 @@ export function buildParts(log: Sees<"lifecycle">, directory: OpenDirectory): Lo
   const catalogue = new Catalogue(segments, options.identity, directory.catalogue, options.sizes);
   const archive = new Archive(context, directory.archive);
   const damage = new DamageHandler({ ...context, catalogue });
-  const reader: Reader = new Reader({
-    ...context,
-    archive,
-    start: () => bounds.start,
-    lacksStart: () => bounds.lacksStart,
-    end: () => bounds.end,
-    durable: () => bounds.durableIndex,
-    topicsRebuilt: context.signals.maintenanceIsDue,
-    damaged: (segment, fault) => damage.inSealed(segment, fault),
-    recentDamaged: (segment, found) => damage.inRecent(segment, found),
-  });
+  const reader: Reader = new Reader({ ...context, archive, damage });
   const scrub = new Scrub({ ...context, archive, damage });
   const headroom = new Headroom({ ...context, archive }, newestState?.length ?? 0);
   const incoming = new IncomingCheckpoint(context, directory.resumable);

@@ -185,6 +185,7 @@ export type LogEvent =
    */
   | {
       readonly kind: "retain";
+      readonly readId: number;
       readonly partitions: readonly PartitionLimits[];
       readonly now: WallMs;
     }
@@ -425,6 +426,12 @@ export type LogBase =
   | { readonly kind: "none"; readonly readId: number }
   | { readonly kind: "failed"; readonly readId: number; readonly fault: Fault };
 
+/** The trims that keep the limits of partitions; none if the search has met damage. */
+export interface LogExcess {
+  readonly readId: number;
+  readonly trims: readonly PartitionExcess[];
+}
+
 /** The bytes of each partition that has any. */
 export type LogMeasured = { readonly readId: number } & (
   | { readonly kind: "sizes"; readonly sizes: ReadonlyMap<PartitionId, number> }
@@ -452,8 +459,7 @@ export interface LogOutput {
    */
   readonly hardStateOf: WriteId | null;
   readonly reads: readonly LogRead[];
-  /** The trims that keep the limits of partitions, one list for each `retain`. */
-  readonly excess: readonly (readonly PartitionExcess[])[];
+  readonly excess: readonly LogExcess[];
   readonly sizes: readonly LogMeasured[];
   readonly opened: LogOpened | null;
   /**

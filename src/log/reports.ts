@@ -6,6 +6,7 @@ import type { WriteId } from "../base/ids.ts";
 import type { LogPoint } from "../entries/entry.ts";
 import type {
   LogBase,
+  LogExcess,
   LogMeasured,
   LogOpened,
   LogOutput,
@@ -14,12 +15,11 @@ import type {
   LogRoom,
   OpenRefusal,
 } from "./protocol.ts";
-import type { PartitionExcess } from "./retention/retention.ts";
 
 /** The fields of LogOutput with these names. */
 export interface Report {
   hardStateOf: WriteId | null;
-  readonly excess: (readonly PartitionExcess[])[];
+  readonly excess: LogExcess[];
   readonly sizes: LogMeasured[];
   opened: LogOpened | null;
   refused: OpenRefusal | null;

@@ -97,7 +97,7 @@ export class Tail {
     resident.truncate(from);
     termRuns.truncate(from);
     corruptEntries.forget((index) => index >= from);
-    reader.truncated(from);
+    reader.truncated();
   }
 
   /** From now on the log is empty and begins after `at`. */

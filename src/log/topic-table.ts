@@ -6,38 +6,23 @@ import { assert } from "../base/assert.ts";
 import type { LogIndex, Offset, PartitionId, Position } from "../base/ids.ts";
 import type { EntryHead, PartitionSpan } from "../entries/entry.ts";
 import { FRAME_HEADER_BYTES, isEmptied } from "../entries/entry.ts";
+import type { Extent, Page, Row } from "./reads/tables.ts";
 
-/** One entry of a partition. */
-export interface TopicRow {
-  /** The offset of its first record, in the partition. */
+export interface TopicRow extends Row {
+  /** The offset of the entry's first record. Compaction does not change it. */
   readonly offset: Offset;
-  /** The number of records, including those that compaction has removed. */
-  readonly count: number;
-  readonly index: LogIndex;
-  readonly position: Position;
-  /** The length of the frame without padding. */
-  readonly length: number;
 }
 
-/** What a segment has of one partition. */
-export interface PartitionExtent {
-  readonly offset: Offset;
-  /** The offset after its last record. */
-  readonly endOffset: Offset;
-  /** Frame bytes. */
-  readonly bytes: number;
-  readonly count: number;
-}
-
-/** The numbers of a row lie side by side: offset, count, index, position, length. */
+/** The numbers of a row lie side by side: offset, end offset, index, position, length. */
 const FIELDS = 5;
 
 /**
  * The entries of one partition, ascending. There may be gaps between them, where compaction has
  * removed all records of an entry.
  */
-export class PartitionRows implements PartitionExtent {
+export class PartitionRows implements Extent, Page<TopicRow> {
   readonly #numbers: number[] = [];
+  readonly first = 0;
   bytes = 0;
 
   get count(): number {
@@ -49,12 +34,11 @@ export class PartitionRows implements PartitionExtent {
   }
 
   get endOffset(): Offset {
-    const last = this.#numbers.length - FIELDS;
-    return ((this.#numbers[last] as number) + (this.#numbers[last + 1] as number)) as Offset;
+    return this.#numbers[this.#numbers.length - FIELDS + 1] as Offset;
   }
 
   add({ offset, count }: PartitionSpan, index: LogIndex, position: Position, length: number): void {
-    this.#numbers.push(offset, count, index, position, length);
+    this.#numbers.push(offset, offset + count, index, position, length);
     this.bytes += length;
   }
 
@@ -74,7 +58,7 @@ export class PartitionRows implements PartitionExtent {
     assert(at >= 0 && at < numbers.length, "a partition has no such row", row, this.count);
     return {
       offset: numbers[at] as Offset,
-      count: numbers[at + 1] as number,
+      endOffset: numbers[at + 1] as Offset,
       index: numbers[at + 2] as LogIndex,
       position: numbers[at + 3] as Position,
       length: numbers[at + 4] as number,

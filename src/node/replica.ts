@@ -21,6 +21,7 @@ import {
   NEVER,
   NO_INDEX,
   type Term,
+  type WallMs,
   type WriteId,
 } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
@@ -46,6 +47,7 @@ import type {
   LogOutput,
   LogRead,
 } from "../log/protocol.ts";
+import type { PartitionExcess, PartitionLimits } from "../log/retention/retention.ts";
 import type { LogView } from "../log/view.ts";
 import type {
   MembershipTarget,
@@ -369,6 +371,16 @@ export class Replica implements Storage {
     this.stepLog(now, { kind: "measure", readId: this.#pending.add(then) });
   }
 
+  /** Finds the records that exceed the limits of partitions when the clocks show `time`. */
+  findExcess(
+    now: Instant,
+    partitions: readonly PartitionLimits[],
+    time: WallMs,
+    then: Then<readonly PartitionExcess[]>,
+  ): void {
+    this.stepLog(now, { kind: "retain", readId: this.#pending.add(then), partitions, now: time });
+  }
+
   /** Keeps the files of entries from `from` on, also when they are trimmed; null releases them. */
   pin(from: LogIndex | null, owner: "backup" | "transfer" = "backup"): void {
     if (from === null) this.#pins.delete(owner);
@@ -400,7 +412,8 @@ export class Replica implements Storage {
   }
 
   /** The log has finished reads. */
-  settleReads(now: Instant, { bases, sizes, reads }: LogOutput): void {
+  settleReads(now: Instant, { bases, sizes, excess, reads }: LogOutput): void {
+    for (const { readId, trims } of excess) this.#pending.settle(readId, trims, now);
     for (const read of sizes) this.#pending.settle(read.readId, read, now);
     for (const read of bases) this.#pending.settle(read.readId, read, now);
     for (const read of reads) this.#pending.settle(read.readId, read, now);

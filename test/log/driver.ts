@@ -252,7 +252,7 @@ export class LogDriver {
     this.refused ??= output.refused;
     this.poisoned ??= output.poisoned;
     this.closed ||= output.closed;
-    this.excess.push(...output.excess);
+    this.excess.push(...output.excess.map(({ trims }) => trims));
     if (output.room !== null) this.rooms.push(output.room);
     if (output.rolled !== null) this.boundaries.push(output.rolled);
     if (output.trimmed !== null) this.trimmed.push(output.trimmed.base);

@@ -307,7 +307,7 @@ describe("a topic file", () => {
       const driver = reopened(without, SMALL);
       const { end } = driver.log.status();
       driver.write({ entries: topicsAfter(end, 1, 45) }).trim(end.endOffset, end.index + 1);
-      driver.step({ kind: "retain", partitions, now: 0 as WallMs });
+      driver.step({ kind: "retain", readId: 0, partitions, now: 0 as WallMs });
       while (driver.disk.waiting.length > 0) driver.perform(prng.pick(driver.disk.waiting));
       expect(resultOf(driver)).toBe(expected);
     }

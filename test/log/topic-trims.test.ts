@@ -159,7 +159,7 @@ describe("the limits of a partition", () => {
     const partition = 2 as PartitionId;
     const none = { bytesMax: null, ageMsMax: null, startOffset: 0 as Offset, since: 1 as LogIndex };
     const partitions = [{ partition, ...none, ...limits }];
-    driver.step({ kind: "retain", partitions, now: now as WallMs });
+    driver.step({ kind: "retain", readId: 0, partitions, now: now as WallMs });
     return driver.run().excess.at(-1)?.[0] ?? null;
   }
 
@@ -187,6 +187,22 @@ describe("the limits of a partition", () => {
       const total = ofPartition(2).reduce((sum, { frame }) => sum + frame.length, 0);
       expect(excessOf(driver, { bytesMax: total })).toBeNull();
       expect(excessOf(driver, { bytesMax: total - 1 })).toBeNull();
+    }
+  });
+
+  test("say how many bytes exceed them, if that is asked", () => {
+    const driver = written(0, 1);
+    for (const startOffset of [0, 6] as Offset[]) {
+      for (const limit of [{ bytesMax: 500 }, { ageMsMax: 40 }]) {
+        const found = excessOf(driver, { ...limit, startOffset, countsBytes: true });
+        const removed = ofPartition(2)
+          .filter(isAfter(startOffset))
+          .filter((entry) => !isAfter(found?.startOffset ?? 0)(entry));
+        const bytes = removed.reduce((sum, { frame }) => sum + frame.length, 0);
+        expect(removed.length).toBeGreaterThan(5);
+        expect((found?.bytes ?? 0) / bytes).toBeCloseTo(1, 1);
+        expect(found).toMatchObject(excessOf(driver, { ...limit, startOffset }) ?? []);
+      }
     }
   });
 

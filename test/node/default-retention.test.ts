@@ -12,13 +12,15 @@ import {
 import { controlDraft } from "../../src/entries/control.ts";
 import { type Draft, headOf } from "../../src/entries/entry.ts";
 import { draftOf } from "../../src/entries/record-batch.ts";
+import type { PartitionExcess } from "../../src/log/retention/retention.ts";
 import { TopicRetention } from "../../src/node/duties/topic-retention.ts";
+import type { Then } from "../../src/node/replica/pending.ts";
 import { State } from "../../src/state/state.ts";
 
 test("the node's age limit is applied to archived records of default", () => {
   const [now, time, term] = [0 as Instant, 0 as WallMs, 1 as Term];
   const state = State.empty(1);
-  const searches: unknown[] = [];
+  const searches: { partitions: unknown; answer: Then<readonly PartitionExcess[]> }[] = [];
   const append = (draft: Draft) => {
     state.append(headOf(draft, (state.end.index + 1) as LogIndex, term, state.end));
     state.commit(state.end.index, () => undefined);
@@ -27,7 +29,7 @@ test("the node's age limit is applied to archived records of default", () => {
     {
       state,
       raft: { role: "leader", term },
-      stepLog: (_, event) => void searches.push(event),
+      findExcess: (_now, partitions, _time, answer) => void searches.push({ partitions, answer }),
       propose: (_, draft) => append(draft),
     },
     5000,
@@ -40,8 +42,9 @@ test("the node's age limit is applied to archived records of default", () => {
   expect(searches).toMatchObject([
     { partitions: [{ partition: 0, ageMsMax: 5000, bytesMax: null }] },
   ]);
-  retention.found(now, [
-    { partition: DEFAULT_PARTITION, startOffset: 1 as Offset, keptFrom: state.end.index },
-  ]);
+  searches[0]?.answer(
+    [{ partition: DEFAULT_PARTITION, startOffset: 1 as Offset, keptFrom: state.end.index }],
+    now,
+  );
   expect(state.startOffset).toBe(1);
 });

@@ -261,7 +261,7 @@ class Repair {
       bytesMax: null,
       ageMsMax: null,
     };
-    const outputs = copy.run({ kind: "retain", partitions: [limits], now: 0 as WallMs });
+    const outputs = copy.run({ kind: "retain", readId: 0, partitions: [limits], now: 0 as WallMs });
     if (outputs.flatMap(({ excess }) => excess).length !== 1)
       throw new Contradiction("a search for old records of a topic gets no answer");
   }

@@ -514,7 +514,7 @@ export class LogRun {
       if (persisted !== null) this.#writes.persisted(persisted);
       for (const read of reads)
         this.#reads.answered(read, read.kind === "failed" && faults?.explains(read.fault) === true);
-      for (const trims of excess)
+      for (const { trims } of excess)
         this.#searches.found(trims, faults?.isAnyCause === true, this.#host.wasFull);
       for (const each of output.sizes) this.#searches.measured(each, faults?.isAnyCause === true);
       for (const each of received) this.#received(each);

@@ -60,7 +60,7 @@ export class LogSearches {
     const isLeader = mayLead && pointAt(entries).term === term;
     this.#search = { partitions, now, ends, durableIndex, term: isLeader ? term : null };
     this.#measuring = this.#search;
-    return { kind: "retain", partitions, now };
+    return { kind: "retain", readId: 0, partitions, now };
   }
 
   measured(result: LogMeasured, mayFail: boolean): void {

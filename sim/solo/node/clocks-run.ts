@@ -12,9 +12,10 @@ import {
   retained,
   type SegmentExtent,
 } from "../../../src/log/retention/retention.ts";
+import type { ReportNotice } from "../../../src/node/duties/age-guard.ts";
 import { Clocks } from "../../../src/node/duties/clocks.ts";
 import { LogClock } from "../../../src/node/duties/log-clock.ts";
-import { type ReportNotice, Retention } from "../../../src/node/duties/retention.ts";
+import { Retention } from "../../../src/node/duties/retention.ts";
 import type { NodeOptions } from "../../../src/node/protocol.ts";
 import type { Replica } from "../../../src/node/replica.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";

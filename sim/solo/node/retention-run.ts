@@ -4,9 +4,9 @@
 
 import type { LogIndex, Offset } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { LogEvent } from "../../../src/log/protocol.ts";
 import type { PartitionExcess, PartitionLimits } from "../../../src/log/retention/retention.ts";
-import { TopicRetention } from "../../../src/node/duties/topic-retention.ts";
+import { type RetainedLog, TopicRetention } from "../../../src/node/duties/topic-retention.ts";
+import type { Then } from "../../../src/node/replica/pending.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 import { HOUR_MS, recordsDraft, WEEK_MS } from "../state/state-proposals.ts";
@@ -19,6 +19,7 @@ interface Search {
   readonly partitions: readonly PartitionLimits[];
   readonly term: number;
   readonly committed: number;
+  readonly answer: Then<readonly PartitionExcess[]>;
 }
 
 export class RetentionRun {
@@ -38,8 +39,8 @@ export class RetentionRun {
   constructor(prng: Prng) {
     this.#prng = prng;
     this.#order = prng.fork("order");
-    const stepLog = (_: unknown, event: LogEvent) => this.#searches(event);
-    this.#retention = new TopicRetention(Object.assign(this.#log, { stepLog }));
+    const findExcess: RetainedLog["findExcess"] = (_, ...search) => this.#searches(...search);
+    this.#retention = new TopicRetention(Object.assign(this.#log, { findExcess }));
   }
 
   step(): void {
@@ -162,18 +163,14 @@ export class RetentionRun {
     return all.flat();
   }
 
-  #searches(event: LogEvent): void {
+  #searches(partitions: Search["partitions"], now: number, answer: Search["answer"]): void {
     const { raft, state, time, hasProposals } = this.#log;
-    demand(event.kind === "retain" && event.now === time, "a search has the present time");
+    demand(now === time, "a search has the present time");
     demand(
       this.#isLeading && this.#search === null && !hasProposals,
       "only an idle leader searches",
     );
-    this.#search = {
-      partitions: event.partitions,
-      term: raft.term,
-      committed: state.committed.index,
-    };
+    this.#search = { partitions, answer, term: raft.term, committed: state.committed.index };
   }
 
   /** The log ends its search. It counts entries that are not committed, too. */
@@ -201,7 +198,7 @@ export class RetentionRun {
       const keptFrom = each.startOffset > end ? committed.index + 1 : each.keptFrom;
       return [{ kind: "trim", startOffset, partition: { id: each.partition, keptFrom } }];
     });
-    this.#retention.found(log.instant, excess);
+    search.answer(excess, log.instant);
     demandSame("the trims after a search", log.proposed.splice(0), trims);
     if (!isSameTerm) this.#dueAt = log.now;
   }

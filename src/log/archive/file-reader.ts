@@ -11,23 +11,28 @@ import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flo
 import { archiveFile, tableFile } from "../format/file-names.ts";
 import { decodeFrame, decodeHead, FRAME_LIMITS, isBodyWhole } from "../format/frame.ts";
 import type { LogOptions } from "../protocol.ts";
-import { BlockCache } from "../reads/block-cache.ts";
+import { BlockCache } from "../reads/caches.ts";
+import {
+  FileTable,
+  itemsOf,
+  type Part,
+  type Searched,
+  type SlotLayout,
+  search,
+} from "../reads/tables.ts";
 import { SCAN_CHUNK_BYTES } from "../recovery/store-scan.ts";
 import { CORRUPT_ENTRIES_MAX } from "../repair/corrupt-entries.ts";
 import type { ArchiveFile } from "./manifest.ts";
 import { type FoundFrame, framesIn, scanFrames } from "./runs.ts";
 import {
   BLOCK_BYTES,
-  BLOCK_SLOTS,
+  EXTENT_SLOTS,
   type Extent,
-  extentAt,
   isBlockOf,
-  placeInBlock,
+  ROW_SLOTS,
   type Row,
+  RUN_SLOTS,
   type Run,
-  rowAt,
-  runAt,
-  type SlotDecoder,
   tableBytesOf,
 } from "./table.ts";
 
@@ -138,75 +143,51 @@ export class FileReader {
   // ---- tables ----
 
   extents(file: ArchiveFile): Flow<readonly Extent[]> {
-    return this.#slots(file, 0, file.extents, extentAt);
-  }
-
-  runs(file: ArchiveFile): Flow<readonly Run[]> {
-    return this.#slots(file, file.extents + file.rows, file.runs, runAt);
+    return itemsOf(this.#table(file, EXTENT_SLOTS, 0, file.extents));
   }
 
   /** Null if the file has nothing of the partition. */
-  *extentOf(file: ArchiveFile, id: PartitionId): Flow<Extent | null> {
-    const { found } = yield* this.#search(file, 0, file.extents, extentAt, (each) => each.id >= id);
-    return found?.id === id ? found : null;
+  *partOf(file: ArchiveFile, id: PartitionId): Flow<Part<Row> | null> {
+    const extents = this.#table(file, EXTENT_SLOTS, 0, file.extents);
+    const { found } = yield* search(extents, (each) => each.id >= id);
+    return found?.id === id ? { extent: found, rows: this.rows(file, found) } : null;
   }
 
-  /** At most `count` rows of an extent, from the nth on. */
-  rows(file: ArchiveFile, extent: Extent, nth: number, count: number): Flow<readonly Row[]> {
-    const first = file.extents + extent.firstRow + nth;
-    return this.#slots(file, first, Math.min(count, extent.rows - nth), rowAt);
+  rows(file: ArchiveFile, extent: Extent): FileTable<Row> {
+    return this.#table(file, ROW_SLOTS, file.extents + extent.firstRow, extent.rows);
   }
 
   /** The first row of an extent for which `holds` is true. It must stay true after that. */
   firstRow(file: ArchiveFile, extent: Extent, holds: (row: Row) => boolean): Flow<Searched<Row>> {
-    return this.#search(file, file.extents + extent.firstRow, extent.rows, rowAt, holds);
+    return search(this.rows(file, extent), holds);
+  }
+
+  runs(file: ArchiveFile): Flow<readonly Run[]> {
+    return itemsOf(this.#table(file, RUN_SLOTS, file.extents + file.rows, file.runs));
   }
 
   /** The first run with entries after `index`. */
   *runAfter(file: ArchiveFile, index: LogIndex): Flow<Run | null> {
-    const isAfter = (run: Run) => run.lastIndex > index;
-    return (yield* this.#search(file, file.extents + file.rows, file.runs, runAt, isAfter)).found;
+    const runs = this.#table(file, RUN_SLOTS, file.extents + file.rows, file.runs);
+    return (yield* search(runs, (run) => run.lastIndex > index)).found;
   }
 
-  *#search<Slot>(
+  #table<Item>(
     file: ArchiveFile,
+    layout: SlotLayout<Item>,
     first: number,
     count: number,
-    decode: SlotDecoder<Slot>,
-    holds: (slot: Slot) => boolean,
-  ): Flow<Searched<Slot>> {
-    let found: Slot | null = null;
-    let low = 0;
-    for (let high = count; low < high; ) {
-      const middle = (low + high) >>> 1;
-      const slot = decode(yield* this.#blockOf(file, first + middle), placeInBlock(first + middle));
-      if (holds(slot)) [high, found] = [middle, slot];
-      else low = middle + 1;
-    }
-    return { nth: low, found };
+  ): FileTable<Item> {
+    return new FileTable(layout, first, count, (number) => this.#blockOf(file, number));
   }
 
-  *#slots<Slot>(
-    file: ArchiveFile,
-    first: number,
-    count: number,
-    decode: SlotDecoder<Slot>,
-  ): Flow<Slot[]> {
-    const slots: Slot[] = [];
-    let view: DataView | null = null;
-    for (let slot = first; slot < first + count; slot++) {
-      if (view === null || slot % BLOCK_SLOTS === 0) view = yield* this.#blockOf(file, slot);
-      slots.push(decode(view, placeInBlock(slot)));
-    }
-    return slots;
-  }
-
-  *#blockOf(file: ArchiveFile, slot: number): Flow<DataView> {
-    const number = Math.floor(slot / BLOCK_SLOTS);
+  *#blockOf(file: ArchiveFile, number: number): Flow<Uint8Array> {
     const key = `${file.id} ${number}`;
-    const block = this.#blocks.get(key) ?? (yield* this.readBlock(file, number));
+    const known = this.#blocks.get(key);
+    if (known !== undefined) return known;
+    const block = yield* this.readBlock(file, number);
     this.#blocks.set(key, block);
-    return viewOf(block);
+    return block;
   }
 
   /** Reads a block of a table, bypassing the cache. A wrong table is rebuilt. */
@@ -321,10 +302,4 @@ export function isEntryAt(head: EntryHead, index: LogIndex, length: number): boo
     head.kind !== "marker" &&
     FRAME_HEADER_BYTES + head.bodyLength === length
   );
-}
-
-/** If nothing was found, `nth` is the number of slots. */
-export interface Searched<Slot> {
-  readonly nth: number;
-  readonly found: Slot | null;
 }

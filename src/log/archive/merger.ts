@@ -258,9 +258,10 @@ export class Merger implements MergeView {
   ): Flow<number> {
     const { archive, options } = this.#parts;
     const limits = { lastIndex: file.last.index, bytesMax: archive.runBytes };
+    const rows = archive.reader.rows(file, extent);
     let bytes = 0;
-    for (let nth = 0; nth < extent.rows; ) {
-      const entries = yield* readRows(archive, { file, extent, nth }, limits, options.sizes ?? {});
+    for (let nth = 0; nth < rows.count; ) {
+      const entries = yield* readRows(archive, { file, rows, nth }, limits, options.sizes);
       for (const entry of entries)
         if (isNeeded(entry, startOf, request)) bytes += entry.frame.length;
       nth += entries.length;

@@ -19,12 +19,17 @@ import {
 } from "../../entries/entry.ts";
 import type { StartOf } from "../../entries/start-of.ts";
 import { FRAME_ALIGNMENT } from "../format/frame.ts";
+import type {
+  Extent as PartitionExtent,
+  Row as PartitionRow,
+  SlotLayout,
+} from "../reads/tables.ts";
 import type { ArchiveFile } from "./manifest.ts";
 
 const CRC_BYTES = 4;
 const FIELDS = 6;
 export const SLOT_BYTES = 40;
-export const BLOCK_SLOTS = 100;
+const BLOCK_SLOTS = 100;
 export const BLOCK_BYTES = CRC_BYTES + BLOCK_SLOTS * SLOT_BYTES;
 
 /** Entries without records are listed under ids that no partition has. Reads by time need these. */
@@ -39,26 +44,16 @@ export function listedAs(head: EntryHead): PartitionId | null {
   return isEmptied(head) ? null : (storedSpanOf(head)?.id ?? null);
 }
 
-/** What a file has of one partition. */
-export interface Extent {
-  readonly offset: Offset;
-  readonly endOffset: Offset;
-  /** Frame bytes. */
-  readonly bytes: number;
+export interface Extent extends PartitionExtent {
   readonly id: PartitionId;
   readonly firstRow: number;
   readonly rows: number;
 }
 
-/** One frame. */
-export interface Row {
-  readonly endOffset: Offset;
-  readonly index: LogIndex;
+export interface Row extends PartitionRow {
   readonly timestamp: WallMs;
   /** Frame bytes of the extent's earlier rows. */
   readonly bytesBefore: number;
-  readonly position: Position;
-  readonly length: number;
 }
 
 /** A part of the file with all its frames of a range of indexes, in any order. */
@@ -70,38 +65,35 @@ export interface Run {
   readonly digest: number;
 }
 
-export type SlotDecoder<Slot> = (view: DataView, at: number) => Slot;
+function layoutOf<Item>(decode: SlotLayout<Item>["decode"]): SlotLayout<Item> {
+  return { headerBytes: CRC_BYTES, slotBytes: SLOT_BYTES, blockSlots: BLOCK_SLOTS, decode };
+}
 
-export const extentAt: SlotDecoder<Extent> = (view, at) => ({
+export const EXTENT_SLOTS: SlotLayout<Extent> = layoutOf((view, at) => ({
   offset: getU64(view, at) as Offset,
   endOffset: getU64(view, at + 8) as Offset,
   bytes: getU64(view, at + 16),
   id: getU64(view, at + 24) as PartitionId,
   firstRow: view.getUint32(at + 32),
   rows: view.getUint32(at + 36),
-});
+}));
 
-export const rowAt: SlotDecoder<Row> = (view, at) => ({
+export const ROW_SLOTS: SlotLayout<Row> = layoutOf((view, at) => ({
   endOffset: getU64(view, at) as Offset,
   index: getU64(view, at + 8) as LogIndex,
   timestamp: getU64(view, at + 16) as WallMs,
   bytesBefore: getU64(view, at + 24),
   position: (view.getUint32(at + 32) * FRAME_ALIGNMENT) as Position,
   length: view.getUint32(at + 36),
-});
+}));
 
-export const runAt: SlotDecoder<Run> = (view, at) => ({
+export const RUN_SLOTS: SlotLayout<Run> = layoutOf((view, at) => ({
   lastIndex: getU64(view, at) as LogIndex,
   position: getU64(view, at + 8) as Position,
   length: getU64(view, at + 16),
   frames: view.getUint32(at + 32),
   digest: view.getUint32(at + 36),
-});
-
-/** Where a slot is within its block. */
-export function placeInBlock(slot: number): number {
-  return CRC_BYTES + (slot % BLOCK_SLOTS) * SLOT_BYTES;
-}
+}));
 
 export function tableBytesOf({ extents, rows, runs }: ArchiveFile): number {
   const slots = extents + rows + runs;
@@ -193,7 +185,10 @@ export class TableBuilder {
     let slot = 0;
     const put = (numbers: readonly number[]) => {
       for (let from = 0; from < numbers.length; from += FIELDS, slot++) {
-        const at = Math.floor(slot / BLOCK_SLOTS) * BLOCK_BYTES + placeInBlock(slot);
+        const at =
+          Math.floor(slot / BLOCK_SLOTS) * BLOCK_BYTES +
+          CRC_BYTES +
+          (slot % BLOCK_SLOTS) * SLOT_BYTES;
         for (let n = 0; n < 4; n++) putU64(view, at + 8 * n, numbers[from + n] as number);
         view.setUint32(at + 32, numbers[from + 4] as number);
         view.setUint32(at + 36, numbers[from + 5] as number);

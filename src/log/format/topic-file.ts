@@ -14,7 +14,8 @@
 import { getU64, putU64, viewOf, writeU32 } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import type { LogIndex, Offset, PartitionId, Position } from "../../base/ids.ts";
-import type { PartitionExtent, TopicRow, TopicTable } from "../topic-table.ts";
+import type { Extent, Row, SlotLayout } from "../reads/tables.ts";
+import type { TopicRow, TopicTable } from "../topic-table.ts";
 import { FRAME_ALIGNMENT } from "./frame.ts";
 
 export const TOPIC_FILE_VERSION = 2;
@@ -41,15 +42,11 @@ export interface TopicFileHeader {
 }
 
 /** What a file says about one partition. */
-export interface FiledPartition extends PartitionExtent {
+export interface FiledPartition extends Extent {
   readonly id: PartitionId;
   readonly firstRow: number;
-}
-
-/** A row is in this block, at this position. */
-export interface RowPlace {
-  readonly block: number;
-  readonly at: number;
+  /** The number of its rows. */
+  readonly count: number;
 }
 
 /** A checksum of what the segment contains; each block's checksum begins with it. */
@@ -77,9 +74,10 @@ export function encodeTopicFile(table: TopicTable, described: Described): Uint8A
   view.setUint32(CRC_BYTES + 8, TOPIC_FILE_VERSION);
   view.setUint32(CRC_BYTES + 12, header.partitions);
   view.setUint32(CRC_BYTES + 16, rows);
+  const layout = rowSlots(described.baseIndex);
   let firstRow = 0;
   for (const [nth, [id, partition]] of list.entries()) {
-    const at = positionIn(partitionPlace(nth));
+    const at = positionOf(PARTITION_SLOTS, partitionSlot(nth));
     view.setUint32(at, id);
     view.setUint32(at + 4, partition.count);
     view.setUint32(at + 8, firstRow);
@@ -87,7 +85,12 @@ export function encodeTopicFile(table: TopicTable, described: Described): Uint8A
     putU64(view, at + 20, partition.endOffset);
     putU64(view, at + 28, partition.bytes);
     for (let row = 0; row < partition.count; row++) {
-      putRow(view, positionIn(rowPlace(header, firstRow + row)), partition.at(row), described);
+      putRow(
+        view,
+        positionOf(layout, rowSlot(header, firstRow + row)),
+        partition.at(row),
+        described,
+      );
     }
     firstRow += partition.count;
   }
@@ -102,7 +105,7 @@ export function encodeTopicFile(table: TopicTable, described: Described): Uint8A
 
 function putRow(view: DataView, at: number, row: TopicRow, { baseIndex }: Described): void {
   putU64(view, at, row.offset);
-  view.setUint32(at + 8, row.count);
+  view.setUint32(at + 8, row.endOffset - row.offset);
   view.setUint32(at + 12, row.index - baseIndex);
   view.setUint32(at + 16, row.position / FRAME_ALIGNMENT);
   view.setUint32(at + 20, row.length);
@@ -112,21 +115,19 @@ function blocksOf({ partitions, rows }: TopicFileHeader): number {
   return 1 + Math.ceil(partitions / PARTITIONS_IN_BLOCK) + Math.ceil(rows / ROWS_IN_BLOCK);
 }
 
-function positionIn({ block, at }: RowPlace): number {
-  return block * TOPIC_BLOCK_BYTES + at;
+function positionOf({ blockSlots, slotBytes }: SlotLayout<unknown>, slot: number): number {
+  const block = Math.floor(slot / blockSlots);
+  return block * TOPIC_BLOCK_BYTES + CRC_BYTES + (slot % blockSlots) * slotBytes;
 }
 
-/** Where the nth partition is. */
-export function partitionPlace(nth: number): RowPlace {
-  const at = CRC_BYTES + (nth % PARTITIONS_IN_BLOCK) * PARTITION_BYTES;
-  return { block: 1 + Math.floor(nth / PARTITIONS_IN_BLOCK), at };
+/** The slot of the nth partition, counted as if all blocks had partitions. */
+export function partitionSlot(nth: number): number {
+  return PARTITIONS_IN_BLOCK + nth;
 }
 
-/** Where a row is. */
-export function rowPlace({ partitions }: TopicFileHeader, row: number): RowPlace {
-  const before = 1 + Math.ceil(partitions / PARTITIONS_IN_BLOCK);
-  const at = CRC_BYTES + (row % ROWS_IN_BLOCK) * ROW_BYTES;
-  return { block: before + Math.floor(row / ROWS_IN_BLOCK), at };
+/** The slot of a row, counted as if all blocks had rows. */
+export function rowSlot({ partitions }: TopicFileHeader, row: number): number {
+  return (1 + Math.ceil(partitions / PARTITIONS_IN_BLOCK)) * ROWS_IN_BLOCK + row;
 }
 
 /** Whether these bytes are block `number` of the file that describes a segment. */
@@ -143,25 +144,30 @@ export function decodeTopicHeader(block: Uint8Array): TopicFileHeader | null {
   return { partitions: view.getUint32(CRC_BYTES + 12), rows: view.getUint32(CRC_BYTES + 16) };
 }
 
-export function partitionIn(block: Uint8Array, at: number): FiledPartition {
-  const view = viewOf(block);
-  return {
+export const PARTITION_SLOTS: SlotLayout<FiledPartition> = {
+  headerBytes: CRC_BYTES,
+  slotBytes: PARTITION_BYTES,
+  blockSlots: PARTITIONS_IN_BLOCK,
+  decode: (view, at) => ({
     id: view.getUint32(at) as PartitionId,
     count: view.getUint32(at + 4),
     firstRow: view.getUint32(at + 8),
     offset: getU64(view, at + 12) as Offset,
     endOffset: getU64(view, at + 20) as Offset,
     bytes: getU64(view, at + 28),
-  };
-}
+  }),
+};
 
-export function rowIn(block: Uint8Array, at: number, baseIndex: LogIndex): TopicRow {
-  const view = viewOf(block);
+export function rowSlots(baseIndex: LogIndex): SlotLayout<Row> {
   return {
-    offset: getU64(view, at) as Offset,
-    count: view.getUint32(at + 8),
-    index: (baseIndex + view.getUint32(at + 12)) as LogIndex,
-    position: (view.getUint32(at + 16) * FRAME_ALIGNMENT) as Position,
-    length: view.getUint32(at + 20),
+    headerBytes: CRC_BYTES,
+    slotBytes: ROW_BYTES,
+    blockSlots: ROWS_IN_BLOCK,
+    decode: (view, at) => ({
+      endOffset: (getU64(view, at) + view.getUint32(at + 8)) as Offset,
+      index: (baseIndex + view.getUint32(at + 12)) as LogIndex,
+      position: (view.getUint32(at + 16) * FRAME_ALIGNMENT) as Position,
+      length: view.getUint32(at + 20),
+    }),
   };
 }

@@ -4,24 +4,13 @@
 
 import { viewOf } from "../../base/encoding/bytes.ts";
 import type { LogIndex, Offset, Position, WallMs } from "../../base/ids.ts";
-import { type EntryHead, FRAME_HEADER_BYTES, type LogPoint } from "../../entries/entry.ts";
+import { type EntryHead, FRAME_HEADER_BYTES } from "../../entries/entry.ts";
 import { type Flow, readAt } from "../flow.ts";
 import { decodeHead, FRAME_LIMITS, paddedLength } from "../format/frame.ts";
 import type { ReadFrom } from "../protocol.ts";
 import type { Segment } from "../segment.ts";
-import type { Segments } from "../segments.ts";
-import type { ResidentTail } from "./resident-tail.ts";
+import type { ReadContext } from "./context.ts";
 import { IndexMismatch, type SealedIndexes } from "./sealed-index.ts";
-
-export interface LookupParts {
-  readonly segments: Segments;
-  readonly resident: ResidentTail;
-  readonly indexes: SealedIndexes;
-  /** The log position before the first entry, now. */
-  readonly start: () => LogPoint;
-  /** The log's current end, including truncations and appends that are not durable yet. */
-  readonly end: () => LogPoint;
-}
 
 /** Where a read of the whole log begins. */
 export type LogPlace = Exclude<ReadFrom, { kind: "partition" | "partition-time" | "kept" }>;
@@ -29,10 +18,12 @@ export type LogPlace = Exclude<ReadFrom, { kind: "partition" | "partition-time" 
 const MARKER_BYTES = paddedLength(FRAME_HEADER_BYTES);
 
 export class Lookup {
-  readonly #parts: LookupParts;
+  readonly #log: ReadContext;
+  readonly #indexes: SealedIndexes;
 
-  constructor(parts: LookupParts) {
-    this.#parts = parts;
+  constructor(log: ReadContext, indexes: SealedIndexes) {
+    this.#log = log;
+    this.#indexes = indexes;
   }
 
   /** The first entry of a read, not after `last`; null if there is none. */
@@ -45,7 +36,7 @@ export class Lookup {
       case "timestamp":
         return yield* this.#firstSince(from.at, last);
       case "last": {
-        const { endOffset: startOffset } = this.#parts.start();
+        const { endOffset: startOffset } = this.#log.bounds.start;
         const endOffset = yield* this.endOffsetOf(last);
         const offset = Math.max(startOffset, endOffset - from.count) as Offset;
         return offset >= endOffset ? null : yield* this.#holderOf(offset, last);
@@ -56,7 +47,7 @@ export class Lookup {
   /** The position of an entry that is on the disk. */
   *positionOf(segment: Segment, index: LogIndex): Flow<Position> {
     if (!segment.isReleased) return segment.positionOf(index);
-    const position = yield* this.#parts.indexes.positionOf(segment, index);
+    const position = yield* this.#indexes.positionOf(segment, index);
     const isInside = position >= 0 && position < segment.end;
     if (isInside) return position;
     throw new IndexMismatch(segment, segment.end, "the index points outside of the store");
@@ -64,7 +55,7 @@ export class Lookup {
 
   /** The entry not after `last` that contains the record at `offset`; or null. */
   *#holderOf(offset: Offset, last: LogIndex): Flow<LogIndex | null> {
-    const { resident, segments } = this.#parts;
+    const { resident, segments } = this.#log;
     const lastOnDisk = Math.min(last, resident.firstIndex - 1) as LogIndex;
     const found =
       resident.lastAtOrBefore(offset, last) ?? (yield* this.#lastOnDisk(offset, lastOnDisk));
@@ -81,21 +72,20 @@ export class Lookup {
   }
 
   *#lastOnDisk(offset: Offset, last: LogIndex): Flow<LogIndex | null> {
-    const { segments, indexes } = this.#parts;
+    const { segments } = this.#log;
     const segment = segments.holding(offset, last);
     if (segment === null) return null;
     if (!segment.isReleased) return segment.lastAtOrBefore(offset, last);
     const relative = offset - segment.baseOffset;
     const span = segments.of((segment.lastIndex + 1) as LogIndex).baseOffset - segment.baseOffset;
     const end = last - segment.before.index;
-    return yield* indexes.lastAtOrBefore(segment, relative, end, span);
+    return yield* this.#indexes.lastAtOrBefore(segment, relative, end, span);
   }
 
   /** The offset of the next record after an entry; `index` may be that before the first entry. */
   *endOffsetOf(index: LogIndex): Flow<Offset> {
-    const { resident, segments } = this.#parts;
-    const end = this.#parts.end();
-    const start = this.#parts.start();
+    const { resident, segments } = this.#log;
+    const { start, end } = this.#log.bounds;
     const next = (index + 1) as LogIndex;
     if (index <= start.index) return start.endOffset;
     if (next > end.index) return end.endOffset;
@@ -113,8 +103,8 @@ export class Lookup {
    * written later than all entries before it, whatever their timestamps say.
    */
   *#firstSince(time: WallMs, last: LogIndex): Flow<LogIndex | null> {
-    const { resident, segments } = this.#parts;
-    const { index: before } = this.#parts.start();
+    const { resident, segments } = this.#log;
+    const { index: before } = this.#log.bounds.start;
     let low = (before + 1) as number;
     let high = last + 1;
     const firstResident = resident.firstIndex;
@@ -124,7 +114,7 @@ export class Lookup {
       low = firstResident;
     else if (low < firstResident && low <= last) {
       high = Math.min(high, firstResident);
-      // Behind this entry the segments may still have entries whose truncation waits for the disk.
+      // After this entry, the segments may still have entries whose truncation waits for the disk.
       const lastOnDisk = (high - 1) as LogIndex;
       const segment = segments.reaching(time, lastOnDisk);
       const { setBackTo, lastIndex } = segment;
@@ -141,14 +131,14 @@ export class Lookup {
   }
 
   *timestampOf(index: LogIndex): Flow<WallMs> {
-    const { resident } = this.#parts;
+    const { resident } = this.#log;
     if (index >= resident.firstIndex) return resident.at(index).timestamp;
     return (yield* this.#headOf(index)).timestamp;
   }
 
   /** The header of an entry that is on the disk. */
   *#headOf(index: LogIndex): Flow<EntryHead> {
-    const segment = this.#parts.segments.of(index);
+    const segment = this.#log.segments.of(index);
     const position = yield* this.positionOf(segment, index);
     const bytes = yield* readAt(segment.store, position, MARKER_BYTES + FRAME_HEADER_BYTES);
     const first = headIn(bytes, 0);

@@ -2,25 +2,24 @@
 // no records. Trimmed records count until their file is removed or merged.
 
 import { DEFAULT_PARTITION, type LogIndex, type PartitionId } from "../../base/ids.ts";
-import { type LogPoint, ownerOf } from "../../entries/entry.ts";
-import type { Archive } from "../archive/archive.ts";
+import { ownerOf } from "../../entries/entry.ts";
 import { ifReadable } from "../archive/file-reader.ts";
 import { CLOCKS } from "../archive/table.ts";
 import type { Flow } from "../flow.ts";
-import type { Segments } from "../segments.ts";
+import type { ReadContext } from "./context.ts";
 import type { TopicLookup } from "./topic-lookup.ts";
 
 export function* partitionSizes(
-  { segments, archive }: { readonly segments: Segments; readonly archive: Archive },
+  { segments, archive, bounds }: ReadContext,
   topics: TopicLookup,
-  end: LogPoint,
 ): Flow<ReadonlyMap<PartitionId, number>> {
+  const { end } = bounds;
   const sizes = new Map<PartitionId, number>();
   const add = (id: PartitionId, bytes: number) => sizes.set(id, (sizes.get(id) ?? 0) + bytes);
   const list = segments.spanning(1 as LogIndex, segments.active.lastIndex);
   for (const [nth, segment] of list.entries()) {
     let rest: number = segment.end;
-    for (const [id, { bytes }] of segment.hasTopics ? yield* topics.extentsOf(segment) : []) {
+    for (const [id, { bytes }] of yield* topics.extentsOf(segment)) {
       add(ownerOf(id), bytes);
       rest -= bytes;
     }

@@ -4,6 +4,7 @@
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, Offset, WallMs } from "../../base/ids.ts";
 import type { Entry } from "../../entries/entry.ts";
+import { bisect } from "./tables.ts";
 
 /**
  * The array is shortened once its front has this many empty places and they are more than half of
@@ -112,13 +113,8 @@ export class ResidentTail {
   /** The last entry not after `lastIndex` whose offset is at most `offset`, or null. */
   lastAtOrBefore(offset: Offset, lastIndex: LogIndex): LogIndex | null {
     const first = this.firstIndex;
-    let low = 0;
-    let high = Math.min(this.count, lastIndex - first + 1);
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.at((first + middle) as LogIndex).offset <= offset) low = middle + 1;
-      else high = middle;
-    }
-    return low === 0 ? null : ((first + low - 1) as LogIndex);
+    const end = Math.min(this.#nextIndex, lastIndex + 1);
+    const after = bisect(first, end, (index) => this.at(index as LogIndex).offset > offset);
+    return after === first ? null : ((after - 1) as LogIndex);
   }
 }

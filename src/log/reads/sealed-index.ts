@@ -2,7 +2,7 @@
 // blocks, with a small cache. The file may be wrong, so the caller checks what is in the store, and
 // has the index rebuilt if that is another entry.
 
-import { getU64, viewOf } from "../../base/encoding/bytes.ts";
+import { getU64 } from "../../base/encoding/bytes.ts";
 import type { LogIndex, Position } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
 import { FRAME_HEADER_BYTES } from "../../entries/entry.ts";
@@ -16,7 +16,8 @@ import type { CorruptEntries } from "../repair/corrupt-entries.ts";
 import type { Segment } from "../segment.ts";
 import { readSealedHeader } from "../segment-files.ts";
 import { TopicTable } from "../topic-table.ts";
-import { BlockCache } from "./block-cache.ts";
+import { BlockCache, Cache } from "./caches.ts";
+import { bisect, FileTable, itemAt, type SlotLayout, search } from "./tables.ts";
 
 /** The number of slots in a block, which has just under 4 KiB. */
 const BLOCK_SLOTS = 340;
@@ -48,9 +49,9 @@ export class IndexMismatch {
 
 export class SealedIndexes {
   readonly #sizes: LogSizes;
-  readonly #blockSlots: number;
+  readonly #layout: SlotLayout<Slot>;
   readonly #blocks: BlockCache;
-  readonly #hints = new Map<LogIndex, Position>();
+  readonly #hints: Cache<LogIndex, Position>;
   /** Rebuilt indexes for which the disk had no room. They are read instead of their files. */
   readonly #unwritten = new WeakMap<Segment, Uint8Array>();
   readonly #mutex = new Mutex();
@@ -72,7 +73,9 @@ export class SealedIndexes {
     sizes: LogSizes = {},
   ) {
     this.#sizes = sizes;
-    this.#blockSlots = sizes.blockSlots ?? BLOCK_SLOTS;
+    const blockSlots = sizes.blockSlots ?? BLOCK_SLOTS;
+    this.#layout = { headerBytes: 0, slotBytes: INDEX_SLOT_BYTES, blockSlots, decode: slotAt };
+    this.#hints = new Cache(sizes.hintsMax ?? HINTS_MAX);
     this.#blocks = new BlockCache(sizes.blocksMax);
     this.#identity = identity;
     this.#corruptEntries = corruptEntries;
@@ -89,11 +92,6 @@ export class SealedIndexes {
   /** The next read will probably begin with `index`, which is at `position`. */
   hint(index: LogIndex, position: Position): void {
     this.#hints.set(index, position);
-    if (this.#hints.size <= (this.#sizes.hintsMax ?? HINTS_MAX)) return;
-    for (const oldest of this.#hints.keys()) {
-      this.#hints.delete(oldest);
-      return;
-    }
   }
 
   /**
@@ -114,14 +112,13 @@ export class SealedIndexes {
     yield* this.checkStore(segment);
     const known = this.#hints.get(index);
     if (known !== undefined) return known;
-    return (yield* this.#slot(segment, index - segment.baseIndex)).position;
+    return (yield* itemAt(this.#tableOf(segment), index - segment.baseIndex)).position;
   }
 
   /**
-   * Where the last entry ends that fits into `bytes` bytes after `position`, as far as one block of
-   * the index shows. `index` is the first entry and always fits. Null if it is cheaper to read all
-   * `bytes` than to look this up: so it is with small entries, although the last one may be read in
-   * vain.
+   * Where to end a read of at most `bytes` bytes so that it ends with a whole entry, as far as one
+   * block of the index shows. The read begins with entry `index` at `position`, which always fits.
+   * Null if the segment's entries are small: then reading a part of one in vain costs less.
    */
   *endWithin(
     segment: Segment,
@@ -133,24 +130,16 @@ export class SealedIndexes {
     const next = index - baseIndex + 1;
     if (end < count * (this.#sizes.largeEntryBytes ?? LARGE_ENTRY_BYTES)) return null;
     if (next >= count || end <= position + bytes) return end;
-    const first = next - (next % this.#blockSlots);
-    const block = yield* this.#block(segment, first);
-    let low = next;
-    let high = Math.min(first + this.#blockSlots, count);
-    while (high - low > 1) {
-      const middle = (low + high) >>> 1;
-      if (slotIn(block, middle - first).position <= position + bytes) low = middle;
-      else high = middle;
-    }
-    const found = slotIn(block, low - first).position;
+    const page = yield* this.#tableOf(segment).pageOf(next);
+    const isTooFar = (nth: number) => page.at(nth).position > position + bytes;
+    const found = page.at(bisect(next + 1, page.first + page.count, isTooFar) - 1).position;
     return found > position && found < end ? found : null;
   }
 
   /**
    * The last of the first `end` entries that begins at or before the offset; the first one if none
-   * does. `span` is the number of records in the segment. The first step is a guess, which finds
-   * entries of even size in one or two blocks. Then the range is halved, so that any others are
-   * found in O(log blocks).
+   * does. `span` is the number of records in the segment. It gives the search a first guess, which
+   * is right if the entries are of even size.
    */
   *lastAtOrBefore(
     segment: Segment,
@@ -158,36 +147,22 @@ export class SealedIndexes {
     end: number,
     span: number,
   ): Flow<LogIndex> {
-    // Entry `low` begins at or before the offset; entry `high` begins after it, or does not count.
-    let low = 0;
-    let high = Math.min(end, segment.count);
-    let at = Math.floor((relativeOffset * segment.count) / (span + 1));
-    while (high - low > 1) {
-      at = Math.min(Math.max(at, low), high - 1);
-      const first = at - (at % this.#blockSlots);
-      const from = Math.max(first, low);
-      const to = Math.min(first + this.#blockSlots, high);
-      const block = yield* this.#block(segment, first);
-      const found = lastIn(block, first, from, to, relativeOffset);
-      if (found < from) high = from;
-      else low = found;
-      if (found >= from && found < to - 1) high = found + 1;
-      // The entry after the last one of a block is in the next block.
-      at = found === to - 1 && high > to ? Math.max(to, (low + high) >>> 1) : (low + high) >>> 1;
-    }
-    return (segment.baseIndex + low) as LogIndex;
+    const table = this.#tableOf(segment, Math.min(end, segment.count));
+    const guess = Math.floor((relativeOffset * segment.count) / (span + 1));
+    const { nth } = yield* search(table, (slot) => slot.relativeOffset > relativeOffset, guess);
+    return (segment.baseIndex + Math.max(0, nth - 1)) as LogIndex;
   }
 
-  *#slot(segment: Segment, slot: number): Flow<Slot> {
-    const first = slot - (slot % this.#blockSlots);
-    return slotIn(yield* this.#block(segment, first), slot - first);
+  #tableOf(segment: Segment, count = segment.count): FileTable<Slot> {
+    return new FileTable(this.#layout, 0, count, (number) => this.#block(segment, number));
   }
 
-  *#block(segment: Segment, firstSlot: number): Flow<Uint8Array> {
-    const key = `${segment.indexName} ${firstSlot}`;
+  *#block(segment: Segment, number: number): Flow<Uint8Array> {
+    const key = `${segment.indexName} ${number}`;
     const known = this.#blocks.get(key);
     if (known !== undefined) return known;
-    const slots = Math.min(this.#blockSlots, segment.count - firstSlot);
+    const firstSlot = number * this.#layout.blockSlots;
+    const slots = Math.min(this.#layout.blockSlots, segment.count - firstSlot);
     const length = slots * INDEX_SLOT_BYTES;
     const position = firstSlot * INDEX_SLOT_BYTES;
     const block =
@@ -224,7 +199,12 @@ export class SealedIndexes {
       if ((this.#rebuiltIn.get(segment) ?? 0) > generation) return;
       const changes = this.#changes;
       const topics = new TopicTable();
-      const { table, end } = yield* tableOf(segment, this.#identity, this.#corruptEntries, topics);
+      const { table, end } = yield* scanStore(
+        segment,
+        this.#identity,
+        this.#corruptEntries,
+        topics,
+      );
       // The segment may be gone, and its index file with it. The caller finds its entry again.
       if (changes !== this.#changes || !isInLog()) return;
       // If the disk lost the rename of a compacted copy, its seal stands beside the longer store.
@@ -260,26 +240,7 @@ export class SealedIndexes {
   }
 }
 
-function lastIn(
-  block: Uint8Array,
-  first: number,
-  from: number,
-  to: number,
-  relativeOffset: number,
-): number {
-  let low = from;
-  let high = to;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (slotIn(block, middle - first).relativeOffset <= relativeOffset) low = middle + 1;
-    else high = middle;
-  }
-  return low - 1;
-}
-
-function slotIn(block: Uint8Array, slot: number): Slot {
-  const view = viewOf(block);
-  const at = slot * INDEX_SLOT_BYTES;
+function slotAt(view: DataView, at: number): Slot {
   return { relativeOffset: view.getUint32(at), position: getU64(view, at + 4) as Position };
 }
 
@@ -287,7 +248,7 @@ function slotIn(block: Uint8Array, slot: number): Slot {
  * The index according to the store, which must contain every entry of the segment, and where the
  * last one ends. Adds those with records of topics to `topics`.
  */
-function* tableOf(
+function* scanStore(
   segment: Segment,
   identity: Identity,
   corruptEntries: CorruptEntries,

@@ -20,6 +20,8 @@ export interface PartitionLimits extends RetentionLimits {
   readonly startOffset: Offset;
   /** Entries before this one have no records of the partition that must be kept. */
   readonly since: LogIndex;
+  /** Whether the excess must say its `bytes`, for which the search reads older tables, too. */
+  readonly countsBytes?: boolean;
 }
 
 /** A trim that keeps the limits. */
@@ -28,6 +30,8 @@ export interface PartitionExcess {
   readonly startOffset: Offset;
   /** After the trim, entries before this one have no records of the partition that must be kept. */
   readonly keptFrom: LogIndex;
+  /** About how many frame bytes the trim removes; only with `countsBytes`. */
+  readonly bytes?: number;
 }
 
 /** One segment: the log positions before its first and after its last entry, and its size. */

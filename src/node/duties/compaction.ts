@@ -31,8 +31,8 @@ import type { Topic } from "../../state/topic.ts";
 import type { CompactionMessage } from "../peers/wire/compaction-wire.ts";
 import { Outcomes } from "../replica/outcomes.ts";
 import type { Replica } from "../replica.ts";
+import type { ReportNotice } from "./age-guard.ts";
 import { LatestRecords } from "./latest-records.ts";
-import type { ReportNotice } from "./retention.ts";
 
 /** Memory for keys. What does not fit is compacted the next time. */
 const KEYS_BYTES_MAX = 128 * 1024 * 1024;

@@ -1,7 +1,7 @@
-// Applies the retention limits on the leader. It proposes a trim when there are too many segments
-// or their records are too old: at the start of its leadership, after each segment, and when the
-// next records reach the age limit. Which records are old enough is decided in
-// src/log/retention/retention.ts; here ages are ignored while the clocks may be wrong.
+// The duty that applies retention limits on the leader, by proposing trims. It has two ways to find
+// them. The sweep (topic-retention.ts) has the log search each partition that has limits. The
+// node's own limits, here, count whole files and trim `default`. They wait for no search and no
+// commit, because a full disk may need that trim first. Both ask age-guard.ts before they use ages.
 
 import {
   after,
@@ -12,220 +12,139 @@ import {
   NEVER,
   NO_INDEX,
   type Offset,
-  type WallMs,
 } from "../../base/ids.ts";
-import type { Notice } from "../../base/notice.ts";
 import type { LogOutput } from "../../log/protocol.ts";
-import { HOLD_MS_MAX, LEAP_MS, type RetentionLimits } from "../../log/retention/retention.ts";
+import type { RetentionLimits } from "../../log/retention/retention.ts";
 import type { NodeOptions } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
-import { type Clocks, describeSpan } from "./clocks.ts";
+import { AgeGuard, type Hold, type ReportNotice } from "./age-guard.ts";
+import type { Clocks } from "./clocks.ts";
 import type { Duty, Pressure } from "./duties.ts";
 import { nextCheck, TopicRetention, trimFor } from "./topic-retention.ts";
 
 /** Time until the next attempt, after a trim was refused or could not be proposed yet. */
 const AGAIN_AFTER = millis(1000);
 
-export type ReportNotice = (level: Notice["level"], what: string, facts: Notice["facts"]) => void;
-
-/** Why an age limit is ignored: the clocks are so far ahead, and it counts again after `leftMs`. */
-interface Hold {
-  readonly aheadMs: number;
-  readonly leftMs: number;
-}
-
 export class Retention implements Duty {
   readonly #limits: RetentionLimits;
   readonly #replica: Replica;
   readonly #clocks: Clocks;
-  readonly #notice: ReportNotice;
-  /** A trim has no verdict yet. */
+  readonly #ages: AgeGuard;
+  readonly #sweep: TopicRetention;
+  /** When to check the node's own limits next. */
+  #next: Instant = NEVER;
+  /** The end of the committed records of `default` at the last such check. */
+  #checkedEnd = 0 as Offset;
+  /** A trim by the node's own limits has no verdict yet. */
   #isTrimming = false;
   #wasLeader = false;
-  /** When to check next. */
-  #next: Instant = NEVER;
-  /** The end of the committed records at the last check. */
-  #checkedEnd = 0 as Offset;
-  /**
-   * Log time of the newest record when this node started or the clocks leapt; and when that was.
-   */
-  #begun: { readonly newest: number; readonly at: Instant } | null = null;
-  /** Wall time minus monotonic time, ms, at the last check. */
-  #offset: number | null = null;
-  /** The differing clocks that were last logged. */
-  #deviating = "";
-  #isHeld = false;
-  /** How much longer the age limit was to be ignored at the last check. */
-  #heldMs = 0;
   #isDiskFilling = false;
-  readonly #topics: TopicRetention;
 
   constructor(options: NodeOptions, replica: Replica, clocks: Clocks, notice: ReportNotice) {
     this.#limits = { bytesMax: options.retentionBytes, ageMsMax: options.retentionMs };
     this.#replica = replica;
     this.#clocks = clocks;
-    this.#notice = notice;
-    this.#topics = new TopicRetention(replica, options.retentionMs);
+    this.#ages = new AgeGuard(replica, clocks, notice);
+    this.#sweep = new TopicRetention(replica, options.retentionMs);
   }
 
   get deadline(): Instant {
-    // While a trim is open there is nothing to do, also if a segment was sealed meanwhile.
-    return earlier(this.#isTrimming ? NEVER : this.#next, this.#topics.deadline);
+    return earlier(this.#isTrimming ? NEVER : this.#next, this.#sweep.deadline);
   }
 
-  onLogOutput(now: Instant, { rolled, trimmed, excess }: LogOutput): void {
-    // A size limit takes whole segments, but single batches once they are in the archive.
-    if (rolled !== null || (trimmed !== null && this.#isDiskFilling)) this.rolled(now);
-    for (const found of excess) this.#topics.found(now, found);
+  get awaitsEntries(): boolean {
+    return this.#awaitsRecords || this.#sweep.awaitsEntries;
+  }
+
+  /** No check is due while `default` is empty, and its first records need not end a segment. */
+  get #awaitsRecords(): boolean {
+    return this.#wasLeader && this.#limits.ageMsMax !== null && this.#next === NEVER;
+  }
+
+  /** Whether the clocks can be trusted to say that a record is older than `ageMsMax`. */
+  mayUseAge(now: Instant, ageMsMax: number): boolean {
+    return this.#ages.areClocksCompared && this.#ages.holdOf(now, ageMsMax) === null;
+  }
+
+  start(now: Instant): void {
+    this.#ages.start(now);
+  }
+
+  stop(): void {
+    this.#isTrimming = false;
+    this.#sweep.stop();
   }
 
   onPressure(_now: Instant, pressure: Pressure): void {
     this.#isDiskFilling = pressure !== "plenty";
   }
 
-  get awaitsEntries(): boolean {
-    return this.#isIdle || this.#topics.awaitsEntries;
+  onLogOutput(now: Instant, { rolled, trimmed }: LogOutput): void {
+    // A size limit can remove more once segments are archived, which matters if the disk is filling.
+    if (rolled !== null || (trimmed !== null && this.#isDiskFilling)) this.rolled(now);
   }
 
-  /** No time is due while the log has no records, and the first ones need not begin a segment. */
-  get #isIdle(): boolean {
-    return this.#wasLeader && this.#limits.ageMsMax !== null && this.#next === NEVER;
-  }
-
-  /** The log is open: its entries were written before this start. */
-  start(now: Instant): void {
-    this.#begun = { newest: this.#replica.state.end.timestamp, at: now };
-  }
-
-  /** A segment was sealed: there may be one too many. */
+  /** A segment was sealed, so a size limit may be exceeded. */
   rolled(now: Instant): void {
     if (this.#wasLeader) this.#next = now;
-    this.#topics.rolled(now);
+    this.#sweep.rolled(now);
   }
 
-  /** Checks what is due. */
   advance(now: Instant): void {
-    const { bytesMax, ageMsMax } = this.#limits;
-    const isLeader = this.#replica.raft?.role === "leader";
-    if (isLeader && this.#clocks.hasChanged) this.#followClocks();
-    const hasLimits = bytesMax !== null || ageMsMax !== null;
-    const hasTopics = this.#replica.state.topics.isUsed || this.#topics.sweepsDefault;
+    const { raft, state } = this.#replica;
+    const isLeader = raft?.role === "leader";
+    if (isLeader && this.#clocks.hasChanged) this.#ages.reportDeviations();
+    const hasLimits = this.#limits.bytesMax !== null || this.#limits.ageMsMax !== null;
+    const hasTopics = state.topics.isUsed || this.#sweep.sweepsDefault;
     // A leader may lose its leadership and the only entries of topics in the same turn.
-    if (!hasTopics) this.#topics.stop();
+    if (!hasTopics) this.#sweep.stop();
     if (!hasLimits && !hasTopics) return;
-    this.#watchLeaps(now);
-    if (hasTopics) this.#retainTopics(now, isLeader);
+    this.#ages.watchLeaps(now);
+    if (hasTopics) this.#advanceSweep(now, isLeader);
     if (!hasLimits) return;
     if (isLeader !== this.#wasLeader) {
       this.#wasLeader = isLeader;
       this.#next = isLeader ? now : NEVER;
     }
-    const { endOffset } = this.#replica.state.committed;
-    if (this.#isIdle && endOffset !== this.#checkedEnd) this.#next = now;
-    if (now >= this.#next && !this.#isTrimming) this.#retain(now);
+    if (this.#awaitsRecords && state.committed.endOffset !== this.#checkedEnd) this.#next = now;
+    if (now >= this.#next && !this.#isTrimming) this.#applyOwnLimits(now);
   }
 
-  #retainTopics(now: Instant, isLeader: boolean): void {
-    const isCompared = this.#clocks.isCompared(this.#replica.state.membership, this.#replica.self);
+  #advanceSweep(now: Instant, isLeader: boolean): void {
+    const { areClocksCompared } = this.#ages;
     let longest: Hold | null = null;
-    const mayUseAge = (ageMsMax: number) => {
-      const hold = this.#holdOf(now, ageMsMax);
+    const hasBegun = this.#sweep.advance(now, isLeader, this.#clocks.time(now), (ageMsMax) => {
+      const hold = this.#ages.holdOf(now, ageMsMax);
       if (hold !== null && hold.leftMs > (longest?.leftMs ?? 0)) longest = hold;
-      return isCompared && hold === null;
-    };
-    const hasChecked = this.#topics.advance(now, isLeader, this.#clocks.time(now), mayUseAge);
-    // With a limit of its own, the default topic reports the clocks.
-    if (hasChecked && this.#limits.ageMsMax === null) this.#reportHold(longest);
+      return areClocksCompared && hold === null;
+    });
+    // If the node has an age limit of its own, the hold of that limit is reported instead.
+    if (hasBegun && this.#limits.ageMsMax === null) this.#ages.reportHold(longest);
   }
 
-  #followClocks(): void {
-    const deviating = this.#clocks.deviating.join(", ");
-    if (deviating === this.#deviating) return;
-    this.#deviating = deviating;
-    if (deviating !== "") this.#notice("warn", "clocks-differ", { clocks: deviating });
-  }
-
-  /** The trim is committed, or was refused. */
-  #decided(now: Instant, isCommitted: boolean): void {
-    this.#isTrimming = false;
-    if (this.#wasLeader) this.#next = isCommitted ? now : after(now, AGAIN_AFTER);
-  }
-
-  stop(): void {
-    this.#isTrimming = false;
-    this.#topics.stop();
-  }
-
-  /**
-   * The node's own limits count whole files, and trim partition 0. They wait for no search and no
-   * commit, because a full disk may need the trim first.
-   */
-  #retain(now: Instant): void {
-    const { state, self } = this.#replica;
+  #applyOwnLimits(now: Instant): void {
+    const { state, log } = this.#replica;
+    const { bytesMax, ageMsMax } = this.#limits;
     this.#checkedEnd = state.committed.endOffset;
     const time = this.#clocks.time(now);
-    // A new leader waits for the clocks of the others: its own may be hours ahead.
-    const { ageMsMax } = this.#limits;
-    const isUnsure = ageMsMax !== null && !this.#clocks.isCompared(state.membership, self);
-    const hold = ageMsMax === null ? null : this.#holdOf(now, ageMsMax);
-    this.#reportHold(hold);
-    const limits = hold !== null || isUnsure ? { ...this.#limits, ageMsMax: null } : this.#limits;
-    const { offset, dueAt } = this.#replica.log.retained(limits, time);
-    this.#next = isUnsure ? after(now, AGAIN_AFTER) : this.#nextLook(now, time, dueAt);
+    const isUnsure = ageMsMax !== null && !this.#ages.areClocksCompared;
+    const hold = ageMsMax === null ? null : this.#ages.holdOf(now, ageMsMax);
+    this.#ages.reportHold(hold);
+    const limits = { bytesMax, ageMsMax: hold !== null || isUnsure ? null : ageMsMax };
+    const { offset, dueAt } = log.retained(limits, time);
+    if (isUnsure) this.#next = after(now, AGAIN_AFTER);
+    else if (hold !== null) this.#next = nextCheck(now, Math.ceil(hold.leftMs));
+    else this.#next = dueAt === null ? NEVER : nextCheck(now, Math.max(0, dueAt - time));
     if (offset === null || offset <= state.startOffset) return;
     // The records that are not committed may be waiting for the room that this trim makes.
     if (offset > state.committed.endOffset) this.#next = after(now, AGAIN_AFTER);
-    const draft = trimFor(state, {
-      partition: DEFAULT_PARTITION,
-      startOffset: offset,
-      keptFrom: NO_INDEX,
-    });
+    const excess = { partition: DEFAULT_PARTITION, startOffset: offset, keptFrom: NO_INDEX };
+    const draft = trimFor(state, excess);
     if (draft === null) return;
     this.#isTrimming = true;
-    this.#replica.propose(now, draft, (verdict, then) => {
-      this.#decided(then, verdict.kind === "committed");
+    this.#replica.propose(now, draft, ({ kind }, then) => {
+      this.#isTrimming = false;
+      if (this.#wasLeader) this.#next = kind === "committed" ? then : after(then, AGAIN_AFTER);
     });
-  }
-
-  #nextLook(now: Instant, time: WallMs, dueAt: WallMs | null): Instant {
-    if (this.#isHeld) return nextCheck(now, this.#heldMs);
-    if (dueAt === null) return NEVER;
-    return nextCheck(now, Math.max(0, dueAt - time));
-  }
-
-  /** Followers watch the clocks, too: one of them leads next. */
-  #watchLeaps(now: Instant): void {
-    const offset = this.#clocks.offset(now);
-    if (offset === null) return;
-    if (this.#offset !== null && offset - this.#offset > LEAP_MS) {
-      this.#begun = { newest: this.#offset + now / 1000, at: now };
-    }
-    this.#offset = offset;
-  }
-
-  /**
-   * How much longer this age limit is ignored, because the clocks are far ahead of the newest
-   * record at the last start; null if it applies. Such a gap is normal after a long time without
-   * records. But if the clocks are wrong, all records would be deleted at once. After this time the
-   * records are old enough either way.
-   */
-  #holdOf(now: Instant, ageMsMax: number): Hold | null {
-    const begun = this.#begun;
-    if (begun === null || begun.newest === 0) return null;
-    const upMs = (now - begun.at) / 1000;
-    const aheadMs = this.#clocks.time(now) - upMs - begun.newest;
-    const leftMs = Math.min(ageMsMax, HOLD_MS_MAX) - upMs;
-    return aheadMs > LEAP_MS && leftMs > 0 ? { aheadMs, leftMs } : null;
-  }
-
-  #reportHold(hold: Hold | null): void {
-    if (hold !== null && !this.#isHeld) {
-      const why =
-        `the clocks are ${describeSpan(hold.aheadMs)} ahead of the newest record, or have leapt: ` +
-        "if they are wrong, set them right before retention by age goes on";
-      this.#notice("warn", "retention-held", { why, goesOnIn: describeSpan(hold.leftMs) });
-    } else if (hold === null && this.#isHeld) this.#notice("info", "retention-resumed", {});
-    this.#isHeld = hold !== null;
-    this.#heldMs = Math.ceil(hold?.leftMs ?? 0);
   }
 }

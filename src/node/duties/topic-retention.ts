@@ -1,6 +1,6 @@
-// Applies the retention limits of topics on the leader, which proposes a trim for each partition
-// that exceeds them. A sweep goes through the topics in slices, so that no step takes long.
-// retention.ts adds the limits of the node's files, and says which ages can be trusted.
+// The sweep of the retention duty (retention.ts). The leader has the log search the partitions that
+// have limits, and proposes a trim for each that exceeds them. A sweep goes through the topics in
+// slices, so that no step takes long.
 
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
@@ -60,8 +60,15 @@ export function trimFor({ topics, committed }: State, excess: PartitionExcess): 
 }
 
 /** What retention needs of this node's replica. */
-export interface RetainedLog extends Pick<Replica, "state" | "stepLog" | "propose"> {
+export interface RetainedLog extends Pick<Replica, "state" | "findExcess" | "propose"> {
   readonly raft: Pick<Raft, "role" | "term"> | null;
+}
+
+/** The leader's term and what was committed when a search began. */
+interface Searched {
+  readonly term: Term;
+  readonly index: LogIndex;
+  readonly settings: ClusterSettings;
 }
 
 export class TopicRetention {
@@ -76,10 +83,6 @@ export class TopicRetention {
   #changedIndex = NO_INDEX;
   /** The last entry when a segment was last sealed. */
   #sealedIndex = NO_INDEX;
-  /** The term and the last committed entry when the log was last searched. */
-  #searched = { term: NO_TERM, committedIndex: NO_INDEX };
-  /** The settings of the cluster at that time. */
-  #searchedWith: ClusterSettings | null = null;
   /** The log is still searching, or proposed trims are not decided yet. */
   #isBusy = false;
 
@@ -114,13 +117,11 @@ export class TopicRetention {
     this.#sealedIndex = NO_INDEX;
   }
 
-  /**
-   * `time` is that of the clocks that stamp entries. Returns whether a sweep has begun.
-   */
+  /** `time` is that of the clocks that stamp entries. Returns whether a sweep has begun. */
   advance(now: Instant, isElected: boolean, time: WallMs, mayUseAge: MayUseAge): boolean {
     const { topicsChangedIndex } = this.#replica.state.topics;
     const term = this.#replica.raft?.term ?? NO_TERM;
-    // Before that it may not know the latest settings that were committed.
+    // Until a new leader has committed an entry, it may not know the latest committed settings.
     const isLeader = isElected && this.#hasCommitted(term);
     if (isLeader !== this.#isLeader || topicsChangedIndex !== this.#changedIndex) {
       if (!isLeader) this.stop();
@@ -140,14 +141,16 @@ export class TopicRetention {
     const partitions = this.#limits(this.#takeSlice(), mayUseAge);
     if (partitions.length === 0) return begins;
     this.#isBusy = true;
+    const { committed, settings } = this.#replica.state;
     // Not `topicsChangedIndex`: a checkpoint does not contain it, so it is 0 after a start.
-    this.#searched = { term, committedIndex: this.#replica.state.committed.index };
-    this.#searchedWith = this.#replica.state.settings.committed;
-    this.#replica.stepLog(now, { kind: "retain", partitions, now: time });
+    const searched = { term, index: committed.index, settings: settings.committed };
+    this.#replica.findExcess(now, partitions, time, (excess, then) => {
+      this.#propose(then, excess, searched);
+    });
     return begins;
   }
 
-  /** A merged file has old and new records, so its own age would let the old ones stay. */
+  /** The node's age limit removes whole files, so it would miss old records in a merged file. */
   get sweepsDefault(): boolean {
     return this.#nodeAgeMs !== null && this.#replica.state.featureLevel >= ARCHIVE_LEVEL;
   }
@@ -182,7 +185,7 @@ export class TopicRetention {
     return earlier(again, nextCheck(now, shortest / CHECKS_IN_AGE));
   }
 
-  /** The next topics with their present settings, and at most as many partitions as one may have. */
+  /** The next topics with their present settings. Together they are no larger than one topic can be. */
   #takeSlice(): Topic[] {
     const slice: Topic[] = [];
     for (let room = PARTITIONS_MAX; this.#left.length > 0; this.#left.pop()) {
@@ -213,30 +216,29 @@ export class TopicRetention {
    * Whether a partition's limits are unchanged since the search began. A change that is not
    * committed counts, because a trim would stand behind it. Its commit begins another search.
    */
-  #isAsSearched(id: PartitionId): boolean {
+  #isAsSearched(id: PartitionId, searched: Searched): boolean {
     const { topics, settings } = this.#replica.state;
     const topic = topics.get(topics.placeOf(id)?.topic ?? "");
     return (
       topic !== null &&
-      settings.committed === this.#searchedWith &&
+      settings.committed === searched.settings &&
       !topics.isChanging(topic) &&
-      topic.changedIndex <= this.#searched.committedIndex
+      topic.changedIndex <= searched.index
     );
   }
 
-  /** The log has finished a search. */
-  found(now: Instant, excess: readonly PartitionExcess[]): void {
+  #propose(now: Instant, excess: readonly PartitionExcess[], searched: Searched): void {
     this.#isBusy = false;
     const { raft, state } = this.#replica;
-    if (raft?.role !== "leader") return;
+    if (!this.#isLeader || raft?.role !== "leader") return;
     // Entries that were counted may have been truncated since.
-    if (this.#searched.term !== raft.term) {
-      if (this.#isLeader) this.#next = now;
+    if (searched.term !== raft.term) {
+      this.#next = now;
       return;
     }
     let open = 0;
     for (const each of excess) {
-      const draft = this.#isAsSearched(each.partition) ? trimFor(state, each) : null;
+      const draft = this.#isAsSearched(each.partition, searched) ? trimFor(state, each) : null;
       if (draft === null) continue;
       open++;
       this.#isBusy = true;

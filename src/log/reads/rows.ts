@@ -1,0 +1,220 @@
+// Finds and reads the entries of one partition, which may lie far apart in several files. The files
+// are either segments (topic-lookup.ts) or archive files (archive/reads.ts). Only the bytes of the
+// partition's entries are read, and small gaps between them.
+
+import type { FileRange } from "../../base/disk.ts";
+import { type FrozenBytes, viewOf } from "../../base/encoding/bytes.ts";
+import type { LogIndex, Offset, PartitionId, Position } from "../../base/ids.ts";
+import type { LogSizes } from "../../base/log-sizes.ts";
+import type { Entry } from "../../entries/entry.ts";
+import { ifReadable, isEntryAt } from "../archive/file-reader.ts";
+import type { Flow } from "../flow.ts";
+import { decodeFrame, type FrameLimits } from "../format/frame.ts";
+import { type Part, type Row, scan, search, type Table } from "./tables.ts";
+
+/** A gap of this size costs about as much to read as one more range. */
+const GAP_BYTES = 16 * 1024;
+/** Most bytes read from the disk for one request, gaps included, unless one entry is longer. */
+const SPAN_BYTES_MAX = 4 * 1024 * 1024;
+
+/** Gives access to one kind of file. */
+export interface RowSource<File, Item extends Row = Row> {
+  /** Null if the file has nothing of the partition. */
+  partOf(file: File, id: PartitionId): Flow<Part<Item> | null>;
+  /** Whether `partOf` needs no disk. Absent if it always may. */
+  isTableInMemory?(file: File): boolean;
+  /** The entry with this index, if it is in memory. */
+  cached?(index: LogIndex): Entry | null;
+  /** The entries of the batches in order: at least the first one, and none after a missing one. */
+  read(batches: readonly Batch<File>[]): Flow<Entry[]>;
+}
+
+/** The nth row of a partition in a file. */
+export interface RowPlace<File> {
+  readonly file: File;
+  readonly rows: Table<Row>;
+  readonly nth: number;
+}
+
+/** The partition's first row for which `holds` is true. It must be true for all later rows, too. */
+export function* findRow<File, Item extends Row>(
+  source: RowSource<File, Item>,
+  files: readonly File[],
+  id: PartitionId,
+  holds: (row: Item) => boolean,
+): Flow<RowPlace<File> | null> {
+  for (const file of files) {
+    const part = yield* source.partOf(file, id);
+    if (part === null) continue;
+    const { nth, found } = yield* search(part.rows, holds);
+    if (found !== null) return { file, rows: part.rows, nth };
+  }
+  return null;
+}
+
+/** The entry from `since` on with the record at `offset`, or the next one if that record is gone. */
+export function* findOffset<File>(
+  source: RowSource<File>,
+  files: readonly File[],
+  id: PartitionId,
+  since: LogIndex,
+  offset: Offset,
+): Flow<RowPlace<File> | null> {
+  const rest = files.slice(yield* filesBefore(source, files, id, offset));
+  return yield* findRow(source, rest, id, (row) => row.index >= since && row.endOffset > offset);
+}
+
+/**
+ * How many of the files are known to end before `offset`. Most reads are near the end, so tables in
+ * memory are tried first, from the newest on. Then comes the oldest file, then a binary search. It
+ * passes over damaged files, so that they fail only the reads that may need them.
+ */
+function* filesBefore<File>(
+  source: RowSource<File>,
+  files: readonly File[],
+  id: PartitionId,
+  offset: Offset,
+): Flow<number> {
+  let high = files.length;
+  for (; high > 0 && source.isTableInMemory?.(files[high - 1] as File); high--) {
+    const extent = (yield* source.partOf(files[high - 1] as File, id))?.extent;
+    if (extent !== undefined && extent.offset <= offset)
+      return offset < extent.endOffset ? high - 1 : high;
+  }
+  let before = 0;
+  for (let low = 0, middle = 0; low < high; middle = (low + high) >>> 1) {
+    // A file without the partition does not show where to continue, so look at those before it.
+    let nth = middle + 1;
+    let part: Part | null = null;
+    while (part === null && nth > low)
+      part = yield* ifReadable(source.partOf(files[--nth] as File, id));
+    if (part === null) low = middle + 1;
+    else if (offset < part.extent.offset) high = nth;
+    else if (offset < part.extent.endOffset) return nth;
+    else [before, low] = [nth + 1, middle + 1];
+  }
+  return before;
+}
+
+/** Collects the entries of one answer, and then reads those that are not in memory. */
+export class RowRead<File> {
+  readonly #source: RowSource<File>;
+  readonly #gapBytes: number;
+  readonly #batches: Batch<File>[] = [];
+  /** They come after the entries of the batches. */
+  readonly #cached: Entry[] = [];
+  #count = 0;
+  #frameBytesLeft: number;
+  #diskBytesLeft: number;
+
+  /** `bytesMax` limits the frame bytes of the answer, but the first entry always fits. */
+  constructor(source: RowSource<File>, bytesMax: number, sizes: LogSizes = {}) {
+    this.#source = source;
+    this.#gapBytes = sizes.gapBytes ?? GAP_BYTES;
+    this.#frameBytesLeft = Math.min(bytesMax, SPAN_BYTES_MAX);
+    this.#diskBytesLeft = sizes.spanBytesMax ?? SPAN_BYTES_MAX;
+  }
+
+  get isEmpty(): boolean {
+    return this.#count === 0;
+  }
+
+  /** Adds a file's rows from `place` on. Returns the first that is not wanted or does not fit. */
+  addRows(place: RowPlace<File>, isWanted: (row: Row) => boolean): Flow<Row | null> {
+    return scan(place.rows, place.nth, (row) => {
+      if (!isWanted(row)) return false;
+      const entry = this.#source.cached?.(row.index) ?? null;
+      return entry === null ? this.#addOnDisk(place.file, row) : this.addCached(entry);
+    });
+  }
+
+  /** False if the entry does not fit. */
+  addCached(entry: Entry): boolean {
+    if (!this.isEmpty && entry.frame.length > this.#frameBytesLeft) return false;
+    this.#cached.push(entry);
+    this.#count++;
+    this.#frameBytesLeft -= entry.frame.length;
+    return true;
+  }
+
+  #addOnDisk(file: File, row: Row): boolean {
+    // The row's entry was evicted while the read waited for a table. The next read will get it.
+    if (this.#cached.length > 0) return false;
+    const last = this.#batches.at(-1);
+    const batch = last?.file === file ? last : new Batch(file, this.#gapBytes);
+    const diskBytes = batch.costOf(row);
+    const fits = row.length <= this.#frameBytesLeft && diskBytes <= this.#diskBytesLeft;
+    if (!this.isEmpty && !fits) return false;
+    if (batch !== last) this.#batches.push(batch);
+    batch.add(row);
+    this.#count++;
+    this.#frameBytesLeft -= row.length;
+    this.#diskBytesLeft -= diskBytes;
+    return true;
+  }
+
+  *entries(): Flow<readonly Entry[]> {
+    if (this.#batches.length === 0) return this.#cached;
+    const read = yield* this.#source.read(this.#batches);
+    const isWhole = read.length + this.#cached.length === this.#count;
+    if (isWhole) for (const entry of this.#cached) read.push(entry);
+    return read;
+  }
+}
+
+/** Rows of one file that are read with one operation. */
+export class Batch<File> {
+  readonly file: File;
+  readonly rows: Row[] = [];
+  /** Where each row's frame is in the bytes that the operation returns. */
+  readonly places: number[] = [];
+  readonly #gapBytes: number;
+  readonly #ranges: { readonly position: Position; length: number }[] = [];
+  #bytes = 0;
+  /** The position after the last range. */
+  #end = Number.NEGATIVE_INFINITY;
+
+  constructor(file: File, gapBytes: number) {
+    this.file = file;
+    this.#gapBytes = gapBytes;
+  }
+
+  get ranges(): readonly [FileRange, ...FileRange[]] {
+    return this.#ranges as [FileRange, ...FileRange[]];
+  }
+
+  /** How many more bytes the operation reads with this row. */
+  costOf(row: Row): number {
+    return this.#isNear(row) ? row.position + row.length - this.#end : row.length;
+  }
+
+  add(row: Row): void {
+    const { position, length } = row;
+    const cost = this.costOf(row);
+    const last = this.#ranges.at(-1);
+    if (last !== undefined && this.#isNear(row)) last.length += cost;
+    else this.#ranges.push({ position, length });
+    this.#end = position + length;
+    this.#bytes += cost;
+    this.rows.push(row);
+    this.places.push(this.#bytes - length);
+  }
+
+  #isNear({ position }: Row): boolean {
+    return position - this.#end <= this.#gapBytes;
+  }
+
+  /** The entries in the bytes that were read, up to the first that is corrupt or another entry. */
+  decode(bytes: FrozenBytes, limits: FrameLimits): Entry[] {
+    const view = viewOf(bytes);
+    const entries: Entry[] = [];
+    for (const { index, endOffset, length } of this.rows) {
+      const decoded = decodeFrame(bytes, this.places[entries.length] as number, limits, view);
+      if (decoded.kind !== "entry" || !isEntryAt(decoded.entry, index, length)) break;
+      const { offset, count } = decoded.entry.partition ?? decoded.entry;
+      if (offset + count !== endOffset) break;
+      entries.push(decoded.entry);
+    }
+    return entries;
+  }
+}

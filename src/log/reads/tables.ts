@@ -1,0 +1,155 @@
+// A table is a sorted list that says where entries are. The log has three formats of them: a
+// segment's index (index-file.ts), a segment's topic table (topic-file.ts), and the table of an
+// archive file (archive/table.ts). In a file, all three are slots of one size in blocks, so the
+// functions here search and scan them alike. They read only the blocks that they need.
+
+import { viewOf } from "../../base/encoding/bytes.ts";
+import type { LogIndex, Offset, Position } from "../../base/ids.ts";
+import type { Flow } from "../flow.ts";
+
+/** Where a file has one entry of a partition. */
+export interface Row {
+  readonly index: LogIndex;
+  /** The offset after the entry's last record. Compaction does not change it. */
+  readonly endOffset: Offset;
+  readonly position: Position;
+  /** The length of the frame without padding. */
+  readonly length: number;
+}
+
+/** Which records of one partition a file has. */
+export interface Extent {
+  readonly offset: Offset;
+  /** The offset after the last record. */
+  readonly endOffset: Offset;
+  /** Frame bytes. */
+  readonly bytes: number;
+}
+
+/** What a file has of one partition: at least one row. */
+export interface Part<Item extends Row = Row> {
+  readonly extent: Extent;
+  readonly rows: Table<Item>;
+}
+
+/** A table in memory is a single page. */
+export type Table<Item> = FileTable<Item> | Page<Item>;
+
+/** Items of a table that are in memory: `count` of them, from number `first` on. */
+export interface Page<Item> {
+  readonly first: number;
+  readonly count: number;
+  /** `nth` counts from the start of the table. */
+  at(nth: number): Item;
+}
+
+/** How a format stores items in its blocks. */
+export interface SlotLayout<Item> {
+  /** Bytes before the first slot of each block. */
+  readonly headerBytes: number;
+  readonly slotBytes: number;
+  readonly blockSlots: number;
+  readonly decode: (view: DataView, at: number) => Item;
+}
+
+/** Consecutive slots of a file. */
+export class FileTable<Item> {
+  readonly count: number;
+  readonly #layout: SlotLayout<Item>;
+  readonly #firstSlot: number;
+  readonly #blockOf: (number: number) => Flow<Uint8Array>;
+
+  constructor(
+    layout: SlotLayout<Item>,
+    firstSlot: number,
+    count: number,
+    blockOf: (number: number) => Flow<Uint8Array>,
+  ) {
+    this.count = count;
+    this.#layout = layout;
+    this.#firstSlot = firstSlot;
+    this.#blockOf = blockOf;
+  }
+
+  /** The items that share a block with the nth. */
+  *pageOf(nth: number): Flow<Page<Item>> {
+    const { headerBytes, slotBytes, blockSlots, decode } = this.#layout;
+    const number = Math.floor((this.#firstSlot + nth) / blockSlots);
+    const view = viewOf(yield* this.#blockOf(number));
+    // Negative if the table begins in the middle of the block.
+    const base = number * blockSlots - this.#firstSlot;
+    const first = Math.max(base, 0);
+    const count = Math.min(base + blockSlots, this.count) - first;
+    return { first, count, at: (each) => decode(view, headerBytes + (each - base) * slotBytes) };
+  }
+}
+
+export function* itemAt<Item>(table: Table<Item>, nth: number): Flow<Item> {
+  return (table instanceof FileTable ? yield* table.pageOf(nth) : table).at(nth);
+}
+
+/** Visits the items from the nth on, until `visit` refuses one. Returns that one, or null. */
+export function* scan<Item>(
+  table: Table<Item>,
+  nth: number,
+  visit: (item: Item) => boolean,
+): Flow<Item | null> {
+  for (let next = nth; next < table.count; ) {
+    const page = table instanceof FileTable ? yield* table.pageOf(next) : table;
+    for (const end = page.first + page.count; next < end; next++) {
+      const item = page.at(next);
+      if (!visit(item)) return item;
+    }
+  }
+  return null;
+}
+
+export function* itemsOf<Item>(table: Table<Item>): Flow<Item[]> {
+  const items: Item[] = [];
+  yield* scan(table, 0, (item) => items.push(item) > 0);
+  return items;
+}
+
+/** If nothing was found, `nth` is the number of items. */
+export interface Searched<Item> {
+  readonly nth: number;
+  readonly found: Item | null;
+}
+
+/**
+ * The first item for which `holds` is true. It must be true for all later items, too. The search
+ * begins in the block of item `guess`, and then halves the range with each block that it reads.
+ */
+export function* search<Item>(
+  table: Table<Item>,
+  holds: (item: Item) => boolean,
+  guess = table.count >>> 1,
+): Flow<Searched<Item>> {
+  let found: Item | null = null;
+  let low = 0;
+  let high = table.count;
+  for (let nth = Math.max(0, Math.min(guess, high - 1)); low < high; nth = (low + high) >>> 1) {
+    const page = table instanceof FileTable ? yield* table.pageOf(nth) : table;
+    const from = Math.max(page.first, low);
+    const to = Math.min(page.first + page.count, high);
+    const first = bisect(from, to, (each) => holds(page.at(each)));
+    if (first > from) low = first;
+    if (first < to) {
+      high = first;
+      found = page.at(first);
+    }
+  }
+  return { nth: low, found };
+}
+
+/** The first number from `from` up to `to` for which `holds` is true; `to` if there is none. */
+export function bisect(from: number, to: number, holds: (each: number) => boolean): number {
+  let low = from;
+  let high = to;
+  while (low < high) {
+    const middle = low + ((high - low) >>> 1);
+    if (holds(middle)) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}
