@@ -277,6 +277,14 @@ describe("a topic file", () => {
     }
   });
 
+  test("is made again for a read that had to wait for its turn", () => {
+    const without = new Map([...image].filter(([file]) => baseOfTopics(file) === null));
+    const driver = reopened(without, { ...SMALL, sizes: { readsInFlightMax: 1 } });
+    driver.askRead({ kind: "index", index: 1 as LogIndex }, 1);
+    const from = { kind: "partition", partition: 1, offset: 0, since: 1 } as unknown as ReadFrom;
+    expectSame(entriesOf(driver.read(from, 1)), ofPartition(1).slice(0, 1));
+  });
+
   test("is made again while another read waits for that of another segment", () => {
     const without = new Map([...image].filter(([file]) => baseOfTopics(file) === null));
     const driver = reopened(without, SMALL);

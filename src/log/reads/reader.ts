@@ -89,8 +89,11 @@ export class Reader {
       return;
     }
     // A read that needs no disk does not wait. Any other is abandoned at its first operation.
-    const trial = this.#persistently(() => this.#attempt(request)).next();
-    if (trial.done === true) this.#answer(request, trial.value);
+    const trial = this.#persistently(() => this.#attempt(request));
+    const begun = trial.next();
+    // It may have begun to rebuild an index, and must release that lock.
+    trial.return(OVERLOADED);
+    if (begun.done === true) this.#answer(request, begun.value);
     else if (this.#waiting.length < READS_WAITING_MAX) this.#waiting.push(request);
     else this.#answer(request, OVERLOADED);
   }
