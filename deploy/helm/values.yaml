@@ -57,6 +57,9 @@ kafka:
   usersSecret: ""
   # HOST:PORT at which clients reach port 9092 of each pod. The pod's own name if empty.
   advertisedAddr: ""
+  # The label of a pod whose value is its rack, for consumers with client.rack. Kubernetes 1.35 and
+  # later give each pod the label topology.kubernetes.io/zone. No racks if empty.
+  rackLabel: ""
   # A second listener on port 9094, with a Service NAME-N-kafka for each pod.
   outside:
     # HOST:PORT of each Service, such as $(CAIRN_NODE_NAME).example.org:9094. Add those names to

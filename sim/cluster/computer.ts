@@ -579,7 +579,7 @@ const FOUNDING_MARGIN_MS = 200;
 
 function nodeOptionsOf(
   plan: Plan,
-  { member: name, address, clusterId, retentionMs, isRolledBack }: SimComputer,
+  { member: name, address, clusterId, retentionMs, isRolledBack, place }: SimComputer,
   members: readonly MemberAddress[],
 ): NodeOptions {
   const {
@@ -605,6 +605,7 @@ function nodeOptionsOf(
     ...((plan.hasKafka ||
       plan.programs?.some(({ kind }) => kind.startsWith("kafka-") || kind === "transactions")) && {
       kafkaAddress: address,
+      rack: plan.racks?.[place] ?? "",
     }),
     ...(plan.store && { offloadTo: SIM_STORE_ADDRESS }),
     members,

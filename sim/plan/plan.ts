@@ -669,6 +669,8 @@ const planForm = z
     programs: z.array(program).max(15).optional(),
     /** The nodes announce a Kafka listener even if no program of the plan needs one. */
     hasKafka: z.boolean().optional(),
+    /** By place. Kafka's consumers of a rack read from the followers there. */
+    racks: z.array(z.string().max(60)).optional(),
     second: second.nullable().default(null),
     mishaps: z.array(mishap),
     /**

@@ -1,6 +1,9 @@
 // Where Kafka clients reach a member, as one text: `INSIDE://n1:9092,OUTSIDE://localhost:19092`.
 // The listener of the setting `kafka-addr` has no name; it comes first, as a bare `host:port`.
 
+/** A consumer that names this rack reads from any follower. No node may have it. */
+export const ANY_RACK = "any";
+
 export interface KafkaAddress {
   /** Empty for the listener of `kafka-addr`. */
   readonly name: string;

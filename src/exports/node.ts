@@ -91,6 +91,8 @@ export interface CreateNodeOptions {
     /** Default: false. */
     readonly autoCreateTopics?: boolean;
   };
+  /** Its zone. While it is a follower, it serves the Kafka consumers with this `client.rack`. */
+  readonly rack?: string;
   /** Receives notices for operators. */
   readonly onNotice?: (notice: Notice) => void;
 }

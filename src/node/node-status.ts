@@ -103,9 +103,15 @@ function memberInfos(
     const { self } = replica;
     const own = self === null ? null : { id: self, address: options.address };
     const since = (now - BROKER_GRACE) as Instant;
-    return membersOf(membership, raft, links?.greetings ?? [], own, (id) =>
-      id === self ? options.kafkaAddress : links?.kafkaAddressOf(id, since),
+    const infos = membersOf(membership, raft, links?.greetings ?? [], own, (id) =>
+      id === self
+        ? { kafkaAddress: options.kafkaAddress, rack: options.rack ?? "" }
+        : links?.clusterInfoOf(id, since),
     );
+    return membership.members.map(({ id }, nth) => {
+      const info = infos[nth] as MemberInfo;
+      return replica.raft?.isSilent(now, id) ? { ...info, isSilent: true } : info;
+    });
   }
   const { members, name: id, address } = options;
   return unfoundedMembers(members.length > 0 ? members : [{ id, address }]);

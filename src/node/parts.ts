@@ -189,6 +189,7 @@ function clusterInfoOf(context: NodeContext): ClusterInfo {
     members: state.membership.members.map(({ id }) => nameOf(id)),
     reach: { commitIndex: committed.index, lastIndex: end.index, lastTerm: end.term },
     kafkaAddress: options.kafkaAddress,
+    rack: options.rack ?? "",
     levels: { committed: state.featureLevel, accepted: acceptedLevel(context) },
   };
 }

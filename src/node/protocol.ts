@@ -32,6 +32,8 @@ export interface NodeOptions extends Omit<RaftOptions, "self" | "startOffset" | 
   readonly address: string;
   /** Where Kafka clients reach the node (base/kafka-addresses.ts); absent without a listener. */
   readonly kafkaAddress?: string | undefined;
+  /** The leader sends Kafka consumers of this rack to the node. At most 255 bytes. */
+  readonly rack?: string | undefined;
   /**
    * The founders, this node included, the same list on each of them. The lowest name founds, once
    * (src/node/membership/bootstrap.ts). Later the log names the members, and these addresses are dialed as

@@ -464,10 +464,14 @@ export interface MemberInfo {
   readonly replication: "probe" | "pipeline" | "snapshot" | null;
   /** Whether this node can reach it. */
   readonly isUp: boolean;
+  /** This node leads, and has had no reply for an election timeout. The link may still be up. */
+  readonly isSilent?: true;
   /** The instance that answers instead of this one, because the directory was wiped; else null. */
   readonly answersAs: string | null;
   /** Where Kafka clients reach it; absent if it has no listener or has been down for a while. */
   readonly kafkaAddress?: string;
+  /** Given with `kafkaAddress`, and empty if it has none. COMPAT 0.1c: absent if only a leader serves. */
+  readonly rack?: string;
 }
 
 /** The state of a node's disk and log files. */

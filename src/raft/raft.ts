@@ -239,6 +239,11 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     return this.#status;
   }
 
+  /** Whether this server leads, and the peer has not replied within electionTimeoutMin. */
+  isSilent(now: Instant, peer: MemberId): boolean {
+    return this.#role.kind === "leader" && this.#role.isSilent(now, peer);
+  }
+
   /** For the simulator, between steps: fails if a value that is kept has become outdated. */
   check(): void {
     const { journal, outbox } = this.#server;

@@ -35,6 +35,14 @@ function refusal(flags: Record<string, unknown>, env: Record<string, string> = {
   throw new Error("the configuration was accepted");
 }
 
+test("a rack has a name that fits a hello, and is not the one for all followers", () => {
+  expect(load({}, { CAIRN_RACK: "eu-west-1a" }).rack).toBe("eu-west-1a");
+  // Kubernetes gives an empty variable to a pod that lacks the label.
+  expect(load({}, { CAIRN_RACK: "" }).rack).toBeNull();
+  expect(refusal({ rack: "any" })[0]).toContain("choose another name");
+  expect(refusal({ rack: "ü".repeat(128) })[0]).toContain("1 to 255 bytes");
+});
+
 const threePeers = "n1=10.0.0.1:8400,n2=10.0.0.2:8400,n3=10.0.0.3:8400";
 const peerTls = {
   "peer-tls-cert-file": "n1.pem",

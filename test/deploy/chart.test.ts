@@ -57,6 +57,14 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
     expect(objectOf("Service", values).spec.ports).toContainEqual({ name: "kafka", port: 9092 });
   });
 
+  test("takes each pod's rack from its label", () => {
+    const values = 'kafka={"enabled":true,"rackLabel":"topology.kubernetes.io/zone"}';
+    expect(objectOf("StatefulSet", values).spec.template.spec.containers[0].env).toContainEqual({
+      name: "CAIRN_RACK",
+      valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } },
+    });
+  });
+
   /** The listeners of pod 1, from the ConfigMap and the arguments as the kubelet passes them. */
   function listenersOf(...values: string[]) {
     const objects = objectsOf(...values);

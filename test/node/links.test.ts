@@ -123,12 +123,12 @@ describe("a node with peers", () => {
     const reach = { commitIndex: 0 as LogIndex, lastIndex: 0 as LogIndex, lastTerm: 0 as Term };
     const clusterInfo = { ...CLUSTER_INFO, claim: "none", reach, kafkaAddress: "b:9092" } as const;
     links.frame(at(2), link, helloOf(b, a, { ...HELLO, clusterInfo }));
-    expect(links.kafkaAddressOf(memberB, at(50))).toBe("b:9092");
+    expect(links.clusterInfoOf(memberB, at(50))?.kafkaAddress).toBe("b:9092");
     links.closed(at(100), link, "reset");
     links.alarm(at(200));
     links.closed(at(201), take(links).dials[0]?.link as LinkId, "refused");
-    expect(links.kafkaAddressOf(memberB, at(99))).toBe("b:9092");
-    expect(links.kafkaAddressOf(memberB, at(101))).toBeUndefined();
+    expect(links.clusterInfoOf(memberB, at(99))?.kafkaAddress).toBe("b:9092");
+    expect(links.clusterInfoOf(memberB, at(101))?.kafkaAddress).toBeUndefined();
   });
 
   test("asks again how far a log reaches, unless the peer's release does not say", () => {

@@ -266,20 +266,21 @@ test("a hello has versions, instance, lane, address and whether its sender waits
   expect(decodeMessage(frame, 0)).toEqual({ kind: "hello", route: route.route, hello });
 });
 
-test.each(["n1:9092", "A://n1:9092", "n1:9092,B://[::1]:9094"])(
-  "a hello carries the Kafka addresses %s, the first where older releases read it",
-  (kafkaAddress) => {
-    const clusterInfo = {
-      ...{ clusterId: route.route.clusterId, isClusterIdGiven: false, hasLog: false },
-      ...{ claim: "none" as const, founding: null, members: [], kafkaAddress },
-      reach: { commitIndex: 0 as LogIndex, lastIndex: 0 as LogIndex, lastTerm: 0 as Term },
-    };
-    const hello = {
-      ...{ protocolMin: 2, protocolMax: 2, instanceId: "00".repeat(16), address: "n1:8400" },
-      ...{ lane: "control" as const, awaits: false, givesEntries: true, clusterInfo },
-    };
-    const frame = freeze(concat(encodeHello(route, hello)));
-    expect(decodeMessage(frame, 0)).toEqual({ kind: "hello", route: route.route, hello });
-    expect(Buffer.from(frame).includes("\0\0\x07n1:9092")).toBe(true);
-  },
-);
+test.each(
+  ["n1:9092", "A://n1:9092", "n1:9092,B://[::1]:9094"].flatMap((kafkaAddress) =>
+    [{}, { rack: "" }, { rack: "zürich-1" }].map((rack) => ({ kafkaAddress, ...rack })),
+  ),
+)("a hello carries %j, and the first address where older releases read it", (broker) => {
+  const clusterInfo = {
+    ...{ clusterId: route.route.clusterId, isClusterIdGiven: false, hasLog: false },
+    ...{ claim: "none" as const, founding: null, members: [], ...broker },
+    reach: { commitIndex: 0 as LogIndex, lastIndex: 0 as LogIndex, lastTerm: 0 as Term },
+  };
+  const hello = {
+    ...{ protocolMin: 2, protocolMax: 2, instanceId: "00".repeat(16), address: "n1:8400" },
+    ...{ lane: "control" as const, awaits: false, givesEntries: true, clusterInfo },
+  };
+  const frame = freeze(concat(encodeHello(route, hello)));
+  expect(decodeMessage(frame, 0)).toEqual({ kind: "hello", route: route.route, hello });
+  expect(Buffer.from(frame).includes("\0\0\x07n1:9092")).toBe(true);
+});

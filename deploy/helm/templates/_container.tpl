@@ -16,6 +16,10 @@ env:
   - name: CAIRN_GOSSIP_KEYRING_FILE
     value: /gossip-key/keyring
   {{- end }}
+  {{- with (.Values.kafka).rackLabel }}
+  - name: CAIRN_RACK
+    valueFrom: { fieldRef: { fieldPath: "metadata.labels['{{ . }}']" } }
+  {{- end }}
   {{- range .Values.extraEnv }}
   - name: {{ .name | quote }}
     {{- if .valueFrom }}

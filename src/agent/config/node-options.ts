@@ -48,6 +48,7 @@ export function nodeOptionsOf(config: AgentConfig): NodeOptions {
     ...(config.isClusterIdDerived ? { isClusterIdDerived: true } : {}),
     address: config.address,
     kafkaAddress: config.kafka?.advertised,
+    rack: config.rack ?? undefined,
     // Without a setting that says how the cluster begins, the node waits until a cluster adds it.
     members: config.mayCreate
       ? config.members.map(({ id, address }) => ({ id: id as NodeId, address }))

@@ -3,6 +3,7 @@
 
 import { z } from "zod";
 import { splitHostPort } from "../../base/address.ts";
+import { ANY_RACK } from "../../base/kafka-addresses.ts";
 import {
   CLUSTER_SETTINGS,
   type ClusterSettingName,
@@ -184,6 +185,14 @@ const clusterId = z
       : clusterIdOf(`name ${value.normalize()}`),
   );
 
+const RACK_RULE = "expected a name of 1 to 255 bytes, such as eu-west-1a";
+
+const rack = text(RACK_RULE)
+  .refine((value) => Buffer.byteLength(value) <= 255, { error: RACK_RULE })
+  .refine((value) => value !== ANY_RACK, {
+    error: `consumers use "${ANY_RACK}" to read from any follower: choose another name`,
+  });
+
 /** The unit of a number with this argument, for errors. */
 const UNITS = {
   MS: "milliseconds",
@@ -254,4 +263,5 @@ export const ADDRESS = kind("HOST:PORT", plainAddress);
 export const BIND_ADDRESS = kind("HOST[:PORT]", bindAddress);
 export const PEERS = kind("LIST", peers);
 export const JOIN_ADDRESSES = kind("LIST", startJoinAddrs);
+export const RACK = kind("NAME", rack);
 export const TAGS = kind("LIST", tags);

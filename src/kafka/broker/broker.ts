@@ -12,6 +12,7 @@ import {
 import type { BrokerContext, Handler } from "./handler.ts";
 import { HANDLERS } from "./handlers.ts";
 import { type Listener, SOLE_LISTENER } from "./listener.ts";
+import { CatchUps } from "./records/rack-reads.ts";
 import { type UploadLimits, Uploads } from "./uploads.ts";
 
 export type BrokerLimits = ConnectionLimits & UploadLimits;
@@ -31,6 +32,7 @@ export class Broker {
       limits,
       handlers: new Map(handlers.map((handler) => [handler.api.key, handler])),
       uploads: new Uploads(limits),
+      catchUps: new CatchUps(context),
       connections: new Set(),
       unreadBytes: 0,
     };

@@ -19,6 +19,7 @@ export interface BrokerAddress {
   readonly nodeId: number;
   readonly host: string;
   readonly port: number;
+  readonly rack: string | null;
 }
 
 export interface Cluster {
@@ -68,10 +69,10 @@ export function clusterOf(
   const ids = brokerIdsOf(members.map(({ id }) => id));
   const brokers = new Map<string | null, BrokerAddress>();
   const live = new Set<number>();
-  for (const { id, isUp, kafkaAddress } of members) {
+  for (const { id, isUp, kafkaAddress, rack } of members) {
     const nodeId = ids.get(id) as number;
     const address = splitHostPort(addressOn(listener, kafkaAddress) ?? "", 0);
-    if (address !== null) brokers.set(id, { nodeId, ...address });
+    if (address !== null) brokers.set(id, { nodeId, ...address, rack: rack || null });
     if (isUp) live.add(nodeId);
   }
   return {

@@ -13,6 +13,7 @@ import { type BrokerContext, Disconnect, type Handler } from "./handler.ts";
 import type { Listener } from "./listener.ts";
 import type { Passwords } from "./passwords.ts";
 import { BatchChecks, CROWDED_WAIT_MS } from "./records/batch-checks.ts";
+import { type CatchUps, RackReads } from "./records/rack-reads.ts";
 import { UnstoredBatches } from "./records/unstored-batches.ts";
 import { Session, versionsOf } from "./session.ts";
 import type { Upload, Uploads } from "./uploads.ts";
@@ -70,6 +71,7 @@ export interface Shared extends BrokerPorts {
   readonly limits: ConnectionLimits;
   readonly handlers: ReadonlyMap<number, Handler>;
   readonly uploads: Uploads;
+  readonly catchUps: CatchUps;
   readonly connections: Set<Connection>;
   unreadBytes: number;
 }
@@ -92,6 +94,7 @@ export class Connection {
   readonly #running: Running[] = [];
   readonly #unstored = new UnstoredBatches();
   readonly #checks: BatchChecks;
+  readonly #rackReads: RackReads;
   readonly #openedAt: Instant;
   #activeAt: Instant;
   /** A complete request that waits for its turn. */
@@ -113,6 +116,7 @@ export class Connection {
     const passwords = listener.hasSasl ? shared.passwords : null;
     this.#session = new Session(client.subject, passwords, shared.handlers);
     this.#checks = new BatchChecks(shared.context, this.#advance);
+    this.#rackReads = new RackReads(shared.catchUps);
     this.#openedAt = this.#activeAt = shared.context.clock.now();
     shared.connections.add(this);
   }
@@ -309,6 +313,7 @@ export class Connection {
         isMemoryShort: this.#isMemoryShort,
         unstored: this.#unstored,
         checks: this.#checks,
+        rackReads: this.#rackReads,
         caller,
         ...this.#shared.context,
       });

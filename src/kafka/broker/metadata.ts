@@ -259,7 +259,7 @@ async function describeCluster(
   return {
     clusterId: cluster.id,
     controllerId: cluster.leader?.nodeId,
-    brokers: cluster.brokers.map(({ nodeId, host, port }) => ({ brokerId: nodeId, host, port })),
+    brokers: cluster.brokers.map(({ nodeId, ...broker }) => ({ brokerId: nodeId, ...broker })),
     clusterAuthorizedOperations: includeClusterAuthorizedOperations
       ? clusterOperations(call)
       : undefined,

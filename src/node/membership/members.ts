@@ -4,6 +4,7 @@ import type { MemberId, NodeId } from "../../base/ids.ts";
 import { instanceOf, type Member, type Membership, nameOf } from "../../entries/cluster-members.ts";
 import type { MemberInfo } from "../../ports/client-requests.ts";
 import type { PeerStatus, RaftStatus } from "../../raft/protocol.ts";
+import type { ClusterInfo } from "../peers/cluster-info.ts";
 import type { Greeting } from "../peers/links.ts";
 import type { MemberAddress } from "../protocol.ts";
 import { isOtherInstance } from "./change-plan.ts";
@@ -34,7 +35,7 @@ export function membersOf(
   raft: RaftStatus | null,
   greetings: readonly Greeting[],
   own: Member | null,
-  kafkaAddressOf: (member: MemberId) => string | undefined,
+  brokerOf: (member: MemberId) => Pick<ClusterInfo, "kafkaAddress" | "rack"> | undefined,
 ): MemberInfo[] {
   return membership.members.map(({ id, address: written }) => {
     const address = addressNow({ id, address: written }, greetings, own);
@@ -42,7 +43,7 @@ export function membersOf(
     const leads = raft?.role === "leader";
     const lag = raft?.self === id && leads ? 0 : null;
     const greeting = greetings.find(({ member }) => member === id);
-    const kafkaAddress = kafkaAddressOf(id);
+    const { kafkaAddress, rack } = brokerOf(id) ?? {};
     return {
       id: nameOf(id),
       address,
@@ -54,6 +55,7 @@ export function membersOf(
       isUp: raft?.self === id || greeting !== undefined,
       answersAs: answersAs(id, greetings),
       ...(kafkaAddress === undefined ? {} : { kafkaAddress }),
+      ...(kafkaAddress === undefined || rack === undefined ? {} : { rack }),
     };
   });
 }

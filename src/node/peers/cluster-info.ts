@@ -25,6 +25,11 @@ export interface ClusterInfo {
   readonly reach?: LogReach;
   /** Where Kafka clients reach the node (base/kafka-addresses.ts); absent without a listener. */
   readonly kafkaAddress?: string | undefined;
+  /**
+   * It travels only with `kafkaAddress`, and is empty if the node has none. COMPAT 0.1c: it sends
+   * none, and serves Kafka's consumers only as the leader.
+   */
+  readonly rack?: string | undefined;
   /** Its committed feature level, and the highest that it accepts. Absent if both are 0. */
   readonly levels?: { readonly committed: number; readonly accepted: number };
 }

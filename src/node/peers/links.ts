@@ -208,12 +208,12 @@ export class Links {
     });
   }
 
-  /** Where Kafka clients reach a member, if a link to it has been up at any time since then. */
-  kafkaAddressOf(member: MemberId, since: Instant): string | undefined {
+  /** What a member has said of itself, if a link to it has been up at any time since then. */
+  clusterInfoOf(member: MemberId, since: Instant): ClusterInfo | undefined {
     const known = this.#outgoing.filter(({ peer }) => peer === member);
     const link =
       known.find(({ state }) => state === "up") ?? known.find(({ lostAt }) => lostAt > since);
-    return link?.clusterInfo?.kafkaAddress;
+    return link?.clusterInfo;
   }
 
   /** Why the node at this address is refused; null when that is not known. */

@@ -129,6 +129,10 @@ export class Leader {
     return this.#peers.get(peer) !== undefined;
   }
 
+  isSilent(now: Instant, peer: MemberId): boolean {
+    return this.tracks(peer) && !this.#peers.answers(now, peer);
+  }
+
   hasLiveLeader(): boolean {
     return true;
   }

@@ -25,7 +25,8 @@ import {
   serve,
 } from "../handler.ts";
 import { both, denialOfTopic, forEach } from "../rights.ts";
-import { isCurrentLeader, partitionFinder, READ_COMMITTED } from "./partitions.ts";
+import { READ_COMMITTED } from "./partitions.ts";
+import { leaderRoute, type Redirect, type Route, rackRoute } from "./read-routes.ts";
 import { nameOf, namesOf } from "./topic-names.ts";
 
 /** While memory is short. A socket's buffer takes this much, even if its client stalls. */
@@ -40,6 +41,8 @@ interface Reading {
   readonly fetchOffset: number;
   /** The partition as it was last seen, or an error code. */
   found: FoundPartition | number;
+  /** It replaces the error. */
+  redirect: Redirect | null;
   next: number;
   /** The leader epoch of the position `next`, once a read has moved it; else -1. */
   nextEpoch: number;
@@ -68,6 +71,7 @@ async function fetchRecords(
         leaderEpoch: currentLeaderEpoch,
         fetchOffset,
         found: ERROR.none,
+        redirect: null,
         next: fetchOffset,
         nextEpoch: -1,
         bytesLeft: partitionMaxBytes,
@@ -76,9 +80,11 @@ async function fetchRecords(
       }),
     ),
   }));
+  const route = request.rackId ? await rackRoute(call, request.rackId) : leaderRoute(call);
   await new LongPoll(
     request,
     call,
+    route,
     topics.flatMap(({ readings }) => readings),
   ).run();
   return {
@@ -93,15 +99,22 @@ async function fetchRecords(
 class LongPoll {
   readonly #request: RequestOf<typeof Fetch>;
   readonly #call: Call;
+  readonly #route: Route;
   readonly #readings: readonly Reading[];
   readonly #bytesMax: number;
   #bytes = 0;
   /** A partition has failed, or has more records than fit: waiting is of no use. */
   #isComplete = false;
 
-  constructor(request: RequestOf<typeof Fetch>, call: Call, readings: readonly Reading[]) {
+  constructor(
+    request: RequestOf<typeof Fetch>,
+    call: Call,
+    route: Route,
+    readings: readonly Reading[],
+  ) {
     this.#request = request;
     this.#call = call;
+    this.#route = route;
     this.#readings = readings;
     const spare = call.isMemoryShort ? SHORT_RESPONSE_BYTES : Number.POSITIVE_INFINITY;
     const { readBytesMax } = call.service.options;
@@ -115,11 +128,12 @@ class LongPoll {
       ({ found }) => found === ERROR.offsetOutOfRange || found === ERROR.unknownTopicOrPartition,
     );
     if (doubted.length > 0) {
-      const isSure = await isCurrentLeader(this.#call);
+      const isSure = await this.#route.catchUp();
       for (const reading of doubted)
         reading.found = isSure ? ERROR.none : ERROR.notLeaderOrFollower;
       this.#locate();
     }
+    this.#redirect();
     // A second read follows only if compaction had left nothing in what the first one found.
     while (this.#bytes === 0) {
       const unread = this.#readings.filter(hasUnread);
@@ -127,6 +141,20 @@ class LongPoll {
       await this.#read(this.#call.caller, unread, false);
     }
     if (this.#wantsMore && this.#request.maxWaitMs > 0) await this.#wait();
+    for (const reading of this.#readings) {
+      if (typeof reading.found !== "number") continue;
+      reading.redirect ??= this.#route.afterError?.(reading.found) ?? null;
+    }
+  }
+
+  /** The consumer hears at once of partitions that it should read elsewhere. */
+  #redirect(): void {
+    if (this.#route.beforeRead === undefined) return;
+    for (const reading of this.#readings) {
+      if (typeof reading.found === "number") continue;
+      reading.redirect = this.#route.beforeRead(reading.found.id);
+      if (reading.redirect !== null) this.#fail(reading, ERROR.notLeaderOrFollower);
+    }
   }
 
   get #wantsMore(): boolean {
@@ -136,7 +164,7 @@ class LongPoll {
 
   /** Checks the leader and the offset for each partition that has not failed. */
   #locate(): void {
-    const find = partitionFinder(this.#call);
+    const find = this.#route.finder();
     for (const reading of this.#readings) {
       if (typeof reading.found === "number" && reading.found !== ERROR.none) continue;
       const { topic, topicId, leaderEpoch } = reading;
@@ -153,7 +181,7 @@ class LongPoll {
     const { service, caller } = this.#call;
     const waiter = new Caller(caller.subject, caller.origin);
     const stop = this.#call.after(
-      Math.min(this.#request.maxWaitMs, service.options.maxWaitMsMax),
+      Math.min(this.#request.maxWaitMs, service.options.maxWaitMsMax, this.#route.waitMsMax),
       () => waiter.leave(),
     );
     caller.whenDisconnected(() => waiter.leave());
@@ -277,8 +305,16 @@ function failed(partitionIndex: number, errorCode: number) {
   return { partitionIndex, errorCode, highWatermark: -1, abortedTransactions, records: [] };
 }
 
-function responseOf({ topic, found, fetchOffset, next, nextEpoch, records, aborted }: Reading) {
+function redirected(partitionIndex: number, to: Redirect) {
+  return to === "unknown"
+    ? failed(partitionIndex, ERROR.notLeaderOrFollower)
+    : { ...failed(partitionIndex, ERROR.none), preferredReadReplica: to };
+}
+
+function responseOf(reading: Reading) {
+  const { topic, found, redirect, fetchOffset, next, nextEpoch, records, aborted } = reading;
   const partitionIndex = topic.partition;
+  if (redirect !== null) return redirected(partitionIndex, redirect);
   if (typeof found === "number") return failed(partitionIndex, found);
   if (records.length === 0 && next > fetchOffset) {
     // An empty batch moves the consumer over the gap, so that its position reaches the end.

@@ -9,13 +9,17 @@ import type { Call } from "../handler.ts";
 /** The isolation level of consumers that stop at the stable offset. */
 export const READ_COMMITTED = 1;
 
-/** Returns a partition that this member leads in the client's epoch, or an error code. */
+/** Returns a partition that this member may serve in the client's epoch, or an error code. */
 export type PartitionFinder = (place: TopicPlace, leaderEpoch: number) => FoundPartition | number;
 
-export function partitionFinder({ service }: Call): PartitionFinder {
+export function partitionFinder(
+  { service }: Call,
+  role: "leader" | "any" = "leader",
+): PartitionFinder {
   const status = service.status();
   return (place, leaderEpoch) => {
-    if (status?.role !== "leader") return ERROR.notLeaderOrFollower;
+    if (status === null || (role === "leader" && status.role !== role))
+      return ERROR.notLeaderOrFollower;
     const found = service.node.partition(place);
     if ("code" in found) return errorOf("read", found);
     if (leaderEpoch < 0 || leaderEpoch === status.term) return found;

@@ -164,7 +164,7 @@ function featuresOf({ awaits, givesEntries, toCopy, knowsTopics }: Hello): numbe
 
 /**
  * u8 flags, the identity if there is one, u8 names, each with its length before it, and how far the
- * log reaches. The addresses of Kafka listeners follow.
+ * log reaches. The addresses of Kafka listeners and the rack follow.
  */
 function encodeClusterInfo(clusterInfo: HelloClusterInfo | undefined): Uint8Array {
   if (clusterInfo === undefined) return new Uint8Array(0);
@@ -185,28 +185,40 @@ function encodeClusterInfo(clusterInfo: HelloClusterInfo | undefined): Uint8Arra
     new Uint8Array([names.length]),
     ...named,
     encodeReach(clusterInfo.reach),
-    ...encodeKafkaAddresses(clusterInfo.kafkaAddress),
+    ...encodeBroker(clusterInfo),
   ]);
 }
 
+type Broker = Pick<HelloClusterInfo, "kafkaAddress" | "rack">;
+
 /**
- * COMPAT 0.1c: it reads only the first address. If listeners have names, the whole list follows.
+ * The first address, the whole list if listeners have names, and the rack, each after its length.
+ * COMPAT 0.1c: it reads and sends only the first address.
  */
-function encodeKafkaAddresses(text = ""): Uint8Array[] {
-  const [first] = parseKafkaAddresses(text);
+function encodeBroker({ kafkaAddress = "", rack }: Broker): Uint8Array[] {
+  const [first] = parseKafkaAddresses(kafkaAddress);
   if (first === undefined) return [];
-  const [address, all] = [encodeUtf8(first.address), encodeUtf8(text)];
+  const address = encodeUtf8(first.address);
+  const all = encodeUtf8(kafkaAddress === first.address ? "" : kafkaAddress);
   const parts = [Uint8Array.of(address.length), address];
-  if (text === first.address) return parts;
-  return [...parts, Uint8Array.of(all.length >> 8, all.length), all];
+  if (all.length === 0 && rack === undefined) return parts;
+  parts.push(Uint8Array.of(all.length >> 8, all.length), all);
+  if (rack === undefined) return parts;
+  const name = encodeUtf8(rack);
+  return [...parts, Uint8Array.of(name.length), name];
 }
 
-function decodeKafkaAddresses(bytes: Uint8Array): string | null {
+function decodeBroker(bytes: Uint8Array): Broker {
   const end = 1 + (bytes[0] ?? 0);
-  const length = 256 * (bytes[end] ?? 0) + (bytes[end + 1] ?? 0);
-  return decodeUtf8(
-    length > 0 ? bytes.subarray(end + 2, end + 2 + length) : bytes.subarray(1, end),
+  const rackAt = end + 2 + 256 * (bytes[end] ?? 0) + (bytes[end + 1] ?? 0);
+  const kafkaAddress = decodeUtf8(
+    rackAt > end + 2 ? bytes.subarray(end + 2, rackAt) : bytes.subarray(1, end),
   );
+  if (!kafkaAddress) return {};
+  const length = bytes[rackAt];
+  const rack =
+    length === undefined ? null : decodeUtf8(bytes.subarray(rackAt + 1, rackAt + 1 + length));
+  return rack === null ? { kafkaAddress } : { kafkaAddress, rack };
 }
 
 function encodeReach(reach: LogReach | undefined): Uint8Array {
@@ -352,7 +364,6 @@ function decodeClusterInfo(
   }
   const reach = decodeReach(bytes.subarray(at));
   at += REACH_BYTES;
-  const kafkaAddress = decodeKafkaAddresses(bytes.subarray(at));
   return {
     clusterId,
     isClusterIdGiven: (flags & ID_GIVEN) !== 0,
@@ -361,7 +372,7 @@ function decodeClusterInfo(
     founding,
     members,
     ...(reach === null ? {} : { reach }),
-    ...(kafkaAddress ? { kafkaAddress } : {}),
+    ...decodeBroker(bytes.subarray(at)),
     ...(levels === 0 ? {} : { levels: { committed: levels >> 4, accepted: levels & 15 } }),
   };
 }
