@@ -9,11 +9,10 @@ import path from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 import type { Client } from "@grpc/grpc-js";
-
 import { certificateFolder, LocalCluster } from "../src/cli/dev/local-cluster.ts";
-import { statusResponse } from "../src/proto/cairn-admin.ts";
 import { Malformed } from "../src/proto/fields.ts";
 import { EMPTY_MESSAGE, encodeProduceRequest } from "../src/proto/log-v1.ts";
+import { RPC } from "../src/proto/rpcs.ts";
 import { EtcdCluster, findEtcd } from "./etcd.ts";
 import { call, openChannel, type Pems } from "./load.ts";
 
@@ -166,7 +165,7 @@ export class CairnCluster implements Struck {
     const client = openChannel(address, this.#pems);
     try {
       const answer = await call(client, STATUS, EMPTY_MESSAGE, STATUS_MS_MAX);
-      const status = statusResponse.decode(answer);
+      const status = RPC.Status.response.decode(answer);
       return status instanceof Malformed ? null : status;
     } catch {
       return null;

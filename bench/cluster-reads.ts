@@ -3,11 +3,10 @@
 // part.
 
 import type { Client } from "@grpc/grpc-js";
-
-import { checkTailResponse } from "../src/proto/cairn-append.ts";
 import { decodeReadResponse, encodeReadRequest } from "../src/proto/cairn-read.ts";
 import { Malformed } from "../src/proto/fields.ts";
 import { EMPTY_MESSAGE } from "../src/proto/log-v1.ts";
+import { RPC } from "../src/proto/rpcs.ts";
 import { type Bed, CHECK_TAIL } from "./cluster-bed.ts";
 import {
   APPEND,
@@ -63,7 +62,7 @@ export async function appendForReading(
 }
 
 async function endOf(client: Client): Promise<number> {
-  const tail = checkTailResponse.decode(await call(client, CHECK_TAIL, EMPTY_MESSAGE));
+  const tail = RPC.CheckTail.response.decode(await call(client, CHECK_TAIL, EMPTY_MESSAGE));
   if (tail instanceof Malformed) throw new Error(tail.what);
   return tail.endOffset;
 }

@@ -16,8 +16,8 @@ import { headOf } from "../src/entries/entry.ts";
 import { TOPIC_SETTINGS } from "../src/entries/topics.ts";
 import { encodeAppendRequest } from "../src/proto/cairn-append.ts";
 import { decodeReadResponse, encodeReadRequest } from "../src/proto/cairn-read.ts";
-import { createTopicRequest } from "../src/proto/cairn-topics.ts";
 import { Malformed } from "../src/proto/fields.ts";
+import { RPC } from "../src/proto/rpcs.ts";
 import { encodeStateAt, State } from "../src/state/state.ts";
 import { Progress } from "../src/terminal/terminal.ts";
 import { type ArchiveSizes, filesIn, fill, MIB, mibOf, onCluster, settled } from "./archive/bed.ts";
@@ -254,7 +254,7 @@ async function measureCompaction(bed: Bed, client: Client, quick: boolean): Prom
   const settings = { compacted: { cleanup: "compact" }, kept: {} } as const;
   for (const [name, given] of Object.entries(settings)) {
     const request = { name, partitions: 1, settings: given };
-    await call(client, CREATE, createTopicRequest.encode(request));
+    await call(client, CREATE, RPC.CreateTopic.request.encode(request));
   }
   const updates = (name: string) => {
     const batches = Array.from({ length: KEYS / BATCH_RECORDS }, (_, nth) => keyed(name, nth));
@@ -302,7 +302,7 @@ async function createTopics(client: Client, from: number, to: number): Promise<v
   const create = async () => {
     while (next < to) {
       const request = { name: `t${next++}`, partitions: 1, settings: {} };
-      await call(client, CREATE, createTopicRequest.encode(request));
+      await call(client, CREATE, RPC.CreateTopic.request.encode(request));
     }
   };
   await Promise.all(Array.from({ length: 256 }, create));

@@ -9,12 +9,9 @@ import {
   serveDuplex,
   UnaryRequest,
 } from "../../src/adapters/grpc/grpc-gate.ts";
-import {
-  cairnV1Methods,
-  logV1Methods,
-  UnreadAnswers,
-} from "../../src/adapters/grpc/grpc-methods.ts";
+import { grpcMethods } from "../../src/adapters/grpc/grpc-methods.ts";
 import { grpcStatusOf } from "../../src/adapters/grpc/grpc-status.ts";
+import { UnreadAnswers } from "../../src/adapters/grpc/method-kinds.ts";
 import { millis, type RequestId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { DEFAULT_TOPIC } from "../../src/entries/topics.ts";
@@ -39,6 +36,8 @@ const UNSENT_MAX = 4;
 /** One service in this many lacks the calls for many partitions, as earlier releases do. */
 const OLD_EVERY = 4;
 const NEW_METHODS = ["/cairn.v1.Log/AppendBatches", "/cairn.v1.Log/Fetch"];
+/** The plan administers the cluster, so programs may call only the Admin methods for settings. */
+const FOR_OPERATORS = /^\/cairn\.v1\.Admin\/(?!\w+Settings$)/;
 
 export const SERVICE_OPTIONS = {
   requestsMax: 1024,
@@ -116,7 +115,7 @@ export class NodeService {
       partition: host.partition.bind(host),
     } as NodeHost);
     const unread = new UnreadAnswers(64 * MIB);
-    this.#methods = { ...logV1Methods(service, unread, false), ...cairnV1Methods(service, unread) };
+    this.#methods = grpcMethods(service, unread, false);
     this.#service = service;
     const prng = new Prng(stage.plan.seed).fork(`broker ${nth}`);
     this.broker = new Broker(
@@ -185,7 +184,8 @@ export class NodeService {
     const timeout = limit === undefined ? null : millis(Number.parseInt(`${limit}`, 10));
     const caller = new Caller("root", undefined, timeout);
     call.on("cancelled", () => caller.leave());
-    const method = this.#isOld && NEW_METHODS.includes(path) ? undefined : this.#methods[path];
+    const isMissing = FOR_OPERATORS.test(path) || (this.#isOld && NEW_METHODS.includes(path));
+    const method = isMissing ? undefined : this.#methods[path];
     if (refusal !== null) call.end(grpcStatusOf(refusal));
     else if (method === undefined)
       call.end({ code: Status.UNIMPLEMENTED, details: path, metadata: new Metadata() });

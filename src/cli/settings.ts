@@ -7,7 +7,7 @@ import {
   parseSettings,
   type SettingChanges,
 } from "../entries/cluster-settings.ts";
-import type { SettingDescription } from "../proto/cairn-settings.ts";
+import type { Setting } from "../proto/generated/messages.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { paint, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
@@ -35,7 +35,7 @@ export async function runSettings(pairs: readonly string[], flags: OutputFlags):
   await printResult(flags, settings, drawSettings(settings));
 }
 
-function drawSettings(settings: readonly SettingDescription[]): string[] {
+function drawSettings(settings: readonly Setting[]): string[] {
   const width = Math.max(...settings.map(({ name }) => name.length));
   const line = (name: string, value: string, help: string) =>
     `${name.padEnd(width)}  ${value.padEnd(19)}  ${help}`.trimEnd();

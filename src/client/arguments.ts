@@ -10,7 +10,7 @@ import {
   type RecordExtras,
   type RecordHeader,
 } from "../entries/record-batch.ts";
-import type { AdminChange } from "../proto/cairn-admin.ts";
+import type { AdminChange } from "../proto/rpc-messages.ts";
 import type { KnownBackup } from "./backup.ts";
 import type { ProducerPosition, ReadCursorOptions } from "./calls.ts";
 import { TIMER_MS_MAX } from "./client-time.ts";

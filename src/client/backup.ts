@@ -2,8 +2,8 @@
 // file, and the number of files at the end.
 
 import { crc32c } from "../base/encoding/crc32c.ts";
-import { backupRequest, backupResponse } from "../proto/cairn-admin.ts";
-import type { BackupFile, BackupHead } from "../proto/rpc-messages.ts";
+import type { BackupFile, BackupHead } from "../proto/generated/messages.ts";
+import { RPC } from "../proto/rpcs.ts";
 import type { Channel } from "./connection/channel.ts";
 import { CairnError } from "./errors.ts";
 
@@ -30,11 +30,11 @@ export async function* readBackup(
   signal: AbortSignal,
   known: KnownBackup,
 ): AsyncGenerator<BackupEvent, void, undefined> {
-  const path = "/cairn.v1.Admin/Backup";
-  const request = { framesIndex: 0, framesBytes: 0, ...known, version: 2 };
-  const call = await channel.stream(path, backupRequest.encode(request), connectMs, signal);
+  const { path, request, response } = RPC.Backup;
+  const bytes = request.encode({ framesIndex: 0, framesBytes: 0, ...known, version: 2 });
+  const call = await channel.stream(path, bytes, connectMs, signal);
   const check = new BackupCheck(channel.address);
-  for await (const message of channel.messages(call, backupResponse.decode, signal)) {
+  for await (const message of channel.messages(call, response.decode, signal)) {
     if (message.kind === "end") {
       check.end(message.end.files);
       return;

@@ -2,74 +2,32 @@
 // answers them, and whether they may be repeated. client.ts makes them.
 
 import type { NewRecord } from "../entries/record-batch.ts";
-import {
-  type AdminChange,
-  type AdminEvent,
-  type AdminStatus,
-  changeRequest,
-  type FindOrphansRequest,
-  type ForceLeaveRequest,
-  findOrphansRequest,
-  findOrphansResponse,
-  forceLeaveRequest,
-  type KeysRequest,
-  keysRequest,
-  keysResponse,
-  leaveRequest,
-  type OrphanPage,
-  type RoundTrip,
-  type RoundTripRequest,
-  roundTripRequest,
-  roundTripResponse,
-  sendEventRequest,
-  statusResponse,
-  transferRequest,
-  trimRequest,
-  trimResponse,
-} from "../proto/cairn-admin.ts";
-import {
-  checkTailRequest,
-  checkTailResponse,
-  decodeAppendResponse,
-  encodeAppendRequest,
-} from "../proto/cairn-append.ts";
-import {
-  type Cursor,
-  commitCursorRequest,
-  deleteCursorRequest,
-  fenceRequest,
-  fetchCursorRequest,
-  fetchCursorResponse,
-  listCursorsRequest,
-  listCursorsResponse,
-} from "../proto/cairn-cursors.ts";
+import { decodeAppendResponse, encodeAppendRequest } from "../proto/cairn-append.ts";
 import { decodeReadResponse, encodeReadRequest } from "../proto/cairn-read.ts";
-import {
-  changeSettingsRequest,
-  listSettingsResponse,
-  type SettingDescription,
-} from "../proto/cairn-settings.ts";
-import {
-  configureTopicRequest,
-  configureTopicResponse,
-  createTopicRequest,
-  deleteTopicRequest,
-  listTopicsRequest,
-  listTopicsResponse,
-  type TopicDescription,
-  trimPartitionRequest,
-  trimPartitionResponse,
-} from "../proto/cairn-topics.ts";
 import { Malformed } from "../proto/fields.ts";
-import { EMPTY_MESSAGE } from "../proto/log-v1.ts";
 import type {
+  Cursor,
+  FindOrphansRequest,
+  FindOrphansResponse,
+  ForceLeaveRequest,
+  RoundTripRequest,
+  RoundTripResponse,
+  SendEventRequest,
+  Setting,
+  StatusResponse,
+  TrimPartitionRequest,
+} from "../proto/generated/messages.ts";
+import type {
+  AdminChange,
+  KeysRequest,
   ReadFrom,
   ReadRequest,
   ReadResponse,
+  TopicDescription,
   TopicRequest,
   TopicTarget,
-  TrimPartitionRequest,
 } from "../proto/rpc-messages.ts";
+import { RPC, type Rpc } from "../proto/rpcs.ts";
 import type { Channel } from "./connection/channel.ts";
 import { beyondEnd, CairnError, remedyOf, unsent } from "./errors.ts";
 
@@ -90,26 +48,24 @@ export interface Call<Result> {
   attempt(channel: Channel, timeoutMs: number, signal?: AbortSignal): Promise<Result>;
 }
 
-export function callOf<Result>(
-  path: string,
-  request: Buffer,
-  decode: (bytes: Buffer) => Result | Malformed,
+/** The request is encoded once, for all attempts. */
+export function callOf<Request, Result>(
+  rpc: Rpc<Request, Result>,
+  request: NoInfer<Request>,
   rest: Omit<Call<Result>, "attempt">,
 ): Call<Result> {
+  const bytes = rpc.request.encode(request);
+  const { decode } = rpc.response;
   return {
     ...rest,
-    attempt: (channel, timeoutMs, signal) => channel.call(path, request, decode, timeoutMs, signal),
+    attempt: (channel, timeoutMs, signal) =>
+      channel.call(rpc.path, bytes, decode, timeoutMs, signal),
   };
 }
-
-/** Decodes responses without fields. */
-const nothing = (): undefined => undefined;
 
 const READ = { isRead: true, isRepeatable: true } as const;
 
 // ---- cairn.v1.Log ----
-
-const LOG = "/cairn.v1.Log";
 
 export interface AppendResult {
   /** The offset of the first record; the others have the next offsets. */
@@ -141,13 +97,14 @@ export function appendAsCall(
   const position = { producerId, epoch, sequence };
   const place = topic === undefined ? {} : { topic };
   const plain = { records, gzip: null, ...place };
-  const request = encodeAppendRequest({ ...plain, ...position, ...conditions });
   const decode = (bytes: Buffer): AppendResult | Malformed => {
     const response = decodeAppendResponse(bytes);
     if (response instanceof Malformed) return response;
     return { offset: response.offset, term: response.term, count: records.length };
   };
-  return callOf(`${LOG}/Append`, request, decode, { signal, leader: true, isRepeatable: true });
+  const rpc = { ...RPC.Append, request: { encode: encodeAppendRequest }, response: { decode } };
+  const rest = { signal, leader: true, isRepeatable: true };
+  return callOf(rpc, { ...plain, ...position, ...conditions }, rest);
 }
 
 /** Reads the first batch at `from`. */
@@ -160,7 +117,11 @@ export function readBatchCall(
   const place = topic === undefined ? {} : { topic };
   const request = { from, bytesMax: 1, maxWaitMs: 0, consistency, endOffset: null, ...place };
   const rest = { signal, leader: consistency !== "local", ...READ };
-  return callOf(`${LOG}/Read`, encodeReadRequest(request), decodeReadResponse, rest);
+  const codecs = {
+    request: { encode: encodeReadRequest },
+    response: { decode: decodeReadResponse },
+  };
+  return callOf({ ...RPC.Read, ...codecs }, request, rest);
 }
 
 export function checkTailCall(
@@ -168,8 +129,8 @@ export function checkTailCall(
   topic?: TopicTarget,
 ): Call<{ readonly endOffset: number }> {
   const rest = { signal, leader: true, ...READ };
-  const request = checkTailRequest.encode(placeOf(topic));
-  return callOf(`${LOG}/CheckTail`, request, checkTailResponse.decode, rest);
+  const request = placeOf(topic);
+  return callOf(RPC.CheckTail, request, rest);
 }
 
 export interface CommitCursorOptions {
@@ -196,11 +157,11 @@ export function commitCursorCall(
   offset: number,
   { ttlMs = 0, expected, signal }: CommitCursorOptions,
 ): Call<undefined> {
-  const request = commitCursorRequest.encode({ name, offset, ttlMs, expected });
+  const request = { name, offset, ttlMs, expected };
   const isPlain = expected === undefined;
   const order = { changes: `cursor/${name}`, replaces: isPlain };
   const rest = { signal, leader: true, isRepeatable: isPlain, ...order };
-  return callOf(`${LOG}/CommitCursor`, request, nothing, rest);
+  return callOf(RPC.CommitCursor, request, rest);
 }
 
 /**
@@ -230,9 +191,9 @@ export function deleteCursorCall(
   expected: number | undefined,
   signal: Signal,
 ): Call<undefined> {
-  const request = deleteCursorRequest.encode({ name, expected: expected ?? null });
+  const request = { name, expectedOffset: expected ?? null };
   const rest = { signal, leader: true, isRepeatable: false, changes: `cursor/${name}` };
-  return callOf(`${LOG}/DeleteCursor`, request, nothing, rest);
+  return callOf(RPC.DeleteCursor, request, rest);
 }
 
 export function fetchCursorCall(
@@ -240,22 +201,25 @@ export function fetchCursorCall(
   { consistency = "linearizable", signal }: ReadCursorOptions,
 ): Call<Cursor> {
   const decode = (bytes: Buffer) => {
-    const response = fetchCursorResponse.decode(bytes);
+    const response = RPC.FetchCursor.response.decode(bytes);
     if (response instanceof Malformed) return response;
     return response.cursor ?? new Malformed("FetchCursorResponse without a cursor");
   };
-  const request = fetchCursorRequest.encode({ name, consistency });
   const leader = consistency !== "local";
-  return callOf(`${LOG}/FetchCursor`, request, decode, { signal, leader, ...READ });
+  return callOf(
+    { ...RPC.FetchCursor, response: { decode } },
+    { name, consistency },
+    { signal, leader, ...READ },
+  );
 }
 
 export function listCursorsCall(
   prefix: string,
   { consistency = "linearizable", signal }: ReadCursorOptions,
 ): Call<{ readonly cursors: readonly Cursor[] }> {
-  const request = listCursorsRequest.encode({ name: prefix, consistency });
+  const request = { prefix, consistency };
   const rest = { signal, leader: consistency !== "local", ...READ };
-  return callOf(`${LOG}/ListCursors`, request, listCursorsResponse.decode, rest);
+  return callOf(RPC.ListCursors, request, rest);
 }
 
 export function fenceCall(
@@ -265,10 +229,10 @@ export function fenceCall(
   target?: TopicTarget,
 ): Call<undefined> {
   const place = placeOf(target);
-  const request = fenceRequest.encode({ ...place, token, expected: expected ?? null });
+  const request = { ...place, token, expectedToken: expected ?? null };
   const changes = target === undefined ? "fence" : `fence/${place.topic}/${place.partition}`;
   const rest = { signal, leader: true, isRepeatable: expected === undefined, changes };
-  return callOf(`${LOG}/Fence`, request, nothing, rest);
+  return callOf(RPC.Fence, request, rest);
 }
 
 /** As requests name it; the default topic has no name there. */
@@ -278,8 +242,6 @@ function placeOf(target: TopicTarget | undefined): { topic: string; partition: n
 
 // ---- cairn.v1.Topics ----
 
-const TOPICS = "/cairn.v1.Topics";
-
 /** Creating, configuring and deleting one topic keeps the order of the calls. */
 const changesOf = (name: string) => `topic/${name}`;
 
@@ -287,25 +249,23 @@ export function createTopicCall(
   request: TopicRequest,
   signal: Signal,
 ): Call<{ readonly warnings: readonly string[] }> {
-  const bytes = createTopicRequest.encode(request);
   const rest = { signal, leader: true, isRepeatable: true, changes: changesOf(request.name) };
-  return callOf(`${TOPICS}/CreateTopic`, bytes, configureTopicResponse.decode, rest);
+  return callOf(RPC.CreateTopic, request, rest);
 }
 
 export function configureTopicCall(
   request: TopicRequest,
   signal: Signal,
 ): Call<{ readonly warnings: readonly string[] }> {
-  const bytes = configureTopicRequest.encode(request);
   const rest = { signal, leader: true, isRepeatable: true, changes: changesOf(request.name) };
-  return callOf(`${TOPICS}/ConfigureTopic`, bytes, configureTopicResponse.decode, rest);
+  return callOf(RPC.ConfigureTopic, request, rest);
 }
 
 /** Not repeatable: another topic may have been created under the name since. */
 export function deleteTopicCall(name: string, signal: Signal): Call<undefined> {
-  const bytes = deleteTopicRequest.encode({ name });
+  const request = { name };
   const rest = { signal, leader: true, isRepeatable: false, changes: changesOf(name) };
-  return callOf(`${TOPICS}/DeleteTopic`, bytes, nothing, rest);
+  return callOf(RPC.DeleteTopic, request, rest);
 }
 
 /** An empty name lists all topics. */
@@ -314,30 +274,27 @@ export function listTopicsCall(
   signal: Signal,
   withSizes = false,
 ): Call<{ readonly topics: readonly TopicDescription[] }> {
-  const bytes = listTopicsRequest.encode({ name, consistency: "linearizable", withSizes });
+  const request = { name, consistency: "linearizable", withSizes } as const;
   const rest = { signal, leader: true, ...READ };
-  return callOf(`${TOPICS}/ListTopics`, bytes, listTopicsResponse.decode, rest);
+  return callOf(RPC.ListTopics, request, rest);
 }
 
 export function trimPartitionCall(
   request: TrimPartitionRequest,
   signal: Signal,
 ): Call<{ readonly startOffset: number }> {
-  const bytes = trimPartitionRequest.encode(request);
   const rest = { signal, leader: true, isRepeatable: true };
-  return callOf(`${TOPICS}/TrimPartition`, bytes, trimPartitionResponse.decode, rest);
+  return callOf(RPC.TrimPartition, request, rest);
 }
 
 // ---- cairn.v1.Admin ----
 
-const ADMIN = "/cairn.v1.Admin";
-
 /** Asks any one server for its own state, estimates, or keys. */
 const ANY_SERVER = { leader: false, ...READ };
 
-export function statusCall(signal: Signal): Call<AdminStatus> {
+export function statusCall(signal: Signal): Call<StatusResponse> {
   const rest = { signal, ...ANY_SERVER };
-  return callOf(`${ADMIN}/Status`, EMPTY_MESSAGE, statusResponse.decode, rest);
+  return callOf(RPC.Status, {}, rest);
 }
 
 /** A change of the members is complete only when a new member has caught up. */
@@ -346,8 +303,12 @@ const CHANGE_TIMEOUT_MS = 600_000;
 /** The order matters: adding a member and then removing it differs from the reverse. */
 const MEMBERS = "members";
 
-function changeOf(path: string, request: Buffer, signal: Signal): Call<undefined> {
-  return slow(callOf(path, request, nothing, { signal, leader: true, isRepeatable: true }));
+function changeOf<Request>(
+  rpc: Rpc<Request, undefined>,
+  request: NoInfer<Request>,
+  signal: Signal,
+): Call<undefined> {
+  return slow(callOf(rpc, request, { signal, leader: true, isRepeatable: true }));
 }
 
 /** Has a longer timeout than the client's other attempts. */
@@ -359,39 +320,36 @@ function slow<Answer>(call: Call<Answer>): Call<Answer> {
 
 /** May be repeated: a change that is done already succeeds. */
 export function changeMembershipCall(change: AdminChange, signal: Signal): Call<undefined> {
-  const request = changeRequest.encode(change);
-  return { ...changeOf(`${ADMIN}/ChangeMembership`, request, signal), changes: MEMBERS };
+  return { ...changeOf(RPC.ChangeMembership, change, signal), changes: MEMBERS };
 }
 
 /** Without `to` it is not repeatable: leadership would move on with each attempt. */
 export function transferCall(to: string | undefined, signal: Signal): Call<undefined> {
-  const request = transferRequest.encode({ to: to ?? "" });
-  const call = changeOf(`${ADMIN}/TransferLeadership`, request, signal);
+  const request = { to: to ?? "" };
+  const call = changeOf(RPC.TransferLeadership, request, signal);
   return { ...call, isRepeatable: to !== undefined, changes: "leadership" };
 }
 
 /** A server refuses it if `name` is not its own. */
 export function leaveCall(name: string, signal: Signal): Call<undefined> {
-  const call = changeOf(`${ADMIN}/Leave`, leaveRequest.encode({ name }), signal);
+  const call = changeOf(RPC.Leave, { name }, signal);
   return { ...call, leader: false, isRepeatable: false };
 }
 
 export function forceLeaveCall(request: ForceLeaveRequest, signal: Signal): Call<undefined> {
-  const call = changeOf(`${ADMIN}/ForceLeave`, forceLeaveRequest.encode(request), signal);
+  const call = changeOf(RPC.ForceLeave, request, signal);
   return { ...call, leader: false, changes: MEMBERS };
 }
 
 /** Needs no order, because a trim never restores records. */
 export function trimCall(before: number, signal: Signal): Call<{ readonly startOffset: number }> {
   const rest = { signal, leader: true, isRepeatable: true };
-  return callOf(`${ADMIN}/Trim`, trimRequest.encode({ before }), trimResponse.decode, rest);
+  return callOf(RPC.Trim, { before }, rest);
 }
 
-export function listSettingsCall(
-  signal: Signal,
-): Call<{ readonly settings: readonly SettingDescription[] }> {
+export function listSettingsCall(signal: Signal): Call<{ readonly settings: readonly Setting[] }> {
   const rest = { signal, leader: true, ...READ };
-  return callOf(`${ADMIN}/ListSettings`, EMPTY_MESSAGE, listSettingsResponse.decode, rest);
+  return callOf(RPC.ListSettings, {}, rest);
 }
 
 export function changeSettingsCall(
@@ -399,18 +357,20 @@ export function changeSettingsCall(
   signal: Signal,
 ): Call<undefined> {
   const rest = { signal, leader: true, isRepeatable: true, changes: "settings" };
-  return callOf(`${ADMIN}/ChangeSettings`, changeSettingsRequest.encode({ values }), nothing, rest);
+  return callOf(RPC.ChangeSettings, { values }, rest);
 }
 
 export function adoptObjectsCall(signal: Signal): Call<undefined> {
   const rest = { signal, leader: true, isRepeatable: true };
-  return callOf(`${ADMIN}/AdoptObjects`, EMPTY_MESSAGE, nothing, rest);
+  return callOf(RPC.AdoptObjects, {}, rest);
 }
 
-export function findOrphansCall(request: FindOrphansRequest, signal: Signal): Call<OrphanPage> {
-  const bytes = findOrphansRequest.encode(request);
+export function findOrphansCall(
+  request: FindOrphansRequest,
+  signal: Signal,
+): Call<FindOrphansResponse> {
   const rest = { signal, leader: true, isRepeatable: true };
-  return slow(callOf(`${ADMIN}/FindOrphans`, bytes, findOrphansResponse.decode, rest));
+  return slow(callOf(RPC.FindOrphans, request, rest));
 }
 
 export function gossipKeysCall(
@@ -419,17 +379,16 @@ export function gossipKeysCall(
 ): Call<{ readonly keys: readonly string[] }> {
   const change = { signal, leader: false, isRepeatable: true, changes: "keys" };
   const rest = request.act === "list" ? { signal, ...ANY_SERVER } : change;
-  return callOf(`${ADMIN}/GossipKeys`, keysRequest.encode(request), keysResponse.decode, rest);
+  return callOf(RPC.GossipKeys, request, rest);
 }
 
-export function roundTripCall(request: RoundTripRequest, signal: Signal): Call<RoundTrip> {
-  const bytes = roundTripRequest.encode(request);
+export function roundTripCall(request: RoundTripRequest, signal: Signal): Call<RoundTripResponse> {
   const rest = { signal, ...ANY_SERVER };
-  return callOf(`${ADMIN}/RoundTrip`, bytes, roundTripResponse.decode, rest);
+  return callOf(RPC.RoundTrip, request, rest);
 }
 
 /** Not repeatable, because each attempt sends an event. */
-export function sendEventCall(event: AdminEvent, signal: Signal): Call<undefined> {
+export function sendEventCall(event: SendEventRequest, signal: Signal): Call<undefined> {
   const rest = { signal, leader: false, isRepeatable: false };
-  return callOf(`${ADMIN}/SendEvent`, sendEventRequest.encode(event), nothing, rest);
+  return callOf(RPC.SendEvent, event, rest);
 }

@@ -3,17 +3,16 @@
 
 import type { ClusterSettingName } from "../entries/cluster-settings.ts";
 import { DEFAULT_TOPIC } from "../entries/topics.ts";
-import type {
-  AdminChange as MembershipChange,
-  QueryMessage,
-  AdminStatus as ServerStatus,
-  WatchMessage,
-} from "../proto/cairn-admin.ts";
 import { APPEND_RECORDS_MAX } from "../proto/cairn-append.ts";
-import type { Cursor } from "../proto/cairn-cursors.ts";
-import type { SettingDescription } from "../proto/cairn-settings.ts";
-import type { TopicDescription } from "../proto/cairn-topics.ts";
-import type { OpenTransaction } from "../proto/cairn-transactions.ts";
+import type {
+  Cursor,
+  OpenTransaction,
+  QueryResponse as QueryMessage,
+  StatusResponse as ServerStatus,
+  Setting as SettingDescription,
+  WatchEventsResponse as WatchMessage,
+} from "../proto/generated/messages.ts";
+import type { AdminChange as MembershipChange, TopicDescription } from "../proto/rpc-messages.ts";
 import { aborted, hasTimedOut, isAborted, unlessAborted } from "./abort-signals.ts";
 import {
   type AppendOptions,
@@ -106,16 +105,16 @@ import { type AsyncCodec, TypedTopic, type TypedTopicOptions } from "./typed-top
 
 export type { TopicSettings } from "../entries/topics.ts";
 export type {
-  AdminChange as MembershipChange,
-  AdminStatus as ServerStatus,
-  QueryMessage,
-  QueryMessage as QueryNews,
-  WatchMessage,
-  WatchMessage as HeardTalk,
-} from "../proto/cairn-admin.ts";
-export type { Cursor } from "../proto/cairn-cursors.ts";
-export type { PartitionBounds, TopicDescription } from "../proto/cairn-topics.ts";
-export type { BackupHead } from "../proto/rpc-messages.ts";
+  BackupHead,
+  Cursor,
+  Partition as PartitionBounds,
+  QueryResponse as QueryMessage,
+  QueryResponse as QueryNews,
+  StatusResponse as ServerStatus,
+  WatchEventsResponse as WatchMessage,
+  WatchEventsResponse as HeardTalk,
+} from "../proto/generated/messages.ts";
+export type { AdminChange as MembershipChange, TopicDescription } from "../proto/rpc-messages.ts";
 export type { AppendOptions, ProducerCounts } from "./appends/producer.ts";
 export type {
   PartitionAppend,

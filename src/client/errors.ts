@@ -3,12 +3,8 @@
 import { type ServiceError, status } from "@grpc/grpc-js";
 import type { FaultCode } from "../base/faults.ts";
 import { Malformed } from "../proto/fields.ts";
-import {
-  type Failure,
-  type RpcStatus,
-  rpcStatus,
-  STATUS_DETAILS_TRAILER,
-} from "../proto/rpc-status.ts";
+import type { Failure } from "../proto/generated/messages.ts";
+import { type RpcStatus, rpcStatus, STATUS_DETAILS_TRAILER } from "../proto/rpc-status.ts";
 import { brand } from "./brands.ts";
 
 /** The stable name of a failure: one of the server's, or of the client itself. */

@@ -2,16 +2,10 @@
 // is not repeated once it was requested.
 
 import type { ClientReadableStream } from "@grpc/grpc-js";
-
-import {
-  type QueryMessage,
-  queryRequest,
-  queryResponse,
-  type WatchMessage,
-  watchEventsResponse,
-} from "../proto/cairn-admin.ts";
-import type { Malformed } from "../proto/fields.ts";
+import type { QueryResponse, WatchEventsResponse } from "../proto/generated/messages.ts";
 import { EMPTY_MESSAGE } from "../proto/log-v1.ts";
+import type { Rpc } from "../proto/rpcs.ts";
+import { RPC } from "../proto/rpcs.ts";
 import { unlessAborted } from "./abort-signals.ts";
 import type { Channel } from "./connection/channel.ts";
 import type { Routes } from "./connection/routes.ts";
@@ -53,7 +47,6 @@ interface StreamTimes {
   readonly attemptTimeoutMs: number;
 }
 
-const ADMIN = "/cairn.v1.Admin";
 const QUERY_DEFAULTS = { nodes: [], tags: {}, timeoutMs: 0, ack: true, relayFactor: 0 };
 
 /** The acknowledgements and answers to a query, until its timeout. */
@@ -62,9 +55,9 @@ export function runQuery(
   query: GossipQuery,
   times: StreamTimes,
   signal: AbortSignal,
-): AsyncGenerator<QueryMessage, void> {
-  const request = queryRequest.encode({ ...QUERY_DEFAULTS, ...query });
-  return readStream(routes, `${ADMIN}/Query`, request, queryResponse.decode, times, signal);
+): AsyncGenerator<QueryResponse, void> {
+  const request = RPC.Query.request.encode({ ...QUERY_DEFAULTS, ...query });
+  return readStream(routes, RPC.Query, request, times, signal);
 }
 
 /** The events and queries that one server receives. */
@@ -72,21 +65,19 @@ export function watchEvents(
   routes: Routes,
   times: StreamTimes,
   signal: AbortSignal,
-): AsyncGenerator<WatchMessage, void> {
-  const { decode } = watchEventsResponse;
-  return readStream(routes, `${ADMIN}/WatchEvents`, EMPTY_MESSAGE, decode, times, signal);
+): AsyncGenerator<WatchEventsResponse, void> {
+  return readStream(routes, RPC.WatchEvents, EMPTY_MESSAGE, times, signal);
 }
 
 async function* readStream<Message>(
   routes: Routes,
-  path: string,
+  { path, response }: Rpc<never, Message>,
   request: Buffer,
-  decode: (bytes: Buffer) => Message | Malformed,
   times: StreamTimes,
   signal: AbortSignal,
 ): AsyncGenerator<Message, void> {
   const { channel, call } = await open(routes, path, request, times, signal);
-  yield* channel.messages(call, decode, signal);
+  yield* channel.messages(call, response.decode, signal);
 }
 
 /** Tries other servers until the request was sent. */

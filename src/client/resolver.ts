@@ -18,7 +18,8 @@ import {
   type Metadata,
   status as Status,
 } from "@grpc/grpc-js";
-import type { Server } from "../proto/log-v1.ts";
+import type { Server } from "../proto/generated/messages.ts";
+import { RPC } from "../proto/rpcs.ts";
 import { Channel, type CredentialsSource } from "./connection/channel.ts";
 import { CairnError } from "./errors.ts";
 
@@ -45,46 +46,14 @@ const ASK_TIMEOUT_MS = 2_000;
 const ASK_INTERVAL_MS = 100;
 
 /** Methods that only the leader answers. */
-export const LEADERS_METHODS: ReadonlySet<string> = new Set([
-  "Produce",
-  "ProduceStream",
-  "Append",
-  "AppendStream",
-  "AppendBatches",
-  "CheckTail",
-  "CommitCursor",
-  "DeleteCursor",
-  "Fence",
-  "Trim",
-  "ListSettings",
-  "ChangeSettings",
-  "AdoptObjects",
-  "FindOrphans",
-  "ChangeMembership",
-  "TransferLeadership",
-  "ForceLeave",
-  "CreateTopic",
-  "ConfigureTopic",
-  "DeleteTopic",
-  "TrimPartition",
-  "JoinGroup",
-  "Heartbeat",
-  "LeaveGroup",
-  "CommitOffsets",
-  "DeleteGroup",
-]);
+export const LEADERS_METHODS: ReadonlySet<string> = methodsWith("leader");
 /** Methods that go to followers. All others go to any server. */
-export const READS: ReadonlySet<string> = new Set([
-  "Consume",
-  "ConsumeStream",
-  "Read",
-  "ReadStream",
-  "Fetch",
-  "FetchCursor",
-  "ListCursors",
-  "ListTopics",
-  "ListGroups",
-]);
+export const READS: ReadonlySet<string> = methodsWith("follower");
+
+function methodsWith(route: "leader" | "follower"): Set<string> {
+  const rows = Object.entries(RPC).filter(([, rpc]) => rpc.route === route);
+  return new Set(rows.map(([name]) => name));
+}
 
 /** What a copy of grpc-js offers to resolvers. Its channels work only with its own classes. */
 type GrpcCopy = typeof experimental;

@@ -8,8 +8,7 @@ import {
   type TopicSettings,
   withUnlimited,
 } from "../entries/topics.ts";
-import type { TopicDescription } from "../proto/cairn-topics.ts";
-import type { TopicTarget } from "../proto/rpc-messages.ts";
+import type { TopicDescription, TopicTarget } from "../proto/rpc-messages.ts";
 import { unlessAborted } from "./abort-signals.ts";
 import { APPEND_OPTIONS, appendOptions } from "./appends/producer.ts";
 import {

@@ -1,4 +1,4 @@
-// The messages of proto/cairn/v1/log.proto for appends, and CheckTail's, for both ends. The records
+// The messages of proto/cairn/v1/log.proto for appends, for both ends. The records
 // of a decoded append are views of the request; encoding copies them once.
 
 import { encodeUtf8 } from "../base/encoding/utf8.ts";
@@ -19,18 +19,10 @@ import {
   putUint,
   uintLength,
 } from "./fields.ts";
-import {
-  bytes as bytesField,
-  type Codec,
-  message,
-  repeated,
-  text,
-  uint,
-  uint32,
-} from "./message.ts";
+import { Failure } from "./generated/messages.ts";
+import { bytes as bytesField, type Codec, message, repeated } from "./message.ts";
 import { headersLength, putHeaders, readHeader } from "./record-headers.ts";
 import type { AppendRequest, TopicTarget } from "./rpc-messages.ts";
-import { FAILURE, type Failure } from "./rpc-status.ts";
 
 export interface AppendResponse {
   readonly offset: number;
@@ -276,7 +268,7 @@ export function encodeAppendBatchesResponse(results: readonly AppendResult[]): B
   let length = 0;
   const fields = results.map((result) => {
     const isFailure = "reason" in result;
-    const body = isFailure ? FAILURE.encode(result) : encodeAppendResponse(result);
+    const body = isFailure ? Failure.encode(result) : encodeAppendResponse(result);
     length += bytesLength(bytesLength(body.length));
     return { tag: isFailure ? RESULT_FAILURE : RESULT_APPENDED, body };
   });
@@ -297,7 +289,7 @@ export function decodeAppendBatchesResponse(
   const results: AppendResult[] = [];
   while (reader.next() !== 0) {
     const fields = reader.message("AppendResult", RESULT_FIELDS);
-    const decode = fields.next() === RESULT_APPENDED ? decodeAppendResponse : FAILURE.decode;
+    const decode = fields.next() === RESULT_APPENDED ? decodeAppendResponse : Failure.decode;
     const result = decode(fields.bytes());
     if (result instanceof Malformed) return result;
     results.push(result);
@@ -306,12 +298,3 @@ export function decodeAppendBatchesResponse(
   if (results.length !== count) reader.refuse(`${results.length} results for ${count} batches`);
   return reader.malformed ?? results;
 }
-
-export const checkTailResponse: Codec<{ readonly endOffset: number }> = message(
-  "CheckTailResponse",
-  { endOffset: uint(1) },
-);
-
-/** Empty for the default topic. */
-export const checkTailRequest: Codec<{ readonly topic: string; readonly partition: number }> =
-  message("CheckTailRequest", { topic: text(1), partition: uint32(2) });

@@ -20,27 +20,11 @@ import {
   putUint,
   uintLength,
 } from "./fields.ts";
-import { single, text } from "./message.ts";
-import type { Consistency, ReadFrom, ReadRequest, ReadResponse } from "./rpc-messages.ts";
+import { Consistency } from "./generated/messages.ts";
+import { enumerated } from "./message.ts";
+import type { ReadFrom, ReadRequest, ReadResponse } from "./rpc-messages.ts";
 
-/** By their numbers on the wire; 0, unspecified, is local. */
-const CONSISTENCIES: readonly Consistency[] = ["local", "local", "leader", "linearizable"];
-
-function consistencyNumber(consistency: Consistency): number {
-  return CONSISTENCIES.lastIndexOf(consistency);
-}
-
-function readConsistency(reader: MessageReader): Consistency {
-  const consistency = CONSISTENCIES[reader.uint()];
-  if (consistency === undefined) reader.refuse("the consistency is none of 0 to 3");
-  return consistency ?? "local";
-}
-
-/** The fields of a NamedRequest. */
-export const NAMED_REQUEST = {
-  name: text(1),
-  consistency: single<Consistency>(2, "local", readConsistency, consistencyNumber),
-};
+const CONSISTENCY_FIELD = enumerated(8, "consistency", Consistency);
 
 const FROM_OFFSET = 0x08;
 const FROM_TIMESTAMP = 0x10;
@@ -49,7 +33,7 @@ const FROM_LATEST = 0x20;
 const FROM_LAST = 0x28;
 const BYTES_MAX = 0x30;
 const MAX_WAIT = 0x38;
-const CONSISTENCY = 0x40;
+const CONSISTENCY = CONSISTENCY_FIELD.tag;
 const END_OFFSET = 0x48;
 const TOPIC = 0x52;
 const PARTITION = 0x58;
@@ -98,7 +82,7 @@ function fromField(from: ReadFrom): readonly [tag: number, value: number] {
 
 export function encodeReadRequest(request: ReadRequest): Buffer {
   const [tag, value] = fromField(request.from);
-  const consistency = consistencyNumber(request.consistency);
+  const consistency = Consistency.lastIndexOf(request.consistency);
   const { bytesMax, maxWaitMs, endOffset } = request;
   let length = 1 + varintLength(value) + uintLength(bytesMax) + uintLength(maxWaitMs);
   length += uintLength(consistency) + (endOffset === null ? 0 : 1 + varintLength(endOffset));
@@ -142,7 +126,7 @@ export function decodeReadRequest(bytes: Uint8Array): ReadRequest | Malformed {
     else if (tag === FROM_LAST) from = { kind: "last", count: reader.uint() };
     else if (tag === BYTES_MAX) bytesMax = reader.uint32();
     else if (tag === MAX_WAIT) maxWaitMs = reader.uint32();
-    else if (tag === CONSISTENCY) consistency = readConsistency(reader);
+    else if (tag === CONSISTENCY) consistency = CONSISTENCY_FIELD.read(reader, "local");
     else if (tag === TOPIC) name = reader.string();
     else if (tag === PARTITION) partition = reader.uint32();
     else if (tag === TOPIC_ID) topicId = reader.uint();

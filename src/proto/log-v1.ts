@@ -1,4 +1,4 @@
-// The messages of proto/log/v1/log.proto as the server reads and writes them. Each call of an
+// The messages of proto/log/v1/log.proto that produce and consume records. Each call of an
 // encoder returns a new Buffer, because gRPC keeps it.
 
 import type { RecordHeader } from "../entries/record-batch.ts";
@@ -11,15 +11,7 @@ import {
   putUint,
   uintLength,
 } from "./fields.ts";
-import {
-  bool,
-  bytes as bytesField,
-  type Codec,
-  message,
-  nested,
-  repeated,
-  text,
-} from "./message.ts";
+import { bytes as bytesField, message, nested } from "./message.ts";
 import { headersLength, putHeaders } from "./record-headers.ts";
 
 /** A record as log.v1 has it. The fields `term` and `type` of log.proto are not used. */
@@ -28,13 +20,6 @@ export interface LogRecord {
   readonly value: Uint8Array;
   readonly key?: Uint8Array;
   readonly headers?: readonly RecordHeader[];
-}
-
-/** A member as GetServers shows it. */
-export interface Server {
-  readonly id: string;
-  readonly rpcAddr: string;
-  readonly isLeader: boolean;
 }
 
 const RECORD_VALUE = 0x0a;
@@ -139,10 +124,3 @@ function putRecord(bytes: Buffer, begin: number, record: LogRecord): number {
   if (key !== undefined) at = putBytes(bytes, at, RECORD_KEY, key);
   return putHeaders(bytes, at, RECORD_HEADERS, headers);
 }
-
-const SERVER = message<Server>("Server", { id: text(1), rpcAddr: text(2), isLeader: bool(3) });
-
-export const getServersResponse: Codec<{ readonly servers: readonly Server[] }> = message(
-  "GetServersResponse",
-  { servers: repeated(nested(1, SERVER)) },
-);

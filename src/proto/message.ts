@@ -1,11 +1,11 @@
 // Protobuf codecs of the messages that are sent rarely. Each message is described by one table of
-// its fields, from which both directions follow. Messages that carry records have hand-written
-// codecs instead, which are several times faster. A protobuf library would add 40 ms to the start
-// of every command.
+// its fields, from which both directions follow. scripts/codecs.mjs generates the tables from the
+// .proto files. Messages that carry records have hand-written codecs instead, which are several
+// times faster. A protobuf library would add 40 ms to the start of every command.
 
 import { encodeUtf8 } from "../base/encoding/utf8.ts";
 import { putVarint, varintLength } from "../base/encoding/varint.ts";
-import { type Malformed, MessageReader } from "./fields.ts";
+import { Malformed, MessageReader } from "./fields.ts";
 
 export interface Codec<Message> {
   encode(message: Message): Buffer;
@@ -43,9 +43,9 @@ export interface Single<Value> extends Field<Value> {
 
 const VARINT = 0;
 const DELIMITED = 2;
-const NO_BYTES: Uint8Array = new Uint8Array(0);
+const NO_BYTES: Buffer = Buffer.alloc(0);
 
-export function single<Value>(
+function single<Value>(
   number: number,
   absent: Value,
   read: (reader: MessageReader, before: Value) => Value,
@@ -74,6 +74,26 @@ export function uint32(number: number): Single<number> {
   return { ...uint(number), read: (reader) => reader.uint32() };
 }
 
+/** Any uint64; values above 2^53-1 become that number. */
+export function clampedUint(number: number): Single<number> {
+  return { ...uint(number), read: (reader) => reader.clampedUint() };
+}
+
+/** `words` has the values by their numbers. A word with several numbers is sent as the highest. */
+export function enumerated<Word>(
+  number: number,
+  name: string,
+  words: readonly Word[],
+): Single<Word> {
+  const absent = words[0] as Word;
+  const read = (reader: MessageReader) => {
+    const word = words[reader.uint()];
+    if (word === undefined) reader.refuse(`the ${name} is none of 0 to ${words.length - 1}`);
+    return word ?? absent;
+  };
+  return single(number, absent, read, (word) => words.lastIndexOf(word));
+}
+
 export function bool(number: number): Single<boolean> {
   return single(number, false, (reader) => reader.bool(), Number);
 }
@@ -83,9 +103,9 @@ export function text(number: number): Single<string> {
 }
 
 export function bytes(number: number): Single<Uint8Array> {
-  return single(
+  return single<Uint8Array>(
     number,
-    NO_BYTES,
+    new Uint8Array(0),
     (reader) => reader.bytes(),
     (value) => value,
   );
@@ -204,9 +224,25 @@ const MAP_ENTRY: MessageCodec<{ readonly key: string; readonly value: string }> 
   { key: text(1), value: text(2) },
 );
 
-/** The codec of a message without fields. */
-export function emptyMessage(name: string): Codec<object> {
-  return message<object>(name, {});
+/** For responses without fields: any result is sent as no bytes, and is read as undefined. */
+export const NO_RESULT: {
+  encode(result: unknown): Buffer;
+  decode(bytes: Uint8Array): undefined;
+} = { encode: () => NO_BYTES, decode: () => undefined };
+
+/** A codec for another shape of the same message. `fromWire` may also refuse the message. */
+export function reshaped<Message, Shape>(
+  codec: Codec<Message>,
+  toWire: (shape: Shape) => Message,
+  fromWire: (message: Message) => Shape | Malformed,
+): Codec<Shape> {
+  return {
+    encode: (shape) => codec.encode(toWire(shape)),
+    decode: (from) => {
+      const read = codec.decode(from);
+      return read instanceof Malformed ? read : fromWire(read);
+    },
+  };
 }
 
 /** One of several properties, as protobuf's oneof has it: `kind` names the one that is there. */

@@ -1,8 +1,15 @@
-// Requests of clients, and some answers of the service. The codecs (src/proto), the service and the
-// client share these types.
+// The messages that have another shape in the client and the service than in the .proto files. The
+// types of all other messages are generated.
 
 import type { EncodedBatch, NewRecord, ReadBatch } from "../entries/record-batch.ts";
 import type { TopicSettings } from "../entries/topics.ts";
+import type {
+  Consistency,
+  GossipKeysRequest,
+  ListTopicsRequest,
+  SessionResponse,
+  Topic,
+} from "./generated/messages.ts";
 
 /**
  * A metadata key and HTTP header. In answers it has the id of the server's cluster, in calls that
@@ -40,16 +47,8 @@ export interface AppendRequest {
   readonly transactionId?: string;
 }
 
-export type Consistency = "local" | "leader" | "linearizable";
-
-/** Asks for the topic, group or cursor with a name, or for a list of them. */
-export interface NamedRequest {
-  /** For ListCursors, the prefix of the names; empty for all that the client may use. */
-  readonly name: string;
-  readonly consistency: Consistency;
-}
-
-export interface ListTopicsRequest extends NamedRequest {
+/** Sizes are left out by default. */
+export interface TopicsQuery extends Omit<ListTopicsRequest, "withSizes"> {
   readonly withSizes?: boolean;
 }
 
@@ -63,93 +62,51 @@ export interface CommitCursorRequest {
   readonly expected: number | null | undefined;
 }
 
-export interface DeleteCursorRequest {
-  readonly name: string;
-  /** Null for anywhere. */
-  readonly expected: number | null;
+/** One change of the members. */
+export type AdminChange =
+  /** Adds a member, as a voter or a learner, or changes the address of an existing one. */
+  | {
+      readonly kind: "add";
+      readonly name: string;
+      readonly address: string;
+      readonly asVoter: boolean;
+    }
+  /** Removes a member, makes a learner a voter, or makes a voter a learner. */
+  | { readonly kind: "remove" | "promote" | "demote"; readonly name: string }
+  /** Replaces a member in one step. `withName` may be the same, if its directory was wiped. */
+  | {
+      readonly kind: "replace";
+      readonly name: string;
+      readonly withName: string;
+      readonly withAddress: string;
+    }
+  /** Sets all members at once; each of them must be a member already. */
+  | {
+      readonly kind: "set";
+      readonly voters: readonly string[];
+      readonly learners: readonly string[];
+    };
+
+export interface KeysRequest extends GossipKeysRequest {
+  readonly act: "list" | "install" | "use" | "remove";
 }
 
-export interface FenceRequest {
-  /** Empty to remove the fence. */
-  readonly token: string;
-  /** The token that must be set now; null for any. */
-  readonly expected: string | null;
-  /** Empty for the default topic. */
-  readonly topic: string;
-  readonly partition: number;
+/** A topic with its settings and the offsets of its partitions. */
+export interface TopicDescription extends Omit<Topic, "settings"> {
+  readonly settings: Partial<TopicSettings>;
 }
 
 export interface TopicRequest {
   readonly name: string;
-  /** 0 means one partition for a new topic, and no change for an existing one. */
+  /** 0 means the cluster's default for a new topic, and no change for an existing one. */
   readonly partitions: number;
   /** Settings that are left out have their default, or stay as they are. */
   readonly settings: Partial<TopicSettings>;
 }
 
-export interface TrimPartitionRequest {
-  readonly topic: string;
-  readonly partition: number;
-  /** The offset of the first record to keep. */
-  readonly before: number;
-}
-
-/** A partition by its topic. */
-export interface TopicPartition {
-  /** Its number in the log, which is never used again; 0 for the default topic. */
-  readonly id: number;
-  /** If this is empty in a request, the id counts. */
-  readonly topic: string;
-  readonly partition: number;
-}
-
-export interface JoinGroupRequest {
-  readonly group: string;
-  readonly member: string;
-  /** Empty for a dynamic member. */
-  readonly instance: string;
-  readonly topics: readonly string[];
-  readonly sessionTimeoutMs: number;
-  readonly rebalanceTimeoutMs: number;
-}
-
-export interface HeartbeatRequest {
-  readonly group: string;
-  readonly member: string;
-  readonly instance: string;
-  readonly generation: number;
-  readonly version: number;
-  /** Only the ids of these partitions count. */
-  readonly released: readonly TopicPartition[];
-  readonly waitMs: number;
-}
-
-export interface LeaveGroupRequest {
-  readonly group: string;
-  readonly member: string;
-  readonly instance: string;
-}
-
-/** The offset that a consumer group reads next in a partition. */
-export interface CommittedOffset {
-  readonly partition: TopicPartition | null;
-  readonly offset: number;
-  readonly metadata: string;
-}
-
-export interface ListGroupsRequest extends NamedRequest {
-  /** Where a page begins; null for all pages at once. */
-  readonly from: string | null;
-}
-
-export interface CommitOffsetsRequest {
-  readonly group: string;
-  /** Empty: any client may commit, for a group without members. */
-  readonly member: string;
-  readonly generation: number;
-  readonly offsets: readonly CommittedOffset[];
-  /** The commit is refused if an offset would move back. */
-  readonly forwardOnly: boolean;
+/** Identifies one transaction of a session. */
+export interface TransactionStamp extends SessionResponse {
+  readonly transactionId: string;
 }
 
 /** Where a read begins. */
@@ -191,60 +148,4 @@ export interface ReadResponse {
 export function offsetAfter({ batches, nextOffset }: ReadResponse): number | undefined {
   const last = batches.at(-1);
   return nextOffset ?? (last && last.offset + last.count);
-}
-
-/** A partition that a Fetch stream reads. */
-export interface Subscription {
-  /** The client chooses it, and results carry it. */
-  readonly id: number;
-  readonly topic: string;
-  readonly partition: number;
-  /** 0 for any topic of this name. */
-  readonly topicId: number;
-  readonly offset: number;
-  /** Exclusive; null for no end. */
-  readonly endOffset: number | null;
-}
-
-export interface FetchRequest {
-  readonly add: readonly Subscription[];
-  readonly remove: readonly { readonly id: number }[];
-  readonly consistency: Consistency;
-  /** How many more bytes of responses the client has room for. */
-  readonly creditBytes: number;
-}
-
-/** The source of a backup, and its end. */
-export interface BackupHead {
-  /** The server's name. */
-  readonly node: string;
-  /** host:port; empty if the server is not a member. */
-  readonly address: string;
-  readonly clusterId: string;
-  /** The id of the server's data directory. */
-  readonly instanceId: string;
-  /** The highest term that the server has seen. */
-  readonly term: number;
-  /** The index of the entry before the first in the backup; 0 if that is the first of the log. */
-  readonly baseIndex: number;
-  readonly lastIndex: number;
-  readonly lastTerm: number;
-  readonly startOffset: number;
-  /** Exclusive. */
-  readonly endOffset: number;
-  /** The estimated size of the backup. */
-  readonly bytes: number;
-  /** Whether a program's own state machine applies the log there. */
-  readonly hasMachine: boolean;
-  /** The cluster's identity; empty if the log has none yet, and from an older server. */
-  readonly founding: string;
-  /** The archived frames up to this index are left out, because the client has them; else 0. */
-  readonly framesIndex: number;
-}
-
-export interface BackupFile {
-  readonly name: string;
-  readonly length: number;
-  /** CRC-32C of its bytes. */
-  readonly crc: number;
 }

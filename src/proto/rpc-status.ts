@@ -5,7 +5,6 @@ import { Malformed } from "./fields.ts";
 import {
   bytes,
   type Codec,
-  type MessageCodec,
   message,
   nested,
   optional,
@@ -39,21 +38,6 @@ export interface RpcStatus {
   /** Details of other types are left out. */
   readonly details: readonly StatusDetail[];
 }
-
-/** The failure of one partition in a call for many. */
-export interface Failure {
-  readonly reason: string;
-  readonly message: string;
-  readonly facts: Readonly<Record<string, string>>;
-  readonly retryAfterMs: number;
-}
-
-export const FAILURE: MessageCodec<Failure> = message("Failure", {
-  reason: text(1),
-  message: text(2),
-  facts: textMap(3),
-  retryAfterMs: uint32(4),
-});
 
 export const STATUS_DETAILS_TRAILER = "grpc-status-details-bin";
 

@@ -10,6 +10,7 @@ import type { Fault } from "../base/faults.ts";
 import { DEFAULT_TOPIC } from "../entries/topics.ts";
 import type { Authorizer } from "../ports/authorizer.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
+import { GET_SERVER_PATH, RPC } from "../proto/rpcs.ts";
 import type { Caller } from "./caller.ts";
 
 export const ACTIONS = ["produce", "consume", "describe", "admin"] as const;
@@ -44,59 +45,12 @@ export const AUTHENTICATED = "authenticated";
 /** By gRPC path, or REST method and route. What is not in the table is refused. */
 export type AccessTable = Readonly<Record<string, Need | typeof AUTHENTICATED>>;
 
+/** The .proto files say which action each of them needs. */
+const RPCS = Object.values(RPC);
+
 export const ACCESS: AccessTable = {
-  "/log.v1.Log/Produce": PRODUCE,
-  "/log.v1.Log/Consume": CONSUME,
-  "/log.v1.Log/ConsumeStream": CONSUME,
-  "/log.v1.Log/ProduceStream": PRODUCE,
-  "/log.v1.Log/GetServers": DESCRIBE,
-  "/log.v1.Log/GetServer": DESCRIBE,
-  "/cairn.v1.Log/Append": PRODUCE,
-  "/cairn.v1.Log/AppendStream": PRODUCE,
-  "/cairn.v1.Log/AppendBatches": PRODUCE,
-  "/cairn.v1.Log/Fetch": CONSUME,
-  "/cairn.v1.Log/Read": CONSUME,
-  "/cairn.v1.Log/ReadStream": CONSUME,
-  "/cairn.v1.Log/CheckTail": DESCRIBE,
-  // Cursors also need the action `consume` on `cursor/NAME`.
-  "/cairn.v1.Log/CommitCursor": DESCRIBE,
-  "/cairn.v1.Log/FetchCursor": DESCRIBE,
-  "/cairn.v1.Log/ListCursors": DESCRIBE,
-  "/cairn.v1.Log/DeleteCursor": DESCRIBE,
-  "/cairn.v1.Log/Fence": PRODUCE,
-  "/cairn.v1.Topics/CreateTopic": ADMIN,
-  "/cairn.v1.Topics/ConfigureTopic": ADMIN,
-  "/cairn.v1.Topics/DeleteTopic": ADMIN,
-  "/cairn.v1.Topics/TrimPartition": ADMIN,
-  "/cairn.v1.Topics/ListTopics": DESCRIBE,
-  // These also need the action `consume` on `group/NAME`.
-  "/cairn.v1.Groups/JoinGroup": DESCRIBE,
-  "/cairn.v1.Groups/Heartbeat": DESCRIBE,
-  "/cairn.v1.Groups/LeaveGroup": DESCRIBE,
-  "/cairn.v1.Groups/CommitOffsets": DESCRIBE,
-  "/cairn.v1.Groups/DeleteGroup": DESCRIBE,
-  "/cairn.v1.Groups/ListGroups": DESCRIBE,
-  // These also need the action `produce` on `transaction/ID`.
-  "/cairn.v1.Transactions/OpenSession": DESCRIBE,
-  "/cairn.v1.Transactions/EndTransaction": DESCRIBE,
-  "/cairn.v1.Transactions/ListTransactions": DESCRIBE,
-  "/cairn.v1.Transactions/AbortTransaction": ADMIN,
-  "/cairn.v1.Admin/Status": DESCRIBE,
-  "/cairn.v1.Admin/ChangeMembership": ADMIN,
-  "/cairn.v1.Admin/TransferLeadership": ADMIN,
-  "/cairn.v1.Admin/Leave": ADMIN,
-  "/cairn.v1.Admin/ForceLeave": ADMIN,
-  "/cairn.v1.Admin/GossipKeys": ADMIN,
-  "/cairn.v1.Admin/RoundTrip": DESCRIBE,
-  "/cairn.v1.Admin/SendEvent": ADMIN,
-  "/cairn.v1.Admin/Query": ADMIN,
-  "/cairn.v1.Admin/WatchEvents": DESCRIBE,
-  "/cairn.v1.Admin/Trim": ADMIN,
-  "/cairn.v1.Admin/ListSettings": DESCRIBE,
-  "/cairn.v1.Admin/ChangeSettings": ADMIN,
-  "/cairn.v1.Admin/AdoptObjects": ADMIN,
-  "/cairn.v1.Admin/FindOrphans": ADMIN,
-  "/cairn.v1.Admin/Backup": ADMIN,
+  ...Object.fromEntries(RPCS.map(({ path, action }) => [path, { object: WHOLE_LOG, action }])),
+  [GET_SERVER_PATH]: DESCRIBE,
   "/grpc.health.v1.Health/Check": AUTHENTICATED,
   "/grpc.health.v1.Health/Watch": AUTHENTICATED,
   "/grpc.health.v1.Health/List": AUTHENTICATED,
@@ -117,17 +71,7 @@ export const ACCESS: AccessTable = {
  * client that may describe the cluster can call them, and the service then checks each request.
  */
 const OF_TOPICS: ReadonlySet<string> = new Set([
-  "/cairn.v1.Log/Append",
-  "/cairn.v1.Log/AppendStream",
-  "/cairn.v1.Log/AppendBatches",
-  "/cairn.v1.Log/Fetch",
-  "/cairn.v1.Log/Read",
-  "/cairn.v1.Log/ReadStream",
-  "/cairn.v1.Log/Fence",
-  "/cairn.v1.Topics/CreateTopic",
-  "/cairn.v1.Topics/ConfigureTopic",
-  "/cairn.v1.Topics/DeleteTopic",
-  "/cairn.v1.Topics/TrimPartition",
+  ...RPCS.filter(({ isOfTopic }) => isOfTopic).map(({ path }) => path),
   "POST /topics/{topic}/records",
   "GET /topics/{topic}/records",
   "GET /topics/{topic}/records/{offset}",

@@ -20,7 +20,7 @@ import type {
 } from "../ports/client-requests.ts";
 import { DEFAULT_PLACE } from "../ports/client-requests.ts";
 import type { Clock } from "../ports/clock.ts";
-import type { Consistency } from "../proto/rpc-messages.ts";
+import type { Consistency } from "../proto/generated/messages.ts";
 import type { LimitUsage } from "../state/limits.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import { type Access, needFor } from "./access.ts";

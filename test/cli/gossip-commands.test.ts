@@ -1,16 +1,15 @@
 // The output of `cairn event`, `cairn query` and `cairn reachability`: text from members cannot
 // control the terminal, and missing members are named with a hint.
 import { expect, test } from "vitest";
-
 import { jsonOf as eventJson, lineOf as eventLine } from "../../src/cli/gossip/event.ts";
 import { jsonOf as queryJson, lineOf as queryLine } from "../../src/cli/gossip/query.ts";
 import { compare, describeReachability } from "../../src/cli/gossip/reachability.ts";
-import { queryResponse, watchEventsResponse } from "../../src/proto/cairn-admin.ts";
+import { RPC } from "../../src/proto/rpcs.ts";
 import { naming } from "../naming.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
-const { empty: EMPTY_QUERY_MESSAGE } = queryResponse;
-const { empty: EMPTY_WATCH_MESSAGE } = watchEventsResponse;
+const { empty: EMPTY_QUERY_MESSAGE } = RPC.Query.response;
+const { empty: EMPTY_WATCH_MESSAGE } = RPC.WatchEvents.response;
 const EVIL = "\u001b[2J\u009b1m\u007f\n";
 
 test("each message is one line, without characters that a terminal would interpret", () => {

@@ -4,7 +4,8 @@ import { Server, ServerCredentials, type ServerWritableStream } from "@grpc/grpc
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { type BackupEvent, type CairnClient, connect } from "../../src/client/client.ts";
-import { type BackupResponse, backupResponse } from "../../src/proto/cairn-admin.ts";
+import type { BackupResponse } from "../../src/proto/generated/messages.ts";
+import { RPC } from "../../src/proto/rpcs.ts";
 
 type BackupCall = ServerWritableStream<Buffer, Buffer>;
 
@@ -63,7 +64,7 @@ afterEach(() => {
 
 function sending(...messages: readonly BackupResponse[]): void {
   send = (call) => {
-    for (const message of messages) call.write(backupResponse.encode(message));
+    for (const message of messages) call.write(RPC.Backup.response.encode(message));
     call.end();
   };
 }
@@ -106,7 +107,7 @@ test("leaving the iteration cancels the call", async () => {
   const cancelled = new Promise<void>((resolve) => {
     send = (call) => {
       call.on("cancelled", resolve);
-      for (const message of [HEAD, ...FILES]) call.write(backupResponse.encode(message));
+      for (const message of [HEAD, ...FILES]) call.write(RPC.Backup.response.encode(message));
     };
   });
   for await (const event of client.backup()) if (event.kind === "file") break;
@@ -114,7 +115,7 @@ test("leaving the iteration cancels the call", async () => {
 });
 
 test("a signal ends it before the first message, and later", async () => {
-  send = (call) => void call.write(backupResponse.encode(HEAD));
+  send = (call) => void call.write(RPC.Backup.response.encode(HEAD));
   const early = new AbortController();
   early.abort();
   const none = client.backup({ signal: early.signal });

@@ -3,7 +3,8 @@
 
 import { expect, test } from "vitest";
 import { DEFAULT_PLACE } from "../../src/ports/client-requests.ts";
-import type { AppendRequest, FetchRequest } from "../../src/proto/rpc-messages.ts";
+import type { FetchRequest } from "../../src/proto/generated/messages.ts";
+import type { AppendRequest } from "../../src/proto/rpc-messages.ts";
 import { Caller } from "../../src/service/caller.ts";
 import { AppendPlaces } from "../../src/service/topic-places.ts";
 import { until } from "../service/stock-client.ts";

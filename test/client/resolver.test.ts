@@ -1,7 +1,7 @@
 // A stock grpc-js client with a `cairn:` target. It shows whether the resolver still works with
 // grpc-js's experimental API.
 
-import { cpSync, readFileSync } from "node:fs";
+import { cpSync } from "node:fs";
 import { createRequire } from "node:module";
 import {
   ChannelCredentials,
@@ -14,13 +14,9 @@ import {
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { decodeProduceResponse, encodeConsumeRequest } from "../../bench/log-v1-client.ts";
 import type { NodeId } from "../../src/base/ids.ts";
-import {
-  LEADERS_METHODS,
-  READS,
-  registerCairnResolver,
-  resolverOptions,
-} from "../../src/client/resolver.ts";
+import { registerCairnResolver, resolverOptions } from "../../src/client/resolver.ts";
 import { encodeProduceRequest } from "../../src/proto/log-v1.ts";
+import { RPC } from "../../src/proto/rpcs.ts";
 import { useFolder } from "../e2e/program.ts";
 import { TestServer } from "../service/grpc-harness.ts";
 import { MemoryCluster } from "../service/memory-node.ts";
@@ -110,6 +106,19 @@ describe("a stock client of a cairn: target", () => {
       expect(decodeProduceResponse(await produce(client, `r${at}`))).toBe(at);
     }
     expect(asked("append")).toEqual({ n1: 0, n2: 5, n3: 0 });
+  });
+
+  test("sends the calls of transactions to the leader", async () => {
+    await startServers("n1", "n2", "n3");
+    const client = clientOf(server("n3").address);
+    await produce(client, "only");
+    await untilSpread(client);
+    const { path, request } = RPC.OpenSession;
+    const session = request.encode({ transactionId: "t", producerId: 1, timeoutMs: 1000 });
+    // These nodes have no sessions, so the calls fail once they have arrived.
+    for (let at = 0; at < 6; at++) await failureOf(call(client, path, session));
+    const reached = servers.filter(({ node }) => node.offered.length > 0);
+    expect(reached.map(({ name }) => name)).toEqual(["n1"]);
   });
 
   test("consumes from the followers in turn, and never from the leader", async () => {
@@ -282,21 +291,6 @@ describe("a stock client of a cairn: target with certificates", () => {
       if (done !== null) break;
     }
     expect(reads).toBeGreaterThan(1);
-  });
-});
-
-describe("the lists of methods for the leader and for followers", () => {
-  const proto = (name: string) => readFileSync(`proto/${name}`, "utf8");
-  const methodsIn = (file: string) =>
-    [...proto(file).matchAll(/^ {2}rpc (\w+)/gm)].map(([, method]) => method ?? "");
-
-  test("cover every method of the log and of its administration", () => {
-    const own = ["log", "admin", "topics", "groups"].map((name) => `cairn/v1/${name}.proto`);
-    const methods = ["log/v1/log.proto", ...own];
-    const streams = ["SendEvent", "Query", "WatchEvents", "Backup"];
-    const anybody = ["GetServers", "Status", "Leave", "GossipKeys", "RoundTrip", ...streams];
-    const known = [...LEADERS_METHODS, ...READS, ...anybody].sort();
-    expect([...new Set(methods.flatMap(methodsIn))].sort()).toEqual(known);
   });
 });
 

@@ -13,7 +13,7 @@ import { type CairnClient, connect, type GroupBatch } from "../../src/client/cli
 import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
 import { createNode } from "../../src/exports/node.ts";
 import { decodeAppendResponse, encodeAppendRequest } from "../../src/proto/cairn-append.ts";
-import { createTopicRequest } from "../../src/proto/cairn-topics.ts";
+import { RPC } from "../../src/proto/rpcs.ts";
 
 const folder = mkdtempSync(path.join(tmpdir(), "cairn-groups-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -64,7 +64,7 @@ test("clients share a topic, and go on where others have ended", async () => {
   let running = await createNode(options);
   const { call, close } = callPlainly(address);
   const topic = { name: "orders", partitions: PARTITIONS, settings: TOPIC_SETTINGS };
-  const create = createTopicRequest.encode(topic);
+  const create = RPC.CreateTopic.request.encode(topic);
   await expect.poll(() => call("Topics/CreateTopic", create).then(() => true)).toBe(true);
   const append = async (partition: number | null, count = RECORDS) => {
     const records = Array.from({ length: count }, () => {

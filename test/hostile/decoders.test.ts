@@ -194,7 +194,10 @@ const TARGETS: Readonly<Record<string, Target>> = {
 };
 
 describe("the list of what is sent", () => {
-  const files = ["log/v1/log", "cairn/v1/log", "cairn/v1/admin"];
+  const files = [
+    "log/v1/log",
+    ...["log", "admin", "topics", "groups", "transactions"].map((name) => `cairn/v1/${name}`),
+  ];
 
   test.each(files)("has every request of proto/%s.proto", (file) => {
     const text = readFileSync(`proto/${file}.proto`, "utf8");

@@ -2,12 +2,13 @@
 // legal but unusual.
 
 import fc from "fast-check";
+import type protobuf from "protobufjs";
 import { describe, expect, test } from "vitest";
 import { Prng } from "../../src/base/prng.ts";
 import { decodeBatch, encodeBatch } from "../../src/entries/record-batch.ts";
 import { Malformed } from "../../src/proto/fields.ts";
 import { newRecords } from "./both-sides.ts";
-import { DECODERS, PLAIN_CODECS, randomMessage } from "./messages.ts";
+import { DECODERS, GENERATED_CODECS, randomMessage } from "./messages.ts";
 import { oddly } from "./odd-encoding.ts";
 import { messageType } from "./reference-proto.ts";
 
@@ -28,15 +29,41 @@ function theirReading(name: string, bytes: Uint8Array): unknown {
   return shown(type.toObject(type.decode(bytes), { longs: Number, defaults: true }));
 }
 
-describe("a message reads the same on both sides", () => {
-  test.each(Object.entries(PLAIN_CODECS))("%s", (name, { encode, decode }) => {
+/** What a generated codec should make of a message that protobufjs has decoded. */
+function expected(type: protobuf.Type, theirs: Record<string, unknown>): unknown {
+  const fields = type.fieldsArray.map(({ name, resolvedType }) => {
+    const convert = (value: unknown) => {
+      if (value === undefined || resolvedType === null) return value;
+      if ("fieldsArray" in resolvedType) return expected(resolvedType, value as typeof theirs);
+      const word = resolvedType.valuesById[value as number]?.replace(/^[A-Z]+_/, "").toLowerCase();
+      return resolvedType.name === "Consistency" && value === 0 ? "local" : (word ?? "malformed");
+    };
+    const value = theirs[name];
+    return [name, Array.isArray(value) && resolvedType ? value.map(convert) : convert(value)];
+  });
+  const isOneof = type.oneofsArray.some(({ oneof }) => oneof.length > 1);
+  const kind = isOneof ? { kind: Object.keys(theirs)[0] ?? "malformed" } : {};
+  return shown({ ...kind, ...Object.fromEntries(fields) });
+}
+
+describe("a generated codec reads and writes a message as protobufjs does", () => {
+  test.each(Object.entries(GENERATED_CODECS))("%s", (name, { encode, decode }) => {
     const prng = new Prng(name);
+    const theirs = (bytes: Uint8Array) =>
+      expected(messageType(name), theirReading(name, bytes) as Record<string, unknown>);
+    let wellFormed = 0;
     for (let round = 0; round < ROUNDS; round++) {
       const bytes = randomMessage(name, prng);
       const read = decode(bytes);
-      expect(shown(read)).toEqual(theirReading(name, bytes));
-      expect(theirReading(name, encode(read as never))).toEqual(theirReading(name, bytes));
+      if (JSON.stringify(theirs(bytes)).includes('"malformed"')) {
+        expect(read).toBeInstanceOf(Malformed);
+        continue;
+      }
+      wellFormed++;
+      expect(shown(read)).toEqual(theirs(bytes));
+      expect(theirs(encode(read as never))).toEqual(theirs(bytes));
     }
+    expect(wellFormed).toBeGreaterThan(ROUNDS / 10);
   });
 });
 

@@ -4,23 +4,6 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { encodeBatch } from "../../src/entries/record-batch.ts";
 import {
-  type AdminChange,
-  type AdminQuery,
-  type BackupResponse,
-  backupResponse,
-  changeRequest,
-  keysRequest,
-  queryRequest,
-  roundTripRequest,
-} from "../../src/proto/cairn-admin.ts";
-import {
-  commitCursorRequest,
-  deleteCursorRequest,
-  fenceRequest,
-  fetchCursorRequest,
-  listCursorsRequest,
-} from "../../src/proto/cairn-cursors.ts";
-import {
   decodeReadRequest,
   decodeReadResponse,
   encodeReadRequest,
@@ -28,7 +11,9 @@ import {
   recordsOfBatch,
 } from "../../src/proto/cairn-read.ts";
 import { Malformed } from "../../src/proto/fields.ts";
-import type { ReadRequest } from "../../src/proto/rpc-messages.ts";
+import type { BackupResponse, QueryRequest } from "../../src/proto/generated/messages.ts";
+import type { AdminChange, ReadRequest } from "../../src/proto/rpc-messages.ts";
+import { RPC } from "../../src/proto/rpcs.ts";
 import {
   blobs,
   newRecords,
@@ -161,21 +146,23 @@ describe("cairn.v1 cursors", () => {
         const commit = { name, offset, ttlMs, expected };
         const condition = typeof expected === "number" ? { expectedOffset: expected } : {};
         const theirs = { name, offset, ttlMs, expectNone: expected === null, ...condition };
-        const bytes = commitCursorRequest.encode(commit);
+        const bytes = RPC.CommitCursor.request.encode(commit);
         expect(shown("cairn.v1.CommitCursorRequest", bytes)).toEqual(theirs);
-        const read = commitCursorRequest.decode(theirBytes("cairn.v1.CommitCursorRequest", theirs));
+        const read = RPC.CommitCursor.request.decode(
+          theirBytes("cairn.v1.CommitCursorRequest", theirs),
+        );
         expect(read).toEqual(commit);
-        const deletion = { name, expected: expected ?? null };
-        const deleted = deleteCursorRequest.encode(deletion);
+        const deletion = { name, expectedOffset: expected ?? null };
+        const deleted = RPC.DeleteCursor.request.encode(deletion);
         expect(shown("cairn.v1.DeleteCursorRequest", deleted)).toEqual({ name, ...condition });
-        expect(deleteCursorRequest.decode(deleted)).toEqual(deletion);
+        expect(RPC.DeleteCursor.request.decode(deleted)).toEqual(deletion);
       }),
     );
   });
 
   test("a commit with both conditions is refused", () => {
     const both = { name: "c", expectedOffset: 5, expectNone: true };
-    const read = commitCursorRequest.decode(theirBytes("cairn.v1.CommitCursorRequest", both));
+    const read = RPC.CommitCursor.request.decode(theirBytes("cairn.v1.CommitCursorRequest", both));
     expect(read).toBeInstanceOf(Malformed);
   });
 
@@ -185,22 +172,22 @@ describe("cairn.v1 cursors", () => {
       fc.property(texts, freshness, fc.option(texts), (name, consistency, expected) => {
         const request = { name, consistency };
         const wanted = { consistency: CONSISTENCY_OF[consistency] };
-        const fetched = fetchCursorRequest.encode(request);
+        const fetched = RPC.FetchCursor.request.encode(request);
         expect(shown("cairn.v1.FetchCursorRequest", fetched)).toEqual({ name, ...wanted });
-        expect(fetchCursorRequest.decode(fetched)).toEqual(request);
-        const listed = listCursorsRequest.encode(request);
+        expect(RPC.FetchCursor.request.decode(fetched)).toEqual(request);
+        const listed = RPC.ListCursors.request.encode({ prefix: name, consistency });
         expect(shown("cairn.v1.ListCursorsRequest", listed)).toEqual({ prefix: name, ...wanted });
-        expect(listCursorsRequest.decode(listed)).toEqual(request);
+        expect(RPC.ListCursors.request.decode(listed)).toEqual({ prefix: name, consistency });
         const place = { topic: "orders", partition: 2 };
-        const fence = { token: name, expected, ...place };
-        const fenced = fenceRequest.encode(fence);
+        const fence = { token: name, expectedToken: expected, ...place };
+        const fenced = RPC.Fence.request.encode(fence);
         const condition = expected === null ? {} : { expectedToken: expected };
         expect(shown("cairn.v1.FenceRequest", fenced)).toEqual({
           token: name,
           ...condition,
           ...place,
         });
-        expect(fenceRequest.decode(fenced)).toEqual(fence);
+        expect(RPC.Fence.request.decode(fenced)).toEqual(fence);
       }),
     );
   });
@@ -211,18 +198,18 @@ describe("cairn.v1.Admin", () => {
     const acts = ["list", "install", "use", "remove"] as const;
     for (const act of acts) {
       const bytes = theirBytes("cairn.v1.GossipKeysRequest", { act, key: "k" });
-      expect(keysRequest.decode(bytes)).toEqual({ act, key: "k" });
-      expect(plain(keysRequest.encode({ act, key: "k" }))).toEqual(plain(bytes));
+      expect(RPC.GossipKeys.request.decode(bytes)).toEqual({ act, key: "k" });
+      expect(plain(RPC.GossipKeys.request.encode({ act, key: "k" }))).toEqual(plain(bytes));
     }
     const unknown = theirBytes("cairn.v1.GossipKeysRequest", { act: "sell" });
-    expect(keysRequest.decode(unknown)).toBeInstanceOf(Malformed);
+    expect(RPC.GossipKeys.request.decode(unknown)).toBeInstanceOf(Malformed);
   });
 
   test("a request for a round trip names its end", () => {
     const bytes = theirBytes("cairn.v1.RoundTripRequest", { from: "a", to: "b" });
-    expect(roundTripRequest.decode(bytes)).toEqual({ from: "a", to: "b" });
-    expect(plain(roundTripRequest.encode({ from: "a", to: "b" }))).toEqual(plain(bytes));
-    expect(roundTripRequest.decode(new Uint8Array(0))).toBeInstanceOf(Malformed);
+    expect(RPC.RoundTrip.request.decode(bytes)).toEqual({ from: "a", to: "b" });
+    expect(plain(RPC.RoundTrip.request.encode({ from: "a", to: "b" }))).toEqual(plain(bytes));
+    expect(RPC.RoundTrip.request.decode(new Uint8Array(0))).toBeInstanceOf(Malformed);
   });
 
   test("a change of membership reads the same on both sides", () => {
@@ -257,16 +244,18 @@ describe("cairn.v1.Admin", () => {
     const type = messageType("cairn.v1.ChangeMembershipRequest");
     fc.assert(
       fc.property(changes, (change) => {
-        const read = type.toObject(type.decode(changeRequest.encode(change)), { defaults: true });
+        const read = type.toObject(type.decode(RPC.ChangeMembership.request.encode(change)), {
+          defaults: true,
+        });
         expect(read).toEqual(theirChange(change));
         const theirs = theirBytes("cairn.v1.ChangeMembershipRequest", theirChange(change));
-        expect(changeRequest.decode(theirs)).toEqual(change);
+        expect(RPC.ChangeMembership.request.decode(theirs)).toEqual(change);
       }),
     );
   });
 
   test("a request for no change at all is refused", () => {
-    expect(changeRequest.decode(new Uint8Array(0))).toBeInstanceOf(Malformed);
+    expect(RPC.ChangeMembership.request.decode(new Uint8Array(0))).toBeInstanceOf(Malformed);
   });
 });
 
@@ -298,9 +287,9 @@ const backupMessages: fc.Arbitrary<BackupResponse> = fc.oneof(
 test("a part of a backup reads the same on both sides", () => {
   fc.assert(
     fc.property(backupMessages, (message) => {
-      const theirs = theirReading("cairn.v1.BackupResponse", backupResponse.encode(message));
+      const theirs = theirReading("cairn.v1.BackupResponse", RPC.Backup.response.encode(message));
       expect(Object.keys(theirs)).toEqual([message.kind]);
-      const read = backupResponse.decode(theirBytes("cairn.v1.BackupResponse", theirs));
+      const read = RPC.Backup.response.decode(theirBytes("cairn.v1.BackupResponse", theirs));
       if (read instanceof Malformed) throw new Error(read.what);
       if (message.kind === "bytes" && read.kind === "bytes") {
         expect(plain(read.bytes)).toEqual(plain(message.bytes));
@@ -311,9 +300,11 @@ test("a part of a backup reads the same on both sides", () => {
 
 test("a query with very many filters is malformed", () => {
   const many = (count: number) => Array.from({ length: count }, (_, at) => `n${at}`);
-  const none = queryRequest.decode(new Uint8Array(0)) as AdminQuery;
-  const nodes = queryRequest.encode({ ...none, nodes: many(257) });
-  expect(queryRequest.decode(nodes)).toBeInstanceOf(Malformed);
+  const none = RPC.Query.request.decode(new Uint8Array(0)) as QueryRequest;
+  const nodes = RPC.Query.request.encode({ ...none, nodes: many(257) });
+  expect(RPC.Query.request.decode(nodes)).toBeInstanceOf(Malformed);
   const tags = Object.fromEntries(many(65).map((name) => [name, "x"]));
-  expect(queryRequest.decode(queryRequest.encode({ ...none, tags }))).toBeInstanceOf(Malformed);
+  expect(RPC.Query.request.decode(RPC.Query.request.encode({ ...none, tags }))).toBeInstanceOf(
+    Malformed,
+  );
 });

@@ -2,70 +2,39 @@
 
 import type protobuf from "protobufjs";
 import type { Prng } from "../../src/base/prng.ts";
-import * as admin from "../../src/proto/cairn-admin.ts";
 import * as appends from "../../src/proto/cairn-append.ts";
-import * as cursors from "../../src/proto/cairn-cursors.ts";
-import { fetchRequest } from "../../src/proto/cairn-fetch.ts";
-import * as groups from "../../src/proto/cairn-groups.ts";
 import * as reads from "../../src/proto/cairn-read.ts";
-import { changeSettingsRequest, listSettingsResponse } from "../../src/proto/cairn-settings.ts";
-import * as topics from "../../src/proto/cairn-topics.ts";
-import * as transactions from "../../src/proto/cairn-transactions.ts";
+import * as generated from "../../src/proto/generated/messages.ts";
 import * as book from "../../src/proto/log-v1.ts";
-import { emptyMessage } from "../../src/proto/message.ts";
-import { messageType } from "./reference-proto.ts";
+import { NO_RESULT } from "../../src/proto/message.ts";
+import { RPC } from "../../src/proto/rpcs.ts";
+import { messageType, methodTypes } from "./reference-proto.ts";
 
 export interface AnyCodec {
   encode(message: never): Buffer;
   decode(bytes: Uint8Array): unknown;
 }
 
-/** Messages whose properties are named as in the .proto files. */
-export const PLAIN_CODECS: Readonly<Record<string, AnyCodec>> = {
-  "log.v1.GetServersRequest": emptyMessage("GetServersRequest"),
-  "log.v1.GetServersResponse": book.getServersResponse,
-  "cairn.v1.CheckTailRequest": appends.checkTailRequest,
-  "cairn.v1.CheckTailResponse": appends.checkTailResponse,
-  "cairn.v1.FetchCursorResponse": cursors.fetchCursorResponse,
-  "cairn.v1.ListCursorsResponse": cursors.listCursorsResponse,
-  "cairn.v1.StatusRequest": emptyMessage("StatusRequest"),
-  "cairn.v1.StatusResponse": admin.statusResponse,
-  "cairn.v1.TransferLeadershipRequest": admin.transferRequest,
-  "cairn.v1.LeaveRequest": admin.leaveRequest,
-  "cairn.v1.ForceLeaveRequest": admin.forceLeaveRequest,
-  "cairn.v1.GossipKeysResponse": admin.keysResponse,
-  "cairn.v1.RoundTripResponse": admin.roundTripResponse,
-  "cairn.v1.SendEventRequest": admin.sendEventRequest,
-  "cairn.v1.QueryRequest": admin.queryRequest,
-  "cairn.v1.QueryResponse": admin.queryResponse,
-  "cairn.v1.WatchEventsRequest": emptyMessage("WatchEventsRequest"),
-  "cairn.v1.WatchEventsResponse": admin.watchEventsResponse,
-  "cairn.v1.ListSettingsRequest": emptyMessage("ListSettingsRequest"),
-  "cairn.v1.ListSettingsResponse": listSettingsResponse,
-  "cairn.v1.ChangeSettingsRequest": changeSettingsRequest,
-  "cairn.v1.AdoptObjectsRequest": emptyMessage("AdoptObjectsRequest"),
-  "cairn.v1.FindOrphansRequest": admin.findOrphansRequest,
-  "cairn.v1.FindOrphansResponse": admin.findOrphansResponse,
-  "cairn.v1.TrimRequest": admin.trimRequest,
-  "cairn.v1.JoinGroupRequest": groups.joinGroupRequest,
-  "cairn.v1.MembershipResponse": groups.membershipResponse,
-  "cairn.v1.HeartbeatRequest": groups.heartbeatRequest,
-  "cairn.v1.LeaveGroupRequest": groups.leaveGroupRequest,
-  "cairn.v1.CommitOffsetsRequest": groups.commitOffsetsRequest,
-  "cairn.v1.DeleteGroupRequest": groups.deleteGroupRequest,
-  "cairn.v1.ListGroupsResponse": groups.listGroupsResponse,
-  "cairn.v1.OpenSessionRequest": transactions.openSessionRequest,
-  "cairn.v1.SessionResponse": transactions.sessionResponse,
-  "cairn.v1.EndTransactionRequest": transactions.endTransactionRequest,
-  "cairn.v1.ListTransactionsResponse": transactions.listTransactionsResponse,
-  "cairn.v1.AbortTransactionRequest": transactions.abortTransactionRequest,
-  "cairn.v1.ListTransactionsRequest": emptyMessage("ListTransactionsRequest"),
-  "cairn.v1.DeleteTopicRequest": topics.deleteTopicRequest,
-  "cairn.v1.TrimPartitionRequest": topics.trimPartitionRequest,
-  "cairn.v1.TrimPartitionResponse": topics.trimPartitionResponse,
-  "cairn.v1.TrimResponse": admin.trimResponse,
-  "cairn.v1.BackupRequest": admin.backupRequest,
-};
+const LOG_V1 = ["GetServersRequest", "GetServersResponse", "Server"];
+
+/** By the full name of the message. */
+export const GENERATED_CODECS: Readonly<Record<string, AnyCodec>> = Object.fromEntries(
+  Object.entries(generated).flatMap(([name, codec]) => {
+    return "decode" in codec
+      ? [[`${LOG_V1.includes(name) ? "log" : "cairn"}.v1.${name}`, codec]]
+      : [];
+  }),
+);
+
+/** The decoders that the server and the client use, including those with another shape. */
+function decodersOfRpcs() {
+  return Object.values(RPC).flatMap((rpc) => {
+    const codecs = ["request" in rpc ? rpc.request : null, "response" in rpc ? rpc.response : null];
+    return methodTypes(rpc.path).flatMap(({ fullName }, at) => {
+      return codecs[at] ? [[fullName.slice(1), codecs[at].decode] as const] : [];
+    });
+  });
+}
 
 export const DECODERS: Readonly<Record<string, (bytes: Uint8Array) => unknown>> = {
   "log.v1.ProduceRequest": book.decodeProduceRequest,
@@ -78,24 +47,9 @@ export const DECODERS: Readonly<Record<string, (bytes: Uint8Array) => unknown>> 
       ? request.appends.map((each) => appends.decodeAppendRequest(each))
       : request;
   },
-  "cairn.v1.FetchRequest": fetchRequest.decode,
   "cairn.v1.ReadRequest": reads.decodeReadRequest,
   "cairn.v1.ReadResponse": reads.decodeReadResponse,
-  "cairn.v1.CommitCursorRequest": cursors.commitCursorRequest.decode,
-  "cairn.v1.FetchCursorRequest": cursors.fetchCursorRequest.decode,
-  "cairn.v1.ListCursorsRequest": cursors.listCursorsRequest.decode,
-  "cairn.v1.DeleteCursorRequest": cursors.deleteCursorRequest.decode,
-  "cairn.v1.FenceRequest": cursors.fenceRequest.decode,
-  "cairn.v1.CreateTopicRequest": topics.createTopicRequest.decode,
-  "cairn.v1.ConfigureTopicRequest": topics.configureTopicRequest.decode,
-  "cairn.v1.ListGroupsRequest": groups.listGroupsRequest.decode,
-  "cairn.v1.ListTopicsRequest": topics.listTopicsRequest.decode,
-  "cairn.v1.ListTopicsResponse": topics.listTopicsResponse.decode,
-  "cairn.v1.ChangeMembershipRequest": admin.changeRequest.decode,
-  "cairn.v1.GossipKeysRequest": admin.keysRequest.decode,
-  "cairn.v1.RoundTripRequest": admin.roundTripRequest.decode,
-  "cairn.v1.BackupResponse": admin.backupResponse.decode,
-  ...Object.fromEntries(Object.entries(PLAIN_CODECS).map(([name, { decode }]) => [name, decode])),
+  ...Object.fromEntries(decodersOfRpcs().filter(([, decode]) => decode !== NO_RESULT.decode)),
 };
 
 const TEXTS = ["", "n1", "cursor/ä", "10.0.0.1:8400", "x".repeat(300)];
@@ -124,7 +78,7 @@ function contentOfField(field: protobuf.Field, prng: Prng, depth: number): unkno
   if (resolvedType !== null && "fieldsArray" in resolvedType) {
     return depth > 3 ? {} : contentOf(resolvedType, prng, depth + 1);
   }
-  if (resolvedType !== null) return prng.below(5);
+  if (resolvedType !== null) return prng.below(Object.keys(resolvedType.values).length + 1);
   if (field.type === "string") return prng.pick(TEXTS);
   if (field.type === "bytes") return prng.bytes(prng.below(80));
   if (field.type === "bool") return prng.chance(1, 2);

@@ -9,7 +9,7 @@ import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
 import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
 import type { BackupBase, BackupPart } from "../../src/ports/client-requests.ts";
-import type { BackupFile } from "../../src/proto/rpc-messages.ts";
+import type { BackupFile } from "../../src/proto/generated/messages.ts";
 import { entryAfter } from "../log/driver.ts";
 
 const OWNER = { clusterId: "c1".repeat(16), instanceId: "ab".repeat(16) };

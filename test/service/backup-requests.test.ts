@@ -7,7 +7,7 @@ import { BackupReader } from "../../src/backup/format/files.ts";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
-import type { BackupHead } from "../../src/proto/rpc-messages.ts";
+import type { BackupHead } from "../../src/proto/generated/messages.ts";
 import { Caller } from "../../src/service/caller.ts";
 import { LogService } from "../../src/service/log-service.ts";
 import {

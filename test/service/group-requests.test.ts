@@ -2,7 +2,7 @@
 
 import { expect, onTestFinished, test } from "vitest";
 import { connect } from "../../src/client/client.ts";
-import type { TopicPartition } from "../../src/proto/rpc-messages.ts";
+import type { TopicPartition } from "../../src/proto/generated/messages.ts";
 import { Caller } from "../../src/service/caller.ts";
 import type { Membership } from "../../src/service/requests/groups.ts";
 import { startCluster } from "../../src/testing/test-cluster.ts";

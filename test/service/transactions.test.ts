@@ -1,7 +1,7 @@
 // Transactions as clients without the library see them, with a real node behind the service.
 
 import { expect, test } from "vitest";
-import type { SessionResponse } from "../../src/proto/cairn-transactions.ts";
+import type { SessionResponse } from "../../src/proto/generated/messages.ts";
 import { Caller } from "../../src/service/caller.ts";
 import { loneService } from "./lone-service.ts";
 

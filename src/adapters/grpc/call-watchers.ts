@@ -13,6 +13,7 @@ import {
   trace,
 } from "@opentelemetry/api";
 import type { Logger } from "pino";
+import { RPC } from "../../proto/rpcs.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { subjectOf } from "../tls/subject.ts";
 import { requestIdOf } from "./grpc-gate.ts";
@@ -23,8 +24,8 @@ const nameOfStatus = (code: number) => Status[code] ?? String(code);
 
 /** Each of their requests has one response, in order. */
 const APPEND_STREAMS: ReadonlySet<string> = new Set([
-  "/log.v1.Log/ProduceStream",
-  "/cairn.v1.Log/AppendStream",
+  RPC.ProduceStream.path,
+  RPC.AppendStream.path,
 ]);
 
 /** Counts, errors, latency and calls in flight of each method. */

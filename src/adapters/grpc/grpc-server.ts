@@ -15,8 +15,9 @@ import { serveDirectly } from "./direct-calls.ts";
 import { widenWindows } from "./gathered-writes.ts";
 import { clusterGuardOf, guardOf, serveMethods } from "./grpc-gate.ts";
 import { type CallGuard, type CallWatcher, watchCalls } from "./grpc-interceptor.ts";
-import { adminV1Methods, cairnV1Methods, logV1Methods, UnreadAnswers } from "./grpc-methods.ts";
+import { grpcMethods } from "./grpc-methods.ts";
 import { STANDARD_PATHS, StandardServices } from "./grpc-standard.ts";
+import { UnreadAnswers } from "./method-kinds.ts";
 
 export interface GrpcServerOptions {
   /** Null for plaintext; the option `anonymousSubject` of the service applies then. */
@@ -97,11 +98,7 @@ export class GrpcServer {
       interceptors: [watchCalls(options.watchers ?? [], guard, () => service.cluster)],
     });
     this.#unread = new UnreadAnswers(options.unreadBytesMax);
-    const methods = {
-      ...logV1Methods(service, this.#unread, options.forLoghouse ?? false),
-      ...cairnV1Methods(service, this.#unread),
-      ...adminV1Methods(service),
-    };
+    const methods = grpcMethods(service, this.#unread, options.forLoghouse ?? false);
     serveMethods(this.#server, service, methods);
     const { watchers = [], messageBytesMax } = options;
     serveDirectly(this.#server, methods, { service, guard: isOurs, watchers, messageBytesMax });

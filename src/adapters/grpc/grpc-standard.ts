@@ -10,18 +10,14 @@ import type { HealthImplementation } from "grpc-health-check";
 import type { NodeStatus } from "../../ports/client-requests.ts";
 import { Malformed } from "../../proto/fields.ts";
 import { bytes, message, repeated } from "../../proto/message.ts";
+import { RPC } from "../../proto/rpcs.ts";
 import { SharedInterval } from "../shared-interval.ts";
 
 /** The names that a readiness probe may use; "" is the whole server. */
-const READY_SERVICES = [
+const READY_SERVICES: ReadonlySet<string> = new Set([
   "",
-  "log.v1.Log",
-  "cairn.v1.Log",
-  "cairn.v1.Admin",
-  "cairn.v1.Topics",
-  "cairn.v1.Transactions",
-  "cairn.v1.Groups",
-] as const;
+  ...Object.values(RPC).map(({ path }) => path.slice(1, path.lastIndexOf("/"))),
+]);
 export const LIVENESS_SERVICE = "liveness";
 
 const UPDATE_EVERY_MS = 250;

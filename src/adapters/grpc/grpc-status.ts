@@ -4,12 +4,8 @@
 import { Metadata, type ServerInterceptingCallInterface, type StatusObject } from "@grpc/grpc-js";
 import type { Fault } from "../../base/faults.ts";
 import { Malformed } from "../../proto/fields.ts";
-import {
-  type Failure,
-  rpcStatus,
-  STATUS_DETAILS_TRAILER,
-  type StatusDetail,
-} from "../../proto/rpc-status.ts";
+import type { Failure } from "../../proto/generated/messages.ts";
+import { rpcStatus, STATUS_DETAILS_TRAILER, type StatusDetail } from "../../proto/rpc-status.ts";
 import { ERROR_DOMAIN, GRPC, type StatusAnswer, statusOf } from "../../service/fault-status.ts";
 
 /** The leader's address, in answers of followers that refuse a call. */

@@ -37,7 +37,7 @@ import {
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
 } from "../../log/format/segment-header.ts";
-import type { BackupHead } from "../../proto/rpc-messages.ts";
+import type { BackupHead } from "../../proto/generated/messages.ts";
 import type { BackupMessage } from "../../service/requests/backups.ts";
 import { PRODUCERS_MAX } from "../../state/producers.ts";
 import { State } from "../../state/state.ts";

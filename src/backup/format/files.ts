@@ -36,7 +36,7 @@ import {
   SEGMENT_HEADER_BYTES,
 } from "../../log/format/segment-header.ts";
 import type { BackupBase, BackupBegun, BackupPart } from "../../ports/client-requests.ts";
-import type { BackupFile } from "../../proto/rpc-messages.ts";
+import type { BackupFile } from "../../proto/generated/messages.ts";
 
 /** A segment file ends with the entry that makes it this large. */
 export const BACKUP_STORE_BYTES = 16 * 1024 * 1024;

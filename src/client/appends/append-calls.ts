@@ -8,6 +8,7 @@ import {
   decodeAppendBatchesResponse,
 } from "../../proto/cairn-append.ts";
 import type { Malformed } from "../../proto/fields.ts";
+import { RPC } from "../../proto/rpcs.ts";
 import { CairnError, errorOfFailure, isUnimplemented, unsent } from "../errors.ts";
 
 /** One attempt to append a batch. */
@@ -39,7 +40,7 @@ interface Queued {
   readonly reject: (error: unknown) => void;
 }
 
-const PATH = "/cairn.v1.Log/AppendBatches";
+const PATH = RPC.AppendBatches.path;
 /** Further batches wait here, where the time of their attempt does not run yet. */
 const CALLS_MAX = 8;
 /** COMPAT 0.1b: the same for a server without AppendBatches, which needs a call for each batch. */

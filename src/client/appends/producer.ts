@@ -9,8 +9,7 @@
 import { gzipSync } from "node:zlib";
 import { encodeBatch, type NewRecord, TRANSIENT_EPOCH_MIN } from "../../entries/record-batch.ts";
 import { type AppendResponse, encodeAppendRequest } from "../../proto/cairn-append.ts";
-import type { TransactionStamp } from "../../proto/cairn-transactions.ts";
-import type { TopicTarget } from "../../proto/rpc-messages.ts";
+import type { TopicTarget, TransactionStamp } from "../../proto/rpc-messages.ts";
 import { onAbort } from "../abort-signals.ts";
 import { callOptions, maybeCount, maybeText } from "../arguments.ts";
 import type { AppendResult } from "../calls.ts";

@@ -4,8 +4,7 @@
 
 import { partitionOfKey } from "../../base/partitioner.ts";
 import type { NewRecord } from "../../entries/record-batch.ts";
-import type { TopicDescription } from "../../proto/cairn-topics.ts";
-import type { TopicTarget } from "../../proto/rpc-messages.ts";
+import type { TopicDescription, TopicTarget } from "../../proto/rpc-messages.ts";
 import { unlessAborted } from "../abort-signals.ts";
 import type { AppendResult } from "../calls.ts";
 import type { ClientTime } from "../client-time.ts";

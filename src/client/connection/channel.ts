@@ -17,8 +17,10 @@ import { assert } from "../../base/assert.ts";
 import { certificatePem } from "../../base/encoding/pem.ts";
 import { type AppendResponse, decodeAppendResponse } from "../../proto/cairn-append.ts";
 import { Malformed } from "../../proto/fields.ts";
-import { EMPTY_MESSAGE, getServersResponse, type Server } from "../../proto/log-v1.ts";
+import type { Server } from "../../proto/generated/messages.ts";
+import { EMPTY_MESSAGE } from "../../proto/log-v1.ts";
 import { CLUSTER_METADATA } from "../../proto/rpc-messages.ts";
+import { RPC } from "../../proto/rpcs.ts";
 import { aborted, isAborted, onAbort, unlessAborted } from "../abort-signals.ts";
 import { type AppendAttempt, AppendCalls } from "../appends/append-calls.ts";
 import { type AppendCall, AppendStreams } from "../appends/append-stream.ts";
@@ -59,9 +61,9 @@ export interface ClusterCheck {
 }
 
 /** Allowed before the server's cluster is checked, because it changes nothing. */
-const GET_SERVERS_PATH = "/log.v1.Log/GetServers";
-const APPEND_PATH = "/cairn.v1.Log/Append";
-const APPEND_STREAM_PATH = "/cairn.v1.Log/AppendStream";
+const GET_SERVERS_PATH = RPC.GetServers.path;
+const APPEND_PATH = RPC.Append.path;
+const APPEND_STREAM_PATH = RPC.AppendStream.path;
 
 const CHANNEL_OPTIONS = {
   // What a server may send before the program has read it. HTTP/2 begins with 64 KiB, which a
@@ -249,7 +251,7 @@ export class Channel {
 
   /** The members as this server knows them. */
   async servers(timeoutMs: number, signal?: AbortSignal): Promise<readonly Server[]> {
-    const { decode } = getServersResponse;
+    const { decode } = RPC.GetServers.response;
     const response = await this.call(GET_SERVERS_PATH, EMPTY_MESSAGE, decode, timeoutMs, signal);
     return response.servers;
   }

@@ -1,11 +1,8 @@
 // A consumer group as programs use it: to consume, to describe it, and to set its offsets.
 
 import { DEFAULT_TOPIC } from "../../entries/topics.ts";
-import {
-  commitOffsetsRequest,
-  deleteGroupRequest,
-  type GroupDescription as ListedGroup,
-} from "../../proto/cairn-groups.ts";
+import type { Group as ListedGroup } from "../../proto/generated/messages.ts";
+import { RPC } from "../../proto/rpcs.ts";
 import { stopperOf } from "../abort-signals.ts";
 import {
   callOptions,
@@ -32,12 +29,10 @@ import {
 } from "./group-consumer.ts";
 import { GroupMember } from "./group-member.ts";
 import {
-  GROUPS,
   type GroupClient,
   LEADER,
   listGroupsCall,
   memberClock,
-  nothing,
   offsetsOf,
   RemoteGroup,
 } from "./remote-group.ts";
@@ -257,17 +252,16 @@ export class ConsumerGroup {
       return [{ partition: { id: 0, topic, partition }, offset, metadata: "" }];
     });
     const commit = { group: this.name, member: "", generation: 0, offsets, forwardOnly: false };
-    const request = commitOffsetsRequest.encode(commit);
     const rest = { signal, ...LEADER };
-    return this.#client.call(callOf(`${GROUPS}/CommitOffsets`, request, nothing, rest));
+    return this.#client.call(callOf(RPC.CommitOffsets, commit, rest));
   }
 
   /** Deletes the group and its offsets. Rejects with "group-in-use" while it has members. */
   async delete(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     const { signal } = callOptions("delete", options);
-    const request = deleteGroupRequest.encode({ group: this.name });
+    const request = { group: this.name };
     const rest = { signal, leader: true, isRepeatable: false };
-    return this.#client.call(callOf(`${GROUPS}/DeleteGroup`, request, nothing, rest));
+    return this.#client.call(callOf(RPC.DeleteGroup, request, rest));
   }
 }
 

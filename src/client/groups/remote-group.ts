@@ -1,19 +1,9 @@
 // The ports of a group's member in a real process: the calls of proto/cairn/v1/groups.proto, process
 // warnings, and the system's clock.
 
-import {
-  commitOffsetsRequest,
-  type GroupDescription,
-  heartbeatRequest,
-  joinGroupRequest,
-  leaveGroupRequest,
-  listGroupsRequest,
-  listGroupsResponse,
-  type MembershipResponse,
-  membershipResponse,
-} from "../../proto/cairn-groups.ts";
-import type { TopicDescription } from "../../proto/cairn-topics.ts";
-import type { CommittedOffset } from "../../proto/rpc-messages.ts";
+import type { Group, GroupOffset, MembershipResponse } from "../../proto/generated/messages.ts";
+import type { TopicDescription } from "../../proto/rpc-messages.ts";
+import { RPC } from "../../proto/rpcs.ts";
 import { oneOf } from "../arguments.ts";
 import { type Call, callOf } from "../calls.ts";
 import { type ClientTime, TIMER_MS_MAX } from "../client-time.ts";
@@ -45,10 +35,10 @@ export function listGroupsCall(
   name: string,
   from: string | null,
   signal?: AbortSignal,
-): Call<{ readonly groups: readonly GroupDescription[]; readonly next: string }> {
-  const request = listGroupsRequest.encode({ name, consistency: "linearizable", from });
+): Call<{ readonly groups: readonly Group[]; readonly next: string }> {
+  const request = { name, consistency: "linearizable", from } as const;
   const rest = { signal, ...LEADER, isRead: true } as const;
-  return callOf(`${GROUPS}/ListGroups`, request, listGroupsResponse.decode, rest);
+  return callOf(RPC.ListGroups, request, rest);
 }
 
 /** What a group has committed; nothing if it does not exist. */
@@ -56,7 +46,7 @@ export async function offsetsOf(
   client: Pick<GroupClient, "call">,
   name: string,
   signal?: AbortSignal,
-): Promise<readonly CommittedOffset[]> {
+): Promise<readonly GroupOffset[]> {
   const { groups } = await client.call(listGroupsCall(name, null, signal)).catch((error) => {
     if (error instanceof CairnError && error.code === "group-not-found") return { groups: [] };
     throw error;
@@ -64,9 +54,7 @@ export async function offsetsOf(
   return groups.flatMap(({ offsets }) => offsets);
 }
 
-export const GROUPS = "/cairn.v1.Groups";
 export const LEADER = { leader: true, isRepeatable: true } as const;
-export const nothing = (): undefined => undefined;
 /** A member repeats a kind of warning at most this often. */
 const WARNING_PAUSE_MS = 60_000;
 
@@ -92,38 +80,38 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
     this.#topicsAtStart ??= new Map(
       (await this.#client.topics.list({ signal })).map((topic) => [topic.id, topic]),
     );
-    const request = joinGroupRequest.encode(wireOf(call));
+    const request = wireOf(call);
     const rest = { signal, ...LEADER };
-    const path = `${GROUPS}/JoinGroup`;
-    return owned(await this.#client.call(callOf(path, request, membershipResponse.decode, rest)));
+    return owned(await this.#client.call(callOf(RPC.JoinGroup, request, rest)));
   }
 
   async heartbeat(call: Parameters<GroupCalls["heartbeat"]>[0], signal: AbortSignal) {
     const released = call.released.map(placeOf);
     let { waitMs } = call;
+    const { path, request, response } = RPC.Heartbeat;
     const attempt: Call<MembershipResponse>["attempt"] = (channel, timeoutMs, until) => {
-      const request = heartbeatRequest.encode({ ...wireOf(call), released, waitMs });
+      const bytes = request.encode({ ...wireOf(call), released, waitMs });
       const ms = timeoutMs + waitMs;
       // A retry does not wait: the member's lease is running out.
       waitMs = 0;
-      return channel.call(`${GROUPS}/Heartbeat`, request, membershipResponse.decode, ms, until);
+      return channel.call(path, bytes, response.decode, ms, until);
     };
     return owned(await this.#client.call({ signal, ...LEADER, attempt }));
   }
 
   leave(call: GroupMemberId, signal: AbortSignal): Promise<void> {
-    const request = leaveGroupRequest.encode(wireOf(call));
+    const request = wireOf(call);
     const rest = { signal, ...LEADER };
-    return this.#client.call(callOf(`${GROUPS}/LeaveGroup`, request, nothing, rest));
+    return this.#client.call(callOf(RPC.LeaveGroup, request, rest));
   }
 
   commit(call: Parameters<GroupCalls["commit"]>[0], signal: AbortSignal): Promise<void> {
     const offsets = [...call.offsets].map(([id, offset]) => {
       return { partition: placeOf(id), offset, metadata: "" };
     });
-    const request = commitOffsetsRequest.encode({ ...call, offsets, forwardOnly: true });
+    const request = { ...call, offsets, forwardOnly: true };
     const rest = { signal, ...LEADER };
-    return this.#client.call(callOf(`${GROUPS}/CommitOffsets`, request, nothing, rest));
+    return this.#client.call(callOf(RPC.CommitOffsets, request, rest));
   }
 
   async committed(group: string, signal: AbortSignal): Promise<ReadonlyMap<number, number>> {

@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto";
 import { DEAD_HEADER_PREFIX } from "../../base/dead-letters.ts";
 import { DEFAULT_TOPIC } from "../../entries/topics.ts";
-import type { TopicDescription } from "../../proto/cairn-topics.ts";
+import type { TopicDescription } from "../../proto/rpc-messages.ts";
 import { callOptions, flag, type TopicName, topicName, wrong } from "../arguments.ts";
 import { CairnError } from "../errors.ts";
 import { strictOptions } from "../options.ts";

@@ -3,17 +3,17 @@
 
 import type { ClientReadableStream, ServiceError } from "@grpc/grpc-js";
 import { DEFAULT_TOPIC } from "../../entries/topics.ts";
-import { decodeFetchResponse, fetchRequest } from "../../proto/cairn-fetch.ts";
+import { decodeFetchResponse } from "../../proto/cairn-fetch.ts";
 import { decodeReadResponse, encodeReadRequest } from "../../proto/cairn-read.ts";
 import { Malformed } from "../../proto/fields.ts";
+import type { FetchRequest, Subscription } from "../../proto/generated/messages.ts";
 import {
-  type FetchRequest,
   offsetAfter,
   type ReadFrom,
   type ReadResponse,
-  type Subscription,
   type TopicTarget,
 } from "../../proto/rpc-messages.ts";
+import { RPC } from "../../proto/rpcs.ts";
 import { readBatchCall } from "../calls.ts";
 import type { Channel } from "../connection/channel.ts";
 import { CairnError, errorOfFailure, isUnimplemented } from "../errors.ts";
@@ -35,8 +35,8 @@ export interface FetchCall {
   cancel(): void;
 }
 
-const FETCH_PATH = "/cairn.v1.Log/Fetch";
-const READ_PATH = "/cairn.v1.Log/ReadStream";
+const FETCH_PATH = RPC.Fetch.path;
+const READ_PATH = RPC.ReadStream.path;
 
 export async function openFetch(
   channel: Channel,
@@ -63,7 +63,7 @@ export async function openFetch(
   });
   call.on("end", () => listener.failed(broken(channel, "the stream ended")));
   return {
-    send: (request) => call.write(fetchRequest.encode(request)),
+    send: (request) => call.write(RPC.Fetch.request.encode(request)),
     cancel: () => call.cancel(),
   };
 }

@@ -2,13 +2,9 @@
 // of memory. When the stream breaks or stalls, it continues at the next offsets on another server.
 
 import { DEFAULT_TOPIC } from "../../entries/topics.ts";
-import { CHANGES_MAX } from "../../proto/cairn-fetch.ts";
-import {
-  type FetchRequest,
-  offsetAfter,
-  type ReadResponse,
-  type Subscription,
-} from "../../proto/rpc-messages.ts";
+import type { FetchRequest, Subscription } from "../../proto/generated/messages.ts";
+import { COUNT_MAX } from "../../proto/generated/messages.ts";
+import { offsetAfter, type ReadResponse } from "../../proto/rpc-messages.ts";
 import { unlessAborted } from "../abort-signals.ts";
 import type { ClientTime } from "../client-time.ts";
 import type { Channel } from "../connection/channel.ts";
@@ -16,6 +12,9 @@ import type { Routes } from "../connection/routes.ts";
 import { beyondEnd, CairnError, type LogBounds, remedyOf } from "../errors.ts";
 import { type Arrival, type FetchCall, openFetch } from "./fetch-call.ts";
 import { type Origin, type Polled, ReadAhead } from "./read-ahead.ts";
+
+/** The most subscriptions that one request adds, and the most that it removes. */
+const CHANGES_MAX = Math.min(COUNT_MAX["FetchRequest.add"], COUNT_MAX["FetchRequest.remove"]);
 
 /** What the readers of a client share. */
 export interface ReaderPorts {

@@ -1,18 +1,13 @@
 // A session runs one transaction after another. The cluster remembers each session for days, so a
 // client reuses them.
 
-import {
-  endTransactionRequest,
-  openSessionRequest,
-  sessionResponse,
-  type TransactionStamp,
-} from "../../proto/cairn-transactions.ts";
-import type { CommitOffsetsRequest, TopicTarget } from "../../proto/rpc-messages.ts";
+import type { CommitOffsetsRequest, SessionResponse } from "../../proto/generated/messages.ts";
+import type { TopicTarget, TransactionStamp } from "../../proto/rpc-messages.ts";
+import { RPC, type Rpc } from "../../proto/rpcs.ts";
 import { drawProducerId, type Producer } from "../appends/producer.ts";
 import { type TopicAppendPorts, TopicAppends } from "../appends/topic-appends.ts";
 import { type Call, callOf } from "../calls.ts";
 
-export const TRANSACTIONS = "/cairn.v1.Transactions";
 /** A cluster with many sessions forgets one that is idle for five minutes (idle-grace-ms). */
 const IDLE_MS_MAX = 120_000;
 
@@ -41,7 +36,7 @@ export class Session {
   async prepare(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     if (timeoutMs === this.#timeoutMs && this.#ports.time.now() < this.#validUntil) return;
     const request = { ...this.stamp, producerId: drawProducerId(), timeoutMs };
-    await this.#call("OpenSession", openSessionRequest.encode(request), signal);
+    await this.#call(RPC.OpenSession, request, signal);
     this.#timeoutMs = timeoutMs;
   }
 
@@ -56,23 +51,27 @@ export class Session {
   }
 
   commit(offsets: CommitOffsetsRequest | null): Promise<void> {
-    const request = endTransactionRequest.encode({ ...this.stamp, commit: true, offsets });
-    return this.#call("EndTransaction", request);
+    const request = { ...this.stamp, commit: true, offsets };
+    return this.#call(RPC.EndTransaction, request);
   }
 
   /** Whether the cluster has confirmed that the transaction will never be committed. */
   abort(): Promise<boolean> {
-    const request = endTransactionRequest.encode({ ...this.stamp, commit: false, offsets: null });
-    return this.#call("EndTransaction", request).then(
+    const request = { ...this.stamp, commit: false, offsets: null };
+    return this.#call(RPC.EndTransaction, request).then(
       () => true,
       () => false,
     );
   }
 
-  async #call(method: string, request: Buffer, signal?: AbortSignal): Promise<void> {
+  async #call<Request>(
+    rpc: Rpc<Request, SessionResponse>,
+    request: NoInfer<Request>,
+    signal?: AbortSignal,
+  ): Promise<void> {
     this.#validUntil = Number.NEGATIVE_INFINITY;
     const rest = { signal, leader: true, isRepeatable: true };
-    const call = callOf(`${TRANSACTIONS}/${method}`, request, sessionResponse.decode, rest);
+    const call = callOf(rpc, request, rest);
     this.stamp = { ...this.stamp, ...(await this.#ports.call(call)) };
     this.#validUntil = this.#ports.time.now() + IDLE_MS_MAX;
   }

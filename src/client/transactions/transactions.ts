@@ -1,18 +1,14 @@
 // The transactions of a client. Each has a session to itself while it runs, so they are independent.
 
-import {
-  abortTransactionRequest,
-  listTransactionsResponse,
-  type OpenTransaction,
-} from "../../proto/cairn-transactions.ts";
-import { EMPTY_MESSAGE } from "../../proto/log-v1.ts";
+import type { OpenTransaction } from "../../proto/generated/messages.ts";
+import { RPC } from "../../proto/rpcs.ts";
 import { abortWith } from "../abort-signals.ts";
 import { callOptions, maybeCount, maybeText, text, wrong } from "../arguments.ts";
 import { callOf } from "../calls.ts";
 import { CairnError } from "../errors.ts";
 import { type Consumed, claimOf } from "../groups/claims.ts";
 import { strictOptions } from "../options.ts";
-import { Session, TRANSACTIONS, type TransactionPorts } from "./session.ts";
+import { Session, type TransactionPorts } from "./session.ts";
 import { notCommitted, type Transaction, TransactionRun } from "./transaction.ts";
 
 export interface TransactionOptions {
@@ -97,19 +93,14 @@ export class Transactions {
 
   async list(signal: AbortSignal | undefined): Promise<readonly OpenTransaction[]> {
     const rest = { signal, leader: true, isRead: true, isRepeatable: true } as const;
-    const path = `${TRANSACTIONS}/ListTransactions`;
-    const call = callOf(path, EMPTY_MESSAGE, listTransactionsResponse.decode, rest);
+    const call = callOf(RPC.ListTransactions, {}, rest);
     return (await this.#ports.call(call)).transactions;
   }
 
   /** Not repeatable: the session may have begun its next transaction. */
   abort(id: string, signal: AbortSignal | undefined): Promise<void> {
-    const request = abortTransactionRequest.encode({
-      transactionId: text("abortTransaction: id", id),
-    });
+    const request = { transactionId: text("abortTransaction: id", id) };
     const rest = { signal, leader: true, isRepeatable: false };
-    return this.#ports.call(
-      callOf(`${TRANSACTIONS}/AbortTransaction`, request, () => undefined, rest),
-    );
+    return this.#ports.call(callOf(RPC.AbortTransaction, request, rest));
   }
 }

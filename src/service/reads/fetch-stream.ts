@@ -11,12 +11,8 @@ import type {
   FetchPart,
   PartitionEntries,
 } from "../../ports/client-requests.ts";
-import type {
-  Consistency,
-  FetchRequest,
-  ReadResponse,
-  Subscription,
-} from "../../proto/rpc-messages.ts";
+import type { Consistency, FetchRequest, Subscription } from "../../proto/generated/messages.ts";
+import type { ReadResponse } from "../../proto/rpc-messages.ts";
 import { offsetAfter } from "../../proto/rpc-messages.ts";
 import { type Access, topicNeed } from "../access.ts";
 import { Caller } from "../caller.ts";

@@ -16,7 +16,7 @@ import type { Fault } from "../../base/faults.ts";
 import type { Micros, RequestId } from "../../base/ids.ts";
 import { BACKUP_PATIENCE } from "../../node/requests/backups.ts";
 import type { BackupBegun, NodeStatus } from "../../ports/client-requests.ts";
-import type { BackupFile, BackupHead } from "../../proto/rpc-messages.ts";
+import type { BackupFile, BackupHead } from "../../proto/generated/messages.ts";
 import { type Access, ADMIN } from "../access.ts";
 import type { Caller } from "../caller.ts";
 import { faultOf, type NodeRequests } from "../node-requests.ts";

@@ -8,12 +8,12 @@ import { CURSOR_NAME_BYTES_MAX } from "../../entries/control.ts";
 import type { Control } from "../../entries/entry.ts";
 import type { CursorInfo } from "../../ports/client-requests.ts";
 import type {
-  CommitCursorRequest,
   DeleteCursorRequest,
   FenceRequest,
-  NamedRequest,
-  TopicTarget,
-} from "../../proto/rpc-messages.ts";
+  FetchCursorRequest,
+  ListCursorsRequest,
+} from "../../proto/generated/messages.ts";
+import type { CommitCursorRequest, TopicTarget } from "../../proto/rpc-messages.ts";
 import { type Access, cursorNeed, needFor } from "../access.ts";
 import type { Caller } from "../caller.ts";
 import {
@@ -44,16 +44,16 @@ export class CursorRequests {
     return this.#move(caller, { kind: "cursor", name, offset, ttlMs }, at);
   }
 
-  delete(caller: Caller, { name, expected }: DeleteCursorRequest): Promise<Done | Faulted> {
-    const at = expected === null ? {} : { expectedCursor: expected as Offset };
+  delete(caller: Caller, { name, expectedOffset }: DeleteCursorRequest): Promise<Done | Faulted> {
+    const at = expectedOffset === null ? {} : { expectedCursor: expectedOffset as Offset };
     return this.#move(caller, { kind: "cursor", name, offset: null, ttlMs: 0 }, at);
   }
 
-  fetch(caller: Caller, request: NamedRequest): Promise<Fetched | Faulted> {
+  fetch(caller: Caller, request: FetchCursorRequest): Promise<Fetched | Faulted> {
     return this.#node.confirmed(caller, () => this.#fetch(caller, request));
   }
 
-  async #fetch(caller: Caller, request: NamedRequest): Promise<Fetched | Faulted> {
+  async #fetch(caller: Caller, request: FetchCursorRequest): Promise<Fetched | Faulted> {
     const { name, consistency } = request;
     const fault = this.#refusal(caller, name) ?? (await this.#node.freshen(caller, consistency));
     if (fault !== null) return { kind: "fault", fault };
@@ -65,8 +65,8 @@ export class CursorRequests {
   }
 
   /** The cursors with this prefix that the client may read, by name. */
-  async list(caller: Caller, request: NamedRequest): Promise<Cursors | Faulted> {
-    const { name: prefix, consistency } = request;
+  async list(caller: Caller, request: ListCursorsRequest): Promise<Cursors | Faulted> {
+    const { prefix, consistency } = request;
     const fault = await this.#node.freshen(caller, consistency);
     if (fault !== null) return { kind: "fault", fault };
     const answer = await this.#node.ask(caller, { kind: "read-cursors", names: null });
@@ -78,7 +78,7 @@ export class CursorRequests {
 
   async fence(
     caller: Caller,
-    { token, expected }: Pick<FenceRequest, "token" | "expected">,
+    { token, expectedToken }: Pick<FenceRequest, "token" | "expectedToken">,
     topic?: TopicTarget,
   ): Promise<Done | Faulted> {
     const refused = this.#access.refusal(caller, needFor(topic, "produce"));
@@ -87,7 +87,7 @@ export class CursorRequests {
       const what = `token: above ${CURSOR_NAME_BYTES_MAX} bytes`;
       return { kind: "fault", fault: { code: "malformed", what } };
     }
-    const condition = expected === null ? {} : { fencingToken: expected };
+    const condition = expectedToken === null ? {} : { fencingToken: expectedToken };
     const conditions = { ...condition, topic: placeOf(topic) };
     return this.#node.change(caller, { kind: "fence", token }, conditions);
   }

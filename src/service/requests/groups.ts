@@ -19,7 +19,7 @@ import type {
   JoinGroupRequest,
   LeaveGroupRequest,
   ListGroupsRequest,
-} from "../../proto/rpc-messages.ts";
+} from "../../proto/generated/messages.ts";
 import { type Access, groupNeed, topicNeed } from "../access.ts";
 import type { Caller } from "../caller.ts";
 import { type Done, doneIf, type Faulted, faultOf, type NodeRequests } from "../node-requests.ts";

@@ -1,6 +1,6 @@
 // Requests of operators about the objects in which topics keep their old records.
 
-import type { FindOrphansRequest, OrphanPage } from "../../proto/cairn-admin.ts";
+import type { FindOrphansRequest, FindOrphansResponse } from "../../proto/generated/messages.ts";
 import { type Access, ADMIN } from "../access.ts";
 import type { Caller } from "../caller.ts";
 import type { Done, Faulted } from "../node-requests.ts";
@@ -16,7 +16,10 @@ export class OffloadRequests {
     return this.#refusal(caller);
   }
 
-  async findOrphans(caller: Caller, _request: FindOrphansRequest): Promise<OrphanPage | Faulted> {
+  async findOrphans(
+    caller: Caller,
+    _request: FindOrphansRequest,
+  ): Promise<FindOrphansResponse | Faulted> {
     return this.#refusal(caller);
   }
 

@@ -6,7 +6,7 @@ import {
   parseSettings,
   type SettingChanges,
 } from "../../entries/cluster-settings.ts";
-import type { SettingDescription } from "../../proto/cairn-settings.ts";
+import type { Setting } from "../../proto/generated/messages.ts";
 import { type Access, ADMIN, DESCRIBE } from "../access.ts";
 import type { Caller } from "../caller.ts";
 import type { AppendConditions, Done, Faulted, NodeRequests } from "../node-requests.ts";
@@ -25,7 +25,7 @@ export class SettingRequests {
     return this.#node.status()?.settings ?? {};
   }
 
-  async list(caller: Caller): Promise<{ settings: SettingDescription[] } | Faulted> {
+  async list(caller: Caller): Promise<{ settings: Setting[] } | Faulted> {
     const fault =
       this.#access.refusal(caller, DESCRIBE) ?? (await this.#node.freshen(caller, "linearizable"));
     if (fault !== null) return { kind: "fault", fault };

@@ -17,11 +17,8 @@ import {
   withUnlimited,
 } from "../../entries/topics.ts";
 import type { Answer } from "../../ports/client-requests.ts";
-import type {
-  ListTopicsRequest,
-  TopicRequest,
-  TrimPartitionRequest,
-} from "../../proto/rpc-messages.ts";
+import type { TrimPartitionRequest } from "../../proto/generated/messages.ts";
+import type { TopicRequest, TopicsQuery } from "../../proto/rpc-messages.ts";
 import { type Access, topicNeed } from "../access.ts";
 import type { MessageLimits } from "../appends/message-limits.ts";
 import type { Caller } from "../caller.ts";
@@ -139,15 +136,11 @@ export class TopicRequests {
   }
 
   /** The topics that the client may use, by name. `pause` lets the node work during a long list. */
-  list(caller: Caller, request: ListTopicsRequest, pause?: Pause): Promise<Topics | Faulted> {
+  list(caller: Caller, request: TopicsQuery, pause?: Pause): Promise<Topics | Faulted> {
     return this.#node.confirmed(caller, () => this.#list(caller, request, pause));
   }
 
-  async #list(
-    caller: Caller,
-    request: ListTopicsRequest,
-    pause?: Pause,
-  ): Promise<Topics | Faulted> {
+  async #list(caller: Caller, request: TopicsQuery, pause?: Pause): Promise<Topics | Faulted> {
     const { name, consistency } = request;
     const fault = await this.#node.freshen(caller, consistency);
     if (fault !== null) return { kind: "fault", fault };

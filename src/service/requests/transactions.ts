@@ -10,7 +10,7 @@ import type {
   OpenSessionRequest,
   OpenTransaction,
   SessionResponse,
-} from "../../proto/cairn-transactions.ts";
+} from "../../proto/generated/messages.ts";
 import { type Access, ADMIN, transactionNeed } from "../access.ts";
 import type { Caller } from "../caller.ts";
 import { type Faulted, faultOf, type NodeRequests } from "../node-requests.ts";

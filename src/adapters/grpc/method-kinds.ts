@@ -1,0 +1,164 @@
+// The kinds of gRPC methods. Each decodes requests, calls the service and encodes its answers, and
+// passes on cancellation and back-pressure.
+
+import type { Fault } from "../../base/faults.ts";
+import { Malformed } from "../../proto/fields.ts";
+import { type ProduceSink, ProduceStream } from "../../service/appends/produce-stream.ts";
+import type { Caller } from "../../service/caller.ts";
+import { BUSY_RETRY_MS } from "../../service/in-flight.ts";
+import type { Faulted } from "../../service/node-requests.ts";
+import type { FramedMessages } from "./framed-messages.ts";
+import type {
+  DuplexCall,
+  DuplexListener,
+  Respond,
+  ServedMethod,
+  UnaryRequest,
+  WritableCall,
+} from "./grpc-gate.ts";
+import { grpcStatusOf } from "./grpc-status.ts";
+import { writeFramed } from "./stream-writer.ts";
+
+export function malformed({ what }: Malformed): Fault {
+  return { code: "malformed", what };
+}
+
+/**
+ * A unary method. It is async, so that a bug in the service becomes an unhandled rejection, which
+ * stops the process. grpc-js would catch an exception, answer UNKNOWN and continue.
+ */
+export function unary<Request, Answer>(
+  decode: (bytes: Buffer, room: number) => Request | Malformed,
+  run: (caller: Caller, request: Request) => Promise<Answer | Faulted>,
+  encode: (answer: Answer) => Buffer,
+): ServedMethod {
+  // PERF: apart from `serve`, which would keep the decoded request in memory until the answer.
+  const start = (caller: Caller, bytes: UnaryRequest): Promise<Answer | Faulted> | Faulted => {
+    const request = decode(bytes.take(), bytes.room);
+    return request instanceof Malformed
+      ? { kind: "fault", fault: malformed(request) }
+      : run(caller, request);
+  };
+  const serve = async (caller: Caller, bytes: UnaryRequest, respond: Respond) => {
+    const answer = await start(caller, bytes);
+    if (isFaulted(answer)) respond(grpcStatusOf(answer.fault));
+    else respond(null, encode(answer));
+  };
+  return { kind: "unary", serve: (...call) => void serve(...call) };
+}
+
+export function isFaulted<Answer>(answer: Answer | Faulted): answer is Faulted {
+  return (answer as Faulted).kind === "fault";
+}
+
+/**
+ * A unary method with large answers, which are counted until the client has read them. For grpc-js
+ * it is a stream of one message, which is the same on the wire, because only streams report when a
+ * message was sent.
+ */
+export function large<Request, Answer>(
+  unread: UnreadAnswers,
+  decode: (bytes: Buffer) => Request | Malformed,
+  run: (caller: Caller, request: Request) => Promise<Answer | Faulted>,
+  frame: (answer: Answer) => FramedMessages,
+): ServedMethod {
+  return serverStream(decode, async (caller, request, call) => {
+    const answer = await run(caller, request);
+    if (isFaulted(answer)) return answer.fault;
+    if (call.cancelled) return { code: "cancelled" };
+    const framed = frame(answer);
+    const { length } = framed.bytes;
+    const peer = call.getPeer();
+    if (!unread.add(peer, length)) {
+      return { code: "overloaded", what: "unread answers", retryAfterMs: BUSY_RETRY_MS };
+    }
+    let isUnread = true;
+    const sent = () => {
+      if (isUnread) unread.remove(peer, length);
+      isUnread = false;
+    };
+    call.once("cancelled", sent);
+    writeFramed(call, framed, sent);
+    return null;
+  });
+}
+
+/** A stream of answers to one request. `run` resolves with null or the fault that ended it. */
+export function serverStream<Request>(
+  decode: (bytes: Buffer) => Request | Malformed,
+  run: (caller: Caller, request: Request, call: WritableCall) => Promise<Fault | null>,
+): ServedMethod {
+  const serve = async (caller: Caller, call: WritableCall) => {
+    const request = decode(call.request);
+    const fault =
+      request instanceof Malformed ? malformed(request) : await run(caller, request, call);
+    if (call.cancelled) return;
+    if (fault === null) call.end();
+    else call.emit("error", grpcStatusOf(fault));
+  };
+  return { kind: "server-stream", serve: (...call) => void serve(...call) };
+}
+
+/** A stream whose responses come in the order of its requests. */
+export function inOrder<Request, Response>(
+  open: (caller: Caller, sink: ProduceSink<Response>) => ProduceStream<Request, Response> | Fault,
+  decode: (bytes: Buffer, room: number) => Request | Malformed,
+  encode: (response: Response) => Buffer,
+): ServedMethod {
+  const serve = (caller: Caller, call: DuplexCall): DuplexListener | null => {
+    const opened = open(caller, {
+      produced: (response) => call.write(encode(response)),
+      resume: () => call.resume(),
+      ended: (fault) => call.end(fault === null ? null : grpcStatusOf(fault)),
+    });
+    if (!(opened instanceof ProduceStream)) {
+      call.end(grpcStatusOf(opened));
+      return null;
+    }
+    return {
+      request: (bytes, room) => {
+        const request = decode(bytes, room);
+        if (request instanceof Malformed) opened.pushFault(malformed(request));
+        else if (!opened.push(request)) call.pause();
+      },
+      ended: () => opened.finish(),
+      drained: () => opened.drained(),
+    };
+  };
+  return { kind: "duplex", serve };
+}
+
+/**
+ * Counts for each connection the bytes of unary answers that gRPC has taken but the client has not
+ * read. Each connection has its own limit, so that a slow client does not affect others.
+ */
+export class UnreadAnswers {
+  readonly #bytesMax: number;
+  readonly #byPeer = new Map<string, number>();
+
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+  }
+
+  /** The bytes of all connections. */
+  get bytes(): number {
+    let bytes = 0;
+    for (const unread of this.#byPeer.values()) bytes += unread;
+    return bytes;
+  }
+
+  /** False when the limit is reached. A single answer is accepted whatever its size. */
+  add(peer: string, bytes: number): boolean {
+    const unread = this.#byPeer.get(peer) ?? 0;
+    if (unread > 0 && unread + bytes > this.#bytesMax) return false;
+    this.#byPeer.set(peer, unread + bytes);
+    return true;
+  }
+
+  /** They were sent, or their call was cancelled. */
+  remove(peer: string, bytes: number): void {
+    const unread = (this.#byPeer.get(peer) ?? 0) - bytes;
+    if (unread > 0) this.#byPeer.set(peer, unread);
+    else this.#byPeer.delete(peer);
+  }
+}

@@ -1,0 +1,129 @@
+// The table of RPCs, which the server's routes, the access rules and the client's calls share. It is
+// generated from the .proto files. This file replaces the codecs of the few messages that need a
+// further check, or that have another shape in the client and the service than on the wire.
+
+import { Malformed } from "./fields.ts";
+import * as messages from "./generated/messages.ts";
+import { GENERATED_RPCS as generated } from "./generated/rpcs.ts";
+import { type Codec, reshaped } from "./message.ts";
+import type {
+  AdminChange,
+  CommitCursorRequest,
+  KeysRequest,
+  TopicDescription,
+  TopicRequest,
+} from "./rpc-messages.ts";
+import { settingsFromWire, settingsToWire } from "./topic-settings.ts";
+
+function changeToWire(change: AdminChange): messages.ChangeMembershipRequest {
+  switch (change.kind) {
+    case "add":
+      return { kind: "add", add: { ...change, asLearner: !change.asVoter } };
+    case "remove":
+      return { kind: "remove", remove: change.name };
+    case "promote":
+      return { kind: "promote", promote: change.name };
+    case "demote":
+      return { kind: "demote", demote: change.name };
+    case "replace":
+      return { kind: "replace", replace: change };
+    case "set":
+      return { kind: "set", set: change };
+  }
+}
+
+function changeFromWire(change: messages.ChangeMembershipRequest): AdminChange {
+  switch (change.kind) {
+    case "add": {
+      const { asLearner, ...member } = change.add;
+      return { kind: "add", ...member, asVoter: !asLearner };
+    }
+    case "remove":
+      return { kind: "remove", name: change.remove };
+    case "promote":
+      return { kind: "promote", name: change.promote };
+    case "demote":
+      return { kind: "demote", name: change.demote };
+    case "replace":
+      return { kind: "replace", ...change.replace };
+    case "set":
+      return { kind: "set", ...change.set };
+  }
+}
+
+const KEY_ACTS: readonly KeysRequest["act"][] = ["list", "install", "use", "remove"];
+
+const keysRequest: Codec<KeysRequest> = reshaped(
+  messages.GossipKeysRequest,
+  (request) => request,
+  (request) => {
+    const act = KEY_ACTS.find((each) => each === request.act);
+    if (act !== undefined) return { ...request, act };
+    return new Malformed(`GossipKeysRequest field 1: the act is one of ${KEY_ACTS.join(", ")}`);
+  },
+);
+
+const roundTripRequest: Codec<messages.RoundTripRequest> = reshaped(
+  messages.RoundTripRequest,
+  (request) => request,
+  (request) => {
+    if (request.to !== "") return request;
+    return new Malformed("RoundTripRequest field 2: `to` must name a member");
+  },
+);
+
+const commitCursorRequest: Codec<CommitCursorRequest> = reshaped(
+  messages.CommitCursorRequest,
+  ({ expected, ...request }) => ({
+    ...request,
+    expectedOffset: expected ?? null,
+    expectNone: expected === null,
+  }),
+  ({ expectedOffset, expectNone, ...request }) => {
+    if (expectNone && expectedOffset !== null) {
+      return new Malformed("CommitCursorRequest: expected_offset and expect_none are both set");
+    }
+    return { ...request, expected: expectNone ? null : (expectedOffset ?? undefined) };
+  },
+);
+
+function topicRequest(codec: Codec<messages.CreateTopicRequest>): Codec<TopicRequest> {
+  return reshaped(codec, settingsToWire, settingsFromWire);
+}
+
+const listTopicsResponse: Codec<{ readonly topics: readonly TopicDescription[] }> = reshaped(
+  messages.ListTopicsResponse,
+  ({ topics }) => ({ topics: topics.map(settingsToWire) }),
+  ({ topics }) => ({ topics: topics.map(settingsFromWire) }),
+);
+
+/**
+ * By the name of the method. A row has the `path`, the `action` that a caller needs, the `route`,
+ * and the codecs `request` and `response` unless those are hand-written.
+ */
+export const RPC = {
+  ...generated,
+  ChangeMembership: {
+    ...generated.ChangeMembership,
+    request: reshaped(messages.ChangeMembershipRequest, changeToWire, changeFromWire),
+  },
+  GossipKeys: { ...generated.GossipKeys, request: keysRequest },
+  RoundTrip: { ...generated.RoundTrip, request: roundTripRequest },
+  CommitCursor: { ...generated.CommitCursor, request: commitCursorRequest },
+  CreateTopic: { ...generated.CreateTopic, request: topicRequest(messages.CreateTopicRequest) },
+  ConfigureTopic: {
+    ...generated.ConfigureTopic,
+    request: topicRequest(messages.ConfigureTopicRequest),
+  },
+  ListTopics: { ...generated.ListTopics, response: listTopicsResponse },
+} as const;
+
+/** Some clients of log.v1 call GetServers by this path, which no .proto file has. */
+export const GET_SERVER_PATH = "/log.v1.Log/GetServer";
+
+/** What the caller of an RPC needs to know about it. */
+export interface Rpc<Request, Response> {
+  readonly path: string;
+  readonly request: Pick<Codec<Request>, "encode">;
+  readonly response: Pick<Codec<Response>, "decode">;
+}
