@@ -9,7 +9,7 @@ const root = path.resolve(import.meta.dirname, "..");
 
 const MACHINES = ["raft", "gossip", "log", "state", "groups"];
 const BASE = ["base", "entries"];
-const CORE = [...BASE, ...MACHINES, "ports", "node"];
+const CORE = [...BASE, ...MACHINES, "ports", "offload", "node"];
 const HOST = [...CORE, "backup/format", "gossip-host", "service", "kafka", "adapters", "terminal"];
 
 /** What each layer may import besides itself. "type x" allows only `import type`. */
@@ -19,6 +19,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   terminal: [],
   ...Object.fromEntries(MACHINES.map((machine) => [machine, BASE])),
   ports: [...BASE, "type groups"],
+  offload: [...BASE, "log", "type ports", "type state"],
   proto: BASE,
   client: [...BASE, "proto"],
   node: CORE,

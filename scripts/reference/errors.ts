@@ -14,6 +14,7 @@ export const ERRORS: Readonly<Record<CairnErrorCode, string>> = {
   "disk-full": "Nothing was written. [Make room](operate.md#full-disks).",
   "disk-failed": "This member's disk has failed. Ask another.",
   damaged: "This member cannot read the entry. Ask another.",
+  "store-unavailable": "The records are offloaded, and the object store is away. Try again later.",
   "other-cluster": "The address is wrong, or the cluster was restored. Connect again.",
   "records-lost": "A restore lost acknowledged records, which `facts` names. Append them again.",
   "offset-out-of-range": "The offset is trimmed or past the end.",

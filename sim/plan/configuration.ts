@@ -83,6 +83,10 @@ export function drawLogSizes(prng: Prng, { segmentBytesMax = 65_536 }: Options):
     blockRecords: [1, 8],
     abortedRangesMax: [0, 0, 3],
     listRangesMax: [1, 2],
+    objectBlockBytes: [300, 2000],
+    objectCacheBytes: [4000, 60_000],
+    objectBytesMin: [1, 1000],
+    objectBytesMax: [2000, 20_000],
   };
   const some = Object.entries(all).flatMap(([name, sizes]) => {
     const own = prng.fork(name);

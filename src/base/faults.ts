@@ -89,6 +89,8 @@ export type Fault =
       readonly position: number;
       readonly what: string;
     }
+  /** The records are in this object, and the object store cannot be read now. */
+  | { readonly code: "store-unavailable"; readonly object: string; readonly what: string }
   /** A change of membership or leadership was refused or abandoned. */
   | { readonly code: "change-refused"; readonly what: string }
   /** A backup ended early. The parts that were sent are not usable. */

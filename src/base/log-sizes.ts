@@ -42,6 +42,11 @@ export const LOG_SIZE_NAMES = [
   // src/node/duties/abort-lists.ts
   "abortedRangesMax",
   "listRangesMax",
+  // src/offload/object-cache.ts and src/node/offload
+  "objectBlockBytes",
+  "objectCacheBytes",
+  "objectBytesMin",
+  "objectBytesMax",
 ] as const;
 
 /** A size that is absent has its default. */

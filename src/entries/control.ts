@@ -3,6 +3,7 @@
 //
 //   trim:    u8 version = 1, u64 startOffset
 //            u8 version = 2, u64 startOffset, u32 partition, u64 keptFrom
+//            u8 version = 3, the same: it discards offloaded records too
 //   cursor:  u8 version = 1, u8 isDeleted, u64 offset, u64 ttlMs, name in UTF-8
 //   fence:   u8 version = 1, token in UTF-8
 //            u8 version = 2, u32 partition, token in UTF-8
@@ -12,6 +13,7 @@
 //   digest:  u8 version = 1, u64 firstIndex, u64 lastIndex, u32 digest
 //   settings: u8 version = 1, the changes as JSON in UTF-8 (cluster-settings.ts)
 //   expiry:  see expiry.ts
+//   offload: see offload.ts
 //   feature-level: u8 version = 1, u8 level
 
 import { assert } from "../base/assert.ts";
@@ -38,6 +40,7 @@ import { decodeSettings, encodeSettings } from "./cluster-settings.ts";
 import { type Control, type Draft, type EntryKind, FRAME_HEADER_BYTES } from "./entry.ts";
 import { decodeExpiry, encodeExpiry } from "./expiry.ts";
 import { decodeGroupChange, encodeGroupChange } from "./groups.ts";
+import { decodeOffloadChange, encodeOffloadChange } from "./offload.ts";
 import { decodeTopicChange, encodeTopicChange } from "./topics.ts";
 import { decodeTransactionChange, encodeTransactionChange } from "./transactions.ts";
 
@@ -83,6 +86,10 @@ export function decodeControl(kind: EntryKind, body: Uint8Array): Control | null
       const expiry = decodeExpiry(body);
       return expiry === null ? "malformed" : { kind, ...expiry };
     }
+    case "offload": {
+      const change = decodeOffloadChange(body);
+      return change === null ? "malformed" : { kind, change };
+    }
     case "feature-level":
       return body.length === 2 && body[0] === 1 ? { kind, level: body[1] as number } : "malformed";
     default:
@@ -91,7 +98,7 @@ export function decodeControl(kind: EntryKind, body: Uint8Array): Control | null
 }
 
 function decodeTrim(body: Uint8Array): Control | null {
-  const isOfPartition = body[0] === 2;
+  const isOfPartition = body[0] === 2 || body[0] === 3;
   const length = isOfPartition ? PARTITION_TRIM_BYTES : TRIM_BYTES;
   if (body.length !== length || (body[0] !== 1 && !isOfPartition)) return null;
   const view = viewOf(body);
@@ -101,7 +108,7 @@ function decodeTrim(body: Uint8Array): Control | null {
   const id = view.getUint32(9) as PartitionId;
   const keptFrom = getU64(view, 13) as LogIndex;
   if (id < 1 || !isCount(keptFrom)) return null;
-  return { kind: "trim", startOffset, partition: { id, keptFrom } };
+  return trimOf(id, startOffset, keptFrom, body[0] === 3);
 }
 
 function decodeFence(body: Uint8Array): Control | null {
@@ -179,6 +186,8 @@ export function encodeControl(control: Control): FrozenBytes {
       return freeze(Uint8Array.of(1, control.level));
     case "expiry":
       return encodeExpiry(control);
+    case "offload":
+      return encodeOffloadChange(control.change);
     case "group":
       return encodeGroupChange(control.change);
     case "transaction":
@@ -193,7 +202,7 @@ export function encodeControl(control: Control): FrozenBytes {
 function encodeTrim({ startOffset, partition }: Extract<Control, { kind: "trim" }>): FrozenBytes {
   const body = new Uint8Array(partition === undefined ? TRIM_BYTES : PARTITION_TRIM_BYTES);
   const view = viewOf(body);
-  view.setUint8(0, partition === undefined ? 1 : 2);
+  view.setUint8(0, partition === undefined ? 1 : partition.discards ? 3 : 2);
   putU64(view, 1, startOffset);
   if (partition !== undefined) {
     view.setUint32(9, partition.id);
@@ -209,6 +218,7 @@ export function isClientControl(kind: EntryKind): boolean {
 
 /** Whether an entry removes records. It is accepted and written even if the disk is full. */
 export function makesRoom({ kind, control }: Pick<Draft, "kind" | "control">): boolean {
+  if (control?.kind === "offload") return control.change.kind === "stored";
   return kind === "trim" || (control?.kind === "topic" && control.change.kind === "delete");
 }
 
@@ -239,26 +249,29 @@ export function trimOf(
   id: PartitionId,
   startOffset: Offset,
   keptFrom: LogIndex,
+  discards = false,
 ): Extract<Control, { kind: "trim" }> {
   if (id === DEFAULT_PARTITION) return { kind: "trim", startOffset };
-  return { kind: "trim", startOffset, partition: { id, keptFrom } };
+  const partition = discards ? { id, keptFrom, discards } : { id, keptFrom };
+  return { kind: "trim", startOffset, partition };
 }
 
 /**
  * Addresses a client's records, trim or fence to a partition that ends at `endOffset`. They arrive
- * in the format of partition 0. Only a trim uses `keptFrom`.
+ * in the format of partition 0. Only a trim uses `keptFrom` and `discards`.
  */
 export function draftIn(
   draft: Draft,
   id: PartitionId,
   endOffset: Offset,
   keptFrom: LogIndex,
+  discards = false,
 ): Draft {
   if (id === DEFAULT_PARTITION) return draft;
   const { control, timestamp, count } = draft;
   if (control?.kind === "fence") return controlDraft({ ...control, partition: id }, timestamp);
   if (control?.kind === "trim")
-    return controlDraft(trimOf(id, control.startOffset, keptFrom), timestamp);
+    return controlDraft(trimOf(id, control.startOffset, keptFrom, discards), timestamp);
   // PERF: spreading the draft takes V8 a microsecond.
   const placed: Draft = {
     kind: "topic-records",

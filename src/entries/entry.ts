@@ -17,6 +17,7 @@ import type { SettingChanges } from "./cluster-settings.ts";
 import type { Expiry } from "./expiry.ts";
 import type { Founding } from "./founding.ts";
 import type { GroupChange } from "./groups.ts";
+import type { OffloadChange } from "./offload.ts";
 import type { TopicChange } from "./topics.ts";
 import type { Outcome, TransactionChange } from "./transactions.ts";
 
@@ -53,6 +54,8 @@ export type EntryKind =
   | "abort-list"
   /** Removes idle producers and groups. */
   | "expiry"
+  /** Changes the list of offloaded objects. */
+  | "offload"
   /** Only on the disk of one node, never part of the log. */
   | "marker"
   /**
@@ -91,6 +94,7 @@ export type Control =
   | { readonly kind: "transaction"; readonly change: TransactionChange }
   | { readonly kind: "settings"; readonly changes: SettingChanges }
   | ({ readonly kind: "expiry" } & Expiry)
+  | { readonly kind: "offload"; readonly change: OffloadChange }
   | { readonly kind: "feature-level"; readonly level: number }
   | ({ readonly kind: "digest" } & SegmentDigest);
 
@@ -99,6 +103,8 @@ export interface PartitionTrim {
   readonly id: PartitionId;
   /** Entries before this one have no record that the partition keeps. */
   readonly keptFrom: LogIndex;
+  /** Offloaded records go too. Without this flag a trim removes only what is on the disks. */
+  readonly discards?: true;
 }
 
 export type TransactionPart = "records" | Outcome;

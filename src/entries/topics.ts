@@ -299,6 +299,15 @@ export interface RecordBounds {
 export interface PartitionInfo extends RecordBounds {
   /** Its number in the log; 0 for the default topic. */
   readonly id: PartitionId;
+  /** Absent unless some of its records are only in objects. */
+  readonly offloaded?: OffloadedRecords;
   /** Its disk space, if that was asked for. */
   readonly sizeBytes?: number;
+}
+
+export interface OffloadedRecords {
+  /** The disks have the records from here on. */
+  readonly localStart: Offset;
+  /** No offloaded record has a higher time of its own. */
+  readonly recordTimeMax: number;
 }

@@ -76,7 +76,7 @@ function groupMetrics(state: State): Omit<TopicMetrics, "topics" | "transactions
 function behindOf({ topics }: State, view: GroupView, topic: string): number {
   let behind = 0;
   for (const id of topics.partitionsOf(topic)) {
-    const { startOffset, endOffset } = topics.committedRecords(id);
+    const { startOffset, endOffset } = topics.infoOf(id);
     behind += Math.max(0, endOffset - Math.max(view.offsetOf(id) ?? 0, startOffset));
   }
   return behind;

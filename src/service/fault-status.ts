@@ -47,6 +47,7 @@ type Table = { readonly [Code in FaultCode]: (fault: Extract<Fault, { code: Code
 
 const ELECTION_RETRY_MS = 100;
 const OPENING_RETRY_MS = 250;
+const STORE_RETRY_MS = 500;
 const DISK_FULL_RETRY_MS = 5_000;
 
 const table: Table = {
@@ -212,6 +213,11 @@ const table: Table = {
     code: GRPC.dataLoss,
     message: `damage in ${file} at ${position}: ${what}`,
   }),
+  "store-unavailable": ({ object, what }) => ({
+    code: GRPC.unavailable,
+    message: `the records are in the offloaded object ${object}, which cannot be read now: ${what}`,
+    retryAfterMs: STORE_RETRY_MS,
+  }),
   "change-refused": ({ what }) => ({ code: GRPC.failedPrecondition, message: what }),
   "backup-ended": ({ what }) => ({ code: GRPC.aborted, message: `the backup has ended: ${what}` }),
   cancelled: () => ({ code: GRPC.cancelled, message: "cancelled by the caller" }),
@@ -303,6 +309,7 @@ export const HTTP_STATUS: Readonly<Record<FaultCode, number>> = {
   "disk-failed": 500,
   "disk-full": 507,
   damaged: 500,
+  "store-unavailable": 503,
   "backup-ended": 409,
   // The client is gone and does not read it.
   cancelled: 499,

@@ -30,6 +30,7 @@ import { DEFAULT_TOPIC, TOPIC_SETTINGS } from "../entries/topics.ts";
 import type { Cursor } from "./cursors.ts";
 import { decodeGroups, encodeGroups, type GroupWithOffsets } from "./groups.ts";
 import { decodeGaps, encodeGaps, type Gap } from "./idle-clock.ts";
+import { decodeOffload, encodeOffload, type OffloadCheckpoint } from "./offload-checkpoint.ts";
 import type { Producer } from "./producers.ts";
 import { encodeProducers, producersIn } from "./producers-checkpoint.ts";
 import { joinSections, type Sections, splitSections } from "./sections.ts";
@@ -82,6 +83,8 @@ export interface CheckpointState {
   readonly settings?: SettingChanges | undefined;
   /** Absent if log time has had none since feature level 3. */
   readonly gaps?: readonly Gap[] | undefined;
+  /** Absent if nothing was ever offloaded. */
+  readonly offload?: OffloadCheckpoint | undefined;
   /** The state of the user's state machine; empty if there is none. */
   readonly machine: FrozenBytes;
 }
@@ -96,6 +99,7 @@ export function* encodeInSteps(state: CheckpointState): Steps<FrozenBytes> {
     settings: state.settings && encodeSettings(state.settings),
     listEnds: encodeListEnds(state.transactions),
     gaps: state.gaps && encodeGaps(state.gaps),
+    offload: state.offload && (yield* encodeOffload(state.offload)),
   };
   return joinSections(state.featureLevel, sections, yield* encodeCore(state));
 }
@@ -107,8 +111,10 @@ export function decodeCheckpoint(bytes: FrozenBytes): CheckpointState | null {
   const transactions = decodeTransactions(sections.transactions, sections.listEnds);
   const settings = sections.settings && decodeSettings(sections.settings);
   const gaps = sections.gaps && decodeGaps(sections.gaps);
-  if (state === null || transactions === null || settings === null || gaps === null) return null;
-  return { ...state, featureLevel, transactions, settings, gaps };
+  const offload = sections.offload && decodeOffload(sections.offload);
+  if (state === null || transactions === null || settings === null) return null;
+  if (gaps === null || offload === null) return null;
+  return { ...state, featureLevel, transactions, settings, gaps, offload };
 }
 
 /** What a checkpoint has at every feature level. */

@@ -155,6 +155,7 @@ export class State {
       nextPartition,
       [defaultPage(from, at), ...pages],
       from.transactions.ranges,
+      from.offload,
     );
     this.transactions = new TransactionTable(
       history,
@@ -429,7 +430,7 @@ export class State {
         this.topics.fence(partitionOf(head), control.token, index);
         break;
       case "topic":
-        this.topics.change(control.change, head);
+        this.topics.change(control.change, head, this.#level.latest);
         if (control.change.kind === "delete") this.transactions.topicDeleted();
         break;
       case "transaction":
@@ -452,6 +453,9 @@ export class State {
       case "expiry":
         for (const pair of control.producers) this.#producersOf(pair.partition).expire(pair);
         for (const name of control.groups) this.groups.expire(name);
+        break;
+      case "offload":
+        this.topics.offload.accept(control.change, head);
         break;
       case "feature-level":
         // These groups are gone for clients, and would come back.
@@ -528,6 +532,7 @@ export class State {
     return {
       settings: Object.keys(settings).length === 0 ? undefined : settings,
       gaps: this.idleClock.checkpointed(index),
+      offload: this.topics.offload.checkpointed(index),
       at: this.#pointAt(index),
       membership: this.#membership.at(index),
       featureLevel: this.#level.at(index),

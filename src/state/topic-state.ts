@@ -3,13 +3,14 @@
 
 import { assert } from "../base/assert.ts";
 import type { Fault } from "../base/faults.ts";
-import { KAFKA_LEVEL } from "../base/features.ts";
+import { AGEING_LEVEL, KAFKA_LEVEL } from "../base/features.ts";
 import {
   DEFAULT_PARTITION,
   type LogIndex,
   NO_INDEX,
   type Offset,
   type PartitionId,
+  type WallMs,
 } from "../base/ids.ts";
 import { listedSpanOf } from "../entries/abort-list.ts";
 import { withClusterDefaults } from "../entries/cluster-settings.ts";
@@ -20,7 +21,7 @@ import {
   partitionOf,
   recordCount,
 } from "../entries/entry.ts";
-import { offloadOf } from "../entries/offload-settings.ts";
+import { faultOfOffload, type LocalRetention, offloadOf } from "../entries/offload-settings.ts";
 import {
   ALL_PARTITIONS_MAX,
   type PartitionInfo,
@@ -33,6 +34,8 @@ import {
 import { assertFits } from "./contradiction.ts";
 import type { GroupTable } from "./groups.ts";
 import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
+import { OffloadTable } from "./offload.ts";
+import type { OffloadCheckpoint } from "./offload-checkpoint.ts";
 import type { SettingTable } from "./settings.ts";
 import type { Steps } from "./steps.ts";
 import { NEW_PARTITION, type Partition, type Topic } from "./topic.ts";
@@ -45,6 +48,10 @@ export interface FoundPartition extends PartitionInfo {
   readonly kind: "partition";
   /** Its number in the topic, from 0. */
   readonly ordinal: number;
+  /** The index of the entry that created its topic. */
+  readonly topicId: number;
+  /** The disks have the records from here on. Those from `startOffset` to here are in objects. */
+  readonly localStart: Offset;
   /** Where the oldest open transaction begins; else the end. Never before the start. */
   readonly stableOffset: Offset;
   /** No entry before this one has a record that is not trimmed. */
@@ -89,6 +96,7 @@ const PAGE_PARTITIONS = 4096;
 
 export class TopicState {
   readonly ranges: TransactionRanges;
+  readonly offload: OffloadTable;
   readonly #history: History;
   readonly #settings: SettingTable;
   readonly #groups: GroupTable;
@@ -118,7 +126,13 @@ export class TopicState {
     nextPartition: number,
     pages: readonly DecodedPage[],
     ranges: readonly PartitionRanges[],
+    offloaded?: OffloadCheckpoint,
   ) {
+    const local = {
+      localStartAt: (id: PartitionId, index: LogIndex) => this.recordsAt(id, index).startOffset,
+      latestPartitionsOf: (topicId: number) => this.withId(topicId, LATEST)?.partitions ?? [],
+    };
+    this.offload = new OffloadTable(history, local, offloaded);
     this.ranges = new TransactionRanges(history, ranges);
     this.#history = history;
     this.#settings = settings;
@@ -167,9 +181,29 @@ export class TopicState {
   }
 
   /** The settings that apply to a topic, with the cluster's where it follows them. */
-  settingsOf({ settings }: Topic): TopicSettings {
-    const cluster = this.#settings.committed;
-    return withClusterDefaults(settings, cluster, offloadOf(settings, cluster) !== null);
+  settingsOf(topic: Topic): TopicSettings {
+    const hasObjects = this.offload.topic(topic.createdIndex) !== null;
+    const isOffloaded = hasObjects || this.localRetentionOf(topic) !== null;
+    return withClusterDefaults(topic.settings, this.#settings.committed, isOffloaded);
+  }
+
+  /** How much of a topic stays on the disks; null if it does not offload. */
+  localRetentionOf({ settings, partitions, createdIndex }: Topic): LocalRetention | null {
+    if (partitions[0] === DEFAULT_PARTITION || this.offload.wasCompacted(createdIndex)) return null;
+    return offloadOf(settings, this.#settings.committed);
+  }
+
+  withId(topicId: number, index = this.#history.committed): Topic | null {
+    return this.#topics.get(this.#namesById.get(topicId, index) ?? "", index) ?? null;
+  }
+
+  /** A partition as its readers see it. */
+  infoOf(id: PartitionId): PartitionInfo {
+    const { startOffset: localStart, endOffset } = this.committedRecords(id);
+    const startOffset = this.offload.startOf(id);
+    if (startOffset === localStart) return { id, startOffset, endOffset };
+    const recordTimeMax = this.offload.partition(id)?.recordTime ?? 0;
+    return { id, startOffset, endOffset, offloaded: { localStart, recordTimeMax } };
   }
 
   /** Topics in which a record replaces earlier ones with the same key. */
@@ -203,10 +237,7 @@ export class TopicState {
     topics.sort((a, b) => (a.name < b.name ? -1 : 1));
     return topics.map((topic) => {
       const { name, partitions: ids, settings: stored, createdIndex, createdAt } = topic;
-      const partitions = ids.map((id) => {
-        const { startOffset, endOffset } = this.committedRecords(id);
-        return { id, startOffset, endOffset };
-      });
+      const partitions = ids.map((id) => this.infoOf(id));
       const settings = this.settingsOf(topic);
       const info = { name, id: createdIndex, partitions, settings, createdAt };
       return settings === stored ? info : { ...info, stored };
@@ -324,7 +355,8 @@ export class TopicState {
       const lower = name.toLowerCase();
       const other =
         known ?? (isExact ? undefined : this.#topics.get(this.#spellings.get(lower)?.[0] ?? lower));
-      if (other === undefined) return this.#refuseTooMany(change.partitions);
+      if (other === undefined)
+        return this.#refuseOffload(change, known) ?? this.#refuseTooMany(change.partitions);
       const fault: Fault = { code: "topic-exists", topic: name, existing: other.name };
       return { fault, dependsOn: other.changedIndex };
     }
@@ -333,11 +365,28 @@ export class TopicState {
       const what = "it always exists, has one partition, and follows the settings of the nodes";
       return { fault: { code: "invalid-topic", topic: name, what }, dependsOn };
     }
-    if (change.kind === "delete" || change.partitions === null) return null;
+    if (change.kind === "delete") return null;
+    const refusal = this.#refuseOffload(change, known);
+    if (refusal !== null || change.partitions === null) return refusal;
     const more = change.partitions - known.partitions.length;
     if (more >= 0) return this.#refuseTooMany(more);
     const what = `a topic never gets fewer partitions; ${name} has ${known.partitions.length}`;
     return { fault: { code: "malformed", what }, dependsOn };
+  }
+
+  #refuseOffload(
+    change: Exclude<TopicChange, { kind: "delete" }>,
+    known: Topic | undefined,
+  ): TopicRefusal | null {
+    const id = known?.createdIndex ?? NO_INDEX;
+    const settings = { ...known?.settings, ...change.settings } as TopicSettings;
+    let what = faultOfOffload(settings, this.offload.topic(id, LATEST) !== null);
+    const isCompacted = (known?.settings.cleanup ?? "delete") !== "delete";
+    if (settings.offload === true && (isCompacted || this.offload.wasCompacted(id, LATEST)))
+      what ??= "a topic that was compacted cannot offload, because its offsets may have gaps";
+    if (what === null) return null;
+    const fault: Fault = { code: "invalid-topic", topic: change.name, what };
+    return { fault, dependsOn: this.#history.end };
   }
 
   #refuseTooMany(more: number): TopicRefusal | null {
@@ -359,7 +408,7 @@ export class TopicState {
   ): TopicRefusal | null {
     if (control?.kind === "trim") {
       // Uncommitted records may be truncated and replaced, so only committed ones can be trimmed.
-      const { startOffset, endOffset } = this.committedRecords(id);
+      const { startOffset, endOffset } = this.infoOf(id);
       const { startOffset: offset } = control;
       const fault: Fault = { code: "offset-out-of-range", offset, startOffset, endOffset };
       if (offset > endOffset) return this.#refusal(fault, this.#history.committed);
@@ -408,6 +457,7 @@ export class TopicState {
     const before = this.#partitions.get(id);
     if (before === undefined) return;
     this.ranges.trim(id, trim.startOffset);
+    if (trim.partition?.discards) this.offload.discard(id, trim.startOffset);
     this.#setPartition(id, before, {
       ...before,
       startOffset: Math.max(before.startOffset, trim.startOffset) as Offset,
@@ -416,11 +466,11 @@ export class TopicState {
     });
   }
 
-  change(change: TopicChange, { index, timestamp }: EntryHead): void {
+  change(change: TopicChange, { index, timestamp }: EntryHead, featureLevel = 0): void {
     const before = this.#topics.get(change.name);
     this.#changedIndex.set(index);
     if (change.kind === "delete") {
-      if (before !== undefined) this.#delete(before);
+      if (before !== undefined) this.#delete(before, timestamp);
       return;
     }
     assertFits(change.kind === "create" || before !== undefined, "a configured topic exists");
@@ -429,6 +479,9 @@ export class TopicState {
     while (partitions.length < (change.partitions ?? 0)) partitions.push(next++ as PartitionId);
     this.#nextPartition.set(next);
     const settings = { ...before?.settings, ...change.settings } as TopicSettings;
+    const endsCompaction = settings.cleanup === "delete" && before?.settings.cleanup !== "delete";
+    if (before !== undefined && endsCompaction && featureLevel >= AGEING_LEVEL)
+      this.offload.compactionEnded(before.createdIndex);
     this.#setTopic({
       name: change.name,
       partitions,
@@ -448,10 +501,12 @@ export class TopicState {
     const { index, control } = head;
     this.totals.recordsAppended += recordCount(head);
     if (control?.kind === "trim") {
-      const id = partitionOf(head);
-      this.totals.recordsTrimmed +=
-        this.recordsAt(id, index).startOffset - this.committedRecords(id).startOffset;
-      this.#noteTrim(id, index);
+      this.#countTrimmed(partitionOf(head), index);
+      this.#noteTrim(partitionOf(head), index);
+    }
+    if (control?.kind === "offload" && control.change.kind === "dropped") {
+      const { partitions = [] } = this.withId(control.change.topicId) ?? {};
+      for (const id of partitions) this.#countTrimmed(id, index);
     }
     if (control?.kind !== "topic" || control.change.kind !== "delete") return;
     for (const id of this.partitionsOf(control.change.name)) {
@@ -460,8 +515,12 @@ export class TopicState {
     }
   }
 
+  #countTrimmed(id: PartitionId, index: LogIndex): void {
+    this.totals.recordsTrimmed += this.offload.startOf(id, index) - this.offload.startOf(id);
+  }
+
   #addToTotals(id: PartitionId, sign: 1 | -1): void {
-    const { startOffset, endOffset } = this.committedRecords(id);
+    const { startOffset, endOffset } = this.infoOf(id);
     this.totals.recordsAppended += sign * endOffset;
     this.totals.recordsTrimmed += sign * startOffset;
   }
@@ -485,7 +544,8 @@ export class TopicState {
     this.#pages.topicChanged(topic);
   }
 
-  #delete(topic: Topic): void {
+  #delete(topic: Topic, now: WallMs): void {
+    this.offload.topicDeleted(topic, now);
     for (const topics of [this.#topics, this.#limited, this.#compacted]) {
       topics.delete(topic.name);
     }
@@ -543,15 +603,17 @@ export class TopicState {
       const what = `the topic ${name} keeps the latest record of each key, so each record needs a key`;
       return { fault: { code: "malformed", what }, dependsOn };
     }
-    const { startOffset, endOffset, keptFrom } = this.recordsAt(id, index);
+    const { startOffset: localStart, endOffset, keptFrom } = this.recordsAt(id, index);
     const open = this.ranges.firstOpen(id, index);
     const isCompacted = cleanup === "compact";
     return {
       kind: "partition",
       id,
       ordinal,
-      startOffset,
-      stableOffset: open === null ? endOffset : (Math.max(startOffset, open.firstOffset) as Offset),
+      topicId: topic.createdIndex,
+      startOffset: this.offload.startOf(id, index),
+      localStart,
+      stableOffset: open === null ? endOffset : (Math.max(localStart, open.firstOffset) as Offset),
       endOffset,
       keptFrom,
       isCompacted,

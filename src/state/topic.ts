@@ -17,6 +17,7 @@ export interface Topic {
 
 /** A partition that has had records or a fence; others need no such object. */
 export interface Partition {
+  /** The local start: the disks have no earlier record. Objects may have some (offload.ts). */
   readonly startOffset: Offset;
   readonly endOffset: Offset;
   /** No entry before this one has a record that is not trimmed. */

@@ -72,6 +72,7 @@ const faults: { readonly [Code in FaultCode]: Extract<Fault, { code: Code }> } =
   "disk-failed": { code: "disk-failed", operation: "sync", message: "EIO" },
   "disk-full": { code: "disk-full" },
   damaged: { code: "damaged", file: "00.store", position: 128, what: "checksum" },
+  "store-unavailable": { code: "store-unavailable", object: "a/7/9-b", what: "timeout" },
   cancelled: { code: "cancelled" },
   "deadline-exceeded": { code: "deadline-exceeded" },
 };
@@ -133,12 +134,17 @@ describe("the status of a fault", () => {
         "rebalance-in-progress",
       ],
       13: ["disk-failed"],
-      14: ["not-serving"],
+      14: ["not-serving", "store-unavailable"],
       15: ["damaged"],
       16: ["unauthenticated"],
       404: ["offset-out-of-range"],
     });
-    expect(delaysMs).toEqual({ overloaded: 1250, "not-serving": 250, "disk-full": 5000 });
+    expect(delaysMs).toEqual({
+      overloaded: 1250,
+      "not-serving": 250,
+      "store-unavailable": 500,
+      "disk-full": 5000,
+    });
   });
 
   test.each(Object.values(faults))(

@@ -47,6 +47,7 @@ const CODES: Readonly<Record<FaultCode, Codes>> = {
   "deadline-exceeded": UNCERTAIN,
   "disk-failed": STORAGE,
   damaged: STORAGE,
+  "store-unavailable": STORAGE,
 
   "permission-denied": DENIED,
   unauthenticated: DENIED,

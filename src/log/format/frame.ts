@@ -86,6 +86,7 @@ export const KIND_CODES: Readonly<Record<Exclude<EntryKind, "unknown">, number>>
   settings: 19,
   "abort-list": 20,
   expiry: 21,
+  offload: 22,
   marker: 127,
 };
 

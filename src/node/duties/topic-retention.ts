@@ -56,7 +56,8 @@ export function trimFor({ topics, committed }: State, excess: PartitionExcess): 
   if (upTo <= startOffset) return null;
   const keptFrom =
     upTo < excess.startOffset ? ((committed.index + 1) as LogIndex) : excess.keptFrom;
-  return controlDraft(trimOf(excess.partition, upTo, keptFrom), 0 as WallMs);
+  const discards = topics.offload.isIn(excess.partition);
+  return controlDraft(trimOf(excess.partition, upTo, keptFrom, discards), 0 as WallMs);
 }
 
 /** What retention needs of this node's replica. */

@@ -124,7 +124,7 @@ export class Appends {
       this.#refuseAfter(requestId, found.fault, found.dependsOn, commitIndex, notLeader());
       return;
     }
-    const { id, ordinal, startOffset, endOffset } = found;
+    const { id, ordinal, localStart, endOffset } = found;
     if (topic.partition === null && draft.producerId !== 0) {
       this.#place(now, request, replica.state.possibleOriginals(topic, draft), ordinal, notLeader);
       return;
@@ -135,8 +135,9 @@ export class Appends {
       this.#findKept(now, request, found, notLeader);
       return;
     }
-    draft = draftIn(draft, id, endOffset, kept?.from ?? found.keptFrom);
-    if (draft.control?.kind === "trim" && draft.control.startOffset <= startOffset) {
+    const discards = draft.kind === "trim" && replica.state.topics.offload.isIn(id);
+    draft = draftIn(draft, id, endOffset, kept?.from ?? found.keptFrom, discards);
+    if (draft.control?.kind === "trim" && draft.control.startOffset <= localStart) {
       draft = { ...draft, isRepeated: true };
     }
     let admission = replica.state.admit(draft, request);
@@ -196,7 +197,7 @@ export class Appends {
   #findKept(
     now: Instant,
     request: AppendRequest,
-    { id: partition, startOffset, endOffset, keptFrom: since }: FoundPartition,
+    { id: partition, localStart: startOffset, endOffset, keptFrom: since }: FoundPartition,
     notLeader: () => Fault,
   ): void {
     const { requestId, draft } = request;

@@ -60,13 +60,11 @@ export function partitionsAnswer(
       const place = topics.placeOf(named);
       if (place === null)
         return { code: "unknown-partition", topic: "", partition: named, partitions: 0 } as const;
-      const { startOffset, endOffset } = topics.committedRecords(named);
-      return { id: named, ...place, startOffset, endOffset };
+      return { ...place, ...topics.infoOf(named) };
     }
     const found = topics.committedPartition(named);
     if ("fault" in found) return found.fault;
-    const { id, ordinal, startOffset, endOffset } = found;
-    return { id, topic: named.name, partition: ordinal, startOffset, endOffset };
+    return { topic: named.name, partition: found.ordinal, ...topics.infoOf(found.id) };
   });
   return { kind: "partitions", requestId: request.requestId, partitions };
 }
