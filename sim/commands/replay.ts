@@ -4,7 +4,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import { equalBytes } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { Prng } from "../../src/base/prng.ts";
@@ -35,7 +35,7 @@ export interface Difference {
 
 /** Replays a recording on a new node, up to the first output that differs. */
 export function replayRecording(recording: Recording): Replayed {
-  const node = new Node(recording.options, new Prng(recording.seed), null, null, GZIP_PACKING);
+  const node = new Node(recording.options, new Prng(recording.seed), null, null, REAL_PACKING);
   let events = 0;
   let outputBytes = 0;
   let digest = 0;

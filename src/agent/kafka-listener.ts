@@ -1,9 +1,9 @@
 // An agent's listeners for Kafka clients, with their settings and the file of users. This module is
 // loaded only if there is a listener.
 
-import { GZIP_PACKING } from "../adapters/gzip-packing.ts";
 import { KafkaServer, type KafkaServerOptions } from "../adapters/kafka/kafka-server.ts";
 import type { Users } from "../adapters/kafka/users.ts";
+import { REAL_PACKING } from "../adapters/packing.ts";
 import { SharedInterval } from "../adapters/shared-interval.ts";
 import type { BrokerContext } from "../kafka/broker/handler.ts";
 import { addressOn, type Listener } from "../kafka/broker/listener.ts";
@@ -40,7 +40,7 @@ export class KafkaListener {
       {
         service,
         clock,
-        packing: GZIP_PACKING,
+        packing: REAL_PACKING,
         createsTopics: settings.kafkaAutoCreateTopics,
         listenerConfig: describeListeners(config.listeners),
         sessionMs: limits["kafka-session-ms"],

@@ -9,9 +9,9 @@ import { FileDisk } from "../adapters/disk/file-disk.ts";
 import type { IndexMaps } from "../adapters/disk/file-index.ts";
 import { isCopiedDirectory, markAsOriginal } from "../adapters/disk/origin-file.ts";
 import type { CallWatcher } from "../adapters/grpc/grpc-interceptor.ts";
-import { GZIP_PACKING } from "../adapters/gzip-packing.ts";
 import type { Observers } from "../adapters/kafka/request-watcher.ts";
 import { OsClock } from "../adapters/os-clock.ts";
+import { REAL_PACKING } from "../adapters/packing.ts";
 import { PeerLinks } from "../adapters/peers/peer-links.ts";
 import { PortMux } from "../adapters/sockets/port-mux.ts";
 import type { Fault } from "../base/faults.ts";
@@ -106,7 +106,7 @@ export class NodeAssembly {
       {
         authorizer,
         clock: this.clock,
-        packing: GZIP_PACKING,
+        packing: REAL_PACKING,
         telemetry,
         beforeTurn: (run) => this.clock.beforeTurn(run),
       },
@@ -131,7 +131,7 @@ export class NodeAssembly {
       prng: new Prng(seed),
       recorder: parts.recorder?.(options, seed) ?? null,
       machine,
-      packing: GZIP_PACKING,
+      packing: REAL_PACKING,
       crashPoints: null,
       stopped: resolve,
     });

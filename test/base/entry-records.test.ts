@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { GZIP_PACKING as gzip } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING as gzip } from "../../src/adapters/packing.ts";
 import { concat } from "../../src/base/encoding/bytes.ts";
 import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
 import { draftIn } from "../../src/entries/control.ts";

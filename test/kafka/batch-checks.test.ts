@@ -2,11 +2,11 @@
 
 import { gzipSync } from "node:zlib";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
 import {
   type CheckThreadOptions,
   CheckThreadPool,
 } from "../../src/adapters/kafka/check-threads.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { encodeKafkaBody, KAFKA_HEAD_BYTES, kafkaPrefix } from "../../src/entries/kafka-batch.ts";
 import { startCluster } from "../../src/exports/testing.ts";
@@ -47,12 +47,12 @@ function connectionWithThreads() {
   const limits = { unpackedBytesMax: 4 * MIB };
   const service = { node: { inFlight }, limits, options: { batchBytesMax: MIB } };
   const check = (job: CheckJob, done: (verdicts: Verdict[]) => void) =>
-    void jobs.push(() => done(checkBatches(job, GZIP_PACKING)));
+    void jobs.push(() => done(checkBatches(job, REAL_PACKING)));
   const hasRoom = vi.fn();
   const checks = new BatchChecks(
     {
       service: service as unknown as LogService,
-      packing: GZIP_PACKING,
+      packing: REAL_PACKING,
       threads: { bytesMin: 8192, check },
       after: (_, task) => timers.push(task),
     },
@@ -119,9 +119,9 @@ test("threads start on demand, find what the main thread would, and end when idl
     return verdict;
   });
   expect(sizes).toEqual([0, 1, 1, 1, 1, 2, 2, 2, 2, 2, 2, 2, 2]);
-  expect(await Promise.all(verdicts)).toEqual(new Array(12).fill(checkBatches(job, GZIP_PACKING)));
+  expect(await Promise.all(verdicts)).toEqual(new Array(12).fill(checkBatches(job, REAL_PACKING)));
   await vi.waitUntil(() => pool.size === 0, 30_000);
-  expect([await check(), notices]).toEqual([checkBatches(job, GZIP_PACKING), []]);
+  expect([await check(), notices]).toEqual([checkBatches(job, REAL_PACKING), []]);
 });
 
 test("a thread that fails returns its jobs unchecked, and is not started again at once", async () => {

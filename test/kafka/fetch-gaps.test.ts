@@ -2,7 +2,7 @@
 // each response lets them advance.
 
 import { expect, test } from "vitest";
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import type { Entry, PartitionSpan } from "../../src/entries/entry.ts";
 import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../src/entries/kafka-batch.ts";
 import type { Call, Handler } from "../../src/kafka/broker/handler.ts";
@@ -39,7 +39,7 @@ test.each([
   );
   const partitions = [{ partition: 0, currentLeaderEpoch: -1, fetchOffset, partitionMaxBytes: 1 }];
   const request = { maxBytes: 1, minBytes: 0, topics: [{ topic: "keys", partitions }] };
-  const call = { service, version: 12, caller: new Caller("root"), packing: GZIP_PACKING } as Call;
+  const call = { service, version: 12, caller: new Caller("root"), packing: REAL_PACKING } as Call;
   const { responses } = (await (FETCH_HANDLERS[0] as Handler).handle(
     request as never,
     call,

@@ -1,7 +1,7 @@
 // Odd and mutated requests and batches, given to the decoders and to a running node.
 
 import { expect, onTestFinished, test } from "vitest";
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import { concat, writeU32 } from "../../src/base/encoding/bytes.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { Prng } from "../../src/base/prng.ts";
@@ -94,19 +94,19 @@ test("record bytes are not copied in either direction", () => {
 
 test("a mutated batch with a valid checksum is refused, or can be read and compacted", () => {
   const prng = new Prng("batches");
-  const read = (body: Uint8Array | null) => body && readKafkaRecords(body, 5, GZIP_PACKING, 10_000);
+  const read = (body: Uint8Array | null) => body && readKafkaRecords(body, 5, REAL_PACKING, 10_000);
   const samples = Array.from({ length: 20 }, () => drawRecords(prng));
   const bodies = samples.map((records) => encodeKafkaBody(records, 5));
   expect(bodies.map(read)).toEqual(samples);
   const mutator = new Mutator("batches", bodies);
   let accepted = 0;
   for (let left = cases(5000); left > 0; left--) {
-    const checked = checkKafkaBatch(batchOf(mutator.next()), GZIP_PACKING, 10_000);
+    const checked = checkKafkaBatch(batchOf(mutator.next()), REAL_PACKING, 10_000);
     if ("refusal" in checked) continue;
     accepted++;
     const records = read(checked.body);
     expect(records).toHaveLength(checked.count);
-    expect(read(filterKafkaBody(checked.body, (delta) => delta > 0, GZIP_PACKING, 10_000))).toEqual(
+    expect(read(filterKafkaBody(checked.body, (delta) => delta > 0, REAL_PACKING, 10_000))).toEqual(
       records?.slice(1),
     );
   }

@@ -1,7 +1,7 @@
 // Produce, Fetch and the requests for offsets, sent one by one to a real node.
 
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import {
   encodeKafkaBody,
   type KafkaHead,
@@ -78,7 +78,7 @@ async function fetchFrom(topic: string, offsets: readonly number[], more = {}, e
 function valuesOf(bytes: Buffer): string[] {
   if (bytes.length === 0) return [];
   const end = 12 + bytes.readUInt32BE(8);
-  const records = readKafkaRecords(bytes.subarray(21, end), 0, GZIP_PACKING, end) ?? [];
+  const records = readKafkaRecords(bytes.subarray(21, end), 0, REAL_PACKING, end) ?? [];
   return [
     ...records.map(({ value }) => `${Buffer.from(value ?? [])}`),
     ...valuesOf(bytes.subarray(end)),

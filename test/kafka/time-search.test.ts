@@ -2,8 +2,8 @@
 
 import path from "node:path";
 import { expect, test, vi } from "vitest";
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
 import { TimeIndexer } from "../../src/adapters/kafka/time-indexer.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import type { PartitionInfo } from "../../src/entries/topics.ts";
 import { PartitionTimes, TimeIndex } from "../../src/kafka/broker/records/time-index.ts";
 import { TimeSearch } from "../../src/kafka/broker/records/time-search.ts";
@@ -30,7 +30,7 @@ async function filled() {
   const context = {
     service,
     caller: new Caller(null),
-    packing: GZIP_PACKING,
+    packing: REAL_PACKING,
     times: new TimeIndex(),
   };
   return { context, info: service.node.partition(place) as PartitionInfo };

@@ -3,7 +3,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { decodeUtf8, encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
@@ -46,7 +46,7 @@ function entriesOf(updates: readonly Update[]): Entry[] {
     });
     const draft = draftOf(given, (point.timestamp + 1) as WallMs);
     const plain = draft.bytes.subarray(FRAME_HEADER_BYTES);
-    const body = isPacked ? GZIP_PACKING.pack(plain) : plain;
+    const body = isPacked ? REAL_PACKING.pack(plain) : plain;
     const bytes = new Uint8Array(FRAME_HEADER_BYTES + body.length);
     bytes.set(body, FRAME_HEADER_BYTES);
     const offset = (ends.get(id) ?? 0) as Offset;
@@ -88,7 +88,7 @@ function recordsFrom(driver: LogDriver, partition: number, from: number): Found[
     const last = entries.at(-1)?.partition;
     if (last === undefined) return found;
     for (const entry of entries) {
-      const records = recordsOf(entry, next, GZIP_PACKING);
+      const records = recordsOf(entry, next, REAL_PACKING);
       if (!Array.isArray(records)) throw new Error(records.code);
       for (const { offset, key, value } of records) {
         const text = key === undefined ? null : decodeUtf8(key);
@@ -108,7 +108,7 @@ function written(entries: readonly Entry[]): LogDriver {
 
 /** Up to the end of the log; `deletionsBefore`: deletions in entries before it may go. */
 function latestIn(entries: readonly Entry[], deletionsBefore = 0): LatestRecords {
-  const latest = new LatestRecords(GZIP_PACKING);
+  const latest = new LatestRecords(REAL_PACKING);
   for (const id of [1, 2]) {
     latest.begin(id as PartitionId, 0 as Offset, deletionsBefore as LogIndex);
   }
@@ -127,7 +127,7 @@ function expected(entries: readonly Entry[], partition: number, sealedTo: number
   const all = entries
     .filter((entry) => entry.partition?.id === partition)
     .flatMap((entry) => {
-      const records = recordsOf(entry, 0, GZIP_PACKING);
+      const records = recordsOf(entry, 0, REAL_PACKING);
       if (!Array.isArray(records)) throw new Error(records.code);
       return records.map(({ offset, key, value }) => {
         const text = key === undefined ? null : decodeUtf8(key);

@@ -4,7 +4,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
 
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import type { Instant, WallMs } from "../../src/base/ids.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import { Caller } from "../../src/service/caller.ts";
@@ -17,7 +17,7 @@ const collectGarbage = runInNewContext("gc") as () => void;
 const service = new LogService(SERVICE_OPTIONS, {
   authorizer: { allows: () => true },
   clock: { now: () => 0 as Instant, wall: () => 0 as WallMs },
-  packing: GZIP_PACKING,
+  packing: REAL_PACKING,
   telemetry: { notice: () => undefined },
 });
 service.attach({

@@ -2,7 +2,7 @@
 // releases what it keeps for the backup, however the stream ends.
 
 import { beforeEach, expect, test } from "vitest";
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import { BackupReader } from "../../src/backup/format/files.ts";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import type { Fault } from "../../src/base/faults.ts";
@@ -35,7 +35,7 @@ beforeEach(async () => {
       allows: (subject, _, action) => subject === "root" && (isAdmin || action !== "admin"),
     },
     clock: { now: () => 0 as Instant, wall: () => 5 as WallMs },
-    packing: GZIP_PACKING,
+    packing: REAL_PACKING,
     telemetry: { notice: () => {} },
   });
   node = new MemoryNode(cluster, "n1", service);

@@ -2,7 +2,7 @@
 // limits, and streams.
 
 import { beforeEach, describe, expect, test } from "vitest";
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
 import { millis } from "../../src/base/ids.ts";
@@ -33,7 +33,7 @@ beforeEach(() => {
       allows: (subject, _object, action) => subject === "root" && action !== "describe",
     },
     clock: { now: () => now, wall: () => 1_700_000_000_000 as WallMs },
-    packing: GZIP_PACKING,
+    packing: REAL_PACKING,
     telemetry: { notice: () => {} },
   });
   node = new MemoryNode(cluster, "n1", service);

@@ -2,7 +2,7 @@
 // controls the clock, and the node never answers.
 
 import { expect, test } from "vitest";
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import { type Instant, type Micros, millis, type WallMs } from "../../src/base/ids.ts";
 import { Caller } from "../../src/service/caller.ts";
 import { LogService } from "../../src/service/log-service.ts";
@@ -15,7 +15,7 @@ function ask(patience: Micros | null) {
   const clock = { now: () => now as Instant, wall: () => 0 as WallMs };
   const authorizer = { allows: () => true };
   const telemetry = { notice: () => undefined };
-  const ports = { authorizer, clock, packing: GZIP_PACKING, telemetry };
+  const ports = { authorizer, clock, packing: REAL_PACKING, telemetry };
   const service = new LogService(SERVICE_OPTIONS, ports);
   const node = new MemoryNode(new MemoryCluster(), "n1", service);
   node.mishaps.push("lose-request");

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { Instant, RequestId, WallMs } from "../../src/base/ids.ts";
 import { Caller } from "../../src/service/caller.ts";
@@ -20,7 +20,7 @@ function operators(): AdminRequests {
   const clock = { now: () => 0 as Instant, wall: () => 0 as WallMs };
   const authorizer = { allows: () => true };
   const telemetry = { notice: () => undefined };
-  const ports = { authorizer, clock, packing: GZIP_PACKING, telemetry };
+  const ports = { authorizer, clock, packing: REAL_PACKING, telemetry };
   const node = new MemoryNode(new MemoryCluster(), "n1", new LogService(SERVICE_OPTIONS, ports));
   const refused = { kind: "fault", requestId: 0 as RequestId, fault: cancelled } as const;
   const requests = {

@@ -3,7 +3,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
 import { Caller } from "../../src/service/caller.ts";
 import { LogService, type LogServiceOptions } from "../../src/service/log-service.ts";
@@ -17,7 +17,7 @@ function start(options: Partial<LogServiceOptions> = {}) {
     {
       authorizer: { allows: (subject) => subject === "root" },
       clock: { now: () => 0 as Instant, wall: () => 1 as WallMs },
-      packing: GZIP_PACKING,
+      packing: REAL_PACKING,
       telemetry: { notice: () => undefined },
       beforeTurn: (run) => {
         due = run;

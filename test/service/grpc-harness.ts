@@ -2,7 +2,7 @@
 
 import { createServer, type Server, type Socket } from "node:net";
 import { GrpcServer, type GrpcServerOptions } from "../../src/adapters/grpc/grpc-server.ts";
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import type { Authorizer } from "../../src/ports/authorizer.ts";
@@ -48,7 +48,7 @@ export class TestServer {
     };
     const telemetry = { notice: (notice: Notice) => void this.notices.push(notice) };
     const authorizer = options.authorizer ?? EVERYBODY;
-    const ports = { authorizer, clock, packing: GZIP_PACKING, telemetry };
+    const ports = { authorizer, clock, packing: REAL_PACKING, telemetry };
     this.service = new LogService(serviceOptions, { ...ports, beforeTurn: queueMicrotask });
     this.node = new MemoryNode(cluster, name, this.service);
     this.service.attach(this.node);

@@ -3,7 +3,7 @@
 
 import { gzipSync } from "node:zlib";
 import { beforeEach, describe, expect, test } from "vitest";
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { Instant, Micros, NodeId, Offset, WallMs } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
@@ -46,7 +46,7 @@ class Desk {
     const clock = { now: () => this.now, wall: () => 1_700_000_000_000 as WallMs };
     this.service = new LogService(
       { ...SERVICE_OPTIONS, ...options },
-      { authorizer, clock, packing: GZIP_PACKING, telemetry: this.telemetry },
+      { authorizer, clock, packing: REAL_PACKING, telemetry: this.telemetry },
     );
     this.node = new MemoryNode(this.cluster, "n1", this.service);
     this.cluster.members.push({ id: "n1" as NodeId, address: "127.0.0.1:8400" });
@@ -564,7 +564,7 @@ describe("a request in flight", () => {
     const early = new LogService(options, {
       authorizer,
       clock,
-      packing: GZIP_PACKING,
+      packing: REAL_PACKING,
       telemetry: desk.telemetry,
     });
     const refused = await early.produce(root(), bytes("x"));

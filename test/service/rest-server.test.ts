@@ -12,7 +12,7 @@ import {
   DEFAULT_MODEL,
   openCasbinAuthorizer,
 } from "../../src/adapters/access/casbin-authorizer.ts";
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import { RestServer, type RestServerOptions } from "../../src/adapters/rest/rest-server.ts";
 import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
@@ -74,7 +74,7 @@ async function start(
   };
   const service = new LogService(
     { ...SERVICE_OPTIONS, ...options },
-    { authorizer, clock, packing: GZIP_PACKING, telemetry },
+    { authorizer, clock, packing: REAL_PACKING, telemetry },
   );
   const name = `n${desks.length + 1}`;
   const node = new MemoryNode(cluster, name, service);

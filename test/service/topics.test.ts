@@ -2,7 +2,7 @@
 // and clear errors.
 
 import { beforeEach, expect, test } from "vitest";
-import { GZIP_PACKING } from "../../src/adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
 import { partitionOfKey } from "../../src/base/partitioner.ts";
@@ -33,7 +33,7 @@ let cluster: MemoryCluster;
 beforeEach(async () => {
   const clock = { now: () => 0 as Instant, wall: () => 1000 as WallMs };
   const telemetry = { notice: () => undefined };
-  const ports = { authorizer, clock, packing: GZIP_PACKING, telemetry };
+  const ports = { authorizer, clock, packing: REAL_PACKING, telemetry };
   service = new LogService(SERVICE_OPTIONS, ports);
   cluster = new MemoryCluster();
   cluster.members.push({ id: "n1" as NodeId, address: "127.0.0.1:8400" });

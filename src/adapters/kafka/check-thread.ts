@@ -2,8 +2,8 @@
 
 import { parentPort } from "node:worker_threads";
 import { type CheckJob, checkBatches } from "../../kafka/broker/records/batch-checks.ts";
-import { GZIP_PACKING } from "../gzip-packing.ts";
+import { REAL_PACKING } from "../packing.ts";
 
 parentPort?.on("message", (job: CheckJob) =>
-  parentPort?.postMessage(checkBatches(job, GZIP_PACKING)),
+  parentPort?.postMessage(checkBatches(job, REAL_PACKING)),
 );

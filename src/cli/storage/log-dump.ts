@@ -2,7 +2,7 @@
 // body is printed by its header. Where a segment cannot be read any further, the command stops with
 // an error.
 
-import { GZIP_PACKING } from "../../adapters/gzip-packing.ts";
+import { REAL_PACKING } from "../../adapters/packing.ts";
 import type { LogIndex, Position } from "../../base/ids.ts";
 import { listedSpanOf } from "../../entries/abort-list.ts";
 import { bodyOf, type EntryHead, isMarker, spanOf } from "../../entries/entry.ts";
@@ -145,7 +145,7 @@ class Dump {
     const transaction = await this.#outcomes.of(head);
     const place = this.#placeOf(head);
     const body = isBatch ? await readBody() : null;
-    const records = body === null ? null : (recordsOfBody(head, body, GZIP_PACKING) ?? []);
+    const records = body === null ? null : (recordsOfBody(head, body, REAL_PACKING) ?? []);
     if (json === true) {
       const shown = records?.map(({ key, value, isNull, createdMs }) => ({
         ...(key === null ? {} : textOrBase64("key", key)),

@@ -1,10 +1,11 @@
-// Compresses with Node's zlib. Rejects data that would exceed the limit before it uses the memory.
+// The compression of real nodes: gzip from zlib, and a decoder for zstd. Both refuse data that would
+// exceed the limit before they use the memory.
 
 import { constants, gunzipSync, gzipSync } from "node:zlib";
 import type { Packing } from "../ports/packing.ts";
 import { decodeZstdFrame } from "./zstd.ts";
 
-export const GZIP_PACKING: Packing = {
+export const REAL_PACKING: Packing = {
   unpack(packed, bytesMax) {
     try {
       return gunzipSync(packed, { maxOutputLength: Math.max(1, bytesMax) });
