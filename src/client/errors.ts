@@ -149,10 +149,12 @@ export function errorOfCall(error: ServiceError, address: string): CairnError {
   const message = `${address}: ${error.details}`;
   const large = tooLarge(error);
   if (large !== null) return new CairnError("malformed", `${address}: ${large}`);
+  // COMPAT 0.1a: it has no topics and groups.
   if (error.code === status.UNIMPLEMENTED && /cairn\.v1\.(Topics|Groups)\//.test(error.details)) {
     const why = `${address} runs a release without topics: upgrade all members first`;
     return new CairnError("topics-unsupported", why, { facts: { nodes: address } });
   }
+  // COMPAT 0.1b: it has no transactions.
   if (error.code === status.UNIMPLEMENTED && error.details.includes("cairn.v1.Transactions/")) {
     const why = `${address} runs a release without transactions: upgrade all members first`;
     return new CairnError("feature-unavailable", why, { facts: { nodes: address } });

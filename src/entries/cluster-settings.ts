@@ -276,8 +276,8 @@ export function withClusterDefaults<Settings extends Partial<TopicSettings>>(
 }
 
 /**
- * Fills in the partitions of a new topic. With `isFinal`, for older releases, it also fills in the
- * retention, and leaves out the settings of offloading, which they would not apply.
+ * Fills in the partitions of a new topic. COMPAT 0.1c: with `isFinal` it also fills in the
+ * retention, and leaves out the settings of offloading, which that build would not apply.
  */
 export function withDefaults(
   change: TopicChange,

@@ -250,7 +250,10 @@ export class State {
     return this.#cursors;
   }
 
-  /** Whether producers and groups leave only when an entry names them. */
+  /**
+   * Whether producers and groups leave only when an entry names them. COMPAT 0.1c: below level 3,
+   * each member expires them by its own rules.
+   */
   get hasExpiryEntries(): boolean {
     return this.#level.latest >= AGEING_LEVEL;
   }

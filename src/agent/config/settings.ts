@@ -98,7 +98,7 @@ const TABLE = {
   "auto-replace-wiped": setting(BOOL, "replace a member that lost its disk", ON),
   "feature-level": setting(
     amount("N", 0, FEATURE_LEVEL_MAX),
-    "the highest feature level to use; 0 allows a downgrade",
+    "hold the feature level at N, so that you can downgrade",
     { standard: FEATURE_LEVEL_DEFAULT },
   ),
   bootstrap: setting(SWITCH, "start a new cluster of one node", EVERYDAY),
@@ -162,6 +162,7 @@ const TABLE = {
   limits: setting(kind("LIST", limits), "connections=100,... (docs/reference.md)"),
   index: choice("KIND", ["auto", "mmap", "file"], "auto"),
   "direct-writes": setting(BOOL, "make small disk writes synchronously", ON),
+  // COMPAT 0.1b: its configuration files may have this setting.
   "warm-up": setting(BOOL, "has no effect; accepted for old settings", OFF),
   record: setting(DIR, "record all events, for cairn sim --replay"),
   "election-timeout-ms": setting(

@@ -140,6 +140,7 @@ export class Archiving implements Duty {
   /** Trims alone keep a log in proportion if it has nothing but records of the default topic. */
   #isNeeded(now: Instant): boolean {
     const { state, log } = this.#context.replica;
+    // COMPAT 0.1b: it has no archive.
     if (state.featureLevel < ARCHIVE_LEVEL) return state.topics.compacted.length > 0;
     if (state.topics.isUsed || log.origin.index < log.start.index) return true;
     if (now >= this.#trimmed.overdueAt || this.#pressure === "full") return true;

@@ -218,7 +218,7 @@ export class Requests implements Duty {
   /** Why the leader refuses a newer format, or a change of topics or groups, before the log is asked. */
   #refusalOf(now: Instant, { control, featureLevel }: Draft): Fault | null {
     const { standing, replica, groups } = this.#parts;
-    // A follower checks this too, because an older leader would not.
+    // COMPAT 0.1c: a follower checks this too, because a leader with that build would not.
     const change = control?.kind === "topic" ? control.change : null;
     if (change !== null && change.kind !== "delete" && change.settings.offload === true) {
       const fault = standing.featureFault(AGEING_LEVEL);
