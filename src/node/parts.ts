@@ -34,7 +34,7 @@ import { EntryRepair } from "./repair/entry-repair.ts";
 import { LogComparison } from "./repair/log-comparison.ts";
 import { LostTrims } from "./repair/lost-trims.ts";
 import { RecoveryWatch } from "./repair/recovery-watch.ts";
-import { Refill } from "./repair/refill.ts";
+import { StartRepair } from "./repair/start-repair.ts";
 import { Appends } from "./requests/appends.ts";
 import { Backups } from "./requests/backups.ts";
 import { ConsumerGroups } from "./requests/consumer-groups.ts";
@@ -113,7 +113,7 @@ export function buildParts(
     replica.staleKeys,
     ...transfer.duties,
     new Withholding(context),
-    new Refill(replica, links, timeout, options.refillBytesMax),
+    new StartRepair(replica, links, transfer.downloads, timeout, options.refillBytesMax),
     new LostTrims(replica, links, output, timeout),
     diskBudget,
     diskGuard,

@@ -22,7 +22,7 @@ import { OutputDraft } from "../../src/node/output.ts";
 import { RouteBytes } from "../../src/node/peers/wire/head.ts";
 import { PART_BYTES_MAX, type SnapshotMessage } from "../../src/node/peers/wire/snapshot-wire.ts";
 import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
-import { type Here, Snapshots } from "../../src/node/transfer/snapshots.ts";
+import { type ReceiverState, Snapshots } from "../../src/node/transfer/snapshots.ts";
 import type { RaftEvent } from "../../src/raft/protocol.ts";
 import { openedLog, reopened } from "../log/driver.ts";
 import { naming } from "../naming.ts";
@@ -37,7 +37,7 @@ const AT = {
 };
 const MEMBERSHIP = membershipOf([A, B].map((id) => ({ id, address: "" })));
 const WINDOW_BYTES = 8 * PART_BYTES_MAX;
-const HERE: Here = {
+const HERE: ReceiverState = {
   commitIndex: 5 as LogIndex,
   membership: MEMBERSHIP,
   term: 3 as Term,

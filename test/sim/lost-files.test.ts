@@ -50,6 +50,7 @@ function run(
 }
 
 const loss = { kind: "lose-file", node: 1, atMs: 3000, downMs: 100 } as const;
+const DROP = { kind: "rule", verdict: "drop", atMs: 2000 } as const;
 
 test.each([
   ["first-store", "delete"],
@@ -64,6 +65,30 @@ test.each([
     "n1 log-refilled",
   ]);
   expect(report.counts.disksLost).toBe(0);
+});
+
+test.each([
+  ["", []],
+  [
+    " although one peer's parts are lost",
+    [{ ...DROP, message: "transfer", from: [0], forMs: 9000 }],
+  ],
+] as [string, Mishap[]][])("a start that the peers have archived is downloaded%s", (_, more) => {
+  const topic = { client: 5, topic: 0, partition: 0 };
+  const operations: PlanDraft["operations"] = [
+    { kind: "create-topic", client: 5, atMs: 600, topic: 0 },
+    { kind: "topic-append", ...topic, atMs: 700, times: 60, everyMs: 50, bytes: 600 },
+  ];
+  const mishaps: Mishap[] = [
+    { ...loss, file: "first-store", atMs: 2000 },
+    { ...DROP, message: "refill", forMs: 2500 },
+  ];
+  const { notices } = run([...mishaps, ...more], { featureLevelMax: 2 }, 3, operations);
+  expect(notices.filter((what) => /lacks|refilled|received/.test(what)).sort()).toEqual([
+    "n1 archive-received",
+    "n1 log-lacks-start",
+    "n1 log-refilled",
+  ]);
 });
 
 test("a node reports lost entries at each start until it has got them back", () => {

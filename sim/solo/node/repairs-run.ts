@@ -16,7 +16,7 @@ import { sealFrame, withFrame } from "../../../src/log/format/frame.ts";
 import type { LogEvent, WantedEntries } from "../../../src/log/protocol.ts";
 import type { CorruptEntry } from "../../../src/log/repair/corrupt-entries.ts";
 import { EntryRepair, SERVED_MAX } from "../../../src/node/repair/entry-repair.ts";
-import { Refill } from "../../../src/node/repair/refill.ts";
+import { StartRepair } from "../../../src/node/repair/start-repair.ts";
 import type { Replica } from "../../../src/node/replica.ts";
 import type { RaftEvent } from "../../../src/raft/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
@@ -43,7 +43,7 @@ class Member {
   readonly self: MemberId;
   readonly log = this;
   readonly repair: EntryRepair;
-  readonly refilling: Refill;
+  readonly refilling: StartRepair;
   readonly raft = {
     leader: null as MemberId | null,
     termAt: (index: LogIndex) => (index < this.startsAfter ? null : pointAt(index).term),
@@ -69,7 +69,9 @@ class Member {
     const links = wire.linksOf(self, (packet) => this.#sent(packet));
     const ways = { ...links, dropped: () => undefined };
     this.repair = new EntryRepair(this, ways, { notice: () => undefined }, PATIENCE);
-    this.refilling = new Refill(this, links, PATIENCE);
+    // These members have no archive.
+    const downloads = { isFetchingStart: false, fetchStart: () => undefined };
+    this.refilling = new StartRepair(this, links, downloads, PATIENCE);
   }
 
   get start(): LogPoint {

@@ -28,6 +28,7 @@ import type { Links } from "../peers/links.ts";
 import { encodeFrame, type FrameMessage } from "../peers/wire/frame-wire.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
 import type { Replica } from "../replica.ts";
+import { PeerRotation } from "../transfer/peer-rotation.ts";
 
 type FrameRequest = Extract<FrameMessage, { kind: "frame-request" }>;
 type FrameReply = Extract<FrameMessage, { kind: "frame-reply" }>;
@@ -36,7 +37,7 @@ type FrameReply = Extract<FrameMessage, { kind: "frame-reply" }>;
 export const SERVED_MAX = 4;
 
 /** What is needed of this node's replica and of its links. */
-type Here = Pick<Replica, "self" | "consult" | "stepLog" | "read"> & {
+type RepairedReplica = Pick<Replica, "self" | "consult" | "stepLog" | "read"> & {
   readonly log: Pick<LogView, "corruptEntries" | "lacksStart" | "startsAfter"> & {
     readonly origin: Pick<LogPoint, "index">;
   };
@@ -45,7 +46,7 @@ type Here = Pick<Replica, "self" | "consult" | "stepLog" | "read"> & {
     readonly committed: Pick<LogPoint, "index">;
   };
 };
-type Ways = Pick<Links, "isUp" | "routeTo" | "send" | "dropped">;
+type RepairLinks = Pick<Links, "isUp" | "routeTo" | "send" | "dropped">;
 
 interface Asked {
   readonly index: LogIndex;
@@ -53,29 +54,34 @@ interface Asked {
 }
 
 export class EntryRepair implements Duty {
-  readonly #replica: Here;
-  readonly #links: Ways;
+  readonly #replica: RepairedReplica;
+  readonly #links: RepairLinks;
   readonly #output: Pick<OutputDraft, "notice">;
   /** How long to wait for a peer's answer. */
-  readonly #patience: Micros;
+  readonly #timeout: Micros;
+  readonly #peers: PeerRotation;
   #asked: Asked | null = null;
   /** When to ask, or to ask the next peer. */
   #next: Instant = NEVER;
-  /** Counts requests, so that the peers take turns. */
-  #turn = 0;
   /** Corrupt entries that a peer has trimmed, so that readers cannot request them any more. */
   readonly #trimmed = new Set<LogIndex>();
   #lacksEntries = false;
-  /** Whether Raft was notified that an entry or the start of the log (refill.ts) is missing. */
+  /** Whether Raft was notified that an entry or the start of the log (start-repair.ts) is missing. */
   #lacksAny = false;
   /** Frames that are being read for peers. */
   #served = 0;
 
-  constructor(replica: Here, links: Ways, output: Pick<OutputDraft, "notice">, patience: Micros) {
+  constructor(
+    replica: RepairedReplica,
+    links: RepairLinks,
+    output: Pick<OutputDraft, "notice">,
+    timeout: Micros,
+  ) {
     this.#replica = replica;
     this.#links = links;
     this.#output = output;
-    this.#patience = patience;
+    this.#timeout = timeout;
+    this.#peers = new PeerRotation(replica, (peer) => links.isUp(peer));
   }
 
   get deadline(): Instant {
@@ -126,7 +132,7 @@ export class EntryRepair implements Duty {
     const { index } = this.#asked ?? {};
     const isFilled =
       index !== undefined && !corruptEntries.some(({ head }) => head.index === index);
-    if (isFilled) this.#turn = 0;
+    if (isFilled) this.#peers.reset();
     if (isFilled || now >= this.#next) this.#ask(now, corruptEntries);
   }
 
@@ -141,23 +147,19 @@ export class EntryRepair implements Duty {
 
   /** Asks the peers in turn, the leader first. Entries that may still be replaced wait. */
   #ask(now: Instant, corruptEntries: readonly CorruptEntry[]): void {
-    this.#next = after(now, this.#patience);
+    this.#next = after(now, this.#timeout);
     this.#asked = null;
-    const { self, state, raft } = this.#replica;
+    const { state } = this.#replica;
     const missing = corruptEntries.filter(({ head }) => {
       return head.index <= state.committed.index && !this.#trimmed.has(head.index);
     });
     // The repair of an entry with a substitute may wait until later entries can be read.
     const wanted = missing.find(({ substitute }) => substitute === undefined) ?? missing[0];
-    const leader = raft?.leader ?? null;
-    const others = state.membership.members.map(({ id }) => id).filter((id) => id !== leader);
-    const peers = (leader === null ? others : [leader, ...others]).filter((id) => {
-      return id !== self && this.#links.isUp(id);
-    });
-    const peer = peers[this.#turn++ % Math.max(1, peers.length)];
+    const peer = this.#peers.current?.peer;
+    this.#peers.next();
     if (wanted === undefined || peer === undefined) {
       // Links are still being opened, or the leader has not said yet what is committed.
-      this.#next = after(now, Math.ceil(this.#patience / 8) as Micros);
+      this.#next = after(now, Math.ceil(this.#timeout / 8) as Micros);
       return;
     }
     const { index, term } = wanted.head;
@@ -226,7 +228,7 @@ export class EntryRepair implements Duty {
 }
 
 /** Whether no reader can ask for the entry. Control entries go with the records before them. */
-function isTrimmed(head: EntryHead, state: Here["state"]): boolean {
+function isTrimmed(head: EntryHead, state: RepairedReplica["state"]): boolean {
   if (head.partition !== undefined) return state.isTrimmed(head);
   return head.offset + head.count <= state.startOffset;
 }

@@ -27,11 +27,10 @@ import {
 } from "../../base/ids.ts";
 import type { ArchiveSummary, IndexRange } from "../../log/archive/summary.ts";
 import type { FramesTarget, LogBase } from "../../log/protocol.ts";
+import { WINDOW_PARTS } from "../peers/wire/snapshot-wire.ts";
 import type { TransferMessage } from "../peers/wire/transfer-wire.ts";
 import type { Replica } from "../replica.ts";
 
-/** Parts that are sent and not yet written. */
-export const WINDOW_PARTS = 8;
 /** Either end gives up after this many timeouts without a message. */
 export const SILENCES_MAX = 6;
 

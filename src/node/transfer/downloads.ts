@@ -1,6 +1,7 @@
 // Decides which frames this node fetches, one download at a time. A snapshot's frames come first.
 // Otherwise it repairs the gaps that lost or corrupt archive files have left, asking the members in
-// turn until one can help or a trim has made the gap needless.
+// turn until one can help or a trim has made the gap needless. The lost start of the log is a gap,
+// too, but ../repair/start-repair.ts decides when it is downloaded, and from which peer.
 
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
@@ -22,6 +23,7 @@ import type { Duty } from "../duties/duties.ts";
 import type { Links } from "../peers/links.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
 import { Download, type DownloadOptions, type SendTransfer } from "./download.ts";
+import { PeerRotation } from "./peer-rotation.ts";
 
 const HAS_GAPS =
   "archive files are lost or corrupt; their records cannot be read here until another member has sent them";
@@ -33,12 +35,11 @@ export class Downloads implements Duty {
   readonly #links: Links;
   readonly #send: SendTransfer;
   readonly #prng: Prng;
+  readonly #peers: PeerRotation;
   #running: { readonly download: Download; readonly ended: DownloadEnded } | null = null;
   #last: Download | null = null;
   /** NEVER while there is no gap. */
   #repairAt = NEVER;
-  /** Counts failed repairs, so that every member is asked for every gap. */
-  #turn = 0;
   #hasGaps = false;
   /** A download has failed for lack of room, and its frames are still needed. */
   lacksRoom = false;
@@ -48,6 +49,7 @@ export class Downloads implements Duty {
     this.#links = links;
     this.#send = send;
     this.#prng = context.prng.fork("node.downloads");
+    this.#peers = new PeerRotation(context.replica, (peer) => links.isUp(peer));
   }
 
   get deadline(): Instant {
@@ -103,6 +105,17 @@ export class Downloads implements Duty {
     this.#begin(now, { from, opening: "open-snapshot", range, target }, ended);
   }
 
+  get isFetchingStart(): boolean {
+    return this.#running?.download.options.opening === "open-start";
+  }
+
+  /** Fetches the lost start of the log from a peer's archive, unless another download is running. */
+  fetchStart(now: Instant, from: MemberId): void {
+    const range = this.#gaps.find((gap) => this.#isStartOfLog(gap));
+    if (range !== undefined && this.#mayRepair)
+      this.#repair(now, { from, opening: "open-start", range }, () => undefined);
+  }
+
   advance(now: Instant): void {
     if (this.#running?.download.outcome != null) {
       const { download, ended } = this.#running;
@@ -116,13 +129,24 @@ export class Downloads implements Duty {
         this.#context.output.notice("warn", "archive-lacks-room", facts);
       ended(now, outcome === "done");
     }
-    const { log, state } = this.#context.replica;
-    const gaps = state.latestFeatureLevel < ARCHIVE_LEVEL ? [] : log.archiveGaps;
-    this.#report(gaps.filter((gap) => !this.#isStartOfLog(gap)));
-    if (gaps.length === 0 && log.incomingIndex === NO_INDEX) this.lacksRoom = false;
+    const all = this.#gaps;
+    const { incomingIndex } = this.#context.replica.log;
+    if (all.length === 0 && incomingIndex === NO_INDEX) this.lacksRoom = false;
+    const gaps = all.filter((gap) => !this.#isStartOfLog(gap));
+    this.#report(gaps);
     if (gaps.length === 0) this.#repairAt = NEVER;
     else if (this.#repairAt === NEVER) this.#repairAt = now;
-    if (this.#running === null && now >= this.#repairAt) this.#repair(now, gaps);
+    if (this.#running === null && now >= this.#repairAt) this.#repairNext(now, gaps);
+  }
+
+  get #gaps(): readonly IndexRange[] {
+    const { log, state } = this.#context.replica;
+    return state.latestFeatureLevel < ARCHIVE_LEVEL ? [] : log.archiveGaps;
+  }
+
+  /** A repair would discard the frames that an interrupted snapshot has brought. */
+  get #mayRepair(): boolean {
+    return this.#running === null && this.#context.replica.log.incomingIndex === NO_INDEX;
   }
 
   #report(gaps: readonly IndexRange[]): void {
@@ -141,32 +165,39 @@ export class Downloads implements Duty {
     return log.lacksStart && last === log.start.index;
   }
 
-  #repair(now: Instant, gaps: readonly IndexRange[]): void {
-    const { replica } = this.#context;
-    const peers = replica.state.membership.members.filter(({ id }) => this.#links.isUp(id));
-    const from = peers[this.#turn % peers.length]?.id;
-    const range = gaps[Math.floor(this.#turn / peers.length) % gaps.length];
-    // A repair would discard the frames that an interrupted snapshot has brought.
-    if (from === undefined || range === undefined || replica.log.incomingIndex !== NO_INDEX) {
+  /** Asks every peer for one gap, and then every peer for the next gap. */
+  #repairNext(now: Instant, gaps: readonly IndexRange[]): void {
+    const turn = this.#peers.current;
+    if (turn === null || !this.#mayRepair) {
       this.#retryLater(now);
       return;
     }
-    const opening = this.#isStartOfLog(range) ? "open-start" : "open-repair";
+    const range = gaps[turn.round % gaps.length] as IndexRange;
+    this.#repair(now, { from: turn.peer, opening: "open-repair", range }, (then, isDone) => {
+      if (!isDone) this.#retryLater(then);
+    });
+  }
+
+  #repair(
+    now: Instant,
+    what: Pick<DownloadOptions, "from" | "opening" | "range">,
+    ended: DownloadEnded,
+  ): void {
+    const { replica } = this.#context;
+    const { range } = what;
     const target = ({ asOf }: ArchiveSummary) => {
       // The peer lacks records because of entries up to `asOf`. They must count here after a crash.
       const { checkpoints } = replica;
       if (checkpoints.index < asOf && asOf <= checkpoints.stableIndex) checkpoints.take();
       return { kind: "repair", range, commitIndex: replica.log.checkpointIndex } as const;
     };
-    this.#begin(now, { from, opening, range, target }, (then, isDone) => {
-      if (!isDone) this.#retryLater(then);
-    });
+    this.#begin(now, { ...what, target }, ended);
   }
 
   /** The pause is random, because two members that ask each other at once both fail. */
   #retryLater(now: Instant): void {
     const { electionTimeoutMin, electionTimeoutMax } = this.#context.options;
-    this.#turn++;
+    this.#peers.next();
     this.#repairAt = after(
       now,
       this.#prng.between(electionTimeoutMin >> 1, electionTimeoutMax) as Micros,

@@ -14,6 +14,7 @@ import { Uploads } from "./uploads.ts";
 
 export interface TransferParts {
   readonly snapshots: Snapshots;
+  readonly downloads: Downloads;
   readonly uploads: Uploads;
   readonly pins: PinBudget;
   readonly duties: readonly Duty[];
@@ -37,5 +38,5 @@ export function buildTransfer(context: NodeContext, links: Links): TransferParts
     downloads,
   });
   const uploads = new Uploads(context, send, pins, snapshots);
-  return { snapshots, uploads, pins, duties: [pins, downloads, uploads] };
+  return { snapshots, downloads, uploads, pins, duties: [pins, downloads, uploads] };
 }

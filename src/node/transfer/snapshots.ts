@@ -15,8 +15,7 @@
 // records that it has.
 //
 // Parts and replies may be lost, duplicated or late. A silent receiver is asked again. If it never
-// answers, the attempt ends and Raft begins a new one. A loss halves the window, which then grows
-// slowly.
+// answers, the attempt ends and Raft begins a new one.
 
 import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
@@ -46,6 +45,7 @@ import {
 import type { Replica } from "../replica.ts";
 import type { Downloads } from "./downloads.ts";
 import type { Lease, PinBudget } from "./pin-budget.ts";
+import { Window } from "./window.ts";
 
 export interface SnapshotsOptions {
   /** The largest snapshot that is sent or taken, in bytes on disk. */
@@ -56,8 +56,6 @@ export interface SnapshotsOptions {
   readonly askAgainAfter: Micros;
 }
 
-/** The number of complete windows after which the window grows by one part. */
-const WINDOWS_A_STEP = 8;
 /** After this many questions without an answer, the attempt ends. */
 const ASKED_MAX = 8;
 
@@ -74,8 +72,7 @@ interface Sending {
   position: number | null;
   /** Position of the next part to read. */
   next: number;
-  /** Parts that may be under way: 1 to WINDOW_PARTS, fractions count up to the next part. */
-  window: number;
+  readonly window: Window;
   askAt: Instant;
   asked: number;
   /** Held while a snapshot with frames is sent. */
@@ -96,7 +93,7 @@ interface Receiving {
 export type SnapshotLinks = Pick<Links, "routeTo" | "send" | "dropped">;
 
 /** What is committed at the receiver, and its leader. */
-export interface Here {
+export interface ReceiverState {
   readonly commitIndex: LogIndex;
   readonly membership: Membership;
   readonly term: Term;
@@ -161,7 +158,7 @@ export class Snapshots {
       name: null,
       position: null,
       next: 0,
-      window: WINDOW_PARTS,
+      window: new Window(WINDOW_PARTS),
       askAt,
       asked: 0,
     };
@@ -250,7 +247,7 @@ export class Snapshots {
     const hasAdvanced = sending.position === null || position > sending.position;
     // The answer to a question: parts that were under way then are lost.
     if (sending.asked > 0 || sending.position === null) goBack(sending, position);
-    else if (hasAdvanced) widen(sending);
+    else if (hasAdvanced) sending.window.acknowledged();
     if (hasAdvanced || sending.asked > 0) {
       sending.position = Math.max(position, hasAdvanced ? position : (sending.position ?? 0));
       sending.asked = 0;
@@ -301,7 +298,7 @@ export class Snapshots {
   #sendWindow(now: Instant, sending: Sending, name: SnapshotName): void {
     if (this.#links.routeTo(sending.send.to, "bulk") === null) return;
     const { partBytes } = this.#options;
-    const windowBytes = Math.floor(sending.window) * partBytes;
+    const windowBytes = sending.window.parts * partBytes;
     const end = Math.min(name.length, (sending.position ?? 0) + windowBytes);
     const { index } = name.at;
     while (sending.next < end) {
@@ -334,7 +331,7 @@ export class Snapshots {
    *   1. a snapshot was installed, and a crash came before the acknowledgement
    *   2. the leader knows only an older match, and offers the same snapshot again
    */
-  partReceived(now: Instant, from: MemberId, part: Part, here: Here): RaftEvent | null {
+  partReceived(now: Instant, from: MemberId, part: Part, here: ReceiverState): RaftEvent | null {
     const { term, round, name, position, bytes } = part;
     // A late message of an earlier term; its sender learns of ours by the replies to heartbeats.
     if (term < here.term) return null;
@@ -361,7 +358,7 @@ export class Snapshots {
     return null;
   }
 
-  #refusalOf(from: MemberId, { term, name }: Part, here: Here): string | null {
+  #refusalOf(from: MemberId, { term, name }: Part, here: ReceiverState): string | null {
     const isLedByAnother = term === here.term && here.leader !== null && here.leader !== from;
     if (isLedByAnother) return "a snapshot from another than this term's leader";
     const { snapshotBytesMax } = this.#options;
@@ -428,14 +425,8 @@ export class Snapshots {
 /** Parts from `position` on are lost: they are sent again, in a smaller window. */
 function goBack(sending: Sending, position: number): void {
   if (sending.next <= position) return;
-  sending.window = Math.max(1, sending.window / 2);
+  sending.window.lost();
   sending.next = position;
-}
-
-/** Adds one part after WINDOWS_A_STEP windows. */
-function widen(sending: Sending): void {
-  const step = 1 / (WINDOWS_A_STEP * sending.window);
-  sending.window = Math.min(WINDOW_PARTS, sending.window + step);
 }
 
 function baseOf({ at, length, crc }: SnapshotName): CheckpointHeader {

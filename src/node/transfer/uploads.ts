@@ -20,13 +20,17 @@ import type { ArchiveSummary, StartOf } from "../../log/archive/summary.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
+import { WINDOW_PARTS } from "../peers/wire/snapshot-wire.ts";
 import type { TransferMessage } from "../peers/wire/transfer-wire.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
-import { type SendTransfer, SILENCES_MAX, WINDOW_PARTS } from "./download.ts";
+import { type SendTransfer, SILENCES_MAX } from "./download.ts";
 import type { Lease, PinBudget } from "./pin-budget.ts";
 import type { Snapshots } from "./snapshots.ts";
+import { Window } from "./window.ts";
 
 const PART_BYTES = 1024 * 1024;
+/** Parts are large, so an upload does not begin with a full window. */
+const FIRST_WINDOW_PARTS = 2;
 
 /** Which frames are sent. Without `startOf`, all that the archive has. */
 export interface FrameSource {
@@ -43,8 +47,8 @@ interface Upload extends FrameSource {
   last: LogIndex;
   /** Where the unacknowledged parts end. */
   inFlight: LogIndex[];
-  /** Grows with each ack, and starts again after a loss. */
-  window: number;
+  /** Null until the receiver has requested a range. */
+  window: Window | null;
   isReading: boolean;
   expiresAt: Instant;
 }
@@ -79,7 +83,7 @@ export class Uploads implements Duty {
   /** The index up to which frames were sent to a peer that is downloading; else 0. */
   sentTo(peer: MemberId): number {
     const upload = this.#uploads.get(peer);
-    return upload === undefined || upload.window === 0 ? 0 : upload.sent;
+    return upload === undefined || upload.window === null ? 0 : upload.sent;
   }
 
   alarm(now: Instant): void {
@@ -118,7 +122,7 @@ export class Uploads implements Duty {
     if (source === null || lease === null) return undefined;
     known?.lease.release();
     const ids = { download, upload: this.#prng.between(1, 0x8000_0000) };
-    const idle = { sent: last, last, inFlight: [], window: 0, isReading: false, expiresAt: now };
+    const idle = { sent: last, last, inFlight: [], window: null, isReading: false, expiresAt: now };
     const upload: Upload = { ...source, ...idle, to, ids, lease };
     this.#uploads.set(to, upload);
     return upload;
@@ -146,8 +150,13 @@ export class Uploads implements Duty {
       this.#refuse(upload);
       return;
     }
-    if (kind === "request") Object.assign(upload, { sent: written, last, inFlight: [], window: 2 });
-    if (kind === "ack") upload.window = Math.min(upload.window + 1, WINDOW_PARTS);
+    if (kind === "request") {
+      // The receiver repeats its request only after a loss.
+      upload.window?.lost();
+      upload.window ??= new Window(FIRST_WINDOW_PARTS);
+      Object.assign(upload, { sent: written, last, inFlight: [] });
+    }
+    if (kind === "ack") upload.window?.acknowledged();
     if (kind === "probe") this.#reply(upload, { kind: "part" });
     upload.inFlight = upload.inFlight.filter((end) => end > written);
     if (written > upload.sent) upload.sent = written;
@@ -155,8 +164,8 @@ export class Uploads implements Duty {
   }
 
   #maybeRead(now: Instant, upload: Upload): void {
-    const { sent, last: lastIndex, startOf } = upload;
-    if (upload.isReading || sent >= lastIndex || upload.inFlight.length >= upload.window) return;
+    const { sent, last: lastIndex, startOf, inFlight, window } = upload;
+    if (upload.isReading || sent >= lastIndex || inFlight.length >= (window?.parts ?? 0)) return;
     const { replica, options, duties } = this.#context;
     const from = { kind: "kept", after: sent, startOf } as const;
     const bytesMax = options.refillBytesMax ?? PART_BYTES;

@@ -42,7 +42,7 @@ export type SnapshotMessage =
 
 export const PART_BYTES_MAX = 64 * 1024;
 
-/** Parts that may be under way to one receiver. */
+/** Parts of a checkpoint, or of a download, that may be under way to one receiver. */
 export const WINDOW_PARTS = 8;
 /**
  * Parts that may wait for a receiver's disk, and as many for its sync: the windows of two senders,

@@ -1,7 +1,8 @@
-// Gets the lost start of this node's log back from its peers (src/log/repair/refill.ts), and serves peers
-// that lost theirs. It asks one peer at a time for a range of committed entries, the leader first.
-// Entries are accepted if they join the log at both ends. While the start is missing, the node
-// votes and acknowledges, but does not become leader (entry-repair.ts).
+// Gets the lost start of this node's log back from its peers, and serves peers that lost theirs. It
+// asks one peer at a time for a range of committed entries, which the log accepts if they join it at
+// both ends (src/log/repair/refill.ts). A peer that has none may have archived them, so the start
+// is then downloaded from its archive. While the start is missing, the node votes and acknowledges,
+// but does not become leader (entry-repair.ts).
 
 import {
   after,
@@ -20,6 +21,8 @@ import type { Links } from "../peers/links.ts";
 import { encodeRefill, type RefillMessage } from "../peers/wire/refill-wire.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
 import type { Replica } from "../replica.ts";
+import type { Downloads } from "../transfer/downloads.ts";
+import { PeerRotation } from "../transfer/peer-rotation.ts";
 import { SERVED_MAX } from "./entry-repair.ts";
 
 type EntriesRequest = Extract<RefillMessage, { kind: "entries-request" }>;
@@ -28,39 +31,48 @@ type EntriesReply = Extract<RefillMessage, { kind: "entries-reply" }>;
 /** Frame bytes in one reply. */
 const REPLY_BYTES = 256 * 1024;
 
-type Here = Pick<Replica, "self" | "stepLog" | "read"> & {
+type RepairedReplica = Pick<Replica, "self" | "stepLog" | "read"> & {
   readonly log: Pick<LogView, "lacksStart" | "wanted" | "start" | "origin">;
   readonly raft: Pick<Raft, "leader" | "termAt"> | null;
   readonly state: Pick<State, "membership"> & { readonly committed: Pick<EntryHead, "index"> };
 };
-type Ways = Pick<Links, "givesEntries" | "routeTo" | "send">;
+type RepairLinks = Pick<Links, "givesEntries" | "routeTo" | "send">;
+type StartDownloads = Pick<Downloads, "fetchStart" | "isFetchingStart">;
 
-export class Refill implements Duty {
-  readonly #replica: Here;
-  readonly #links: Ways;
+export class StartRepair implements Duty {
+  readonly #replica: RepairedReplica;
+  readonly #links: RepairLinks;
+  readonly #downloads: StartDownloads;
+  readonly #peers: PeerRotation;
   /** How long to wait for a peer's answer. */
-  readonly #patience: Micros;
+  readonly #timeout: Micros;
   readonly #replyBytes: number;
-  #asked: { readonly after: LogIndex; readonly peer: MemberId } | null = null;
+  #asked: { readonly after: LogIndex; readonly peer: MemberId | null } | null = null;
   /** The index after which the last received entries belong. */
   #given: LogIndex | null = null;
   /** When to ask again. It stays while the log works, because it may want the same entries next. */
   #next: Instant = NEVER;
   #isWanting = false;
-  /** Counts unsuccessful requests, so that the peers take turns. */
-  #turn = 0;
   /** Requests of peers whose entries are being read. */
   #served = 0;
 
-  constructor(replica: Here, links: Ways, patience: Micros, replyBytes = REPLY_BYTES) {
+  constructor(
+    replica: RepairedReplica,
+    links: RepairLinks,
+    downloads: StartDownloads,
+    timeout: Micros,
+    replyBytes = REPLY_BYTES,
+  ) {
     this.#replyBytes = replyBytes;
     this.#replica = replica;
     this.#links = links;
-    this.#patience = patience;
+    this.#downloads = downloads;
+    this.#peers = new PeerRotation(replica, (peer) => links.givesEntries(peer));
+    this.#timeout = timeout;
   }
 
   get deadline(): Instant {
-    return this.#isWanting ? this.#next : NEVER;
+    return this.#isWanting && !this.#downloads.isFetchingStart ? this.#next : NEVER;
   }
 
   onMessage(now: Instant, from: MemberId, payload: PeerPayload): void {
@@ -75,32 +87,23 @@ export class Refill implements Duty {
       this.#asked = null;
       return;
     }
+    if (this.#downloads.isFetchingStart) return;
     const hasAdvanced = this.#asked?.after !== wanted.after.index;
     const isUseless = this.#given === wanted.after.index;
     if ((!hasAdvanced || isUseless) && now < this.#next) return;
-    // The peer did not answer, or its entries did not fit.
-    if (!hasAdvanced || isUseless) this.#turn++;
+    // The peer did not answer, had nothing, or sent entries that did not fit.
+    if (!hasAdvanced || isUseless) this.#peers.next();
     this.#given = null;
-    const peer = this.#nextPeer();
-    this.#asked = { after: wanted.after.index, peer: peer ?? ("" as MemberId) };
-    this.#next = after(now, peer === null ? this.#pause : this.#patience);
+    const peer = this.#peers.current?.peer ?? null;
+    this.#asked = { after: wanted.after.index, peer };
+    this.#next = after(now, peer === null ? this.#pause : this.#timeout);
     if (peer === null) return;
     const { index, term: afterTerm } = wanted.after;
     this.#send(peer, { kind: "entries-request", after: index, afterTerm, last: wanted.last });
   }
 
   get #pause(): Micros {
-    return Math.ceil(this.#patience / 8) as Micros;
-  }
-
-  #nextPeer(): MemberId | null {
-    const { self, state, raft } = this.#replica;
-    const leader = raft?.leader ?? null;
-    const others = state.membership.members.map(({ id }) => id).filter((id) => id !== leader);
-    const peers = (leader === null ? others : [leader, ...others]).filter((id) => {
-      return id !== self && this.#links.givesEntries(id);
-    });
-    return peers[this.#turn % Math.max(1, peers.length)] ?? null;
+    return Math.ceil(this.#timeout / 8) as Micros;
   }
 
   received(now: Instant, from: MemberId, message: RefillMessage): void {
@@ -110,8 +113,10 @@ export class Refill implements Duty {
 
   #replied(now: Instant, from: MemberId, { after: place, entries, begins }: EntriesReply): void {
     if (this.#asked?.after !== place || this.#asked.peer !== from) return;
-    // A peer without these entries is asked again after the others.
-    if (entries.length === 0 && begins === null) return;
+    if (entries.length === 0 && begins === null) {
+      this.#downloads.fetchStart(now, from);
+      return;
+    }
     const supply = { after: place, entries, ...(begins === null ? {} : { begins }) };
     this.#asked = null;
     // If these entries do not help, the next peer is asked after a pause, because perhaps no peer

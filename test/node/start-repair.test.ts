@@ -18,7 +18,7 @@ import type { LogEvent, WantedEntries } from "../../src/log/protocol.ts";
 import { RouteBytes } from "../../src/node/peers/wire/head.ts";
 import { encodeRefill, type RefillMessage } from "../../src/node/peers/wire/refill-wire.ts";
 import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
-import { Refill } from "../../src/node/repair/refill.ts";
+import { StartRepair } from "../../src/node/repair/start-repair.ts";
 import { entriesAfter } from "../log/driver.ts";
 import { Asked } from "./asked.ts";
 
@@ -43,7 +43,15 @@ class Member {
   readonly asked: LogEvent[] = [];
   readonly log = new Asked();
   readonly sent: [MemberId, RefillMessage][] = [];
-  readonly refilling: Refill;
+  readonly refilling: StartRepair;
+  readonly downloads = {
+    from: [] as MemberId[],
+    isFetchingStart: false,
+    fetchStart(_: Instant, peer: MemberId) {
+      this.from.push(peer);
+      this.isFetchingStart = true;
+    },
+  };
 
   constructor() {
     const member = this;
@@ -91,7 +99,7 @@ class Member {
         this.sent.push([[A, B, C][link] as MemberId, decoded.message]);
       },
     };
-    this.refilling = new Refill(here, links, millis(100));
+    this.refilling = new StartRepair(here, links, this.downloads, millis(100));
   }
 
   want(after: number, last: number): this {
@@ -124,6 +132,15 @@ describe("a member whose log lacks its start", () => {
     expect(member.sent).toHaveLength(1);
     member.advance(1);
     expect(member.sent.at(-1)).toEqual([C, request(0, 4)]);
+  });
+
+  test("downloads from a peer that has no entries, and asks the next one only if that fails", () => {
+    const member = new Member().want(0, 4).hear(C, reply(0, [])).hear(B, reply(0, []));
+    expect(member.downloads.from).toEqual([B]);
+    expect(member.advance(500).refilling.deadline).toBe(NEVER);
+    expect(member.sent).toEqual([[B, request(0, 4)]]);
+    member.downloads.isFetchingStart = false;
+    expect(member.advance().sent.at(-1)).toEqual([C, request(0, 4)]);
   });
 
   test("asks again if its log works for a while before it wants the same entries", () => {
