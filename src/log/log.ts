@@ -151,6 +151,8 @@ export class Log implements Machine<LogEvent, LogOutput>, LogView, Lifecycle {
     const isRead = kind === "read" || kind === "read-base" || kind === "read-base-part";
     if (this.#parts !== null && (isRead ? this.#state !== "closed" : this.isOpen)) {
       (HANDLERS[kind] as (parts: LogParts, request: Request) => void)(this.#parts, request);
+    } else if (kind === "retain") {
+      this.#reports.next.excess.push({ readId: request.readId, trims: [] });
     } else if ("readId" in request) {
       const fault = isRead && this.#parts === null ? OPENING : STOPPED;
       const failed = { kind: "failed", readId: request.readId, fault } as const;

@@ -426,7 +426,7 @@ export type LogBase =
   | { readonly kind: "none"; readonly readId: number }
   | { readonly kind: "failed"; readonly readId: number; readonly fault: Fault };
 
-/** The trims that keep the limits of partitions; none if the search has met damage. */
+/** The trims that keep the limits of partitions; none if the search met damage, or the log is not open. */
 export interface LogExcess {
   readonly readId: number;
   readonly trims: readonly PartitionExcess[];

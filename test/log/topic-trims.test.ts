@@ -165,6 +165,19 @@ describe("the limits of a partition", () => {
 
   const isAfter = (offset: number) => (entry: Entry) => (entry.partition?.offset ?? 0) >= offset;
 
+  test("are not searched in a log that is closed", () => {
+    const driver = written(0, 1);
+    expect(excessOf(driver, { bytesMax: 1 })).not.toBeNull();
+    expect(excessOf(driver.close(), { bytesMax: 1 })).toBeNull();
+  });
+
+  test("that exceed a limit are counted in bytes on request", () => {
+    const driver = written(0, 1);
+    const found = excessOf(driver, { bytesMax: 500, countsBytes: true });
+    const dropped = ofPartition(2).filter((entry) => !isAfter(found?.startOffset ?? 0)(entry));
+    expect(found?.bytes).toBe(dropped.reduce((sum, { frame }) => sum + frame.length, 0));
+  });
+
   test("are kept by whole segments, from memory and from files", () => {
     const running = openedLog(SMALL);
     for (let n = 0; n < 90; n += 5) running.write({ entries: ENTRIES.slice(n, n + 5) });
