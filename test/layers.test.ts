@@ -23,7 +23,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   proto: BASE,
   client: [...BASE, "proto"],
   node: CORE,
-  "backup/format": [...BASE, "log", "terminal", "type ports", "type proto"],
+  "backup/format": [...BASE, "log", "type ports", "type proto"],
   "gossip-host": [...CORE, "type service"],
   service: [...CORE, "proto", "backup/format", "gossip-host"],
   kafka: [...BASE, "type state", "type groups", "ports", "service"],
@@ -45,7 +45,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   mirror: [...BASE, "terminal", "client", "proto"],
   console: [...BASE, "terminal", "client", "proto", "notation", "adapters"],
   // It loads the mutants from test/.
-  sim: [...HOST, "proto", "client", "test"],
+  sim: [...HOST, "offline", "backup", "proto", "client", "test"],
 };
 
 /** The commands and the entries of the package, which may import every layer. */

@@ -137,6 +137,8 @@ export const PROPERTIES = {
   "stale-read": "A linearizable read sees every record that was acknowledged before it began.",
   "read-by-time": "A read by time begins with the first batch of that time or later.",
   "read-last": "A read of the last n records begins where n records are left, or earlier.",
+  "restore-to-a-time":
+    "A restore to a time shows only what was committed then, and reports every record that it lacks.",
   "backup-whole":
     "A backup contains the committed log, with every record acknowledged before it began.",
   "cursor-lost": "An acknowledged commit of a cursor is in the log, at the acknowledged index.",

@@ -1,21 +1,17 @@
 // Takes a backup as a simulated client: requests it part by part from one node, writes the same
-// files as the service, and reads them back as `cairn restore` does.
+// files as the service, and checks them as `cairn backup` does.
 
-import {
-  BackupDamage,
-  type BackupOwner,
-  type BackupPiece,
-  BackupReader,
-  BackupWriter,
-} from "../../src/backup/format/files.ts";
-import { concat, freeze } from "../../src/base/encoding/bytes.ts";
+import { type ArchivedFile, BackupCheck } from "../../src/backup/check.ts";
+import { type BackupPiece, BackupWriter, NOTHING_KNOWN } from "../../src/backup/format/files.ts";
+import { BackupCopy } from "../../src/backup/take.ts";
 import type { LogIndex, Micros, RequestId } from "../../src/base/ids.ts";
 import type { EntryHead } from "../../src/entries/entry.ts";
 import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
 import type { BackupBegun, BackupPart } from "../../src/ports/client-requests.ts";
-
-import { joined } from "../../src/service/requests/backups.ts";
+import { headOf, joined } from "../../src/service/requests/backups.ts";
+import { CommandError } from "../../src/terminal/exit.ts";
 import type { SimComputer } from "../cluster/computer.ts";
+import { hashOf } from "../cluster/restored-disk.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
 import type { RequestMaker } from "./client-path.ts";
 import type { BackupFacts, Call } from "./history.ts";
@@ -36,7 +32,6 @@ interface UnderWay {
   readonly backupId: RequestId;
   readonly life: number;
   readonly backup: BackupBegun;
-  readonly owner: BackupOwner;
   readonly writer: BackupWriter;
   readonly pieces: BackupPiece[];
   /** Of an incremental backup, which makes no files. */
@@ -51,7 +46,8 @@ export class ClientBackups {
     this.#caller = caller;
   }
 
-  take(planned: PlannedBackup, then: () => void): void {
+  /** Returns the call, which has the backup as its facts when `then` is called. */
+  take(planned: PlannedBackup, then: () => void): Call {
     const { context, id } = this.#caller;
     const computer = context.target(planned.node);
     const call = context.history.begin(
@@ -76,7 +72,6 @@ export class ClientBackups {
         backupId,
         life: reply.life,
         backup,
-        owner,
         writer,
         pieces: [],
         parts: [],
@@ -84,6 +79,7 @@ export class ClientBackups {
       };
       this.#next({ call, computer, planned, ...rest });
     });
+    return call;
   }
 
   #next(way: UnderWay): void {
@@ -144,48 +140,45 @@ function incrementOf({ computer, life, backup, parts }: UnderWay): BackupFacts {
   const heads = parts.flatMap((part) => (part.kind === "entries" ? part.entries : []));
   const damage = parts.some(({ kind }) => kind === "state") ? "the base was not skipped" : null;
   const range = { cut, startOffset, endOffset: cut.endOffset, skippedTo: middleOf(backup) };
-  return { kind: "backup", node: computer.name, life, ...range, base: null, heads, damage };
+  return {
+    kind: "backup",
+    node: computer.name,
+    life,
+    ...range,
+    base: null,
+    heads,
+    damage,
+    files: [],
+    founding: "",
+  };
 }
 
-/** Reads the files as if they were in a directory. */
-function readBack({ computer, life, backup, owner, pieces }: UnderWay): BackupFacts {
+function readBack({ computer, life, backup, pieces }: UnderWay): BackupFacts {
   const { cut, startOffset } = backup;
   const heads: EntryHead[] = [];
   const frames: EntryHead[] = [];
+  const files: ArchivedFile[] = [];
   let base: Checkpoint | null = null;
   let damage: string | null = null;
-  const reader = new BackupReader(owner);
-  let parts: Uint8Array[] = [];
+  const status = { name: computer.member, clusterId: CLUSTER_ID, members: [], founding: null };
+  const head = headOf(backup, NOTHING_KNOWN, status);
+  const check = new BackupCheck(head, hashOf);
+  const copy = new BackupCopy(head, check);
   try {
-    for (const piece of pieces) {
-      if (piece.kind === "bytes") {
-        parts.push(piece.bytes);
-        continue;
-      }
-      const content = reader.read(piece.file.name, freeze(concat(parts)));
-      parts = [];
+    for (const file of pieces.flatMap((piece) => copy.take(piece) ?? [])) {
+      const { name, bytes, content } = file;
+      files.push({ name, bytes });
       if (content.kind === "checkpoint") base = content.checkpoint;
       else if (content.kind === "frames") frames.push(...content.entries);
       else if (content.kind === "entries") heads.push(...content.entries);
     }
-    if (reader.lacksFrames) damage = "its last frames are missing";
+    files.push(copy.end("simulated", 0));
   } catch (error) {
-    if (!(error instanceof BackupDamage)) throw error;
+    if (!(error instanceof CommandError)) throw error;
     damage = error.message;
   }
-  const node = computer.name;
-  const endOffset = cut.endOffset;
-  const archived = backup.summary === undefined ? {} : { frames };
-  return {
-    kind: "backup",
-    node,
-    life,
-    cut,
-    startOffset,
-    endOffset,
-    base,
-    heads,
-    damage,
-    ...archived,
-  };
+  const founding = check.state.committedMembership.founding?.id ?? "";
+  const range = { cut, startOffset, endOffset: cut.endOffset };
+  const content = { base, heads, files, founding, ...(backup.summary && { frames }) };
+  return { kind: "backup", node: computer.name, life, ...range, ...content, damage };
 }

@@ -1,6 +1,7 @@
 // The history of a run: every call of every client, with its outcome. Checkers compare it with the
 // committed log.
 
+import type { ArchivedFile } from "../../src/backup/check.ts";
 import type { FaultCode } from "../../src/base/faults.ts";
 import {
   type Instant,
@@ -163,6 +164,10 @@ export interface BackupFacts {
   /** The archived frames before the base; absent if the node has no archive. */
   readonly frames?: readonly EntryHead[];
   readonly heads: readonly EntryHead[];
+  /** As in a directory, with the manifest; none if it is incremental. */
+  readonly files: readonly ArchivedFile[];
+  /** The id of its cluster. */
+  readonly founding: string;
   /** Why the backup cannot be read; null if it can. */
   readonly damage: string | null;
 }

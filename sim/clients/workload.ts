@@ -6,8 +6,10 @@ import type { Prng } from "../../src/base/prng.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
 import { isTopicTask } from "../plan/topic-operations.ts";
+import { ClientBackups } from "./client-backups.ts";
 import { ClientTopics } from "./client-topics.ts";
 import { GroupFinisher } from "./group-finisher.ts";
+import type { Call } from "./history.ts";
 import { isOperatorTask, Operator } from "./operator.ts";
 import { Caller, type ClientContext } from "./sim-caller.ts";
 import { SimClient } from "./sim-client.ts";
@@ -20,6 +22,8 @@ export const AUDITOR_BASE = 256;
 const PROBE = AUDITOR_BASE + 128;
 /** The client that trims topics. */
 const ROOM_MAKER = AUDITOR_BASE + 384;
+/** The first client that takes a backup for a fault. */
+const BACKUP_TAKER = AUDITOR_BASE + 448;
 /** The first client that is the last member of a consumer group. */
 const FINISHER = AUDITOR_BASE + 512;
 /**
@@ -52,6 +56,7 @@ export class Workload {
   readonly #finishers: GroupFinisher[] = [];
   readonly #probe: number;
   #tailReaders = 0;
+  readonly #backups: Call[] = [];
   readonly #hasCursors: boolean;
   readonly #hasTopics: boolean;
   /** Nodes whose cursors have not been read yet. */
@@ -124,6 +129,16 @@ export class Workload {
     client.appendNow();
   }
 
+  /** An operator takes a backup of a node. The returned call gets it as its facts. */
+  backUp({ place: node }: SimComputer): Call {
+    const id = BACKUP_TAKER + this.#backups.length;
+    const caller = new Caller(id, this.#context, this.#prng.fork(`backup ${id}`));
+    const once = { client: id, atMs: 0, times: 1, everyMs: 0, partBytes: 1 << 20, pauseMs: 0 };
+    const call = new ClientBackups(caller).take({ kind: "backup", node, ...once }, () => undefined);
+    this.#backups.push(call);
+    return call;
+  }
+
   /** An operator trims the log until all disks have room. */
   makeRoom(afterMs = 0): void {
     if (afterMs > 0) {
@@ -147,6 +162,7 @@ export class Workload {
 
   /** Whether every call of a script has its outcome. */
   get #areCallsAnswered(): boolean {
+    if (this.#backups.some(({ outcome }) => outcome === "pending")) return false;
     return [...this.#clients, ...this.#operators].every(({ isDone }) => isDone);
   }
 

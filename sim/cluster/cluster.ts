@@ -74,6 +74,8 @@ export class SimCluster {
       quorums: this.quorums,
       isBounded: parts.plan.bounded,
       canSpareDisks: (without) => this.canSpareDisks(without),
+      backUp: (computer) => this.workload.backUp(computer),
+      producersMax: parts.plan.options.producersMax,
     });
     this.#context = this.#makeContext();
     this.workload = new Workload(clusterPlan.operations, this.#context, prng);

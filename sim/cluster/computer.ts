@@ -23,6 +23,7 @@ import type { Answer as NodeAnswer } from "../../src/ports/client-requests.ts";
 import type { CrashPoint, CrashPoints } from "../../src/ports/crash-points.ts";
 import type { ObjectStorePort } from "../../src/ports/object-store.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
+import type { BackupFacts } from "../clients/history.ts";
 import { SIM_PACKING } from "../clients/sim-packing.ts";
 import type { Digest } from "../observe/digest.ts";
 import type { Computer } from "../observe/observer.ts";
@@ -36,7 +37,7 @@ import type { SimEndpoint } from "../world/sim-network.ts";
 import { SIM_STORE_ADDRESS, type SimStore } from "../world/sim-store.ts";
 import { NODE_FILES } from "./node-files.ts";
 import { type Answer, type ClientRequest, longFetch, shortAnswer } from "./requests.ts";
-import { loadedDisk, type SimBackup } from "./restored-disk.ts";
+import { loadedDisk } from "./restored-disk.ts";
 import { contactsOf, isLate, type KeptGossip, SimDiscovery } from "./sim-discovery.ts";
 
 /** The id of every cluster, until one is restored from a backup. */
@@ -103,8 +104,8 @@ export class SimComputer extends SimServer implements Computer {
   /** The end of the longest log on any disk when this one was replaced. */
   replacedAtIndex = 0;
   isGossipCut = false;
-  /** The entries of a backup that the node may load while its log is empty; null for none. */
-  backup: SimBackup | null = null;
+  /** A backup that the node may load while its log is empty; null for none. */
+  backup: BackupFacts | null = null;
   /** Overrides the plan from the next start on; undefined: no change. */
   retentionMs: number | undefined = undefined;
   readonly #shortFetches = new Set<RequestId>();
@@ -441,7 +442,12 @@ export class SimComputer extends SimServer implements Computer {
   /** The node has stopped to load its backup. At the next start its disk contains it. */
   loadBackup(founding: Founding): void {
     const image = this.disk.durableImage();
-    this.disk.replace(loadedDisk(image, this.backup as SimBackup, founding, this.member));
+    const node = {
+      founding,
+      nodeName: this.member,
+      producersMax: this.#parts.plan.options.producersMax,
+    };
+    this.disk.replace(loadedDisk(image, this.backup as BackupFacts, node));
   }
 
   /** The node is never started again. */
@@ -548,13 +554,8 @@ export class SimComputer extends SimServer implements Computer {
   }
 }
 
-function backupFinding({ founding, end }: SimBackup): BackupFinding {
-  return {
-    kind: "backup",
-    founding: founding?.id ?? "",
-    place: "the backup",
-    lastIndex: end.index,
-  };
+function backupFinding({ founding, cut }: BackupFacts): BackupFinding {
+  return { kind: "backup", founding, place: "the backup", lastIndex: cut.index };
 }
 
 /** All nodes of a plan, by the names that their clusters use. */

@@ -2,9 +2,11 @@
 // restored backup. In a bounded plan they wait until a quorum of the other nodes holds every
 // committed entry.
 
-import { type LogIndex, NO_INDEX, type Term } from "../../src/base/ids.ts";
+import type { Term } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { timeOfFirstTerm } from "../../src/entries/founding.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
+import type { BackupFacts, Call } from "../clients/history.ts";
 import type { Observers } from "../observe/observers.ts";
 import type { PlannedMishap } from "../plan/plan.ts";
 import type { DiskImage } from "../world/disk-view.ts";
@@ -13,7 +15,7 @@ import type { SimComputer } from "./computer.ts";
 import type { DiskDamage } from "./disk-damage.ts";
 import { furthestIndexOn } from "./node-files.ts";
 import type { Quorums } from "./quorums.ts";
-import { backupOf, restoredDisk, type SimBackup } from "./restored-disk.ts";
+import { restoredDisk } from "./restored-disk.ts";
 
 export type PlannedRestart = Extract<PlannedMishap, { kind: "restart" }>;
 export type PlannedReplacement = Extract<
@@ -34,6 +36,8 @@ export interface ReplacementParts {
   readonly observers: Observers;
   /** Whether other clusters that these nodes have joined can do without their disks. */
   readonly canSpareDisks: (without: readonly SimComputer[]) => boolean;
+  readonly backUp: (computer: SimComputer) => Call;
+  readonly producersMax: number;
   /** If false, a fault does not wait for the other nodes. */
   readonly isBounded: boolean;
 }
@@ -41,7 +45,7 @@ export interface ReplacementParts {
 export class Replacements {
   readonly #parts: ReplacementParts;
   readonly #images = new Map<PlannedOlderImage, DiskImage>();
-  readonly #backups = new Map<PlannedMishap, SimBackup>();
+  readonly #backups = new Map<PlannedMishap, Call>();
   /** The highest commit index that any node has known. */
   #committed = 0;
   /**
@@ -57,23 +61,23 @@ export class Replacements {
     this.#parts = parts;
   }
 
-  /** Takes the image of the disk that the fault will need later. */
+  /** Takes the backup or the image of the disk that the fault will need later. */
   prepare(planned: PlannedReplacement | PlannedRestore): void {
     const { timeline, computers } = this.#parts;
     const computer = computers.find(({ place }) => place === planned.node);
     const ageMs = planned.kind === "wipe" ? planned.backupAgeMs : planned.ageMs;
     if (computer === undefined || ageMs === undefined) return;
     timeline.at(Math.max(planned.atMs - ageMs, 0) * 1000, () => {
-      const image = computer.disk.durableImage();
       if (planned.kind === "older-image" || planned.kind === "rollback")
-        this.#images.set(planned, image);
-      else this.#backUp(planned, image, computer.known?.commitIndex ?? NO_INDEX);
+        this.#images.set(planned, computer.disk.durableImage());
+      else this.#backups.set(planned, this.#parts.backUp(computer));
     });
   }
 
-  #backUp(planned: PlannedMishap, image: DiskImage, commitIndex: LogIndex): void {
-    const backup = backupOf(image, commitIndex);
-    if (backup !== null) this.#backups.set(planned, backup);
+  /** Null if it has failed, or is not complete yet. */
+  #backupFor(planned: PlannedMishap): BackupFacts | null {
+    const facts = this.#backups.get(planned)?.facts;
+    return facts?.kind === "backup" && facts.damage === null ? facts : null;
   }
 
   /** A turn changed the state of Raft. */
@@ -147,15 +151,17 @@ export class Replacements {
 
   /** Ends the old cluster. The new one need not have what the old one had confirmed. */
   restore(planned: PlannedRestore): void {
-    const { timeline, computers, damage, observers } = this.#parts;
-    const backup = this.#backups.get(planned);
+    const { timeline, computers, damage, observers, producersMax } = this.#parts;
+    const backup = this.#backupFor(planned);
     const computer = computers.find(({ place }) => place === planned.node);
-    if (this.#isOver || backup === undefined || computer === undefined) return;
+    if (this.#isOver || backup === null || computer === undefined) return;
     const term = Math.max(...computers.map(({ known }) => known?.term ?? 0)) + 1;
     const clusterId = hexOf(`cluster of ${planned.atMs}`);
     const identity = { clusterId, nodeName: computer.member, instanceId: hexOf(`${planned.atMs}`) };
     const { address } = computer;
-    const image = restoredDisk(backup, { identity, address, term: term as Term });
+    // A restore takes its term from the clock, which is ahead of all terms outside a simulation.
+    const nowMs = timeOfFirstTerm(term as Term);
+    const { image } = restoredDisk(backup, { identity, address, nowMs, producersMax });
     observers.notify("clusterRestored", computer, computers);
     for (const each of computers) {
       each.isHeld = true;
@@ -191,7 +197,7 @@ export class Replacements {
     computer.replacedAtIndex = furthestIndexOn(this.#parts.computers);
     const image = isOlder ? (this.#images.get(planned) ?? NOTHING) : NOTHING;
     computer.replaceDisk(image, isOlder ? planned.ageMs : null);
-    computer.backup = this.#backups.get(planned) ?? null;
+    computer.backup = this.#backupFor(planned);
     if (returns && !isOlder) this.#returning.add(computer);
     if (returns) timeline.after(planned.downMs * 1000, () => computer.maybeStart());
     else computer.lose();

@@ -1,182 +1,81 @@
-// Makes the disk of a restored cluster from the committed entries of another disk, as `cairn
-// restore` makes a directory. It runs the real log on a disk that takes no time.
+// Runs the code of `cairn restore`, and that of an agent which loads a backup, on a disk that takes
+// no time.
 
-import { hasTopicRecords, makesCompacted } from "../../src/backup/format/files.ts";
-import { assert } from "../../src/base/assert.ts";
+import { BackupCheck, type BackupSource } from "../../src/backup/check.ts";
+import { makesCompacted } from "../../src/backup/format/files.ts";
+import { hexOfCrc } from "../../src/backup/format/manifest.ts";
+import { loadInto, type RestoredLog, restoreInto } from "../../src/backup/restore.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import { ARCHIVE_LEVEL } from "../../src/base/features.ts";
-import { type LogIndex, NO_TERM, type NodeId, type Term, type WallMs } from "../../src/base/ids.ts";
-import {
-  type Entry,
-  type HardState,
-  type LogPoint,
-  pointAfter,
-  type Snapshot,
-} from "../../src/entries/entry.ts";
+import type { NodeId } from "../../src/base/ids.ts";
 import type { Founding } from "../../src/entries/founding.ts";
-import type { ArchiveSummary } from "../../src/log/archive/summary.ts";
-import { MANIFEST_FILE } from "../../src/log/format/file-names.ts";
-import { hardStateUpTo } from "../../src/log/format/hard-state.ts";
-import { decodeManifest } from "../../src/log/format/manifest.ts";
-import type { Identity } from "../../src/log/protocol.ts";
-import { mayDrop, NO_TOPICS } from "../../src/log/retention/trimmed.ts";
-import { foundingAfter, refoundingEntries } from "../../src/node/membership/restored-cluster.ts";
-import { decodeCheckpoint, keptFromIn, startOffsetIn } from "../../src/state/checkpoint.ts";
-import { startsIn } from "../../src/state/starts.ts";
-import { QuickLog } from "../checks/disk/quick-log.ts";
+import type { Identity, LogOptions } from "../../src/log/protocol.ts";
+import { NewLog } from "../../src/offline/new-log.ts";
+import { offlineOptions } from "../../src/offline/offline-log.ts";
+import { decodeCheckpoint } from "../../src/state/checkpoint.ts";
+import { onQuickDisk } from "../checks/disk/quick-log.ts";
+import type { BackupFacts } from "../clients/history.ts";
 import type { DiskImage } from "../world/disk-view.ts";
-import { entriesIn } from "./node-files.ts";
 
-export interface SimBackup {
-  /** Null if the entries begin with the first one. */
-  readonly archive: Archived | null;
-  readonly entries: readonly Entry[];
-  readonly end: LogPoint;
-  readonly founding: Founding | undefined;
+/** A browser has no synchronous SHA-256. */
+export const hashOf = (bytes: Uint8Array): string => hexOfCrc(crc32c(bytes)).repeat(8);
+
+/** Small files, because the disk may be. A node can open the directory with any other sizes. */
+export function smallOptions(identity: Identity): LogOptions {
+  const sizes = { segmentBytesMax: 65_536, indexEntriesMax: 1024, preallocateBytes: 0 };
+  return { ...offlineOptions(identity), ...sizes };
 }
 
-interface Archived {
-  readonly base: Snapshot;
-  readonly summary: ArchiveSummary;
-  readonly frames: readonly Entry[];
-}
-
-/** A disk up to an index; null if it has neither the first entry nor an intact archive. */
-export function backupOf(image: DiskImage, lastIndex: LogIndex): SimBackup | null {
-  const all = entriesIn(image);
-  const archive = all[0]?.index === 1 ? null : archiveIn(image);
-  const after = archive?.base.at.index ?? 0;
-  const entries = all
-    .filter(({ index }) => index > after)
-    .filter(({ index }, at) => index === after + at + 1 && index <= lastIndex);
-  const last = entries.at(-1);
-  const end = last === undefined ? archive?.base.at : pointAfter(last);
-  if (end === undefined || end.index < (archive?.summary.asOf ?? 0)) return null;
-  return {
-    archive,
-    entries,
-    end,
-    founding: foundingAfter(entries, archive?.base.membership.founding),
-  };
-}
-
-function archiveIn(image: DiskImage): Archived | null {
-  const decoded = decodeManifest(image.get(MANIFEST_FILE) ?? new Uint8Array(0));
-  if (decoded.kind !== "manifest") return null;
-  const log = new QuickLog({ ...SIZES, identity: decoded.manifest.identity }, image);
-  const [checkpoint] = log.run({ kind: "open" }).flatMap(({ opened }) => opened?.checkpoint ?? []);
-  const state = checkpoint && decodeCheckpoint(checkpoint.state);
-  if (checkpoint === undefined || !state) return null;
-  const [found] = log.run({ kind: "read-base", readId: 0 }).flatMap(({ bases }) => bases);
-  if (found?.kind !== "base" || found.frames === undefined) return null;
-  const { summary, startOf } = found.frames;
-  const trimmed = { offset: state.startOffset, keptFrom: state.topics?.keptFrom ?? NO_TOPICS };
-  if (!mayDrop(trimmed, summary.origin)) return null;
-  const lastIndex = checkpoint.at.index;
-  const frames: Entry[] = [];
-  for (let after = summary.origin.index; after < lastIndex; ) {
-    const place = { from: { kind: "kept", after, startOf }, lastIndex, bytesMax: 65_536 } as const;
-    const [read] = log.run({ kind: "read", readId: 0, ...place }).flatMap(({ reads }) => reads);
-    if (read?.kind !== "entries") return null;
-    frames.push(...read.entries);
-    after = read.through ?? lastIndex;
-  }
-  const asOf = Math.max(summary.asOf, lastIndex) as LogIndex;
-  return {
-    base: { ...checkpoint, membership: state.membership },
-    summary: { ...summary, asOf },
-    frames,
-  };
-}
-
-/** As src/offline/log-copy.ts does. */
-function install(log: QuickLog, { base, summary, frames }: Archived): void {
-  const { at, state } = base;
-  const target = { kind: "snapshot", at } as const;
-  const [begun] = log
-    .run({ kind: "begin-frames", readId: 0, summary, target })
-    .flatMap(({ bases }) => bases);
-  assert(begun?.kind === "frames", "an empty log takes frames");
-  const after = begun.wanted?.after ?? at.index;
-  log.run({
-    kind: "frames",
-    readId: 0,
-    after,
-    through: at.index,
-    entries: frames.filter(({ index }) => index > after),
-  });
-  const header = { at, stateBytes: state.length, stateCrc: crc32c(state) };
-  log.run({ kind: "receive-base", base: header, position: 0, bytes: state });
-  log.write({
-    hardState: null,
-    featureLevel: ARCHIVE_LEVEL,
-    install: base,
-    truncateFrom: null,
-    entries: [],
-  });
-}
-
-/** The sizes do not matter: a node can open the directory with any others. */
-const SIZES = {
-  segmentBytesMax: 65_536,
-  indexEntriesMax: 1024,
-  preallocateBytes: 0,
-  cacheBytesMax: 0,
-  ...{ startOffsetIn, keptFromIn, startsIn },
-};
+const sourceOf = ({ files }: BackupFacts): BackupSource => ({ files, bytes: null, manifest: null });
 
 export interface RestoredAs {
   readonly identity: Identity;
   readonly address: string;
-  /** Above every term of the old cluster. */
-  readonly term: Term;
+  readonly nowMs: number;
+  readonly producersMax: number;
+  readonly untilMs?: number;
+  /** A backup that ended before that time, and before the base of the other. */
+  readonly earlier?: BackupFacts | undefined;
 }
 
-/** The disk of the single member of a new cluster that continues with these entries. */
-export function restoredDisk(backup: SimBackup, as: RestoredAs): DiskImage {
-  const log = new QuickLog({ ...SIZES, identity: as.identity });
-  log.run({ kind: "open" });
-  const { archive, entries, end: point } = backup;
-  if (archive !== null) install(log, archive);
-  log.write({ hardState: { term: point.term, votedFor: null }, truncateFrom: null, entries });
-  const { term, address, identity } = as;
-  const record = { version: 1, backup: { lastIndex: point.index } };
-  const founding: Founding = {
-    id: identity.instanceId,
-    at: 0 as WallMs,
-    clusterId: identity.clusterId,
-    isNamedLater: false,
-    madeOf: backup.founding?.id ?? null,
-  };
-  const ending = refoundingEntries(point, identity, { term, address, record, founding });
-  const hardState = { term, votedFor: null };
-  log.write({ hardState, founding, truncateFrom: null, entries: ending });
-  log.run({ kind: "close" });
-  return log.disk.durableImage();
+/** The disk of the single member of a new cluster. Throws a CommandError as the command does. */
+export function restoredDisk(
+  backup: BackupFacts,
+  { identity, address, nowMs, producersMax, untilMs, earlier }: RestoredAs,
+): { readonly image: DiskImage; readonly result: RestoredLog } {
+  const sources = { source: sourceOf(backup), earlier: earlier && sourceOf(earlier) };
+  return onQuickDisk(new Map(), function* (disk) {
+    const log = yield* NewLog.open(disk, smallOptions(identity), identity.instanceId);
+    const restored = yield* restoreInto(log, sources, {
+      until: untilMs === undefined ? null : { ms: untilMs, text: String(untilMs) },
+      address,
+      now: () => nowMs,
+      newCheck: () => new BackupCheck(null, hashOf, producersMax),
+    });
+    yield* log.end(restored.end);
+    return restored;
+  });
 }
 
-/**
- * The disk of an empty node after it has loaded a backup of the cluster that admits it, as an agent
- * does (src/backup/bucket/load.ts).
- */
+/** The disk of an empty node after it has loaded a backup of the cluster that admits it. */
 export function loadedDisk(
   image: DiskImage,
-  { archive, entries: all, end }: SimBackup,
-  founding: Founding,
-  nodeName: NodeId,
+  backup: BackupFacts,
+  {
+    founding,
+    nodeName,
+    producersMax,
+  }: { founding: Founding; nodeName: NodeId; producersMax: number },
 ): DiskImage {
-  const firstLeftOut =
-    archive === null && all.some(makesCompacted) ? all.findIndex(hasTopicRecords) : -1;
-  const entries = firstLeftOut === -1 ? all : all.slice(0, firstLeftOut);
+  const { frames, heads, base, cut } = backup;
+  const hasTopics = base !== null && decodeCheckpoint(base.state)?.topics !== undefined;
+  const mayCompact = frames === undefined && (hasTopics || heads.some(makesCompacted));
+  const joining = { source: sourceOf(backup), founding, lastTerm: cut.term, mayCompact };
   // The directory has its own instance.
-  const identity = { clusterId: founding.clusterId, nodeName, instanceId: founding.id };
-  const log = new QuickLog({ ...SIZES, identity, isClusterIdDerived: true }, image);
-  const [opened] = log.run({ kind: "open" }).flatMap((output) => output.opened ?? []);
-  const own: HardState = opened?.hardState ?? { term: NO_TERM, votedFor: null };
-  const hardState = hardStateUpTo(own, end.term);
-  log.write({ hardState, founding, truncateFrom: null, entries: [] });
-  if (archive !== null) install(log, archive);
-  log.write({ hardState: null, truncateFrom: null, entries });
-  log.run({ kind: "close" });
-  return log.disk.durableImage();
+  const options = smallOptions({
+    clusterId: founding.clusterId,
+    nodeName,
+    instanceId: founding.id,
+  });
+  const check = new BackupCheck(null, hashOf, producersMax);
+  return onQuickDisk(image, (disk) => loadInto(disk, options, joining, check)).image;
 }

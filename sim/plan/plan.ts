@@ -535,7 +535,7 @@ const mishap = z.discriminatedUnion("kind", [
     downMs: count,
   }),
   /**
-   * An operator gives up the cluster of this node and restores a backup that was taken on it
+   * An operator gives up the cluster of this node and restores a backup that was begun on it
    * `ageMs` before. All nodes stop. This one starts a new cluster from the backup; the others get
    * empty disks, know no members, and wait to be added. Nothing happens if there is no backup.
    */

@@ -3,9 +3,9 @@
 // backup`, `cairn backup verify` and `cairn restore` use it. It keeps one file in memory, and the
 // state after the entries so far.
 
-import { createHash } from "node:crypto";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import { crc32c } from "../base/encoding/crc32c.ts";
+import { decodeUtf8 } from "../base/encoding/utf8.ts";
 import { LOG_START, type LogPoint } from "../entries/entry.ts";
 import {
   describeTrims,
@@ -27,13 +27,35 @@ import {
   BACKUP_MANIFEST_FILE,
   type BackedUpFile,
   type BackupManifest,
+  decodeBackupManifest,
   hexOfCrc,
 } from "./format/manifest.ts";
 
+/**
+ * The largest file that is accepted, because it is checked in memory. Backups have smaller ones.
+ */
+export const FILE_BYTES_MAX = 2 * 1024 * 1024 * 1024;
+
+export interface ArchivedFile {
+  readonly name: string;
+  readonly bytes: FrozenBytes;
+}
+
+export interface BackupSource {
+  /** In order, the manifest last. */
+  readonly files: Iterable<ArchivedFile> | AsyncIterable<ArchivedFile>;
+  /** The size of all files; null if it is not known in advance. */
+  readonly bytes: number | null;
+  /** Null if it is read last. */
+  readonly manifest: BackupManifest | null;
+}
+
 export class BackupCheck {
+  readonly #sha256Of: (bytes: Uint8Array) => string;
+  readonly #producersMax: number;
   readonly #reader: BackupReader;
   readonly #files: BackedUpFile[] = [];
-  #state = State.empty(PRODUCERS_MAX);
+  #state: State;
   #base: LogPoint = LOG_START;
   #baseTrims: readonly TopicTrim[] = [];
   readonly #runs = new FrameRuns();
@@ -41,7 +63,14 @@ export class BackupCheck {
   #bytes = 0;
 
   /** `owner` is null if it is not known yet whose backup it is. */
-  constructor(owner: BackupOwner | null) {
+  constructor(
+    owner: BackupOwner | null,
+    sha256Of: (bytes: Uint8Array) => string,
+    producersMax = PRODUCERS_MAX,
+  ) {
+    this.#sha256Of = sha256Of;
+    this.#producersMax = producersMax;
+    this.#state = State.empty(producersMax);
     this.#reader = new BackupReader(owner);
   }
 
@@ -74,10 +103,10 @@ export class BackupCheck {
 
   /** Checks the next file; throws a CommandError that names the wrong byte. */
   file(name: string, bytes: FrozenBytes): BackupContent {
-    const content = this.#read(name, bytes);
+    const content = explained(() => this.#reader.read(name, bytes));
     if ("checkpoint" in content) {
       const { at, state } = content.checkpoint;
-      const restored = State.restore(PRODUCERS_MAX, at, state);
+      const restored = State.restore(this.#producersMax, at, state);
       if (restored === null) throw new CommandError(`${name}: its state cannot be read`);
       // The base follows the earlier ones.
       this.#state = restored;
@@ -96,13 +125,14 @@ export class BackupCheck {
       this.#entries += content.entries.length;
     }
     this.#bytes += bytes.length;
-    const sha256 = createHash("sha256").update(bytes).digest("hex");
+    const sha256 = this.#sha256Of(bytes);
     this.#files.push({ name, bytes: bytes.length, crc32c: hexOfCrc(crc32c(bytes)), sha256 });
     return content;
   }
 
-  /** There are no more files: the manifest must agree with them. */
-  end(manifest: BackupManifest): void {
+  /** Takes the last file, the manifest, which must agree with the others. */
+  end(bytes: Uint8Array): BackupManifest {
+    const manifest = manifestIn(bytes);
     const { lastIndex, lastTerm, endOffset, baseIndex, files, startOffset } = manifest;
     const { index, term, endOffset: end } = this.point;
     const { clusterId, instanceId } = this.#reader.owner ?? manifest;
@@ -129,6 +159,7 @@ export class BackupCheck {
         );
       }
     }
+    return manifest;
   }
 
   /**
@@ -145,14 +176,17 @@ export class BackupCheck {
   get trims(): readonly TopicTrim[] {
     return outstanding(this.#baseTrims, this.#state);
   }
+}
 
-  #read(name: string, bytes: FrozenBytes): BackupContent {
-    try {
-      return this.#reader.read(name, bytes);
-    } catch (error) {
-      if (error instanceof BackupDamage) throw new CommandError(error.message);
-      throw error;
-    }
+export function manifestIn(bytes: Uint8Array): BackupManifest {
+  return explained(() => decodeBackupManifest(decodeUtf8(bytes) ?? ""));
+}
+
+function explained<Result>(read: () => Result): Result {
+  try {
+    return read();
+  } catch (error) {
+    throw error instanceof BackupDamage ? new CommandError(error.message) : error;
   }
 }
 

@@ -10,22 +10,14 @@ import { pipeline } from "node:stream/promises";
 import tar from "tar-stream";
 
 import { writeNewFile } from "../adapters/disk/durable-files.ts";
-import { type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
+import { freeze } from "../base/encoding/bytes.ts";
 import { fillDirectory, freeDirectory } from "../offline/new-directory.ts";
 import { CommandError, describeError, EXIT } from "../terminal/exit.ts";
-import {
-  BACKUP_MANIFEST_FILE,
-  type BackupManifest,
-  decodeBackupManifest,
-} from "./format/manifest.ts";
+import { type ArchivedFile, type BackupSource, FILE_BYTES_MAX, manifestIn } from "./check.ts";
+import { BACKUP_MANIFEST_FILE } from "./format/manifest.ts";
 
 /** The folder in the stream, so that unpacking creates one folder. */
 const FOLDER = "cairn-backup";
-/**
- * The largest file that is accepted, because it is checked in memory. Backups have smaller ones.
- */
-export const FILE_BYTES_MAX = 2 * 1024 * 1024 * 1024;
-
 /** Standard output or input. */
 export const STREAM = "-";
 
@@ -104,20 +96,6 @@ class TarTarget implements BackupTarget {
   }
 }
 
-export interface ArchivedFile {
-  readonly name: string;
-  readonly bytes: FrozenBytes;
-}
-
-export interface BackupSource {
-  /** In order, the manifest last. */
-  readonly files: AsyncIterable<ArchivedFile>;
-  /** The size of all files; null if it is not known in advance. */
-  readonly bytes: number | null;
-  /** Null if it is read last. */
-  readonly manifest: BackupManifest | null;
-}
-
 /** A directory, a tar file, or `-` for a tar stream on standard input. */
 export async function sourceOf(from: string): Promise<BackupSource> {
   const manifest = null;
@@ -130,15 +108,15 @@ export async function sourceOf(from: string): Promise<BackupSource> {
   if (!found.isDirectory()) {
     return { files: untarred(createReadStream(from), from), bytes: found.size, manifest };
   }
-  const text = await textOf(path.join(from, BACKUP_MANIFEST_FILE), from);
-  const known = decodeBackupManifest(text);
+  const text = await bytesOf(path.join(from, BACKUP_MANIFEST_FILE), from);
+  const known = manifestIn(text);
   const bytes = known.files.reduce((sum, file) => sum + file.bytes, 0);
   return { files: standing(from, text, known.files), bytes, manifest: known };
 }
 
-async function textOf(file: string, directory: string): Promise<string> {
+async function bytesOf(file: string, directory: string): Promise<Uint8Array> {
   try {
-    return await readFile(file, "utf8");
+    return await readFile(file);
   } catch (error) {
     const what = (error as NodeJS.ErrnoException).code === "ENOENT" ? "is missing" : "";
     const why = `${BACKUP_MANIFEST_FILE} ${what === "" ? describeError(error) : what}`;
@@ -148,7 +126,7 @@ async function textOf(file: string, directory: string): Promise<string> {
 
 async function* standing(
   directory: string,
-  manifest: string,
+  manifest: Uint8Array,
   files: readonly { readonly name: string; readonly bytes: number }[],
 ): AsyncGenerator<ArchivedFile, void, undefined> {
   for (const { name, bytes } of files) {
@@ -160,7 +138,7 @@ async function* standing(
     }
     yield { name, bytes: freeze(found) };
   }
-  yield { name: BACKUP_MANIFEST_FILE, bytes: freeze(Buffer.from(manifest)) };
+  yield { name: BACKUP_MANIFEST_FILE, bytes: freeze(manifest) };
 }
 
 async function* untarred(

@@ -8,6 +8,7 @@ import type { ArchiveSummary } from "../log/archive/summary.ts";
 import type { Checkpoint } from "../log/format/checkpoint.ts";
 import { decodeCheckpoint } from "../state/checkpoint.ts";
 import type { OfflineLog } from "./offline-log.ts";
+import type { Task } from "./task.ts";
 
 export class LogCopy {
   readonly #log: OfflineLog;
@@ -22,45 +23,45 @@ export class LogCopy {
   }
 
   /** `hardState` is written before entries. */
-  async take(content: BackupContent, hardState: LogWrite["hardState"] = null): Promise<void> {
+  *take(content: BackupContent, hardState: LogWrite["hardState"] = null): Task {
     if (content.kind === "summary") this.#summary = content.summary;
-    else if (content.kind === "checkpoint") await this.#begin(content.checkpoint);
-    else if (content.kind === "frames") await this.#add(content.entries, content.through);
+    else if (content.kind === "checkpoint") yield* this.#begin(content.checkpoint);
+    else if (content.kind === "frames") yield* this.#add(content.entries, content.through);
     else if (content.kind === "entries") {
       const { entries } = content;
       const levels = entries.flatMap(({ control }) =>
         control?.kind === "feature-level" ? control.level : [],
       );
-      await this.#raise(Math.max(0, ...levels));
-      await this.#log.write({ hardState, truncateFrom: null, entries });
+      yield* this.#raise(Math.max(0, ...levels));
+      yield* this.#log.writing({ hardState, truncateFrom: null, entries });
     }
   }
 
-  async #begin(base: Checkpoint): Promise<void> {
+  *#begin(base: Checkpoint): Task {
     const summary = this.#summary;
     const isReplaced = this.#base !== null;
     this.#base = base;
     if (isReplaced) return;
-    await this.#raise(stateOf(base).featureLevel);
-    if (summary !== null) this.#after = await this.#log.beginFrames(summary, base.at);
-    await this.#add([], summary?.origin.index ?? NO_INDEX);
+    yield* this.#raise(stateOf(base).featureLevel);
+    if (summary !== null) this.#after = yield* this.#log.beginFrames(summary, base.at);
+    yield* this.#add([], summary?.origin.index ?? NO_INDEX);
   }
 
-  async #add(entries: readonly Entry[], through: LogIndex): Promise<void> {
+  *#add(entries: readonly Entry[], through: LogIndex): Task {
     const after = this.#after;
     if (after !== null && through > after) {
       const wanted = entries.filter(({ index }) => index > after);
-      this.#after = await this.#log.addFrames(after, through, wanted);
+      this.#after = yield* this.#log.addFrames(after, through, wanted);
     }
     if (this.#after !== null || this.#base === null) return;
-    await this.#log.install(this.#base, stateOf(this.#base).membership);
+    yield* this.#log.installing(this.#base, stateOf(this.#base).membership);
     this.#base = null;
   }
 
   /** Releases that cannot read the directory must refuse it. */
-  async #raise(featureLevel: number): Promise<void> {
+  *#raise(featureLevel: number): Task {
     if (featureLevel === 0) return;
-    await this.#log.write({ hardState: null, featureLevel, truncateFrom: null, entries: [] });
+    yield* this.#log.writing({ hardState: null, featureLevel, truncateFrom: null, entries: [] });
   }
 }
 

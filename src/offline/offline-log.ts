@@ -1,6 +1,6 @@
 // A log without a node, for commands that read a data directory or create one. It runs the same
-// machine as a node, and turns its events into promises. The caller must hold the directory's lock
-// (data-lock.ts).
+// machine as a node, and turns its events into tasks and promises. The caller must hold the
+// directory's lock (data-lock.ts).
 
 import { freeze } from "../base/encoding/bytes.ts";
 import { crc32c } from "../base/encoding/crc32c.ts";
@@ -26,6 +26,7 @@ import type {
 import { describeRefusal } from "../node/node-status.ts";
 import type { Disk } from "../ports/disk.ts";
 import { keptFromIn, startOffsetIn } from "../state/checkpoint.ts";
+import { finish, type Task } from "./task.ts";
 
 const MIB = 1024 * 1024;
 
@@ -57,13 +58,20 @@ export interface KeptFrames {
   readonly through: LogIndex;
 }
 
+export interface OpenedLog {
+  readonly log: OfflineLog;
+  readonly opened: LogOpened;
+}
+
 type Waiting = (output: LogOutput) => boolean;
 
 export class OfflineLog {
   readonly #log: Log;
   readonly #disk: Disk;
-  #waiting: { readonly isIt: Waiting; resolve: () => void; reject: (error: Error) => void } | null =
-    null;
+  /** Whether an output ends the wait of the current task; null if no task waits. */
+  #waiting: Waiting | null = null;
+  #trouble: OfflineLogError | null = null;
+  #wake: () => void = () => undefined;
   #ids = 0;
 
   private constructor(disk: Disk, options: LogOptions) {
@@ -74,14 +82,15 @@ export class OfflineLog {
     });
   }
 
-  /** Opens an existing directory, or initializes an empty one. Rejects with OfflineLogError. */
-  static async open(
-    disk: Disk,
-    options: LogOptions,
-  ): Promise<{ readonly log: OfflineLog; readonly opened: LogOpened }> {
+  static open(disk: Disk, options: LogOptions): Promise<OpenedLog> {
+    return finish(OfflineLog.opening(disk, options));
+  }
+
+  /** Opens an existing directory, or initializes an empty one. Throws OfflineLogError. */
+  static *opening(disk: Disk, options: LogOptions): Task<OpenedLog> {
     const log = new OfflineLog(disk, options);
     let opened: LogOpened | null = null;
-    await log.#until({ kind: "open" }, (output) => {
+    yield* log.#until({ kind: "open" }, (output) => {
       opened = output.opened;
       return opened !== null;
     });
@@ -96,12 +105,14 @@ export class OfflineLog {
 
   /** The entries from `from` to `last`: as many as fit into READ_BYTES_MAX, at least one. */
   async entries(from: LogIndex, last: LogIndex): Promise<readonly Entry[]> {
-    return (await this.#read({ kind: "index", index: from }, last)).entries;
+    return (await finish(this.reading({ kind: "index", index: from }, last))).entries;
   }
 
   /** Some of the frames in a range that an archive keeps; the next ones come after `through`. */
   async frames({ after, last }: IndexRange, startOf?: StartOf): Promise<KeptFrames> {
-    const { entries, through = last } = await this.#read({ kind: "kept", after, startOf }, last);
+    const { entries, through = last } = await finish(
+      this.reading({ kind: "kept", after, startOf }, last),
+    );
     return { entries, through };
   }
 
@@ -119,30 +130,26 @@ export class OfflineLog {
   }
 
   /** Returns the index after which the log wants frames; null if it has all up to `at`. */
-  beginFrames(summary: ArchiveSummary, at: LogPoint): Promise<LogIndex | null> {
+  beginFrames(summary: ArchiveSummary, at: LogPoint): Task<LogIndex | null> {
     const target = { kind: "snapshot", at } as const;
     return this.#wanted((readId) => ({ kind: "begin-frames", readId, summary, target }));
   }
 
   /** Returns the same. */
-  addFrames(
-    after: LogIndex,
-    through: LogIndex,
-    entries: readonly Entry[],
-  ): Promise<LogIndex | null> {
+  addFrames(after: LogIndex, through: LogIndex, entries: readonly Entry[]): Task<LogIndex | null> {
     return this.#wanted((readId) => ({ kind: "frames", readId, after, through, entries }));
   }
 
-  async #wanted(event: (readId: number) => LogEvent): Promise<LogIndex | null> {
-    const answer = await this.#baseRead(event);
+  *#wanted(event: (readId: number) => LogEvent): Task<LogIndex | null> {
+    const answer = yield* this.#baseRead(event);
     if (answer.kind !== "frames") throw failed("writing the archive", answer);
     return answer.wanted?.after ?? null;
   }
 
-  async #read(place: ReadFrom, last: LogIndex): Promise<Extract<LogRead, { kind: "entries" }>> {
+  *reading(place: ReadFrom, last: LogIndex): Task<Extract<LogRead, { kind: "entries" }>> {
     const readId = ++this.#ids;
     let read: LogRead | undefined;
-    await this.#until(
+    yield* this.#until(
       { kind: "read", readId, from: place, lastIndex: last, bytesMax: READ_BYTES_MAX },
       ({ reads }) => {
         read = reads.find((each) => each.readId === readId);
@@ -155,15 +162,19 @@ export class OfflineLog {
   }
 
   /** The checkpoint with which the log begins; null if it begins with its first entry. */
-  async base(): Promise<Checkpoint | null> {
-    const named = await this.#baseRead((readId) => ({ kind: "read-base", readId }));
+  base(): Promise<Checkpoint | null> {
+    return finish(this.#base());
+  }
+
+  *#base(): Task<Checkpoint | null> {
+    const named = yield* this.#baseRead((readId) => ({ kind: "read-base", readId }));
     if (named.kind === "none") return null;
     if (named.kind !== "base") throw failed("reading the base", named);
     const { at, stateBytes, stateCrc } = named.base;
     const state = new Uint8Array(stateBytes);
     for (let position = 0; position < stateBytes; position += READ_BYTES_MAX) {
       const { index } = at;
-      const part = await this.#baseRead((readId) => {
+      const part = yield* this.#baseRead((readId) => {
         return { kind: "read-base-part", readId, index, position, length: READ_BYTES_MAX };
       });
       if (part.kind !== "part") throw failed("reading the base", part);
@@ -173,10 +184,10 @@ export class OfflineLog {
     return { at, state: freeze(state) };
   }
 
-  async #baseRead(event: (readId: number) => LogEvent): Promise<LogBase> {
+  *#baseRead(event: (readId: number) => LogEvent): Task<LogBase> {
     const readId = ++this.#ids;
     let base: LogBase | undefined;
-    await this.#until(event(readId), ({ bases }) => {
+    yield* this.#until(event(readId), ({ bases }) => {
       base = bases.find((each) => each.readId === readId);
       return base !== undefined;
     });
@@ -188,34 +199,38 @@ export class OfflineLog {
    * Replaces the whole log, which then begins with this checkpoint; `membership` is that of its
    * state.
    */
-  async install({ at, state }: Checkpoint, membership: Membership): Promise<void> {
+  *installing({ at, state }: Checkpoint, membership: Membership): Task {
     const base = { at, stateBytes: state.length, stateCrc: crc32c(state) };
     for (let position = 0, isWhole = false; !isWhole; position += READ_BYTES_MAX) {
       const bytes = freeze(state.subarray(position, position + READ_BYTES_MAX));
       isWhole = position + bytes.length === state.length;
-      await this.#receive({ kind: "receive-base", base, position, bytes }, isWhole);
+      yield* this.#receive({ kind: "receive-base", base, position, bytes }, isWhole);
     }
     const install = { at, state, membership };
-    await this.write({ hardState: null, install, truncateFrom: null, entries: [] });
+    yield* this.writing({ hardState: null, install, truncateFrom: null, entries: [] });
   }
 
   /**
-   * Resolves when the bytes are written; with `isLast` when all of them are durable and verified.
+   * Returns when the bytes are written; with `isLast` when all of them are durable and verified.
    */
-  async #receive(event: LogEvent, isLast: boolean): Promise<void> {
+  *#receive(event: LogEvent, isLast: boolean): Task {
     let answer: LogReceived | undefined;
-    await this.#until(event, ({ received }) => {
+    yield* this.#until(event, ({ received }) => {
       answer = received.find(({ kind }) => !isLast || kind !== "part");
       return answer !== undefined;
     });
     if (answer?.kind === "broken") throw new OfflineLogError("the base cannot be written");
   }
 
-  /** Resolves when the write is durable. */
-  async write(write: Omit<LogWrite, "writeId">): Promise<void> {
+  write(write: Omit<LogWrite, "writeId">): Promise<void> {
+    return finish(this.writing(write));
+  }
+
+  /** Returns when the write is durable. */
+  *writing(write: Omit<LogWrite, "writeId">): Task {
     const writeId = ++this.#ids as WriteId;
     const event: LogEvent = { kind: "write", write: { ...write, writeId } };
-    await this.#until(event, ({ persisted }) => persisted !== null && persisted >= writeId);
+    yield* this.#until(event, ({ persisted }) => persisted !== null && persisted >= writeId);
   }
 
   /** Written before `close` resolves, so that the next opening has less to read. */
@@ -223,30 +238,36 @@ export class OfflineLog {
     this.#step({ kind: "checkpoint", at, state });
   }
 
-  /** Closes the directory as a clean stop does. */
-  async close(): Promise<void> {
-    await this.#until({ kind: "close" }, ({ closed }) => closed);
+  close(): Promise<void> {
+    return finish(this.closing());
   }
 
-  async #until(event: LogEvent, isIt: Waiting): Promise<void> {
-    await new Promise<void>((resolve, reject) => {
-      this.#waiting = { isIt, resolve, reject };
-      this.#step(event);
-    });
+  /** Closes the directory as a clean stop does. */
+  *closing(): Task {
+    yield* this.#until({ kind: "close" }, ({ closed }) => closed);
+  }
+
+  *#until(event: LogEvent, isIt: Waiting): Task {
+    this.#waiting = isIt;
+    this.#trouble = null;
+    this.#step(event);
+    const woken = () =>
+      new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    while (this.#waiting !== null) yield woken;
+    if (this.#trouble !== null) throw this.#trouble;
   }
 
   #step(event: LogEvent): void {
     // Time never passes here: a full disk is an error, and is not tried again.
     this.#log.step(0 as Instant, event);
     for (let output = this.#log.takeOutput(); output !== null; output = this.#log.takeOutput()) {
-      const waiting = this.#waiting;
       const trouble = errorIn(output);
-      if (waiting !== null && trouble !== null) {
+      if (this.#waiting !== null && (trouble !== null || this.#waiting(output))) {
         this.#waiting = null;
-        waiting.reject(trouble);
-      } else if (waiting?.isIt(output) === true) {
-        this.#waiting = null;
-        waiting.resolve();
+        this.#trouble = trouble;
+        this.#wake();
       }
       for (const operation of output.operations) this.#disk.submit(operation);
     }

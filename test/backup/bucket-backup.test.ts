@@ -9,8 +9,8 @@ import { type BucketBackup, UNFINISHED_KEY } from "../../src/backup/bucket/manif
 import { bucketSource, chosenBackup } from "../../src/backup/bucket/source.ts";
 import { type BucketBackupOptions, takeBackup } from "../../src/backup/bucket/upload.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
-import { BACKUP_MANIFEST_FILE, decodeBackupManifest } from "../../src/backup/format/manifest.ts";
-import { decodeUtf8 } from "../../src/base/encoding/utf8.ts";
+import { BACKUP_MANIFEST_FILE } from "../../src/backup/format/manifest.ts";
+import { sha256Of } from "../../src/backup/sha256.ts";
 import type { Entry } from "../../src/entries/entry.ts";
 import { BackedUpLog, SEGMENT_BYTES } from "./backed-up-log.ts";
 import { MemoryStore } from "./memory-store.ts";
@@ -53,11 +53,11 @@ async function restored(
   backup: BucketBackup,
   keys: BackupKeys | null = null,
 ): Promise<readonly Entry[]> {
-  const check = new BackupCheck(null);
+  const check = new BackupCheck(null, sha256Of);
   const entries: Entry[] = [];
   for await (const { name, bytes } of bucketSource(new BackupBucket(store, keys), backup).files) {
     if (name === BACKUP_MANIFEST_FILE) {
-      check.end(decodeBackupManifest(decodeUtf8(bytes) ?? ""));
+      check.end(bytes);
       expect(check.missing).toBeNull();
       return entries;
     }

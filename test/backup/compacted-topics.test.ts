@@ -12,6 +12,7 @@ import { bucketSource, chosenBackup } from "../../src/backup/bucket/source.ts";
 import { takeBackup } from "../../src/backup/bucket/upload.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
 import { BACKUP_MANIFEST_FILE } from "../../src/backup/format/manifest.ts";
+import { sha256Of } from "../../src/backup/sha256.ts";
 import { decodeUtf8, encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import {
   millis,
@@ -150,7 +151,7 @@ function take(atFile: (files: number, name: string) => void = () => undefined) {
 }
 
 async function restoredEntries(): Promise<Entry[]> {
-  const check = new BackupCheck(null);
+  const check = new BackupCheck(null, sha256Of);
   const entries: Entry[] = [];
   const { files } = bucketSource(bucket, await chosenBackup(bucket, null));
   for await (const { name, bytes } of files) {

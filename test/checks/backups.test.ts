@@ -50,7 +50,15 @@ function backup(from: number, to: number, more: Partial<BackupFacts> = {}): Call
   const cut = pointAt(to);
   const base = from === 0 ? null : { at: pointAt(from), state: stateAt(from).encodeCommitted() };
   const { endOffset } = cut;
-  const place = { startOffset: 0 as Offset, endOffset, cut, base, damage: null };
+  const place = {
+    startOffset: 0 as Offset,
+    endOffset,
+    cut,
+    base,
+    damage: null,
+    files: [],
+    founding: "",
+  };
   const heads: readonly EntryHead[] = LOG.slice(from, to);
   const facts = { kind: "backup" as const, node: NODE, life: 1, heads, ...place, ...more };
   return asked({ question: { kind: "backup", node: NODE }, span: [50, 60], facts });

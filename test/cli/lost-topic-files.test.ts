@@ -4,10 +4,10 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
-
 import { FileDisk } from "../../src/adapters/disk/file-disk.ts";
 import { chooseIndex } from "../../src/adapters/disk/index-maps.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
+import { sha256Of } from "../../src/backup/sha256.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import type { LogIndex, NodeId, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
 import { recover } from "../../src/cli/storage/recover.ts";
@@ -100,7 +100,7 @@ test("recover says that their records are lost", async () => {
 
 test("the check of a backup that begins behind them names the topic", async () => {
   const name = checkpointFile(20 as LogIndex);
-  const check = new BackupCheck(IDENTITY);
+  const check = new BackupCheck(IDENTITY, sha256Of);
   check.file(name, freeze(readFileSync(path.join(await directoryOf("saved"), name))));
   expect(check.missing).toContain("orders");
   expect(check.trims).toMatchObject([{ startOffset: 18 }]);

@@ -1,5 +1,6 @@
 // `cairn recover` with several directories: which log is the most complete, what is refused, and
 // that the new directory has every entry of the chosen one.
+
 import { randomBytes } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
@@ -27,6 +28,7 @@ import { sealFrame } from "../../src/log/format/frame.ts";
 import { decodeManifest } from "../../src/log/format/manifest.ts";
 import type { Identity } from "../../src/log/protocol.ts";
 import { OfflineLog, offlineOptions } from "../../src/offline/offline-log.ts";
+import { finish } from "../../src/offline/task.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";
 import { CommandError } from "../../src/terminal/exit.ts";
 import { temporaryFolder } from "./temporary.ts";
@@ -96,7 +98,7 @@ async function directoryOf(
     state.commit(base as LogIndex, () => undefined);
     const { at, ...then } = state.stateAt(base as LogIndex);
     const bytes = encodeStateAt({ at, ...then }, new Uint8Array([7, 7]) as never);
-    await log.install({ at, state: bytes }, MEMBERSHIP);
+    await finish(log.installing({ at, state: bytes }, MEMBERSHIP));
   }
   await log.write({ hardState, truncateFrom: null, entries: entries.slice(base) });
   await log.close();

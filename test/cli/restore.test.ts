@@ -20,6 +20,7 @@ import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
 import { BackupWriter } from "../../src/backup/format/files.ts";
 import { type BackupManifest, encodeBackupManifest } from "../../src/backup/format/manifest.ts";
+import { sha256Of } from "../../src/backup/sha256.ts";
 import { concat, EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import type { LogIndex, NodeId, Term, WallMs } from "../../src/base/ids.ts";
@@ -68,7 +69,7 @@ function backupOf(baseIndex: number, more: Partial<BackupManifest> = {}): Made {
   const at = pointAt(entries, baseIndex);
   const base = baseIndex === 0 ? null : { at, stateBytes: bytes.length, stateCrc: crc32c(bytes) };
   const writer = new BackupWriter(OWNER, { base }, 1500);
-  const check = new BackupCheck(OWNER);
+  const check = new BackupCheck(OWNER, sha256Of);
   const files = new Map<string, Uint8Array>();
   let parts: Uint8Array[] = [];
   const pieces = [

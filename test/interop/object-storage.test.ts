@@ -24,6 +24,7 @@ import { bucketSource, chosenBackup } from "../../src/backup/bucket/source.ts";
 import { type TakenBackup, takeBackup } from "../../src/backup/bucket/upload.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
 import { BACKUP_MANIFEST_FILE } from "../../src/backup/format/manifest.ts";
+import { sha256Of } from "../../src/backup/sha256.ts";
 import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { BackedUpLog, SEGMENT_BYTES } from "../backup/backed-up-log.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
@@ -157,7 +158,7 @@ function take(bucket: BackupBucket, log: BackedUpLog, member = 1): Promise<Taken
 }
 
 async function expectWhole(bucket: BackupBucket, log: BackedUpLog): Promise<void> {
-  const check = new BackupCheck(null);
+  const check = new BackupCheck(null, sha256Of);
   const backup = await chosenBackup(bucket, null);
   for await (const { name, bytes } of bucketSource(bucket, backup).files) {
     if (name !== BACKUP_MANIFEST_FILE) check.file(name, bytes);

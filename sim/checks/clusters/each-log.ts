@@ -4,10 +4,10 @@
 
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
+import { indexOfCheckpoint } from "../../../src/log/format/file-names.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import { type Call, History } from "../../clients/history.ts";
-import { entriesIn } from "../../cluster/node-files.ts";
 import type { Computer, Founding, Observer, Stage, Violation } from "../../observe/observer.ts";
 import { Observers } from "../../observe/observers.ts";
 import { clusterPlansOf } from "../../plan/plan.ts";
@@ -188,15 +188,16 @@ export class EachLog extends Checker {
     return log;
   }
 
-  /** A restored log begins with a checkpoint of entries that the former cluster has committed. */
+  /** A restored log has a checkpoint of entries that the former cluster has committed. */
   #inherit({ founding: { madeOf, founder }, truth, history, trims }: CheckedLog): void {
     const node = this.stage.nodes.find(({ name }) => name === founder);
     const former = madeOf === null ? undefined : this.#logs.get(madeOf.founding);
     if (node === undefined || former === undefined) return;
     truth.topicAnswers.inherit(former.truth.topicAnswers);
     if (former.trims !== undefined) trims?.inherit(former.trims);
-    const first = entriesIn(node.disk.durableImage())[0]?.index ?? 1;
-    for (const head of former.truth.committed.heads.slice(0, first - 1)) {
+    const files = [...node.disk.durableImage().keys()];
+    const covered = Math.max(0, ...files.map((name) => indexOfCheckpoint(name) ?? 0));
+    for (const head of former.truth.committed.heads.slice(0, covered)) {
       truth.safety.wrote(node.member, head);
       truth.committed.extend(head, node.member, head.term);
     }

@@ -6,12 +6,39 @@ import { Prng } from "../../../src/base/prng.ts";
 import type { LogWrite } from "../../../src/entries/entry.ts";
 import { Log } from "../../../src/log/log.ts";
 import type { LogEvent, LogOptions, LogOutput } from "../../../src/log/protocol.ts";
+import type { Task } from "../../../src/offline/task.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import { SimDisk } from "../../world/sim-disk.ts";
 import { Timeline } from "../../world/timeline.ts";
 
 /** Far more than any event needs on a simulated log. */
 const OPERATIONS_MAX = 200_000;
+
+function quickDisk(timeline: Timeline, image: DiskImage): SimDisk {
+  const speed = { operationMeanMicros: 0, syncMeanMicros: 0, slowPerMille: 0, capacityBytes: 0 };
+  const disk = new SimDisk(timeline, speed, new Prng("restored"), {
+    submitted: () => undefined,
+    reached: () => true,
+    applied: () => true,
+  });
+  disk.replace(image);
+  return disk;
+}
+
+/** Runs a task of a command to its end. Returns what a power cut would then leave of the disk. */
+export function onQuickDisk<Result>(
+  image: DiskImage,
+  start: (disk: SimDisk) => Task<Result>,
+): { readonly image: DiskImage; readonly result: Result } {
+  const timeline = new Timeline();
+  const disk = quickDisk(timeline, image);
+  const task = start(disk);
+  for (let step = task.next(); ; step = task.next()) {
+    if (step.done === true) return { image: disk.durableImage(), result: step.value };
+    assert(disk.isBusy, "a task waits only for its disk");
+    timeline.advance();
+  }
+}
 
 export class QuickLog {
   readonly log: Log;
@@ -20,13 +47,7 @@ export class QuickLog {
   #writes = 0;
 
   constructor(options: LogOptions, image: DiskImage = new Map()) {
-    const speed = { operationMeanMicros: 0, syncMeanMicros: 0, slowPerMille: 0, capacityBytes: 0 };
-    this.disk = new SimDisk(this.#timeline, speed, new Prng("restored"), {
-      submitted: () => undefined,
-      reached: () => true,
-      applied: () => true,
-    });
-    this.disk.replace(image);
+    this.disk = quickDisk(this.#timeline, image);
     this.log = new Log(options);
     this.disk.attach({
       diskDone: (opId, result) => this.log.step(0 as Instant, { kind: "disk-done", opId, result }),

@@ -18,6 +18,7 @@ import { type CommittedBatches, CommittedRecords } from "./committed-records.ts"
 import { checkCursors } from "./cursors.ts";
 import { checkFences } from "./fences.ts";
 import { checkHistory, type Poll } from "./history.ts";
+import { checkRestores } from "./restores.ts";
 import { checkSeeks } from "./seeks.ts";
 
 export class ClientHistory extends Checker {
@@ -98,6 +99,7 @@ export class ClientHistory extends Checker {
       ...checkHistory(this.stage.history, this.#partitions(), this.#polls),
       checkSeeks(calls, heads, state.furthestStart),
       checkBackups(calls, { committed: heads, producersMax, applied: state.applied.bind(state) }),
+      checkRestores(calls, { committed: heads, producersMax }),
       topicAnswers.findWrongBackup(calls),
       checkCursors(calls, heads),
       checkFences(calls, this.#truth.topics.default.fences),

@@ -1,7 +1,6 @@
 // Reads a backup from object storage as the files of a backup directory, which `cairn restore`
 // knows. Every object is checked against the manifest, decrypted, and checked again as a file.
 
-import { createHash } from "node:crypto";
 import { type FrozenBytes, freeze, viewOf } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import type { WallMs } from "../../base/ids.ts";
@@ -14,6 +13,7 @@ import {
   SEGMENT_HEADER_BYTES,
 } from "../../log/format/segment-header.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
+import type { ArchivedFile, BackupSource } from "../check.ts";
 import { versionOf } from "../format/files.ts";
 import {
   BACKUP_MANIFEST_FILE,
@@ -22,7 +22,7 @@ import {
   encodeBackupManifest,
   hexOfCrc,
 } from "../format/manifest.ts";
-import type { ArchivedFile, BackupSource } from "../tar.ts";
+import { sha256Of } from "../sha256.ts";
 import type { BackupBucket } from "./bucket.ts";
 import { decrypted } from "./keys.ts";
 import { type BucketBackup, type BucketFile, baseOf, NO_INSTANCE } from "./manifest.ts";
@@ -124,7 +124,7 @@ async function* filesOf(
       before !== undefined && file.name.endsWith(".store")
         ? segmentAfter(before.end as LogPoint, file.name, content)
         : { name: file.name, bytes: content };
-    const sha256 = createHash("sha256").update(bytes).digest("hex");
+    const sha256 = sha256Of(bytes);
     listed.push({ name, bytes: bytes.length, crc32c: hexOfCrc(crc32c(bytes)), sha256 });
     yield { name, bytes };
   }
@@ -149,7 +149,7 @@ export async function contentOf(bucket: BackupBucket, file?: BucketFile): Promis
   if (found.length !== bytes) {
     throw new CommandError(`${named}: it has ${found.length} bytes instead of ${bytes}`);
   }
-  if (createHash("sha256").update(found).digest("hex") !== sha256) {
+  if (sha256Of(found) !== sha256) {
     throw new CommandError(`${named}: it is corrupt: its checksum does not match`);
   }
   const content = key === null ? found : decrypted(key, name, found);

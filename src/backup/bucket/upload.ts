@@ -12,7 +12,6 @@
 // tombstones from its log, while the bucket may still have the values. So a backup that meets an
 // entry which it has compacted goes back to the first record of a topic.
 
-import { createHash } from "node:crypto";
 import type { StoredObject } from "../../adapters/object-store/object-store.ts";
 import { concat, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX } from "../../base/ids.ts";
@@ -42,6 +41,7 @@ import type { BackupMessage } from "../../service/requests/backups.ts";
 import { PRODUCERS_MAX } from "../../state/producers.ts";
 import { State } from "../../state/state.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
+import type { ArchivedFile } from "../check.ts";
 import {
   BACKUP_STORE_BYTES,
   BackupDamage,
@@ -55,7 +55,7 @@ import {
   rangeOfFrames,
   versionOf,
 } from "../format/files.ts";
-import type { ArchivedFile } from "../tar.ts";
+import { sha256Of } from "../sha256.ts";
 import { BACKUP_MS_MAX, type BackupBucket } from "./bucket.ts";
 import { encrypted } from "./keys.ts";
 import {
@@ -440,7 +440,7 @@ class BackupRun {
     const { bucket, now } = this.#options;
     const key = bucket.keys?.first ?? null;
     const bytes = key === null ? content : encrypted(key, name, content);
-    const sha256 = createHash("sha256").update(bytes).digest("hex");
+    const sha256 = sha256Of(bytes);
     const object = `${FILES_PREFIX}${name}-${sha256.slice(0, 16)}`;
     const stored = this.#stored.get(object);
     const isStored =

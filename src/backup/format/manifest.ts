@@ -5,8 +5,7 @@
 import { z } from "zod";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { encodeUtf8 } from "../../base/encoding/utf8.ts";
-import { CommandError } from "../../terminal/exit.ts";
-import { BACKUP_FILE_NAME } from "./files.ts";
+import { BACKUP_FILE_NAME, BackupDamage } from "./files.ts";
 
 export const BACKUP_MANIFEST_FILE = "backup.json";
 const VERSION = 2;
@@ -58,14 +57,14 @@ export function encodeBackupManifest(manifest: BackupManifest): string {
   return `${JSON.stringify(whole, null, 2)}\n`;
 }
 
-/** Throws a CommandError that says what is wrong with it. */
+/** Throws BackupDamage, which says what is wrong with it. */
 export function decodeBackupManifest(text: string): BackupManifest {
   const outer = sealed.safeParse(jsonOf(text));
   if (!outer.success) throw damaged(z.prettifyError(outer.error));
   const { version } = outer.data.backup;
   if (version > VERSION) {
     const what = `${BACKUP_MANIFEST_FILE}: a backup of version ${version}, this build reads ${VERSION}`;
-    throw new CommandError(`${what}: use the newer build`);
+    throw new BackupDamage(`${what}: use the newer build`);
   }
   if (sumOf(outer.data.backup) !== outer.data.crc32c) throw damaged("its checksum does not match");
   const inner = backup.safeParse(outer.data.backup);
@@ -90,6 +89,6 @@ function jsonOf(text: string): unknown {
   }
 }
 
-function damaged(what: string): CommandError {
-  return new CommandError(`${BACKUP_MANIFEST_FILE} cannot be used: ${what.replace(/\n/g, "; ")}`);
+function damaged(what: string): BackupDamage {
+  return new BackupDamage(`${BACKUP_MANIFEST_FILE} cannot be used: ${what.replace(/\n/g, "; ")}`);
 }

@@ -6,6 +6,7 @@
 // The state at the cut says that b exists. Records before the base can be missing in the same way.
 // If the cut is before the base, among archived frames, rewind.ts takes over.
 
+import { exactUtcText } from "../../base/encoding/utc.ts";
 import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
 import { trimOf } from "../../entries/control.ts";
 import {
@@ -18,6 +19,7 @@ import {
 } from "../../entries/entry.ts";
 import type { ArchiveSummary } from "../../log/archive/summary.ts";
 import type { Checkpoint } from "../../log/format/checkpoint.ts";
+import type { Task } from "../../offline/task.ts";
 import { PRODUCERS_MAX } from "../../state/producers.ts";
 import { State } from "../../state/state.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
@@ -27,15 +29,14 @@ import { type Gap, type Losses, noLosses } from "./losses.ts";
 import { Rewind, stateOf } from "./rewind.ts";
 import { RewoundAborts } from "./rewound-aborts.ts";
 
-export type TakeContent = (content: BackupContent) => Promise<void>;
+export type TakeContent = (content: BackupContent) => Task;
 
 /** What a backup that ended before the cut contributes. */
 export interface OlderBackup {
   /** The entries up to this one are from it; 0 if none are. */
   readonly index: number;
-  readonly address?: string | undefined;
   /** Reads it, if the newer backup has archived the entries after it. Returns its last state. */
-  readonly read?: ((take: TakeContent) => Promise<State>) | undefined;
+  readonly read?: ((take: TakeContent) => Task<State>) | undefined;
 }
 
 /** Adjacent records of a partition that were removed, wholly or in part. */
@@ -71,15 +72,15 @@ export class PointInTime {
     return this.#rewind?.point ?? this.#state.committed;
   }
 
-  async take(content: BackupContent): Promise<void> {
+  *take(content: BackupContent): Task {
     if ("entries" in content) this.#noteRecords(content.entries);
     if (content.kind === "summary") this.#summary = content.summary;
     else if (content.kind === "earlier") this.#checkpoints.push(content.checkpoint);
-    else if (content.kind === "checkpoint") await this.#begin(content.checkpoint);
+    else if (content.kind === "checkpoint") yield* this.#begin(content.checkpoint);
     else if (this.#rewind !== null) {
-      if (content.kind === "frames") await this.#writeFrames(this.#rewind.take(content.entries));
+      if (content.kind === "frames") yield* this.#writeFrames(this.#rewind.take(content.entries));
     } else
-      await this.#write(content.kind === "frames" ? content : this.#beforeCut(content.entries));
+      yield* this.#write(content.kind === "frames" ? content : this.#beforeCut(content.entries));
   }
 
   #noteRecords(entries: readonly Entry[]): void {
@@ -98,35 +99,32 @@ export class PointInTime {
     return { kind: "entries", entries };
   }
 
-  async #begin(checkpoint: Checkpoint): Promise<void> {
+  *#begin(checkpoint: Checkpoint): Task {
     const { at } = checkpoint;
     const summary = this.#summary;
     const first = (summary?.origin ?? at).timestamp;
     if (first > this.#untilMs && this.#older.read === undefined) {
-      const what = `the backup begins with the log of ${new Date(first).toISOString()}`;
+      const what = `the backup begins with the log of ${exactUtcText(first)}`;
       throw new CommandError(`--until: ${what}; an older backup may have more`, EXIT.usage);
     }
     this.#state = stateOf(checkpoint);
     this.#base = at;
     if (summary !== null && at.timestamp > this.#untilMs)
-      return this.#beginRewind(summary, checkpoint);
+      return yield* this.#beginRewind(summary, checkpoint);
     // The entries that `asOf` refers to may be cut off.
     if (summary !== null)
-      await this.#write({ kind: "summary", summary: { ...summary, asOf: at.index } });
-    await this.#write({ kind: "checkpoint", checkpoint });
+      yield* this.#write({ kind: "summary", summary: { ...summary, asOf: at.index } });
+    yield* this.#write({ kind: "checkpoint", checkpoint });
   }
 
   /** All records of the older backup become archived frames. */
-  async #beginRewind(newer: ArchiveSummary, checkpoint: Checkpoint): Promise<void> {
+  *#beginRewind(newer: ArchiveSummary, checkpoint: Checkpoint): Task {
     const summary = { ...newer, origin: LOG_START, asOf: checkpoint.at.index, marks: [] };
-    await this.#write({ kind: "summary", summary });
-    await this.#write({ kind: "checkpoint", checkpoint });
+    yield* this.#write({ kind: "summary", summary });
+    yield* this.#write({ kind: "checkpoint", checkpoint });
     const aborts = new RewoundAborts(this.#state);
-    const older = await this.#older.read?.(async (content) => {
-      if (content.kind === "checkpoint") this.#checkpoints.push(content.checkpoint);
-      if ("entries" in content)
-        await this.#writeFrames(content.entries.filter((entry) => aborts.take(entry, false)));
-    });
+    const { read } = this.#older;
+    const older = read && (yield* read((content) => this.#takeOlder(content, aborts)));
     const all = this.#checkpoints.sort((a, b) => a.at.index - b.at.index);
     // Log time may have been set back. The cut is where it first passes the limit.
     const after = all.findIndex(({ at }) => at.timestamp > this.#untilMs);
@@ -139,10 +137,16 @@ export class PointInTime {
     });
   }
 
-  async #writeFrames(entries: readonly Entry[]): Promise<void> {
+  *#takeOlder(content: BackupContent, aborts: RewoundAborts): Task {
+    if (content.kind === "checkpoint") this.#checkpoints.push(content.checkpoint);
+    if ("entries" in content)
+      yield* this.#writeFrames(content.entries.filter((entry) => aborts.take(entry, false)));
+  }
+
+  *#writeFrames(entries: readonly Entry[]): Task {
     this.#noteRecords(entries);
     const through = entries.at(-1)?.index;
-    if (through !== undefined) await this.#write({ kind: "frames", entries, through });
+    if (through !== undefined) yield* this.#write({ kind: "frames", entries, through });
   }
 
   #apply(entry: Entry): void {
@@ -160,15 +164,15 @@ export class PointInTime {
   }
 
   /** The whole backup was checked. Throws if the cut is before all its records. */
-  async end({ state: final, baseTrims }: BackupCheck): Promise<Losses> {
+  *end({ state: final, baseTrims }: BackupCheck): Task<Losses> {
     if (this.#firstRecordMs !== null && this.#firstRecordMs > this.#untilMs) {
-      const first = new Date(this.#firstRecordMs).toISOString();
+      const first = exactUtcText(this.#firstRecordMs);
       throw new CommandError(`--until: the first record is of ${first}`, EXIT.usage);
     }
     const losses = noLosses();
     if (this.#rewind !== null) {
-      await this.#write({ kind: "checkpoint", checkpoint: this.#rewind.end(losses) });
-      await this.#write({ kind: "frames", entries: [], through: this.#base.index });
+      yield* this.#write({ kind: "checkpoint", checkpoint: this.#rewind.end(losses) });
+      yield* this.#write({ kind: "frames", entries: [], through: this.#base.index });
       return losses;
     }
     for (const control of baseTrims) {

@@ -8,6 +8,7 @@
 // cut had changed nothing.
 
 import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
+import { exactUtcText } from "../../base/encoding/utc.ts";
 import { DEFAULT_PARTITION, type LogIndex, type Offset, type PartitionId } from "../../base/ids.ts";
 import { type SettingChanges, withStandards } from "../../entries/cluster-settings.ts";
 import { trimOf } from "../../entries/control.ts";
@@ -219,7 +220,7 @@ export class Rewind {
       topics: { nextPartition, pages, keptFrom, producers: producersOf(nearest.topics?.producers) },
     };
     if (!this.#isExact && earlier.at.index > 0)
-      losses.exactUntil = new Date(earlier.at.timestamp).toISOString();
+      losses.exactUntil = exactUtcText(earlier.at.timestamp);
     return { at, state: encodeStateAt(state, machine) };
   }
 

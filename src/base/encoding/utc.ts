@@ -16,6 +16,11 @@ export function utcText(wall: WallMs): string {
   return `${dateText(days)}T${time.map(twoDigits).join(":")}Z`;
 }
 
+/** The same to the millisecond: 2026-12-24T10:05:00.250Z. */
+export function exactUtcText(wall: number): string {
+  return `${utcText(wall as WallMs).slice(0, -1)}.${String(wall % 1000).padStart(3, "0")}Z`;
+}
+
 /**
  * Howard Hinnant's civil_from_days. Its years begin in March, so that a leap day is the last day.
  */

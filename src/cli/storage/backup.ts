@@ -5,21 +5,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import { BackupCheck } from "../../backup/check.ts";
-import { versionOf } from "../../backup/format/files.ts";
-import {
-  BACKUP_MANIFEST_FILE,
-  type BackupManifest,
-  decodeBackupManifest,
-  encodeBackupManifest,
-} from "../../backup/format/manifest.ts";
-import { type BackupTarget, FILE_BYTES_MAX, STREAM, withTarget } from "../../backup/tar.ts";
-import { concat, freeze } from "../../base/encoding/bytes.ts";
-import {
-  type BackupEvent,
-  type BackupHead,
-  type CairnClient,
-  CairnError,
-} from "../../client/client.ts";
+import type { BackupManifest } from "../../backup/format/manifest.ts";
+import { sha256Of } from "../../backup/sha256.ts";
+import { BackupCopy } from "../../backup/take.ts";
+import { type BackupTarget, STREAM, withTarget } from "../../backup/tar.ts";
+import { type BackupHead, type CairnClient, CairnError } from "../../client/client.ts";
 import { filesAndBytes, mebibytes } from "../../offline/log-files.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Progress, printNote, printResult, Rate } from "../../terminal/terminal.ts";
@@ -137,58 +127,20 @@ async function copyAndCheck(
     throw new CommandError("the node's response has no header; does it run another version?");
   }
   const { head } = first.value;
-  const check = new BackupCheck(head);
+  const copy = new BackupCopy(head, new BackupCheck(head, sha256Of));
   const pace = new RateLimit(rate, head.bytes, signal);
   try {
-    await copyFiles(events, target, check, pace);
+    for await (const event of events) {
+      const file = event.kind === "bytes" || event.kind === "file" ? copy.take(event) : null;
+      if (event.kind === "bytes") await pace.add(event.bytes.length);
+      if (file !== null) await target.file(file.name, file.bytes);
+    }
   } finally {
     pace.stop();
   }
-  const manifest = manifestOf(head, check, version);
-  const text = encodeBackupManifest(manifest);
-  // Checks the manifest as it will be read back.
-  check.end(decodeBackupManifest(text));
-  if (check.missing !== null)
-    throw new CommandError(`${check.missing}; back up another member instead`);
-  await target.file(BACKUP_MANIFEST_FILE, Buffer.from(text));
+  const { name, bytes, manifest } = copy.end(version, Date.now());
+  await target.file(name, bytes);
   return manifest;
-}
-
-async function copyFiles(
-  events: AsyncIterable<BackupEvent>,
-  target: BackupTarget,
-  check: BackupCheck,
-  pace: RateLimit,
-): Promise<void> {
-  let parts: Uint8Array[] = [];
-  let waiting = 0;
-  for await (const event of events) {
-    if (event.kind === "bytes") {
-      parts.push(event.bytes);
-      waiting += event.bytes.length;
-      if (waiting > FILE_BYTES_MAX)
-        throw new CommandError("the node sent a file over the size limit");
-      await pace.add(event.bytes.length);
-    } else if (event.kind === "file") {
-      const bytes = freeze(concat(parts));
-      [parts, waiting] = [[], 0];
-      check.file(event.file.name, bytes);
-      await target.file(event.file.name, bytes);
-    }
-  }
-}
-
-function manifestOf(head: BackupHead, check: BackupCheck, version: string): BackupManifest {
-  const { node: nodeName, clusterId, instanceId, address, term, hasMachine } = head;
-  const { baseIndex, lastIndex, lastTerm, startOffset, endOffset } = head;
-  return {
-    version: versionOf(check.files),
-    cairn: version,
-    time: new Date().toISOString(),
-    ...{ clusterId, nodeName, instanceId, address, term, hasMachine },
-    ...{ baseIndex, lastIndex, lastTerm, startOffset, endOffset },
-    files: [...check.files],
-  };
 }
 
 /** Limits the rate and shows the progress. */

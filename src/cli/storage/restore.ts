@@ -12,27 +12,23 @@ import {
   namedBackup,
   untilOf,
 } from "../../backup/bucket/source.ts";
-import { BackupCheck } from "../../backup/check.ts";
+import { BackupCheck, type BackupSource } from "../../backup/check.ts";
 import {
-  BACKUP_MANIFEST_FILE,
-  type BackupManifest,
-  decodeBackupManifest,
-} from "../../backup/format/manifest.ts";
-import { type Gap, type Losses, noLosses } from "../../backup/rewind/losses.ts";
-import {
-  type OlderBackup,
-  PointInTime,
-  type TakeContent,
-} from "../../backup/rewind/point-in-time.ts";
-import { type BackupSource, sourceOf } from "../../backup/tar.ts";
-import { decodeUtf8 } from "../../base/encoding/utf8.ts";
-import type { NodeId, WallMs } from "../../base/ids.ts";
-import type { LogPoint } from "../../entries/entry.ts";
-import { termAfterLoss } from "../../entries/founding.ts";
+  type RestoredLog,
+  type RestoreSources,
+  readBackup,
+  restoreInto,
+  type VerifiedBackup,
+} from "../../backup/restore.ts";
+import type { Gap, Losses } from "../../backup/rewind/losses.ts";
+import { sha256Of } from "../../backup/sha256.ts";
+import { sourceOf } from "../../backup/tar.ts";
+import type { NodeId } from "../../base/ids.ts";
 import type { Identity } from "../../log/protocol.ts";
 import { describeOffsets, filesAndBytes, mebibytes } from "../../offline/log-files.ts";
-import { makeCluster, type NewEnd, type NewLog } from "../../offline/new-cluster.ts";
+import { makeCluster } from "../../offline/new-cluster.ts";
 import { freeDirectory, hasLogEntries } from "../../offline/new-directory.ts";
+import { finish } from "../../offline/task.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
 import { startHint } from "../hints.ts";
@@ -51,11 +47,7 @@ export interface VerifyBackupFlags extends BucketFlags {
   readonly json?: boolean;
 }
 
-/** A backup that was verified. */
-export interface VerifiedBackup {
-  readonly manifest: BackupManifest;
-  readonly check: BackupCheck;
-}
+const newCheck = () => new BackupCheck(null, sha256Of);
 
 export async function runVerifyBackup(from: string, flags: VerifyBackupFlags): Promise<void> {
   const { json } = flags;
@@ -75,19 +67,19 @@ export async function runVerifyBackup(from: string, flags: VerifyBackupFlags): P
 
 /** Throws a CommandError that says what is wrong with the backup. */
 export async function verifyBackup(from: string, flags: BucketFlags = {}): Promise<VerifiedBackup> {
-  return withSource(from, flags, null, (source) => {
-    return readAll(source, "verified", async () => undefined);
-  });
+  return withSources(from, flags, null, ({ source }) =>
+    finish(readBackup(withProgress("verified", source), newCheck())),
+  );
 }
 
 /** `untilMs`: the backup only needs the log up to this time. */
-function withSource<Result>(
+function withSources<Result>(
   from: string,
   flags: BucketFlags,
   untilMs: number | null,
-  use: (source: BackupSource, older?: OlderBackup) => Promise<Result>,
+  use: (sources: RestoreSources, older?: string) => Promise<Result>,
 ): Promise<Result> {
-  if (!isBucketAddress(from)) return sourceOf(from).then(use);
+  if (!isBucketAddress(from)) return sourceOf(from).then((source) => use({ source }));
   const { base, key } = splitBackupAddress(from);
   return withBucket(base, from, flags, async (bucket) => {
     const backup: ChosenBackup =
@@ -100,12 +92,11 @@ function withSource<Result>(
     if (bucket.keys !== null && keyIds.some((id) => id !== bucket.keys?.first.id)) {
       printNote(`this backup needs the keys ${keyIds.join(", ")}; ${bucket.keys.describe()}`);
     }
-    const { olderIndex: index = 0, older: address, earlier } = backup;
-    const reader = (of: BackupSource) => async (take: TakeContent) => {
-      return (await readAll(of, "restored", take)).check.state;
-    };
-    const older = { index, address, read: earlier && reader(bucketSource(bucket, earlier)) };
-    return use(bucketSource(bucket, backup), older).catch((error: unknown) => {
+    const { olderIndex, older } = backup;
+    const earlier =
+      backup.earlier && withProgress("restored", bucketSource(bucket, backup.earlier));
+    const sources = { source: bucketSource(bucket, backup), olderIndex, earlier };
+    return use(sources, older).catch((error: unknown) => {
       if (!(error instanceof CommandError) || backup.older === undefined) throw error;
       throw new CommandError([...error.lines, olderHint(backup.older)], error.exitCode);
     });
@@ -126,12 +117,9 @@ export async function runRestore(
   await printRestored(await restore(from, directory, flags), flags);
 }
 
-export interface Restored extends VerifiedBackup, Omit<Losses, "trims"> {
+export interface Restored extends RestoredLog {
   readonly into: string;
   readonly identity: Identity;
-  readonly end: NewEnd;
-  /** After the last restored entry. */
-  readonly point: LogPoint;
   /** The address of the last backup before `--until`. */
   readonly older: string | undefined;
 }
@@ -144,18 +132,20 @@ export async function restore(
 ): Promise<Restored> {
   checkAddress(flags.address);
   const into = await freeDirectory(directory, directory, "log");
-  const untilMs = untilOf(flags.until);
-  return withSource(from, flags, untilMs, (source, older = { index: 0 }) =>
-    fromSource(source, into, flags, older),
-  );
+  const ms = untilOf(flags.until);
+  const until = ms === null ? null : { ms, text: String(flags.until) };
+  const options = { until, address: flags.address, now: Date.now, newCheck };
+  return withSources(from, flags, ms, (sources, older) => {
+    const identity = newIdentity(sources.source, flags);
+    const source = withProgress("restored", sources.source);
+    return makeCluster(into, identity, async (log) => {
+      const restored = await finish(restoreInto(log, { ...sources, source }, options));
+      return { ...restored, into, identity, older };
+    });
+  });
 }
 
-async function fromSource(
-  source: BackupSource,
-  into: string,
-  flags: RestoreFlags,
-  older: OlderBackup,
-): Promise<Restored> {
+function newIdentity(source: BackupSource, flags: RestoreFlags): Identity {
   // In a tar stream the name comes last, but the directory needs it first.
   const nodeName = (flags.nodeName ?? source.manifest?.nodeName ?? null) as NodeId | null;
   if (nodeName === null) {
@@ -164,43 +154,7 @@ async function fromSource(
   const wrong = refusalOfName(nodeName);
   if (wrong !== null) throw new CommandError(`--node-name: ${wrong}`, EXIT.usage);
   const clusterId = randomBytes(16).toString("hex");
-  const identity: Identity = { clusterId, nodeName, instanceId: randomBytes(16).toString("hex") };
-  return makeCluster(into, identity, async (log) => {
-    return { ...(await fill(log, older, source, identity, flags)), into, identity };
-  });
-}
-
-async function fill(
-  log: NewLog,
-  older: OlderBackup,
-  source: BackupSource,
-  identity: Identity,
-  flags: RestoreFlags,
-): Promise<Omit<Restored, "into" | "identity">> {
-  const untilMs = untilOf(flags.until);
-  const cut = untilMs === null ? null : new PointInTime(untilMs, older, (kept) => log.take(kept));
-  const whole = await readAll(source, "restored", (content) => (cut ?? log).take(content));
-  const { manifest, check } = whole;
-  const { point } = cut ?? check;
-  const { trims, ...losses } = (await cut?.end(check)) ?? { ...noLosses(), trims: check.trims };
-  await log.appendControls(trims);
-  const term = termAfterLoss(Math.max(manifest.term, manifest.lastTerm), Date.now() as WallMs);
-  const address = flags.address ?? manifest.address;
-  const { clusterId, nodeName, instanceId, time } = manifest;
-  const { index: lastIndex, term: lastTerm, endOffset } = point;
-  const until = flags.until === undefined ? {} : { until: flags.until };
-  const record = {
-    version: 1,
-    backup: { time, clusterId, nodeName, instanceId, lastIndex, lastTerm, endOffset, ...until },
-    to: { ...identity, term },
-  };
-  // The backup has no state of a user's state machine at its end. The next start applies the log.
-  const at = check.point;
-  const isWhole = point.index === at.index;
-  const isKnown = isWhole && !manifest.hasMachine && at.index > manifest.baseIndex;
-  const checkpoint = isKnown ? { at, state: check.state.encodeCommitted() } : null;
-  const end = { term, address, record, checkpoint };
-  return { ...whole, end, point, older: older.address, ...losses };
+  return { clusterId, nodeName, instanceId: randomBytes(16).toString("hex") };
 }
 
 function describeGap({ topic, partition, startOffset, endOffset }: Gap): string {
@@ -239,34 +193,22 @@ function warnOf(losses: Omit<Losses, "trims">): void {
   warn("these topics have the settings of a later time", reconfigured.map(indented));
 }
 
-/** Reads every file in order, then the manifest. Awaits `each` before it reads the next file. */
-async function readAll(
-  source: BackupSource,
-  label: string,
-  each: TakeContent,
-): Promise<VerifiedBackup> {
-  const check = new BackupCheck(null);
-  const progress = new Progress(label, source.bytes);
-  let manifest: BackupManifest | null = null;
-  try {
-    for await (const { name, bytes } of source.files) {
-      if (manifest !== null) throw new CommandError(`${name} comes after ${BACKUP_MANIFEST_FILE}`);
-      if (name === BACKUP_MANIFEST_FILE) {
-        manifest = decodeBackupManifest(decodeUtf8(bytes) ?? "");
-        continue;
+function withProgress(label: string, source: BackupSource): BackupSource {
+  async function* files() {
+    const progress = new Progress(label, source.bytes);
+    const total = source.bytes === null ? "" : ` of ${mebibytes(source.bytes)}`;
+    let done = 0;
+    try {
+      for await (const file of source.files) {
+        yield file;
+        done += file.bytes.length;
+        progress.update(done, `${mebibytes(done)}${total}`);
       }
-      await each(check.file(name, bytes));
-      const total = source.bytes === null ? "" : ` of ${mebibytes(source.bytes)}`;
-      progress.update(check.bytes, `${mebibytes(check.bytes)}${total}`);
+    } finally {
+      progress.stop();
     }
-  } finally {
-    progress.stop();
   }
-  if (manifest === null) {
-    throw new CommandError(`it is incomplete: ${BACKUP_MANIFEST_FILE}, the last file, is missing`);
-  }
-  check.end(manifest);
-  return { manifest, check };
+  return { ...source, files: files() };
 }
 
 function checkAddress(address: string | undefined): void {

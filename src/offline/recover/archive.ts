@@ -17,7 +17,8 @@ import { startsIn } from "../../state/starts.ts";
 import { State } from "../../state/state.ts";
 import { describeRange, type FoundFrames, framesOf } from "../archived-frames.ts";
 import { describeTrims, FrameRuns, type TopicTrim } from "../base-records.ts";
-import type { NewLog } from "../new-cluster.ts";
+import type { NewLog } from "../new-log.ts";
+import { finish } from "../task.ts";
 import type { SurveyedLog } from "./survey.ts";
 
 export class RecoveredArchive {
@@ -73,10 +74,10 @@ export class RecoveredArchive {
   }
 
   async copy(to: NewLog): Promise<void> {
-    await to.take({ kind: "summary", summary: this.summary });
-    await to.take({ kind: "checkpoint", checkpoint: this.base });
+    await finish(to.take({ kind: "summary", summary: this.summary }));
+    await finish(to.take({ kind: "checkpoint", checkpoint: this.base }));
     for await (const { entries, through } of this.#all())
-      await to.take({ kind: "frames", entries, through });
+      await finish(to.take({ kind: "frames", entries, through }));
   }
 
   #all(): AsyncGenerator<FoundFrames> {

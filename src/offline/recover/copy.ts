@@ -13,8 +13,9 @@ import { encodeStateAt, State } from "../../state/state.ts";
 import { CommandError } from "../../terminal/exit.ts";
 import { grouped, Progress } from "../../terminal/terminal.ts";
 import { outstanding, trimsOfAll } from "../base-records.ts";
-import type { NewLog } from "../new-cluster.ts";
+import type { NewLog } from "../new-log.ts";
 import { OfflineLogError } from "../offline-log.ts";
+import { finish } from "../task.ts";
 import type { RecoveredArchive } from "./archive.ts";
 import type { Part } from "./parts.ts";
 import type { SurveyedLog } from "./survey.ts";
@@ -114,19 +115,20 @@ export class PartCopy {
     const isFromStart = firstIndex === this.#begin + 1;
     const archive = isFromStart ? this.#archive : null;
     if (archive !== null) await archive.copy(to);
-    else if (isFromStart && base !== null) await to.take({ kind: "checkpoint", checkpoint: base });
+    else if (isFromStart && base !== null)
+      await finish(to.take({ kind: "checkpoint", checkpoint: base }));
     if (!isFromStart) {
       this.#checkTransactions();
       await this.#walk((this.#begin + 1) as LogIndex, (firstIndex - 1) as LogIndex, null);
       const made = this.#baseBefore();
-      await to.take({ kind: "checkpoint", checkpoint: made });
+      await finish(to.take({ kind: "checkpoint", checkpoint: made }));
       this.#state = stateOf(made);
     }
     const trims = archive?.trims ?? trimsOfAll(this.#state);
     await this.#walk(firstIndex, lastIndex, to);
     this.#progress.stop();
     this.#checkTopics();
-    await to.appendControls(outstanding(trims, this.#state));
+    await finish(to.appendControls(outstanding(trims, this.#state)));
     const { checkpoint } = opened;
     if (checkpoint === null || machineIn(checkpoint) === 0) {
       return { at: this.#state.committed, state: this.#state.encodeCommitted() };
@@ -171,7 +173,7 @@ export class PartCopy {
       const entries = corrupt?.index === next ? [] : await log.entries(next, before(corrupt, last));
       const filled = this.#filled.get(next)?.entry;
       const passed: readonly EntryHead[] = corrupt?.index === next ? [filled ?? corrupt] : entries;
-      if (to !== null) await to.append(filled === undefined ? entries : [filled]);
+      if (to !== null) await finish(to.append(filled === undefined ? entries : [filled]));
       for (const head of passed) this.#state.append(head);
       next = (next + passed.length) as LogIndex;
       this.#state.commit((next - 1) as LogIndex, () => undefined);

@@ -145,7 +145,11 @@ function skipsOf({ base }: BackupBegun, { baseIndex, lastIndex, framesIndex }: K
   return { skips: { base: isBaseKnown, entriesBefore: lastIndex } };
 }
 
-function headOf(backup: BackupBegun, known: KnownBackup, status: NodeStatus): BackupHead {
+export function headOf(
+  backup: BackupBegun,
+  known: KnownBackup,
+  status: Pick<NodeStatus, "name" | "clusterId" | "members" | "founding">,
+): BackupHead {
   const { base, cut, startOffset, term, instanceId, hasMachine, bytes } = backup;
   const { name: node, clusterId, members } = status;
   const address = members.find(({ id }) => id === node)?.address ?? "";

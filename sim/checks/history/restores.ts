@@ -1,0 +1,169 @@
+// Restores each backup to a time of its history, and reads the result as a consumer of committed
+// records does. It must see nothing that was not committed then. It must see every record of that
+// time, unless compaction may have removed it or the restore has reported it as lost.
+
+import { makesCompacted } from "../../../src/backup/format/files.ts";
+import type { RestoredLog } from "../../../src/backup/restore.ts";
+import type { LogIndex, NodeId } from "../../../src/base/ids.ts";
+import { Prng } from "../../../src/base/prng.ts";
+import { type AbortList, decodeAbortList, findRange } from "../../../src/entries/abort-list.ts";
+import {
+  bodyOf,
+  type Entry,
+  type EntryHead,
+  isEmptied,
+  isMarker,
+  type PartitionSpan,
+  spanOf,
+} from "../../../src/entries/entry.ts";
+import { OfflineLog } from "../../../src/offline/offline-log.ts";
+import { State } from "../../../src/state/state.ts";
+import { CommandError, EXIT } from "../../../src/terminal/exit.ts";
+import type { BackupFacts, Call } from "../../clients/history.ts";
+import { restoredDisk, smallOptions } from "../../cluster/restored-disk.ts";
+import type { DiskImage } from "../../world/disk-view.ts";
+import { onQuickDisk } from "../disk/quick-log.ts";
+import { isSameHead, printOf } from "../raft/lineage.ts";
+import type { Finding } from "../violation.ts";
+import { describeCall } from "./client-log.ts";
+
+const ID = "1".repeat(32);
+const IDENTITY = { clusterId: ID, nodeName: "restored" as NodeId, instanceId: ID };
+
+export interface RestoreContext {
+  /** All committed entries, in order. */
+  readonly committed: readonly EntryHead[];
+  readonly producersMax: number;
+}
+
+/** The first violation, or null. */
+export function checkRestores(calls: readonly Call[], context: RestoreContext): Finding | null {
+  const complete: BackupFacts[] = [];
+  for (const call of calls) {
+    const { facts } = call;
+    if (facts?.kind !== "backup" || facts.files.length === 0 || facts.damage !== null) continue;
+    const what = faultOfRestore(facts, complete, context);
+    if (what !== null)
+      return { property: "restore-to-a-time", facts: [describeCall(call), what], node: facts.node };
+    complete.push(facts);
+  }
+  return null;
+}
+
+/** What is wrong with a restore of `backup`; null if nothing. `others` are the complete backups. */
+function faultOfRestore(
+  backup: BackupFacts,
+  others: readonly BackupFacts[],
+  { committed, producersMax }: RestoreContext,
+): string | null {
+  const all = committed.slice(0, backup.cut.index);
+  // After log time was set back, a time does not name one place in the log.
+  if (all.length === 0 || all.some((head, nth) => head.timestamp < (all[nth - 1]?.timestamp ?? 0)))
+    return null;
+  const prng = new Prng(`restore ${backup.cut.index} ${backup.cut.timestamp}`);
+  const untilMs = prng.pick(all).timestamp;
+  const baseIndex = backup.frames === undefined ? 0 : (backup.base?.at.index ?? 0);
+  const earlier = others.findLast(({ cut }) => cut.timestamp <= untilMs && cut.index < baseIndex);
+  const as = { identity: IDENTITY, address: "", nowMs: 0, producersMax, untilMs, earlier };
+  try {
+    const { image, result } = restoredDisk(backup, as);
+    const then = all.filter(({ timestamp }) => timestamp <= untilMs);
+    const what = difference(visibleIn(image, producersMax), then, all, result);
+    return what && `a restore to the time ${untilMs}, after entry ${then.length}, ${what}`;
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    // The backup does not reach back so far, and the restore says so.
+    return error.exitCode === EXIT.usage ? null : `a restore fails: ${error.message}`;
+  }
+}
+
+function difference(
+  visible: readonly EntryHead[],
+  then: readonly EntryHead[],
+  all: readonly EntryHead[],
+  { missing, doubtful, hidden }: RestoredLog,
+): string | null {
+  const state = State.empty(Number.MAX_SAFE_INTEGER);
+  const undecided = new Map<number, EntryHead[]>();
+  const decided = new Set<number>();
+  const settle = (producerId: number, isCommitted: boolean) => {
+    for (const { index } of isCommitted ? (undecided.get(producerId) ?? []) : [])
+      decided.add(index);
+    undecided.delete(producerId);
+  };
+  for (const head of then) {
+    const change = head.control?.kind === "transaction" ? head.control.change : null;
+    state.append(head);
+    if (head.transaction === "records")
+      undecided.set(head.producerId, [...(undecided.get(head.producerId) ?? []), head]);
+    else if (spanOf(head) !== null && !isMarker(head)) decided.add(head.index);
+    for (const producerId of undecided.keys()) {
+      if (state.transactions.isOpen(producerId)) continue;
+      settle(producerId, change?.kind === "end" && change.outcome === "commit");
+    }
+  }
+  state.commit(then.length as LogIndex, () => undefined);
+  const wrong = visible.find((head) => {
+    return !decided.has(head.index) || !isSameHead(then[head.index - 1] as EntryHead, head);
+  });
+  if (wrong !== undefined) return `shows ${printOf(wrong)}, which was not committed then`;
+  const shown = new Set(visible.map(({ index }) => index));
+  const compacted = all.filter(makesCompacted).map(({ control }) => {
+    return control?.kind === "topic" ? control.change.name : "";
+  });
+  const lost = then.find((head) => {
+    if (!decided.has(head.index) || shown.has(head.index) || state.isTrimmed(head)) return false;
+    const { id, offset, count } = spanOf(head) as PartitionSpan;
+    const { topic = "", partition } = state.topics.placeOf(id) ?? {};
+    const isReported = [...missing, ...doubtful, ...hidden].some((gap) => {
+      // Of a deleted topic the restore may know only the name.
+      const isHere =
+        gap.topic === topic && (gap.partition === partition || gap.endOffset === Infinity);
+      return isHere && gap.startOffset < offset + count && offset < gap.endOffset;
+    });
+    return !isReported && !compacted.includes(topic);
+  });
+  return lost === undefined ? null : `lacks ${printOf(lost)}, and does not report that`;
+}
+
+/** The batches that a reader of committed records gets from this directory. */
+function visibleIn(image: DiskImage, producersMax: number): Entry[] {
+  const entries: Entry[] = [];
+  const { result: state } = onQuickDisk(image, function* (disk) {
+    const { log, opened } = yield* OfflineLog.opening(disk, smallOptions(IDENTITY));
+    for (let after = log.summary.origin.index; after < opened.base.index; ) {
+      const read = yield* log.reading({ kind: "kept", after }, opened.base.index);
+      entries.push(...read.entries);
+      after = read.through ?? opened.base.index;
+    }
+    const { checkpoint } = opened;
+    const state = checkpoint
+      ? (State.restore(producersMax, checkpoint.at, checkpoint.state) as State)
+      : State.empty(producersMax);
+    for (let index = opened.base.index + 1; index <= opened.end.index; ) {
+      const from = { kind: "index", index: index as LogIndex } as const;
+      for (const entry of (yield* log.reading(from, opened.end.index)).entries) {
+        if (index++ > state.end.index) state.append(entry);
+        entries.push(entry);
+      }
+    }
+    state.commit(opened.end.index, () => undefined);
+    return state;
+  });
+  const lists = entries
+    .filter(({ kind }) => kind === "abort-list")
+    .map((entry) => decodeAbortList(entry, bodyOf(entry)) as AbortList);
+  const { ranges } = state.topics;
+  return entries.filter((entry) => {
+    const span = spanOf(entry);
+    if (span === null || isMarker(entry) || isEmptied(entry) || state.isTrimmed(entry))
+      return false;
+    if (entry.transaction === undefined) return true;
+    if (ranges.abortedRangeOf(entry) !== null) return false;
+    if (!ranges.isListed(span)) return true;
+    const list = lists.find(
+      ({ id, offset, count }) => id === span.id && span.offset < offset + count,
+    );
+    return list !== undefined && findRange(list.ranges, entry.producerId, span.offset) === null;
+  });
+}

@@ -1,0 +1,158 @@
+// Reads a backup into a log: that of a new cluster, or the empty one of a node that joins the
+// backup's own cluster. Disks, files and the time come from the caller, so the simulator runs this too.
+
+import type { Term, WallMs } from "../base/ids.ts";
+import { type LogPoint, pointAfter } from "../entries/entry.ts";
+import { type Founding, termAfterLoss } from "../entries/founding.ts";
+import { hardStateUpTo } from "../log/format/hard-state.ts";
+import type { LogOptions } from "../log/protocol.ts";
+import { LogCopy } from "../offline/log-copy.ts";
+import type { NewEnd, NewLog } from "../offline/new-log.ts";
+import { OfflineLog } from "../offline/offline-log.ts";
+import { forEach, type Task } from "../offline/task.ts";
+import type { Disk } from "../ports/disk.ts";
+import { CommandError } from "../terminal/exit.ts";
+import type { BackupCheck, BackupSource } from "./check.ts";
+import { hasTopicRecords } from "./format/files.ts";
+import { BACKUP_MANIFEST_FILE, type BackupManifest } from "./format/manifest.ts";
+import { type Losses, noLosses } from "./rewind/losses.ts";
+import { PointInTime, type TakeContent } from "./rewind/point-in-time.ts";
+
+export interface VerifiedBackup {
+  readonly manifest: BackupManifest;
+  readonly check: BackupCheck;
+}
+
+/** Checks every file in order, then the manifest. Throws a CommandError that says what is wrong. */
+export function* readBackup(
+  source: BackupSource,
+  check: BackupCheck,
+  take?: TakeContent,
+): Task<VerifiedBackup> {
+  let manifest: BackupManifest | null = null;
+  yield* forEach(source.files, function* ({ name, bytes }) {
+    if (manifest !== null) throw new CommandError(`${name} comes after ${BACKUP_MANIFEST_FILE}`);
+    if (name === BACKUP_MANIFEST_FILE) manifest = check.end(bytes);
+    else {
+      const content = check.file(name, bytes);
+      if (take !== undefined) yield* take(content);
+    }
+    return true;
+  });
+  if (manifest !== null) return { manifest, check };
+  throw new CommandError(`it is incomplete: ${BACKUP_MANIFEST_FILE}, the last file, is missing`);
+}
+
+export interface RestoreSources {
+  readonly source: BackupSource;
+  /** The entries up to this one are from a backup that ended before `until`. */
+  readonly olderIndex?: number | undefined;
+  /** That backup, if `source` has archived the entries after it. */
+  readonly earlier?: BackupSource | undefined;
+}
+
+export interface RestoreOptions {
+  /** `text` is how the user gave it. */
+  readonly until: { readonly ms: number; readonly text: string } | null;
+  /** Undefined: that of the member whose backup it is. */
+  readonly address: string | undefined;
+  readonly now: () => number;
+  readonly newCheck: () => BackupCheck;
+}
+
+export interface RestoredLog extends VerifiedBackup, Omit<Losses, "trims"> {
+  readonly end: NewEnd;
+  /** After the last restored entry. */
+  readonly point: LogPoint;
+}
+
+/** Fills the log of a new cluster. The caller ends it with the result's `end`. */
+export function* restoreInto(
+  log: NewLog,
+  { source, olderIndex = 0, earlier }: RestoreSources,
+  { until, address, now, newCheck }: RestoreOptions,
+): Task<RestoredLog> {
+  const read =
+    earlier &&
+    function* (take: TakeContent) {
+      return (yield* readBackup(earlier, newCheck(), take)).check.state;
+    };
+  const older = { index: olderIndex, read };
+  const cut = until && new PointInTime(until.ms, older, (kept) => log.take(kept));
+  const whole = yield* readBackup(source, newCheck(), (content) => (cut ?? log).take(content));
+  const { manifest, check } = whole;
+  const { point } = cut ?? check;
+  const { trims, ...losses } = cut ? yield* cut.end(check) : { ...noLosses(), trims: check.trims };
+  yield* log.appendControls(trims);
+  const term = termAfterLoss(Math.max(manifest.term, manifest.lastTerm), now() as WallMs);
+  const { clusterId, nodeName, instanceId, time } = manifest;
+  const { index: lastIndex, term: lastTerm, endOffset } = point;
+  const backup = { time, clusterId, nodeName, instanceId, lastIndex, lastTerm, endOffset };
+  const record = {
+    version: 1,
+    backup: { ...backup, ...(until && { until: until.text }) },
+    to: { ...log.identity, term },
+  };
+  // The backup has no state of a user's state machine at its end. The next start applies the log.
+  const at = check.point;
+  const isKnown = point.index === at.index && !manifest.hasMachine && at.index > manifest.baseIndex;
+  const checkpoint = isKnown ? { at, state: check.state.encodeCommitted() } : null;
+  const end = { term, address: address ?? manifest.address, record, checkpoint };
+  return { ...whole, end, point, ...losses };
+}
+
+export interface JoiningBackup {
+  readonly source: BackupSource;
+  /** The cluster whose backup it is. */
+  readonly founding: Founding;
+  readonly lastTerm: number;
+  /** It has no archive, and one of its topics may be compacted. */
+  readonly mayCompact: boolean;
+}
+
+/**
+ * Fills the empty log of a node that joins, and returns its end. The node keeps its own identity, term
+ * and vote: this is the log that the leader would have sent, from another place.
+ *
+ * The members may have removed a tombstone since the backup. With an archive they notice that, and
+ * replace the node's frames. Without one, if a topic is compacted, the node loads only the entries
+ * before the first record of a topic.
+ *
+ * After an error the log is not closed: the next opening recovers it as after a crash.
+ */
+export function* loadInto(
+  disk: Disk,
+  options: LogOptions,
+  { source, founding, lastTerm, mayCompact }: JoiningBackup,
+  check: BackupCheck,
+): Task<LogPoint> {
+  const { log, opened } = yield* OfflineLog.opening(disk, { ...options, isClusterIdDerived: true });
+  if (opened.end.index > 0) throw new CommandError("the log is not empty");
+  const hardState = hardStateUpTo(opened.hardState, lastTerm as Term);
+  yield* log.writing({ hardState, founding, truncateFrom: null, entries: [] });
+  const copy = new LogCopy(log);
+  let end = check.point;
+  yield* forEach(source.files, function* ({ name, bytes }) {
+    if (name === BACKUP_MANIFEST_FILE) {
+      const { hasMachine, baseIndex } = check.end(bytes);
+      // Without it the next start would read the whole log. A user's machine is not part of it.
+      if (end.index > baseIndex && !hasMachine)
+        log.checkpoint({ at: end, state: check.state.encodeCommitted() });
+      return false;
+    }
+    const content = check.file(name, bytes);
+    if (mayCompact && content.kind === "entries" && content.entries.some(hasTopicRecords)) {
+      const entries = content.entries.slice(0, content.entries.findIndex(hasTopicRecords));
+      const last = entries.at(-1);
+      if (last === undefined) return false;
+      yield* copy.take({ kind: "entries", entries });
+      end = pointAfter(last);
+      return false;
+    }
+    yield* copy.take(content);
+    end = check.point;
+    return true;
+  });
+  yield* log.closing();
+  return end;
+}

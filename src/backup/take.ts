@@ -1,0 +1,61 @@
+// Assembles the files of a backup from the pieces that a node sends, checks each one, and ends
+// with the manifest.
+
+import { concat, freeze } from "../base/encoding/bytes.ts";
+import { exactUtcText } from "../base/encoding/utc.ts";
+import { encodeUtf8 } from "../base/encoding/utf8.ts";
+import type { BackupHead } from "../proto/generated/messages.ts";
+import { CommandError } from "../terminal/exit.ts";
+import { type ArchivedFile, type BackupCheck, FILE_BYTES_MAX } from "./check.ts";
+import { type BackupContent, type BackupPiece, versionOf } from "./format/files.ts";
+import {
+  BACKUP_MANIFEST_FILE,
+  type BackupManifest,
+  encodeBackupManifest,
+} from "./format/manifest.ts";
+
+export class BackupCopy {
+  readonly #head: BackupHead;
+  readonly #check: BackupCheck;
+  #parts: Uint8Array[] = [];
+  #waiting = 0;
+
+  constructor(head: BackupHead, check: BackupCheck) {
+    this.#head = head;
+    this.#check = check;
+  }
+
+  /** Returns the file that this piece completes. Throws a CommandError if it is damaged. */
+  take(piece: BackupPiece): (ArchivedFile & { readonly content: BackupContent }) | null {
+    if (piece.kind === "bytes") {
+      this.#parts.push(piece.bytes);
+      this.#waiting += piece.bytes.length;
+      if (this.#waiting <= FILE_BYTES_MAX) return null;
+      throw new CommandError("the node sent a file over the size limit");
+    }
+    const [{ name }, bytes] = [piece.file, freeze(concat(this.#parts))];
+    this.#parts = [];
+    this.#waiting = 0;
+    return { name, bytes, content: this.#check.file(name, bytes) };
+  }
+
+  /** Returns the last file. `cairn` is the version of this build. */
+  end(cairn: string, nowMs: number): ArchivedFile & { readonly manifest: BackupManifest } {
+    const check = this.#check;
+    const { node: nodeName, clusterId, instanceId, address, term, hasMachine } = this.#head;
+    const { baseIndex, lastIndex, lastTerm, startOffset, endOffset } = this.#head;
+    const text = encodeBackupManifest({
+      version: versionOf(check.files),
+      cairn,
+      time: exactUtcText(nowMs),
+      ...{ clusterId, nodeName, instanceId, address, term, hasMachine },
+      ...{ baseIndex, lastIndex, lastTerm, startOffset, endOffset },
+      files: [...check.files],
+    });
+    const bytes = encodeUtf8(text);
+    const manifest = check.end(bytes);
+    if (check.missing !== null)
+      throw new CommandError(`${check.missing}; back up another member instead`);
+    return { name: BACKUP_MANIFEST_FILE, bytes: freeze(bytes), manifest };
+  }
+}
