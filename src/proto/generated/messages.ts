@@ -57,7 +57,7 @@ export interface BackupHead {
   readonly hasMachine: boolean;
   /** The identity of the cluster, 32 hex digits; empty if its log has none yet. */
   readonly founding: string;
-  /** That of the request if this copy continues the caller's archived frames; 0 if it replaces them. */
+  /** The request's `frames_index` if this copy continues the caller's archived frames; 0 if it replaces them. */
   readonly framesIndex: number;
 }
 export const BackupHead = wire.message<BackupHead>("BackupHead", {
@@ -81,7 +81,7 @@ export const BackupHead = wire.message<BackupHead>("BackupHead", {
 export interface BackupFile {
   /** Without a folder. */
   readonly name: string;
-  /** In bytes. */
+  /** Its length in bytes. */
   readonly length: number;
   /** CRC-32C of its bytes. */
   readonly crc: number;
@@ -184,7 +184,7 @@ export interface Disk {
   readonly room: string;
   /** The number of segment files. */
   readonly segments: number;
-  /** Their size, without preallocated space. */
+  /** The size of the segment files, without preallocated space. */
   readonly storeBytes: number;
   /** Whether the space is there that a trim and a clean stop need on a full disk. */
   readonly isReserved: boolean;
@@ -230,9 +230,9 @@ export const Disk = wire.message<Disk>("Disk", {
 export interface Limit {
   /** For example producers, transactional-ids or groups. */
   readonly name: string;
-  /** How many there are. */
+  /** How many items there are. */
   readonly size: number;
-  /** Those that cannot go to make room. Newcomers are refused when this reaches `max`. */
+  /** The part of `size` that cannot be removed to make room. New items are refused when this reaches `max`. */
   readonly inUse: number;
   /** The limit. */
   readonly max: number;
@@ -252,17 +252,17 @@ export interface OffloadStatus {
   readonly writer: string;
   /** The number of objects with records that readers can ask for. */
   readonly objects: number;
-  /** Their size. */
+  /** The size of the objects with records that readers can ask for. */
   readonly offloadedBytes: number;
   /** The size of the local records that are due for an upload. Only the leader knows it. */
   readonly waitingBytes: number;
   /** The number of objects that have expired and are not deleted yet. */
   readonly expiredObjects: number;
-  /** Their size. */
+  /** The size of the expired objects. */
   readonly expiredBytes: number;
   /** How many of `objects` another cluster wrote. */
   readonly borrowedObjects: number;
-  /** Their size. */
+  /** The size of the borrowed objects. */
   readonly borrowedBytes: number;
   /** Whether the cluster is copying the borrowed objects. */
   readonly isAdopting: boolean;
@@ -670,7 +670,7 @@ export const ListSettingsRequest = wire.message<ListSettingsRequest>("ListSettin
 export interface Setting {
   /** Such as topic-retention-ms. */
   readonly name: string;
-  /** In milliseconds or bytes; 2^53-1 for unlimited. */
+  /** The value, with times in milliseconds and sizes in bytes; 2^53-1 for unlimited. */
   readonly value: number;
   /** False if the value is the default. */
   readonly isSet: boolean;
@@ -762,9 +762,9 @@ export const MembershipResponse = wire.message<MembershipResponse>("MembershipRe
 export interface HeartbeatRequest {
   /** The name of the group. */
   readonly group: string;
-  /** As in JoinGroupRequest. */
+  /** The id with which the member joined. */
   readonly member: string;
-  /** As in JoinGroupRequest. */
+  /** The instance name with which the member joined. */
   readonly instance: string;
   /** The generation of the last response. */
   readonly generation: number;
@@ -789,9 +789,9 @@ export const HeartbeatRequest = wire.message<HeartbeatRequest>("HeartbeatRequest
 export interface LeaveGroupRequest {
   /** The name of the group. */
   readonly group: string;
-  /** As in JoinGroupRequest. Empty: the member with this instance name. */
+  /** The id with which the member joined. If it is empty, the instance name selects the member. */
   readonly member: string;
-  /** As in JoinGroupRequest. */
+  /** The instance name with which the member joined. */
   readonly instance: string;
 }
 export const LeaveGroupRequest = wire.message<LeaveGroupRequest>("LeaveGroupRequest", {
@@ -867,9 +867,9 @@ export const ListGroupsRequest = wire.message<ListGroupsRequest>("ListGroupsRequ
 
 /** A member of a group. */
 export interface GroupMember {
-  /** As in JoinGroupRequest. */
+  /** The id with which it joined. */
   readonly id: string;
-  /** As in JoinGroupRequest. */
+  /** The instance name with which the member joined. */
   readonly instance: string;
   /** Names of the topics that it wants. */
   readonly topics: readonly string[];
@@ -889,7 +889,7 @@ export interface Group {
   readonly name: string;
   /** Its latest generation; 0 if it has never had members. */
   readonly generation: number;
-  /** In the last generation. */
+  /** The members of its latest generation. */
   readonly members: readonly GroupMember[];
   /** What the group reads next. */
   readonly offsets: readonly GroupOffset[];
@@ -964,7 +964,7 @@ export interface Subscription {
   readonly topic: string;
   /** The number of the partition, counted from 0. */
   readonly partition: number;
-  /** As in AppendRequest. */
+  /** The id of the topic, as in AppendRequest; 0 for any topic of that name. */
   readonly topicId: number;
   /** Where to begin. */
   readonly offset: number;
@@ -1281,7 +1281,7 @@ export const Partition = wire.message<Partition>("Partition", {
 export interface OffloadSizes {
   /** The number of its objects. */
   readonly objects: number;
-  /** Their size. */
+  /** The size of its objects. */
   readonly offloadedBytes: number;
   /** The size of the local records that are due for an upload. Only the leader knows it. */
   readonly waitingBytes: number;
@@ -1296,11 +1296,11 @@ export const OffloadSizes = wire.message<OffloadSizes>("OffloadSizes", {
 export interface Topic {
   /** The name of the topic. */
   readonly name: string;
-  /** By number, from 0. */
+  /** Its partitions, in the order of their numbers. */
   readonly partitions: readonly Partition[];
   /** All are set, except those of offloading in a topic that does not offload. */
   readonly settings: TopicSettings | null;
-  /** By the log's time, in milliseconds since 1970. */
+  /** When it was created, by the log's time, in milliseconds since 1970. */
   readonly createdMs: number;
   /**
    * Differs from that of every earlier topic with the same name; 0 for `default`. A request that has it is
@@ -1357,9 +1357,9 @@ export const SessionResponse = wire.message<SessionResponse>("SessionResponse", 
 export interface EndTransactionRequest {
   /** The id of the session. */
   readonly transactionId: string;
-  /** As in the appends. */
+  /** The producer id that the appends used. */
   readonly producerId: number;
-  /** As in the appends. */
+  /** The epoch that the appends used. */
   readonly epoch: number;
   /** False aborts. */
   readonly commit: boolean;
@@ -1380,7 +1380,7 @@ export const ListTransactionsRequest = wire.message<ListTransactionsRequest>("Li
 
 /** A partition whose readers wait for a transaction. */
 export interface HeldPartition {
-  /** Its name. */
+  /** The name of its topic. */
   readonly topic: string;
   /** The number of the partition, counted from 0. */
   readonly partition: number;
@@ -1397,7 +1397,7 @@ export const HeldPartition = wire.message<HeldPartition>("HeldPartition", {
 export interface OpenTransaction {
   /** The id of its session. */
   readonly id: string;
-  /** By the log's time, in milliseconds since 1970. */
+  /** When it began, by the log's time, in milliseconds since 1970. */
   readonly startedMs: number;
   /** The timeout of its session. */
   readonly timeoutMs: number;
