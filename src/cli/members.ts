@@ -124,7 +124,7 @@ async function watch(target: Target, flags: MembersFlags): Promise<void> {
   const output = new Output();
   const signal = AbortSignal.any([interrupted.signal, output.closed]);
   const isDrawn = process.stdout.isTTY === true && flags.json !== true;
-  const screen = isDrawn ? new Screen(output) : new Changes(output);
+  const screen = isDrawn ? new Screen(output) : new ChangedRows(output);
   try {
     while (!signal.aborted) {
       await screen.show(await look(target));
@@ -155,7 +155,7 @@ class Screen {
 }
 
 /** Prints one JSON object for each row that has changed. Response times do not count as changes. */
-export class Changes {
+export class ChangedRows {
   readonly #output: Pick<Output, "line">;
   readonly #shown = new Map<string, string>();
 

@@ -17,7 +17,7 @@ export async function* candidatesFor(
   validate: (value: unknown) => unknown,
 ): AsyncGenerator<unknown, void, undefined> {
   yield output;
-  const reads = new Reads();
+  const reads = new ValueReads();
   const observed = await input();
   const fresh = await input();
   try {
@@ -40,7 +40,7 @@ interface Reduction {
   readonly keepsHidden: boolean;
 }
 
-class Reads {
+class ValueReads {
   readonly #seen = new Map<unknown, { readonly proxy: object; readonly keys: Set<PropertyKey> }>();
 
   observe(value: unknown): unknown {

@@ -20,9 +20,9 @@ export class Bounds {
   missingThrough: LogPoint | null;
   /** The end with every requested write, durable or not. Set by Tail. */
   end: LogPoint;
-  /** The end on the disk, which a requested truncation has not moved yet. Set by Writer. */
+  /** The end on the disk, which a requested truncation has not moved yet. Set by LogWriter. */
   written: LogPoint;
-  /** All writes up to this one are durable. Set by Writer. */
+  /** All writes up to this one are durable. Set by LogWriter. */
   persistedId = 0 as WriteId;
   /** What the host has said to be trimmed. Set by Maintenance. */
   trimmed = UNTRIMMED;

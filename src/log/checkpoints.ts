@@ -12,7 +12,7 @@ import { mayDrop, type Trimmed } from "./retention/trimmed.ts";
 
 const EARLIER_MAX = 8;
 
-export class Checkpoints {
+export class CheckpointList {
   /** Indexes of the checkpoints that are durable under their names, ascending. */
   #indexes: LogIndex[];
   /**

@@ -1,7 +1,7 @@
 // What the parts of an open log share. Each part picks the fields that it needs.
 
 import type { Bounds } from "./bounds.ts";
-import type { Checkpoints } from "./checkpoints.ts";
+import type { CheckpointList } from "./checkpoints.ts";
 import type { DiskSpace } from "./disk-space.ts";
 import type { DiskError, FlowRunner, Mutex } from "./flow.ts";
 import type { HardStateFile } from "./format/hard-state.ts";
@@ -44,7 +44,7 @@ export interface LogContext extends FlowContext {
   readonly resident: ResidentTail;
   readonly termRuns: TermRuns;
   readonly corruptEntries: CorruptEntries;
-  readonly checkpoints: Checkpoints;
+  readonly checkpoints: CheckpointList;
   readonly hardState: HardStateFile;
   readonly space: DiskSpace;
   /** Held while files of segments, checkpoints or the archive are removed or renamed. */

@@ -6,7 +6,7 @@ import { Archive } from "./archive/archive.ts";
 import { Merger } from "./archive/merger.ts";
 import { Reception } from "./archive/reception.ts";
 import { Bounds } from "./bounds.ts";
-import { Checkpoints } from "./checkpoints.ts";
+import { CheckpointList } from "./checkpoints.ts";
 import type { LogContext, Sees } from "./context.ts";
 import { DiskSpace } from "./disk-space.ts";
 import { Mutex } from "./flow.ts";
@@ -14,7 +14,7 @@ import { Catalogue } from "./format/catalogue.ts";
 import { Headroom } from "./headroom.ts";
 import { IncomingCheckpoint } from "./incoming-checkpoint.ts";
 import { Maintenance } from "./maintenance.ts";
-import { Reader } from "./reads/reader.ts";
+import { LogReader } from "./reads/reader.ts";
 import { ResidentTail } from "./reads/resident-tail.ts";
 import type { OpenDirectory } from "./recovery/opening.ts";
 import { CorruptEntries } from "./repair/corrupt-entries.ts";
@@ -25,18 +25,18 @@ import { knownTrim } from "./retention/trimmed.ts";
 import { RoomWatch } from "./room-watch.ts";
 import { Segments } from "./segments.ts";
 import { Tail } from "./tail.ts";
-import { Writer } from "./writer.ts";
+import { LogWriter } from "./writer.ts";
 
 export interface LogParts extends LogContext {
   readonly archive: Archive;
   readonly damage: DamageHandler;
-  readonly reader: Reader;
+  readonly reader: LogReader;
   readonly scrub: Scrub;
   readonly headroom: Headroom;
   readonly incoming: IncomingCheckpoint;
   readonly refill: Refill;
   readonly maintenance: Maintenance;
-  readonly writer: Writer;
+  readonly writer: LogWriter;
   readonly tail: Tail;
   readonly room: RoomWatch;
   readonly merger: Merger;
@@ -60,7 +60,7 @@ export function buildParts(log: Sees<"lifecycle">, directory: OpenDirectory): Lo
   const catalogue = new Catalogue(segments, options.identity, directory.catalogue, options.sizes);
   const archive = new Archive(context, directory.archive);
   const damage = new DamageHandler({ ...context, catalogue });
-  const reader: Reader = new Reader({ ...context, archive, damage });
+  const reader: LogReader = new LogReader({ ...context, archive, damage });
   const scrub = new Scrub({ ...context, archive, damage });
   const headroom = new Headroom({ ...context, archive }, newestState?.length ?? 0);
   const incoming = new IncomingCheckpoint(context, directory.resumable);
@@ -69,7 +69,7 @@ export function buildParts(log: Sees<"lifecycle">, directory: OpenDirectory): Lo
     { ...context, archive, catalogue, headroom, incoming, refill },
     { trimmed, oldSegments },
   );
-  const writer = new Writer({ ...context, headroom, maintenance });
+  const writer = new LogWriter({ ...context, headroom, maintenance });
   const tail = new Tail({ ...context, reader, maintenance, writer });
   const room = new RoomWatch({ ...context, maintenance, writer });
   const merger = new Merger({ ...context, archive, damage, headroom, maintenance });
@@ -84,7 +84,7 @@ function contextOf(log: Sees<"lifecycle">, directory: OpenDirectory): Omit<LogCo
   const { identity, hardState, termRuns, start, end, missing } = directory;
   const options = { ...log.options, identity };
   const segments = new Segments(directory.segments);
-  const checkpoints = new Checkpoints(directory.checkpoints.indexes);
+  const checkpoints = new CheckpointList(directory.checkpoints.indexes);
   segments.release(checkpoints.newestIndex);
   return {
     ...log,

@@ -5,7 +5,7 @@ import { after, type Instant, type Micros, millis, NEVER } from "../base/ids.ts"
 import type { Sees } from "./context.ts";
 import type { Maintenance } from "./maintenance.ts";
 import type { LogRoom } from "./protocol.ts";
-import type { Writer } from "./writer.ts";
+import type { LogWriter } from "./writer.ts";
 
 /** Interval between attempts on a full disk. */
 const RETRY_AFTER = millis(100);
@@ -19,7 +19,7 @@ const BACKLOG_BYTES_MAX = 64 * 1024 * 1024;
 
 interface RoomParts extends Sees<"lifecycle" | "space"> {
   readonly maintenance: Pick<Maintenance, "retry">;
-  readonly writer: Pick<Writer, "backlogBytes" | "idle">;
+  readonly writer: Pick<LogWriter, "backlogBytes" | "idle">;
 }
 
 export class RoomWatch {

@@ -15,17 +15,17 @@ import type { Sees } from "./context.ts";
 import { FRAME_BODY_BYTES_MAX } from "./format/frame.ts";
 import type { Maintenance } from "./maintenance.ts";
 import type { LogEvent } from "./protocol.ts";
-import type { Reader } from "./reads/reader.ts";
+import type { LogReader } from "./reads/reader.ts";
 import { NO_TOPICS } from "./retention/trimmed.ts";
-import type { Writer } from "./writer.ts";
+import type { LogWriter } from "./writer.ts";
 
 interface TailParts
   extends Sees<
     "lifecycle" | "bounds" | "segments" | "resident" | "termRuns" | "corruptEntries" | "hardState"
   > {
-  readonly reader: Pick<Reader, "truncated" | "segmentsChanged">;
+  readonly reader: Pick<LogReader, "truncated" | "segmentsChanged">;
   readonly maintenance: Pick<Maintenance, "newestIndex" | "beginInstall">;
-  readonly writer: Pick<Writer, "enqueue" | "roll">;
+  readonly writer: Pick<LogWriter, "enqueue" | "roll">;
 }
 
 export class Tail {

@@ -99,7 +99,7 @@ interface Group {
   readonly isHeldBack: boolean;
 }
 
-export class Writer {
+export class LogWriter {
   readonly #parts: WriterParts;
   readonly #queue: PendingWrite[] = [];
   readonly #bounds: Bounds;

@@ -15,8 +15,8 @@ import { FirstSettings } from "./duties/first-settings.ts";
 import { LimitWatch } from "./duties/limit-watch.ts";
 import { LogClock } from "./duties/log-clock.ts";
 import { Retention } from "./duties/retention.ts";
-import { Scrub } from "./duties/scrub.ts";
-import { Transactions } from "./duties/transactions.ts";
+import { ScrubSchedule } from "./duties/scrub.ts";
+import { TransactionDuty } from "./duties/transactions.ts";
 import { Withholding } from "./duties/withholding.ts";
 import { Administration } from "./membership/administration.ts";
 import { AdmissionWatch } from "./membership/admission-watch.ts";
@@ -108,7 +108,7 @@ export function buildParts(
     new FirstSettings(context),
     new RecoveryWatch(replica, output, opened),
     comparison,
-    new Scrub(options, replica),
+    new ScrubSchedule(options, replica),
     entryRepair,
     replica.staleKeys,
     ...transfer.duties,
@@ -121,7 +121,7 @@ export function buildParts(
     new LogClock(replica, clocks, notice),
     admin,
     groups,
-    new Transactions(context, diskGuard),
+    new TransactionDuty(context, diskGuard),
     new AbortLists(context, diskGuard),
     expiry,
     limits,

@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 
-import { Changes, rowsOf } from "../../src/cli/members.ts";
+import { ChangedRows, rowsOf } from "../../src/cli/members.ts";
 import { drawMembers, type MemberRow } from "../../src/cli/members-table.ts";
 import { CairnError, type ServerStatus } from "../../src/client/client.ts";
 
@@ -113,7 +113,7 @@ describe("the table", () => {
 
 test("prints each row at first, then only changes and members that are gone", async () => {
   const lines: Record<string, unknown>[] = [];
-  const changes = new Changes({ line: async (text) => void lines.push(JSON.parse(text)) });
+  const changes = new ChangedRows({ line: async (text) => void lines.push(JSON.parse(text)) });
   const other = { ...row, id: "n2" };
   await changes.show([row, other]);
   await changes.show([{ ...row, ms: 99 }, other]);

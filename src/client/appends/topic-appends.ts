@@ -134,8 +134,8 @@ export class TopicAppends {
       const what = "append: expectedEndOffset: the records belong to several partitions";
       throw new CairnError("malformed", what);
     }
-    const { appended, errors } = await new Promise<Outcomes>((resolve) => {
-      const outcomes = new Outcomes(parts.size, resolve);
+    const { appended, errors } = await new Promise<PartOutcomes>((resolve) => {
+      const outcomes = new PartOutcomes(parts.size, resolve);
       const now = this.#ports.time.now();
       for (const [partition, part] of parts) {
         this.#producer(layout, partition).enqueue(part, options, now, {
@@ -206,13 +206,13 @@ export class TopicAppends {
 }
 
 /** Collects the outcomes of the parts of one append. PERF: a part that succeeds needs no promise. */
-class Outcomes {
+class PartOutcomes {
   readonly appended: PartitionAppend[] = [];
   readonly errors: unknown[] = [];
-  readonly #done: (all: Outcomes) => void;
+  readonly #done: (all: PartOutcomes) => void;
   #open: number;
 
-  constructor(parts: number, done: (all: Outcomes) => void) {
+  constructor(parts: number, done: (all: PartOutcomes) => void) {
     this.#open = parts;
     this.#done = done;
   }

@@ -13,7 +13,7 @@ import type { BrokerContext, Handler } from "./handler.ts";
 import { HANDLERS } from "./handlers.ts";
 import { type Listener, SOLE_LISTENER } from "./listener.ts";
 import { CatchUps } from "./records/rack-reads.ts";
-import { type UploadLimits, Uploads } from "./uploads.ts";
+import { RequestUploads, type UploadLimits } from "./uploads.ts";
 
 export type BrokerLimits = ConnectionLimits & UploadLimits;
 
@@ -31,7 +31,7 @@ export class Broker {
       context,
       limits,
       handlers: new Map(handlers.map((handler) => [handler.api.key, handler])),
-      uploads: new Uploads(limits),
+      uploads: new RequestUploads(limits),
       catchUps: new CatchUps(context),
       connections: new Set(),
       unreadBytes: 0,

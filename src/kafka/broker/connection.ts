@@ -16,7 +16,7 @@ import { BatchChecks, CROWDED_WAIT_MS } from "./records/batch-checks.ts";
 import { type CatchUps, RackReads } from "./records/rack-reads.ts";
 import { UnstoredBatches } from "./records/unstored-batches.ts";
 import { Session, versionsOf } from "./session.ts";
-import type { Upload, Uploads } from "./uploads.ts";
+import type { RequestUploads, Upload } from "./uploads.ts";
 
 /** Requests up to this size need no budget. It is also the limit before authentication. */
 const SMALL_BYTES = 16 * 1024;
@@ -70,7 +70,7 @@ export interface Shared extends BrokerPorts {
   readonly context: BrokerContext;
   readonly limits: ConnectionLimits;
   readonly handlers: ReadonlyMap<number, Handler>;
-  readonly uploads: Uploads;
+  readonly uploads: RequestUploads;
   readonly catchUps: CatchUps;
   readonly connections: Set<Connection>;
   unreadBytes: number;

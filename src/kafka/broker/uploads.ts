@@ -33,7 +33,7 @@ interface Uploader {
   evict(): void;
 }
 
-export class Uploads {
+export class RequestUploads {
   readonly #ordinary: Lane;
   readonly #huge: Lane;
 

@@ -8,7 +8,7 @@ import type { Entry, EntryHead } from "../../entries/entry.ts";
 import type { Flow } from "../flow.ts";
 import { archiveFile } from "../format/file-names.ts";
 import { FRAME_LIMITS } from "../format/frame.ts";
-import { type Batch, findRow, type RowPlace, RowRead, type RowSource } from "../reads/rows.ts";
+import { findRow, type RowBatch, type RowPlace, RowRead, type RowSource } from "../reads/rows.ts";
 import { itemsOf, type Part } from "../reads/tables.ts";
 import type { Archive } from "./archive.ts";
 import { type FileReader, type KeptEntries, readOrNone } from "./file-reader.ts";
@@ -29,7 +29,7 @@ export class ArchiveRows implements RowSource<ArchiveFile, Row> {
   }
 
   /** Ends before a frame that is not intact. If that is the first one, it is read once more. */
-  *read([batch, other]: readonly Batch<ArchiveFile>[]): Flow<Entry[]> {
+  *read([batch, other]: readonly RowBatch<ArchiveFile>[]): Flow<Entry[]> {
     assert(batch?.rows[0] !== undefined && other === undefined, "a read takes one archive file");
     const [{ position, length }, ...rest] = batch.ranges;
     const more = rest.length > 0 ? rest : undefined;

@@ -7,7 +7,7 @@ import { ArchiveRows, filesFrom, findTime, readRows } from "../archive/reads.ts"
 import type { Flow } from "../flow.ts";
 import { type Answer, MISSING, outOfRange, type Read, type ReadContext } from "./context.ts";
 import type { Lookup } from "./lookup.ts";
-import type { PartitionReader } from "./partition-reader.ts";
+import type { LogPartitionReader } from "./partition-reader.ts";
 import { findOffset, type RowPlace } from "./rows.ts";
 
 type RecordRead = Read<"offset" | "timestamp" | "last" | "partition" | "partition-time">;
@@ -15,9 +15,9 @@ type RecordRead = Read<"offset" | "timestamp" | "last" | "partition" | "partitio
 export class ArchiveReader {
   readonly #log: ReadContext;
   readonly #lookup: Lookup;
-  readonly #partitions: PartitionReader;
+  readonly #partitions: LogPartitionReader;
 
-  constructor(log: ReadContext, lookup: Lookup, partitions: PartitionReader) {
+  constructor(log: ReadContext, lookup: Lookup, partitions: LogPartitionReader) {
     this.#log = log;
     this.#lookup = lookup;
     this.#partitions = partitions;

@@ -36,7 +36,7 @@ interface Wanted {
   readonly last: LogIndex;
 }
 
-export class PartitionReader {
+export class LogPartitionReader {
   readonly #log: ReadContext;
   readonly #lookup: Lookup;
   readonly #topics: TopicLookup;

@@ -21,7 +21,7 @@ import type { Segment } from "../segment.ts";
 import { ArchiveReader } from "./archive-reader.ts";
 import { type Answer, type Failed, MISSING, type Read, type ReadContext } from "./context.ts";
 import { Lookup } from "./lookup.ts";
-import { PartitionReader } from "./partition-reader.ts";
+import { LogPartitionReader } from "./partition-reader.ts";
 import { partitionSizes } from "./partition-sizes.ts";
 import { RangeReader } from "./range-reader.ts";
 import { IndexMismatch, SealedIndexes } from "./sealed-index.ts";
@@ -50,13 +50,13 @@ interface ReaderParts extends ReadContext, Sees<"signals"> {
   readonly damage: Pick<DamageHandler, "inSealed" | "inRecent">;
 }
 
-export class Reader {
+export class LogReader {
   readonly #parts: ReaderParts;
   readonly #indexes: SealedIndexes;
   readonly #lookup: Lookup;
   readonly #topics: TopicLookup;
   readonly #ranges: RangeReader;
-  readonly #partitions: PartitionReader;
+  readonly #partitions: LogPartitionReader;
   readonly #archived: ArchiveReader;
   readonly #waiting: ReadRequest[] = [];
   #inFlight = 0;
@@ -70,7 +70,7 @@ export class Reader {
     this.#lookup = new Lookup(parts, this.#indexes);
     this.#topics = new TopicLookup(parts, this.#indexes);
     this.#ranges = new RangeReader(parts, this.#lookup, this.#indexes);
-    this.#partitions = new PartitionReader(parts, this.#lookup, this.#topics);
+    this.#partitions = new LogPartitionReader(parts, this.#lookup, this.#topics);
     this.#archived = new ArchiveReader(parts, this.#lookup, this.#partitions);
   }
 

@@ -26,7 +26,7 @@ export interface RowSource<File, Item extends Row = Row> {
   /** The entry with this index, if it is in memory. */
   cached?(index: LogIndex): Entry | null;
   /** The entries of the batches in order: at least the first one, and none after a missing one. */
-  read(batches: readonly Batch<File>[]): Flow<Entry[]>;
+  read(batches: readonly RowBatch<File>[]): Flow<Entry[]>;
 }
 
 /** The nth row of a partition in a file. */
@@ -100,7 +100,7 @@ function* filesBefore<File>(
 export class RowRead<File> {
   readonly #source: RowSource<File>;
   readonly #gapBytes: number;
-  readonly #batches: Batch<File>[] = [];
+  readonly #batches: RowBatch<File>[] = [];
   /** They come after the entries of the batches. */
   readonly #cached: Entry[] = [];
   #count = 0;
@@ -141,7 +141,7 @@ export class RowRead<File> {
     // The row's entry was evicted while the read waited for a table. The next read will get it.
     if (this.#cached.length > 0) return false;
     const last = this.#batches.at(-1);
-    const batch = last?.file === file ? last : new Batch(file, this.#gapBytes);
+    const batch = last?.file === file ? last : new RowBatch(file, this.#gapBytes);
     const diskBytes = batch.costOf(row);
     const fits = row.length <= this.#frameBytesLeft && diskBytes <= this.#diskBytesLeft;
     if (!this.isEmpty && !fits) return false;
@@ -163,7 +163,7 @@ export class RowRead<File> {
 }
 
 /** Rows of one file that are read with one operation. */
-export class Batch<File> {
+export class RowBatch<File> {
   readonly file: File;
   readonly rows: Row[] = [];
   /** Where each row's frame is in the bytes that the operation returns. */

@@ -27,7 +27,7 @@ import {
 import type { Segment } from "../segment.ts";
 import { BlockCache } from "./caches.ts";
 import { frameLimitsOf, type ReadContext } from "./context.ts";
-import type { Batch, RowSource } from "./rows.ts";
+import type { RowBatch, RowSource } from "./rows.ts";
 import { IndexMismatch, type SealedIndexes } from "./sealed-index.ts";
 import { type Extent, FileTable, itemsOf, type Part, search } from "./tables.ts";
 
@@ -90,7 +90,7 @@ export class TopicLookup implements RowSource<Segment> {
   }
 
   /** Reads all batches at once. */
-  *read(batches: readonly Batch<Segment>[]): Flow<Entry[]> {
+  *read(batches: readonly RowBatch<Segment>[]): Flow<Entry[]> {
     for (const { file } of batches) yield* this.#indexes.checkStore(file);
     const results = yield* perform(
       ...batches.map(({ file, ranges: [first, ...more] }): Operation => {

@@ -16,7 +16,7 @@ export interface ScrubPace {
   readonly scrubEvery: Micros;
 }
 
-export class Scrub implements Duty {
+export class ScrubSchedule implements Duty {
   readonly #pace: ScrubPace;
   readonly #replica: Replica;
   #next: Instant = NEVER;

@@ -24,7 +24,7 @@ const TIMEOUTS_EVERY = millis(250);
 const ENTRIES_MAX = 1000;
 const PAUSE = millis(50);
 
-export class Transactions implements Duty {
+export class TransactionDuty implements Duty {
   readonly #context: NodeContext;
   readonly #diskGuard: DiskGuard;
   /** When each open transaction times out, by the index of its first entry. */

@@ -12,7 +12,7 @@ import {
 } from "../../base/ids.ts";
 import type { RaftMessage } from "../protocol.ts";
 import type { Server } from "../server.ts";
-import type { Peers } from "./peers.ts";
+import type { PeerTable } from "./peers.ts";
 import type { Transfer } from "./transfer.ts";
 
 /**
@@ -23,12 +23,12 @@ const DECLINED_TIMEOUTS = 16;
 
 export class Handover {
   readonly #server: Server;
-  readonly #peers: Peers;
+  readonly #peers: PeerTable;
   readonly #term: Term;
   /** The heartbeat round in which the successor was last asked to stand for election. */
   #askedRound = 0;
 
-  constructor(server: Server, peers: Peers) {
+  constructor(server: Server, peers: PeerTable) {
     this.#server = server;
     this.#peers = peers;
     this.#term = server.term;

@@ -29,7 +29,7 @@ import type { Server } from "../server.ts";
 import { Handover } from "./handover.ts";
 import { LeaderReads, type Reader } from "./leader-reads.ts";
 import { changeTo, leaveJoint } from "./membership-change.ts";
-import { Peers } from "./peers.ts";
+import { PeerTable } from "./peers.ts";
 import type { Progress } from "./progress.ts";
 import { Replication } from "./replication.ts";
 
@@ -65,7 +65,7 @@ export class Leader {
   readonly #term: Term;
   /** The first entry of this term. */
   readonly #firstIndex: LogIndex;
-  readonly #peers: Peers;
+  readonly #peers: PeerTable;
   readonly #replication: Replication;
   readonly #handover: Handover;
   readonly #reads = new LeaderReads();
@@ -87,7 +87,7 @@ export class Leader {
     this.#term = server.term;
     this.#firstIndex = (server.log.lastIndex + 1) as LogIndex;
     this.#nextHeartbeat = now;
-    this.#peers = new Peers(server, this.#firstIndex, now);
+    this.#peers = new PeerTable(server, this.#firstIndex, now);
     this.#replication = new Replication(server, this.#peers, now);
     this.#handover = new Handover(server, this.#peers);
     this.#append(NOOP);

@@ -10,7 +10,7 @@ import { majorityOf, reachedByQuorum } from "../quorum.ts";
 import type { Server } from "../server.ts";
 import { Progress } from "./progress.ts";
 
-export class Peers {
+export class PeerTable {
   readonly #server: Server;
   readonly #progress = new Map<MemberId, Progress>();
   /** Removed members, and until when they get heartbeats. Null: the removal is not committed. */

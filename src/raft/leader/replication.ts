@@ -18,7 +18,7 @@ import {
 import type { RecoveryTarget } from "../lost-entries.ts";
 import type { RaftMessage } from "../protocol.ts";
 import type { Server } from "../server.ts";
-import type { Peers } from "./peers.ts";
+import type { PeerTable } from "./peers.ts";
 import type { Progress } from "./progress.ts";
 
 /**
@@ -30,7 +30,7 @@ const UNREAD_PATIENCE = 25;
 
 export class Replication {
   readonly #server: Server;
-  readonly #peers: Peers;
+  readonly #peers: PeerTable;
   readonly #term: Term;
   /** Counts heartbeat rounds. Replies repeat it, so the leader knows what they answer. */
   #round = 0;
@@ -41,7 +41,7 @@ export class Replication {
   /** Since when entries after this commit index have waited; null if all are committed. */
   #uncommitted: { readonly after: LogIndex; readonly since: Instant } | null = null;
 
-  constructor(server: Server, peers: Peers, now: Instant) {
+  constructor(server: Server, peers: PeerTable, now: Instant) {
     this.#now = now;
     this.#server = server;
     this.#peers = peers;
