@@ -300,7 +300,7 @@ export interface PartitionInfo extends RecordBounds {
   /** Its number in the log; 0 for the default topic. */
   readonly id: PartitionId;
   /** Absent unless some of its records are only in objects. */
-  readonly offloaded?: OffloadedRecords;
+  readonly offloaded?: OffloadedRecords | undefined;
   /** Its disk space, if that was asked for. */
   readonly sizeBytes?: number;
 }

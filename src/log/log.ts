@@ -50,7 +50,12 @@ import { Refused } from "./recovery/refusal.ts";
 import type { CorruptEntry } from "./repair/corrupt-entries.ts";
 import { NO_REPORT, Reports } from "./reports.ts";
 import { withArchived } from "./retention/ages.ts";
-import { type Retained, type RetentionLimits, retained } from "./retention/retention.ts";
+import {
+  type Retained,
+  type RetentionLimits,
+  retained,
+  type SegmentExtent,
+} from "./retention/retention.ts";
 import { notedIn, type Trimmed } from "./retention/trimmed.ts";
 import type { LogView, MergeView } from "./view.ts";
 
@@ -290,10 +295,14 @@ export class Log implements Machine<LogEvent, LogOutput>, LogView, Lifecycle {
     return this.#parts?.headroom.figures ?? null;
   }
 
-  retained(limits: RetentionLimits, now: WallMs): Retained {
-    if (this.#parts === null) return { offset: null, dueAt: null };
+  get extents(): readonly SegmentExtent[] {
+    if (this.#parts === null) return [];
     const { archive, segments, bounds } = this.#parts;
-    return retained(withArchived(archive, segments.extents(bounds.end)), limits, now);
+    return withArchived(archive, segments.extents(bounds.end));
+  }
+
+  retained(limits: RetentionLimits, now: WallMs): Retained {
+    return retained(this.extents, limits, now);
   }
 
   get notedTrim(): Trimmed {

@@ -7,7 +7,7 @@ import type { Entry, LogPoint, SegmentDigest } from "../entries/entry.ts";
 import type { Absence, ArchiveSummary, IndexRange } from "./archive/summary.ts";
 import type { LogRoom, LogStatus, SpaceFigures, WantedEntries } from "./protocol.ts";
 import type { CorruptEntry } from "./repair/corrupt-entries.ts";
-import type { Retained, RetentionLimits } from "./retention/retention.ts";
+import type { Retained, RetentionLimits, SegmentExtent } from "./retention/retention.ts";
 import type { Trimmed } from "./retention/trimmed.ts";
 import type { Segment } from "./segment.ts";
 
@@ -40,6 +40,8 @@ export interface LogView {
 
   // ---- trims, checkpoints and snapshots ----
 
+  /** The files of the archive and the segments, oldest first. */
+  readonly extents: readonly SegmentExtent[];
   /** What a leader would propose to trim at the time `now` to keep the limits. */
   retained(limits: RetentionLimits, now: WallMs): Retained;
   /** The trims that were recorded in the hard state while the disk was full, committed or not. */

@@ -27,6 +27,12 @@ export function createNode(options: NodeOptions, ports: NodePorts): NodeHost {
   return new Host(options, ports);
 }
 
+const NO_STORE: StoreResult = {
+  kind: "failed",
+  reason: "unavailable",
+  what: "this node has no object store",
+};
+
 class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox {
   readonly #options: NodeOptions;
   readonly #ports: NodePorts;
@@ -254,7 +260,10 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
     const { disk, store, network, clients, telemetry, stopped } = this.#ports;
     for (const operation of output.operations) disk.submit(operation);
     if (output.storeRequests !== undefined)
-      for (const request of output.storeRequests) store?.submit(request);
+      for (const request of output.storeRequests) {
+        if (store === undefined) this.storeDone(request.storeId, NO_STORE);
+        else store.submit(request);
+      }
     for (const { link, peer, address, lane } of output.dials) {
       network.dial(link, peer, address, lane);
     }

@@ -25,6 +25,7 @@ import { CopiedLog } from "./membership/copied-log.ts";
 import { acceptedLevel, FeatureLevel } from "./membership/feature-level.ts";
 import { MajorityWatch } from "./membership/majority-watch.ts";
 import { notLeader } from "./node-status.ts";
+import { Offloading } from "./offload/offloading.ts";
 import { AppendSender } from "./peers/append-sender.ts";
 import type { ClusterInfo } from "./peers/cluster-info.ts";
 import { Links, type LinksOptions } from "./peers/links.ts";
@@ -57,6 +58,7 @@ export interface Parts {
   readonly bootstrap: Bootstrap;
   readonly comparison: LogComparison;
   readonly entryRepair: EntryRepair;
+  readonly offloading: Offloading;
   readonly pins: Duty;
   readonly duties: readonly Duty[];
 }
@@ -93,8 +95,10 @@ export function buildParts(
 
   const limits = new LimitWatch(context);
   const expiry = new Expiry({ replica, clocks, diskGuard, crowded: (now) => limits.look(now) });
-  const helpers = { standing, admin, diskGuard, expiry };
-  const { requests, forwarding, reads, backups, groups } = buildRequests(context, links, helpers);
+  const retention = new Retention(options, replica, clocks, notice);
+  const helpers = { standing, admin, diskGuard, expiry, retention };
+  const built = buildRequests(context, links, helpers);
+  const { requests, forwarding, reads, backups, groups, offloading } = built;
 
   const duties: Duty[] = [
     links,
@@ -117,7 +121,8 @@ export function buildParts(
     new LostTrims(replica, links, output, timeout),
     diskBudget,
     diskGuard,
-    new Retention(options, replica, clocks, notice),
+    retention,
+    offloading,
     new LogClock(replica, clocks, notice),
     admin,
     groups,
@@ -131,7 +136,7 @@ export function buildParts(
     new AdmissionWatch(options, replica, links, output),
   ];
   const { pins } = transfer;
-  return { links, peers, requests, bootstrap, comparison, entryRepair, pins, duties };
+  return { links, peers, requests, bootstrap, comparison, entryRepair, offloading, pins, duties };
 }
 
 interface RequestHelpers {
@@ -139,21 +144,28 @@ interface RequestHelpers {
   readonly admin: Administration;
   readonly diskGuard: DiskGuard;
   readonly expiry: Expiry;
+  readonly retention: Retention;
 }
 
 function buildRequests(context: NodeContext, links: Links, helpers: RequestHelpers) {
   const { options, replica, clocks, output } = context;
-  const { standing, admin, diskGuard, expiry } = helpers;
+  const { standing, admin, diskGuard, expiry, retention } = helpers;
   const { batchBytesMax } = options;
   const forwarding = new Forwarding(context, links, (now, append) => requests.request(now, append));
-  const appends = new Appends(options, replica, diskGuard, clocks, forwarding, expiry);
-  const fetches = new Fetches(replica, output, options.requestsWaitingMax);
+  const offloading = new Offloading(context, {
+    links,
+    retention,
+    loaded: (now, partitions) => fetches.loaded(now, partitions),
+  });
+  const appends = new Appends(options, replica, diskGuard, clocks, forwarding, expiry, offloading);
+  const { requestsWaitingMax } = options;
+  const fetches: Fetches = new Fetches(replica, output, requestsWaitingMax, offloading.objects);
   const reads = new Reads(replica, output, standing.notLeader);
   const backups = new Backups(replica, output, options.backupPatience);
   const groups = new ConsumerGroups(replica, output, standing, clocks, batchBytesMax, expiry);
   const handlers = { appends, forwarding, fetches, reads, backups, groups, admin };
   const requests: Requests = new Requests({ replica, output, standing, ...handlers });
-  return { requests, ...handlers };
+  return { requests, offloading, ...handlers };
 }
 
 function buildLinks(

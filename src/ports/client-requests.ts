@@ -46,6 +46,8 @@ export interface FetchPart {
   readonly from: Offset;
   /** Instead of `from`: it begins with the first entry of this log time or later. */
   readonly notBefore?: WallMs;
+  /** Offloaded records whose own times are all before this may be passed over. */
+  readonly recordTime?: number;
   readonly bytesMax: number;
   /** Whether it waits at the end of the partition; otherwise `from` is out of range there. */
   readonly wait: boolean;

@@ -24,6 +24,7 @@ import {
 import { faultOfOffload, type LocalRetention, offloadOf } from "../entries/offload-settings.ts";
 import {
   ALL_PARTITIONS_MAX,
+  type OffloadedRecords,
   type PartitionInfo,
   type TopicChange,
   type TopicInfo,
@@ -202,8 +203,11 @@ export class TopicState {
     const { startOffset: localStart, endOffset } = this.committedRecords(id);
     const startOffset = this.offload.startOf(id);
     if (startOffset === localStart) return { id, startOffset, endOffset };
-    const recordTimeMax = this.offload.partition(id)?.recordTime ?? 0;
-    return { id, startOffset, endOffset, offloaded: { localStart, recordTimeMax } };
+    return { id, startOffset, endOffset, offloaded: this.#offloadedOf(id, localStart) };
+  }
+
+  #offloadedOf(id: PartitionId, localStart: Offset): OffloadedRecords {
+    return { localStart, recordTimeMax: this.offload.partition(id)?.recordTime ?? 0 };
   }
 
   /** Topics in which a record replaces earlier ones with the same key. */
@@ -606,13 +610,15 @@ export class TopicState {
     const { startOffset: localStart, endOffset, keptFrom } = this.recordsAt(id, index);
     const open = this.ranges.firstOpen(id, index);
     const isCompacted = cleanup === "compact";
+    const startOffset = this.offload.startOf(id, index);
     return {
       kind: "partition",
       id,
       ordinal,
       topicId: topic.createdIndex,
-      startOffset: this.offload.startOf(id, index),
+      startOffset,
       localStart,
+      offloaded: startOffset < localStart ? this.#offloadedOf(id, localStart) : undefined,
       stableOffset: open === null ? endOffset : (Math.max(localStart, open.firstOffset) as Offset),
       endOffset,
       keptFrom,

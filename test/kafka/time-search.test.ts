@@ -65,7 +65,7 @@ test("the index is built in the background, and spares reads after a restart", a
     await until(() => each.nextOffsetOf(info) === TIMES.length);
     await indexer.close();
   }
-  const reads = vi.spyOn(service.node, "ask");
+  const reads = vi.spyOn(service.node, "read");
   expect(await new TimeSearch({ ...context, times }, place, info).first(3e12)).toMatchObject({
     offset: 90,
   });

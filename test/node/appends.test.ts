@@ -20,7 +20,7 @@ const DELETION = controlDraft({ kind: "topic", change }, 0 as WallMs);
 function leaderWith(full: Fault | null, startOffset = 0) {
   const log = new Asked();
   const proposed: string[] = [];
-  const found = { kind: "partition", id: 1, startOffset: 0, endOffset: 9, keptFrom: 2 };
+  const found = { kind: "partition", id: 1, localStart: 0, endOffset: 9, keptFrom: 2 };
   const replica = {
     raft: { role: "leader", term: 3 },
     state: {
@@ -29,8 +29,9 @@ function leaderWith(full: Fault | null, startOffset = 0) {
       committed: { index: 0 },
       admit: () => ({ kind: "new" }),
       topics: {
+        offload: { isIn: () => false },
         lastPartition: ({ name }: { name: string }) =>
-          name === "default" ? { ...found, id: 0, startOffset } : found,
+          name === "default" ? { ...found, id: 0, localStart: startOffset } : found,
       },
     },
     settleEvents: () => {},
@@ -43,7 +44,13 @@ function leaderWith(full: Fault | null, startOffset = 0) {
   const output = new OutputDraft();
   const options = { ...SETTINGS, requestsWaitingMax: 2 };
   const parts = [options, replica, protection] as never[] as [never, never, never];
-  const appends = new Appends(...parts, clocks, output, { makeRoom: () => false });
+  const appends = new Appends(
+    ...parts,
+    clocks,
+    output,
+    { makeRoom: () => false },
+    { refusalFor: () => null },
+  );
   const request = (requestId: number, draft: Draft, place = {}) => {
     const append = { kind: "append", requestId: requestId as RequestId, draft } as const;
     appends.request(NOW, { ...append, expectedEndOffset: null, ...place }, () => NO_LEADER);

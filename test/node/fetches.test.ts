@@ -57,11 +57,12 @@ beforeEach(() => {
       committed: { index: 100 as LogIndex },
       topics: {
         ranges: null as never,
+        offload: null as never,
         isKept: () => true,
         committedPartition: ({ name }: { name: string }) => {
           const found = topics.get(name);
           if (found === undefined) return { fault: unknown(name), dependsOn: 0 as LogIndex };
-          return { ...found, stableOffset: found.endOffset };
+          return { ...found, localStart: found.startOffset, stableOffset: found.endOffset };
         },
       },
     },
@@ -70,7 +71,7 @@ beforeEach(() => {
       return isBehind;
     },
   };
-  fetches = new Fetches(source, output, 10);
+  fetches = new Fetches(source, output, 10, { read: () => "loading" });
 });
 
 test("a fetch by time goes on behind the records of other topics", () => {

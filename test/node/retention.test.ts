@@ -55,6 +55,7 @@ class Leader {
           topics: {
             isUsed: leader.hasTopics,
             limited: [],
+            offload: { isIn: () => false },
             committedRecords: () => ({
               startOffset: leader.startOffset,
               endOffset: leader.committedOffset ?? endOffset,

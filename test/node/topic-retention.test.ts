@@ -42,6 +42,7 @@ const replica = {
       },
       placeOf: () => ({ topic: "t" }),
       isChanging: () => isChanging,
+      offload: { isIn: () => false },
       committedRecords: (id: number) => ({ startOffset: 0, endOffset: id === 3 ? 0 : 10 * id }),
     },
   },

@@ -218,7 +218,9 @@ export class MemoryNode implements NodeHost {
         then({ kind: "entries", readId: 0, entries }, now);
       },
     };
-    this.#fetches = new Fetches(source, clients, Number.POSITIVE_INFINITY);
+    this.#fetches = new Fetches(source, clients, Number.POSITIVE_INFINITY, {
+      read: () => "loading",
+    });
   }
 
   get waiting(): number {

@@ -4,6 +4,7 @@
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import { encodeCompacted } from "../../../src/node/peers/wire/compaction-wire.ts";
+import { encodeCompare } from "../../../src/node/peers/wire/compare-wire.ts";
 import { encodeDigest } from "../../../src/node/peers/wire/digest-wire.ts";
 import { encodeForward } from "../../../src/node/peers/wire/forward-wire.ts";
 import { encodeFrame } from "../../../src/node/peers/wire/frame-wire.ts";
@@ -91,6 +92,8 @@ function encode(decoded: PeerMessage): Uint8Array[] {
       return encodeForward(route, decoded.message);
     case "space":
       return encodeSpace(route, decoded.message);
+    case "compare":
+      return encodeCompare(route, decoded.message);
     case "compacted":
       return encodeCompacted(route, decoded.message);
   }

@@ -80,7 +80,7 @@ export class FetchesRun {
       },
     };
     const output = { answer: (answer: Answer) => this.#answered(answer) };
-    this.#fetches = new Fetches(this.#source, output, FETCHES_MAX);
+    this.#fetches = new Fetches(this.#source, output, FETCHES_MAX, { read: () => "loading" });
   }
 
   step(): void {

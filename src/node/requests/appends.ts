@@ -27,6 +27,7 @@ import type { FoundPartition, TopicRefusal } from "../../state/topic-state.ts";
 import type { Clocks } from "../duties/clocks.ts";
 import type { DiskGuard } from "../duties/disk-guard.ts";
 import type { Expiry } from "../duties/expiry.ts";
+import type { Offloading } from "../offload/offloading.ts";
 import type { AnswerOutput } from "../output.ts";
 import type { NodeOptions } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
@@ -62,6 +63,7 @@ export class Appends {
   readonly #clocks: Pick<Clocks, "stamp">;
   readonly #output: AnswerOutput;
   readonly #expiry: Pick<Expiry, "makeRoom">;
+  readonly #offloading: Pick<Offloading, "refusalFor">;
 
   constructor(
     options: NodeOptions,
@@ -70,7 +72,9 @@ export class Appends {
     clocks: Pick<Clocks, "stamp">,
     output: AnswerOutput,
     expiry: Pick<Expiry, "makeRoom">,
+    offloading: Pick<Offloading, "refusalFor">,
   ) {
+    this.#offloading = offloading;
     this.#expiry = expiry;
     this.#output = output;
     this.#clocks = clocks;
@@ -152,7 +156,7 @@ export class Appends {
       else this.#refuseAfter(requestId, fault, dependsOn, commitIndex, notLeader());
     } else {
       const offset = draft.control === undefined ? endOffset : null;
-      const noRoom = offset === null ? null : this.#diskGuard.admitRecords(now, draft.bytes.length);
+      const noRoom = offset === null ? null : this.#admitRecords(now, found, draft);
       if (noRoom !== null) {
         this.refuse(requestId, noRoom);
         return;
@@ -164,6 +168,10 @@ export class Appends {
       if (draft.control?.kind === "transaction")
         this.#noteProducer(requestId, draft.control.change.id);
     }
+  }
+
+  #admitRecords(now: Instant, { topicId }: FoundPartition, { bytes }: Draft): Fault | null {
+    return this.#offloading.refusalFor(topicId) ?? this.#diskGuard.admitRecords(now, bytes.length);
   }
 
   /** The answer has the epoch that this entry has left. A later one may be another producer's. */

@@ -14,6 +14,7 @@ import {
   type RequestId,
 } from "../../base/ids.ts";
 import { type EntryHead, FRAME_HEADER_BYTES, partitionOf } from "../../entries/entry.ts";
+import type { ObjectReader } from "../../offload/object-reader.ts";
 import type { ClientRequest, FetchedPart, FetchPart } from "../../ports/client-requests.ts";
 import type { AnswerOutput } from "../output.ts";
 import { Outcomes } from "../replica/outcomes.ts";
@@ -52,6 +53,7 @@ interface Slot {
 export class Fetches {
   readonly #source: FetchSource;
   readonly #outcomes: Outcomes;
+  readonly #objects: Pick<ObjectReader, "read">;
   readonly #output: AnswerOutput;
   readonly #openMax: number;
   readonly #open = new Map<RequestId, Fetch>();
@@ -62,7 +64,13 @@ export class Fetches {
   /** Fetches with a partition that the current commit has changed. */
   readonly #woken = new Set<Fetch>();
 
-  constructor(source: FetchSource, output: AnswerOutput, openMax: number) {
+  constructor(
+    source: FetchSource,
+    output: AnswerOutput,
+    openMax: number,
+    objects: Pick<ObjectReader, "read">,
+  ) {
+    this.#objects = objects;
     this.#output = output;
     this.#source = source;
     this.#outcomes = new Outcomes(source);
@@ -128,6 +136,12 @@ export class Fetches {
     }
   }
 
+  /** What these partitions waited for has come from the object store, or has failed. */
+  loaded(now: Instant, partitions: Iterable<PartitionId>): void {
+    for (const id of partitions) this.#wake(id);
+    this.advanced(now);
+  }
+
   /** A snapshot may have changed any partition. */
   wakeAll(): void {
     for (const id of this.#waiting.keys()) this.#wake(id);
@@ -159,7 +173,7 @@ export class Fetches {
       // They stay ready, and so come first in the next answer.
       if (isFull && request.isKept === true) break;
       const found = slot.scan.find();
-      const result = "code" in found ? found : slot.scan.look(found);
+      const result = "code" in found ? found : slot.scan.look(now, found, this.#objects);
       if ("code" in found || result !== "read") this.#settle(slot, result);
       else if (isFull) {
         const { startOffset, endOffset } = found;

@@ -1,7 +1,8 @@
-// Reads one partition for a fetch: finds the next committed entries in the log, and tells a gap that
-// compaction has left from records that were trimmed or that this node lacks. This is also the one
-// place that hides open and aborted transactions, and markers, from readers.
+// Reads one partition for a fetch: finds the next committed entries in the log or in an offloaded
+// object, and tells a gap that compaction has left from records that were trimmed or that this node
+// lacks. This is also the one place that hides open and aborted transactions, and markers, from readers.
 
+import { assert } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { Instant, LogIndex, Offset, PartitionId } from "../../base/ids.ts";
 import {
@@ -11,7 +12,10 @@ import {
   pointAfter,
   spanOf,
 } from "../../entries/entry.ts";
+import type { AbortedRange } from "../../entries/transactions.ts";
 import type { LogRead, ReadFrom } from "../../log/protocol.ts";
+import { abortedRangeIn, type BlockRecords } from "../../offload/object-format.ts";
+import type { ObjectReader } from "../../offload/object-reader.ts";
 import type { FetchPart, PartitionEntries } from "../../ports/client-requests.ts";
 import type { FoundPartition, TopicState } from "../../state/topic-state.ts";
 import type { Outcomes } from "../replica/outcomes.ts";
@@ -23,11 +27,14 @@ export interface FetchSource extends Pick<Replica, "read" | "isBehind"> {
   readonly staleKeys?: { has(id: PartitionId): boolean };
   readonly state: {
     readonly committed: { readonly index: LogIndex };
-    readonly topics: Pick<TopicState, "committedPartition" | "ranges" | "isKept">;
+    readonly topics: Pick<TopicState, "committedPartition" | "ranges" | "isKept" | "offload">;
   };
 }
 
-/** "wait": there is nothing until the partition changes. "read": the log must be read. */
+/**
+ * "wait": there is nothing until the partition changes, or until an object is loaded for it.
+ * "read": `read` must be called.
+ */
 export type ScanResult = PartitionEntries | Fault | "wait" | "read";
 
 export class PartitionScan {
@@ -38,6 +45,8 @@ export class PartitionScan {
   readonly #outcomes: Outcomes;
   /** Null while the first entry must be found by its time. */
   #from: Offset | null;
+  /** The offloaded block that `look` has found for the `read` that follows it. */
+  #block: BlockRecords | null = null;
 
   constructor(source: FetchSource, outcomes: Outcomes, part: FetchPart) {
     this.part = part;
@@ -58,8 +67,13 @@ export class PartitionScan {
     return "fault" in found ? found.fault : { code: "unknown-topic", topic: topic.name };
   }
 
-  /** What the bounds of the partition show without the log. */
-  look(found: FoundPartition): ScanResult {
+  /** What the bounds of the partition and the cached objects show without the log. */
+  look(now: Instant, found: FoundPartition, objects: Pick<ObjectReader, "read">): ScanResult {
+    this.#block = null;
+    for (let from = this.#offloadedFrom(found); from !== null; from = this.#offloadedFrom(found)) {
+      const result = this.#lookInObjects(now, found, objects, from);
+      if (result !== null) return result;
+    }
     if (this.#from === null) return "read";
     const from = this.#skipTrimmed(this.#from, found);
     this.#from = from;
@@ -70,12 +84,67 @@ export class PartitionScan {
     return isHeld ? this.#held(from, found) : "read";
   }
 
+  /** Where to look in the objects; null if the disk has what is asked for, or nothing has. */
+  #offloadedFrom(found: FoundPartition): Offset | null {
+    const { id, startOffset, localStart } = found;
+    if (startOffset === localStart) return null;
+    if (this.#from === null) {
+      const newest = this.#source.state.topics.offload.partition(id)?.logTime ?? 0;
+      return newest >= (this.part.notBefore ?? 0) ? startOffset : null;
+    }
+    const from = this.#skipTrimmed(this.#from, found);
+    return from >= startOffset && from < localStart ? from : null;
+  }
+
+  /** Null if it has only moved on. */
+  #lookInObjects(
+    now: Instant,
+    { id, topicId, localStart }: FoundPartition,
+    objects: Pick<ObjectReader, "read">,
+    from: Offset,
+  ): ScanResult | null {
+    const { offload } = this.#source.state.topics;
+    const [topic, partition] = [offload.topic(topicId), offload.partition(id)];
+    assert(topic !== null && partition !== null, "offloaded records are in objects", id, from);
+    const { notBefore: logTime = 0, recordTime = 0 } = this.part;
+    const answer = objects.read(now, { topic, partition, from, logTime, recordTime });
+    if (answer === "loading") return "wait";
+    if (typeof answer === "object" && "code" in answer) return answer;
+    const next = typeof answer === "number" ? answer : recordsOf(answer.entries[0] as Entry).offset;
+    if (typeof answer === "object" && next < localStart) {
+      this.#from = from;
+      this.#block = answer;
+      return "read";
+    }
+    // What lies between the last object and the local start was trimmed (src/offload/README.md).
+    this.#from = next > from && next < localStart ? next : localStart;
+    return null;
+  }
+
+  #readBlock(block: BlockRecords, found: FoundPartition, bytesMax: number): ScanResult {
+    const from = this.#from as Offset;
+    const wanted = this.#select(block.entries, from, found);
+    assert(wanted.length > 0, "a block that was found has a record that is wanted", found.id, from);
+    let bytes = 0;
+    const fitting = wanted.filter(({ frame }, nth) => {
+      bytes += frame.length;
+      return nth === 0 || bytes <= bytesMax;
+    });
+    return this.#isolated(fitting, from, found, (entry) => abortedRangeIn(block, entry));
+  }
+
   read(
     now: Instant,
     found: FoundPartition,
     bytesMax: number,
     then: (result: ScanResult, now: Instant) => void,
   ): void {
+    const block = this.#block;
+    if (block !== null) {
+      this.#block = null;
+      then(this.#readBlock(block, found, bytesMax), now);
+      return;
+    }
     const { id: partition, keptFrom: since } = found;
     const { notBefore: at } = this.part;
     const from: ReadFrom =
@@ -93,11 +162,13 @@ export class PartitionScan {
   #resultOf(read: LogRead, readTo: Offset): ScanResult {
     const found = this.find();
     if ("code" in found) return found;
+    // The records may have been offloaded during the read, and their aborted ranges forgotten.
+    if (this.#offloadedFrom(found) !== null) return "read";
     if (read.kind === "failed") return this.#failed(read.fault, found);
     if (!found.isGapless && this.#source.staleKeys?.has(found.id))
       return { code: "not-serving", state: "mending" };
-    const { startOffset, endOffset } = found;
-    const from = this.#skipTrimmed(this.#from ?? startOffset, found);
+    const { startOffset, localStart, endOffset } = found;
+    const from = this.#skipTrimmed(this.#from ?? localStart, found);
     // A trim may have been committed during the read.
     if (from < startOffset) return outOfRange(from, found);
     const entries = this.#select(read.entries, from, found);
@@ -115,13 +186,18 @@ export class PartitionScan {
   }
 
   /** What the reader may see of `read`, which has at least one entry. */
-  #isolated(read: readonly Entry[], from: Offset, found: FoundPartition): ScanResult {
+  #isolated(
+    read: readonly Entry[],
+    from: Offset,
+    found: FoundPartition,
+    rangeOf?: (entry: Entry) => AbortedRange | null,
+  ): ScanResult {
     const { startOffset, endOffset } = found;
     const { isolation } = this.part;
     const limit = this.#limitOf(found);
     const isPlain = limit === endOffset && read.every((each) => each.transaction === undefined);
     if (isPlain || isolation === "uncommitted") return { entries: read, startOffset, endOffset };
-    const outcomes = this.#outcomes;
+    const abortedRangeOf = rangeOf ?? ((entry: Entry) => this.#outcomes.abortedRangeOf(entry));
     const stable = read.filter((entry) => Math.max(from, recordsOf(entry).offset) < limit);
     const last = stable.at(-1);
     if (last === undefined) {
@@ -129,12 +205,10 @@ export class PartitionScan {
       return this.#held(next, found);
     }
     if (isolation === "stable") {
-      const aborted = new Set(stable.flatMap((entry) => outcomes.abortedRangeOf(entry) ?? []));
+      const aborted = new Set(stable.flatMap((entry) => abortedRangeOf(entry) ?? []));
       return { entries: stable, startOffset, endOffset, aborted: [...aborted] };
     }
-    const entries = stable.filter(
-      (entry) => !isMarker(entry) && outcomes.abortedRangeOf(entry) === null,
-    );
+    const entries = stable.filter((entry) => !isMarker(entry) && abortedRangeOf(entry) === null);
     if (entries.at(-1) === last) return { entries, startOffset, endOffset };
     const { offset, count } = recordsOf(last);
     return { entries, startOffset, endOffset, nextOffset: (offset + count) as Offset };

@@ -137,10 +137,12 @@ class LongPoll {
     // A second read follows only if compaction had left nothing in what the first one found.
     while (this.#bytes === 0) {
       const unread = this.#readings.filter(hasUnread);
-      if (unread.length === 0) break;
+      if (unread.every(isOffloaded)) break;
       await this.#read(this.#call.caller, unread, false);
     }
-    if (this.#wantsMore && this.#request.maxWaitMs > 0) await this.#wait();
+    // The object store is awaited like new records, so that it delays no other partition.
+    const awaitsStore = this.#bytes === 0 && this.#readings.some(isOffloaded);
+    if (awaitsStore || (this.#wantsMore && this.#request.maxWaitMs > 0)) await this.#wait();
     for (const reading of this.#readings) {
       if (typeof reading.found !== "number") continue;
       reading.redirect ??= this.#route.afterError?.(reading.found) ?? null;
@@ -185,8 +187,9 @@ class LongPoll {
       () => waiter.leave(),
     );
     caller.whenDisconnected(() => waiter.leave());
-    while (this.#wantsMore && !waiter.isGone && !caller.isGone)
-      await this.#read(waiter, this.#readings, true);
+    const readings = this.#readings.filter(({ found }) => typeof found !== "number");
+    do await this.#read(waiter, readings, true);
+    while (this.#wantsMore && !waiter.isGone && !caller.isGone);
     stop();
     // The access rules may have changed during the wait.
     for (const reading of this.#readings) {
@@ -288,6 +291,10 @@ function hasUnread({ found, next, aborted }: Reading): boolean {
   return (
     typeof found !== "number" && next < (aborted === null ? found.endOffset : found.stableOffset)
   );
+}
+
+function isOffloaded({ found, next }: Reading): boolean {
+  return typeof found !== "number" && found.offloaded !== undefined && next < found.localStart;
 }
 
 /** Compaction moves the start of a partition, which Kafka's consumers do not expect. */

@@ -82,12 +82,13 @@ async function offsetAt(
 ) {
   if (time < EARLIEST && call.version < (SINCE.get(time) ?? Infinity))
     return { errorCode: ERROR.unsupportedVersion };
-  if (time === LATEST_TIERED) return {};
+  if (time === LATEST_TIERED)
+    return found.offloaded === undefined ? {} : { offset: found.localStart - 1, leaderEpoch: 0 };
   if (time === LATEST)
     return { offset: isStable ? found.stableOffset : found.endOffset, leaderEpoch: term };
   // The first record may be of any term. A position must not have a later epoch than its record.
-  if (time === EARLIEST || time === EARLIEST_LOCAL)
-    return { offset: found.startOffset, leaderEpoch: 0 };
+  if (time === EARLIEST) return { offset: found.startOffset, leaderEpoch: 0 };
+  if (time === EARLIEST_LOCAL) return { offset: found.localStart, leaderEpoch: 0 };
   const search = new TimeSearch(call, place, found);
   const result = await (time === MAX_TIMESTAMP ? search.latest() : search.first(time));
   if ("code" in result) return { errorCode: errorOf("read", result) };

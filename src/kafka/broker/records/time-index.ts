@@ -104,15 +104,13 @@ export class TimeIndex {
   }
 
   /** The first record of a partition that is not in the index. */
-  nextOffsetOf({ id, startOffset }: PartitionInfo): number {
-    return Math.max(startOffset, this.#partitions.get(id)?.endOffset ?? 0);
+  nextOffsetOf(partition: PartitionInfo): number {
+    return Math.max(localStartOf(partition), this.#partitions.get(partition.id)?.endOffset ?? 0);
   }
 
-  /** Forgets other partitions, and trimmed records. */
+  /** Forgets other partitions, and records that are trimmed or offloaded. */
   keepOnly(partitions: readonly PartitionInfo[]): void {
-    const starts = new Map<number, number>(
-      partitions.map(({ id, startOffset }) => [id, startOffset]),
-    );
+    const starts = new Map<number, number>(partitions.map((each) => [each.id, localStartOf(each)]));
     for (const [id, times] of this.#partitions) {
       const startOffset = starts.get(id);
       if (startOffset === undefined) this.#partitions.delete(id);
@@ -143,6 +141,10 @@ export class TimeIndex {
     while (CRC_BYTES + 8 * nth < bytes.length)
       this.#partitions.set(next(), new PartitionTimes(Array.from({ length: next() }, next)));
   }
+}
+
+function localStartOf({ startOffset, offloaded }: PartitionInfo): number {
+  return offloaded?.localStart ?? startOffset;
 }
 
 function crcOf(bytes: Uint8Array, clusterIdentity: string): number {

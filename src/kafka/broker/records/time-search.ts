@@ -1,5 +1,6 @@
 // Finds a record by its own time. A search reads the blocks that the index (time-index.ts) cannot
 // rule out, and then the records that are not indexed yet. It adds those, so none is searched twice.
+// The index counts only from the local start on. The directories of objects have the earlier times.
 
 import type { Fault } from "../../../base/faults.ts";
 import type { Offset } from "../../../base/ids.ts";
@@ -41,6 +42,12 @@ export class TimeSearch {
     this.#times = context.times.of(partition.id);
   }
 
+  /** As it is now, because the index forgets offloaded records while a search goes on. */
+  get #localStart(): number {
+    const found = this.#context.service.node.partition(this.#topic);
+    return "code" in found ? 0 : (found.offloaded?.localStart ?? 0);
+  }
+
   /** The first record with this time or a later one. */
   async first(wanted: number): Promise<TimedOffset | Fault> {
     let found = NONE;
@@ -51,16 +58,27 @@ export class TimeSearch {
     };
     for (let from: number | Fault = this.#partition.startOffset; found === NONE; ) {
       if (typeof from !== "number") return from;
-      from = this.#times.skipEarlier(from, wanted);
+      if (from >= this.#localStart) from = this.#times.skipEarlier(from, wanted);
       if (from >= this.#partition.endOffset) break;
-      from = await this.#read(from, visit);
+      from = await this.#read(from, visit, wanted);
     }
     return found;
   }
 
   /** The first record with the highest time. */
   async latest(): Promise<TimedOffset | Fault> {
-    const { startOffset, endOffset } = this.#partition;
+    const highest = await this.#highestLocalTime();
+    if (typeof highest !== "number") return highest;
+    const found = this.#context.service.node.partition(this.#topic);
+    const offloaded = "code" in found ? -1 : (found.offloaded?.recordTimeMax ?? -1);
+    // The offloaded record with that time may be trimmed.
+    const first = offloaded > highest ? await this.first(offloaded) : NONE;
+    return first !== NONE || highest < 0 ? first : this.first(highest);
+  }
+
+  async #highestLocalTime(): Promise<number | Fault> {
+    const { endOffset } = this.#partition;
+    const startOffset = Math.max(this.#partition.startOffset, this.#localStart);
     let highest = -1;
     const visit: Visit = (entry, time) => {
       const { offset } = spanOf(entry) ?? entry;
@@ -85,18 +103,19 @@ export class TimeSearch {
         from = next;
       }
     }
-    return highest < 0 ? NONE : this.first(highest);
+    return highest;
   }
 
   /** Adds the entries of one read to the index. False at the end of the partition, or on a fault. */
   async indexMore(): Promise<boolean> {
     const { startOffset, endOffset } = this.#partition;
-    const next = await this.#read(Math.max(startOffset, this.#times.endOffset), () => false);
+    const from = Math.max(startOffset, this.#localStart, this.#times.endOffset);
+    const next = await this.#read(from, () => false);
     return typeof next === "number" && next < endOffset;
   }
 
-  /** Returns where to continue. All records before `from` must be indexed or trimmed. */
-  async #read(from: number, visit: Visit): Promise<number | Fault> {
+  /** Returns where to continue. All records before `from` must be indexed, offloaded or trimmed. */
+  async #read(from: number, visit: Visit, recordTime = 0): Promise<number | Fault> {
     const { service, caller, packing } = this.#context;
     if (caller.isGone) return { code: "cancelled" };
     const { id: partition, endOffset } = this.#partition;
@@ -104,6 +123,7 @@ export class TimeSearch {
       topic: this.#topic,
       partition,
       from: from as Offset,
+      recordTime,
       bytesMax: READ_BYTES,
       isolation: "uncommitted",
     } as const;

@@ -24,6 +24,7 @@ import type { Lane } from "../../../ports/network.ts";
 import type { RaftMessage } from "../../../raft/protocol.ts";
 import type { ClusterInfo, LogReach } from "../cluster-info.ts";
 import { COMPACTED, type CompactionMessage, decodeCompacted } from "./compaction-wire.ts";
+import { COMPARE, type CompareMessage, decodeCompare } from "./compare-wire.ts";
 import { DIGEST, type DigestMessage, decodeDigest } from "./digest-wire.ts";
 import { decodeForward, FORWARD, type ForwardMessage } from "./forward-wire.ts";
 import { decodeFrameMessage, type FrameMessage, isFrameType } from "./frame-wire.ts";
@@ -115,6 +116,7 @@ export type PeerPayload =
   | { readonly kind: "refill"; readonly route: Route; readonly message: RefillMessage }
   | { readonly kind: "forward"; readonly route: Route; readonly message: ForwardMessage }
   | { readonly kind: "space"; readonly route: Route; readonly message: SpaceMessage }
+  | { readonly kind: "compare"; readonly route: Route; readonly message: CompareMessage }
   | { readonly kind: "compacted"; readonly route: Route; readonly message: CompactionMessage };
 
 export type PeerMessage =
@@ -295,21 +297,26 @@ export function decodeMessage(
       ? malformed("refill")
       : { kind: "refill", route: route.route, message: refill };
   }
-  if (type === FORWARD) {
-    const message = frame.length === headLength ? decodeForward(frame.subarray(at)) : null;
-    return message ? { kind: "forward", route: route.route, message } : malformed("forward");
-  }
-  if (type === COMPACTED) {
-    const message = frame.length === headLength ? decodeCompacted(fields) : null;
-    return message === null
-      ? malformed("compacted")
-      : { kind: "compacted", route: route.route, message };
-  }
-  if (type === SPACE) {
-    const message = frame.length === headLength ? decodeSpace(fields) : null;
-    return message === null ? malformed("space") : { kind: "space", route: route.route, message };
-  }
-  return malformed(`message type ${type}`);
+  const message = frame.length === headLength ? decodeHeadOnly(type, frame.subarray(at)) : null;
+  if (message !== null) return { route: route.route, ...message };
+  return malformed(HEAD_ONLY_NAMES.get(type) ?? `message type ${type}`);
+}
+
+const HEAD_ONLY_NAMES: ReadonlyMap<number, string> = new Map([
+  [FORWARD, "forward"],
+  [COMPACTED, "compacted"],
+  [SPACE, "space"],
+  [COMPARE, "compare"],
+]);
+
+/** The messages that have nothing after their head. */
+function decodeHeadOnly(type: number, fields: Uint8Array) {
+  const as = <Kind extends string, Message>(kind: Kind, message: Message | null) =>
+    message === null ? null : { kind, message };
+  if (type === FORWARD) return as("forward", decodeForward(fields));
+  if (type === COMPACTED) return as("compacted", decodeCompacted(viewOf(fields)));
+  if (type === SPACE) return as("space", decodeSpace(viewOf(fields)));
+  return type === COMPARE ? as("compare", decodeCompare(fields)) : null;
 }
 
 function malformed(what: string): DecodedMessage {

@@ -1,0 +1,64 @@
+// A restored or copied cluster borrows the objects of another writer, which may delete them. Once an
+// operator has asked for it, the leader copies them, one in each round.
+
+import { type Instant, NEVER } from "../../base/ids.ts";
+import { type StoredObject, writerOf } from "../../entries/offload.ts";
+import { LATEST } from "../../state/history.ts";
+import type { ObjectRow } from "../../state/offload-checkpoint.ts";
+import { attempt, type Steps } from "./steps.ts";
+import type { Problem, Task } from "./task.ts";
+
+export function isAdopting({ context }: Steps): boolean {
+  const { founding, state } = context.replica;
+  return founding !== null && state.topics.offload.use.adoption?.founding === founding.id;
+}
+
+export class ObjectAdoption {
+  readonly #steps: Steps;
+  /** The objects that could not be copied in this pass. They do not hold up the others. */
+  readonly #failed = new Map<string, Problem>();
+
+  constructor(steps: Steps) {
+    this.#steps = steps;
+  }
+
+  *round(): Task<Instant> {
+    if (!isAdopting(this.#steps)) return NEVER;
+    const { writer, context } = this.#steps;
+    const isLeft = ({ name }: ObjectRow) => writerOf(name) !== writer && !this.#failed.has(name);
+    for (const { id, objects } of context.replica.state.topics.offload.topics) {
+      const object = objects.find(isLeft);
+      if (object === undefined) continue;
+      const problem = yield* attempt(this.#copy(id, object));
+      if (problem === null) return context.now();
+      this.#failed.set(object.name, problem);
+      throw problem;
+    }
+    const [problem] = this.#failed.values();
+    this.#failed.clear();
+    if (problem !== undefined) throw problem;
+    return NEVER;
+  }
+
+  *#copy(topicId: number, object: ObjectRow): Task<void> {
+    const steps = this.#steps;
+    const { directory, bytes } = yield* steps.readDirectory(object);
+    const parts: Uint8Array[] = [bytes];
+    yield* steps.readBlocks(object, directory, (_block, _records, block) => void parts.push(block));
+    const prefix = steps.prefixFor(topicId);
+    const { name, keyId } = yield* steps.perform({ kind: "put", prefix, parts });
+    const problem = yield* attempt(this.#check({ ...object, name, keyId }));
+    const { index } = object;
+    const listed = steps.context.replica.state.topics.offload.topic(topicId, LATEST)?.objects;
+    const isWanted = problem === null && listed?.some((row) => row.index === index) === true;
+    if (isWanted && (yield* steps.maybeCommit({ kind: "copied", topicId, index, name, keyId })))
+      return;
+    yield* steps.perform({ kind: "delete", name });
+    if (problem !== null) throw problem;
+  }
+
+  *#check(copy: StoredObject): Task<void> {
+    const { directory } = yield* this.#steps.readDirectory(copy);
+    yield* this.#steps.readBlocks(copy, directory);
+  }
+}

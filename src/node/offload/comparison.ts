@@ -1,0 +1,152 @@
+// Before local copies go, a voter other than the leader reads the object with its own address and
+// keys, and compares it with its own frames. That finds a leader with a wrong bucket, a wrong key or
+// a wrong frame. Both sides are here. The leader repeats its request until it has the outcome.
+
+import { equalBytes } from "../../base/encoding/bytes.ts";
+import type { Instant, MemberId, Offset, PartitionId } from "../../base/ids.ts";
+import { nameOf } from "../../entries/cluster-members.ts";
+import type { Entry, PartitionSpan } from "../../entries/entry.ts";
+import type { StoredObject } from "../../entries/offload.ts";
+import { abortedRangeIn, type BlockRecords } from "../../offload/object-format.ts";
+import type { Links } from "../peers/links.ts";
+import { type CompareMessage, encodeCompare } from "../peers/wire/compare-wire.ts";
+import { attempt, type Steps } from "./steps.ts";
+import { Problem, pause, resultWithin, type Task, TaskRunner } from "./task.ts";
+
+type Request = Extract<CompareMessage, { kind: "request" }>;
+type Outcome = Extract<CompareMessage, { kind: "outcome" }>;
+
+/** The leader asks another voter after this many requests without an answer, or this many in all. */
+const SILENCES_MAX = 3;
+const REQUESTS_MAX = 600;
+/** A voter waits this many heartbeats for the commit of the records. */
+const COMMIT_WAITS_MAX = 40;
+
+/** What the leader waits for. */
+interface Asked {
+  readonly id: string;
+  silences: number;
+  outcome: Outcome | null;
+  resume: (outcome: Outcome) => void;
+}
+
+export class ObjectComparison {
+  readonly #steps: Steps;
+  readonly #links: Pick<Links, "routeTo" | "send" | "isUp">;
+  /** Runs the comparison that another member has asked for. */
+  readonly runner: TaskRunner;
+  /** This voter's answer to the last request. */
+  #answer: CompareMessage | null = null;
+  #asked: Asked | null = null;
+  #turn = 0;
+
+  constructor(steps: Steps, links: Pick<Links, "routeTo" | "send" | "isUp">) {
+    this.#steps = steps;
+    this.#links = links;
+    this.runner = new TaskRunner(steps.context);
+  }
+
+  /** Throws unless one voter finds the object right. The voters take turns. */
+  *confirm(object: StoredObject): Task<void> {
+    const { state, self } = this.#steps.context.replica;
+    const others = state.membership.voters.filter((id) => id !== self);
+    if (others.length === 0) return yield* this.#compare(object);
+    const first = this.#turn++ % others.length;
+    let problem: Problem | null = null;
+    for (const voter of [...others.slice(first), ...others.slice(0, first)]) {
+      if (!this.#links.isUp(voter)) continue;
+      problem = yield* attempt(this.#ask(voter, object));
+      if (problem === null) return;
+    }
+    throw problem ?? new Problem("no other voter can be reached to compare an object");
+  }
+
+  *#ask(voter: MemberId, object: StoredObject): Task<void> {
+    const { replica, options } = this.#steps.context;
+    const id = this.#steps.nonce();
+    const commitIndex = replica.state.committed.index;
+    const asked: Asked = { id, silences: 0, outcome: null, resume: () => undefined };
+    this.#asked = asked;
+    for (let sent = 0; sent < REQUESTS_MAX && asked.silences++ < SILENCES_MAX; sent++) {
+      this.#send(voter, { kind: "request", id, commitIndex, object });
+      yield* resultWithin<Outcome>(options.electionTimeoutMax, (_, then) => {
+        asked.resume = then;
+      });
+      if (asked.outcome !== null) break;
+    }
+    const why = asked.outcome === null ? "it does not answer" : asked.outcome.problem;
+    if (why !== null) throw new Problem(`${nameOf(voter)} cannot confirm an object: ${why}`);
+  }
+
+  received(now: Instant, from: MemberId, message: CompareMessage): void {
+    const asked = this.#asked;
+    if (message.kind === "request") this.#requested(now, from, message);
+    else if (asked?.id === message.id) {
+      asked.silences = 0;
+      if (message.kind !== "outcome") return;
+      asked.outcome = message;
+      asked.resume(message);
+    }
+  }
+
+  #requested(now: Instant, from: MemberId, request: Request): void {
+    if (from !== this.#steps.context.replica.raft?.leader) return;
+    if (this.#answer?.id !== request.id) {
+      this.#answer = { kind: "working", id: request.id };
+      this.runner.start(now, this.#serve(from, request));
+    }
+    this.#send(from, this.#answer);
+  }
+
+  *#serve(leader: MemberId, { id, commitIndex, object }: Request): Task<void> {
+    const { replica, options } = this.#steps.context;
+    const isBehind = () => replica.state.committed.index < commitIndex;
+    for (let waits = 0; waits < COMMIT_WAITS_MAX && isBehind(); waits++)
+      yield* pause(options.heartbeatInterval);
+    const problem = isBehind()
+      ? new Problem("it has not caught up")
+      : yield* attempt(this.#compare(object));
+    this.#answer = { kind: "outcome", id, problem: problem?.message ?? null };
+    this.#send(leader, this.#answer);
+  }
+
+  #send(to: MemberId, message: CompareMessage): void {
+    const route = this.#links.routeTo(to, "control");
+    if (route !== null) this.#links.send(route.link, encodeCompare(route.route, message));
+  }
+
+  /** The object must have every local record up to its end that no earlier object has. */
+  *#compare(object: StoredObject): Task<void> {
+    const steps = this.#steps;
+    const { directory } = yield* steps.readDirectory(object);
+    const ends = new Map<PartitionId, Offset>();
+    yield* steps.readBlocks(object, directory, function* (block, stored) {
+      const { partition: id, firstOffset, endOffset } = block;
+      const differs = (offset: number) =>
+        new Problem(`${object.name} differs from the log at offset ${offset} of partition ${id}`);
+      const localStart = () => steps.context.replica.state.topics.committedRecords(id).startOffset;
+      const before = ends.get(id) ?? directory.partitions.get(id)?.before.endOffset ?? 0;
+      if (firstOffset > Math.max(before, localStart())) throw differs(before);
+      ends.set(id, endOffset);
+      for (let nth = 0; nth < stored.entries.length; ) {
+        const { offset, count } = (stored.entries[nth] as Entry).partition as PartitionSpan;
+        const from = Math.max(offset, localStart()) as Offset;
+        const local = from < offset + count ? yield* steps.readLocal(id, from) : null;
+        const same = local === null ? 1 : countSame(local, stored, nth);
+        if (same === 0) throw differs(from);
+        nth += same;
+      }
+    });
+  }
+}
+
+/** How many entries of `stored` from `first` on equal those of `local`, with their outcomes. */
+function countSame(local: BlockRecords, stored: BlockRecords, first: number): number {
+  const differs = (own: Entry, nth: number): boolean => {
+    const other = stored.entries[first + nth];
+    if (other === undefined || !equalBytes(own.frame, other.frame)) return true;
+    return (abortedRangeIn(local, own) === null) !== (abortedRangeIn(stored, other) === null);
+  };
+  const nth = local.entries.findIndex(differs);
+  return nth === -1 ? local.entries.length : nth;
+}

@@ -1,0 +1,143 @@
+// The leader drops the objects that no reader needs any more: those that are older than their topic's
+// retention, and those whose records are all trimmed. Objects go oldest first. sweep.ts deletes them.
+
+import { type Instant, NEVER, type WallMs } from "../../base/ids.ts";
+import { LOG_START } from "../../entries/entry.ts";
+import type { PartitionStart } from "../../entries/offload.ts";
+import { newestOf } from "../../log/retention/retention.ts";
+import type { ObjectRow, OffloadedTopic } from "../../state/offload-checkpoint.ts";
+import type { Topic } from "../../state/topic.ts";
+import type { TopicState } from "../../state/topic-state.ts";
+import type { Retention } from "../duties/retention.ts";
+import { nextCheck } from "../duties/topic-retention.ts";
+import { attempt, type Steps } from "./steps.ts";
+import type { Problem, Task } from "./task.ts";
+
+/** How often ages are checked within the shortest retention. */
+const CHECKS_IN_AGE = 8;
+
+export class ObjectExpiry {
+  readonly #steps: Steps;
+  readonly #retention: Pick<Retention, "mayUseAge">;
+  /** By topic, the sum of its starts when its oldest object last had records that are not trimmed. */
+  #checked = new Map<number, number>();
+
+  constructor(steps: Steps, retention: Pick<Retention, "mayUseAge">) {
+    this.#steps = steps;
+    this.#retention = retention;
+  }
+
+  get #topics(): TopicState {
+    return this.#steps.context.replica.state.topics;
+  }
+
+  *round(): Task<Instant> {
+    const listed = this.#topics.offload.topics;
+    this.#checked = new Map(listed.map(({ id }) => [id, this.#checked.get(id) ?? 0]));
+    let shortestMs = Number.POSITIVE_INFINITY;
+    let problem: Problem | null = null;
+    for (const { id } of listed) {
+      const topic = this.#topics.withId(id);
+      if (topic === null) continue;
+      const { retentionMs } = this.#topics.settingsOf(topic);
+      shortestMs = Math.min(shortestMs, retentionMs ?? shortestMs);
+      problem = (yield* attempt(this.#dropExpired(id))) ?? problem;
+      problem = (yield* attempt(this.#dropTrimmed(topic))) ?? problem;
+    }
+    if (problem !== null) throw problem;
+    const now = this.#steps.context.now();
+    return Number.isFinite(shortestMs) ? nextCheck(now, shortestMs / CHECKS_IN_AGE) : NEVER;
+  }
+
+  *#dropExpired(topicId: number): Task<void> {
+    const count = this.#countExpired(topicId);
+    const listed = this.#topics.offload.topic(topicId);
+    if (count === 0 || listed === null) return;
+    const starts = yield* this.#startsAfter(listed, count);
+    // The retention may have been raised meanwhile.
+    if (this.#countExpired(topicId) >= count)
+      yield* this.#drop(topicId, listed.objects[count - 1] as ObjectRow, starts);
+  }
+
+  /** Objects are judged like the segments before the local log, with its guards against wrong clocks. */
+  #countExpired(topicId: number): number {
+    const { replica, clocks, now } = this.#steps.context;
+    const topics = this.#topics;
+    const topic = topics.withId(topicId);
+    if (topic === null || topics.isChanging(topic)) return 0;
+    const { retentionMs } = topics.settingsOf(topic);
+    if (retentionMs === null || !this.#retention.mayUseAge(now(), retentionMs)) return 0;
+    const time = clocks.time(now());
+    const objects = topics.offload.topic(topicId)?.objects ?? [];
+    const extents = objects.map(({ newestAt: timestamp, bytes }) => {
+      return { before: LOG_START, last: { ...LOG_START, timestamp }, bytes };
+    });
+    const newest = newestOf([...extents, ...replica.log.extents], time, retentionMs);
+    return newest.slice(0, objects.length).findLastIndex((at) => time - at > retentionMs) + 1;
+  }
+
+  /** Where the partitions begin without the first `count` objects. Both neighbours know that. */
+  *#startsAfter({ id, objects }: OffloadedTopic, count: number): Task<PartitionStart[]> {
+    const topics = this.#topics;
+    const next = objects[count];
+    if (next === undefined) {
+      const partitions = topics.withId(id)?.partitions ?? [];
+      const all = partitions.flatMap((each) => topics.offload.partition(each) ?? []);
+      return all.map(({ id, endOffset }) => ({ id, startOffset: endOffset }));
+    }
+    const starts: PartitionStart[] = [];
+    const steps = this.#steps;
+    function* read(object: ObjectRow, side: "before" | "after"): Task<void> {
+      const { directory } = yield* steps.readDirectory(object);
+      for (const row of directory.partitions.values())
+        starts.push({ id: row.id, startOffset: row[side].endOffset });
+    }
+    if ((yield* attempt(read(next, "before"))) !== null)
+      yield* read(objects[count - 1] as ObjectRow, "after");
+    return starts;
+  }
+
+  *#dropTrimmed({ createdIndex: topicId, partitions }: Topic): Task<void> {
+    const { offload } = this.#topics;
+    const sum = partitions.reduce((all, id) => all + offload.startOf(id), 0);
+    const listed = offload.topic(topicId);
+    if (listed === null || this.#checked.get(topicId) === sum) return;
+    // The objects before `low` are trimmed, and those from `high` on are not. Mostly none is.
+    let [low, high] = [0, listed.objects.length];
+    if (!partitions.some((id) => offload.startOf(id) < (offload.partition(id)?.endOffset ?? 0)))
+      low = high;
+    for (let nth = 0; low < high; nth = (low + high) >>> 1) {
+      const found = yield* this.#firstReadable(listed.objects.slice(nth, high));
+      if (found.isTrimmed) low = nth + found.nth + 1;
+      else high = nth;
+    }
+    if (low > 0) yield* this.#drop(topicId, listed.objects[low - 1] as ObjectRow, []);
+    this.#checked.set(topicId, sum);
+  }
+
+  /** Whether an object and all earlier ones are trimmed. The next one answers for a damaged one. */
+  *#firstReadable(objects: readonly ObjectRow[]): Task<{ nth: number; isTrimmed: boolean }> {
+    const { offload } = this.#topics;
+    const steps = this.#steps;
+    let isTrimmed = false;
+    function* check(object: ObjectRow): Task<void> {
+      const rows = [...(yield* steps.readDirectory(object)).directory.partitions.values()];
+      isTrimmed = rows.every(({ id, after }) => offload.startOf(id) >= after.endOffset);
+    }
+    const [first, second] = objects as [ObjectRow, ObjectRow?];
+    const problem = yield* attempt(check(first));
+    if (problem === null) return { nth: 0, isTrimmed };
+    if (second === undefined) throw problem;
+    yield* check(second);
+    return { nth: 1, isTrimmed };
+  }
+
+  *#drop(topicId: number, last: ObjectRow, starts: readonly PartitionStart[]): Task<void> {
+    const { replica, clocks, now } = this.#steps.context;
+    const { end, membership } = replica.state;
+    // The grace begins at the time of this entry, so it needs the present time.
+    const [wall, isAlone] = [clocks.time(now()), membership.voters.length < 2];
+    const time: WallMs = clocks.stamp(now(), wall, end.timestamp, isAlone, replica.logTimeSince);
+    yield* this.#steps.commit({ kind: "dropped", topicId, lastIndex: last.index, starts }, time);
+  }
+}

@@ -1,0 +1,253 @@
+// The duty that moves old records to the object store (src/offload/README.md). The leader has four
+// jobs, which run side by side: uploads, expiry, the sweep and adoption. Every voter compares objects
+// for the leader, and every member reads them through `objects`.
+
+import type { Fault } from "../../base/faults.ts";
+import { AGEING_LEVEL } from "../../base/features.ts";
+import {
+  after,
+  earlier,
+  type Instant,
+  type MemberId,
+  millis,
+  type PartitionId,
+  type WallMs,
+} from "../../base/ids.ts";
+import { controlDraft } from "../../entries/control.ts";
+import type { EntryHead } from "../../entries/entry.ts";
+import { writerOf } from "../../entries/offload.ts";
+import type { LogOutput } from "../../log/protocol.ts";
+import { ObjectCache } from "../../offload/object-cache.ts";
+import { ObjectReader } from "../../offload/object-reader.ts";
+import { describeFault } from "../../offload/object-reads.ts";
+import type { Verdict } from "../../raft/protocol.ts";
+import type { ObjectRow } from "../../state/offload-checkpoint.ts";
+import type { NodeContext } from "../context.ts";
+import type { Duty } from "../duties/duties.ts";
+import type { Retention } from "../duties/retention.ts";
+import type { Links } from "../peers/links.ts";
+import type { PeerPayload } from "../peers/wire/wire.ts";
+import type { Then } from "../replica/pending.ts";
+import { isAdopting, ObjectAdoption } from "./adoption.ts";
+import { ObjectComparison } from "./comparison.ts";
+import { ObjectExpiry } from "./expiry.ts";
+import { Job } from "./job.ts";
+import { Steps } from "./steps.ts";
+import { FORKED, ObjectSweep } from "./sweep.ts";
+import { ObjectUploads } from "./uploads.ts";
+
+/** Trims that come within this time share one look at the objects. */
+const AFTER_TRIM = millis(1000);
+const WARN_AGAIN = millis(60_000);
+
+const BACKLOG_FULL: Fault = {
+  code: "overloaded",
+  what: "the backlog of uploads, while the object store fails",
+  retryAfterMs: 1000,
+};
+
+/** Only the leader knows `waitingBytes`, `isForked`, `isRefusing` and the problems of its jobs. */
+export interface OffloadStatus {
+  readonly address: string;
+  readonly writer: string;
+  readonly objects: number;
+  readonly offloadedBytes: number;
+  readonly waitingBytes: number;
+  readonly expiredObjects: number;
+  readonly expiredBytes: number;
+  readonly borrowedObjects: number;
+  readonly borrowedBytes: number;
+  readonly cacheBytes: number;
+  readonly isAdopting: boolean;
+  readonly isForked: boolean;
+  readonly isRefusing: boolean;
+  readonly keyIds: readonly string[];
+  /** Empty if there is none. */
+  readonly problem: string;
+}
+
+export interface OffloadingParts {
+  readonly links: Links;
+  readonly retention: Pick<Retention, "mayUseAge">;
+  /** Readers of these partitions can go on. */
+  loaded(now: Instant, partitions: Iterable<PartitionId>): void;
+}
+
+export class Offloading implements Duty {
+  readonly objects: ObjectReader;
+  readonly #context: NodeContext;
+  readonly #cache: ObjectCache;
+  readonly #steps: Steps;
+  readonly #comparison: ObjectComparison;
+  readonly #uploads: ObjectUploads;
+  readonly #sweep: ObjectSweep;
+  readonly #jobs: Readonly<Record<"uploads" | "expiry" | "sweep" | "adoption", Job>>;
+  readonly #allJobs: readonly Job[];
+  #isLeading = false;
+  #warnAt = 0 as Instant;
+
+  constructor(context: NodeContext, { links, retention, loaded }: OffloadingParts) {
+    this.#context = context;
+    const failed = (now: Instant, fault: Fault) => this.#readFailed(now, fault);
+    this.#cache = new ObjectCache(context.store, { loaded, failed }, context.options.logSizes);
+    this.objects = new ObjectReader(this.#cache);
+    this.#steps = new Steps(context);
+    this.#comparison = new ObjectComparison(this.#steps, links);
+    this.#uploads = new ObjectUploads(this.#steps, this.#comparison);
+    this.#sweep = new ObjectSweep(this.#steps, retention);
+    const expiry = new ObjectExpiry(this.#steps, retention);
+    const adoption = new ObjectAdoption(this.#steps);
+    this.#jobs = {
+      uploads: new Job(context, "uploads", () => this.#uploads.round()),
+      expiry: new Job(context, "expiry", () => expiry.round()),
+      sweep: new Job(context, "deletion", () => this.#sweep.round()),
+      adoption: new Job(context, "adoption", () => adoption.round()),
+    };
+    this.#allJobs = Object.values(this.#jobs);
+  }
+
+  get deadline(): Instant {
+    let due = this.#comparison.runner.deadline;
+    if (this.#isLeading) for (const job of this.#allJobs) due = earlier(due, job.deadline);
+    return due;
+  }
+
+  advance(now: Instant): void {
+    this.#comparison.runner.advance(now);
+    if (!this.#isLeading && this.#mayLead) {
+      this.#isLeading = true;
+      for (const job of this.#allJobs) job.schedule(now);
+    }
+    for (const job of this.#allJobs) {
+      if (!this.#isLeading || now < job.deadline) continue;
+      // A job proposes entries, so it must see the whole log.
+      this.#context.replica.settleEvents();
+      if (this.#isLeading) job.advance(now);
+    }
+  }
+
+  /** Until a new leader has committed an entry, it may not know the latest objects. */
+  get #mayLead(): boolean {
+    const { raft, state } = this.#context.replica;
+    if (this.#context.options.offloadTo === undefined || raft?.role !== "leader") return false;
+    return state.committed.term === raft.term && state.featureLevel >= AGEING_LEVEL;
+  }
+
+  onLeadershipLost(): void {
+    this.#isLeading = false;
+    for (const job of this.#allJobs) job.cancel();
+    this.#uploads.reset();
+    this.#sweep.reset();
+  }
+
+  stop(): void {
+    this.#comparison.runner.cancel();
+    this.onLeadershipLost();
+  }
+
+  onMessage(now: Instant, from: MemberId, payload: PeerPayload): void {
+    if (payload.kind === "compare") this.#comparison.received(now, from, payload.message);
+  }
+
+  onLogOutput(now: Instant, { rolled }: LogOutput): void {
+    if (this.#isLeading && rolled !== null) this.#jobs.uploads.schedule(now);
+  }
+
+  onPressure(now: Instant): void {
+    if (this.#isLeading) this.#jobs.uploads.schedule(now);
+  }
+
+  onControlEntry({ control }: EntryHead): void {
+    if (!this.#isLeading) return;
+    const now = this.#context.now();
+    const { uploads, expiry, sweep, adoption } = this.#jobs;
+    const change = control?.kind === "offload" ? control.change.kind : null;
+    if (control?.kind === "settings" || change === "adopting") sweep.schedule(now);
+    if (change === "adopting") adoption.schedule(now);
+    if (control?.kind === "settings" || control?.kind === "topic") {
+      uploads.schedule(now);
+      expiry.schedule(now);
+    }
+    const discards = control?.kind === "trim" && control.partition?.discards === true;
+    if (discards || change === "stored") expiry.schedule(after(now, AFTER_TRIM));
+    if (change === "stored" && sweep.isResting) sweep.schedule(now);
+  }
+
+  /** Why records for a topic are refused; null unless the store fails and the backlog is full. */
+  refusalFor(topicId: number): Fault | null {
+    if (!this.#isRefusing) return null;
+    const { topics } = this.#context.replica.state;
+    const topic = topics.withId(topicId);
+    return topic === null || topics.localRetentionOf(topic) === null ? null : BACKLOG_FULL;
+  }
+
+  /** A filling disk would soon stop every topic, so it lowers the limit. */
+  get #isRefusing(): boolean {
+    if (!this.#uploads.isFailing) return false;
+    const { replica, duties } = this.#context;
+    const bytesMax = replica.state.settings.committed["offload-backlog-bytes"];
+    return this.#uploads.backlog.bytes > (duties.pressure === "plenty" ? bytesMax : 0);
+  }
+
+  /**
+   * Begins to copy the objects of other writers. Only for the leader. A copy of a cluster first
+   * takes a new writer, which makes all its objects borrowed.
+   */
+  adopt(now: Instant, isCopy: boolean, then: Then<Verdict>): void {
+    const { replica } = this.#context;
+    const writer = isCopy || this.#sweep.isForked ? this.#steps.nonce() : this.#steps.writer;
+    const change = { kind: "adopting", founding: replica.founding?.id ?? "", writer } as const;
+    // The fork is that of the old writer. A repeated request must not take yet another.
+    this.#sweep.reset();
+    replica.propose(now, controlDraft({ kind: "offload", change }, 0 as WallMs), then);
+  }
+
+  waitingBytesOf(topicId: number): number {
+    return this.#uploads.backlog.topics.get(topicId)?.bytes ?? 0;
+  }
+
+  /** It goes through all objects. Null if this node has no store and the cluster needs none. */
+  status(): OffloadStatus | null {
+    const { options, replica } = this.#context;
+    const { topics } = replica.state;
+    const { writer } = this.#steps;
+    const live = topics.offload.topics.flatMap(({ objects }) => objects);
+    const dead = topics.offload.dead.flatMap(({ objects }) => objects);
+    const hasStore = options.offloadTo !== undefined;
+    const needsStore =
+      live.length > 0 || topics.all.some((topic) => topics.localRetentionOf(topic) !== null);
+    if (!hasStore && !needsStore) return null;
+    const borrowed = live.filter(({ name }) => writerOf(name) !== writer);
+    const { isForked } = this.#sweep;
+    const problems = this.#allJobs.flatMap(({ problem }) => problem ?? []);
+    if (isForked) problems.push(FORKED);
+    if (!hasStore) problems.push("topics offload, but this node has no object store");
+    return {
+      address: options.offloadTo ?? "",
+      writer,
+      objects: live.length,
+      offloadedBytes: bytesOf(live),
+      waitingBytes: this.#uploads.backlog.bytes,
+      expiredObjects: dead.length,
+      expiredBytes: bytesOf(dead),
+      borrowedObjects: borrowed.length,
+      borrowedBytes: bytesOf(borrowed),
+      cacheBytes: this.#cache.bytes,
+      isAdopting: borrowed.length > 0 && isAdopting(this.#steps),
+      isForked,
+      isRefusing: this.#isRefusing,
+      keyIds: [...new Set([...live, ...dead].flatMap(({ keyId }) => keyId || []))].sort(),
+      problem: problems[0] ?? "",
+    };
+  }
+
+  #readFailed(now: Instant, fault: Fault): void {
+    if (now < this.#warnAt) return;
+    this.#warnAt = after(now, WARN_AGAIN);
+    this.#context.output.notice("warn", "object-unreadable", { why: describeFault(fault) });
+  }
+}
+
+function bytesOf(objects: readonly ObjectRow[]): number {
+  return objects.reduce((sum, { bytes }) => sum + bytes, 0);
+}

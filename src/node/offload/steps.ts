@@ -1,0 +1,180 @@
+// The steps that the tasks of offloading share: read local records, use the store, commit an entry.
+// A step that fails throws a Problem.
+
+import { type FrozenBytes, hexOf } from "../../base/encoding/bytes.ts";
+import type { Fault } from "../../base/faults.ts";
+import { type Micros, millis, type Offset, type PartitionId, type WallMs } from "../../base/ids.ts";
+import type { Prng } from "../../base/prng.ts";
+import { byProducerAndOffset } from "../../entries/abort-list.ts";
+import { controlDraft } from "../../entries/control.ts";
+import type { OffloadChange, StoredObject } from "../../entries/offload.ts";
+import { BLOCK_BYTES } from "../../offload/object-cache.ts";
+import {
+  type Block,
+  type BlockRecords,
+  bytesOfBlock,
+  type Directory,
+  decodeBlock,
+  decodeDirectory,
+  extentsOf,
+} from "../../offload/object-format.ts";
+import {
+  type ByteRange,
+  corruptObject,
+  describeFault,
+  directoryRangeOf,
+  readRange,
+} from "../../offload/object-reads.ts";
+import type { StoreOperation, StoreResult } from "../../ports/object-store.ts";
+import type { Verdict } from "../../raft/protocol.ts";
+import type { NodeContext } from "../context.ts";
+import { Outcomes } from "../replica/outcomes.ts";
+import { PartitionScan, type ScanResult } from "../requests/partition-scan.ts";
+import { Problem, pause, resultOf, type Task } from "./task.ts";
+
+/** Appends get their turn after each read of this size. */
+const READ_BYTES = 256 * 1024;
+export const TURN_PAUSE: Micros = millis(1);
+/** A whole object is read with requests of this many blocks. */
+const REQUEST_BLOCKS = 8;
+
+type Success<Kind> = Extract<StoreResult, { kind: Kind }>;
+interface Successes {
+  readonly put: Success<"stored">;
+  readonly list: Success<"listed">;
+  readonly delete: Success<"deleted">;
+}
+
+export type VisitBlock = (
+  block: Block,
+  records: BlockRecords,
+  bytes: FrozenBytes,
+) => Task<void> | undefined;
+
+export class Steps {
+  readonly context: NodeContext;
+  readonly blockBytes: number;
+  readonly #outcomes: Outcomes;
+  readonly #prng: Prng;
+
+  constructor(context: NodeContext) {
+    this.context = context;
+    this.blockBytes = context.options.logSizes?.objectBlockBytes ?? BLOCK_BYTES;
+    this.#outcomes = new Outcomes(context.replica);
+    this.#prng = context.prng.fork("node.offload");
+  }
+
+  /** The first part of the names that this cluster writes. */
+  get writer(): string {
+    const { founding, state } = this.context.replica;
+    const { adoption } = state.topics.offload.use;
+    const id = founding?.id ?? "";
+    return adoption?.founding === id ? adoption.writer : id.slice(0, 16);
+  }
+
+  nonce(): string {
+    return hexOf(this.#prng.bytes(8));
+  }
+
+  /** How the name of a new object begins. The index only makes a listing easier to read. */
+  prefixFor(topicId: number): string {
+    const index = String(this.context.replica.state.committed.index).padStart(16, "0");
+    return `${this.writer}/${topicId}/${index}-${this.nonce()}-`;
+  }
+
+  *perform<Kind extends keyof Successes>(
+    operation: StoreOperation & { readonly kind: Kind },
+  ): Task<Successes[Kind]> {
+    const { store } = this.context;
+    const result = yield* resultOf<StoreResult>((_, then) => store.submit(operation, then));
+    if (result.kind === "failed") throw new Problem(`the object store failed: ${result.what}`);
+    return result as Successes[Kind];
+  }
+
+  *commit(change: OffloadChange, time = 0 as WallMs): Task<void> {
+    if (!(yield* this.maybeCommit(change, time))) throw new Problem("the log takes no entries now");
+  }
+
+  /** False if the entry was refused. If its fate is unknown, the task is cancelled meanwhile. */
+  *maybeCommit(change: OffloadChange, time = 0 as WallMs): Task<boolean> {
+    const { replica } = this.context;
+    const draft = controlDraft({ kind: "offload", change }, time);
+    const verdict = yield* resultOf<Verdict>((now, then) => replica.propose(now, draft, then));
+    if (verdict.kind === "unknown") throw new Problem("this node has lost its leadership");
+    return verdict.kind === "committed";
+  }
+
+  /**
+   * The next entries of a partition on this node's disk, with sorted aborted ranges. There are none
+   * at the stable offset. Null if `from` is trimmed or the topic is deleted.
+   */
+  *readLocal(id: PartitionId, from: Offset): Task<BlockRecords | null> {
+    const { replica } = this.context;
+    for (;;) {
+      const place = replica.state.topics.placeOf(id);
+      if (place === null) return null;
+      const topic = { name: place.topic, partition: place.partition };
+      const part = { topic, from, bytesMax: READ_BYTES, wait: false, isolation: "stable" } as const;
+      const scan = new PartitionScan(replica, this.#outcomes, part);
+      const found = scan.find();
+      if ("code" in found || from < found.localStart) return null;
+      const read = yield* resultOf<ScanResult>((now, then) => {
+        scan.read(now, found, READ_BYTES, then);
+      });
+      yield* pause(TURN_PAUSE);
+      if (typeof read === "string") continue;
+      if (!("code" in read))
+        return {
+          entries: read.entries,
+          aborted: read.aborted?.toSorted(byProducerAndOffset) ?? [],
+        };
+      if (replica.state.topics.isKept({ id, offset: from, count: 1 })) throw problemOf(read);
+      return null;
+    }
+  }
+
+  *readDirectory(object: StoredObject): Task<{ directory: Directory; bytes: FrozenBytes }> {
+    const bytes = yield* this.#read(object, directoryRangeOf(object));
+    const directory = decodeDirectory(bytes, object);
+    if (typeof directory === "string") throw problemOf(corruptObject(object.name, 0, directory));
+    return { directory, bytes };
+  }
+
+  /** Reads and checks all blocks of an object, in order. */
+  *readBlocks(object: StoredObject, { blocks }: Directory, visit?: VisitBlock): Task<void> {
+    for (const extent of extentsOf(blocks, REQUEST_BLOCKS * this.blockBytes)) {
+      const all = yield* this.#read(object, extent);
+      for (const block of extent.blocks) {
+        const bytes = bytesOfBlock(all, extent, block);
+        const records = decodeBlock(bytes, block);
+        if (typeof records === "string")
+          throw problemOf(corruptObject(object.name, block.position, records));
+        yield* visit?.(block, records, bytes) ?? [];
+        yield* pause(TURN_PAUSE);
+      }
+    }
+  }
+
+  *#read(object: StoredObject, range: ByteRange): Task<FrozenBytes> {
+    const read = yield* resultOf<FrozenBytes | Fault>((_, then) => {
+      readRange(this.context.store, object, range, then);
+    });
+    if ("code" in read) throw problemOf(read);
+    return read;
+  }
+}
+
+function problemOf(fault: Fault): Problem {
+  return new Problem(describeFault(fault));
+}
+
+/** Returns the problem that ends a task, so that the caller can go on; null if there is none. */
+export function* attempt(task: Task<unknown>): Task<Problem | null> {
+  try {
+    yield* task;
+    return null;
+  } catch (error) {
+    if (error instanceof Problem) return error;
+    throw error;
+  }
+}

@@ -1,0 +1,121 @@
+// Objects leave the store when nothing needs them, and not before.
+
+import { expect, test } from "vitest";
+import { freeze } from "../../src/base/encoding/bytes.ts";
+import { AWAY, Cluster, range } from "./cluster.ts";
+
+const KEEP_MS = 8000;
+const DAY_MS = 86_400_000;
+
+function filled(settings = {}, size = 1): Cluster {
+  const cluster = new Cluster(size);
+  cluster.control({ kind: "settings", changes: { "offload-keep-ms": KEEP_MS } });
+  cluster.create("t", settings, 2);
+  cluster.put("t", 60);
+  cluster.offloadAll("t");
+  return cluster;
+}
+
+const remove = (cluster: Cluster) =>
+  cluster.control({ kind: "topic", change: { kind: "delete", name: "t" } });
+
+test("retention drops old objects, even if a quiet partition has records in them", () => {
+  const cluster = filled({ retentionMs: 16_000 });
+  cluster.put("t", 1, 1);
+  const old = cluster.objects;
+  cluster.wait(10_000);
+  cluster.put("t", 10);
+  expect(cluster.partition("t").startOffset).toBe(0);
+  cluster.wait(10_000);
+  expect(cluster.offsets("t")).toEqual(range(60, 70));
+  expect(cluster.offsets("t", 1)).toEqual([]);
+  expect(cluster.read("t")).toMatchObject({
+    fault: { code: "offset-out-of-range", startOffset: 60 },
+  });
+  expect(cluster.objects).toEqual(expect.arrayContaining(old));
+  cluster.wait(10_000 + KEEP_MS);
+  expect(cluster.partition("t").startOffset).toBe(70);
+  expect(cluster.objects).toEqual([]);
+  const requests = cluster.operations.length;
+  cluster.wait(20_000);
+  expect(cluster.operations).toHaveLength(requests);
+});
+
+test("a client's trim hides records at once, and frees the objects that it covers", () => {
+  const cluster = filled();
+  const [first, ...rest] = cluster.objects;
+  cluster.trim("t", 30);
+  expect(cluster.offsets("t")).toEqual(range(30, 60));
+  cluster.until(() => !cluster.objects.includes(first as string));
+  expect(cluster.objects).toEqual(rest);
+  expect(cluster.offsets("t")).toEqual(range(30, 60));
+  cluster.trim("t", 60);
+  cluster.until(() => cluster.objects.length === 0);
+});
+
+test("a trim past a lost object lets the list go on", () => {
+  const cluster = filled();
+  cluster.store.objects.delete(cluster.objects[0] as string);
+  const [second] = cluster.objects;
+  cluster.trim("t", 50);
+  cluster.until(() => !cluster.objects.includes(second as string));
+  expect(cluster.offsets("t")).toEqual(range(50, 60));
+});
+
+test("the objects of a deleted topic stay for the grace, also across an outage and failovers", () => {
+  const cluster = filled({}, 3);
+  const { objects } = cluster;
+  remove(cluster);
+  cluster.intercept = () => AWAY;
+  cluster.wait(3000);
+  const { leader } = cluster;
+  cluster.crash(leader);
+  cluster.intercept = () => undefined;
+  cluster.wait(4000);
+  cluster.start(leader);
+  expect(cluster.objects).toEqual(objects);
+  cluster.until(() => cluster.objects.length === 0);
+  expect(cluster.logged("offload-shared")).toBe("");
+});
+
+test("names that the log does not list are never deleted", () => {
+  const cluster = filled();
+  const unlisted = `${cluster.objects[0]}0`;
+  cluster.store.objects.set(unlisted, { bytes: freeze(new Uint8Array(9)), writtenMs: 0 });
+  remove(cluster);
+  cluster.wait(4 * KEEP_MS);
+  expect(cluster.objects).toEqual([unlisted]);
+});
+
+test.each(["members", "store"])("a leap of the clock of the %s ends no grace", (whose) => {
+  const cluster = filled();
+  const { objects } = cluster;
+  remove(cluster);
+  cluster.wait(2500);
+  if (whose === "store") cluster.store.aheadMs = DAY_MS / 2;
+  else for (const { wall } of cluster.members) wall.step(DAY_MS / 2);
+  cluster.wait(4000);
+  expect(cluster.objects).toEqual(objects);
+});
+
+test("clocks that leap by a year expire no object", () => {
+  const cluster = filled({ retentionMs: 30 * DAY_MS });
+  for (const { wall } of cluster.members) wall.step(365 * DAY_MS);
+  cluster.wait(1000);
+  cluster.create("other");
+  cluster.wait(5000);
+  expect(cluster.offsets("t")).toEqual(range(0, 60));
+});
+
+test("a cluster that was started from copies of the disks deletes nothing of the original", () => {
+  const original = filled();
+  const { objects } = original;
+  const copy = new Cluster(1, {}, original);
+  original.put("t", 10);
+  original.offloadAll("t");
+  remove(copy);
+  copy.wait(5 * KEEP_MS);
+  expect(original.objects).toEqual(expect.arrayContaining(objects));
+  expect(original.offsets("t")).toEqual(range(0, 70));
+  expect(copy.logged("offload-shared")).toMatch(/copies of these disks/);
+});
