@@ -90,7 +90,12 @@ export type TopicChange =
       /** Only the settings that change. */
       readonly settings: Partial<TopicSettings>;
     }
-  | { readonly kind: "delete"; readonly name: string };
+  | {
+      readonly kind: "delete";
+      readonly name: string;
+      /** The leader refuses to delete another topic of that name. COMPAT 0.1c: it ignores the id. */
+      readonly id?: number;
+    };
 
 /** Why a topic cannot have this name; null if it can. The rules are those of Kafka. */
 export function faultOfTopicName(name: string): string | null {
@@ -236,9 +241,9 @@ export function decodeTopicChange(bytes: Uint8Array): TopicChange | null {
 
 export function topicChangeOf(json: unknown): TopicChange | null {
   if (typeof json !== "object" || json === null) return null;
-  const { kind, name, partitions, settings, isCaseSensitive } = json as Record<string, unknown>;
+  const { kind, name, id, partitions, settings, isCaseSensitive } = json as Record<string, unknown>;
   if (typeof name !== "string" || faultOfTopicName(name) !== null) return null;
-  if (kind === "delete") return { kind, name };
+  if (kind === "delete") return isCount(id) ? { kind, name, id } : { kind, name };
   const known = settingsOf(settings);
   if (known === null) return null;
   if (kind === "configure") {

@@ -369,7 +369,10 @@ export class TopicState {
       const what = "it always exists, has one partition, and follows the settings of the nodes";
       return { fault: { code: "invalid-topic", topic: name, what }, dependsOn };
     }
-    if (change.kind === "delete") return null;
+    if (change.kind === "delete") {
+      const isMeant = change.id === undefined || change.id === known.createdIndex;
+      return isMeant ? null : { fault: { code: "topic-deleted", topic: name }, dependsOn };
+    }
     const refusal = this.#refuseOffload(change, known);
     if (refusal !== null || change.partitions === null) return refusal;
     const more = change.partitions - known.partitions.length;

@@ -125,7 +125,7 @@ export class Appends {
     const commitIndex = replica.state.committed.index;
     const found = replica.state.topics.lastPartition(topic, request);
     if ("fault" in found) {
-      this.#refuseAfter(requestId, found.fault, found.dependsOn, commitIndex, notLeader());
+      this.#refuseAsLeader(now, requestId, found, notLeader);
       return;
     }
     const { id, ordinal, localStart, endOffset } = found;
@@ -181,7 +181,7 @@ export class Appends {
       this.#proposed.set(requestId, { producerId: holder.producerId, epoch: holder.epoch });
   }
 
-  /** A deposed leader lacks the latest epochs, and its refusal would stop a healthy producer. */
+  /** A deposed leader lacks the latest topics and epochs, and its refusal would stop a healthy producer. */
   #refuseAsLeader(
     now: Instant,
     requestId: RequestId,

@@ -35,6 +35,7 @@ const WRONG_COUNT = refused(
   ERROR.invalidPartitions,
   `a topic has 1 to ${PARTITIONS_MAX} partitions`,
 );
+const UNKNOWN_ID = refused(ERROR.unknownTopicId, "no topic has this id");
 const WRONG_ASSIGNMENT = refused(
   ERROR.invalidReplicaAssignment,
   "expected known brokers for each new partition",
@@ -158,7 +159,7 @@ async function createPartitions(
   known: Catalogue,
   call: Call,
 ): Promise<Reply<typeof CreatePartitions>> {
-  const results = await resultsOf(topics, byName, ({ name, count, assignments }) => {
+  const results = await resultsOf(topics, byName, async ({ name, count, assignments }) => {
     const topic = topicToChange(name, known);
     if ("errorCode" in topic) return topic;
     const before = topic.partitions.length;
@@ -170,11 +171,11 @@ async function createPartitions(
       (assignments.length !== count - before || !areKnown(assignments, known.cluster))
     )
       return WRONG_ASSIGNMENT;
-    return changeTopic(
-      { kind: "configure", name, partitions: count, settings: {} },
-      call,
-      validateOnly,
-    );
+    const change = { kind: "configure", name, partitions: count, settings: {} } as const;
+    const result = await changeTopic(change, call, validateOnly);
+    // Another client has just added more partitions.
+    const isOvertaken = result.errorCode === ERROR.invalidConfig;
+    return isOvertaken ? { ...result, errorCode: ERROR.invalidPartitions } : result;
   });
   return { results };
 }
@@ -193,15 +194,14 @@ async function deleteTopics(
       if ((given === null) === (topicId === NO_UUID))
         return refused(ERROR.invalidRequest, "expected either a name or an id");
       const name = given ?? byId.get(topicId)?.name;
-      if (name === undefined) return refused(ERROR.unknownTopicId, "no topic has this id");
+      if (name === undefined) return UNKNOWN_ID;
       const topic = denialOf({ name }, call) ?? topicToChange(name, known);
       // The message would reveal the name that belongs to an id.
       if ("errorCode" in topic) return given === null ? { ...topic, errorMessage: null } : topic;
-      return {
-        ...(await changeTopic({ kind: "delete", name }, call)),
-        name,
-        topicId: topicIdOf(known.cluster, topic),
-      };
+      const only = given === null && { id: topic.id };
+      const result = await changeTopic({ kind: "delete", name, ...only }, call);
+      if (only && result.errorCode === ERROR.unknownTopicOrPartition) return UNKNOWN_ID;
+      return { ...result, name, topicId: topicIdOf(known.cluster, topic) };
     },
   );
   return { responses };

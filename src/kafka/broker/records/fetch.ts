@@ -123,16 +123,9 @@ class LongPoll {
 
   async run(): Promise<void> {
     this.#locate();
-    // After these errors a consumer gives up its position, so they must be certain.
-    const doubted = this.#readings.filter(
-      ({ found }) => found === ERROR.offsetOutOfRange || found === ERROR.unknownTopicOrPartition,
-    );
-    if (doubted.length > 0) {
-      const isSure = await this.#route.catchUp();
-      for (const reading of doubted)
-        reading.found = isSure ? ERROR.none : ERROR.notLeaderOrFollower;
-      this.#locate();
-    }
+    const doubted = this.#readings.filter(hasFinalError);
+    if (doubted.length > 0) await this.#confirm(doubted);
+    const confirmed = new Set(doubted.filter(hasFinalError));
     this.#redirect();
     // A second read follows only if compaction had left nothing in what the first one found.
     while (this.#bytes === 0) {
@@ -143,10 +136,22 @@ class LongPoll {
     // The object store is awaited like new records, so that it delays no other partition.
     const awaitsStore = this.#bytes === 0 && this.#readings.some(isOffloaded);
     if (awaitsStore || (this.#wantsMore && this.#request.maxWaitMs > 0)) await this.#wait();
+    // A member that was behind may just have applied a deletion, and not yet the topic's successor.
+    const late = this.#readings.filter((each) => hasFinalError(each) && !confirmed.has(each));
+    if (late.length > 0) await this.#confirm(late);
+    for (const reading of late)
+      if (typeof reading.found !== "number") reading.found = ERROR.notLeaderOrFollower;
     for (const reading of this.#readings) {
       if (typeof reading.found !== "number") continue;
       reading.redirect ??= this.#route.afterError?.(reading.found) ?? null;
     }
+  }
+
+  /** Looks for these partitions again, once this member knows of all commits. */
+  async #confirm(readings: readonly Reading[]): Promise<void> {
+    const isSure = await this.#route.catchUp();
+    for (const reading of readings) reading.found = isSure ? ERROR.none : ERROR.notLeaderOrFollower;
+    this.#locate();
   }
 
   /** The consumer hears at once of partitions that it should read elsewhere. */
@@ -285,6 +290,11 @@ class LongPoll {
     reading.found = errorCode;
     this.#isComplete = true;
   }
+}
+
+/** After these errors a consumer gives up its position, so they must be certain. */
+function hasFinalError({ found }: Reading): boolean {
+  return found === ERROR.offsetOutOfRange || found === ERROR.unknownTopicOrPartition;
 }
 
 function hasUnread({ found, next, aborted }: Reading): boolean {
