@@ -10,7 +10,7 @@ import type { OwnMachine } from "./observe/machine-watch.ts";
 import type { Observer } from "./observe/observer.ts";
 import type { Plan } from "./plan/plan.ts";
 import { ConsumerGroup } from "./programs/consumer-group.ts";
-import { administer } from "./programs/kafka/kafka-admin.ts";
+import { KafkaAdmin } from "./programs/kafka/kafka-admin.ts";
 import { KafkaGroup } from "./programs/kafka/kafka-group.ts";
 import { KafkaProducer } from "./programs/kafka/kafka-producer.ts";
 import { KafkaReader } from "./programs/kafka/kafka-reader.ts";
@@ -65,7 +65,7 @@ export function preparePrograms(plan: Plan, values = PLAIN_VALUES): PreparedProg
         new Visitors(env, planned, LAST_CLIENT - nth, served).run(),
       );
     else if (planned.kind === "kafka-admin")
-      programs.set(name, (env) => administer(env, planned, nth));
+      programs.set(name, (env) => new KafkaAdmin(env, planned, LAST_CLIENT - nth, served).run());
     else if (planned.kind === "kafka-reader")
       programs.set(name, (env) => new KafkaReader(env, planned, served).run());
     else if (planned.kind === "kafka-group")

@@ -24,6 +24,7 @@ import { type Goal, recoverySteps } from "./cluster/recovery.ts";
 import { explainsStop } from "./cluster/supervisor.ts";
 import type { DigestTape } from "./observe/digest-tape.ts";
 import type { Computer, Observer, Stage, Violation } from "./observe/observer.ts";
+import type { Observers } from "./observe/observers.ts";
 import type { Plan, PlannedMishap } from "./plan/plan.ts";
 import type { SimStore } from "./world/sim-store.ts";
 import { Timeline } from "./world/timeline.ts";
@@ -82,6 +83,10 @@ export class World implements Stage {
     this.#tape = tape;
     tape?.begin(this.#datacenter.digest);
     this.#datacenter.observers.notify("attach", this);
+  }
+
+  get observers(): Observers {
+    return this.#datacenter.observers;
   }
 
   // ---- running ----

@@ -5,6 +5,7 @@
 import { PLAIN_VALUES, type RecordValues } from "../clients/sim-record.ts";
 import type { Observer } from "../observe/observer.ts";
 import { mayFoundAgain, type Plan } from "../plan/plan.ts";
+import { hasPrograms } from "../plan/programs.ts";
 import { Answers } from "./answers/answers.ts";
 import { ClassicGroups } from "./answers/classic-groups.ts";
 import { CompletedChanges } from "./answers/completed-changes.ts";
@@ -23,6 +24,7 @@ import { ReportedProgress } from "./disk/reported-progress.ts";
 import { TrialStarts } from "./disk/trial-starts.ts";
 import { GroundTruth } from "./ground-truth.ts";
 import { ClientHistory } from "./history/client-history.ts";
+import { KafkaResponses } from "./kafka/kafka-responses.ts";
 import { BoundedAborts } from "./outcomes/bounded-aborts.ts";
 import { BoundedDisk } from "./outcomes/bounded-disk.ts";
 import { IdleWork } from "./outcomes/idle-work.ts";
@@ -53,6 +55,7 @@ function checkersOfLog(plan: Plan, values: RecordValues): LogCheckers {
     new Answers(truth),
     new RetriedAppends(truth),
     new ClassicGroups(truth.groups),
+    ...(hasPrograms(plan) ? [new KafkaResponses(truth)] : []),
     new Trims(truth, plan),
     new FeatureLevels(truth),
     new Limits(truth),

@@ -6,6 +6,7 @@ import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import type { Instant, LogIndex, NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import type { GossipStatus } from "../../src/gossip/protocol.ts";
+import type { Api } from "../../src/kafka/protocol/schema.ts";
 import type { DiscoveryView } from "../../src/node/membership/discovery.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
@@ -90,6 +91,13 @@ export interface Stage {
   /** Null in plans without an object store. */
   readonly store?: SimStore | null;
   report(violation: Violation): void;
+}
+
+export interface KafkaRequest {
+  readonly api: Api;
+  readonly version: number;
+  /** As the broker decodes it. */
+  readonly request: unknown;
 }
 
 /** A property that did not hold, with facts that contradict each other. */
@@ -218,6 +226,10 @@ export interface Observer {
   offered?(node: Computer, request: ClientRequest): void;
   /** The node answers a client. The answer may still be lost. */
   answered?(node: Computer, answer: Answer): void;
+  /** The request of a simulated Kafka client has reached the node's broker. */
+  kafkaAsked?(node: Computer, asked: KafkaRequest): void;
+  /** The broker responds to it. The response may still be lost. */
+  kafkaAnswered?(node: Computer, asked: KafkaRequest, response: unknown): void;
   /** A client's call has its outcome. */
   returned?(call: Call): void;
   /**

@@ -19,6 +19,7 @@ export const TRANSACTION_PROTOCOLS = ["cairn", "kafka", "kafka-2"] as const;
  * What happens in the middle of a transaction. "zombie": the process pauses, and its successor starts.
  * "stall": it pauses, perhaps beyond the timeout. "late-requests": those of its last one arrive again.
  * "late-commit", only with Cairn's client: its commit arrives when the next transaction is about to begin.
+ * "cut", also only with that client: it is cut off until it has lost its partitions, and then goes on.
  */
 export const TRANSACTION_FAULTS = [
   "none",
@@ -28,6 +29,7 @@ export const TRANSACTION_FAULTS = [
   "stall",
   "late-requests",
   "late-commit",
+  "cut",
 ] as const;
 
 /**
@@ -107,7 +109,7 @@ export const program = z.discriminatedUnion("kind", [
   }),
   /** Each time it fetches from all partitions. After healing it reads them to their ends. */
   z.strictObject({ kind: z.literal("kafka-reader"), ...common }),
-  /** Each time it creates a new topic through one broker, and asks another for its topics. */
+  /** Each time it changes topics, records, groups or transactions, and asks two brokers about them. */
   z.strictObject({ kind: z.literal("kafka-admin"), ...common }),
   /** Each time some clients come that never return. The plan gives the cluster tiny tables. */
   z.strictObject({ kind: z.literal("kafka-visitors"), ...common, topic }),

@@ -16,7 +16,9 @@ import {
   connect,
 } from "../../src/client/client.ts";
 import { ProgramTime } from "../../src/client/client-time.ts";
+import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { ClientContext } from "../clients/sim-caller.ts";
+import type { SimComputer } from "../cluster/computer.ts";
 import type { Answer } from "../cluster/requests.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import { addressOf } from "../world/server.ts";
@@ -39,6 +41,8 @@ export interface Environment {
   partsFor(address: string, line?: Line): ChannelParts;
   /** Null if no node listens there. */
   dialKafka(address: string, line?: Line): KafkaSocket | null;
+  /** Calls `task` whenever a node becomes leader, before any client could know. */
+  whenElected(task: (leader: SimComputer) => void): void;
 }
 
 export type Program = (environment: Environment) => Promise<void>;
@@ -48,6 +52,8 @@ export class ProgramHost implements Observer {
   readonly #programs: ReadonlyMap<string, Program>;
   /** Each is made when the first client connects to a life of a node. */
   readonly #services = new Map<Computer, NodeService>();
+  readonly #whenElected: ((leader: SimComputer) => void)[] = [];
+  readonly #ledTerms = new Map<Computer, number>();
   #serviceCount = 0;
   #heal: () => void = () => undefined;
 
@@ -103,7 +109,7 @@ export class ProgramHost implements Observer {
     const dialKafka: Environment["dialKafka"] = (address, line) => {
       const parts = partsFor(address, line);
       const service = parts.findService();
-      return service && new KafkaSocket(service, parts);
+      return service && new KafkaSocket(service, parts, world.observers);
     };
     for (const [name, program] of this.#programs) {
       running.add(name);
@@ -116,6 +122,7 @@ export class ProgramHost implements Observer {
         connect: makeClient,
         partsFor,
         dialKafka,
+        whenElected: (task) => this.#whenElected.push((node) => loop.soon(() => task(node))),
       }).then(
         () => running.delete(name),
         (error) => loop.fail(error),
@@ -139,6 +146,12 @@ export class ProgramHost implements Observer {
   answered(node: Computer, answer: Answer): void {
     if (answer.requestId >= REQUEST_IDS && answer.kind !== "fetched")
       this.#services.get(node)?.answered(answer);
+  }
+
+  raftChanged(node: Computer, { role, term }: RaftStatus): void {
+    if (role !== "leader" || this.#ledTerms.get(node) === term) return;
+    this.#ledTerms.set(node, term);
+    for (const task of this.#whenElected) task(node as SimComputer);
   }
 
   nodeCrashed(node: Computer): void {

@@ -714,6 +714,10 @@ const OCCURRED: Readonly<
     expect(library.faults).toContain("outcome-unknown");
     expect(counts.unknown).toBeGreaterThan(0);
   },
+  "kafka-tools-ask-old-and-new-leaders": ({ library }, { counts }) => {
+    expect(counts.leaders).toBeGreaterThan(3);
+    expect(library.faults).toContain("not-leader");
+  },
   "visitors-fill-tiny-tables": ({ library }, { marks }) => {
     expect(marks["limit-near"]).toBeGreaterThan(2);
     expect(library.faults).not.toContain("overloaded");

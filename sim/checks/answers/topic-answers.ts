@@ -10,6 +10,7 @@ import type { Call } from "../../clients/history.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import { printOf } from "../raft/lineage.ts";
+import { withoutResets } from "../state/state-model.ts";
 import {
   boundsAt,
   describePartition,
@@ -326,7 +327,10 @@ export class TopicAnswers {
   }
 
   /** The reason of a refusal must rest on committed entries. */
-  #checkFault(node: NodeId, { request, own }: TopicAsked, fault: Fault, last: number): void {
+  #checkFault(node: NodeId, { request, own }: TopicAsked, fault: Fault, known: number): void {
+    // A follower passes on the refusal of its leader, which may know more.
+    const isPassedOn = request.kind === "append" && request.mayForward === true;
+    const last = isPassedOn ? this.#committed.lastIndex : known;
     const isTrue = this.#reasonOf(request, fault);
     if (isTrue === null || this.#holds(own, last, isTrue)) return;
     const says = `${node} refuses a request: ${JSON.stringify(fault)}`;
@@ -420,8 +424,8 @@ function isSameTopic(topic: TopicVersion, info: TopicInfo, index: number): boole
   if (topic.name !== name || topic.partitions.length !== partitions.length) return false;
   if (topic.id !== info.id || topic.createdAt !== info.createdAt) return false;
   if (
-    JSON.stringify(Object.entries(topic.settings).sort()) !==
-    JSON.stringify(Object.entries(settings).sort())
+    JSON.stringify(Object.entries(withoutResets(topic.settings)).sort()) !==
+    JSON.stringify(Object.entries(withoutResets(settings)).sort())
   ) {
     return false;
   }

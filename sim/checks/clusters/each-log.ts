@@ -39,6 +39,8 @@ const WHILE_UP = [
   "noticed",
   "offered",
   "answered",
+  "kafkaAsked",
+  "kafkaAnswered",
 ] as const;
 /** These go to the log that the node had last. */
 const AT_ANY_TIME = [

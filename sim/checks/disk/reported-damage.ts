@@ -4,6 +4,7 @@
 
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
+import type { Fault } from "../../../src/base/faults.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
 import { baseOfIndex, indexOfCheckpoint, storeFile } from "../../../src/log/format/file-names.ts";
@@ -151,18 +152,24 @@ export class ReportedDamage extends Checker {
   }
 
   offered(node: Computer, request: ClientRequest): void {
-    if (request.kind !== "fetch") return;
+    if (request.kind !== "fetch" && request.kind !== "fetch-partitions") return;
     const life = this.#lives.get(node);
     if (life !== undefined && life.known.length > 0) life.fetches.add(request.requestId);
   }
 
   answered(node: Computer, answer: Answer): void {
-    if (answer.kind !== "fault" || answer.fault.code !== "damaged") return;
-    const { file, position } = answer.fault;
+    if (answer.kind === "fault") this.#refused(node, answer.requestId, answer.fault);
+    for (const { result } of answer.kind === "fetched-partitions" ? answer.parts : [])
+      if ("code" in result) this.#refused(node, answer.requestId, result);
+  }
+
+  #refused(node: Computer, requestId: number, fault: Fault): void {
+    if (fault.code !== "damaged") return;
+    const { file, position } = fault;
     const refusal = `refuses a request because ${file} is damaged at ${position}`;
     this.#checkDamaged(node, refusal);
     const life = this.#lives.get(node);
-    if (life?.fetches.has(answer.requestId) !== true || this.#mayMisread) return;
+    if (life?.fetches.has(requestId) !== true || this.#mayMisread) return;
     if (!life.known.some((each) => each.file === file && each.position === position)) return;
     this.#report(node, refusal, "it knew of that corrupt entry, so a read must end before it");
   }

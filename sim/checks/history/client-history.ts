@@ -6,8 +6,9 @@ import { type Entry, isMarker } from "../../../src/entries/entry.ts";
 import type { SeenRecord } from "../../clients/history.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
 import { type RecordValues, recordIdOf } from "../../clients/sim-record.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { Answer, ClientRequest, ShortFetch } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
+import { byPartition } from "../answers/fetch-parts.ts";
 import { checkGroupWork } from "../answers/groups.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
@@ -27,7 +28,7 @@ export class ClientHistory extends Checker {
   readonly #records: CommittedRecords;
   /** Reads of topics are taken from the answers of nodes, because only those name the partition. */
   readonly #polls: Poll[] = [];
-  readonly #askedFrom = new Map<RequestId, number>();
+  readonly #fetches = new Map<RequestId, ClientRequest>();
   /** PERF: an entry is read many times. By its index, checksum and length. */
   readonly #decoded = new Map<string, SeenRecord[]>();
 
@@ -63,15 +64,23 @@ export class ClientHistory extends Checker {
   }
 
   offered(_node: Computer, request: ClientRequest): void {
-    if (request.kind === "fetch" && request.topic !== undefined && request.notBefore === undefined)
-      this.#askedFrom.set(request.requestId, request.from);
+    if (request.kind === "fetch" || request.kind === "fetch-partitions")
+      this.#fetches.set(request.requestId, request);
   }
 
-  answered({ name: node }: Computer, answer: Answer): void {
+  answered(node: Computer, answer: Answer): void {
+    const request = this.#fetches.get(answer.requestId);
+    if (request === undefined) return;
+    this.#fetches.delete(answer.requestId);
+    for (const [fetch, part] of byPartition(request, answer))
+      if (fetch.kind === "fetch") this.#fetched(node, fetch, part);
+  }
+
+  #fetched({ name: node }: Computer, fetch: ShortFetch, answer: Answer): void {
     if (answer.kind !== "fetched" || answer.startOffset === undefined) return;
     const partition = answer.entries[0]?.partition?.id;
     if (partition === undefined) return;
-    const from = this.#askedFrom.get(answer.requestId) ?? null;
+    const from = fetch.notBefore === undefined ? fetch.from : null;
     const records = answer.entries.flatMap((entry) =>
       isMarker(entry) ? [] : this.#recordsOf(entry),
     );

@@ -2,11 +2,11 @@
 // lost or misread on the way does harm only in the rare situation that it is for.
 
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
+import { decodeUtf8Lossy } from "../../../src/base/encoding/utf8.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import { encodeCompacted } from "../../../src/node/peers/wire/compaction-wire.ts";
 import { encodeCompare } from "../../../src/node/peers/wire/compare-wire.ts";
 import { encodeDigest } from "../../../src/node/peers/wire/digest-wire.ts";
-import { encodeForward } from "../../../src/node/peers/wire/forward-wire.ts";
 import { encodeFrame } from "../../../src/node/peers/wire/frame-wire.ts";
 import { RouteBytes } from "../../../src/node/peers/wire/head.ts";
 import { encodeRaft } from "../../../src/node/peers/wire/raft-wire.ts";
@@ -19,6 +19,7 @@ import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
+import { difference } from "../state/replayed-state.ts";
 
 /** PERF: the first frames of each shape are checked, and then one in so many. */
 const FIRST_FRAMES = 6;
@@ -61,6 +62,11 @@ function shapeOf(frame: FrozenBytes, message: RaftMessage | null): number {
 const AFTER_CHECKSUM = 8;
 
 function findDifference(frame: FrozenBytes, decoded: PeerMessage): string | null {
+  // The order of the keys in JSON means nothing.
+  if (decoded.kind === "forward") {
+    const text = decodeUtf8Lossy(frame);
+    return difference(decoded.message, JSON.parse(text.slice(text.indexOf('{"kind"'))), "message");
+  }
   let at = 0;
   for (const part of encode(decoded))
     for (let nth = 0; nth < part.length; nth++, at++)
@@ -68,7 +74,7 @@ function findDifference(frame: FrozenBytes, decoded: PeerMessage): string | null
   return at === frame.length ? null : `${frame.length} bytes become ${at}`;
 }
 
-function encode(decoded: PeerMessage): Uint8Array[] {
+function encode(decoded: Exclude<PeerMessage, { kind: "forward" }>): Uint8Array[] {
   const route = new RouteBytes(decoded.route);
   switch (decoded.kind) {
     case "hello":
@@ -88,8 +94,6 @@ function encode(decoded: PeerMessage): Uint8Array[] {
       return encodeFrame(route, decoded.message);
     case "refill":
       return encodeRefill(route, decoded.message);
-    case "forward":
-      return encodeForward(route, decoded.message);
     case "space":
       return encodeSpace(route, decoded.message);
     case "compare":

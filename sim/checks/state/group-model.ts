@@ -74,6 +74,11 @@ export class GroupModel {
     return valueAt(this.#groups.get(name) ?? [], index)?.generation.number ?? 0;
   }
 
+  get transactions(): Pick<TransactionModel, "holdersAt"> {
+    this.follow();
+    return this.#transactions;
+  }
+
   /** All committed generations, in the order of the log. */
   get generations(): readonly Begun[] {
     this.follow();

@@ -50,6 +50,12 @@ export interface Topic {
   readonly changedIndex: number;
 }
 
+/** A setting of Kafka's that is null is the same as none. */
+export function withoutResets(settings: Partial<TopicSettings>): TopicSettings {
+  const isReset = ([name, value]: [string, unknown]) => name.startsWith("kafka.") && value === null;
+  return Object.fromEntries(Object.entries(settings).filter((each) => !isReset(each))) as never;
+}
+
 export const NEW_PARTITION = {
   startOffset: 0,
   endOffset: 0,
@@ -114,7 +120,12 @@ export class StateModel {
     const { index, timestamp, partition, control } = head;
     this.#index = index;
     if (head.producerId !== 0 && !isMarker(head)) this.#produced(head);
-    for (const commit of this.#transactions.apply(head)) this.#changeGroup(commit, head);
+    for (const commit of this.#transactions.apply(head)) {
+      // A topic may have been deleted while the transaction was open.
+      const living = [0, ...[...this.#topics.values()].flatMap(({ partitions }) => partitions)];
+      const offsets = commit.offsets.filter((each) => living.includes(each.partition));
+      this.#changeGroup({ ...commit, offsets }, head);
+    }
     if (head.kind === "clock") this.#setBack(timestamp);
     if (partition !== undefined && head.kind !== "abort-list") {
       const before = this.#partitions.get(partition.id) ?? NEW_PARTITION;
@@ -266,7 +277,7 @@ export class StateModel {
       return;
     }
     while (partitions.length < (change.partitions ?? 0)) partitions.push(this.#nextPartition++);
-    const settings = { ...before?.settings, ...change.settings } as TopicSettings;
+    const settings = withoutResets({ ...before?.settings, ...change.settings });
     const created = before ?? { createdIndex: index, createdAt: timestamp };
     this.#topics.set(name, { ...created, name, partitions, settings, changedIndex: index });
   }

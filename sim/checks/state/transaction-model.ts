@@ -3,7 +3,7 @@
 
 import type { EntryHead } from "../../../src/entries/entry.ts";
 import type { GroupCommit } from "../../../src/entries/groups.ts";
-import type { TransactionChange } from "../../../src/entries/transactions.ts";
+import type { TransactionChange, TransactionPhase } from "../../../src/entries/transactions.ts";
 
 /** How a transaction ended. Its batches share this object. */
 export interface Decision {
@@ -12,66 +12,114 @@ export interface Decision {
   isCommit: boolean;
 }
 
-interface Holder {
+/** The producer that has a transactional id, between two entries. */
+export interface HolderVersion {
+  readonly id: string;
   readonly producerId: number;
-  decision: Decision;
-  pending: GroupCommit[];
-  /** The last epoch that an end has raised. Another end of that epoch is a retry. */
-  endedEpoch: number;
+  readonly epoch: number;
+  /** The epoch whose requests to raise it are retries, or -1. */
+  readonly previousEpoch: number;
+  readonly phase: TransactionPhase;
+  readonly partitions: readonly number[];
+  readonly pending: readonly GroupCommit[];
+  readonly decision: Decision;
 }
 
 export class TransactionModel {
-  /** By transactional id. */
-  readonly #holders = new Map<string, Holder>();
+  /** By transactional id. Null: it was forgotten. */
+  readonly #versions = new Map<string, { index: number; holder: HolderVersion | null }[]>();
+  readonly #holders = new Map<string, HolderVersion>();
 
   /** Of the transaction to which the producer appends now. */
   decisionOf(producerId: number): Decision {
-    const holder = [...this.#holders.values()].find((each) => each.producerId === producerId);
-    return holder?.decision ?? undecided();
+    return this.#holderOf(producerId)?.decision ?? undecided();
+  }
+
+  holdersAt(index: number): HolderVersion[] {
+    return [...this.#versions.values()].flatMap(
+      (versions) => versions.findLast((each) => each.index <= index)?.holder ?? [],
+    );
   }
 
   /** Returns the offsets that the entry commits for groups. */
-  apply({ kind, control, index }: EntryHead): readonly GroupCommit[] {
+  apply(head: EntryHead): readonly GroupCommit[] {
+    const { kind, control, index, partition } = head;
     if (kind === "recovered")
       for (const id of this.#holders.keys()) this.#change({ kind: "expire", id }, index);
+    const holder = head.transaction === "records" ? this.#holderOf(head.producerId) : undefined;
+    if (holder && partition) this.#set(holder.id, index, opened(holder, [partition.id]));
     return control?.kind === "transaction" ? this.#change(control.change, index) : [];
+  }
+
+  #holderOf(producerId: number): HolderVersion | undefined {
+    return [...this.#holders.values()].find((each) => each.producerId === producerId);
   }
 
   #change(change: TransactionChange, index: number): readonly GroupCommit[] {
     const holder = this.#holders.get(change.id);
-    if (holder === undefined) {
-      const fresh = { decision: undecided(), pending: [], endedEpoch: -1 };
-      if (change.kind === "init")
-        this.#holders.set(change.id, { producerId: change.newProducerId, ...fresh });
-      return [];
-    }
-    switch (change.kind) {
-      case "init":
-        return change.newProducerId === holder.producerId ? [] : decide(holder, index, false);
-      case "add":
-        return [];
-      case "offsets":
-        holder.pending.push(change.commit);
-        return [];
-      case "end":
-        if (change.by.epoch <= holder.endedEpoch) return [];
-        if (change.raisesEpoch) holder.endedEpoch = change.by.epoch;
-        holder.pending.push(...change.commits);
-        return decide(holder, index, change.outcome === "commit");
-      default:
-        if (change.kind === "expire") this.#holders.delete(change.id);
-        return decide(holder, index, false);
-    }
+    this.#set(change.id, index, holder ? after(holder, change, index) : first(change));
+    const isCommit = holder?.decision.index === index && holder.decision.isCommit;
+    return isCommit && change.kind === "end" ? [...holder.pending, ...change.commits] : [];
   }
+
+  #set(id: string, index: number, holder: HolderVersion | null): void {
+    const versions = this.#versions.get(id) ?? [];
+    this.#versions.set(id, versions);
+    versions.push({ index, holder });
+    if (holder === null) this.#holders.delete(id);
+    else this.#holders.set(id, holder);
+  }
+}
+
+function first(change: TransactionChange): HolderVersion | null {
+  if (change.kind !== "init") return null;
+  const { id, newProducerId: producerId } = change;
+  return { id, producerId, epoch: 0, previousEpoch: -1, ...idle("empty") };
+}
+
+function after(
+  holder: HolderVersion,
+  change: TransactionChange,
+  index: number,
+): HolderVersion | null {
+  const { epoch, previousEpoch } = holder;
+  const raised = { epoch: epoch + 1, previousEpoch: epoch };
+  const decided = (phase: "empty" | "committed" | "aborted"): HolderVersion => {
+    Object.assign(holder.decision, { index, isCommit: phase === "committed" });
+    return { ...holder, ...idle(phase) };
+  };
+  switch (change.kind) {
+    case "init":
+      if (change.newProducerId === holder.producerId || change.by?.epoch === previousEpoch)
+        return holder;
+      return { ...decided("empty"), ...raised, ...(change.by === null && { previousEpoch: -1 }) };
+    case "add":
+      return opened(holder, change.partitions);
+    case "offsets":
+      return { ...opened(holder, []), pending: [...holder.pending, change.commit] };
+    case "end": {
+      const isRetry = change.raisesEpoch ? change.by.epoch < epoch : holder.phase !== "open";
+      if (isRetry) return holder;
+      const ended = decided(change.outcome === "commit" ? "committed" : "aborted");
+      return change.raisesEpoch ? { ...ended, ...raised } : ended;
+    }
+    case "timeout":
+      return { ...decided("aborted"), ...raised };
+    case "expire":
+      decided("aborted");
+      return null;
+  }
+}
+
+function opened(holder: HolderVersion, more: readonly number[]): HolderVersion {
+  const partitions = [...new Set([...holder.partitions, ...more])];
+  return { ...holder, phase: "open", previousEpoch: -1, partitions };
+}
+
+function idle(phase: TransactionPhase) {
+  return { phase, partitions: [], pending: [], decision: undecided() };
 }
 
 function undecided(): Decision {
   return { index: Infinity, isCommit: false };
-}
-
-function decide(holder: Holder, index: number, isCommit: boolean): readonly GroupCommit[] {
-  const commits = holder.pending.splice(0);
-  Object.assign(holder.decision, { index, isCommit });
-  holder.decision = undecided();
-  return isCommit ? commits : [];
 }

@@ -59,7 +59,7 @@ export const LIBRARY = {
         timeoutMs: s.pick(300, 1000, 4000),
       });
     s.programs.push({ kind: "kafka-reader", ...common, ...s.spread(12) });
-    if (common.topic !== null) s.programs.push({ kind: "kafka-admin", atMs: 0, ...s.spread(4) });
+    if (common.topic !== null) s.programs.push({ kind: "kafka-admin", ...common, ...s.spread(12) });
     const members = { members: s.pick(2, 3), staticMembers: s.pick(0, 1, 2) };
     // A cluster without topics refuses its first group while a member is down.
     if (common.topic !== null)

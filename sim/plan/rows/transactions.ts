@@ -74,4 +74,5 @@ export function addPipeline(s: Script, atMs: number, bytes = 16): void {
     timeoutMs: s.pick(200, 1000, 2500),
     faults: ["none", "abort", ...TRANSACTION_FAULTS.filter(() => s.oneIn(2))],
   });
+  if (s.oneIn(3)) s.programs.push({ kind: "kafka-admin", atMs, topic: shared, ...s.spread(8) });
 }

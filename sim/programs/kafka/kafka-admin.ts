@@ -1,39 +1,102 @@
-// Creates topics through any Kafka broker, so that followers must pass the change to the leader.
-// Afterwards every broker must show a topic that was acknowledged.
+// A tool that sends the requests of tool-requests.ts in drawn versions, and goes on whatever they
+// answer. It makes two changes at once, and then asks the leader and its predecessor about them. It
+// asks a new leader in the instant of its election. sim/checks/kafka checks the responses.
 
-import { Metadata } from "../../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
-import { CreateTopics } from "../../../src/kafka/protocol/topic-apis.ts";
+import { NO_UUID } from "../../../src/kafka/protocol/schema.ts";
+import type { SimComputer } from "../../cluster/computer.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
-import type { Environment } from "../program-host.ts";
-import { repeat, report } from "../schedule.ts";
+import { type Environment, sleep } from "../program-host.ts";
+import { repeat, topicOf } from "../schedule.ts";
+import { Send } from "../send.ts";
+import type { ServedRecords } from "../served-records.ts";
+import {
+  CREATE_TOPIC,
+  INIT_PRODUCER,
+  type Step,
+  SUBJECTS,
+  type Subject,
+  type Tool,
+} from "./tool-requests.ts";
 
-export async function administer(
-  environment: Environment,
-  planned: ProgramOf<"kafka-admin">,
-  id: number,
-): Promise<void> {
-  const { context, prng, dialKafka } = environment;
-  const created: { name: string }[] = [];
-  let count = 0;
-  await repeat(environment, planned, async () => {
-    const [one, other] = [0, 1].map(() => dialKafka(prng.pick(context.computers).address));
-    const name = `kafka-${id}-${count++}`;
-    const configs = [{ name: "segment.ms", value: `${count}` }];
-    const response = await one?.send(CreateTopics, {
-      topics: [{ name, numPartitions: 1, replicationFactor: -1, configs }],
+/** Longer than most pauses, so that a leader which wakes up finds requests. */
+const TIMEOUT_MS = 2500;
+/** It goes on without the responses after this time. */
+const PATIENCE_MS = 150;
+
+export class KafkaAdmin {
+  readonly #environment: Environment;
+  readonly #planned: ProgramOf<"kafka-admin">;
+  readonly #tool: Tool;
+  readonly #requests: Promise<unknown>[] = [];
+  #leader: SimComputer | null = null;
+  #deposed: SimComputer | null = null;
+  #isActive = false;
+
+  constructor(
+    environment: Environment,
+    planned: ProgramOf<"kafka-admin">,
+    id: number,
+    served: ServedRecords,
+  ) {
+    const [{ prng }, name] = [environment, `tool-${id}`];
+    const producer = { producerId: 1, producerEpoch: 0 };
+    this.#environment = environment;
+    this.#planned = planned;
+    this.#tool = {
+      ...{ prng, name, producer, topicId: NO_UUID, leaderEpoch: -1 },
+      reads: { topic: name, group: name, id: name },
+      marker: { ...producer, topics: [{ name, partitionIndexes: [0] }] },
+      newSend: (partition) =>
+        new Send(environment, served, id, { topic: name, partition, count: 2, bytes: 16 }),
+    };
+  }
+
+  async run(): Promise<void> {
+    const { prng, whenElected } = this.#environment;
+    whenElected((leader) => this.#elected(leader));
+    await repeat(this.#environment, this.#planned, async () => {
+      if (!this.#isActive) await this.#send([CREATE_TOPIC, INIT_PRODUCER], this.#leader);
+      this.#isActive = true;
+      await this.#examine(prng.pick(SUBJECTS));
     });
-    if (response?.topics[0]?.errorCode === ERROR.none) created.push({ name });
-    const metadata = await other?.send(Metadata, { topics: created });
-    const lost = metadata?.topics.find(({ errorCode }) => errorCode !== ERROR.none);
-    if (lost !== undefined)
-      report(
-        environment,
-        "lost-write",
-        `CreateTopics acknowledged ${lost.name}`,
-        `Metadata answers ${lost.errorCode}`,
-      );
-    one?.close();
-    other?.close();
-  });
+    this.#isActive = false;
+    for (const request of this.#requests) await request;
+  }
+
+  #elected(leader: SimComputer): void {
+    const { prng, context } = this.#environment;
+    if (leader !== this.#leader) this.#deposed = this.#leader;
+    this.#leader = leader;
+    if (!this.#isActive || context.isClosing) return;
+    for (const subject of prng.shuffled(SUBJECTS).slice(0, 2))
+      this.#requests.push(this.#send(subject.reads, leader), this.#examine(subject));
+  }
+
+  async #examine({ changes, reads }: Subject): Promise<void> {
+    const { prng } = this.#environment;
+    const { name } = this.#tool;
+    const topic = prng.pick([name, name, topicOf(this.#planned)]);
+    Object.assign(this.#tool.reads, { topic }, prng.chance(1, 3) && { group: name, id: name });
+    const anyOr = (node: SimComputer | null) => (prng.chance(1, 5) ? null : node);
+    await Promise.all([0, 1].map(() => this.#send([prng.pick(changes)], anyOr(this.#leader))));
+    const some = prng.shuffled(reads).slice(0, 2);
+    if (prng.chance(1, 2)) some.push(prng.pick(changes));
+    void this.#send(some, anyOr(this.#deposed));
+    await this.#send(some.slice(0, 2), this.#leader);
+  }
+
+  /** Each request has its own connection, so none waits for another. Null is any node. */
+  async #send(steps: readonly Step[], node: SimComputer | null): Promise<void> {
+    const { prng, context, dialKafka } = this.#environment;
+    if (context.isClosing) return;
+    const requests = steps.map(async ({ api, run }) => {
+      const socket = dialKafka((node ?? prng.pick(context.computers)).address);
+      if (socket === null) return;
+      const version = prng.between(...api.versions);
+      await run(this.#tool, (request) => socket.send(api, request, TIMEOUT_MS, version), version);
+      socket.close();
+    });
+    this.#requests.push(...requests);
+    await Promise.race([Promise.all(requests), sleep(PATIENCE_MS)]);
+  }
 }

@@ -5,9 +5,10 @@ import { Metadata } from "../../../src/kafka/protocol/cluster-apis.ts";
 import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
 import { NO_UUID } from "../../../src/kafka/protocol/schema.ts";
 import { type Environment, sleep } from "../program-host.ts";
-import type { KafkaSocket } from "./kafka-socket.ts";
+import { type KafkaSocket, since } from "./kafka-socket.ts";
 
 const BACKOFF_MS = 40;
+const WITH_IDS = since(10);
 
 export class KafkaClient {
   /** Of the topic, as of the latest metadata. */
@@ -39,7 +40,12 @@ export class KafkaClient {
       await sleep(BACKOFF_MS);
       const { isClosing } = context;
       const any = dialKafka(prng.pick(context.computers).address);
-      const metadata = await any?.send(Metadata, { topics: [{ name: this.#topic }] }, 500);
+      const metadata = await any?.send(
+        Metadata,
+        { topics: [{ name: this.#topic }] },
+        500,
+        WITH_IDS,
+      );
       any?.close();
       const [topic] = metadata?.topics ?? [];
       if (isClosing && topic?.errorCode === ERROR.unknownTopicOrPartition) return null;

@@ -25,7 +25,7 @@ import type { ProgramOf } from "../../plan/programs.ts";
 import { type Environment, sleep } from "../program-host.ts";
 import { repeat, report, topicOf } from "../schedule.ts";
 import { KafkaClient } from "./kafka-client.ts";
-import type { KafkaSocket } from "./kafka-socket.ts";
+import { ANY_VERSION, type KafkaSocket, since } from "./kafka-socket.ts";
 
 const HEARTBEAT_MS = 200;
 const REBALANCE_MS = 800;
@@ -128,19 +128,23 @@ export class KafkaGroup {
     member.reported = null;
     await sleep(BACKOFF_MS);
     const any = dialKafka(prng.pick(context.computers).address);
-    const found = await any?.send(FindCoordinator, { key: this.#groupId }, 500, 3);
+    const request = { key: this.#groupId, coordinatorKeys: [this.#groupId] };
+    const response = await any?.send(FindCoordinator, request, 500, ANY_VERSION);
+    const found = response?.coordinators[0] ?? response;
     any?.close();
     if (found?.errorCode === ERROR.none) member.socket = dialKafka(`${found.host}:${found.port}`);
   }
 
   async #restart(member: Member, socket: KafkaSocket): Promise<void> {
-    const leaves = this.#environment.prng.chance(2, 3);
+    const leaves = member.id !== "" && this.#environment.prng.chance(2, 3);
     member.owned = null;
     if (leaves && this.#planned.protocol === "consumer") {
       const memberEpoch = member.instance === null ? -1 : -2;
       await socket.send(ConsumerGroupHeartbeat, { ...this.#senderOf(member), memberEpoch });
-    } else if (leaves && member.instance === null)
-      await socket.send(LeaveGroup, { groupId: this.#groupId, members: [{ memberId: member.id }] });
+    } else if (leaves && member.instance === null) {
+      const sender = this.#senderOf(member);
+      await socket.send(LeaveGroup, { ...sender, members: [sender] }, 1000, ANY_VERSION);
+    }
     socket.close();
     Object.assign(member, NEW_PROCESS);
   }
@@ -160,7 +164,7 @@ export class KafkaGroup {
   }
 
   async #join(member: Member, socket: KafkaSocket): Promise<void> {
-    const { prng, stage } = this.#environment;
+    const { stage } = this.#environment;
     const metadata = encodeTopicLists("subscription", new Map([[this.#topic, []]]));
     const terms = {
       sessionTimeoutMs: this.#planned.sessionMs,
@@ -172,7 +176,7 @@ export class KafkaGroup {
       JoinGroup,
       { ...this.#senderOf(member), ...terms },
       2 * REBALANCE_MS,
-      prng.pick([5, 9]),
+      since(member.instance === null ? 1 : 5),
     );
     if (joined?.errorCode === ERROR.memberIdRequired) member.id = joined.memberId;
     else if (this.#isSuccess(member, joined)) {
@@ -189,12 +193,13 @@ export class KafkaGroup {
     const sorted = skipAssignment
       ? []
       : members.toSorted((a, b) => (a.memberId < b.memberId ? -1 : 1));
-    const assignments = sorted.map(({ memberId, groupInstanceId }, nth) => {
+    const assignments = sorted.map(({ memberId }, nth) => {
       // Partitions move with each generation.
       const share = [...Array(this.#partitions).keys()].filter(
         (at) => (at + generationId) % members.length === nth,
       );
-      this.#assigned.set(`${generationId} ${groupInstanceId ?? memberId}`, share);
+      // Old versions do not name the instance, but a static member's id begins with it.
+      this.#assigned.set(`${generationId} ${/^static-\d+/.exec(memberId)?.[0] ?? memberId}`, share);
       return {
         memberId,
         assignment: encodeTopicLists("assignment", new Map([[this.#topic, share]])),
@@ -202,9 +207,9 @@ export class KafkaGroup {
     });
     const synced = await socket.send(
       SyncGroup,
-      { ...this.#senderOf(member), assignments },
+      { ...this.#senderOf(member), protocolType: "consumer", protocolName: "turns", assignments },
       2 * REBALANCE_MS,
-      4,
+      since(member.instance === null ? 0 : 3),
     );
     // Clients join again after any failure of SyncGroup.
     if (!this.#isSuccess(member, synced)) {
@@ -229,13 +234,15 @@ export class KafkaGroup {
     ]);
     const terms = { instanceId: member.instance, rebalanceTimeoutMs: 2 * REBALANCE_MS };
     const topicPartitions = held.length === 0 ? [] : [{ topicId: this.#topicId, partitions: held }];
-    const told = await socket.send(ConsumerGroupHeartbeat, {
+    const request = {
       ...this.#senderOf(member),
       memberEpoch: member.epoch,
       ...(member.epoch === 0 && topics),
       ...(member.reported === null && terms),
       ...(member.reported !== held.join() && { topicPartitions }),
-    });
+    };
+    const versions = since("subscribedTopicRegex" in request ? 1 : 0);
+    const told = await socket.send(ConsumerGroupHeartbeat, request, 1000, versions);
     if (!this.#isSuccess(member, told)) return sleep(HEARTBEAT_MS);
     const [share] = told.assignment?.topicPartitions ?? [];
     const owned = share?.partitions ?? [];
@@ -268,22 +275,21 @@ export class KafkaGroup {
   async #work(member: Member, socket: KafkaSocket, owned: readonly number[]): Promise<void> {
     const { context, stage } = this.#environment;
     const [sender, name, known] = [this.#senderOf(member), this.#topic, new Map(this.#committed)];
-    const fetched = await socket.send(
-      OffsetFetch,
-      { ...sender, topics: [{ name, partitionIndexes: owned }] },
-      500,
-      7,
-    );
+    const asked = { groupId: this.#groupId, topics: [{ name, partitionIndexes: owned }] };
+    const response = await socket.send(OffsetFetch, { ...asked, groups: [asked] }, 500, since(2));
+    const fetched = response?.groups[0] ?? response;
     if (!this.#isSuccess(member, fetched)) return;
     // It is still a member, so the group has not expired before the read.
     const beat = await (member.epoch === 0
-      ? socket.send(Heartbeat, sender, 500)
-      : socket.send(ConsumerGroupDescribe, { groupIds: [this.#groupId] }, 500).then((described) => {
-          const isListed = described?.groups[0]?.members.some(
-            ({ memberId }) => memberId === member.id,
-          );
-          return isListed ? { errorCode: ERROR.none } : null;
-        }));
+      ? socket.send(Heartbeat, sender, 500, since(member.instance === null ? 0 : 3))
+      : socket
+          .send(ConsumerGroupDescribe, { groupIds: [this.#groupId] }, 500, ANY_VERSION)
+          .then((described) => {
+            const isListed = described?.groups[0]?.members.some(
+              ({ memberId }) => memberId === member.id,
+            );
+            return isListed ? { errorCode: ERROR.none } : null;
+          }));
     if (!this.#isSuccess(member, beat)) return;
     for (const { partitionIndex, committedOffset } of fetched.topics[0]?.partitions ?? []) {
       const { offset = -1, sentAt = 0, by } = known.get(partitionIndex) ?? {};
@@ -306,6 +312,7 @@ export class KafkaGroup {
       OffsetCommit,
       { ...sender, generationIdOrMemberEpoch: commit.offset, topics: [{ name, partitions }] },
       500,
+      since(member.epoch > 0 ? 9 : member.instance === null ? 0 : 7),
     );
     const results = stored?.topics[0]?.partitions ?? [];
     if (

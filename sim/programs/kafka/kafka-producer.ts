@@ -9,7 +9,7 @@ import { repeat, report, topicOf } from "../schedule.ts";
 import { Send } from "../send.ts";
 import type { ServedRecords } from "../served-records.ts";
 import { KafkaClient } from "./kafka-client.ts";
-import type { KafkaSocket } from "./kafka-socket.ts";
+import { ANY_VERSION, type KafkaSocket } from "./kafka-socket.ts";
 
 const IN_FLIGHT = 5;
 const NO_PRODUCER = -1;
@@ -67,7 +67,12 @@ export class KafkaProducer {
       const socket = await this.#client.leader();
       if (socket === null) return;
       if (this.#planned.isIdempotent && this.#producerId === NO_PRODUCER) {
-        const response = await socket.send(InitProducerId, { transactionalId: null });
+        const response = await socket.send(
+          InitProducerId,
+          { transactionalId: null },
+          1000,
+          ANY_VERSION,
+        );
         if (response?.errorCode === ERROR.none) this.#producerId = response.producerId;
         else this.#client.disconnect();
         continue;
@@ -107,7 +112,12 @@ export class KafkaProducer {
   ): Promise<void> {
     const { timeoutMs, isIdempotent } = this.#planned;
     const topicData = [{ name: this.#topic, partitionData: batches }];
-    const response = await socket.send(Produce, { acks: -1, timeoutMs, topicData }, timeoutMs);
+    const response = await socket.send(
+      Produce,
+      { acks: -1, timeoutMs, topicData },
+      timeoutMs,
+      ANY_VERSION,
+    );
     for (const batch of batches) {
       const isSame = ({ index }: { readonly index: number }): boolean => index === batch.index;
       const { errorCode = ERROR.requestTimedOut, baseOffset = -1 } =

@@ -19,7 +19,7 @@ import { type Environment, sleep } from "../program-host.ts";
 import { maybeReport, repeat, report, topicOf } from "../schedule.ts";
 import type { ServedRecords } from "../served-records.ts";
 import { KafkaClient } from "./kafka-client.ts";
-import type { KafkaSocket } from "./kafka-socket.ts";
+import { type KafkaSocket, since } from "./kafka-socket.ts";
 
 export const EARLIEST = -2;
 export const LATEST = -1;
@@ -163,7 +163,8 @@ export async function offsetAt(
 ): Promise<number | null> {
   const topics = [{ name, partitions: [{ partitionIndex, timestamp }] }];
   const request = { replicaId: -1, isolationLevel: Number(isCommitted), topics };
-  const result = (await socket.send(ListOffsets, request))?.topics[0]?.partitions[0];
+  const response = await socket.send(ListOffsets, request, 1000, since(isCommitted ? 2 : 0));
+  const result = response?.topics[0]?.partitions[0];
   if (result?.errorCode === ERROR.none) return result.offset;
   socket.close();
   return null;

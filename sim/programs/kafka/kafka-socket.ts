@@ -4,8 +4,16 @@
 import { assert } from "../../../src/base/assert.ts";
 import { concat } from "../../../src/base/encoding/bytes.ts";
 import type { Connection as BrokerSide } from "../../../src/kafka/broker/connection.ts";
-import { decodeResponse, encodeRequest } from "../../../src/kafka/protocol/messages.ts";
+import {
+  decodeResponse,
+  encodeRequest,
+  readRequest,
+  readRequestHeader,
+} from "../../../src/kafka/protocol/messages.ts";
 import type { Api, DecodedOf, GivenOf } from "../../../src/kafka/protocol/schema.ts";
+import { Reader } from "../../../src/kafka/protocol/wire.ts";
+import type { KafkaRequest } from "../../observe/observer.ts";
+import type { Observers } from "../../observe/observers.ts";
 import type { NodeService } from "../node-service.ts";
 import { type ChannelParts, Connection } from "../sim-channel.ts";
 import { usualVersionOf } from "./usual-version.ts";
@@ -16,26 +24,40 @@ const RESET_EVERY = 25;
 const CONGESTED_EVERY = 5;
 const CONGESTION_MICROS = 3000;
 
+/** A request is sent in one of these versions, as far as its API has them. */
+export type Versions = readonly [first: number, last: number];
+
+export function since(first: number): Versions {
+  return [first, Infinity];
+}
+
+export const ANY_VERSION: Versions = since(0);
+
 export class KafkaSocket {
   isOpen = true;
   readonly #parts: ChannelParts;
   readonly #wire: Connection;
   readonly #broker: BrokerSide;
-  readonly #waiting: ((frame: Uint8Array | null) => void)[] = [];
+  readonly #arrived: (asked: KafkaRequest) => void;
+  /** The requests that the broker has not answered, with their correlation ids. */
+  readonly #unanswered: (readonly [KafkaRequest, number])[] = [];
+  readonly #waiting: ((response: unknown) => void)[] = [];
   #correlationId = 0;
 
-  constructor(service: NodeService, parts: ChannelParts) {
+  constructor(service: NodeService, parts: ChannelParts, observers?: Observers) {
     const { prng, loop, context } = parts;
     this.#parts = parts;
+    this.#arrived = (asked) => observers?.notify("kafkaAsked", service.computer, asked);
     this.#wire = new Connection(service, parts, () => this.close());
     this.#broker = service.broker.accept(
       { host: "client", port: 0, subject: "root" },
       {
         write: (bytes) => {
-          const frame = concat(bytes).subarray(4);
+          const [asked, response] = this.#decode(concat(bytes).subarray(4));
+          observers?.notify("kafkaAnswered", service.computer, asked, response);
           const isReset = !context.isClosing && prng.chance(1, RESET_EVERY);
           this.#wire.send("client", () =>
-            isReset ? this.close() : this.#waiting.shift()?.(frame),
+            isReset ? this.close() : this.#waiting.shift()?.(response),
           );
           if (!prng.chance(1, CONGESTED_EVERY)) return true;
           loop.after(CONGESTION_MICROS, () => service.run(() => this.#broker.drained()));
@@ -52,22 +74,37 @@ export class KafkaSocket {
     api: Of,
     request: GivenOf<Of["request"]>,
     timeoutMs = 1000,
-    version: number = usualVersionOf(api),
+    versions: number | Versions = usualVersionOf(api),
   ): Promise<DecodedOf<Of["response"]> | null> {
     if (!this.isOpen) return null;
+    const { prng, context } = this.#parts;
+    const [first, last] = typeof versions === "number" ? [versions, versions] : versions;
+    const version = prng.between(Math.max(first, api.versions[0]), Math.min(last, api.versions[1]));
     const header = { version, correlationId: ++this.#correlationId, clientId: "sim" };
     const bytes = concat(encodeRequest(api, header, request));
-    const cut = this.#parts.prng.below(bytes.length);
-    for (const chunk of [bytes.subarray(0, cut), bytes.subarray(cut)])
-      this.#wire.send("server", () => this.#broker.received(chunk));
+    const reader = new Reader(bytes.slice(4));
+    readRequestHeader(reader);
+    const asked = { api, version, request: readRequest(reader, api, version) };
+    this.#unanswered.push([asked, header.correlationId]);
+    const cut = prng.below(bytes.length);
+    this.#wire.send("server", () => this.#broker.received(bytes.subarray(0, cut)));
+    this.#wire.send("server", () => {
+      this.#arrived(asked);
+      this.#broker.received(bytes.subarray(cut));
+    });
     const timer = setTimeout(() => this.close(), timeoutMs);
-    const frame = await new Promise<Uint8Array | null>((resolve) => this.#waiting.push(resolve));
+    const response = await new Promise((resolve) => this.#waiting.push(resolve));
     clearTimeout(timer);
-    if (frame === null) return null;
-    const { correlationId, response } = decodeResponse(api, version, frame);
-    assert(correlationId === header.correlationId, "responses come in the order of requests");
-    this.#parts.context.history.kafkaApis.add(api.name);
+    if (response !== null) context.history.kafkaApis.add(api.name);
     return response;
+  }
+
+  #decode(frame: Uint8Array): [KafkaRequest, unknown] {
+    const [asked, expectedId] = this.#unanswered.shift() ?? [];
+    assert(asked !== undefined, "a response has a request");
+    const { correlationId, response } = decodeResponse(asked.api, asked.version, frame);
+    assert(correlationId === expectedId, "responses come in the order of requests");
+    return [asked, response];
   }
 
   close(): void {

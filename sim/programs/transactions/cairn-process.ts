@@ -52,6 +52,9 @@ export async function runCairnProcess(worker: Worker, nth: number): Promise<void
             delayEnd() {
               isDelaying = true;
             },
+            cut(ms) {
+              line.cutUntil = environment.stage.now + 1000 * ms;
+            },
             // These processes share no id. Their group fences them.
             isFenced: () => false,
           });

@@ -15,18 +15,22 @@ import {
 import { nameOf } from "../../clients/client-topics.ts";
 import type { RecordId } from "../../clients/history.ts";
 import { KafkaClient } from "../kafka/kafka-client.ts";
+import { ANY_VERSION, type Versions } from "../kafka/kafka-socket.ts";
 import { report } from "../schedule.ts";
 import type { Send } from "../send.ts";
 import { fetchCommitted, type Position } from "./readers.ts";
 import type { Session, Worker } from "./worker.ts";
 
 const REQUEST_MS = 600;
-/** The last versions of the old protocol. */
-const OLD_VERSIONS = new Map<Api, number>([
-  [Produce, 9],
-  [InitProducerId, 4],
-  [EndTxn, 3],
-  [TxnOffsetCommit, 3],
+/** In version 2, these requests have their latest version. */
+const OLD_VERSIONS = new Map<Api, Versions>([
+  [Produce, [0, 11]],
+  // Earlier ones cannot raise an epoch without taking the id from a successor.
+  [InitProducerId, [3, 4]],
+  [AddPartitionsToTxn, [0, 3]],
+  [AddOffsetsToTxn, ANY_VERSION],
+  [EndTxn, [0, 4]],
+  [TxnOffsetCommit, [0, 4]],
 ]);
 const RETRIED: readonly number[] = [
   ERROR.notLeaderOrFollower,
@@ -65,6 +69,7 @@ export class KafkaProcess implements Session {
   #previous: (() => Promise<unknown>)[] = [];
   /** A request of this epoch has failed, and may still be on its way. */
   #hasFailed = false;
+  #hasCrashed = false;
 
   constructor(worker: Worker, nth: number, isOld: boolean) {
     const transactionalId = isOld || worker.group === null ? worker.name : `${worker.name}-${nth}`;
@@ -79,11 +84,11 @@ export class KafkaProcess implements Session {
   async run(): Promise<void> {
     const worker = this.#worker;
     const { group } = worker;
-    let isAlive =
-      (await this.#init()) && (group === null || this.#isOld || (await this.#join(group)));
+    let isAlive = await this.#start();
     if (isAlive) worker.newest = this.#nth;
     while (isAlive) {
       isAlive = await (group === null ? this.#transact([], null) : this.#copy(group));
+      isAlive ||= await this.#recover();
       isAlive &&= !worker.isReplaced(this.#nth) && (await worker.hasWork());
     }
     this.#client.disconnect();
@@ -125,6 +130,19 @@ export class KafkaProcess implements Session {
   }
 
   /** These steps return false if the process must end. */
+  async #start(): Promise<boolean> {
+    const { group } = this.#worker;
+    return (await this.#init()) && (group === null || this.#isOld || this.#join(group));
+  }
+
+  /** After a failed commit or abort, or without its partitions, it often goes on with a new epoch. */
+  async #recover(): Promise<boolean> {
+    const worker = this.#worker;
+    if (this.#hasCrashed || worker.environment.prng.chance(1, 3)) return false;
+    // A zombie that joined again would oust its successor.
+    return worker.isReplaced(this.#nth) ? this.#init() : this.#start();
+  }
+
   async #init(): Promise<boolean> {
     const request = { ...this.#sender, transactionTimeoutMs: this.#worker.timeoutMs };
     return this.#adopt(await this.#call(InitProducerId, request, (r) => r));
@@ -180,19 +198,29 @@ export class KafkaProcess implements Session {
   async #transact(consumed: readonly RecordId[], position: Position | null): Promise<boolean> {
     const transaction = this.#worker.begin(consumed);
     this.#previous = this.#sent.splice(0);
-    const isOwner = position === null || (await this.#sendOffset(position));
+    // With the offset last, it may lose the partition after it has written its records.
+    const isOffsetFirst = this.#worker.environment.prng.chance(1, 2);
+    let isOwner = !isOffsetFirst || (await this.#sendOffset(position));
     const ending = isOwner ? await this.#worker.fill(transaction, this) : "abort";
-    if (ending === "crash") return false;
-    const committed = ending === "commit";
-    const ended = await this.#call(EndTxn, { ...this.#sender, committed }, (r) => r);
-    if (ended !== null && committed) transaction.outcome = "committed";
+    this.#hasCrashed = ending === "crash";
+    if (this.#hasCrashed) return false;
+    if (ending === "commit" && !isOffsetFirst) isOwner = await this.#sendOffset(position);
+    const end = (committed: boolean) =>
+      this.#call(EndTxn, { ...this.#sender, committed }, (r) => r);
+    const commits = ending === "commit" && isOwner;
+    if (!commits) transaction.outcome = "aborted";
+    const committed = commits ? await end(true) : null;
+    const ended = committed ?? (await end(false));
+    if (ended !== null) transaction.outcome = committed === null ? "aborted" : "committed";
     if (ended === null || !isOwner) return false;
     if (!this.#isOld) return this.#adopt(ended);
     // In the old protocol only a new epoch keeps a late request out of the next transaction.
     return !this.#hasFailed || this.#init();
   }
 
-  async #sendOffset({ topic: name, partition, next }: Position): Promise<boolean> {
+  async #sendOffset(position: Position | null): Promise<boolean> {
+    if (position === null) return true;
+    const { topic: name, partition, next } = position;
     const sender = { ...this.#sender, groupId: this.#worker.group ?? "" };
     if (this.#isOld && (await this.#call(AddOffsetsToTxn, sender, (r) => r)) === null) return false;
     const topics = [{ name, partitions: [{ partitionIndex: partition, committedOffset: next }] }];

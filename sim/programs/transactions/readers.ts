@@ -15,6 +15,7 @@ import type { Environment } from "../program-host.ts";
 import { report } from "../schedule.ts";
 
 const READ_COMMITTED = 1;
+const BY_NAME = [0, 12] as const;
 
 /** Where a reader continues in one partition. */
 export interface Position {
@@ -74,13 +75,14 @@ export async function fetchCommitted(
   const { topic, partition, next: fetchOffset } = position;
   const maxBytes = environment.prng.pick([1, 600, 100_000]);
   const socket = await client.leader();
-  const response = await socket?.send(Fetch, {
+  const request = {
     isolationLevel: READ_COMMITTED,
     maxWaitMs: 30,
     minBytes: 1,
     maxBytes,
     topics: [{ topic, partitions: [{ partition, fetchOffset, partitionMaxBytes: maxBytes }] }],
-  });
+  };
+  const response = await socket?.send(Fetch, request, 1000, BY_NAME);
   const result = response?.responses[0]?.partitions[0];
   if (socket !== null && result?.errorCode === ERROR.offsetOutOfRange)
     position.next = (await offsetAt(socket, topic, partition, EARLIEST)) ?? fetchOffset;

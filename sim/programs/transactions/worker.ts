@@ -11,6 +11,8 @@ import type { ServedRecords } from "../served-records.ts";
 
 /** A leader notices a timeout this much later. */
 const LATE_MS = 700;
+/** Longer than the session of a copier. */
+const CUT_MS = 1400;
 
 /** What a process does for a transaction. */
 export interface Session {
@@ -20,6 +22,8 @@ export interface Session {
   repeatRequests(): void;
   /** The network keeps the requests that end this transaction. */
   delayEnd?(): void;
+  /** No message of the process arrives for this long. */
+  cut?(ms: number): void;
   /** Whether another process has started with the same transactional id. */
   isFenced(): boolean;
 }
@@ -113,6 +117,7 @@ export class Worker {
     if (fault === "crash") return "crash";
     if (fault === "late-requests") session.repeatRequests();
     if (fault === "late-commit") session.delayEnd?.();
+    if (fault === "cut") session.cut?.(CUT_MS);
     if (fault === "zombie") this.#startNext();
     if (fault !== "none") await sleep(prng.between(10, fault === "zombie" ? 500 : 60));
     if (fault === "stall") await sleep(prng.below(timeoutMs + LATE_MS));

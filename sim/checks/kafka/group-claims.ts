@@ -1,0 +1,149 @@
+// What the responses about groups and their offsets claim.
+
+import {
+  ConsumerGroupDescribe,
+  ConsumerGroupHeartbeat,
+  DeleteGroups,
+  DescribeGroups,
+  FindCoordinator,
+  Heartbeat,
+  JoinGroup,
+  LeaveGroup,
+  ListGroups,
+  OffsetCommit,
+  OffsetDelete,
+  OffsetFetch,
+  SyncGroup,
+} from "../../../src/kafka/protocol/group-apis.ts";
+import { ALWAYS, type Claim, haveSame, OF_MEMBERS, type Rule, rule } from "./claims.ts";
+import type { LogView } from "./log-view.ts";
+import { leaderIs } from "./topic-claims.ts";
+
+const IS_STORED: Readonly<Record<string, boolean>> = { Dead: false, Empty: true };
+
+function membersOf(at: LogView, group: string) {
+  return at.group(group)?.generation.members ?? [];
+}
+
+/** A member must not go on in a generation when the log has a later one. */
+function inGeneration(code: number, group: string, generation: number): Claim {
+  const none = (at: LogView) => (at.group(group)?.generation.number ?? 0) <= generation;
+  return { ...OF_MEMBERS, code, group, none };
+}
+
+export const GROUP_RULES: readonly Rule[] = [
+  rule(FindCoordinator, (_, response, { version }) =>
+    (version < 4 ? [response] : response.coordinators).map(({ errorCode: code, nodeId }) => {
+      return { ...leaderIs(nodeId), code };
+    }),
+  ),
+
+  rule(JoinGroup, ({ groupId }, { errorCode, generationId }) => [
+    { ...inGeneration(errorCode, groupId, generationId), memberIdRequired: ALWAYS },
+  ]),
+  rule(Heartbeat, ({ groupId, generationId }, { errorCode }) => [
+    inGeneration(errorCode, groupId, generationId),
+  ]),
+  rule(SyncGroup, ({ groupId: group, generationId, memberId }, { errorCode: code }) => {
+    const none = (at: LogView) =>
+      at.group(group)?.generation.number === generationId &&
+      membersOf(at, group).some(({ id }) => id === memberId);
+    return [{ ...OF_MEMBERS, code, group, none }];
+  }),
+  rule(LeaveGroup, ({ groupId: group }, response) =>
+    [response, ...response.members].map(({ errorCode: code }) => {
+      return { ...OF_MEMBERS, code, group, none: ALWAYS };
+    }),
+  ),
+  rule(ConsumerGroupHeartbeat, ({ groupId: group }, { errorCode: code, memberId, assignment }) => {
+    const none = (at: LogView) => {
+      const owned = membersOf(at, group).find(({ id }) => id === memberId)?.partitions ?? [];
+      return (assignment?.topicPartitions ?? []).every(({ topicId, partitions }) => {
+        const all = at.topicWithId(topicId)?.partitions ?? [];
+        return partitions.every((ordinal) => owned.some((id) => id === all[ordinal]?.id));
+      });
+    };
+    const own = { fencedMemberEpoch: ALWAYS, unreleasedInstanceId: ALWAYS };
+    return [{ ...OF_MEMBERS, ...own, code, group, none }];
+  }),
+
+  rule(OffsetCommit, ({ groupId: group, topics: sent }, { topics }) =>
+    topics.flatMap(({ name: topic, partitions }, nth) =>
+      partitions.map(({ errorCode: code, partitionIndex: partition }, place) => ({
+        ...{ ...OF_MEMBERS, code, group, topic, partition },
+        // A commit that meets the deletion of its topic counts as the earlier of the two.
+        none: (at) =>
+          at.offset(group, topic, partition) === sent[nth]?.partitions[place]?.committedOffset ||
+          at.deletes(topic),
+        staleMemberEpoch: ALWAYS,
+        // The table of offsets is full.
+        invalidCommitOffsetSize: ALWAYS,
+      })),
+    ),
+  ),
+  rule(OffsetFetch, ({ groupId, requireStable }, response, { version }) =>
+    (version < 8 ? [{ ...response, groupId }] : response.groups).flatMap(
+      ({ errorCode, groupId: group, topics }) => [
+        { code: errorCode, group, none: ALWAYS },
+        ...topics.flatMap(({ name: topic, partitions }) =>
+          partitions.flatMap(({ errorCode: code, partitionIndex: partition, committedOffset }) => {
+            const isPending = (at: LogView) => at.isPending(group, topic, partition);
+            const about = { code, group, topic, partition, unstableOffsetCommit: isPending };
+            return [
+              {
+                ...about,
+                none: (at: LogView) => at.offset(group, topic, partition) === committedOffset,
+              },
+              { ...about, none: (at: LogView) => !requireStable || !isPending(at) },
+            ];
+          }),
+        ),
+      ],
+    ),
+  ),
+  rule(OffsetDelete, ({ groupId: group }, { errorCode, topics }) => [
+    { code: errorCode, group, none: (at) => at.group(group) !== null },
+    ...topics.flatMap(({ name: topic, partitions }) =>
+      partitions.map(
+        ({ errorCode: code, partitionIndex: partition }): Claim => ({
+          ...{ code, group, topic, partition },
+          none: (at) => at.offset(group, topic, partition) === -1,
+          groupSubscribedToTopic: (at) =>
+            membersOf(at, group).some((m) => m.topics.includes(topic)),
+        }),
+      ),
+    ),
+  ]),
+
+  rule(DeleteGroups, (_, { results }) =>
+    results.map(({ errorCode: code, groupId: group }) => ({
+      ...{ code, group },
+      none: (at) => at.group(group) === null && at.before.group(group) !== null,
+    })),
+  ),
+  // Clients join the lists of all brokers, so only the leader's has any groups.
+  rule(ListGroups, (_, { errorCode: code, groups }, { isLeader }) => {
+    const listed = groups.map(({ groupId }) => groupId);
+    const isWhole = (at: LogView) =>
+      haveSame(
+        listed,
+        at.groups.map(({ name }) => name),
+      );
+    return [{ code, group: "", none: isLeader || listed.length > 0 ? isWhole : ALWAYS }];
+  }),
+  // The leader knows of joins and timeouts before its log has them, so the members are not compared.
+  rule(DescribeGroups, (_, { groups }) =>
+    groups.map(({ errorCode: code, groupId: group, groupState }) => ({
+      ...{ code, group },
+      none: (at) =>
+        !(groupState in IS_STORED) || (at.group(group) !== null) === IS_STORED[groupState],
+    })),
+  ),
+  rule(ConsumerGroupDescribe, (_, { groups }) =>
+    groups.map(({ errorCode: code, groupId: group, groupEpoch }) => ({
+      ...inGeneration(code, group, groupEpoch),
+      // As in Kafka, a classic group is not found.
+      groupIdNotFound: (at) => membersOf(at, group).every(({ consumer }) => !consumer),
+    })),
+  ),
+];

@@ -1,0 +1,125 @@
+// Which of Kafka's handlers the simulator calls, and the races that its callers have found.
+
+import { readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { RULES } from "../../sim/checks/kafka/kafka-responses.ts";
+import { decodePlan, planOf } from "../../sim/plan/plan.ts";
+import type { KafkaSocket } from "../../sim/programs/kafka/kafka-socket.ts";
+import { type Program, ProgramHost, sleep } from "../../sim/programs/program-host.ts";
+import { runPlanAsync } from "../../sim/run-async.ts";
+import { World } from "../../sim/world.ts";
+import { FEATURE_LEVEL_MAX } from "../../src/base/features.ts";
+import { encodeKafkaBody, kafkaPrefix } from "../../src/entries/kafka-batch.ts";
+import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
+import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
+import { Fetch, Produce } from "../../src/kafka/protocol/record-apis.ts";
+import type { Api } from "../../src/kafka/protocol/schema.ts";
+import { CreateTopics, DeleteTopics } from "../../src/kafka/protocol/topic-apis.ts";
+import { errorsIn } from "../kafka/raw-client.ts";
+
+const SCENARIO = new URL(
+  "../../scenarios/kafka-tools-ask-old-and-new-leaders.json",
+  import.meta.url,
+);
+
+/** The APIs without a simulated caller, by reason. */
+const NOT_CALLED = {
+  "the response does not depend on the state of the cluster": [
+    ...["DescribeAcls", "CreateAcls", "DeleteAcls", "DescribeClientQuotas", "AlterClientQuotas"],
+    ...["CreateDelegationToken", "RenewDelegationToken", "ExpireDelegationToken"],
+    ...["DescribeDelegationToken", "ListConfigResources", "ListPartitionReassignments"],
+    ...["AddRaftVoter", "RemoveRaftVoter", "UnregisterBroker", "UpdateFeatures"],
+    "AlterUserScramCredentials",
+  ],
+  "it changes nothing, and finds topics and the leader as Metadata does": [
+    ...["ElectLeaders", "AlterPartitionReassignments", "AlterReplicaLogDirs"],
+  ],
+  "it shows an operator what one member knows, which no entry of the log decides": [
+    ...["DescribeQuorum", "DescribeLogDirs", "DescribeUserScramCredentials"],
+  ],
+};
+
+test("each handler has a simulated caller and a rule for its responses, or a reason", async () => {
+  const called = new Map<Api, Set<number>>();
+  const report = await runPlanAsync(decodePlan(readFileSync(SCENARIO, "utf8")), [
+    {
+      kafkaAnswered: (_, { api, version }) =>
+        void called.set(api, (called.get(api) ?? new Set<number>()).add(version)),
+    },
+  ]);
+  expect(report.violation).toBeNull();
+  const namesOf = (apis: Iterable<Api>) => [...apis].map(({ name }) => name).sort();
+  const uncalled = HANDLERS.map(({ api }) => api).filter((api) => !called.has(api));
+  expect(namesOf(uncalled)).toEqual(Object.values(NOT_CALLED).flat().sort());
+  expect(namesOf(RULES.keys())).toEqual(namesOf(called.keys()));
+  const inOneVersion = [...called].filter(
+    ([{ versions }, used]) => used.size === 1 && versions[1] - versions[0] > 2,
+  );
+  expect(namesOf(inOneVersion.map(([api]) => api))).toEqual([]);
+}, 60_000);
+
+const name = "orders";
+const NEW_TOPIC = { topics: [{ name, numPartitions: 1, replicationFactor: -1 }] };
+
+interface Story {
+  /** Runs at the first leader, which is then paused. */
+  before?(socket: KafkaSocket): Promise<unknown>;
+  /** Runs at its successor. */
+  meanwhile(socket: KafkaSocket): Promise<unknown>;
+  /** This request waits until the first leader wakes up. */
+  ask(socket: KafkaSocket): Promise<unknown>;
+}
+
+/** The error codes with which a leader answers that does not know yet of its successor. */
+async function errorsOfDeposed({ before, meanwhile, ask }: Story): Promise<number[]> {
+  let response: unknown = null;
+  const program: Program = async ({ context, dialKafka, whenElected }) => {
+    const leaders: string[] = [];
+    whenElected(({ address }) => leaders.push(address));
+    const dial = (nth: number) => dialKafka(leaders.at(nth) ?? "") as KafkaSocket;
+    // No connection is reset from here on.
+    context.isClosing = true;
+    await sleep(1000);
+    const old = dial(-1);
+    await before?.(old);
+    await sleep(1600);
+    const asked = ask(old);
+    await sleep(1200);
+    await meanwhile(dial(-1));
+    response = await asked;
+    world.finish();
+  };
+  const host = new ProgramHost(new Map([["the program", program]]));
+  const plan = planOf({
+    ...{ format: 1, seed: "1", nodes: 3, operations: [], healAtMs: 9000 },
+    options: { featureLevelMax: FEATURE_LEVEL_MAX },
+    mishaps: [{ kind: "pause", node: "leader", atMs: 2000, forMs: 2500 }],
+  });
+  const world = new World(plan, [host]);
+  await host.run(world);
+  return errorsIn(response);
+}
+
+test("a deposed leader does not tell a producer that a new topic is unknown", async () => {
+  const record = { offsetDelta: 0, timestampDelta: 0, key: null, value: null, headers: [] };
+  const body = encodeKafkaBody([record], 1000, {});
+  const topicData = [{ name, partitionData: [{ records: [kafkaPrefix(body, 0, -1), body] }] }];
+  const errors = await errorsOfDeposed({
+    meanwhile: (socket) => socket.send(CreateTopics, NEW_TOPIC),
+    ask: (socket) => socket.send(Produce, { acks: -1, topicData }, 5000),
+  });
+  expect(errors).toEqual([ERROR.notLeaderOrFollower]);
+});
+
+test("a deposed leader does not tell a consumer that a topic is gone, when it is back", async () => {
+  const request = { maxWaitMs: 2000, minBytes: 1, topics: [{ topic: name, partitions: [{}] }] };
+  const errors = await errorsOfDeposed({
+    before: (socket) => socket.send(CreateTopics, NEW_TOPIC),
+    async meanwhile(socket) {
+      await socket.send(DeleteTopics, { topics: [{ name }] });
+      await socket.send(CreateTopics, NEW_TOPIC);
+    },
+    ask: (socket) => socket.send(Fetch, request, 5000),
+  });
+  expect(errors).toEqual([ERROR.notLeaderOrFollower]);
+});
