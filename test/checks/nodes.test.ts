@@ -15,6 +15,7 @@ import { PoisonedNodes } from "../../sim/checks/disk/poisoned-nodes.ts";
 import { ReportedDamage } from "../../sim/checks/disk/reported-damage.ts";
 import { ReportedProgress } from "../../sim/checks/disk/reported-progress.ts";
 import { ClientHistory } from "../../sim/checks/history/client-history.ts";
+import { KafkaResponses } from "../../sim/checks/kafka/kafka-responses.ts";
 import { ConfirmedReads } from "../../sim/checks/raft/confirmed-reads.ts";
 import { LedTerms } from "../../sim/checks/raft/led-terms.ts";
 import { Limits } from "../../sim/checks/raft/limits.ts";
@@ -25,12 +26,18 @@ import { Trims } from "../../sim/checks/retention/trims.ts";
 import { CountingMachines } from "../../sim/checks/state/counting-machine.ts";
 import type { Question } from "../../sim/clients/history.ts";
 import { PLAIN_VALUES } from "../../sim/clients/sim-record.ts";
+import { entriesIn } from "../../sim/cluster/node-files.ts";
 import type { Computer } from "../../sim/observe/observer.ts";
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
-import { type LogIndex, NO_INDEX, type WallMs } from "../../src/base/ids.ts";
+import { concat } from "../../src/base/encoding/bytes.ts";
+import { type LogIndex, NO_INDEX, type PartitionId, type WallMs } from "../../src/base/ids.ts";
+import type { TopicChange } from "../../src/entries/topics.ts";
+import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
+import { ListOffsets } from "../../src/kafka/protocol/record-apis.ts";
 import { HARD_STATE_FILE, incomingFile } from "../../src/log/format/file-names.ts";
 import { encodeSlot, type HardStateSlot } from "../../src/log/format/hard-state.ts";
-import { FORWARD } from "../../src/node/peers/wire/forward-wire.ts";
+import { encodeForward, FORWARD } from "../../src/node/peers/wire/forward-wire.ts";
+import { RouteBytes } from "../../src/node/peers/wire/head.ts";
 import { appendRequest, entry } from "./cluster.ts";
 import { asked } from "./entries.ts";
 import { type FinishedRun, mustFail, PLAN } from "./finished-run.ts";
@@ -39,6 +46,7 @@ const TAIL = { kind: "check-tail" };
 const DONE = { kind: "done" };
 const REMOVAL = { kind: "change-membership", change: { kind: "remove", name: "n1" } };
 const refusal = (code: string) => ({ kind: "fault", fault: { code } });
+const parts = (result: object) => ({ kind: "fetched-partitions", parts: [{ nth: 0, result }] });
 const records = (offset: number, epoch = 0) => ({
   partition: { id: 1, offset, count: 1 },
   producerId: 9,
@@ -119,6 +127,42 @@ mustFail((truth) => new ClientHistory(truth, PLAIN_VALUES), {
     const question = { kind: "group-work", partition: { id: 1 }, from: 5, end: 6, startOffset: 0 };
     r.stage.history.calls.push(asked({ question: question as Question, span: [0, 1] }));
     r.event("atEnd");
+  },
+});
+
+mustFail((truth) => new ClientHistory(truth, PLAIN_VALUES), {
+  "poll-skip": (r) => {
+    const { index } = r.truth.topics.partition(1 as PartitionId)?.batches.at(-1) ?? { index: 0 };
+    const entries = entriesIn(r.leader.disk.durableImage()).filter((each) => each.index === index);
+    r.asks({ kind: "fetch-partitions", parts: [{ topic: { name: r.topic }, from: 0 }] })
+      .answers(parts({ entries, startOffset: 0 }))
+      .event("atEnd");
+  },
+});
+
+// A follower may pass on what only its leader knows, but nothing that was never committed.
+mustFail((truth) => new Answers(truth), {
+  "refusal-true": (r) =>
+    r
+      .asks({ kind: "append", draft: { kind: "topic" }, mayForward: true })
+      .answers({ kind: "fault", fault: { code: "topic-exists", existing: "none" } }),
+});
+
+const listOffsets = (r: FinishedRun, result: object) => {
+  const topics = [{ name: r.topic, partitions: [{ partitionIndex: 0, timestamp: -1, ...result }] }];
+  const asked = { api: ListOffsets, version: 1, request: { isolationLevel: 0, topics } };
+  r.event("kafkaAsked", asked).event("kafkaAnswered", asked, { topics });
+};
+mustFail((truth) => new KafkaResponses(truth), {
+  "response-true": (r) => {
+    listOffsets(r, { errorCode: ERROR.none, offset: 14 });
+    expect(r.found).toEqual([]);
+    listOffsets(r, { errorCode: ERROR.none, offset: 13 });
+  },
+  "refusal-true": (r) => {
+    listOffsets(r, { errorCode: ERROR.notLeaderOrFollower });
+    expect(r.found).toEqual([]);
+    listOffsets(r, { errorCode: ERROR.unknownTopicOrPartition });
   },
 });
 
@@ -247,6 +291,20 @@ mustFail(() => new RefusalReasons(), {
       .answers({ kind: "fault", fault: { code: "not-serving", state: "mending" } }),
 });
 mustFail(() => new ReportedDamage(), { "damage-real": (r) => r.answers(refusal("damaged")) });
+mustFail(() => new ReportedDamage(), {
+  "damage-real": (r) => r.answers(parts({ code: "damaged" })),
+});
+mustFail(() => new WireCopies(), {
+  "wire-faithful": (r) => {
+    const change = { kind: "delete", name: "orders", unread: 1 } as const;
+    const route = new RouteBytes({ clusterId: "0".repeat(32), from: "a", to: "b" } as never);
+    const forward = (change: TopicChange) =>
+      r.sends(null, concat(encodeForward(route, { kind: "forward-request", id: "1", change })));
+    forward({ name: "orders", kind: "delete" });
+    expect(r.found).toEqual([]);
+    forward(change);
+  },
+});
 mustFail(() => new CompletedChanges(), { "change-true": (r) => r.asks(REMOVAL).answers(DONE) });
 mustFail(() => new ConfirmedReads(), {
   "read-confirmed": (r) => r.asks(TAIL).answers({ kind: "tail" }),

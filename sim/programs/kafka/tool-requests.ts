@@ -88,7 +88,8 @@ const PRODUCE = step(records.Produce, async (tool, send) => {
   const topicData = [{ name: tool.name, partitionData }];
   const response = await send({ acks: -1, timeoutMs: 1000, topicData });
   const result = response?.responses[0]?.partitionResponses[0];
-  if (result?.errorCode === ERROR.none) batch.acknowledged(result.baseOffset);
+  // Some clients take any offset for an acknowledgement.
+  if (result !== undefined && result.baseOffset >= 0) batch.acknowledged(result.baseOffset);
   else batch.failed(NOT_STORED.includes(result?.errorCode ?? -1) ? "fail" : "unknown");
 });
 
