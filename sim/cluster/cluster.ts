@@ -18,6 +18,7 @@ import { Workload } from "../clients/workload.ts";
 import type { Founding, FoundingLookup } from "../observe/observer.ts";
 import type { Observers } from "../observe/observers.ts";
 import type { ClusterPlan, Plan, Target } from "../plan/plan.ts";
+import type { SimStore } from "../world/sim-store.ts";
 import type { Timeline } from "../world/timeline.ts";
 import type { SimComputer } from "./computer.ts";
 import { DiskDamage } from "./disk-damage.ts";
@@ -40,6 +41,7 @@ export interface ClusterParts {
   /** Null if the plan cannot lead to a second log. */
   readonly foundings: FoundingTracker | null;
   readonly history: History;
+  readonly store: SimStore | null;
   readonly values: RecordValues;
   readonly prng: Prng;
   readonly isSound: (computer: SimComputer) => boolean;
@@ -76,6 +78,7 @@ export class SimCluster {
       canSpareDisks: (without) => this.canSpareDisks(without),
       backUp: (computer) => this.workload.backUp(computer),
       producersMax: parts.plan.options.producersMax,
+      store: parts.store,
     });
     this.#context = this.#makeContext();
     this.workload = new Workload(clusterPlan.operations, this.#context, prng);

@@ -241,6 +241,7 @@ export class Datacenter {
       observers: this.observers,
       path: this.#clientPath,
       computers: this.computers,
+      store: this.store,
       foundings: this.foundings,
       isSound: (computer) => this.faults.isSound(computer),
       returned: (call) => this.observers.notify("returned", call),

@@ -2,9 +2,11 @@
 // restored backup. In a bounded plan they wait until a quorum of the other nodes holds every
 // committed entry.
 
+import { DamagedObjectsError } from "../../src/backup/objects.ts";
 import type { Term } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { timeOfFirstTerm } from "../../src/entries/founding.ts";
+import type { ObjectStore } from "../../src/offline/stored-objects.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { BackupFacts, Call } from "../clients/history.ts";
 import type { Observers } from "../observe/observers.ts";
@@ -15,7 +17,7 @@ import type { SimComputer } from "./computer.ts";
 import type { DiskDamage } from "./disk-damage.ts";
 import { furthestIndexOn } from "./node-files.ts";
 import type { Quorums } from "./quorums.ts";
-import { restoredDisk } from "./restored-disk.ts";
+import { type RestoredAs, restoredDisk } from "./restored-disk.ts";
 
 export type PlannedRestart = Extract<PlannedMishap, { kind: "restart" }>;
 export type PlannedReplacement = Extract<
@@ -38,6 +40,7 @@ export interface ReplacementParts {
   readonly canSpareDisks: (without: readonly SimComputer[]) => boolean;
   readonly backUp: (computer: SimComputer) => Call;
   readonly producersMax: number;
+  readonly store: ObjectStore | null;
   /** If false, a fault does not wait for the other nodes. */
   readonly isBounded: boolean;
 }
@@ -72,6 +75,17 @@ export class Replacements {
         this.#images.set(planned, computer.disk.durableImage());
       else this.#backups.set(planned, this.#parts.backUp(computer));
     });
+  }
+
+  /** Null if the restore is refused, because the store no longer has objects of the backup. */
+  #restored(backup: BackupFacts, as: Pick<RestoredAs, "identity" | "address" | "nowMs">) {
+    const { producersMax, store } = this.#parts;
+    try {
+      return restoredDisk(backup, { ...as, producersMax, store }).image;
+    } catch (error) {
+      if (error instanceof DamagedObjectsError) return null;
+      throw error;
+    }
   }
 
   /** Null if it has failed, or is not complete yet. */
@@ -151,7 +165,7 @@ export class Replacements {
 
   /** Ends the old cluster. The new one need not have what the old one had confirmed. */
   restore(planned: PlannedRestore): void {
-    const { timeline, computers, damage, observers, producersMax } = this.#parts;
+    const { timeline, computers, damage, observers } = this.#parts;
     const backup = this.#backupFor(planned);
     const computer = computers.find(({ place }) => place === planned.node);
     if (this.#isOver || backup === null || computer === undefined) return;
@@ -161,7 +175,8 @@ export class Replacements {
     const { address } = computer;
     // A restore takes its term from the clock, which is ahead of all terms outside a simulation.
     const nowMs = timeOfFirstTerm(term as Term);
-    const { image } = restoredDisk(backup, { identity, address, nowMs, producersMax });
+    const image = this.#restored(backup, { identity, address, nowMs });
+    if (image === null) return;
     observers.notify("clusterRestored", computer, computers);
     for (const each of computers) {
       each.isHeld = true;

@@ -11,6 +11,8 @@ import type { Founding } from "../../src/entries/founding.ts";
 import type { Identity, LogOptions } from "../../src/log/protocol.ts";
 import { NewLog } from "../../src/offline/new-log.ts";
 import { offlineOptions } from "../../src/offline/offline-log.ts";
+import type { ObjectStore } from "../../src/offline/stored-objects.ts";
+import { awaited } from "../../src/offline/task.ts";
 import { decodeCheckpoint } from "../../src/state/checkpoint.ts";
 import { onQuickDisk } from "../checks/disk/quick-log.ts";
 import type { BackupFacts } from "../clients/history.ts";
@@ -32,6 +34,9 @@ export interface RestoredAs {
   readonly address: string;
   readonly nowMs: number;
   readonly producersMax: number;
+  /** Null in a plan that does not offload. */
+  readonly store: ObjectStore | null;
+  /** A restore to a time goes on without offloaded records that it lacks. */
   readonly untilMs?: number;
   /** A backup that ended before that time, and before the base of the other. */
   readonly earlier?: BackupFacts | undefined;
@@ -40,7 +45,7 @@ export interface RestoredAs {
 /** The disk of the single member of a new cluster. Throws a CommandError as the command does. */
 export function restoredDisk(
   backup: BackupFacts,
-  { identity, address, nowMs, producersMax, untilMs, earlier }: RestoredAs,
+  { identity, address, nowMs, producersMax, store, untilMs, earlier }: RestoredAs,
 ): { readonly image: DiskImage; readonly result: RestoredLog } {
   const sources = { source: sourceOf(backup), earlier: earlier && sourceOf(earlier) };
   return onQuickDisk(new Map(), function* (disk) {
@@ -50,6 +55,8 @@ export function restoredDisk(
       address,
       now: () => nowMs,
       newCheck: () => new BackupCheck(null, hashOf, producersMax),
+      objects: { open: store && (() => awaited(store)), isThorough: false },
+      allowsMissing: untilMs !== undefined,
     });
     yield* log.end(restored.end);
     return restored;

@@ -39,6 +39,8 @@ export type StoreWitness = (by: NodeId, operation: StoreOperation, result: Store
 export class SimStore {
   /** Faults may remove objects, or replace them with damaged ones. */
   readonly objects = new Map<string, SimObject>();
+  /** Every object as it was written, as a bucket with versions keeps them. */
+  readonly versions = new Map<string, SimObject>();
   witness: StoreWitness = () => undefined;
   /** How many times longer each operation takes. */
   slowdown = 1;
@@ -92,20 +94,21 @@ export class SimStore {
     this.slowdown = 1;
   }
 
-  /** Performs an operation at once and without faults, as an operator's tool would see it. */
-  perform(operation: StoreOperation): StoreResult {
+  /** Performs an operation at once and without faults, as an operator's tool would. It reads `from`. */
+  perform(operation: StoreOperation, from = this.objects): StoreResult {
     switch (operation.kind) {
       case "put": {
         const bytes = freeze(concat(operation.parts));
         const hash = new Digest();
         hash.mixBytes(bytes);
         const name = operation.prefix + hash.toString();
-        this.objects.set(name, { bytes, writtenMs: this.nowMs });
+        for (const each of [this.objects, this.versions])
+          each.set(name, { bytes, writtenMs: this.nowMs });
         return { kind: "stored", name, keyId: "" };
       }
       case "get": {
         const { name, position, length } = operation;
-        const bytes = this.objects.get(name)?.bytes.slice(position, position + length);
+        const bytes = from.get(name)?.bytes.slice(position, position + length);
         if (bytes !== undefined) return { kind: "read", bytes: freeze(bytes) };
         return { kind: "failed", reason: "missing", what: `${SIM_STORE_ADDRESS} has no ${name}` };
       }

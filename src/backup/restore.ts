@@ -11,11 +11,21 @@ import type { NewEnd, NewLog } from "../offline/new-log.ts";
 import { OfflineLog } from "../offline/offline-log.ts";
 import { forEach, type Task } from "../offline/task.ts";
 import type { Disk } from "../ports/disk.ts";
-import { CommandError } from "../terminal/exit.ts";
+import type { State } from "../state/state.ts";
+import { CommandError, EXIT } from "../terminal/exit.ts";
 import type { BackupCheck, BackupSource } from "./check.ts";
 import { hasTopicRecords } from "./format/files.ts";
 import { BACKUP_MANIFEST_FILE, type BackupManifest } from "./format/manifest.ts";
-import { type Losses, noLosses } from "./rewind/losses.ts";
+import {
+  type DamagedObject,
+  DamagedObjectsError,
+  dropMissing,
+  findDamaged,
+  type NeededObjects,
+  type ObjectCheck,
+  objectsNeededBy,
+} from "./objects.ts";
+import { describeGap, type Gap, type Losses, noLosses } from "./rewind/losses.ts";
 import { PointInTime, type TakeContent } from "./rewind/point-in-time.ts";
 
 export interface VerifiedBackup {
@@ -58,20 +68,30 @@ export interface RestoreOptions {
   readonly address: string | undefined;
   readonly now: () => number;
   readonly newCheck: () => BackupCheck;
+  readonly objects: ObjectCheck;
+  /** Whether to go on without offloaded records that cannot be restored. */
+  readonly allowsMissing: boolean;
 }
 
 export interface RestoredLog extends VerifiedBackup, Omit<Losses, "trims"> {
   readonly end: NewEnd;
   /** After the last restored entry. */
   readonly point: LogPoint;
+  /** The objects that the new cluster borrows. */
+  readonly objects: NeededObjects | null;
+  /** Those of them that cannot be read. */
+  readonly damaged: readonly DamagedObject[];
 }
+
+const ALLOW_MISSING = "to restore without these records, add --allow-missing";
 
 /** Fills the log of a new cluster. The caller ends it with the result's `end`. */
 export function* restoreInto(
   log: NewLog,
   { source, olderIndex = 0, earlier }: RestoreSources,
-  { until, address, now, newCheck }: RestoreOptions,
+  options: RestoreOptions,
 ): Task<RestoredLog> {
+  const { until, address, now, newCheck } = options;
   const read =
     earlier &&
     function* (take: TakeContent) {
@@ -82,8 +102,21 @@ export function* restoreInto(
   const whole = yield* readBackup(source, newCheck(), (content) => (cut ?? log).take(content));
   const { manifest, check } = whole;
   const { point } = cut ?? check;
-  const { trims, ...losses } = cut ? yield* cut.end(check) : { ...noLosses(), trims: check.trims };
-  yield* log.appendControls(trims);
+  const {
+    state,
+    losses: all,
+    offloaded,
+  } = cut
+    ? yield* cut.end(check, options.objects.open)
+    : { state: check.state, losses: { ...noLosses(), trims: check.trims }, offloaded: new Set() };
+  const { trims, ...losses } = all;
+  const lacking = [...losses.missing, ...losses.doubtful].filter(({ topic }) =>
+    offloaded.has(topic),
+  );
+  if (lacking.length > 0 && !options.allowsMissing) throw refusalOfTime(lacking);
+  const { controls, gaps, ...objects } = yield* checkObjects(state, options);
+  losses.missing.push(...gaps);
+  yield* log.appendControls([...trims, ...controls]);
   const term = termAfterLoss(Math.max(manifest.term, manifest.lastTerm), now() as WallMs);
   const { clusterId, nodeName, instanceId, time } = manifest;
   const { index: lastIndex, term: lastTerm, endOffset } = point;
@@ -98,7 +131,33 @@ export function* restoreInto(
   const isKnown = point.index === at.index && !manifest.hasMachine && at.index > manifest.baseIndex;
   const checkpoint = isKnown ? { at, state: check.state.encodeCommitted() } : null;
   const end = { term, address: address ?? manifest.address, record, checkpoint };
-  return { ...whole, end, point, ...losses };
+  return { ...whole, end, point, ...losses, ...objects };
+}
+
+/** An object that was stored after the cut cannot be used, because it may have later records too. */
+function refusalOfTime(lacking: readonly Gap[]): CommandError {
+  const lines = [
+    "--until: these records may be of that time, but are neither in the backup nor in earlier objects:",
+    ...lacking.map(describeGap),
+    "without --until, this backup or an older one restores everything that it had",
+    ALLOW_MISSING,
+  ];
+  return new CommandError(lines, EXIT.usage);
+}
+
+function* checkObjects(state: State, { objects: check, allowsMissing }: RestoreOptions) {
+  const needs = objectsNeededBy(state);
+  const damaged = needs === null ? [] : yield* findDamaged(needs, check);
+  if (needs === null || damaged.length === 0 || check.open === null)
+    return { objects: needs, damaged, controls: [], gaps: [] };
+  if (!allowsMissing) throw new DamagedObjectsError(needs, damaged, ALLOW_MISSING);
+  const { controls, gaps, names } = yield* dropMissing(
+    state,
+    damaged,
+    yield* check.open(needs.address),
+  );
+  const left = damaged.filter(({ name }) => !names.has(name));
+  return { objects: objectsNeededBy(state, names), damaged: left, controls, gaps };
 }
 
 export interface JoiningBackup {

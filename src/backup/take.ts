@@ -40,14 +40,14 @@ export class BackupCopy {
   }
 
   /** Returns the last file. `cairn` is the version of this build. */
-  end(cairn: string, nowMs: number): ArchivedFile & { readonly manifest: BackupManifest } {
+  end(cairn: string, begunMs: number): ArchivedFile & { readonly manifest: BackupManifest } {
     const check = this.#check;
     const { node: nodeName, clusterId, instanceId, address, term, hasMachine } = this.#head;
     const { baseIndex, lastIndex, lastTerm, startOffset, endOffset } = this.#head;
     const text = encodeBackupManifest({
       version: versionOf(check.files),
       cairn,
-      time: exactUtcText(nowMs),
+      time: exactUtcText(begunMs),
       ...{ clusterId, nodeName, instanceId, address, term, hasMachine },
       ...{ baseIndex, lastIndex, lastTerm, startOffset, endOffset },
       files: [...check.files],

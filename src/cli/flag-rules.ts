@@ -35,8 +35,14 @@ const RULES: readonly Rule[] = [
   },
   {
     flags: ["--s3-endpoint", "--s3-credentials-dir"],
-    isIgnored: isLocalBackup,
+    // A backup in a directory may need offloaded objects in a bucket.
+    isIgnored: (call) => isLocalBackup(call) && !["restore", "backup verify"].includes(call.name),
     why: "applies only to an s3:// address",
+  },
+  {
+    flags: ["--offload-key-file"],
+    isIgnored: ({ values }) => values["checkObjects"] === "none",
+    why: "does not go with --check-objects none",
   },
   { flags: ["--if-node"], isIgnored: ({ has }) => !has("--node-name"), why: "needs --node-name" },
   {

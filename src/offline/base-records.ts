@@ -1,5 +1,6 @@
 // The records that lie before the base checkpoint of a log. The archive has them, or later entries
 // trim them. Otherwise files were lost, and a new cluster must trim them or readers would wait.
+// These trims move only the local start, so offloaded records stay readable.
 
 import { type LogIndex, NO_INDEX, type Offset, type PartitionId } from "../base/ids.ts";
 import { listedSpanOf } from "../entries/abort-list.ts";
@@ -147,12 +148,17 @@ export function outstanding(trims: readonly TopicTrim[], { topics }: State): Top
   });
 }
 
-/** Where the records are that each trim removes, as text for people. */
+/** Where the records are that each trim removes and that no object has, as text for people. */
 export function describeTrims(trims: readonly TopicTrim[], { topics }: State): string[] {
-  return trims.map((control) => {
+  return trims.flatMap((control) => {
     const id = partitionOf({ control });
     const place = topics.placeOf(id);
-    const offsets = `${topics.committedRecords(id).startOffset} to ${control.startOffset - 1}`;
+    const from = Math.max(
+      topics.committedRecords(id).startOffset,
+      topics.offload.partition(id)?.endOffset ?? 0,
+    );
+    if (from >= control.startOffset) return [];
+    const offsets = `${from} to ${control.startOffset - 1}`;
     return `at offsets ${offsets} in partition ${place?.partition} of ${place?.topic}`;
   });
 }

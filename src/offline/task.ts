@@ -25,8 +25,30 @@ export function* forEach<Item>(
   }
 }
 
-export async function finish<Result>(task: Task<Result>): Promise<Result> {
-  let step = task.next();
+/** Runs `take` for all items, with at most `atOnce` of them waiting. None begins after an error. */
+export function* forEachAtOnce<Item>(
+  items: readonly Item[],
+  atOnce: number,
+  take: (item: Item) => Task,
+): Task {
+  let next = 0;
+  function* work(): Task {
+    try {
+      while (next < items.length) yield* take(items[next++] as Item);
+    } finally {
+      next = items.length;
+    }
+  }
+  const waiting = Array.from({ length: atOnce }, work)
+    .map((task) => ({ task, step: task.next() }))
+    .filter(({ step }) => step.done !== true);
+  if (waiting.length > 0)
+    yield () => Promise.all(waiting.map(({ task, step }) => finish(task, step)));
+}
+
+/** `first` is the last step of a task that has begun. */
+export async function finish<Result>(task: Task<Result>, first = task.next()): Promise<Result> {
+  let step = first;
   while (step.done !== true) {
     step = await step.value().then(
       (value) => task.next(value),

@@ -80,6 +80,12 @@ export class OffloadTable {
     return this.#partitions.get(id, index) ?? null;
   }
 
+  /** The first part of the names that the cluster with this identity writes. */
+  writerIn(founding: string): string {
+    const { adoption } = this.use;
+    return adoption?.founding === founding ? adoption.writer : founding.slice(0, 16);
+  }
+
   /** The first offset that readers can ask for. */
   startOf(id: PartitionId, index = this.#history.committed): Offset {
     const offloaded = this.#partitions.get(id, index);

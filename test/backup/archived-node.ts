@@ -54,6 +54,7 @@ export class ArchivedNode {
     this.node = runAlone({
       ...more,
       options: {
+        ...more.options,
         ...sizes,
         address,
         members: [{ id: "a" as NodeId, address }],
@@ -62,7 +63,7 @@ export class ArchivedNode {
       },
       wrap: (disk) => {
         this.#disk = disk as SimDisk;
-        return disk;
+        return more.wrap?.(disk) ?? disk;
       },
     });
   }

@@ -12,6 +12,7 @@ import type { NodeHost, Recorder } from "../../src/node/ports.ts";
 import type { NodeOptions } from "../../src/node/protocol.ts";
 import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import type { Disk } from "../../src/ports/disk.ts";
+import type { ObjectStorePort } from "../../src/ports/object-store.ts";
 import type { StateMachine } from "../../src/state/state-machine.ts";
 import { SETTINGS } from "./node-options.ts";
 
@@ -33,12 +34,15 @@ export interface LoneNode {
   readonly machine?: StateMachine;
   readonly micros?: number;
   readonly options?: Partial<NodeOptions>;
+  /** That of the store, or of other nodes. */
+  readonly timeline?: Timeline;
+  readonly store?: ObjectStorePort;
 }
 
 /** It founds its cluster and elects itself within the first second, if nothing prevents that. */
 export function runAlone(node: LoneNode) {
   const { wrap, recorder, before, machine = null, micros = 1_000_000, options } = node;
-  const timeline = new Timeline();
+  const { timeline = new Timeline(), store } = node;
   const profile = { operationMeanMicros: 40, syncMeanMicros: 1000, slowPerMille: 0 };
   const disk = new SimDisk(timeline, { ...profile, capacityBytes: 0 }, new Prng("disk"), {
     submitted: () => undefined,
@@ -55,6 +59,7 @@ export function runAlone(node: LoneNode) {
       {
         clock: new SimClock(timeline, { ...rest, ...ring, prng: new Prng("clock") }),
         disk: wrap?.(disk) ?? disk,
+        store,
         network: {
           dial: () => undefined,
           send: () => true,
@@ -73,7 +78,7 @@ export function runAlone(node: LoneNode) {
   let host = boot();
   before?.(host);
   host.start();
-  timeline.advanceTo(micros);
+  timeline.advanceTo(timeline.now + micros);
   let requests = 0;
   const wait = (ms: number) => timeline.advanceTo(timeline.now + millis(ms));
   /** Offers a request, and lets time pass until it is answered. */

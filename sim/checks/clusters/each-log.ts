@@ -173,6 +173,7 @@ export class EachLog extends Checker {
     for (const node of stage.nodes) log.truth.meet(asMember(node));
     log.checkers.notify("attach", {
       plan: stage.plan,
+      store: stage.store ?? null,
       report: (violation) => stage.report(violation),
       get now() {
         return stage.now;

@@ -108,7 +108,7 @@ export class ClientHistory extends Checker {
       ...checkHistory(this.stage.history, this.#partitions(), this.#polls),
       checkSeeks(calls, heads, state.furthestStart),
       checkBackups(calls, { committed: heads, producersMax, applied: state.applied.bind(state) }),
-      checkRestores(calls, { committed: heads, producersMax }),
+      checkRestores(calls, { committed: heads, producersMax, store: this.stage.store ?? null }),
       topicAnswers.findWrongBackup(calls),
       checkCursors(calls, heads),
       checkFences(calls, this.#truth.topics.default.fences),

@@ -4,6 +4,7 @@
 
 import { makesCompacted } from "../../../src/backup/format/files.ts";
 import type { RestoredLog } from "../../../src/backup/restore.ts";
+import { freeze } from "../../../src/base/encoding/bytes.ts";
 import type { LogIndex, NodeId } from "../../../src/base/ids.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { type AbortList, decodeAbortList, findRange } from "../../../src/entries/abort-list.ts";
@@ -17,11 +18,20 @@ import {
   spanOf,
 } from "../../../src/entries/entry.ts";
 import { OfflineLog } from "../../../src/offline/offline-log.ts";
+import {
+  abortedRangeIn,
+  type BlockRecords,
+  type Directory,
+  decodeBlock,
+  decodeDirectory,
+} from "../../../src/offload/object-format.ts";
+import type { StoreOperation } from "../../../src/ports/object-store.ts";
 import { State } from "../../../src/state/state.ts";
 import { CommandError, EXIT } from "../../../src/terminal/exit.ts";
 import type { BackupFacts, Call } from "../../clients/history.ts";
 import { restoredDisk, smallOptions } from "../../cluster/restored-disk.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
+import type { SimObject, SimStore } from "../../world/sim-store.ts";
 import { onQuickDisk } from "../disk/quick-log.ts";
 import { isSameHead, printOf } from "../raft/lineage.ts";
 import type { Finding } from "../violation.ts";
@@ -34,6 +44,7 @@ export interface RestoreContext {
   /** All committed entries, in order. */
   readonly committed: readonly EntryHead[];
   readonly producersMax: number;
+  readonly store: SimStore | null;
 }
 
 /** The first violation, or null. */
@@ -54,7 +65,7 @@ export function checkRestores(calls: readonly Call[], context: RestoreContext): 
 function faultOfRestore(
   backup: BackupFacts,
   others: readonly BackupFacts[],
-  { committed, producersMax }: RestoreContext,
+  { committed, producersMax, store: sim }: RestoreContext,
 ): string | null {
   const all = committed.slice(0, backup.cut.index);
   // After log time was set back, a time does not name one place in the log.
@@ -64,11 +75,14 @@ function faultOfRestore(
   const untilMs = prng.pick(all).timestamp;
   const baseIndex = backup.frames === undefined ? 0 : (backup.base?.at.index ?? 0);
   const earlier = others.findLast(({ cut }) => cut.timestamp <= untilMs && cut.index < baseIndex);
-  const as = { identity: IDENTITY, address: "", nowMs: 0, producersMax, untilMs, earlier };
+  // The run is over, and the cluster may have deleted objects of the backup by now.
+  const store = sim && { perform: (get: StoreOperation) => sim.perform(get, sim.versions) };
+  const as = { identity: IDENTITY, address: "", nowMs: 0, producersMax, store, untilMs, earlier };
   try {
     const { image, result } = restoredDisk(backup, as);
+    if (result.damaged.length > 0) return `a restore needs ${JSON.stringify(result.damaged)}`;
     const then = all.filter(({ timestamp }) => timestamp <= untilMs);
-    const what = difference(visibleIn(image, producersMax), then, all, result);
+    const what = difference(visibleIn(image, producersMax, sim), then, all, result);
     return what && `a restore to the time ${untilMs}, after entry ${then.length}, ${what}`;
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
@@ -112,7 +126,8 @@ function difference(
     return control?.kind === "topic" ? control.change.name : "";
   });
   const lost = then.find((head) => {
-    if (!decided.has(head.index) || shown.has(head.index) || state.isTrimmed(head)) return false;
+    if (!decided.has(head.index) || shown.has(head.index)) return false;
+    if (state.isTrimmed(head) && !isOffloaded(state, head)) return false;
     const { id, offset, count } = spanOf(head) as PartitionSpan;
     const { topic = "", partition } = state.topics.placeOf(id) ?? {};
     const isReported = [...missing, ...doubtful, ...hidden].some((gap) => {
@@ -126,8 +141,33 @@ function difference(
   return lost === undefined ? null : `lacks ${printOf(lost)}, and does not report that`;
 }
 
-/** The batches that a reader of committed records gets from this directory. */
-function visibleIn(image: DiskImage, producersMax: number): Entry[] {
+function isOffloaded({ topics }: State, head: EntryHead): boolean {
+  const { id, offset, count } = spanOf(head) as PartitionSpan;
+  const { startOffset = 0, endOffset = 0 } = topics.offload.partition(id) ?? {};
+  return startOffset < offset + count && offset < endOffset;
+}
+
+/** The committed batches of all listed objects, even if the state says that they end earlier. */
+function offloadedIn(state: State, store: SimStore | null): Entry[] {
+  const { offload } = state.topics;
+  const rows = offload.topics.flatMap(({ objects }) => objects);
+  return rows.flatMap(({ name }) => {
+    const { bytes } = (store as SimStore).versions.get(name) as SimObject;
+    return (decodeDirectory(bytes) as Directory).blocks.flatMap((block) => {
+      const own = freeze(bytes.subarray(block.position, block.position + block.bytes));
+      const records = decodeBlock(own, block) as BlockRecords;
+      const start = offload.startOf(block.partition);
+      return records.entries.filter((entry) => {
+        const { offset, count } = entry.partition as PartitionSpan;
+        const isShown = !isMarker(entry) && abortedRangeIn(records, entry) === null;
+        return isShown && offset + count > start;
+      });
+    });
+  });
+}
+
+/** The batches that a reader of committed records gets from this directory and its objects. */
+function visibleIn(image: DiskImage, producersMax: number, store: SimStore | null): Entry[] {
   const entries: Entry[] = [];
   const { result: state } = onQuickDisk(image, function* (disk) {
     const { log, opened } = yield* OfflineLog.opening(disk, smallOptions(IDENTITY));
@@ -154,7 +194,7 @@ function visibleIn(image: DiskImage, producersMax: number): Entry[] {
     .filter(({ kind }) => kind === "abort-list")
     .map((entry) => decodeAbortList(entry, bodyOf(entry)) as AbortList);
   const { ranges } = state.topics;
-  return entries.filter((entry) => {
+  const local = entries.filter((entry) => {
     const span = spanOf(entry);
     if (span === null || isMarker(entry) || isEmptied(entry) || state.isTrimmed(entry))
       return false;
@@ -166,4 +206,5 @@ function visibleIn(image: DiskImage, producersMax: number): Entry[] {
     );
     return list !== undefined && findRange(list.ranges, entry.producerId, span.offset) === null;
   });
+  return [...offloadedIn(state, store), ...local];
 }

@@ -12,7 +12,7 @@ export interface Gap {
 }
 
 export interface Losses {
-  /** Trimmed or deleted after the cut. */
+  /** Trimmed, deleted or offloaded after the cut. */
   readonly missing: Gap[];
   /** The same, but they may also have been written after the cut. */
   readonly doubtful: Gap[];
@@ -28,6 +28,13 @@ export interface Losses {
   exactUntil?: string;
   /** They let the partitions begin after `missing`, since readers would wait for those records. */
   readonly trims: Control[];
+}
+
+export function describeGap({ topic, partition, startOffset, endOffset }: Gap): string {
+  const last = endOffset - 1;
+  const some = last === startOffset ? `offset ${last}` : `offsets ${startOffset} to ${last}`;
+  const offsets = endOffset === Infinity ? `any from offset ${startOffset}` : some;
+  return `  topic ${topic}, partition ${partition}: ${offsets}`;
 }
 
 export function noLosses(): Losses {

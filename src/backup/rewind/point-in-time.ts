@@ -25,6 +25,7 @@ import { State } from "../../state/state.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import type { BackupCheck } from "../check.ts";
 import type { BackupContent } from "../format/files.ts";
+import type { ObjectCheck } from "../objects.ts";
 import { type Gap, type Losses, noLosses } from "./losses.ts";
 import { Rewind, stateOf } from "./rewind.ts";
 import { RewoundAborts } from "./rewound-aborts.ts";
@@ -37,6 +38,14 @@ export interface OlderBackup {
   readonly index: number;
   /** Reads it, if the newer backup has archived the entries after it. Returns its last state. */
   readonly read?: ((take: TakeContent) => Task<State>) | undefined;
+}
+
+export interface Cut {
+  /** After the last restored entry. */
+  readonly state: State;
+  readonly losses: Losses;
+  /** The names of the topics that had objects then, or got some later. */
+  readonly offloaded: ReadonlySet<string>;
 }
 
 /** Adjacent records of a partition that were removed, wholly or in part. */
@@ -164,28 +173,38 @@ export class PointInTime {
   }
 
   /** The whole backup was checked. Throws if the cut is before all its records. */
-  *end({ state: final, baseTrims }: BackupCheck): Task<Losses> {
-    if (this.#firstRecordMs !== null && this.#firstRecordMs > this.#untilMs) {
-      const first = exactUtcText(this.#firstRecordMs);
-      throw new CommandError(`--until: the first record is of ${first}`, EXIT.usage);
-    }
+  *end({ state: final, baseTrims }: BackupCheck, open: ObjectCheck["open"]): Task<Cut> {
     const losses = noLosses();
     if (this.#rewind !== null) {
-      yield* this.#write({ kind: "checkpoint", checkpoint: this.#rewind.end(losses) });
+      const { checkpoint, offloaded } = yield* this.#rewind.end(losses, open);
+      const state = stateOf(checkpoint);
+      this.#expectRecords(state);
+      yield* this.#write({ kind: "checkpoint", checkpoint });
       yield* this.#write({ kind: "frames", entries: [], through: this.#base.index });
-      return losses;
+      return { state, losses, offloaded };
     }
+    const state = this.#state;
+    this.#expectRecords(state);
     for (const control of baseTrims) {
       const id = partitionOf({ control });
       const index = (control.partition?.keptFrom ?? 1) - 1;
       const first = { startOffset: 0, endOffset: control.startOffset, index };
       this.#removed.set(id, [first, ...(this.#removed.get(id) ?? [])]);
     }
-    for (const { partitions, settings } of this.#state.topics.all) {
+    const offloaded = new Set<string>();
+    for (const { name, createdIndex, partitions, settings } of state.topics.all) {
+      if ([state, final].some(({ topics }) => topics.offload.topic(createdIndex) !== null))
+        offloaded.add(name);
       for (const id of partitions)
         this.#addLosses(losses, id, settings.cleanup === "compact", final);
     }
-    return losses;
+    return { state, losses, offloaded };
+  }
+
+  #expectRecords({ topics }: State): void {
+    const firstMs = this.#firstRecordMs;
+    if (firstMs === null || firstMs <= this.#untilMs || topics.offload.topics.length > 0) return;
+    throw new CommandError(`--until: the first record is of ${exactUtcText(firstMs)}`, EXIT.usage);
   }
 
   #addLosses(losses: Losses, id: PartitionId, onlyCompacts: boolean, final: State): void {
@@ -194,9 +213,10 @@ export class PointInTime {
     const runs = this.#removed.get(id)?.filter((run) => run.endOffset > then.startOffset) ?? [];
     const place = topics.placeOf(id);
     if (runs.length === 0 || place === null) return;
+    const from = Math.max(then.startOffset, topics.offload.partition(id)?.endOffset ?? 0);
     const gapOf = (some: readonly Removed[]): Gap => ({
       ...place,
-      startOffset: Math.max(then.startOffset, some[0]?.startOffset ?? 0),
+      startOffset: Math.max(from, some[0]?.startOffset ?? 0),
       endOffset: some.at(-1)?.endOffset ?? 0,
     });
     const later = final.topics.placeOf(id) === null ? null : final.topics.committedRecords(id);
@@ -207,7 +227,7 @@ export class PointInTime {
     });
     const last = gone.at(-1);
     if (last !== undefined) {
-      losses.missing.push(gapOf(gone));
+      if (last.endOffset > from) losses.missing.push(gapOf(gone));
       losses.trims.push(trimOf(id, last.endOffset as Offset, (last.index + 1) as LogIndex));
     }
     // An older backup may have a value whose tombstone was removed from the newer one.

@@ -23,14 +23,17 @@ import {
 } from "../../entries/entry.ts";
 import type { TopicSettings } from "../../entries/topics.ts";
 import type { Checkpoint } from "../../log/format/checkpoint.ts";
+import type { Task } from "../../offline/task.ts";
 import { decodeEarlierMachine, encodeEarlierMachine } from "../../state/earlier-machine.ts";
 import { PRODUCERS_MAX } from "../../state/producers.ts";
 import { encodeStateAt, State, type StateAt } from "../../state/state.ts";
 import { firstKept, type Partition, type Topic } from "../../state/topic.ts";
 import { pagesOf } from "../../state/topic-pages.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
+import type { ObjectCheck } from "../objects.ts";
 import type { Losses } from "./losses.ts";
 import type { RewoundAborts } from "./rewound-aborts.ts";
+import { RewoundObjects } from "./rewound-objects.ts";
 import { RewoundTransactions } from "./rewound-transactions.ts";
 
 export interface RewindSources {
@@ -50,6 +53,8 @@ interface Traced {
   /** The last trim and fence between the earlier state and the cut. */
   startOffset: Offset;
   fence: string | null;
+  /** The last of those trims that also discards offloaded records. */
+  discardedTo: Offset;
   /** The end of the records before the cut that the backups have. */
   endOffset: Offset;
   /** The records before the cut that a trim or deletion has removed, and those that compaction has. */
@@ -141,8 +146,11 @@ export class Rewind {
       traced.isTrimmedLater ||= control?.kind === "trim";
       traced.isFencedLater ||= control?.kind === "fence";
     } else if (control?.kind === "fence") traced.fence = control.token;
-    else if (control?.kind === "trim")
+    else if (control?.kind === "trim") {
       traced.startOffset = higher(traced.startOffset, control.startOffset);
+      if (control.partition?.discards)
+        traced.discardedTo = higher(traced.discardedTo, control.startOffset);
+    }
   }
 
   #traceRecords(entry: Entry): void {
@@ -168,6 +176,7 @@ export class Rewind {
     const traced = this.#traced.get(id) ?? {
       startOffset: 0 as Offset,
       fence: null,
+      discardedTo: 0 as Offset,
       endOffset: this.#sources.older.topics.committedRecords(id).endOffset,
       trimmed: [],
       compacted: null,
@@ -179,8 +188,16 @@ export class Rewind {
     return traced;
   }
 
-  /** All frames were taken. Returns the state at the cut, and adds what it lacks to `losses`. */
-  end(losses: Losses): Checkpoint {
+  /**
+   * All frames were taken. Returns the state at the cut and the names of the topics with objects, and
+   * adds what the state lacks to `losses`.
+   */
+  *end(
+    losses: Losses,
+    open: ObjectCheck["open"],
+  ): Task<{ checkpoint: Checkpoint; offloaded: ReadonlySet<string> }> {
+    const objects = new RewoundObjects(this.#earlier, this.#later);
+    yield* objects.extend(this.#point.index, open);
     const [earlier, later] = [committedOf(this.#earlier), committedOf(this.#later)];
     const { topics, nextPartition } = this.#topics(
       nextPartitionOf(earlier),
@@ -190,7 +207,7 @@ export class Rewind {
     const partitions = new Map<PartitionId, Partition>();
     for (const topic of topics) {
       for (const [ordinal, id] of topic.partitions.entries()) {
-        partitions.set(id, this.#partition(topic, ordinal, losses));
+        partitions.set(id, this.#partition(topic, ordinal, objects, losses));
       }
     }
     const { endOffset, fence } = partitions.get(DEFAULT_PARTITION) as Partition;
@@ -211,8 +228,15 @@ export class Rewind {
     );
     const pages = pagesOf(marked, partitions);
     const { machine, startOffset } = this.#machine(topics, partitions, losses);
+    const offloaded = topics.filter((topic) => objects.hadObjects(topic));
+    const hasGap = (id: PartitionId) =>
+      this.#tracedOf(id).trimmed.some(
+        (gap) => gap.startOffset > (partitions.get(id)?.startOffset ?? 0),
+      );
+    const withGaps = offloaded.filter((topic) => topic.partitions.some(hasGap));
     const state: StateAt = {
       ...later,
+      offload: objects.checkpoint(topics, (id) => this.#tracedOf(id).discardedTo, withGaps),
       settings: this.#isExact ? earlier.settings : withLongerRetention(earlier, later),
       transactions: this.#ranges(nearest, topics, partitions, losses),
       ...{ at, startOffset, fence, producers: producersOf(nearest.producers) },
@@ -221,7 +245,8 @@ export class Rewind {
     };
     if (!this.#isExact && earlier.at.index > 0)
       losses.exactUntil = exactUtcText(earlier.at.timestamp);
-    return { at, state: encodeStateAt(state, machine) };
+    const checkpoint = { at, state: encodeStateAt(state, machine) };
+    return { checkpoint, offloaded: new Set(offloaded.map(({ name }) => name)) };
   }
 
   /** Aborts what was not committed at the cut. */
@@ -285,12 +310,13 @@ export class Rewind {
     }
   }
 
-  #partition({ name, partitions, settings }: Topic, ordinal: number, losses: Losses): Partition {
+  #partition(topic: Topic, ordinal: number, objects: RewoundObjects, losses: Losses): Partition {
+    const { name, partitions, settings } = topic;
     const id = partitions[ordinal] as PartitionId;
     const { index } = this.#point;
     const later = recordsOf(this.#later, id);
     const traced = this.#tracedOf(id);
-    const then = this.#recordsThen(id);
+    const then = this.#recordsThen(id, objects.mayHaveHadObjects(topic) ? objects.endOf(id) : null);
     const report = (kind: "missing" | "doubtful" | "compacted", from = 0, endOffset = 0) => {
       const startOffset = Math.max(from, then.startOffset);
       if (startOffset < endOffset)
@@ -328,18 +354,24 @@ export class Rewind {
     };
   }
 
-  /** A partition at the cut, as far as it is known. Both offsets may have been higher. */
-  #recordsThen(id: PartitionId): Pick<Partition, "startOffset" | "endOffset" | "fence"> {
+  /**
+   * A partition at the cut, as far as it is known. Both offsets may have been higher. If it offloads,
+   * its local records begin at `offloadedEnd`: a later local start needs objects that are not listed.
+   */
+  #recordsThen(
+    id: PartitionId,
+    offloadedEnd: Offset | null,
+  ): Pick<Partition, "startOffset" | "endOffset" | "fence"> {
     const earlier = this.#earlier.topics.committedRecords(id);
-    if (this.#isExact) return earlier;
+    const first = higher(earlier.startOffset, offloadedEnd ?? earlier.startOffset);
+    if (this.#isExact) return { ...earlier, startOffset: first };
     const traced = this.#tracedOf(id);
     // An archive has the last trim and the last fence since its origin.
     const later =
       this.#sources.origin.timestamp <= this.#untilMs ? recordsOf(this.#later, id) : null;
-    const startOffset =
-      later === null || traced.isTrimmedLater
-        ? higher(earlier.startOffset, traced.startOffset)
-        : later.startOffset;
+    const trimmedTo =
+      later === null || traced.isTrimmedLater ? traced.startOffset : later.startOffset;
+    const startOffset = higher(first, offloadedEnd === null ? trimmedTo : traced.discardedTo);
     const fence =
       later === null || traced.isFencedLater ? (traced.fence ?? earlier.fence) : later.fence;
     return {

@@ -9,17 +9,23 @@ export function addLog(root: Command): void {
     .summary("inspect and repair the data directory of a stopped node")
     .description("Inspect and repair the data directory of a stopped node, or a copy of it.")
     .notes("Example:\n  cairn log verify /var/lib/cairn");
-  log
+  const dump = log
     .command("dump <DIR>")
-    .description("Print the log entries, one per line.")
+    .summary("print the log entries, one per line")
+    .description(
+      "Print the log entries, one per line. DIR may also be one offloaded object: a file, or " +
+        "s3://bucket/path/name.",
+    )
     .option("--from <INDEX>", "first entry", "1")
     .option("--count <N>", "how many entries [all]")
     .option("--values", "also print the records of each entry")
     .option("--json", "one JSON object per entry")
+    .addOption(rare("--offload-key-file <FILE>", "keys of an encrypted object"))
     .notes("Example:\n  cairn log dump /var/lib/cairn --from 1000 --count 5")
     .action(async (directory, flags) =>
       (await import("../storage/log-dump.ts")).runDump(directory, flags),
     );
+  withServer(dump);
   log
     .command("verify <DIR>")
     .description("Check every file and entry. Changes nothing.")
@@ -91,7 +97,7 @@ export function addBackup(root: Command, version: string): void {
     .action(async (from, _flags, command: Command) =>
       (await import("../storage/restore.ts")).runVerifyBackup(from, command.optsWithGlobals()),
     );
-  withBucket(verify);
+  withObjects(withBucket(verify));
   const list = backup
     .command("list <ADDRESS>")
     .summary("list the backups at s3://bucket/path")
@@ -106,8 +112,21 @@ export function addBackup(root: Command, version: string): void {
 
 /** The options of commands that use backups in object storage. */
 function withBucket(command: Command): Command {
+  return withServer(
+    command.option("--key-file <FILE>", "keys that encrypt an s3:// backup [none]"),
+  );
+}
+
+/** The options of commands that check the offloaded objects of a backup. */
+function withObjects(command: Command): Command {
   return command
-    .option("--key-file <FILE>", "keys that encrypt an s3:// backup [none]")
+    .addOption(rare("--offload-to <ADDRESS>", "where its offloaded objects are [as in the backup]"))
+    .addOption(rare("--offload-key-file <FILE>", "keys that encrypt those objects [none]"))
+    .addOption(rare("--check-objects <HOW>", "quick, full (every byte) or none [quick]"));
+}
+
+function withServer(command: Command): Command {
+  return command
     .addOption(rare("--s3-credentials-dir <DIR>", "has the files AWS_ACCESS_KEY_ID, ..."))
     .addOption(rare("--s3-endpoint <URL>", "server of an s3:// address [Amazon's]"));
 }
@@ -122,6 +141,7 @@ export function addRestore(root: Command): void {
         "cluster id. DIR is filled only if the whole backup is intact.",
     )
     .option("--until <TIME>", "only records up to this time, such as 2026-01-31T12:00:00Z")
+    .addOption(rare("--allow-missing", "go on without offloaded records that are lost"))
     .addOption(rare("--if-empty", "do nothing if DIR has a log"))
     .addOption(rare("--if-node <NAME>", "do nothing unless --node-name is NAME"))
     .option("--node-name <NAME>", "the node's name [as in the backup; required for tar]")
@@ -134,7 +154,7 @@ export function addRestore(root: Command): void {
     .action(async (from, directory, flags) =>
       (await import("../storage/restore.ts")).runRestore(from, directory, flags),
     );
-  withBucket(restore);
+  withObjects(withBucket(restore));
 }
 
 export function addRecover(root: Command): void {

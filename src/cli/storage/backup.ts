@@ -5,7 +5,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import { BackupCheck } from "../../backup/check.ts";
-import type { BackupManifest } from "../../backup/format/manifest.ts";
+import { objectsNeededBy } from "../../backup/objects.ts";
+import type { VerifiedBackup } from "../../backup/restore.ts";
 import { sha256Of } from "../../backup/sha256.ts";
 import { BackupCopy } from "../../backup/take.ts";
 import { type BackupTarget, STREAM, withTarget } from "../../backup/tar.ts";
@@ -16,6 +17,7 @@ import { grouped, Progress, printNote, printResult, Rate } from "../../terminal/
 import { findTarget, type Target, withClient } from "../connect.ts";
 import type { ClusterFlags } from "../hints.ts";
 import { type BucketFlags, backUpTo, printTaken, withBucket } from "./bucket.ts";
+import { describeNeeds } from "./offloaded.ts";
 
 export interface BackupFlags extends ClusterFlags, BucketFlags {
   readonly to?: string;
@@ -44,7 +46,7 @@ export async function runBackup(flags: BackupFlags, version: string): Promise<vo
   process.once("SIGINT", () => interrupted.abort());
   const { signal } = interrupted;
   try {
-    const manifest = await withTarget(flags.to, (target) =>
+    const copied = await withTarget(flags.to, (target) =>
       withClient(cluster, {}, async (client) => {
         try {
           return await copyAndCheck(client, target, { version, rate, signal });
@@ -53,7 +55,7 @@ export async function runBackup(flags: BackupFlags, version: string): Promise<vo
         }
       }),
     );
-    await print(manifest, flags.to, flags.json === true);
+    await print(copied, flags.to, flags.json === true);
   } catch (error) {
     if (signal.aborted)
       throw new CommandError("interrupted: the incomplete backup was removed", EXIT.interrupted);
@@ -120,14 +122,16 @@ async function copyAndCheck(
   client: CairnClient,
   target: BackupTarget,
   { version, rate, signal }: CopyOptions,
-): Promise<BackupManifest> {
+): Promise<VerifiedBackup> {
+  const begunMs = Date.now();
   const events = client.backup({ signal });
   const first = await events.next();
   if (first.done === true || first.value.kind !== "head") {
     throw new CommandError("the node's response has no header; does it run another version?");
   }
   const { head } = first.value;
-  const copy = new BackupCopy(head, new BackupCheck(head, sha256Of));
+  const check = new BackupCheck(head, sha256Of);
+  const copy = new BackupCopy(head, check);
   const pace = new RateLimit(rate, head.bytes, signal);
   try {
     for await (const event of events) {
@@ -138,9 +142,9 @@ async function copyAndCheck(
   } finally {
     pace.stop();
   }
-  const { name, bytes, manifest } = copy.end(version, Date.now());
+  const { name, bytes, manifest } = copy.end(version, begunMs);
   await target.file(name, bytes);
-  return manifest;
+  return { manifest, check };
 }
 
 /** Limits the rate and shows the progress. */
@@ -174,15 +178,29 @@ class RateLimit {
   }
 }
 
-async function print(manifest: BackupManifest, to: string, asJson: boolean): Promise<void> {
+async function print(
+  { manifest, check }: VerifiedBackup,
+  to: string,
+  asJson: boolean,
+): Promise<void> {
   const { nodeName, lastIndex, endOffset, files, ...rest } = manifest;
   const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
-  const facts = { ...rest, nodeName, lastIndex, endOffset, files: files.length, bytes };
+  const needs = describeNeeds(objectsNeededBy(check.state), manifest.time);
+  const facts = {
+    ...rest,
+    nodeName,
+    lastIndex,
+    endOffset,
+    files: files.length,
+    bytes,
+    ...needs.facts,
+  };
   const where = to === STREAM ? "standard output" : to;
   const what = filesAndBytes(files.length, bytes);
   const words = [
     `${where}: the log of ${nodeName} up to entry ${grouped(lastIndex)}, verified: ${what}`,
     `it has every record that was acknowledged before it began, up to offset ${grouped(endOffset)}`,
+    ...needs.lines,
   ];
   // Standard output may be the backup itself.
   if (to === STREAM) {

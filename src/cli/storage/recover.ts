@@ -9,6 +9,7 @@ import { stat } from "node:fs/promises";
 import { connect } from "node:net";
 import path from "node:path";
 import { type DataLock, lockDataDirectory } from "../../adapters/disk/data-lock.ts";
+import { type NeededObjects, objectsNeededBy } from "../../backup/objects.ts";
 import { splitHostPort } from "../../base/address.ts";
 import type { Damage } from "../../base/faults.ts";
 import type { LogIndex, MemberId, Term, WallMs } from "../../base/ids.ts";
@@ -44,6 +45,7 @@ import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { grouped, printNote, printResult } from "../../terminal/terminal.ts";
 import { startHint } from "../hints.ts";
+import { describeBorrowed } from "./offloaded.ts";
 
 export interface RecoverFlags extends ConfirmFlags {
   readonly into?: string;
@@ -78,6 +80,13 @@ export interface Plan {
   readonly mayBeLost: readonly string[];
 }
 
+export interface Recovered extends Plan {
+  /** The offloaded objects that the new cluster borrows. */
+  readonly objects: NeededObjects | null;
+  /** The lost records between offloaded and local ones. */
+  readonly gaps: readonly string[];
+}
+
 export async function runRecover(
   directories: readonly string[],
   flags: RecoverFlags,
@@ -90,7 +99,7 @@ export async function recover(
   directories: readonly string[],
   flags: RecoverFlags,
   remark: (line: string) => void,
-): Promise<Plan> {
+): Promise<Recovered> {
   const locks: DataLock[] = [];
   const surveyed: (SurveyedLog | Unusable)[] = [];
   try {
@@ -99,8 +108,8 @@ export async function recover(
     const plan = await planFor(surveyed, flags);
     for (const line of describePlan(plan)) remark(line);
     await confirm("Create the new cluster?", "nothing was written", flags);
-    await make(plan);
-    return plan;
+    const { state, gaps } = await make(plan);
+    return { ...plan, objects: objectsNeededBy(state), gaps };
   } finally {
     for (const found of surveyed.filter(isUsable)) await found.close();
     for (const lock of locks) await lock.release();
@@ -362,12 +371,14 @@ const placeIn = ({ file, position }: Damage): string => `${file} at byte ${posit
 // ---- the new cluster ----
 
 /** Copies every frame unchanged, and adds the membership of the new cluster. */
-async function make(plan: Plan): Promise<void> {
+async function make(plan: Plan): Promise<PartCopy> {
   const { chosen, into, identity, term, filled, part } = plan;
+  const copy = new PartCopy(chosen, filled, part, plan.archive);
   await makeCluster(into, identity, async (to) => {
-    const checkpoint = await new PartCopy(chosen, filled, part, plan.archive).run(to);
+    const checkpoint = await copy.run(to);
     return { end: { term, address: addressOf(plan), record: recordOf(plan), checkpoint } };
   });
+  return copy;
 }
 
 /** The address of the member whose log was chosen. Empty if its log does not have it. */
@@ -397,10 +408,14 @@ const placeOf = ({ index, term, endOffset }: LogPoint) => {
   return { lastIndex: index, lastTerm: term, endOffset };
 };
 
-async function print(plan: Plan, flags: RecoverFlags): Promise<void> {
-  const { into, identity } = plan;
-  await printResult(flags, { directory: into, ...recordOf(plan) }, [
+async function print(plan: Recovered, flags: RecoverFlags): Promise<void> {
+  const { into, identity, gaps } = plan;
+  const borrowed = describeBorrowed(plan.objects);
+  for (const where of gaps)
+    printNote(`warning: the records ${where} are lost; readers skip them after the offloaded ones`);
+  await printResult(flags, { directory: into, ...recordOf(plan), gaps, ...borrowed.facts }, [
     `${into} is a cluster of one.`,
+    ...borrowed.lines,
     ...startHint(identity.nodeName, addressOf(plan), into),
   ]);
 }

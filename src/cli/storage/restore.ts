@@ -14,18 +14,25 @@ import {
 } from "../../backup/bucket/source.ts";
 import { BackupCheck, type BackupSource } from "../../backup/check.ts";
 import {
+  DamagedObjectsError,
+  describeDamaged,
+  findDamaged,
+  type NeededObjects,
+  objectsNeededBy,
+} from "../../backup/objects.ts";
+import {
   type RestoredLog,
   type RestoreSources,
   readBackup,
   restoreInto,
   type VerifiedBackup,
 } from "../../backup/restore.ts";
-import type { Gap, Losses } from "../../backup/rewind/losses.ts";
+import { describeGap, type Losses } from "../../backup/rewind/losses.ts";
 import { sha256Of } from "../../backup/sha256.ts";
 import { sourceOf } from "../../backup/tar.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { Identity } from "../../log/protocol.ts";
-import { describeOffsets, filesAndBytes, mebibytes } from "../../offline/log-files.ts";
+import { filesAndBytes, mebibytes } from "../../offline/log-files.ts";
 import { makeCluster } from "../../offline/new-cluster.ts";
 import { freeDirectory, hasLogEntries } from "../../offline/new-directory.ts";
 import { finish } from "../../offline/task.ts";
@@ -33,8 +40,10 @@ import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
 import { startHint } from "../hints.ts";
 import { type BucketFlags, withBucket } from "./bucket.ts";
+import { describeBorrowed, describeNeeds, type ObjectFlags, withObjectCheck } from "./offloaded.ts";
 
-export interface RestoreFlags extends BucketFlags {
+export interface RestoreFlags extends BucketFlags, ObjectFlags {
+  readonly allowMissing?: boolean;
   readonly until?: string;
   readonly ifEmpty?: boolean;
   readonly ifNode?: string;
@@ -43,33 +52,54 @@ export interface RestoreFlags extends BucketFlags {
   readonly json?: boolean;
 }
 
-export interface VerifyBackupFlags extends BucketFlags {
+export interface VerifyBackupFlags extends BucketFlags, ObjectFlags {
   readonly json?: boolean;
 }
 
 const newCheck = () => new BackupCheck(null, sha256Of);
 
+const CHECKED: Readonly<Record<string, string>> = {
+  quick:
+    "each object is there, with its directory and length; --check-objects full reads every byte",
+  full: "every byte of the objects is intact",
+  none: "the objects were not checked",
+};
+
 export async function runVerifyBackup(from: string, flags: VerifyBackupFlags): Promise<void> {
   const { json } = flags;
-  const { manifest, check } = await verifyBackup(from, flags);
+  const { manifest, check, objects } = await verifyBackup(from, flags);
   if (check.missing !== null) throw new CommandError(`${from}: ${check.missing}`);
   const { nodeName, lastIndex, endOffset, startOffset, time } = manifest;
   const { entries, bytes } = check;
   const { files, ...fields } = manifest;
   const size = filesAndBytes(files.length, bytes);
-  const facts = { whole: true, ...fields, files: files.length, entries, bytes };
+  const needs = describeNeeds(objects, time, flags);
+  const checked = objects === null ? [] : [CHECKED[flags.checkObjects ?? "quick"] ?? ""];
+  const facts = { whole: true, ...fields, files: files.length, entries, bytes, ...needs.facts };
   await printResult({ json: json === true }, facts, [
     `${from}: the log of ${nodeName} up to entry ${grouped(lastIndex)}, taken ${time}`,
     `offsets ${grouped(startOffset)} to ${grouped(endOffset)}, ${grouped(entries)} entries, ` +
       `${size}: whole`,
+    ...needs.lines,
+    ...checked,
   ]);
 }
 
 /** Throws a CommandError that says what is wrong with the backup. */
-export async function verifyBackup(from: string, flags: BucketFlags = {}): Promise<VerifiedBackup> {
-  return withSources(from, flags, null, ({ source }) =>
-    finish(readBackup(withProgress("verified", source), newCheck())),
-  );
+export async function verifyBackup(
+  from: string,
+  flags: VerifyBackupFlags = {},
+): Promise<VerifiedBackup & { readonly objects: NeededObjects | null }> {
+  return withObjectCheck(flags, async (check) => {
+    const verified = await withSources(from, flags, null, ({ source }) =>
+      finish(readBackup(withProgress("verified", source), newCheck())),
+    );
+    const objects = objectsNeededBy(verified.check.state);
+    const damaged = objects === null ? [] : await finish(findDamaged(objects, check));
+    if (objects === null || damaged.length === 0) return { ...verified, objects };
+    const advice = "its own files are intact: `restore --allow-missing` restores the other records";
+    throw new DamagedObjectsError(objects, damaged, advice);
+  });
 }
 
 /** `untilMs`: the backup only needs the log up to this time. */
@@ -134,15 +164,20 @@ export async function restore(
   const into = await freeDirectory(directory, directory, "log");
   const ms = untilOf(flags.until);
   const until = ms === null ? null : { ms, text: String(flags.until) };
-  const options = { until, address: flags.address, now: Date.now, newCheck };
-  return withSources(from, flags, ms, (sources, older) => {
-    const identity = newIdentity(sources.source, flags);
-    const source = withProgress("restored", sources.source);
-    return makeCluster(into, identity, async (log) => {
-      const restored = await finish(restoreInto(log, { ...sources, source }, options));
-      return { ...restored, into, identity, older };
-    });
-  });
+  const allowsMissing = flags.allowMissing === true;
+  const options = { until, address: flags.address, now: Date.now, newCheck, allowsMissing };
+  return withObjectCheck(flags, (objects) =>
+    withSources(from, flags, ms, (sources, older) => {
+      const identity = newIdentity(sources.source, flags);
+      const source = withProgress("restored", sources.source);
+      return makeCluster(into, identity, async (log) => {
+        const restored = await finish(
+          restoreInto(log, { ...sources, source }, { ...options, objects }),
+        );
+        return { ...restored, into, identity, older };
+      });
+    }),
+  );
 }
 
 function newIdentity(source: BackupSource, flags: RestoreFlags): Identity {
@@ -155,14 +190,6 @@ function newIdentity(source: BackupSource, flags: RestoreFlags): Identity {
   if (wrong !== null) throw new CommandError(`--node-name: ${wrong}`, EXIT.usage);
   const clusterId = randomBytes(16).toString("hex");
   return { clusterId, nodeName, instanceId: randomBytes(16).toString("hex") };
-}
-
-function describeGap({ topic, partition, startOffset, endOffset }: Gap): string {
-  const offsets =
-    endOffset === Infinity
-      ? `any from offset ${startOffset}`
-      : describeOffsets(startOffset, endOffset);
-  return `  topic ${topic}, partition ${partition}: ${offsets}`;
 }
 
 function warnOf(losses: Omit<Losses, "trims">): void {
@@ -217,7 +244,7 @@ function checkAddress(address: string | undefined): void {
 }
 
 async function printRestored(
-  { into, identity, manifest, check, end, point, ...losses }: Restored,
+  { into, identity, manifest, check, end, point, objects, ...losses }: Restored,
   flags: RestoreFlags,
 ): Promise<void> {
   const { nodeName } = identity;
@@ -229,13 +256,20 @@ async function printRestored(
   const facts = { directory: into, ...end.record, entries, bytes, address: end.address };
   if (check.missing !== null) printNote(`warning: ${check.missing}; all others are here`);
   warnOf(losses);
+  if (losses.damaged.length > 0) {
+    const what =
+      "readers get an error at these objects, until you put them back or trim their records";
+    printNote([`warning: ${what}:`, ...describeDamaged(losses.damaged)].join("\n"));
+  }
+  const borrowed = describeBorrowed(objects, flags);
   if (losses.missing.length > 0 && losses.older !== undefined) printNote(olderHint(losses.older));
   if (isWhole && (untilOf(flags.until) ?? 0) > Math.max(Date.parse(time), timestamp)) {
     printNote(`warning: the backup is of ${time}; records from then to ${flags.until} are missing`);
   }
-  await printResult(flags, { ...facts, ...losses }, [
+  await printResult(flags, { ...facts, ...losses, ...borrowed.facts }, [
     `${into} is a cluster of one: ${count} entries up to ${grouped(index)}, ` +
       `offset ${grouped(endOffset)}, as of ${time}, verified.`,
+    ...borrowed.lines,
     ...startHint(nodeName, end.address, into),
   ]);
 }

@@ -67,9 +67,7 @@ export class Steps {
   /** The first part of the names that this cluster writes. */
   get writer(): string {
     const { founding, state } = this.context.replica;
-    const { adoption } = state.topics.offload.use;
-    const id = founding?.id ?? "";
-    return adoption?.founding === id ? adoption.writer : id.slice(0, 16);
+    return state.topics.offload.writerIn(founding?.id ?? "");
   }
 
   nonce(): string {

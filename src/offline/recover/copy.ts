@@ -5,20 +5,33 @@
 import { hasTopicRecords } from "../../backup/format/files.ts";
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import type { LogIndex, Offset } from "../../base/ids.ts";
-import { type Entry, type EntryHead, recordCount } from "../../entries/entry.ts";
+import {
+  type Entry,
+  type EntryHead,
+  type EntryKind,
+  partitionOf,
+  recordCount,
+} from "../../entries/entry.ts";
 import type { Checkpoint } from "../../log/format/checkpoint.ts";
 import { isFrameOf, isVersionOf } from "../../log/repair/corrupt-entries.ts";
 import { PRODUCERS_MAX } from "../../state/producers.ts";
 import { encodeStateAt, State } from "../../state/state.ts";
 import { CommandError } from "../../terminal/exit.ts";
 import { grouped, Progress } from "../../terminal/terminal.ts";
-import { outstanding, trimsOfAll } from "../base-records.ts";
+import { describeTrims, outstanding, trimsOfAll } from "../base-records.ts";
 import type { NewLog } from "../new-log.ts";
 import { OfflineLogError } from "../offline-log.ts";
 import { finish } from "../task.ts";
 import type { RecoveredArchive } from "./archive.ts";
 import type { Part } from "./parts.ts";
 import type { SurveyedLog } from "./survey.ts";
+
+/** The state after a lost entry of these kinds is unknown. */
+const INDISPENSABLE: Partial<Record<EntryKind, string>> = {
+  transaction: "decided a transaction",
+  expiry: "removed a producer",
+  offload: "changed the list of offloaded objects",
+};
 
 /** An entry that is corrupt in the chosen log, and the directory that has it intact. */
 export interface Filled {
@@ -87,6 +100,8 @@ export class PartCopy {
   /** The index before the first entry that is copied. */
   readonly #begin: number;
   #state = State.empty(PRODUCERS_MAX);
+  /** The lost records that lie between offloaded ones and the new local start, as text for people. */
+  gaps: readonly string[] = [];
 
   constructor(
     source: SurveyedLog,
@@ -100,6 +115,11 @@ export class PartCopy {
     this.#part = part;
     this.#begin = (archive?.base ?? source.begin)?.at.index ?? source.opened.base.index;
     this.#progress = new Progress("copying", part.lastIndex - this.#begin);
+  }
+
+  /** After the entries that were copied. */
+  get state(): State {
+    return this.#state;
   }
 
   /**
@@ -118,7 +138,7 @@ export class PartCopy {
     else if (isFromStart && base !== null)
       await finish(to.take({ kind: "checkpoint", checkpoint: base }));
     if (!isFromStart) {
-      this.#checkTransactions();
+      this.#checkSkipped();
       await this.#walk((this.#begin + 1) as LogIndex, (firstIndex - 1) as LogIndex, null);
       const made = this.#baseBefore();
       await finish(to.take({ kind: "checkpoint", checkpoint: made }));
@@ -128,7 +148,11 @@ export class PartCopy {
     await this.#walk(firstIndex, lastIndex, to);
     this.#progress.stop();
     this.#checkTopics();
-    await finish(to.appendControls(outstanding(trims, this.#state)));
+    const needed = outstanding(trims, this.#state);
+    await finish(to.appendControls(needed));
+    const { offload } = this.#state.topics;
+    const afterObjects = needed.filter((control) => offload.isIn(partitionOf({ control })));
+    this.gaps = describeTrims(afterObjects, this.#state);
     const { checkpoint } = opened;
     if (checkpoint === null || machineIn(checkpoint) === 0) {
       return { at: this.#state.committed, state: this.#state.encodeCommitted() };
@@ -136,15 +160,15 @@ export class PartCopy {
     return checkpoint.at.index <= lastIndex ? checkpoint : null;
   }
 
-  #checkTransactions(): void {
+  #checkSkipped(): void {
     const lost = this.#source.corruptEntries.find(({ kind, index }) => {
       const isSkipped =
         index > this.#begin && index < this.#part.firstIndex && !this.#filled.has(index);
-      return isSkipped && (kind === "transaction" || kind === "expiry");
+      return isSkipped && kind in INDISPENSABLE;
     });
     if (lost === undefined) return;
     throw new CommandError([
-      `the lost entry ${lost.index} may have ${lost.kind === "expiry" ? "removed a producer" : "decided a transaction"}`,
+      `the lost entry ${lost.index} may have ${INDISPENSABLE[lost.kind]}`,
       "choose an earlier --part, restore a backup, or read the records with `cairn log dump --values`",
     ]);
   }

@@ -1,0 +1,128 @@
+// Offloaded objects for the commands that work without a cluster: opens their store, and says what a
+// backup or a new cluster needs of it.
+
+import type { OffloadStore } from "../../adapters/object-store/offload-store.ts";
+import { openOffloadStore, readSecrets } from "../../adapters/object-store/open.ts";
+import type { NeededObjects, ObjectCheck } from "../../backup/objects.ts";
+import { mebibytes } from "../../offline/log-files.ts";
+import { awaited } from "../../offline/task.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { grouped, Progress } from "../../terminal/terminal.ts";
+
+export interface StoreFlags {
+  readonly offloadKeyFile?: string;
+  readonly s3Endpoint?: string;
+  readonly s3CredentialsDir?: string;
+}
+
+export interface ObjectFlags extends StoreFlags {
+  readonly offloadTo?: string;
+  readonly checkObjects?: string;
+}
+
+const KEY_FLAG = "--offload-key-file";
+
+/** Close it afterwards. */
+export function openStore(
+  address: string,
+  named: string,
+  flags: StoreFlags,
+): Promise<OffloadStore> {
+  const { offloadKeyFile: path, s3Endpoint = null, s3CredentialsDir = null } = flags;
+  const keyFile = path === undefined ? null : { path, named: KEY_FLAG };
+  const server = { endpoint: s3Endpoint, credentialsDir: s3CredentialsDir };
+  return openOffloadStore({ address, named, ...server, keyFile });
+}
+
+/** The store is opened only if the backup has objects. That is known last, so the flags are checked first. */
+export async function withObjectCheck<Result>(
+  flags: ObjectFlags,
+  use: (check: ObjectCheck) => Promise<Result>,
+): Promise<Result> {
+  const { offloadTo, offloadKeyFile, checkObjects: depth = "quick" } = flags;
+  if (!["quick", "full", "none"].includes(depth))
+    throw new CommandError(
+      `--check-objects: expected quick, full or none, got "${depth}"`,
+      EXIT.usage,
+    );
+  if (offloadKeyFile !== undefined) readSecrets(offloadKeyFile, KEY_FLAG);
+  let store = offloadTo === undefined ? null : await openStore(offloadTo, "--offload-to", flags);
+  let bar = null as Progress | null;
+  function* open(address: string) {
+    store ??= yield* awaited(openStore(address, "the backup's offload-to", flags));
+    return store;
+  }
+  const progress = (done: number, total: number) => {
+    bar ??= new Progress("checking objects", total);
+    bar.update(done, `${grouped(done)} of ${grouped(total)}`);
+  };
+  try {
+    return await use({
+      open: depth === "none" ? null : open,
+      isThorough: depth === "full",
+      progress,
+    });
+  } finally {
+    bar?.stop();
+    store?.close();
+  }
+}
+
+function describeObjects({ objects, bytes }: NeededObjects, address: string): string {
+  const noun = objects.length === 1 ? "object" : "objects";
+  return `${grouped(objects.length)} offloaded ${noun} at ${address}, ${mebibytes(bytes)}`;
+}
+
+/** What a backup that began at `time` needs, for --json and for people. */
+export function describeNeeds(
+  needs: NeededObjects | null,
+  time: string,
+  { offloadTo }: ObjectFlags = {},
+): { readonly facts: object; readonly lines: readonly string[] } {
+  if (needs === null) return { facts: {}, lines: [] };
+  const { bytes, keyIds, borrowed, keepMs } = needs;
+  const address = offloadTo ?? needs.address;
+  // An unlimited time makes no valid date.
+  const keptUntil: string | null = new Date(Date.parse(time) + keepMs).toJSON();
+  const wholeUntil = borrowed > 0 ? time : keptUntil;
+  const objects = needs.objects.map(({ topic, name, bytes, keyId }) => ({
+    topic,
+    name,
+    bytes,
+    keyId,
+  }));
+  const until =
+    borrowed > 0
+      ? `${grouped(borrowed)} of them belong to another cluster, which may delete them at any time`
+      : keptUntil === null
+        ? "its cluster never deletes them (offload-keep-ms)"
+        : `its cluster keeps them until ${keptUntil} at least (offload-keep-ms)`;
+  return {
+    facts: { offloaded: { address, wholeUntil, bytes, keyIds, borrowed, objects } },
+    lines: [
+      `it needs ${describeObjects(needs, address)}`,
+      ...(keyIds.length === 0 ? [] : [`they are encrypted with the keys ${keyIds.join(", ")}`]),
+      until,
+    ],
+  };
+}
+
+/** For the operator of a restored or recovered cluster. */
+export function describeBorrowed(
+  needs: NeededObjects | null,
+  { offloadTo }: ObjectFlags = {},
+): { readonly facts: object; readonly lines: readonly string[] } {
+  if (needs === null) return { facts: {}, lines: [] };
+  const { objects, bytes, keyIds } = needs;
+  const address = offloadTo ?? needs.address;
+  const keys =
+    keyIds.length === 0 ? "" : `, and an offload-key-file with the keys ${keyIds.join(", ")}`;
+  return {
+    facts: { borrowed: { address, objects: objects.length, bytes, keyIds } },
+    lines: [
+      `It borrows ${describeObjects(needs, address)}.`,
+      `Give every member that address as offload-to${keys}.`,
+      "It never deletes them, but the old cluster may. `cairn offload adopt` makes copies of its own.",
+    ],
+  };
+}

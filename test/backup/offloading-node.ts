@@ -1,0 +1,148 @@
+// A node that offloads, and the nodes that are restored from it. All share one simulated store, whose
+// objects the commands find in a folder.
+
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import path from "node:path";
+import { expect, vi } from "vitest";
+import type { SimDisk } from "../../sim/world/sim-disk.ts";
+import { SimStore } from "../../sim/world/sim-store.ts";
+import { Timeline } from "../../sim/world/timeline.ts";
+import { chunksOf, type ObjectKey } from "../../src/adapters/object-store/object-cipher.ts";
+import { REAL_PACKING } from "../../src/adapters/packing.ts";
+import { concat, freeze } from "../../src/base/encoding/bytes.ts";
+import { AGEING_LEVEL } from "../../src/base/features.ts";
+import type { NodeId } from "../../src/base/ids.ts";
+import { Prng } from "../../src/base/prng.ts";
+import { bodyOf, isMarker } from "../../src/entries/entry.ts";
+import { recordsOfBody } from "../../src/entries/entry-records.ts";
+import type { TopicSettings } from "../../src/entries/topics.ts";
+import type { Identity } from "../../src/log/protocol.ts";
+import type { ObjectStorePort } from "../../src/ports/object-store.ts";
+import type { FoundPartition } from "../../src/state/topic-state.ts";
+import { Output } from "../../src/terminal/terminal.ts";
+import type { LoneNode } from "../node/lone-node.ts";
+import { ArchivedNode } from "./archived-node.ts";
+
+const RELIABLE = {
+  ...{ meanMicros: 2000, timeoutMs: 1000, lateMsMax: 1 },
+  ...{ refusedPerMille: 0, lostAnswerPerMille: 0, latePerMille: 0, shortReadPerMille: 0 },
+};
+
+export class ObjectWorld {
+  readonly timeline = new Timeline();
+  readonly store = new SimStore(this.timeline, RELIABLE, new Prng("store"));
+  readonly folder: string;
+  /** It encrypts the objects in the folder. */
+  key: ObjectKey | null = null;
+
+  constructor(folder: string) {
+    this.folder = folder;
+  }
+
+  /** The names without the claims, oldest first. */
+  get names(): string[] {
+    return [...this.store.objects.keys()].filter((name) => !name.includes("/claims/"));
+  }
+
+  /** Gives the folder what the simulated store has now. */
+  async publish(): Promise<void> {
+    rmSync(this.folder, { recursive: true, force: true });
+    mkdirSync(this.folder);
+    for (const [name, { bytes }] of this.store.objects) {
+      const file = path.join(this.folder, name);
+      mkdirSync(path.dirname(file), { recursive: true });
+      const parts = this.key ? await this.key.encrypt(name, await chunksOf([bytes])) : [bytes];
+      writeFileSync(file, concat(parts));
+    }
+  }
+
+  get port(): ObjectStorePort {
+    const port = this.store.plug({ name: "a" as NodeId, deliver: (arrive) => arrive() });
+    const keyId = () => this.key?.id ?? "";
+    return {
+      submit: port.submit,
+      attach: (inbox) =>
+        port.attach({
+          storeDone: (id, result) =>
+            inbox.storeDone(id, result.kind === "stored" ? { ...result, keyId: keyId() } : result),
+        }),
+    };
+  }
+}
+
+export const ADDRESS = "127.0.0.1:1";
+
+export class OffloadingNode extends ArchivedNode {
+  constructor(world: ObjectWorld, made?: { readonly into: string; readonly identity: Identity }) {
+    const logSizes = { objectBlockBytes: 500, objectBytesMin: 1, objectBytesMax: 100_000 };
+    const options = { featureLevelMax: AGEING_LEVEL, offloadTo: world.folder, logSizes };
+    const more: LoneNode = { timeline: world.timeline, store: world.port, options };
+    if (made === undefined) {
+      super(ADDRESS, undefined, more);
+      return;
+    }
+    const names = readdirSync(made.into);
+    const image = new Map(
+      names.map((name) => [name, freeze(readFileSync(path.join(made.into, name)))]),
+    );
+    super(ADDRESS, undefined, {
+      ...more,
+      options: { ...options, clusterId: made.identity.clusterId },
+      wrap: (disk) => {
+        (disk as SimDisk).replace(image);
+        return disk;
+      },
+    });
+  }
+
+  createOffloading(
+    name: string,
+    localRetentionMs: number,
+    more: Partial<TopicSettings> = {},
+  ): void {
+    this.create(name, { offload: true, localRetentionMs, ...more });
+  }
+
+  partition(name: string): FoundPartition {
+    return this.node.host.partition({ name, partition: 0 }) as FoundPartition;
+  }
+
+  /** Waits until the topic's local records have become an object. */
+  offloadAll(name: string): void {
+    const { endOffset } = this.partition(name);
+    for (let left = 1000; left > 0 && this.partition(name).localStart < endOffset; left--)
+      this.node.wait(500);
+    expect(this.partition(name).localStart).toBe(endOffset);
+  }
+
+  /** The keys that a reader of committed records gets from the start. A fault ends the list. */
+  keys(name: string, first?: number): string[] {
+    const { startOffset, stableOffset } = this.partition(name);
+    const keys: string[] = [];
+    for (let from = first ?? startOffset; from < stableOffset; ) {
+      const part = { topic: { name, partition: 0 }, from, bytesMax: 1e6, wait: false };
+      const answer = this.node.read(part);
+      if (answer.kind !== "fetched") return [...keys, JSON.stringify(answer)];
+      for (const entry of answer.entries.filter((each) => !isMarker(each))) {
+        const records = recordsOfBody(entry, bodyOf(entry), REAL_PACKING) ?? [];
+        keys.push(...records.map(({ key }) => String(Buffer.from(key ?? []))));
+      }
+      from = answer.nextOffset ?? (answer.entries.at(-1)?.partition?.offset ?? Infinity) + 1;
+    }
+    return keys;
+  }
+}
+
+/** What a command prints to standard output, and its error. */
+export async function printedBy(run: () => Promise<void>) {
+  const lines: string[] = [];
+  const write = vi.spyOn(Output.prototype, "line").mockImplementation(async (line) => {
+    lines.push(line);
+  });
+  const error = await run().then(
+    () => null,
+    (thrown: Error) => thrown.message,
+  );
+  write.mockRestore();
+  return { lines, error };
+}
