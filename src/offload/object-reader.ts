@@ -89,7 +89,9 @@ export class ObjectReader {
 
   /** What the cached directories leave open. One of them is in the range only if it is the answer. */
   #narrow({ topic, partition }: BlockQuery, wanted: Reach): Range {
-    let low = { name: "", index: 0, reach: { ...NO_REACH, endOffset: partition.startOffset } };
+    // The directories of dropped objects may still be cached, and have the offsets of later ones.
+    const oldest: number = (topic.objects[0] as ObjectRow).index;
+    let low = { name: "", index: oldest, reach: { ...NO_REACH, endOffset: partition.startOffset } };
     let high = { name: "", index: Number.MAX_SAFE_INTEGER, reach: partition as Reach };
     for (const [name, { topicId, index, partitions }] of this.#cache.directories) {
       if (topicId !== topic.id || index < low.index || index > high.index) continue;
