@@ -47,6 +47,7 @@ export class ClocksRun {
     committedMembership: membershipOf([]),
     topics: {
       isUsed: false,
+      offload: { isIn: (): boolean => false },
       committedRecords: (): object => ({
         ...this.#state.committed,
         startOffset: this.#state.startOffset,
