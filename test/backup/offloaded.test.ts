@@ -277,6 +277,39 @@ describe("a restore to a time", () => {
     },
   );
 
+  /** "d" was written after the first backup, and offloaded between the cut and the second. */
+  async function restoredWithout(before: string) {
+    offload("ab");
+    put(before);
+    await backUp();
+    // It fills a file, which is freed with it.
+    node.put("t", `d=${"d".repeat(3500)}`);
+    node.churn();
+    node.node.wait(LOCAL_MS / 2);
+    put("e");
+    const until = node.time();
+    node.put("other", "k=2");
+    const wanted = node.partition("t").endOffset - 1;
+    while (node.partition("t").localStart < wanted) node.node.wait(500);
+    node.churn();
+    await backUp();
+    const result = await restored({ until, allowMissing: true });
+    expect(result.missing).toMatchObject([{ startOffset: wanted - 1, endOffset: wanted }]);
+    return result.copy;
+  }
+
+  test("keeps the objects before a gap, and goes on offloading", async () => {
+    expectGoesOn(await restoredWithout(""), "abe");
+  });
+
+  test("keeps the local records before a gap, and then leaves the topic on the disk", async () => {
+    const copy = await restoredWithout("c");
+    put("x", copy);
+    copy.node.wait(3 * LOCAL_MS);
+    expect([keysOf(copy), copy.partition("t").localStart]).toEqual(["abcex", 2]);
+    expect(copy.node.notices.filter(({ what }) => what.startsWith("offload"))).toEqual([]);
+  });
+
   test("keeps a trim that came before it", async () => {
     offload("ab");
     await backUp();
