@@ -99,11 +99,21 @@ export class Workers {
       this.#persist(() => all(client.topic(topic, { codec: "text" }).read()));
     const [jobs, outputs] = [await read(this.#jobs), await read(this.#outputs)];
     const letters = await read(this.#dead);
+    if (await this.#isTrimmed(client)) return;
     for (const job of jobs) this.#checkEnd(job, letters, outputs);
     this.#checkReplays(
       jobs,
       letters.filter(({ offset }) => offset < (next[0] ?? 0)),
     );
+  }
+
+  /** When a disk is full, the operator trims all topics, and so removes what the checks compare. */
+  async #isTrimmed(client: CairnClient): Promise<boolean> {
+    for (const topic of [this.#jobs, this.#outputs, this.#dead]) {
+      const { partitions } = await this.#persist(() => client.describeTopic(topic));
+      if (partitions.some(({ startOffset }) => startOffset > 0)) return true;
+    }
+    return false;
   }
 
   /** It may be killed at any point. */
