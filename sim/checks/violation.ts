@@ -96,6 +96,7 @@ export const PROPERTIES = {
   "response-true": "A response of Kafka's protocol was true at some moment since its request.",
   "full-refuses": "A leader takes no records while it knows that no majority has room for them.",
   "reader-hears": "A node returns new records to waiting readers as soon as it has them.",
+  "follower-current": "A follower serves Kafka's consumers only if it is at most 2 seconds behind.",
   "log-time-monotonic": "Log time only goes back with an entry that sets it back.",
   "clock-outvoted": "The clock of one member does not put log time ahead.",
   "log-time-true": "A record gets a time that a clock has shown, and none before that of most.",

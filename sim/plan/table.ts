@@ -120,6 +120,7 @@ export const WEIGHTS = {
   "archive-repair":             [    8,   16,   0,    0,      0,        0,        0,       0,   0],
   "old-directory":              [    4,   10,   0,    0,      0,        0,        0,       0,   0],
   "transactions-in-snapshot":   [    6,   10,   0,    0,      0,        0,        0,       0,   0],
+  "rack-cut-off":               [    4,    6,   0,    0,      0,        0,        0,       0,   0],
   "wide-topic":                 [    3,    6,   0,    0,      0,        0,        0,       0,   0],
 
   // Endings (rows/endings.ts). A plan has one at most.

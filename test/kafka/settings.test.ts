@@ -95,11 +95,12 @@ test("an embedded node advertises its address, and creates no topics by default"
   await expect(createNode({ ...options, kafka: { address } })).rejects.toThrow("EADDRINUSE");
   const node = await createNode({
     ...options,
+    rack: "west",
     kafka: { address: broker, advertisedAddress: "[::1]:7" },
   });
   onTestFinished(async () => void (await node.stop()));
   expect(await new RawClient(broker).send(Metadata, { topics: [{ name: "new" }] })).toMatchObject({
-    brokers: [{ nodeId: 1, host: "::1", port: 7 }],
+    brokers: [{ nodeId: 1, host: "::1", port: 7, rack: "west" }],
     topics: [{ errorCode: ERROR.unknownTopicOrPartition }],
   });
   const configurationKeys = ["listeners", "advertised.listeners"];

@@ -718,6 +718,9 @@ const OCCURRED: Readonly<
     expect(counts.leaders).toBeGreaterThan(3);
     expect(library.faults).toContain("not-leader");
   },
+  "follower-of-a-rack-is-cut-off": (_, { marks }) => {
+    expect(marks["kafka-follower-fetch"]).toBeGreaterThan(0);
+  },
   "visitors-fill-tiny-tables": ({ library }, { marks }) => {
     expect(marks["limit-near"]).toBeGreaterThan(2);
     expect(library.faults).not.toContain("overloaded");

@@ -5,6 +5,7 @@
 import { AGEING_LEVEL, KAFKA_LEVEL } from "../../../src/base/features.ts";
 import { HANDLER_WAYS } from "../programs.ts";
 import type { Rows, Script } from "../script.ts";
+import { maybeAddRacks } from "./racks.ts";
 import { transactions } from "./transactions.ts";
 
 export const LIBRARY = {
@@ -65,6 +66,7 @@ export const LIBRARY = {
     if (common.topic !== null)
       for (const protocol of ["classic", "consumer"] as const)
         s.programs.push({ kind: "kafka-group", protocol, ...common, ...s.spread(4), ...members });
+    maybeAddRacks(s);
   },
 
   transactions,

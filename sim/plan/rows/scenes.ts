@@ -27,6 +27,7 @@ import {
   stall,
   topicRead,
 } from "./parts.ts";
+import { rackCutOff } from "./racks.ts";
 
 const TRIM_ALL = { kind: "trim", keep: 0 } as const;
 
@@ -384,6 +385,7 @@ export const SCENES = {
     s.forMs = 1400;
   },
   ...ARCHIVE_SCENES,
+  "rack-cut-off": rackCutOff,
 } satisfies Rows;
 
 /** Large records in small segments, which a topic shares with `default` if the plan has topics. */

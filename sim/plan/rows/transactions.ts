@@ -5,10 +5,12 @@ import { ARCHIVE_LEVEL, KAFKA_LEVEL } from "../../../src/base/features.ts";
 import { TRANSACTION_FAULTS, TRANSACTION_PROTOCOLS } from "../programs.ts";
 import type { Script } from "../script.ts";
 import { backup, crashOrStop, cut, SMALL_SEGMENTS } from "./parts.ts";
+import { maybeAddRacks } from "./racks.ts";
 
 export function transactions(s: Script): void {
   s.claim("client library");
   addPipeline(s, 0);
+  maybeAddRacks(s);
 }
 
 /** A follower learns of open and aborted transactions by a snapshot, and then has to lead. */

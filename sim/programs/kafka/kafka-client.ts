@@ -3,9 +3,11 @@
 
 import { Metadata } from "../../../src/kafka/protocol/cluster-apis.ts";
 import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
+import { Fetch } from "../../../src/kafka/protocol/record-apis.ts";
 import { NO_UUID } from "../../../src/kafka/protocol/schema.ts";
 import { type Environment, sleep } from "../program-host.ts";
-import { type KafkaSocket, since } from "./kafka-socket.ts";
+import { type KafkaSocket, since, type Versions } from "./kafka-socket.ts";
+import { type FetchRequest, type FetchResponse, RackFetches } from "./rack-fetches.ts";
 
 const BACKOFF_MS = 40;
 const WITH_IDS = since(10);
@@ -17,6 +19,8 @@ export class KafkaClient {
   topicId: string = NO_UUID;
   readonly #environment: Environment;
   readonly #topic: string;
+  /** Null in plans without racks. */
+  readonly #rack: RackFetches | null;
   #socket: KafkaSocket | null = null;
   /** Concurrent requests share it. */
   #search: Promise<KafkaSocket | null> | null = null;
@@ -24,6 +28,8 @@ export class KafkaClient {
   constructor(environment: Environment, topic: string) {
     this.#environment = environment;
     this.#topic = topic;
+    const { racks = [] } = environment.stage.plan;
+    this.#rack = racks.length === 0 ? null : new RackFetches(environment, racks);
   }
 
   /** A connection to the leader. Null if the faults are over and the topic was never created. */
@@ -58,9 +64,22 @@ export class KafkaClient {
       this.partitions = topic.partitions.length;
       this.leaderEpoch = first.leaderEpoch;
       this.topicId = topic.topicId;
+      for (const { nodeId, host, port } of metadata?.brokers ?? [])
+        this.#rack?.brokers.set(nodeId, `${host}:${port}`);
       this.#socket = dialKafka(`${broker.host}:${broker.port}`);
     }
     return this.#socket;
+  }
+
+  /** With a rack, the response may lack partitions, or name another broker instead of records. */
+  fetch(
+    leader: KafkaSocket,
+    request: FetchRequest,
+    versions: Versions,
+  ): Promise<FetchResponse | null> {
+    return (
+      this.#rack?.send(leader, request, versions) ?? leader.send(Fetch, request, undefined, versions)
+    );
   }
 
   /** The next call of `leader` asks for metadata again. */

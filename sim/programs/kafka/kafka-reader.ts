@@ -87,7 +87,7 @@ export class KafkaReader {
     // Later versions name the topic by its id.
     const [oldest, latest] = Fetch.versions;
     this.#version = this.#version === oldest ? latest : this.#version - 1;
-    const response = await socket.send(Fetch, request, undefined, this.#version);
+    const response = await this.#client.fetch(socket, request, [this.#version, this.#version]);
     for (const { partitionIndex: partition, errorCode, records } of response?.responses[0]
       ?.partitions ?? []) {
       const next = this.#next[partition] ?? 0;

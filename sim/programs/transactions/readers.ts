@@ -5,7 +5,6 @@ import { EMPTY_BYTES } from "../../../src/base/encoding/bytes.ts";
 import type { CairnClient, ReadRecord } from "../../../src/client/client.ts";
 import type { RecordView } from "../../../src/entries/record-batch.ts";
 import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
-import { Fetch } from "../../../src/kafka/protocol/record-apis.ts";
 import { UNREADABLE } from "../../checks/history/client-log.ts";
 import type { RecordId } from "../../clients/history.ts";
 import { recordIdOf } from "../../clients/sim-record.ts";
@@ -82,7 +81,7 @@ export async function fetchCommitted(
     maxBytes,
     topics: [{ topic, partitions: [{ partition, fetchOffset, partitionMaxBytes: maxBytes }] }],
   };
-  const response = await socket?.send(Fetch, request, 1000, BY_NAME);
+  const response = socket && (await client.fetch(socket, request, BY_NAME));
   const result = response?.responses[0]?.partitions[0];
   if (socket !== null && result?.errorCode === ERROR.offsetOutOfRange)
     position.next = (await offsetAt(socket, topic, partition, EARLIEST)) ?? fetchOffset;
