@@ -133,7 +133,11 @@ export const TOPIC_RULES: readonly Rule[] = [
         return {
           ...{ code, topic: name, partition, isLocal: true },
           none: (at) =>
-            bounds(at).end === told.highWatermark && bounds(at).stable === told.lastStableOffset,
+            // Only clients that name a rack are sure to follow a redirect, and some drop its records.
+            told.preferredReadReplica >= 0
+              ? request.rackId !== "" && !told.records?.length
+              : bounds(at).end === told.highWatermark &&
+                bounds(at).stable === told.lastStableOffset,
           offsetOutOfRange: (at) => offset < bounds(at).start || offset > bounds(at).end,
           unknownTopicOrPartition: (at) => at.partition(topicAt(at), partition) === null,
           unknownTopicId: (at) => at.topicWithId(topicId) === null,

@@ -78,7 +78,8 @@ export class KafkaClient {
     versions: Versions,
   ): Promise<FetchResponse | null> {
     return (
-      this.#rack?.send(leader, request, versions) ?? leader.send(Fetch, request, undefined, versions)
+      this.#rack?.send(leader, request, versions) ??
+      leader.send(Fetch, request, undefined, versions)
     );
   }
 

@@ -70,8 +70,7 @@ export class RackFetches {
     const asked = { ...request, rackId: this.#rack, topics: [{ ...topic, partitions }] };
     const versions = [Math.max(RACKS_SINCE, first), Math.max(RACKS_SINCE, last)] as const;
     const socket = address === undefined ? leader : this.#socketTo(address);
-    const response =
-      (await socket?.send(Fetch, asked, TIMEOUT_MS, versions)) ?? null;
+    const response = (await socket?.send(Fetch, asked, TIMEOUT_MS, versions)) ?? null;
     // A leader that is deposed or new may be further behind.
     const hasFollowed = before != null && before.role !== "leader";
     const follower = hasFollowed && server?.raft?.term === before.term ? server.name : null;
