@@ -22,7 +22,7 @@ import { onStopSignal } from "../terminal/signals.ts";
 import { printNote } from "../terminal/terminal.ts";
 import { whyUnusable } from "../terminal/text-file.ts";
 import { AgentBackups } from "./agent-backups.ts";
-import { AgentDiscovery } from "./agent-discovery.ts";
+import type { AgentDiscovery } from "./agent-discovery.ts";
 import { type AgentLog, LastTurns, openAgentLog, Recorders } from "./agent-log.ts";
 import { AgentMetrics } from "./agent-metrics.ts";
 import { type AgentConfig, loadAgentConfig } from "./config/config.ts";
@@ -240,7 +240,7 @@ class Agent {
   /** False if the agent was stopped meanwhile. */
   async #start(joins: Founding | null): Promise<boolean> {
     const { gossip } = this.#config;
-    if (gossip !== null) await AgentDiscovery.check(gossip);
+    if (gossip !== null) await (await loadDiscovery()).check(gossip);
     await this.#backups?.beforeStart(joins, (finding) => this.#node.host.discovered(finding));
     if (this.#isEnding) return false;
     this.#node.host.start();
@@ -260,7 +260,7 @@ class Agent {
     if (pod !== null && isServing) this.#statefulSet = this.#followReplicas(pod);
     if (gossip !== null && isServing) {
       const { host, clock } = this.#node;
-      const discovery = await AgentDiscovery.open(this.#config, gossip, {
+      const discovery = await (await loadDiscovery()).open(this.#config, gossip, {
         host,
         clock,
         telemetry: this.#telemetry,
@@ -357,6 +357,11 @@ class Agent {
     printNote(`cairn: ${what}: ${describeError(error)}; the last turns are in the log`);
     process.exit(EXIT.failed);
   }
+}
+
+/** PERF: gossip has fifty modules, which a node without it need not load. */
+async function loadDiscovery(): Promise<typeof AgentDiscovery> {
+  return (await import("./agent-discovery.ts")).AgentDiscovery;
 }
 
 function openRecording(

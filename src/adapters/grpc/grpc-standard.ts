@@ -4,7 +4,12 @@
 
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import type { Server } from "@grpc/grpc-js";
+import type {
+  MethodDefinition,
+  Server,
+  ServerDuplexStream,
+  UntypedServiceImplementation,
+} from "@grpc/grpc-js";
 import type { PackageDefinition } from "@grpc/proto-loader";
 import type { HealthImplementation } from "grpc-health-check";
 import type { NodeStatus } from "../../ports/client-requests.ts";
@@ -28,13 +33,17 @@ const UPDATE_EVERY_MS = 250;
  */
 const IS_BUNDLED = !/\/grpc-standard\.(ts|js|cjs)\b/.test(import.meta.url ?? "");
 
+const REFLECTION_PATHS = [
+  "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+  "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
+] as const;
+
 /** Their methods; each needs a row in the access table. */
 export const STANDARD_PATHS = [
   "/grpc.health.v1.Health/Check",
   "/grpc.health.v1.Health/Watch",
   "/grpc.health.v1.Health/List",
-  "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
-  "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
+  ...REFLECTION_PATHS,
 ] as const;
 
 /** Not alive: it will not serve again until it is restarted. */
@@ -88,11 +97,38 @@ export class StandardServices {
 function addServices(server: Server): HealthImplementation {
   const load = createRequire(import.meta.url);
   const checks = load("grpc-health-check") as typeof import("grpc-health-check");
-  const reflection = load("@grpc/reflection") as typeof import("@grpc/reflection");
   const health = new checks.HealthImplementation();
   health.addToServer(server);
-  new reflection.ReflectionService(ourPackage()).addToServer(server);
+  for (const path of REFLECTION_PATHS) {
+    server.register<unknown, unknown>(
+      path,
+      (call: Call) => reflectionAt(path).serve(call),
+      (response) => reflectionAt(path).responseSerialize(response),
+      (request) => reflectionAt(path).requestDeserialize(request),
+      "bidi",
+    );
+  }
   return health;
+}
+
+type Call = ServerDuplexStream<unknown, unknown>;
+type Method = MethodDefinition<unknown, unknown> & { serve(call: Call): void };
+
+const reflection = new Map<string, Method>();
+
+/** PERF: loading reflection takes a tenth of a start, and most nodes are never asked. */
+function reflectionAt(path: string): Method {
+  if (reflection.size === 0) {
+    const load = createRequire(import.meta.url);
+    const { ReflectionService } = load("@grpc/reflection") as typeof import("@grpc/reflection");
+    new ReflectionService(ourPackage()).addToServer({
+      addService(methods, handlers: UntypedServiceImplementation) {
+        for (const [name, method] of Object.entries(methods))
+          reflection.set(method.path, { ...method, serve: handlers[name] as Method["serve"] });
+      },
+    });
+  }
+  return reflection.get(path) as Method;
 }
 
 const DESCRIPTORS = message<{ readonly files: readonly Uint8Array[] }>("FileDescriptorSet", {

@@ -1,7 +1,13 @@
 // Reads the configuration file of an agent: YAML whose texts stay as they were typed. For YAML,
 // 0042 and 1.10 are numbers and an empty value is null; for a name or a tag they are text.
 
-import { type Document, isAlias, isMap, isScalar, isSeq, LineCounter, parseDocument } from "yaml";
+import { createRequire } from "node:module";
+import type { Document } from "yaml";
+
+/** PERF: the package has seventy modules, and many agents have no file. */
+function yaml(): typeof import("yaml") {
+  return createRequire(import.meta.url)("yaml");
+}
 
 export interface FileSetting {
   readonly key: string;
@@ -18,6 +24,7 @@ export interface ConfigFile {
 }
 
 export function parseConfigFile(content: string): ConfigFile {
+  const { isMap, isScalar, LineCounter, parseDocument } = yaml();
   const lines = new LineCounter();
   const text = withPlainSpaces(content.replace(/\r\n?/g, "\n"));
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
@@ -52,11 +59,13 @@ function withPlainSpaces(text: string): string {
 }
 
 function nodeToValue(node: unknown, document: Document): unknown {
+  const { isAlias, isMap, isScalar, isSeq } = yaml();
   const hasValue = isScalar(node) || isMap(node) || isSeq(node) || isAlias(node);
   return hasValue ? node.toJS(document) : null;
 }
 
 function typedOf(node: unknown, document: Document): unknown {
+  const { isAlias, isMap, isSeq } = yaml();
   if (isAlias(node)) return typedOf(node.resolve(document), document);
   if (isSeq(node)) return node.items.map((item) => typedOf(item, document));
   if (!isMap(node)) return textOf(node);
@@ -66,6 +75,6 @@ function typedOf(node: unknown, document: Document): unknown {
 }
 
 function textOf(node: unknown): string {
-  if (!isScalar(node)) return node === null ? "" : String(node);
+  if (!yaml().isScalar(node)) return node === null ? "" : String(node);
   return node.source ?? String(node.value ?? "");
 }
