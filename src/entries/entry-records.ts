@@ -45,11 +45,17 @@ function rawBytesMax({ isCompacted, rawLength }: EntryHead): number {
   return isCompacted === true ? REMAINS_BYTES_MAX : rawLength;
 }
 
-/** An entry for a batch of a Kafka producer. It copies the body. */
-export function kafkaDraft(batch: CheckedKafkaBatch, timestamp: WallMs): Draft {
+/**
+ * An entry for a batch of a Kafka producer. It copies the body, unless `isInPlace`: then it takes over
+ * the body's memory, and that before it for its header.
+ */
+export function kafkaDraft(batch: CheckedKafkaBatch, timestamp: WallMs, isInPlace = false): Draft {
   const { head, body, maxTimestamp } = batch;
-  const bytes = allocateInSlab(FRAME_HEADER_BYTES + body.length);
-  bytes.set(body, FRAME_HEADER_BYTES);
+  const length = FRAME_HEADER_BYTES + body.length;
+  const bytes = isInPlace
+    ? new Uint8Array(body.buffer, body.byteOffset - FRAME_HEADER_BYTES, length)
+    : allocateInSlab(length);
+  if (!isInPlace) bytes.set(body, FRAME_HEADER_BYTES);
   // Searches by time rely on the head, so it is corrected, as Kafka does.
   const isRight = head.maxTimestamp === maxTimestamp && !head.isLogAppendTime;
   if (!isRight) {

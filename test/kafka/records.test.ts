@@ -127,6 +127,16 @@ test("pipelined batches of a producer are stored once and in order", async () =>
   expect(await fetchFrom("default", [0])).toEqual(["0,1,2"]);
 });
 
+test("large batches keep their bytes, alone in a request or beside others", async () => {
+  await cluster.client.createTopic("large", { partitions: 2 });
+  const times = (first: number) => Array.from({ length: 20_000 }, (_, nth) => first + nth);
+  // The shortest request has fewer bytes before its batch than an entry's header needs.
+  const sent = [[times(1)], [[7]], [times(2), [8]], [[9], times(3)], [times(4)]];
+  await Promise.all(sent.map((batches) => produce("large", ...batches.map((one) => batchOf(one)))));
+  const expected = [0, 1].map((index) => sent.flatMap((batches) => batches[index] ?? []).join());
+  expect(await fetchFrom("large", [0, 0], {}, { partitionMaxBytes: 2e6 })).toEqual(expected);
+});
+
 test("only the first batch of a response exceeds a limit", async () => {
   await cluster.client.createTopic("sizes", { partitions: 2 });
   for (const time of [1, 2]) await produce("sizes", batchOf([time]), batchOf([time]));

@@ -3,9 +3,25 @@
 
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { allocateInSlab, concatInSlab } from "../../base/encoding/slab.ts";
+import { FRAME_HEADER_BYTES } from "../../entries/entry.ts";
 
 /** A partial frame takes at most this multiple of what has arrived. */
 const GROWTH = 16;
+
+/** From this size on a frame that arrives in pieces has room for an entry's header before it. */
+const ROOMY_BYTES_MIN = 16 * 1024;
+const roomy = new WeakSet<ArrayBufferLike>();
+
+/** Whether these bytes are most of a frame with that room, so that an entry may keep all of it. */
+export function fillsRoomyFrame({ buffer, length }: Uint8Array): boolean {
+  return 8 * length > 7 * buffer.byteLength && roomy.has(buffer);
+}
+
+function allocateRoomy(length: number): Uint8Array {
+  const buffer = new ArrayBuffer(FRAME_HEADER_BYTES + length);
+  roomy.add(buffer);
+  return new Uint8Array(buffer, FRAME_HEADER_BYTES);
+}
 
 export class Frames {
   readonly #chunks: Uint8Array[] = [];
@@ -61,7 +77,8 @@ export class Frames {
           this.#partial = this.#consume(size);
           break;
         }
-        const larger = allocateInSlab(room);
+        const isRoomy = room === size && size >= ROOMY_BYTES_MIN;
+        const larger = isRoomy ? allocateRoomy(size) : allocateInSlab(room);
         larger.set(this.#partial);
         this.#partial = larger;
       }

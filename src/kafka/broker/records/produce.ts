@@ -3,13 +3,14 @@
 
 import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
 import { crc32c } from "../../../base/encoding/crc32c.ts";
-import type { WallMs } from "../../../base/ids.ts";
+import type { Instant, WallMs } from "../../../base/ids.ts";
 import { type Draft, FRAME_HEADER_BYTES } from "../../../entries/entry.ts";
 import { kafkaDraft } from "../../../entries/entry-records.ts";
 import {
   type CheckedKafkaBatch,
   COMPRESSION,
   checkKafkaBatch,
+  type KafkaHead,
   readKafkaRecords,
   writeKafkaHead,
 } from "../../../entries/kafka-batch.ts";
@@ -19,6 +20,7 @@ import { ERROR } from "../../protocol/error-codes.ts";
 import { Produce } from "../../protocol/record-apis.ts";
 import type { Item, RequestOf } from "../../protocol/schema.ts";
 import { type Result as Failure, resultOf } from "../errors.ts";
+import { fillsRoomyFrame } from "../frames.ts";
 import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
 import { both, denialOfTopic, denialOfTransaction, forEach, forRequest } from "../rights.ts";
 import { type CheckedBatches, UNPACKED_BATCHES_MAX, unpackedBytesOf } from "./batch-checks.ts";
@@ -33,6 +35,15 @@ interface Result {
   logAppendTimeMs: number;
   logStartOffset: number;
   recordErrors?: readonly { readonly batchIndex: number }[];
+}
+
+/** What a topic's settings demand of a batch. They are undefined for an unknown topic. */
+interface Rules {
+  readonly settings: FoundPartition["settings"] | undefined;
+  readonly bytesMax: number;
+  readonly isStamped: boolean;
+  readonly earliest: number;
+  readonly latest: number;
 }
 
 type Refusal = readonly [errorCode: number, message: string | null];
@@ -63,7 +74,8 @@ async function produce(
   call: Call,
   checked: CheckedBatches,
 ): Promise<Reply<typeof Produce>> {
-  const appends = new BatchAppends(call, transactionalId, checked);
+  const isSingle = topicData.length === 1 && topicData[0]?.partitionData.length === 1;
+  const appends = new BatchAppends(call, transactionalId, checked, isSingle);
   const refusal: Refusal | null = Math.abs(acks) > 1 ? [ERROR.invalidRequiredAcks, null] : null;
   const responses = topicData.map(({ name, partitionData }) => {
     const partitionResponses = partitionData.map(({ index, records }) => {
@@ -110,37 +122,45 @@ function refusalOfTopic(
 class BatchAppends {
   readonly #call: Call;
   readonly #checked: CheckedBatches;
+  /** Whether the request has only one batch. No other byte of it is needed then. */
+  readonly #isSingle: boolean;
   readonly #now: WallMs;
+  readonly #receivedAt: Instant;
   /** Absent unless the request has a transactional id. */
   readonly #transaction: TransactionCondition | undefined;
+  #rules: Rules | null = null;
   #unpackedBytes = 0;
   #open = 0;
   #resolve: (() => void) | null = null;
 
-  constructor(call: Call, id: string | null, checked: CheckedBatches) {
+  constructor(call: Call, id: string | null, checked: CheckedBatches, isSingle: boolean) {
     if (id !== null) this.#transaction = { id, isImplicit: call.version >= IMPLICIT_SINCE };
     this.#call = call;
     this.#checked = checked;
+    this.#isSingle = isSingle;
     this.#now = call.clock.wall();
+    this.#receivedAt = call.clock.now();
   }
 
   /** Null if the node got the batch. */
   add(name: string, records: Uint8Array, result: Result): Refusal | null {
-    const { service, unstored, clock } = this.#call;
+    const { service, unstored } = this.#call;
     const { node, limits } = service;
-    const sent = unstored.sent(clock.now(), name, result.index, records);
+    const sent = unstored.sent(this.#receivedAt, name, result.index, records);
     const topic = { name, partition: result.index };
     const found = node.partition(topic);
     // Only the node can say for sure that a partition does not exist.
     const partition = "code" in found ? null : found;
-    const isStamped = partition?.settings["kafka.message.timestamp.type"] === "LogAppendTime";
-    const batch = this.#check(records, partition);
+    const rules = this.#rulesOf(partition, records.length);
+    const { isStamped } = rules;
+    const batch = this.#check(records, rules);
     if ("head" in batch || batch[0] === ERROR.invalidRecord)
       result.logStartOffset = partition?.startOffset ?? -1;
     if (!("head" in batch)) return this.#certain(batch, partition);
-    const refusal = partition && this.#checkRecords(batch, partition, isStamped, result);
+    const refusal = partition && this.#checkRecords(batch, rules, result);
     if (refusal !== null) return this.#certain(refusal, partition);
-    const draft = isStamped ? stampedDraft(batch, this.#now) : kafkaDraft(batch, this.#now);
+    const plain = kafkaDraft(batch, this.#now, this.#isSingle && fillsRoomyFrame(records));
+    const draft = isStamped ? stamped(plain, batch.head) : plain;
     const { recordBytes, isKeyed } = batch;
     const transaction = this.#transaction;
     // In version 2 each transaction begins at sequence 0, and its producer stays until it ends.
@@ -173,14 +193,29 @@ class BatchAppends {
     });
   }
 
-  #check(records: Uint8Array, partition: FoundPartition | null): CheckedKafkaBatch | Refusal {
+  /** PERF: a request may have a thousand batches of one topic. */
+  #rulesOf(partition: FoundPartition | null, bytes: number): Rules {
+    const { limits } = this.#call.service;
+    const settings = partition?.settings;
+    const last = this.#rules;
+    if (last !== null && last.settings === settings && bytes <= last.bytesMax) return last;
+    if (bytes > limits.kafkaBytesMax(settings)) limits.refresh();
+    this.#rules = {
+      settings,
+      bytesMax: limits.kafkaBytesMax(settings),
+      isStamped: settings?.["kafka.message.timestamp.type"] === "LogAppendTime",
+      earliest: this.#now - Number(settings?.["kafka.message.timestamp.before.max.ms"] ?? Infinity),
+      latest: this.#now + (partition === null ? 0 : aheadMsMax(partition)),
+    };
+    return this.#rules;
+  }
+
+  #check(records: Uint8Array, { bytesMax }: Rules): CheckedKafkaBatch | Refusal {
     const { service, packing, version } = this.#call;
     const {
       limits,
       options: { batchBytesMax },
     } = service;
-    if (records.length > limits.kafkaBytesMax(partition?.settings)) limits.refresh();
-    const bytesMax = limits.kafkaBytesMax(partition?.settings);
     if (records.length > bytesMax)
       return [
         ERROR.messageTooLarge,
@@ -203,19 +238,14 @@ class BatchAppends {
   /** Applies the topic's rules for keys and times. Only a refusal looks at single records. */
   #checkRecords(
     batch: CheckedKafkaBatch,
-    partition: FoundPartition,
-    isStamped: boolean,
+    { settings, isStamped, earliest, latest }: Rules,
     result: Result,
   ): Refusal | null {
-    const behindMsMax = Number(
-      partition.settings["kafka.message.timestamp.before.max.ms"] ?? Number.POSITIVE_INFINITY,
-    );
-    const [earliest, latest] = [this.#now - behindMsMax, this.#now + aheadMsMax(partition)];
     // -1 stands for no time.
     const isTimely = (time: number) =>
       isStamped || time === -1 || (time >= earliest && time <= latest);
     const areTimely = isTimely(batch.minTimestamp) && isTimely(batch.maxTimestamp);
-    const needsKeys = partition.settings.cleanup !== "delete";
+    const needsKeys = settings?.cleanup !== "delete";
     if (areTimely && (batch.isKeyed || !needsKeys)) return null;
     const isShort = batch.count <= RECORD_ERRORS_MAX;
     const records = isShort
@@ -230,10 +260,9 @@ class BatchAppends {
 }
 
 /** All records get the broker's time. That changes only the head and the checksum. */
-function stampedDraft(batch: CheckedKafkaBatch, now: WallMs): Draft {
-  const draft = kafkaDraft(batch, now);
+function stamped(draft: Draft, head: KafkaHead): Draft {
   const body = draft.bytes.subarray(FRAME_HEADER_BYTES);
-  writeKafkaHead(body, { ...batch.head, isLogAppendTime: true, maxTimestamp: now });
+  writeKafkaHead(body, { ...head, isLogAppendTime: true, maxTimestamp: draft.timestamp });
   return { ...draft, bodyCrc: crc32c(body) };
 }
 

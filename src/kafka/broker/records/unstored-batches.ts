@@ -13,6 +13,8 @@ import {
 /** After this time the client has stored the batch through another connection, or has given up. */
 const REMEMBERED = millis(60_000);
 const BATCHES_MAX = 10_000;
+/** More than a cluster has. */
+const PARTITIONS = 2 ** 18;
 
 interface Unstored {
   readonly epoch: number;
@@ -28,22 +30,40 @@ export interface SentBatch {
 
 export class UnstoredBatches {
   /** The oldest first. */
-  readonly #batches = new Map<string, Unstored>();
+  readonly #batches = new Map<number, Unstored>();
+  /** PERF: a text as the key of each batch costs more than the rest, so these get numbers. */
+  readonly #writers = new Map<string, number>();
+  #writerCount = 0;
+  #last = { producerId: -1, topic: "", number: 0 };
 
   /** `records` need not be valid. Null for a batch without a producer. */
   sent(now: Instant, topic: string, partition: number, records: Uint8Array): SentBatch | null {
     if (records.length < KAFKA_PREFIX_BYTES + KAFKA_HEAD_BYTES) return null;
     const { producerId, epoch, sequence } = readKafkaHead(records.subarray(KAFKA_PREFIX_BYTES));
-    if (producerId < 0) return null;
+    if (producerId < 0 || partition < 0 || partition >= PARTITIONS) return null;
     const batches = this.#batches;
-    const key = `${producerId} ${partition} ${topic}`;
+    const key = this.#numberOf(producerId, topic) * PARTITIONS + partition;
     const stored = () => void batches.delete(key);
     const last = batches.get(key);
     if (last?.epoch === epoch && last.sequence < sequence && now < last.until)
       return { isFirst: false, stored };
     batches.delete(key);
     batches.set(key, { epoch, sequence, until: after(now, REMEMBERED) });
-    if (batches.size > BATCHES_MAX) batches.delete(batches.keys().next().value as string);
+    if (batches.size > BATCHES_MAX) batches.delete(batches.keys().next().value as number);
     return { isFirst: true, stored };
+  }
+
+  #numberOf(producerId: number, topic: string): number {
+    if (this.#last.producerId === producerId && this.#last.topic === topic)
+      return this.#last.number;
+    const writers = this.#writers;
+    const name = `${producerId} ${topic}`;
+    const number = writers.get(name) ?? this.#writerCount++;
+    // The one that was used last comes last.
+    writers.delete(name);
+    writers.set(name, number);
+    if (writers.size > BATCHES_MAX) writers.delete(writers.keys().next().value as string);
+    this.#last = { producerId, topic, number };
+    return number;
   }
 }
