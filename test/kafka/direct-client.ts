@@ -8,6 +8,7 @@ import { Prng } from "../../src/base/prng.ts";
 import { type Call, Disconnect } from "../../src/kafka/broker/handler.ts";
 import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
 import { BatchChecks } from "../../src/kafka/broker/records/batch-checks.ts";
+import { ConnectionReads, readRoom } from "../../src/kafka/broker/records/connection-reads.ts";
 import { TimeIndex } from "../../src/kafka/broker/records/time-index.ts";
 import { UnstoredBatches } from "../../src/kafka/broker/records/unstored-batches.ts";
 import {
@@ -28,7 +29,8 @@ export class Disconnected extends Error {}
 
 const unframed = (parts: readonly Uint8Array[]) => Buffer.concat(parts).subarray(4);
 
-export function directClient(service: Lone["service"], run: Lone["run"]) {
+/** Without `hasTimers`, a request that waits has no timeout. With them, it has one at once. */
+export function directClient(service: Lone["service"], run: Lone["run"], hasTimers = true) {
   const prng = new Prng("members");
   let now = 0;
   const context = {
@@ -41,6 +43,7 @@ export function directClient(service: Lone["service"], run: Lone["run"]) {
     sessionMs: 45_000,
     clock: { now: () => now as Instant, wall: () => Date.UTC(2030, 0) as WallMs },
     after(ms: number, task: () => void) {
+      if (!hasTimers) return () => undefined;
       now += millis(ms);
       const timer = setImmediate(task);
       return () => clearImmediate(timer);
@@ -50,7 +53,11 @@ export function directClient(service: Lone["service"], run: Lone["run"]) {
   return async <Of extends Api>(
     api: Of,
     request: GivenOf<Of["request"]>,
-    { version = usualVersionOf(api), subject = "root" } = {},
+    {
+      version = usualVersionOf(api),
+      subject = "root",
+      reads = new ConnectionReads(context, readRoom()),
+    } = {},
   ) => {
     const header = { version, correlationId: 1, clientId: "app" };
     const reader = new Reader(unframed(encodeRequest(api, header, request)));
@@ -61,6 +68,7 @@ export function directClient(service: Lone["service"], run: Lone["run"]) {
       caller: new Caller(subject),
       clientHost: "127.0.0.1",
       checks: new BatchChecks(context, () => undefined),
+      reads,
       unstored: new UnstoredBatches(),
     };
     const handler = HANDLERS.find((each) => each.api === api);

@@ -3,9 +3,11 @@
 
 import { expect, test } from "vitest";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
+import type { Instant } from "../../src/base/ids.ts";
 import type { Entry, PartitionSpan } from "../../src/entries/entry.ts";
 import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../src/entries/kafka-batch.ts";
 import type { Call, Handler } from "../../src/kafka/broker/handler.ts";
+import { ConnectionReads, readRoom } from "../../src/kafka/broker/records/connection-reads.ts";
 import { FETCH_HANDLERS } from "../../src/kafka/broker/records/fetch.ts";
 import type { Fetch } from "../../src/kafka/protocol/record-apis.ts";
 import type { ResponseOf } from "../../src/kafka/protocol/schema.ts";
@@ -38,8 +40,20 @@ test.each([
     third,
   );
   const partitions = [{ partition: 0, currentLeaderEpoch: -1, fetchOffset, partitionMaxBytes: 1 }];
-  const request = { maxBytes: 1, minBytes: 0, topics: [{ topic: "keys", partitions }] };
-  const call = { service, version: 12, caller: new Caller("root"), packing: REAL_PACKING } as Call;
+  const request = {
+    sessionEpoch: -1,
+    maxBytes: 1,
+    minBytes: 0,
+    topics: [{ topic: "keys", partitions }],
+  };
+  const reads = new ConnectionReads({ service, clock: { now: () => 0 as Instant } }, readRoom());
+  const call = {
+    service,
+    reads,
+    version: 12,
+    caller: new Caller("root"),
+    packing: REAL_PACKING,
+  } as Call;
   const { responses } = (await (FETCH_HANDLERS[0] as Handler).handle(
     request as never,
     call,

@@ -12,6 +12,7 @@ import {
 import type { BrokerContext, Handler } from "./handler.ts";
 import { HANDLERS } from "./handlers.ts";
 import { type Listener, SOLE_LISTENER } from "./listener.ts";
+import { readRoom } from "./records/connection-reads.ts";
 import { CatchUps } from "./records/rack-reads.ts";
 import { RequestUploads, type UploadLimits } from "./uploads.ts";
 
@@ -33,6 +34,7 @@ export class Broker {
       handlers: new Map(handlers.map((handler) => [handler.api.key, handler])),
       uploads: new RequestUploads(limits),
       catchUps: new CatchUps(context),
+      readRoom: readRoom(),
       connections: new Set(),
       unreadBytes: 0,
     };

@@ -13,6 +13,7 @@ import { type BrokerContext, Disconnect, type Handler } from "./handler.ts";
 import type { Listener } from "./listener.ts";
 import type { Passwords } from "./passwords.ts";
 import { BatchChecks, CROWDED_WAIT_MS } from "./records/batch-checks.ts";
+import { ConnectionReads, type ReadRoom } from "./records/connection-reads.ts";
 import { type CatchUps, RackReads } from "./records/rack-reads.ts";
 import { UnstoredBatches } from "./records/unstored-batches.ts";
 import { Session, versionsOf } from "./session.ts";
@@ -72,6 +73,7 @@ export interface Shared extends BrokerPorts {
   readonly handlers: ReadonlyMap<number, Handler>;
   readonly uploads: RequestUploads;
   readonly catchUps: CatchUps;
+  readonly readRoom: ReadRoom;
   readonly connections: Set<Connection>;
   unreadBytes: number;
 }
@@ -94,6 +96,7 @@ export class Connection {
   readonly #running: Running[] = [];
   readonly #unstored = new UnstoredBatches();
   readonly #checks: BatchChecks;
+  readonly #reads: ConnectionReads;
   readonly #rackReads: RackReads;
   readonly #openedAt: Instant;
   #activeAt: Instant;
@@ -117,6 +120,7 @@ export class Connection {
     this.#session = new Session(client.subject, passwords, shared.handlers);
     this.#checks = new BatchChecks(shared.context, this.#advance);
     this.#rackReads = new RackReads(shared.catchUps);
+    this.#reads = new ConnectionReads(shared.context, shared.readRoom);
     this.#openedAt = this.#activeAt = shared.context.clock.now();
     shared.connections.add(this);
   }
@@ -130,6 +134,7 @@ export class Connection {
 
   drained(): void {
     this.#endCongestion();
+    this.#reads.readAhead();
     this.#advance();
   }
 
@@ -154,12 +159,14 @@ export class Connection {
     this.#endCongestion();
     this.#dropUpload();
     for (const { isPipelined, caller } of this.#running) if (!isPipelined) caller?.leave();
+    this.#reads.close();
     if (why !== null) this.#shared.disconnected({ ...this.#client, subject }, why);
     this.#transport.close();
   }
 
   expire(now: Instant): void {
     const { authenticationMsMax, receiveMsMax, idleMsMax, ageMsMax } = this.#shared.limits;
+    this.#reads.expire(now);
     const age = now - this.#openedAt;
     if (this.#session.subject === null && age > millis(authenticationMsMax)) {
       this.close(`not authenticated within ${authenticationMsMax} ms (handshake-ms)`);
@@ -313,6 +320,7 @@ export class Connection {
         isMemoryShort: this.#isMemoryShort,
         unstored: this.#unstored,
         checks: this.#checks,
+        reads: this.#reads,
         rackReads: this.#rackReads,
         caller,
         ...this.#shared.context,
@@ -365,6 +373,7 @@ export class Connection {
       if (outcome instanceof Disconnect) this.close(outcome.why);
       else if (outcome.length > 0 && !this.#transport.write(outcome)) this.#congest(outcome);
     }
+    if (this.#congestion === null) this.#reads.readAhead();
     const { failure } = this.#session;
     if (failure !== null) this.close(`authentication failed: ${failure.why}`, failure.user);
     this.#advance();

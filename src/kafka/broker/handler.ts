@@ -8,6 +8,7 @@ import type { LogService } from "../../service/log-service.ts";
 import type { Api, RequestOf, ResponseOf } from "../protocol/schema.ts";
 import type { Listener } from "./listener.ts";
 import type { BatchChecks, CheckThreads } from "./records/batch-checks.ts";
+import type { ConnectionReads } from "./records/connection-reads.ts";
 import type { RackReads } from "./records/rack-reads.ts";
 import type { TimeIndex } from "./records/time-index.ts";
 import type { UnstoredBatches } from "./records/unstored-batches.ts";
@@ -44,6 +45,7 @@ export interface Call extends BrokerContext {
   /** Those of the connection. */
   readonly unstored: UnstoredBatches;
   readonly checks: BatchChecks;
+  readonly reads: ConnectionReads;
   readonly rackReads: RackReads;
   /** It leaves when the connection closes, which cancels its latest request to the node. */
   readonly caller: Caller;

@@ -1,16 +1,16 @@
 // Fetch. The node reads all partitions in one request, and batches of Kafka's producers go out as
-// views of their entries. There are no fetch sessions: each response has every requested partition.
+// views of their entries. The handler sees and answers all partitions, also in a session (fetch-session.ts).
 
 import type { Fault } from "../../../base/faults.ts";
-import type { Offset } from "../../../base/ids.ts";
+import type { Offset, PartitionId } from "../../../base/ids.ts";
 import { type Entry, spanOf } from "../../../entries/entry.ts";
 import { kafkaBatchOf, recordsIn } from "../../../entries/entry-records.ts";
 import { encodeKafkaBody, kafkaPrefix } from "../../../entries/kafka-batch.ts";
 import type { TopicPlace } from "../../../entries/topics.ts";
 import type { AbortedRange } from "../../../entries/transactions.ts";
-import type { FetchPart, PartitionEntries } from "../../../ports/client-requests.ts";
+import type { Answer, FetchPart, PartitionEntries } from "../../../ports/client-requests.ts";
 import { Caller } from "../../../service/caller.ts";
-import { faultOf, NO_TIMEOUT } from "../../../service/node-requests.ts";
+import { faultOf } from "../../../service/node-requests.ts";
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { Fetch } from "../../protocol/record-apis.ts";
@@ -25,6 +25,8 @@ import {
   serve,
 } from "../handler.ts";
 import { both, denialOfTopic, forEach } from "../rights.ts";
+import type { Plan, ReadEarly } from "./connection-reads.ts";
+import { BY_ID_SINCE } from "./fetch-session.ts";
 import { READ_COMMITTED } from "./partitions.ts";
 import { leaderRoute, type Redirect, type Route, rackRoute } from "./read-routes.ts";
 import { nameOf, namesOf } from "./topic-names.ts";
@@ -46,13 +48,13 @@ interface Reading {
   next: number;
   /** The leader epoch of the position `next`, once a read has moved it; else -1. */
   nextEpoch: number;
+  readonly bytesMax: number;
   bytesLeft: number;
   readonly records: Uint8Array[];
   /** What the consumer must skip among the records. Null: it reads uncommitted ones. */
   readonly aborted: Map<string, AbortedRange> | null;
 }
 
-const BY_ID_SINCE = 13;
 const UNKNOWN_ID = refused(ERROR.unknownTopicId, "no topic has this id");
 const OFFSET_DELTA_MAX = 2 ** 31 - 1;
 
@@ -60,7 +62,6 @@ async function fetchRecords(
   request: RequestOf<typeof Fetch>,
   call: Call,
 ): Promise<Reply<typeof Fetch>> {
-  if (request.sessionEpoch > 0) return { errorCode: ERROR.fetchSessionIdNotFound };
   const topics = request.topics.map(({ topic: name, topicId, partitions }) => ({
     name,
     topicId,
@@ -74,6 +75,7 @@ async function fetchRecords(
         redirect: null,
         next: fetchOffset,
         nextEpoch: -1,
+        bytesMax: partitionMaxBytes,
         bytesLeft: partitionMaxBytes,
         records: [],
         aborted: request.isolationLevel === READ_COMMITTED ? new Map() : null,
@@ -81,12 +83,10 @@ async function fetchRecords(
     ),
   }));
   const route = request.rackId ? await rackRoute(call, request.rackId) : leaderRoute(call);
-  await new LongPoll(
-    request,
-    call,
-    route,
-    topics.flatMap(({ readings }) => readings),
-  ).run();
+  // PERF: flatMap is many times slower.
+  const all: Reading[] = [];
+  for (const { readings } of topics) for (const reading of readings) all.push(reading);
+  await new LongPoll(request, call, route, all).run();
   return {
     responses: topics.map(({ name, topicId, readings }) => ({
       topic: name,
@@ -122,16 +122,20 @@ class LongPoll {
   }
 
   async run(): Promise<void> {
+    const { reads } = this.#call;
+    const ahead = reads.begin();
+    const early = ahead === null ? [] : await ahead;
     this.#locate();
     const doubted = this.#readings.filter(hasFinalError);
     if (doubted.length > 0) await this.#confirm(doubted);
     const confirmed = new Set(doubted.filter(hasFinalError));
     this.#redirect();
+    if (early.length > 0) await this.#takeEarly(early);
     // A second read follows only if compaction had left nothing in what the first one found.
     while (this.#bytes === 0) {
       const unread = this.#readings.filter(hasUnread);
       if (unread.every(isOffloaded)) break;
-      await this.#read(this.#call.caller, unread, false);
+      await this.#read(unread);
     }
     // The object store is awaited like new records, so that it delays no other partition.
     const awaitsStore = this.#bytes === 0 && this.#readings.some(isOffloaded);
@@ -141,9 +145,50 @@ class LongPoll {
     if (late.length > 0) await this.#confirm(late);
     for (const reading of late)
       if (typeof reading.found !== "number") reading.found = ERROR.notLeaderOrFollower;
+    this.#checkRights();
     for (const reading of this.#readings) {
       if (typeof reading.found !== "number") continue;
       reading.redirect ??= this.#route.afterError?.(reading.found) ?? null;
+    }
+    reads.end(() => this.#plan());
+  }
+
+  /** Takes what was read ahead. If that leaves much room, the other partitions are read, too. */
+  async #takeEarly(early: readonly ReadEarly[]): Promise<void> {
+    const byId = new Map<number, Reading>();
+    for (const reading of this.#readings)
+      if (typeof reading.found !== "number") byId.set(reading.found.id, reading);
+    for (const { part, result } of early) {
+      const reading = byId.get(part.partition as number);
+      if (reading?.next === part.from && isolationOf(reading) === part.isolation)
+        this.#take(reading, result);
+    }
+    if (2 * this.#bytes >= this.#bytesMax) return;
+    const others = this.#readings.filter((each) => each.records.length === 0 && hasUnread(each));
+    if (!others.every(isOffloaded)) await this.#read(others);
+  }
+
+  /** What a consumer that is behind will ask for next. Clients put served partitions last. */
+  #plan(): Plan | null {
+    const isLarge =
+      2 * this.#bytes >= this.#bytesMax ||
+      this.#readings.some(({ bytesLeft, bytesMax }) => 2 * bytesLeft <= bytesMax);
+    // The next Fetch waits for this read, so it must not need the object store.
+    if (!isLarge || this.#call.isMemoryShort || this.#readings.some(isOffloaded)) return null;
+    const parts = this.#readings
+      .filter(hasUnread)
+      .sort((a, b) => Math.sign(a.records.length) - Math.sign(b.records.length))
+      .map((reading) => partOf(reading, reading.bytesMax, false));
+    const bytes = parts.reduce((sum, { bytesMax }) => sum + bytesMax, 0);
+    return bytes === 0 ? null : { parts, bytesMax: Math.min(bytes, this.#bytesMax) };
+  }
+
+  /** The access rules may have changed during a wait. */
+  #checkRights(): void {
+    for (const reading of this.#readings) {
+      const denied =
+        reading.records.length > 0 && denialOfTopic(this.#call, reading.topic.name, "consume");
+      if (denied) this.#fail(reading, denied.errorCode);
     }
   }
 
@@ -172,62 +217,55 @@ class LongPoll {
   /** Checks the leader and the offset for each partition that has not failed. */
   #locate(): void {
     const find = this.#route.finder();
+    let existingId: string | null = null;
     for (const reading of this.#readings) {
       if (typeof reading.found === "number" && reading.found !== ERROR.none) continue;
       const { topic, topicId, leaderEpoch } = reading;
       const found = find(topic, leaderEpoch);
       if (typeof found === "number") this.#fail(reading, found);
-      else if (topicId !== null && nameOf(this.#call, topicId) === "")
+      else if (topicId !== null && topicId !== existingId && nameOf(this.#call, topicId) === "")
         this.#fail(reading, ERROR.unknownTopicId);
       else if (!isInRange(reading.next, found)) this.#fail(reading, ERROR.offsetOutOfRange);
-      else reading.found = found;
+      else {
+        reading.found = found;
+        existingId = topicId;
+      }
     }
   }
 
   async #wait(): Promise<void> {
-    const { service, caller } = this.#call;
+    const { service, caller, reads } = this.#call;
     const waiter = new Caller(caller.subject, caller.origin);
     const stop = this.#call.after(
       Math.min(this.#request.maxWaitMs, service.options.maxWaitMsMax, this.#route.waitMsMax),
       () => waiter.leave(),
     );
     caller.whenDisconnected(() => waiter.leave());
-    const readings = this.#readings.filter(({ found }) => typeof found !== "number");
-    do await this.#read(waiter, readings, true);
-    while (this.#wantsMore && !waiter.isGone && !caller.isGone);
+    // Clients rotate their partitions, and the node knows them again only in the same order.
+    const readings = this.#readings
+      .filter(({ found }) => typeof found !== "number")
+      .sort((a, b) => idOf(a) - idOf(b));
+    do {
+      const parts = readings.map((reading, nth) => waitPartOf(reading, reads.waitPartAt(nth)));
+      const answer = await reads.wait(waiter, { parts, bytesMax: this.#bytesMax - this.#bytes });
+      if (answer.kind === "fetched-partitions" || !waiter.isGone) this.#takeAll(readings, answer);
+    } while (this.#wantsMore && !waiter.isGone && !caller.isGone);
     stop();
-    // The access rules may have changed during the wait.
-    for (const reading of this.#readings) {
-      const denied =
-        reading.records.length > 0 && denialOfTopic(this.#call, reading.topic.name, "consume");
-      if (denied) this.#fail(reading, denied.errorCode);
-    }
     this.#locate();
   }
 
-  async #read(caller: Caller, readings: readonly Reading[], wait: boolean): Promise<void> {
-    const { node } = this.#call.service;
-    const parts = readings.map(
-      ({ topic, found, next, bytesLeft, aborted }): FetchPart => ({
-        topic,
-        partition: (found as FoundPartition).id,
-        from: next as Offset,
-        bytesMax: Math.max(1, bytesLeft),
-        wait,
-        isolation: aborted === null ? "uncommitted" : "stable",
-      }),
-    );
-    const request = {
-      kind: "fetch-partitions",
-      parts,
-      bytesMax: this.#bytesMax - this.#bytes,
-    } as const;
-    const answer = await node.ask(caller, request, wait ? NO_TIMEOUT : node.timeout);
-    if (answer.kind === "fetched-partitions") {
+  async #read(readings: readonly Reading[]): Promise<void> {
+    const { service, caller } = this.#call;
+    const parts = readings.map((reading) => partOf(reading, reading.bytesLeft, false));
+    const bytesMax = this.#bytesMax - this.#bytes;
+    const answer = await service.node.ask(caller, { kind: "fetch-partitions", parts, bytesMax });
+    this.#takeAll(readings, answer);
+  }
+
+  #takeAll(readings: readonly Reading[], answer: Answer): void {
+    if (answer.kind === "fetched-partitions")
       for (const { nth, result } of answer.parts) this.#take(readings[nth] as Reading, result);
-    } else if (!(wait && caller.isGone)) {
-      for (const reading of readings) this.#fail(reading, errorOf("read", faultOf(answer)));
-    }
+    else for (const reading of readings) this.#fail(reading, errorOf("read", faultOf(answer)));
   }
 
   #take(reading: Reading, result: PartitionEntries | Fault): void {
@@ -297,6 +335,35 @@ function hasFinalError({ found }: Reading): boolean {
   return found === ERROR.offsetOutOfRange || found === ERROR.unknownTopicOrPartition;
 }
 
+function idOf({ found }: Reading): PartitionId {
+  return (found as FoundPartition).id;
+}
+
+function isolationOf({ aborted }: Reading): "uncommitted" | "stable" {
+  return aborted === null ? "uncommitted" : "stable";
+}
+
+function partOf(reading: Reading, bytesMax: number, wait: boolean): FetchPart {
+  return {
+    topic: reading.topic,
+    partition: idOf(reading),
+    from: reading.next as Offset,
+    bytesMax: Math.max(1, bytesMax),
+    wait,
+    isolation: isolationOf(reading),
+  };
+}
+
+/** `last` itself, if nothing has changed. */
+function waitPartOf(reading: Reading, last: FetchPart | undefined): FetchPart {
+  const isSame =
+    last?.partition === idOf(reading) &&
+    last.from === reading.next &&
+    last.bytesMax === reading.bytesLeft &&
+    last.isolation === isolationOf(reading);
+  return isSame ? last : partOf(reading, reading.bytesLeft, true);
+}
+
 function hasUnread({ found, next, aborted }: Reading): boolean {
   return (
     typeof found !== "number" && next < (aborted === null ? found.endOffset : found.stableOffset)
@@ -354,6 +421,15 @@ function responseOf(reading: Reading) {
   };
 }
 
+/** It comes first, so that the rights of all partitions of a session are checked each time. */
+const inSession: RightOf<typeof Fetch> = async (request, call, handle) => {
+  const { session } = call.reads;
+  const full = session.expand(request, call.version, call.random);
+  if (typeof full === "number") return { errorCode: full };
+  const reply = await handle(full, call);
+  return reply === null || reply instanceof Disconnect ? reply : session.shorten(reply);
+};
+
 /** Access rules go by name, so the topics get their names before the rights are checked. */
 const withNames: RightOf<typeof Fetch> = async (request, call, handle) => {
   if (call.version < BY_ID_SINCE) return handle(request, call);
@@ -370,7 +446,7 @@ export const FETCH_HANDLERS: readonly Handler[] = [
   serve(
     Fetch,
     both(
-      withNames,
+      both(inSession, withNames),
       forEach(
         ["topics", "responses"],
         ({ topic }, call) =>

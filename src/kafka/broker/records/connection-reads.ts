@@ -1,0 +1,143 @@
+// What a connection keeps from one Fetch for the next, so that it does not begin with nothing.
+//
+// A consumer at the end of its partitions waits for the same ones again and again, so the node keeps
+// that wait, and only changed partitions cost it anything.
+//
+// A consumer that is behind asks for more only when it has gone through a response. Its next records
+// are read meanwhile. They are committed, so they stay right; the Fetch that takes them checks rights,
+// leadership and offsets as any other does.
+
+import { after, type Instant, millis, type RequestId } from "../../../base/ids.ts";
+import type { Answer, FetchPart, PartitionEntries } from "../../../ports/client-requests.ts";
+import type { Clock } from "../../../ports/clock.ts";
+import type { Caller } from "../../../service/caller.ts";
+import { NO_TIMEOUT, type NodeRequests } from "../../../service/node-requests.ts";
+import { FetchSession, type SessionRoom } from "./fetch-session.ts";
+
+/** What is kept goes after this time. A consumer that takes longer would gain little. */
+const KEPT = millis(500);
+
+/** What the connections of a broker may still keep. */
+export interface ReadRoom extends SessionRoom {
+  aheadBytes: number;
+}
+
+export function readRoom(): ReadRoom {
+  return { partitions: 200_000, aheadBytes: 32 * 1024 * 1024 };
+}
+
+interface Context {
+  readonly service: { readonly node: Pick<NodeRequests, "ask" | "release"> };
+  readonly clock: Pick<Clock, "now">;
+}
+
+export interface Plan {
+  readonly parts: readonly FetchPart[];
+  readonly bytesMax: number;
+}
+
+export interface ReadEarly {
+  readonly part: FetchPart;
+  readonly result: PartitionEntries;
+}
+
+export class ConnectionReads {
+  readonly session: FetchSession;
+  readonly #context: Context;
+  readonly #room: ReadRoom;
+  #isClosed = false;
+  /** Null while a Fetch runs. */
+  #keptUntil: Instant | null = 0 as Instant;
+  /** Whether the current Fetch came soon after the last one's response. */
+  #isPrompt = false;
+  /** The wait that the node keeps. It tells changed parts by their identity and place. */
+  #waitId: RequestId | null = null;
+  #waitParts: readonly FetchPart[] = [];
+  #plan: Plan | null = null;
+  #ahead: (Plan & { readonly answer: Promise<Answer> }) | null = null;
+
+  constructor(context: Context, room: ReadRoom) {
+    this.#context = context;
+    this.#room = room;
+    this.session = new FetchSession(room);
+  }
+
+  /** A Fetch begins. Returns what was read for it, in the order in which it was read. */
+  begin(): Promise<ReadEarly[]> | null {
+    this.expire(this.#context.clock.now());
+    this.#isPrompt = this.#keptUntil !== null && this.#context.clock.now() < this.#keptUntil;
+    this.#keptUntil = null;
+    const ahead = this.#ahead;
+    this.#dropAhead();
+    if (ahead === null) return null;
+    // The Fetch finds out about faults itself.
+    return ahead.answer.then((answer) =>
+      (answer.kind === "fetched-partitions" ? answer.parts : []).flatMap(({ nth, result }) =>
+        "code" in result || result.entries.length === 0
+          ? []
+          : { part: ahead.parts[nth] as FetchPart, result },
+      ),
+    );
+  }
+
+  /** The Fetch has its response. `next` is what the consumer has not got yet. */
+  end(next: () => Plan | null): void {
+    this.#keptUntil = after(this.#context.clock.now(), KEPT);
+    if (this.#isClosed) this.close();
+    else if (this.#isPrompt) this.#plan = next();
+  }
+
+  /** The response has left, so reading does not delay it. */
+  readAhead(): void {
+    const plan = this.#plan;
+    this.#plan = null;
+    if (plan === null || plan.bytesMax > this.#room.aheadBytes) return;
+    this.#room.aheadBytes -= plan.bytesMax;
+    const answer = this.#context.service.node.ask(null, { kind: "fetch-partitions", ...plan });
+    this.#ahead = { ...plan, answer };
+  }
+
+  /** The part at this place of the last wait. Passing it again spares the node its work. */
+  waitPartAt(nth: number): FetchPart | undefined {
+    return this.#waitParts[nth];
+  }
+
+  async wait(caller: Caller, { parts, bytesMax }: Plan): Promise<Answer> {
+    const { node } = this.#context.service;
+    const last = this.#waitId;
+    const request = { kind: "fetch-partitions", parts, bytesMax, isKept: true } as const;
+    this.#waitId = null;
+    this.#waitParts = parts;
+    const answer = await node.ask(
+      caller,
+      last === null ? request : { ...request, continues: last },
+      NO_TIMEOUT,
+    );
+    if (answer.kind === "fetched-partitions") this.#waitId = answer.requestId;
+    // The request may not have reached the node.
+    else if (last !== null) node.release(last);
+    return answer;
+  }
+
+  expire(now: Instant): void {
+    if (this.#keptUntil !== null && now >= this.#keptUntil) this.#drop();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.session.close();
+    this.#drop();
+  }
+
+  #drop(): void {
+    if (this.#waitId !== null) this.#context.service.node.release(this.#waitId);
+    this.#waitId = null;
+    this.#waitParts = [];
+    this.#dropAhead();
+  }
+
+  #dropAhead(): void {
+    this.#room.aheadBytes += this.#ahead?.bytesMax ?? 0;
+    this.#ahead = this.#plan = null;
+  }
+}
