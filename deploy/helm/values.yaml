@@ -88,12 +88,28 @@ backups:
   # A Secret whose entry `keys` encrypts the backups. Keep a copy elsewhere.
   keySecret: ""
 
+# Old records in object storage: docs/offloading.md.
+offload:
+  # s3://bucket/path; none if empty.
+  to: ""
+  # Whether topics offload unless they say otherwise, and how much of them stays on the volumes.
+  # These three only apply until the cluster has a value; then use `cairn settings`.
+  allTopics: false
+  localRetention: ""
+  localRetentionBytes: ""
+  # As for backups. A node has one set of credentials, so one of the two Secrets is enough.
+  credentialsSecret: ""
+  # A Secret whose entry `keys` encrypts the objects. Keep a copy elsewhere.
+  keySecret: ""
+
 # Fills the new volume of a single pod from a backup, with the Secrets of `backups`: docs/deploy.md.
 restore:
   # s3://bucket/path, or a path in one of extraVolumeMounts.
   from: ""
   # Only records up to this time, such as 2026-01-31T12:00:00Z.
   until: ""
+  # Restore although offloaded objects are missing.
+  allowMissing: false
 
 # As in a pod's spec, for example for NODE_EXTRA_CA_CERTS and its file.
 extraEnv: []

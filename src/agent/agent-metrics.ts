@@ -7,6 +7,7 @@ import { LogWatcher, MetricsWatcher, TraceWatcher } from "../adapters/grpc/call-
 import type { CallWatcher } from "../adapters/grpc/grpc-interceptor.ts";
 import { isAlive } from "../adapters/grpc/grpc-standard.ts";
 import type { Observers } from "../adapters/kafka/request-watcher.ts";
+import type { OffloadStore } from "../adapters/object-store/offload-store.ts";
 import { CountingTelemetry, Metrics } from "../adapters/telemetry/metrics.ts";
 import { MetricsServer } from "../adapters/telemetry/metrics-server.ts";
 import { NodeMetrics, type NodeSources } from "../adapters/telemetry/node-metrics.ts";
@@ -39,6 +40,18 @@ export class AgentMetrics {
   /** The same disk, measured if there are metrics. */
   measured(disk: Disk): Disk {
     return this.#metrics === null ? disk : new MeasuredDisk(disk, this.#metrics);
+  }
+
+  /** Counts the requests to the store if there are metrics. */
+  watch(store: OffloadStore): void {
+    const metrics = this.#metrics;
+    if (metrics === null) return;
+    store.onRequest = ({ kind: operation, isFailed, bytes, ms }) => {
+      metrics.storeRequests.inc({ operation, result: isFailed ? "failed" : "ok" });
+      metrics.storeSeconds.observe({ operation }, ms / 1000);
+      if (bytes > 0)
+        metrics.storeBytes.inc({ direction: operation === "put" ? "written" : "read" }, bytes);
+    };
   }
 
   /** Serves the metrics if an address is set. Throws a CommandError if it cannot listen. */

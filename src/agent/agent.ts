@@ -7,6 +7,7 @@ import { DataDirectoryInUse, lockDataDirectory } from "../adapters/disk/data-loc
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
 import { readReplicas } from "../adapters/kubernetes-api.ts";
 import { maybeUseNativeCrc32c } from "../adapters/native-crc32c.ts";
+import type { OffloadStore } from "../adapters/object-store/offload-store.ts";
 import type { NodeSources } from "../adapters/telemetry/node-metrics.ts";
 import { RecordingWriter } from "../adapters/telemetry/recording-writer.ts";
 import { RepeatedNotices } from "../adapters/telemetry/repeated-notices.ts";
@@ -29,7 +30,7 @@ import { type AgentConfig, loadAgentConfig } from "./config/config.ts";
 import { doubtOfPlace, missingFolders, removeEmpty } from "./config/data-dir.ts";
 import { ANONYMOUS } from "./config/kafka-listeners.ts";
 import { isUnspecified, splitAddress } from "./config/member-names.ts";
-import { NodeAssembly } from "./node-assembly.ts";
+import { NodeAssembly, openStoreOf } from "./node-assembly.ts";
 import { AgentSecurity } from "./security/agent-security.ts";
 import { type PodName, StatefulSet } from "./stateful-set.ts";
 import { finishSettingAside, setLogAside } from "./superseded-log.ts";
@@ -81,14 +82,15 @@ export async function runAgent(
   try {
     await finishRestore(config.dataDir);
     await finishSettingAside(config.dataDir);
-    let end = await new Agent(config, security, log, version).run();
+    let end = await new Agent(config, security, await openStoreOf(config), log, version).run();
     while (isToRestart(end)) {
       if (end.kind === "superseded") {
         const folder = await setLogAside(config.dataDir, end.founding);
         log.logger.warn({ why: end.why, folder }, "second-founding-kept-aside");
       }
       const joins = end.kind === "loads-backup" ? end.founding : null;
-      end = await new Agent(config, await AgentSecurity.open(config), log, version).run(joins);
+      const [renewed, store] = [await AgentSecurity.open(config), await openStoreOf(config)];
+      end = await new Agent(config, renewed, store, log, version).run(joins);
     }
     log.logger.info("stopped");
   } catch (error) {
@@ -125,7 +127,13 @@ class Agent {
   #isEnding = false;
   #stop: (why: string) => void = () => undefined;
 
-  constructor(config: AgentConfig, security: AgentSecurity, log: AgentLog, version: string) {
+  constructor(
+    config: AgentConfig,
+    security: AgentSecurity,
+    store: OffloadStore | null,
+    log: AgentLog,
+    version: string,
+  ) {
     this.#config = config;
     this.#version = version;
     this.#security = security;
@@ -146,11 +154,13 @@ class Agent {
       telemetry,
       index: this.#openIndex(),
       machine: null,
+      store,
       watchers: this.#metrics.watchers,
       observers: this.#metrics.observers,
       measured: (disk) => this.#metrics.measured(disk),
       recorder: (options, seed) => this.#openRecorder(options, seed),
     });
+    if (store !== null) this.#metrics.watch(store);
     security.watch(telemetry, { server: this.#node.servers, peer: this.#node.links });
   }
 

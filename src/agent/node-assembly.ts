@@ -10,6 +10,8 @@ import type { IndexMaps } from "../adapters/disk/file-index.ts";
 import { isCopiedDirectory, markAsOriginal } from "../adapters/disk/origin-file.ts";
 import type { CallWatcher } from "../adapters/grpc/grpc-interceptor.ts";
 import type { Observers } from "../adapters/kafka/request-watcher.ts";
+import type { OffloadStore } from "../adapters/object-store/offload-store.ts";
+import { openOffloadStore } from "../adapters/object-store/open.ts";
 import { OsClock } from "../adapters/os-clock.ts";
 import { REAL_PACKING } from "../adapters/packing.ts";
 import { PeerLinks } from "../adapters/peers/peer-links.ts";
@@ -30,7 +32,7 @@ import { LogService } from "../service/log-service.ts";
 import type { GossipControls } from "../service/requests/admin.ts";
 import type { BackupRequests } from "../service/requests/backups.ts";
 import type { StateMachine } from "../state/state-machine.ts";
-import { describeError } from "../terminal/exit.ts";
+import { CommandError, describeError } from "../terminal/exit.ts";
 import { ClientServers } from "./client-servers.ts";
 import type { AgentConfig } from "./config/config.ts";
 import { nodeOptionsOf, PEER_FRAME_BYTES_MAX, serviceBoundsOf } from "./config/node-options.ts";
@@ -49,6 +51,8 @@ export interface AssemblyParts {
   readonly telemetry: Telemetry;
   readonly index: IndexMaps;
   readonly machine: StateMachine | null;
+  /** From `openStoreOf`. It is closed with the node. */
+  readonly store: OffloadStore | null;
   /** The observers of client calls. */
   readonly watchers: readonly CallWatcher[];
   readonly observers?: Observers;
@@ -61,6 +65,24 @@ export interface AssemblyParts {
   readonly overrides?: Partial<NodeOptions>;
 }
 
+/** The object store that the settings name; null for none. A bucket gets no request yet. */
+export async function openStoreOf(config: AgentConfig): Promise<OffloadStore | null> {
+  const { offloadTo: address, offloadKeyFile: keys } = config;
+  if (address === null) return null;
+  const place = {
+    address,
+    named: "offload-to",
+    endpoint: config.s3Endpoint,
+    credentialsDir: config.s3CredentialsDir,
+    keyFile: keys === null ? null : { path: keys, named: "offload-key-file" },
+  };
+  return openOffloadStore(place, true).catch((error: unknown) => {
+    throw error instanceof CommandError
+      ? error
+      : new CommandError(`offload-to: ${describeError(error)}`);
+  });
+}
+
 export class NodeAssembly {
   readonly host: NodeHost;
   readonly clock = new OsClock();
@@ -69,6 +91,7 @@ export class NodeAssembly {
   /** Resolves when the node has stopped, cleanly or not. The ports are still open then. */
   readonly stopped: Promise<Stopped>;
   readonly #disk: FileDisk;
+  readonly #store: OffloadStore | null;
   readonly #service: LogService;
   readonly #mux: PortMux;
   readonly #telemetry: Telemetry;
@@ -80,6 +103,7 @@ export class NodeAssembly {
   constructor(given: AgentConfig, parts: AssemblyParts) {
     const { telemetry, authorizer, machine, anonymousSubject } = parts;
     this.#telemetry = telemetry;
+    this.#store = parts.store;
     const { limits, openFilesMax } = fitToDescriptors(given.limits, telemetry);
     const config = { ...given, limits };
     this.#dataDir = config.dataDir;
@@ -108,6 +132,7 @@ export class NodeAssembly {
         clock: this.clock,
         packing: REAL_PACKING,
         telemetry,
+        store: parts.store,
         beforeTurn: (run) => this.clock.beforeTurn(run),
       },
     );
@@ -125,6 +150,7 @@ export class NodeAssembly {
     this.host = createNode(options, {
       clock: this.clock,
       disk: parts.measured(this.#disk),
+      store: parts.store ?? undefined,
       network: parts.network?.(this.links) ?? this.links,
       clients: this.#service,
       telemetry: { notice: (notice) => this.#noticed(notice) },
@@ -240,6 +266,7 @@ export class NodeAssembly {
   async release(): Promise<void> {
     this.links.closeAll();
     this.#mux.destroy();
+    this.#store?.close();
     this.clock.close();
     await this.#disk.close();
     await this.#marking?.then(() => this.#mark());

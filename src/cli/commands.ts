@@ -17,7 +17,13 @@ import { addBench, addConsume, addMirror, addProduce, addTail } from "./commands
 import { addAcl, addCerts, addUsers } from "./commands/security.ts";
 import type { Program } from "./commands/shared.ts";
 import { addBackup, addLog, addRecover, addRestore } from "./commands/storage.ts";
-import { addGroups, addSettings, addTopics, addTransactions } from "./commands/topics.ts";
+import {
+  addGroups,
+  addOffload,
+  addSettings,
+  addTopics,
+  addTransactions,
+} from "./commands/topics.ts";
 import { refuseIgnoredFlags } from "./flag-rules.ts";
 import { withProgramName } from "./hints.ts";
 
@@ -61,6 +67,7 @@ export function createProgram(program: Program): PlainCommand {
   addCerts(root);
   addAcl(root);
   addUsers(root);
+  addOffload(root);
   addLog(root);
   addBackup(root, program.version);
   addRestore(root);

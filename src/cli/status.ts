@@ -6,6 +6,7 @@ import { EXIT } from "../terminal/exit.ts";
 import { grouped, Output, paint } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
+import { drawOffload } from "./offload.ts";
 
 const ANSWER_MS = 2_000;
 
@@ -137,10 +138,26 @@ function foundingsOf(seen: readonly Answer[]): string[] {
   return [...members].map(([id, names]) => `${names.join(", ")}: members of cluster ${id}`);
 }
 
+/** By the leader, or else by any member. Nothing while no topic has used the store. */
+function offloadOf(statuses: readonly ServerStatus[]): string[] {
+  const { offload, disk } = statuses.find(({ role }) => role === "leader") ?? statuses[0] ?? {};
+  if (!offload || offload.objects + offload.expiredObjects + offload.waitingBytes === 0) return [];
+  return drawOffload(offload, disk?.storeBytes ?? 0);
+}
+
+function storeProblemsOf(statuses: readonly ServerStatus[]): string[] {
+  const problems = statuses.flatMap(({ name, offload }) =>
+    offload?.problem ? `${name}: ${offload.problem}` : [],
+  );
+  const addresses = statuses.map(({ offload }) => offload?.address || "none");
+  if (new Set(addresses).size < 2) return problems;
+  const each = statuses.map(({ name }, at) => `${name} has ${addresses[at]}`).join(", ");
+  return [...problems, `offload-to must be the same store on all members: ${each}`];
+}
+
 /** A line for each limit that is half used, by the member that has committed most. */
-function limitsOf(seen: readonly Answer[], isAll: boolean): string[] {
-  const statuses = seen.flatMap(({ status }) => (status instanceof CairnError ? [] : status));
-  const [newest] = statuses.sort((a, b) => b.commitIndex - a.commitIndex);
+function limitsOf(statuses: readonly ServerStatus[], isAll: boolean): string[] {
+  const [newest] = statuses.toSorted((a, b) => b.commitIndex - a.commitIndex);
   const shown = newest?.limits.filter(({ size, max }) => isAll || 2 * size >= max) ?? [];
   return shown.map(({ name, size, inUse, max }) => {
     const used = `${grouped(size)} of ${grouped(max)} (${Math.floor((100 * size) / max)}%)`;
@@ -179,11 +196,14 @@ async function print(
     const line = lineOf(row.cells);
     await output.line(row.isServing ? line : paint("red", line, process.stdout));
   }
-  for (const line of limitsOf(seen, hasAllLimits)) await output.line(line);
+  const statuses = seen.flatMap(({ status }) => (status instanceof CairnError ? [] : status));
+  for (const line of [...offloadOf(statuses), ...limitsOf(statuses, hasAllLimits)])
+    await output.line(line);
   for (const problem of [
     ...foundingsOf(seen),
     ...seen.flatMap(damageOf),
     ...seen.flatMap(fillingOf),
+    ...storeProblemsOf(statuses),
   ]) {
     await output.line(paint("red", problem, process.stdout));
   }

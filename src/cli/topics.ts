@@ -1,8 +1,10 @@
 // `cairn topics`: creates, lists, describes, configures and deletes topics.
 
 import type { TopicDescription } from "../client/client.ts";
+import { UNLIMITED } from "../entries/topics.ts";
 import {
   partitionsOf,
+  roundedSize,
   type SettingFlags,
   settingsOf,
   sizeText,
@@ -38,7 +40,10 @@ export async function runTopicList(flags: OutputFlags & { sizes?: boolean }): Pr
 }
 
 export async function runTopicDescribe(name: string, flags: OutputFlags): Promise<void> {
-  const topic = await withClient(findTarget(flags), {}, (client) => client.describeTopic(name));
+  const topic = await withClient(findTarget(flags), {}, async (client) => {
+    const found = await client.describeTopic(name);
+    return usesStore(found) ? client.describeTopic(name, { sizes: true }) : found;
+  });
   await printResult(flags, topic, drawTopic(topic));
 }
 
@@ -71,7 +76,7 @@ export function titleOf(topic: TopicDescription): string {
   return `the topic ${topic.name} with up to ${counted(offsetsIn(topic), "record")}`;
 }
 
-function counted(count: number, one: string): string {
+export function counted(count: number, one: string): string {
   return `${grouped(count)} ${one}${count === 1 ? "" : "s"}`;
 }
 
@@ -80,19 +85,52 @@ function offsetsIn({ partitions }: TopicDescription): number {
   return partitions.reduce((sum, { startOffset, endOffset }) => sum + endOffset - startOffset, 0);
 }
 
-function spaceOf({ partitions }: TopicDescription): string {
+function spaceOf({ partitions }: TopicDescription, text = grouped): string {
   const bytes = partitions.reduce((sum, { sizeBytes }) => sum + (sizeBytes ?? Number.NaN), 0);
-  return Number.isNaN(bytes) ? "unknown" : grouped(bytes);
+  return Number.isNaN(bytes) ? "unknown" : text(bytes);
+}
+
+function usesStore({ settings, partitions }: TopicDescription): boolean {
+  return settings.offload === true || partitions.some((each) => "localStartOffset" in each);
+}
+
+function lineOf(cells: readonly string[], widths: readonly number[]): string {
+  return cells
+    .map((cell, at) => cell.padEnd(widths[at] ?? 0))
+    .join("  ")
+    .trimEnd();
 }
 
 export function drawTopics(topics: readonly TopicDescription[], sizes = false): readonly string[] {
   const width = Math.max(5, ...topics.map(({ name }) => name.length));
-  const line = (name: string, partitions: string, offsets: string, bytes: string) =>
-    `${name.padEnd(width)}  ${partitions.padEnd(10)}  ${sizes ? `${offsets.padEnd(14)}  ${bytes}` : offsets}`;
-  const rows = topics.map((topic) =>
-    line(topic.name, `${topic.partitions.length}`, grouped(offsetsIn(topic)), spaceOf(topic)),
-  );
-  return [paint("bold", line("topic", "partitions", "offsets", "bytes"), process.stdout), ...rows];
+  const hasStore = topics.some(({ offloadSizes }) => offloadSizes !== undefined);
+  const sized = hasStore ? ["local bytes", "offloaded", "waiting"] : ["bytes"];
+  const head = ["topic", "partitions", "offsets", ...(sizes ? sized : [])];
+  const line = (cells: readonly string[]) =>
+    lineOf(cells.slice(0, head.length), [width, 10, 14, 17, 19]);
+  const rows = topics.map((topic) => {
+    const { name, partitions, offloadSizes: stored } = topic;
+    const rest = stored ? [stored.offloadedBytes, stored.waitingBytes].map(grouped) : [];
+    return line([name, `${partitions.length}`, grouped(offsetsIn(topic)), spaceOf(topic), ...rest]);
+  });
+  return [paint("bold", line(head), process.stdout), ...rows];
+}
+
+function offloadingOf(topic: TopicDescription): string[] {
+  const { offload, localRetentionMs: ms, localRetentionBytes: bytes } = topic.settings;
+  const limits = [
+    ...(ms && ms < UNLIMITED ? [`after ${timeText(ms)}`] : []),
+    ...(bytes && bytes < UNLIMITED ? [`beyond ${sizeText(bytes)} of a partition`] : []),
+  ];
+  const when = offload
+    ? limits.join(" or ") || "never, as its local retention is unlimited"
+    : "no longer";
+  const { offloadSizes: sizes } = topic;
+  if (sizes === undefined) return usesStore(topic) ? [`offloads ${when}`] : [];
+  const offloaded = `${roundedSize(sizes.offloadedBytes)} offloaded in ${counted(sizes.objects, "object")}`;
+  return [
+    `offloads ${when}: ${spaceOf(topic, roundedSize)} local, ${offloaded}, ${roundedSize(sizes.waitingBytes)} waiting`,
+  ];
 }
 
 export function drawTopic(topic: TopicDescription): readonly string[] {
@@ -104,14 +142,28 @@ export function drawTopic(topic: TopicDescription): readonly string[] {
     ...(typeof recordBytesMax === "number" ? [`records up to ${sizeText(recordBytesMax)}`] : []),
   ];
   const created = new Date(topic.createdMs).toISOString();
-  const head = "partition  first offset  end offset  offsets";
-  const rows = topic.partitions.map(({ startOffset, endOffset }, partition) => {
-    const offsets = `${`${startOffset}`.padEnd(12)}  ${`${endOffset}`.padEnd(10)}`;
-    return `${`${partition}`.padEnd(9)}  ${offsets}  ${grouped(endOffset - startOffset)}`;
-  });
+  const head = [
+    "partition",
+    "first offset",
+    "end offset",
+    "offsets",
+    ...(usesStore(topic) ? ["first local"] : []),
+  ];
+  const line = (cells: readonly unknown[]) =>
+    lineOf(cells.slice(0, head.length).map(String), [9, 12, 10, 14]);
+  const rows = topic.partitions.map(({ startOffset, endOffset, localStartOffset }, partition) =>
+    line([
+      partition,
+      startOffset,
+      endOffset,
+      grouped(endOffset - startOffset),
+      localStartOffset ?? startOffset,
+    ]),
+  );
   return [
     `${topic.name}: ${settings.join(", ")}; created ${created}`,
-    paint("bold", head, process.stdout),
+    ...offloadingOf(topic),
+    paint("bold", line(head), process.stdout),
     ...rows,
   ];
 }

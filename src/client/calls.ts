@@ -360,9 +360,10 @@ export function changeSettingsCall(
   return callOf(RPC.ChangeSettings, { values }, rest);
 }
 
-export function adoptObjectsCall(signal: Signal): Call<undefined> {
-  const rest = { signal, leader: true, isRepeatable: true };
-  return callOf(RPC.AdoptObjects, {}, rest);
+/** A copy takes a new writer with each attempt, so that call is not repeated. */
+export function adoptObjectsCall(isCopy: boolean, signal: Signal): Call<undefined> {
+  const rest = { signal, leader: true, isRepeatable: !isCopy };
+  return callOf(RPC.AdoptObjects, { isCopy }, rest);
 }
 
 export function findOrphansCall(

@@ -7,6 +7,7 @@ import { APPEND_RECORDS_MAX } from "../proto/cairn-append.ts";
 import type {
   Cursor,
   OpenTransaction,
+  Orphan,
   QueryResponse as QueryMessage,
   StatusResponse as ServerStatus,
   Setting as SettingDescription,
@@ -48,6 +49,7 @@ import { type BackupEvent, type KnownBackup, readBackup } from "./backup.ts";
 import { brand } from "./brands.ts";
 import {
   type AppendResult,
+  adoptObjectsCall,
   appendAsCall,
   type Call,
   type CommitCursorOptions,
@@ -58,6 +60,7 @@ import {
   deleteCursorCall,
   fenceCall,
   fetchCursorCall,
+  findOrphansCall,
   forceLeaveCall,
   gossipKeysCall,
   leaveCall,
@@ -107,6 +110,8 @@ export type { TopicSettings } from "../entries/topics.ts";
 export type {
   BackupHead,
   Cursor,
+  OffloadSizes,
+  Orphan,
   Partition as PartitionBounds,
   QueryResponse as QueryMessage,
   QueryResponse as QueryNews,
@@ -438,6 +443,32 @@ export class CairnClient {
       return [[name, value === Number.POSITIVE_INFINITY ? "unlimited" : String(value ?? "")]];
     });
     return this.#call(changeSettingsCall(Object.fromEntries(values), signal));
+  }
+
+  /**
+   * Makes a restored or copied cluster independent: it copies the offloaded objects that another
+   * cluster wrote. Resolves once that has begun; `status().offload` shows the progress. Set `isCopy`
+   * if the cluster was started from copies of the other's disks. Requires the action `admin`.
+   */
+  async adoptObjects(options: CallOptions & { readonly isCopy?: boolean } = {}): Promise<void> {
+    const { signal, isCopy } = callOptions("adoptObjects", options, ["isCopy"]);
+    return this.#call(adoptObjectsCall(flag("adoptObjects: isCopy", isCopy, false), signal));
+  }
+
+  /**
+   * The objects that this cluster has uploaded and never listed, as after a crash. With `remove`,
+   * those that are not recent are deleted. Requires the action `admin`.
+   */
+  async findOrphans(options: CallOptions & { readonly remove?: boolean } = {}): Promise<Orphan[]> {
+    const given = callOptions("findOrphans", options, ["remove"]);
+    const remove = flag("findOrphans: remove", given.remove, false);
+    const orphans: Orphan[] = [];
+    for (let page = ""; ; ) {
+      const found = await this.#call(findOrphansCall({ page, remove }, given.signal));
+      orphans.push(...found.orphans);
+      page = found.next;
+      if (page === "") return orphans;
+    }
   }
 
   /** The consumer group `name`: processes that share the partitions of topics. */

@@ -4,6 +4,7 @@
 import {
   DEFAULT_TOPIC,
   faultOfTopicSettings,
+  OFFLOAD_NAMES,
   TOPIC_SETTINGS,
   type TopicSettings,
   withUnlimited,
@@ -58,7 +59,10 @@ interface Abortable {
 }
 
 export interface DescribeOptions extends Abortable {
-  /** Adds `sizeBytes` to each partition. The leader reads a table of each of its files for that. */
+  /**
+   * Adds `sizeBytes` to each partition, and `offloadSizes` to a topic that offloads. The leader reads
+   * a table of each of its files for that.
+   */
   readonly sizes?: boolean;
 }
 
@@ -367,7 +371,8 @@ export class Topics {
       const { retentionMs, retentionBytes } = settings;
       const wanted = { ...TOPIC_SETTINGS, retentionMs, retentionBytes, ...request.settings };
       const isSame = Object.entries(wanted).every(([key, value]) => {
-        return settings[key as keyof TopicSettings] === value;
+        const followsCluster = value === null && OFFLOAD_NAMES.some((name) => name === key);
+        return followsCluster || settings[key as keyof TopicSettings] === value;
       });
       if (!isSame || partitions.length !== (request.partitions || partitions.length)) throw error;
     }
@@ -412,8 +417,9 @@ function warn(topic: string, { warnings }: { readonly warnings: readonly string[
 function topicRequest(call: string, name: string, options: TopicOptions) {
   const { signal, partitions, settings } = options;
   const given = withUnlimited(settings ?? {});
-  const unknown = Object.keys(given).find((key) => !Object.hasOwn(TOPIC_SETTINGS, key));
-  const known = Object.keys(TOPIC_SETTINGS).join(", ");
+  const names: string[] = [...Object.keys(TOPIC_SETTINGS), ...OFFLOAD_NAMES];
+  const unknown = Object.keys(given).find((key) => !names.includes(key));
+  const known = names.join(", ");
   const wrong =
     unknown === undefined ? faultOfTopicSettings(given) : `${unknown}: the settings are ${known}`;
   if (wrong !== null) throw new CairnError("malformed", `${call}: settings: ${wrong}`);

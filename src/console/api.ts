@@ -27,7 +27,11 @@ function questionsOf(monitor: Monitor) {
     async topics({ search }) {
       const { rows, total } = matching(await monitor.topics(), search);
       return {
-        rows: rows.map((row) => ({ ...row, sizeBytes: totalOf(monitor.sizesOf(row.id)) })),
+        rows: rows.map((row) => ({
+          ...row,
+          sizeBytes: totalOf(monitor.sizesOf(row.id)),
+          offloadSizes: monitor.offloadSizesOf(row.id),
+        })),
         total,
       };
     },

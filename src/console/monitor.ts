@@ -7,6 +7,7 @@ import {
   type ConnectOptions,
   connect,
   type GroupPosition,
+  type OffloadSizes,
   type TopicDescription,
 } from "../client/client.ts";
 import { Channel } from "../client/connection/channel.ts";
@@ -57,6 +58,11 @@ export class Monitor {
   sizesOf(topicId: number): readonly (number | null)[] {
     void this.#measure();
     return this.#sized.get(topicId)?.partitions.map(({ sizeBytes }) => sizeBytes ?? null) ?? [];
+  }
+
+  /** From the same measurement; null for a topic that does not offload. */
+  offloadSizesOf(topicId: number): OffloadSizes | null {
+    return this.#sized.get(topicId)?.offloadSizes ?? null;
   }
 
   async #takeSizes(): Promise<void> {

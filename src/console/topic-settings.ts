@@ -8,7 +8,8 @@ import type { SettingTexts } from "./view/model.ts";
 export function textsOf(settings: TopicSettings, partitions: number): SettingTexts {
   const time = (ms: number | null) =>
     ms === null || ms >= UNLIMITED ? "unlimited" : ms === 0 ? "0s" : timeText(ms);
-  const size = (bytes: number | null) => (bytes === null ? null : sizeText(bytes, ""));
+  const size = (bytes: number | null) =>
+    bytes === null ? null : bytes >= UNLIMITED ? "unlimited" : sizeText(bytes, "");
   return {
     partitions: `${partitions}`,
     cleanup: settings.cleanup,
@@ -17,11 +18,19 @@ export function textsOf(settings: TopicSettings, partitions: number): SettingTex
     recordBytesMax: size(settings.recordBytesMax) ?? "",
     compactAfter: time(settings.compactAfterMs),
     tombstones: time(settings.tombstoneMs),
+    offload: settings.offload ? "on" : "off",
+    localRetention: settings.localRetentionMs ? time(settings.localRetentionMs) : "",
+    localRetentionBytes: size(settings.localRetentionBytes ?? null) ?? "",
   };
 }
 
 /** Has only the given settings, so that a retention which follows the cluster's goes on doing so. */
 export function optionsOf(changes: Partial<SettingTexts>): TopicOptions {
-  const flags = { ...changes, ...(changes.recordBytesMax === "" && { recordBytesMax: "-1" }) };
+  const flags = {
+    ...changes,
+    ...(changes.recordBytesMax === "" && { recordBytesMax: "-1" }),
+    ...(changes.localRetention === "" && { localRetention: "default" }),
+    ...(changes.localRetentionBytes === "" && { localRetentionBytes: "default" }),
+  };
   return { ...partitionsOf(flags), settings: settingsOf(flags) };
 }

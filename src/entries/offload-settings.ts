@@ -2,14 +2,16 @@
 // A topic's own settings come first, then the cluster's defaults.
 
 import type { ClusterSettings } from "./cluster-settings.ts";
-import { CLUSTER_DEFAULT, type TopicSettings, UNLIMITED } from "./topics.ts";
+import {
+  CLUSTER_DEFAULT,
+  type LocalRetention,
+  OFFLOAD_NAMES,
+  type TopicInfo,
+  type TopicSettings,
+  UNLIMITED,
+} from "./topics.ts";
 
-/** An offloaded record leaves the disks when it exceeds either limit. Null: no such limit. */
-export interface LocalRetention {
-  readonly localMs: number | null;
-  /** For each partition. */
-  readonly localBytes: number | null;
-}
+export const NO_STORE = "this node has no object store: set offload-to on all members";
 
 /** Null if a topic with these stored settings does not offload. Not for the topic `default`. */
 export function offloadOf(
@@ -43,6 +45,21 @@ function obstacleIn({ cleanup = "delete", retentionBytes }: Partial<TopicSetting
   if (cleanup !== "delete") return "be compacted, because objects are never rewritten";
   if ((retentionBytes ?? CLUSTER_DEFAULT) === CLUSTER_DEFAULT) return null;
   return "have a retention by size; limit its age, or its local size";
+}
+
+/** A topic's settings as clients of Cairn's own API see them, with the local retention that applies. */
+export function shownSettingsOf({ settings, localRetention }: TopicInfo): TopicSettings {
+  if (localRetention !== undefined) {
+    const { localMs, localBytes } = localRetention;
+    const limits = {
+      localRetentionMs: localMs ?? UNLIMITED,
+      localRetentionBytes: localBytes ?? UNLIMITED,
+    };
+    return { ...settings, offload: true, ...limits };
+  }
+  const shown = { ...settings };
+  for (const name of OFFLOAD_NAMES) if (shown[name] === null) delete shown[name];
+  return shown;
 }
 
 /** In Cairn's own API a local retention switches offloading on, so that one setting is enough. */

@@ -290,8 +290,26 @@ export interface TopicInfo {
   readonly settings: TopicSettings;
   /** The settings with CLUSTER_DEFAULT where they follow the cluster; absent if none does. */
   readonly stored?: TopicSettings;
+  /** Absent unless it offloads. */
+  readonly localRetention?: LocalRetention;
+  /** If sizes were asked for, and it offloads or has objects. */
+  readonly offloadSizes?: OffloadSizes;
   /** In log time. */
   readonly createdAt: WallMs;
+}
+
+/** An offloaded record leaves the disks when it exceeds either limit. Null: no such limit. */
+export interface LocalRetention {
+  readonly localMs: number | null;
+  /** For each partition. */
+  readonly localBytes: number | null;
+}
+
+export interface OffloadSizes {
+  readonly objects: number;
+  readonly offloadedBytes: number;
+  /** Only the leader knows it. */
+  readonly waitingBytes: number;
 }
 
 /** Where the readable records of a partition begin and end. */

@@ -1,6 +1,6 @@
 // The package export `cairnlog/node`: one member of a cluster inside your own process, and your own
 // StateMachine on its log. It is the same node that `cairn agent` runs. It handles no signals and
-// does not read the environment.
+// reads none of Cairn's environment variables.
 
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -10,7 +10,7 @@ import { AppliedMachine } from "../agent/applied-machine.ts";
 import { type AgentConfig, loadAgentConfig } from "../agent/config/config.ts";
 import { isLoopback, splitAddress } from "../agent/config/member-names.ts";
 import { SETTINGS, type SettingOption } from "../agent/config/settings.ts";
-import { NodeAssembly } from "../agent/node-assembly.ts";
+import { NodeAssembly, openStoreOf } from "../agent/node-assembly.ts";
 import { checkPeerCertificate, type TlsPems } from "../agent/security/tls-files.ts";
 import { finishSettingAside, setLogAside } from "../agent/superseded-log.ts";
 import type { Notice } from "../base/notice.ts";
@@ -93,6 +93,17 @@ export interface CreateNodeOptions {
   };
   /** Its zone. While it is a follower, it serves the Kafka consumers with this `client.rack`. */
   readonly rack?: string;
+  /** Where topics keep their old records. Give each member the same store. */
+  readonly offload?: {
+    /** `s3://bucket/path`, or a folder that all members share. */
+    readonly to: string;
+    /** Has the keys that encrypt the objects, one per line. Default: no encryption. */
+    readonly keyFile?: string;
+    /** The URL of an S3 server. Default: as AWS's environment variables say. */
+    readonly endpoint?: string;
+    /** Has the files `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Default: AWS's usual sources. */
+    readonly credentialsDir?: string;
+  };
   /** Receives notices for operators. */
   readonly onNotice?: (notice: Notice) => void;
 }
@@ -147,6 +158,7 @@ async function openNode(
     telemetry: { notice: onNotice },
     index,
     machine: applied,
+    store: await openStoreOf(config),
     // The program may have its own OpenTelemetry SDK, and can read the node's status itself.
     watchers: [],
     measured: (disk) => disk,
@@ -323,7 +335,9 @@ function configOf(options: CreateNodeOptions): AgentConfig {
   }
 }
 
-type Option = keyof CreateNodeOptions | `kafka.${keyof Required<CreateNodeOptions>["kafka"]}`;
+type Inside<Group extends "kafka" | "offload"> =
+  `${Group}.${string & keyof Required<CreateNodeOptions>[Group]}`;
+type Option = keyof CreateNodeOptions | Inside<"kafka"> | Inside<"offload">;
 
 /** The options that the table of settings names, by the names of their settings. */
 function settingsOf(options: CreateNodeOptions): Record<string, unknown> {

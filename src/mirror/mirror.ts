@@ -8,7 +8,7 @@ import type { CairnClient, TopicDescription } from "../client/client.ts";
 import { DEFAULT_TOPIC } from "../entries/topics.ts";
 import { topicPrefix } from "./positions.ts";
 import { type MirrorOptions, openSession, type Session } from "./session.ts";
-import { MirrorError, Side, type SideName } from "./side.ts";
+import { MirrorError, mirrored, Side, type SideName } from "./side.ts";
 import { TopicCopy } from "./topic-copy.ts";
 
 /** A topic that keeps failing is tried again after at most this many polls. */
@@ -182,7 +182,7 @@ export class Mirror {
       return [await side.topic(DEFAULT_TOPIC)].filter((topic) => topic !== null);
     });
     const wanted = all.filter(({ name }) => topics.some((given) => matches(name, given)));
-    return new Map(wanted.map((topic) => [topic.name, topic]));
+    return new Map(wanted.map((topic) => [topic.name, mirrored(topic)]));
   }
 
   /** Every named topic needs the operator, so there is nothing to wait for. */

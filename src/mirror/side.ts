@@ -7,7 +7,7 @@ import {
   type Cursor,
   type TopicDescription,
 } from "../client/client.ts";
-import { DEFAULT_TOPIC } from "../entries/topics.ts";
+import { DEFAULT_TOPIC, OFFLOAD_NAMES } from "../entries/topics.ts";
 import { CommandError } from "../terminal/exit.ts";
 
 export type SideName = "source" | "target";
@@ -78,7 +78,8 @@ export class Side {
   /** Null if there is no such topic. Clusters from before topics describe the default one, too. */
   topic(name: string): Promise<TopicDescription | null> {
     return this.call(async (client) => {
-      if (name !== DEFAULT_TOPIC) return client.describeTopic(name).catch(nullIf("unknown-topic"));
+      if (name !== DEFAULT_TOPIC)
+        return client.describeTopic(name).then(mirrored, nullIf("unknown-topic"));
       const { startOffset } = await client.status();
       const partitions = [{ startOffset, endOffset: await client.checkTail() }];
       return { name, id: 0, partitions, settings: {}, createdMs: 0 };
@@ -104,4 +105,11 @@ export function nullIf(code: CairnErrorCode): (error: unknown) => null {
     if (error instanceof CairnError && error.code === code) return null;
     throw error;
   };
+}
+
+/** Each cluster has its own disks and its own object store, so offloading is not mirrored. */
+export function mirrored(topic: TopicDescription): TopicDescription {
+  const settings = { ...topic.settings };
+  for (const name of OFFLOAD_NAMES) delete settings[name];
+  return { ...topic, settings };
 }

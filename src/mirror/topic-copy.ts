@@ -9,7 +9,7 @@ import { Origins } from "./origins.ts";
 import { PartitionCopy, restoredError, type TopicPair } from "./partition-copy.ts";
 import { Positions, topicPrefix } from "./positions.ts";
 import type { Session } from "./session.ts";
-import { MirrorError } from "./side.ts";
+import { MirrorError, mirrored } from "./side.ts";
 
 export class TopicCopy {
   readonly #session: Session;
@@ -38,7 +38,7 @@ export class TopicCopy {
       (await target.call(async (client) => {
         const { settings, partitions } = from;
         await client.createTopic(name, { settings, partitions: partitions.length });
-        return client.describeTopic(name);
+        return mirrored(await client.describeTopic(name));
       }));
     const copy = new TopicCopy(session, from, to);
     await copy.#prepare();

@@ -18,6 +18,7 @@ import type { FoundPartition } from "../state/topic-state.ts";
 import { Mailbox, type MailClass } from "./mailbox.ts";
 import type { EncodedState, NodeMemory } from "./memory.ts";
 import { Node } from "./node.ts";
+import type { OffloadStatus } from "./offload/status.ts";
 import type { NodeHost, NodePorts } from "./ports.ts";
 import type { Finding, NodeEvent, NodeOptions, NodeOutput } from "./protocol.ts";
 import type { TopicMetrics } from "./topic-metrics.ts";
@@ -129,6 +130,10 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
     const idle = usage.reduce((sum, { size, inUse }) => sum + size - inUse, 0);
     this.#limits = { usage, until: idle < 5000 ? now : now + idle * 100 };
     return usage;
+  }
+
+  offload(): OffloadStatus | null {
+    return this.#node.offload();
   }
 
   topicMetrics(): TopicMetrics {

@@ -42,6 +42,7 @@ import {
   nodeStatus,
   stopReasonOf,
 } from "./node-status.ts";
+import type { OffloadStatus } from "./offload/status.ts";
 import { OutputDraft } from "./output.ts";
 import { buildParts, type Parts } from "./parts.ts";
 import type {
@@ -382,6 +383,10 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
 
   limits(now: Instant): readonly LimitUsage[] {
     return limitsOf(this.#context, now);
+  }
+
+  offload(): OffloadStatus | null {
+    return this.#parts?.offloading.status() ?? null;
   }
 
   topicMetrics(): TopicMetrics {

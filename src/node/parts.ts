@@ -163,9 +163,9 @@ function buildRequests(context: NodeContext, links: Links, helpers: RequestHelpe
   const reads = new Reads(replica, output, standing.notLeader);
   const backups = new Backups(replica, output, options.backupPatience);
   const groups = new ConsumerGroups(replica, output, standing, clocks, batchBytesMax, expiry);
-  const handlers = { appends, forwarding, fetches, reads, backups, groups, admin };
+  const handlers = { appends, forwarding, fetches, reads, backups, groups, admin, offloading };
   const requests: Requests = new Requests({ replica, output, standing, ...handlers });
-  return { requests, offloading, ...handlers };
+  return { requests, ...handlers };
 }
 
 function buildLinks(

@@ -21,6 +21,7 @@ import type { StateMachine } from "../state/state-machine.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import type { MailClass } from "./mailbox.ts";
 import type { EncodedState, NodeMemory } from "./memory.ts";
+import type { OffloadStatus } from "./offload/status.ts";
 import type { Finding, NodeEvent, NodeOutput, Stopped } from "./protocol.ts";
 import type { TopicMetrics } from "./topic-metrics.ts";
 
@@ -73,6 +74,8 @@ export interface NodeHost {
   log(): LogStatus;
   /** Computed anew each time. */
   topicMetrics(): TopicMetrics;
+  /** Null if this node has no object store and the cluster needs none. */
+  offload(): OffloadStatus | null;
   /** How full the tables of the state are. With large tables it may be some seconds old. */
   limits(): readonly LimitUsage[];
   /** The state after the committed entries; null until the log is open. */

@@ -12,6 +12,7 @@ export interface TopicMetrics {
     readonly appended: number;
     /** Records that readers can get, and gaps that compaction has left. */
     readonly records: number;
+    readonly offloadedBytes: number;
   }[];
   readonly groups: readonly {
     readonly name: string;
@@ -37,10 +38,11 @@ export function topicMetrics(state: State): TopicMetrics {
   const oldestMs = open.reduce((oldest, { timestamp }) => Math.min(oldest, timestamp), Infinity);
   return {
     transactions: { count: open.length, oldestMs },
-    topics: infos.map(({ name, partitions }) => {
+    topics: infos.map(({ name, id, partitions }) => {
       const appended = partitions.reduce((sum, { endOffset }) => sum + endOffset, 0);
       const trimmed = partitions.reduce((sum, { startOffset }) => sum + startOffset, 0);
-      return { name, appended, records: appended - trimmed };
+      const offloadedBytes = state.topics.offload.topic(id)?.bytes ?? 0;
+      return { name, appended, records: appended - trimmed, offloadedBytes };
     }),
     ...groupMetrics(state),
   };

@@ -10,6 +10,9 @@ export interface SettingFlags {
   readonly recordBytesMax?: string;
   readonly compactAfter?: string;
   readonly tombstones?: string;
+  readonly offload?: string;
+  readonly localRetention?: string;
+  readonly localRetentionBytes?: string;
 }
 
 const TIME_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
@@ -58,7 +61,28 @@ export function settingsOf(flags: SettingFlags): Partial<TopicSettings> {
       ? {}
       : { compactAfterMs: limited("--compact-after", compactAfter) }),
     ...(tombstones === undefined ? {} : { tombstoneMs: limited("--tombstones", tombstones) }),
+    ...offloadSettingsOf(flags),
   };
+}
+
+/** For these, `default` means the cluster's setting. */
+function offloadSettingsOf(flags: SettingFlags): Partial<TopicSettings> {
+  const { offload, localRetention: time, localRetentionBytes: size } = flags;
+  const limit = (parse: typeof timeOf, flag: string, text: string) =>
+    text === "default" ? null : (parse(flag, text) ?? Number.MAX_SAFE_INTEGER);
+  return {
+    ...(offload !== undefined && { offload: offloadOf(offload) }),
+    ...(time !== undefined && { localRetentionMs: limit(timeOf, "--local-retention", time) }),
+    ...(size !== undefined && {
+      localRetentionBytes: limit(sizeOf, "--local-retention-bytes", size),
+    }),
+  };
+}
+
+function offloadOf(text: string): boolean | null {
+  if (text === "on" || text === "off") return text === "on";
+  if (text === "default") return null;
+  throw new CommandError(`--offload: expected on, off or default, got "${text}"`, EXIT.usage);
 }
 
 function cleanupOf(text: string): Cleanup {
@@ -81,6 +105,13 @@ export function timeText(ms: number): string {
   const units = Object.entries(TIME_MS).reverse();
   const [unit, size] = units.find(([, one]) => ms % one === 0) ?? ["ms", 1];
   return `${ms / size}${unit}`;
+}
+
+/** With one decimal, for sizes that nobody types again. */
+export function roundedSize(bytes: number): string {
+  const units = Object.entries(SIZES).reverse();
+  const [unit, size] = units.find(([, one]) => bytes >= one) ?? ["", 1];
+  return unit === "" ? `${bytes} bytes` : `${(bytes / size).toFixed(1)} ${unit}iB`;
 }
 
 export function sizeText(bytes: number, plainUnit = " bytes"): string {

@@ -20,6 +20,7 @@ import type { Founding } from "../entries/founding.ts";
 import type { MemberProtocol } from "../entries/groups.ts";
 import {
   DEFAULT_TOPIC,
+  type OffloadSizes,
   type PartitionInfo,
   type RecordBounds,
   type TopicInfo,
@@ -134,6 +135,17 @@ export type ClientRequest =
     }
   /** Asks how much space each partition takes on this node's disk. */
   | { readonly kind: "read-sizes"; readonly requestId: RequestId }
+  /**
+   * The leader begins to copy the objects of other writers. `isCopy`: this cluster was started from
+   * copies of another one's disks, so it first takes a new writer.
+   */
+  | { readonly kind: "adopt-objects"; readonly requestId: RequestId; readonly isCopy: boolean }
+  /** Asks the leader which of these names in the object store it does not know. */
+  | {
+      readonly kind: "find-unlisted";
+      readonly requestId: RequestId;
+      readonly names: readonly string[];
+    }
   /** A member of a consumer group joins, is alive or leaves. Only the leader answers. */
   | {
       readonly kind: "group-member";
@@ -296,7 +308,10 @@ export type Answer =
       readonly kind: "sizes";
       readonly requestId: RequestId;
       readonly sizes: ReadonlyMap<PartitionId, number>;
+      /** By id, the topics that have objects or waiting records. */
+      readonly offloaded?: ReadonlyMap<number, OffloadSizes>;
     }
+  | { readonly kind: "unlisted"; readonly requestId: RequestId; readonly names: readonly string[] }
   | {
       readonly kind: "group-member";
       readonly requestId: RequestId;

@@ -44,7 +44,7 @@ import { AdminRequests } from "./requests/admin.ts";
 import { BackupRequests } from "./requests/backups.ts";
 import { CursorRequests } from "./requests/cursors.ts";
 import { GroupRequests } from "./requests/groups.ts";
-import { OffloadRequests } from "./requests/offload.ts";
+import { type DirectStore, OffloadRequests } from "./requests/offload.ts";
 import { SettingRequests } from "./requests/settings.ts";
 import { TopicRequests } from "./requests/topics.ts";
 import { TransactionRequests } from "./requests/transactions.ts";
@@ -95,6 +95,8 @@ export interface LogServicePorts {
   readonly packing: Packing;
   /** Receives the audit log: denials and administrative calls. */
   readonly telemetry: Telemetry;
+  /** Without it, orphans cannot be searched. */
+  readonly store?: DirectStore | null;
   /** Without it, each single record becomes an entry at once. */
   readonly beforeTurn?: BeforeTurn;
 }
@@ -147,7 +149,7 @@ export class LogService implements Clients {
 
   constructor(
     options: LogServiceOptions,
-    { authorizer, clock, packing, telemetry, beforeTurn = (run) => run() }: LogServicePorts,
+    { authorizer, clock, packing, telemetry, store, beforeTurn = (run) => run() }: LogServicePorts,
   ) {
     this.#options = options;
     this.telemetry = telemetry;
@@ -179,7 +181,7 @@ export class LogService implements Clients {
     this.groups = new GroupRequests(node, this.#access);
     this.transactions = new TransactionRequests(node, this.#access, this.groups);
     this.admin = new AdminRequests(node, this.#access, indexKind);
-    this.offload = new OffloadRequests(this.#access);
+    this.offload = new OffloadRequests(node, this.#access, store ?? null);
     this.backups = new BackupRequests(node, this.#access, requestTimeout);
     this.ownBackups = new BackupRequests(node, { refusal: () => null }, requestTimeout);
     const status = () => node.status();

@@ -9,6 +9,7 @@ import { controlDraft } from "../entries/control.ts";
 import type { Control, Draft } from "../entries/entry.ts";
 import type { PartitionInfo, TopicPlace } from "../entries/topics.ts";
 import { faultOfChange, type ProducerChange, type ProducerEpoch } from "../entries/transactions.ts";
+import type { OffloadStatus } from "../node/offload/status.ts";
 import type { NodeHost } from "../node/ports.ts";
 import type {
   Answer,
@@ -94,6 +95,10 @@ export class NodeRequests {
   /** Null until there is a node. */
   status(): NodeStatus | null {
     return this.#host?.status() ?? null;
+  }
+
+  offload(): OffloadStatus | null {
+    return this.#host?.offload() ?? null;
   }
 
   limits(): readonly LimitUsage[] {

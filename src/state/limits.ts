@@ -5,6 +5,7 @@ import type { WallMs } from "../base/ids.ts";
 import { MEMBERS_MAX } from "../entries/cluster-members.ts";
 import { ALL_PARTITIONS_MAX } from "../entries/topics.ts";
 import { type AgeingTable, IdleRows } from "./idle-rows.ts";
+import { OBJECTS_MAX } from "./offload.ts";
 import type { State } from "./state.ts";
 import { ABORTED_RANGES_MAX, OPEN_TRANSACTIONS_MAX } from "./transactions/transactions.ts";
 
@@ -83,6 +84,17 @@ const LIMITS = {
     max: () => ALL_PARTITIONS_MAX,
     users: ({ topics }) => topics.all.map(({ name, partitions }) => [name, partitions.length]),
     remedy: "delete unused topics, and create new ones with fewer partitions",
+  },
+  objects: {
+    size: ({ topics }) =>
+      topics.offload.topics.reduce((sum, { objects }) => sum + objects.length, 0),
+    max: () => OBJECTS_MAX,
+    users: ({ topics }) =>
+      topics.offload.topics.map(({ id, objects }) => [
+        topics.withId(id)?.name ?? "",
+        objects.length,
+      ]),
+    remedy: "lower the retention of topics that offload, trim them, or delete them",
   },
   members: {
     size: ({ membership }) => membership.members.length,

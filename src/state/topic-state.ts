@@ -21,9 +21,10 @@ import {
   partitionOf,
   recordCount,
 } from "../entries/entry.ts";
-import { faultOfOffload, type LocalRetention, offloadOf } from "../entries/offload-settings.ts";
+import { faultOfOffload, offloadOf } from "../entries/offload-settings.ts";
 import {
   ALL_PARTITIONS_MAX,
+  type LocalRetention,
   type OffloadedRecords,
   type PartitionInfo,
   type TopicChange,
@@ -243,7 +244,15 @@ export class TopicState {
       const { name, partitions: ids, settings: stored, createdIndex, createdAt } = topic;
       const partitions = ids.map((id) => this.infoOf(id));
       const settings = this.settingsOf(topic);
-      const info = { name, id: createdIndex, partitions, settings, createdAt };
+      const localRetention = this.localRetentionOf(topic);
+      const info = {
+        name,
+        id: createdIndex,
+        partitions,
+        settings,
+        createdAt,
+        ...(localRetention && { localRetention }),
+      };
       return settings === stored ? info : { ...info, stored };
     });
   }

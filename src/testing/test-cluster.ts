@@ -78,7 +78,7 @@ export class TestCluster {
   readonly kafkaBrokers: string[];
   /** Closed with the cluster. */
   readonly client: CairnClient;
-  /** Has a data directory for each node. It is removed with the cluster. */
+  /** Has a data directory for each node, and `objects` for offloaded records. It is removed with the cluster. */
   readonly directory: string;
   readonly #options: ClusterOptions;
   readonly #id = randomUUID();
@@ -178,6 +178,7 @@ export class TestCluster {
       ...this.#options.settings,
       "node-name": name,
       "data-dir": path.join(this.directory, name),
+      "offload-to": path.join(this.directory, "objects"),
       "cluster-id": this.#id,
       "election-timeout-ms": this.#options.electionTimeoutMs ?? 300,
       peers: Object.fromEntries(this.names.map((peer, nth) => [peer, this.addresses[nth]])),

@@ -5,7 +5,7 @@ import { mkdir } from "node:fs/promises";
 
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
 import type { AgentConfig } from "../agent/config/config.ts";
-import { NodeAssembly } from "../agent/node-assembly.ts";
+import { NodeAssembly, openStoreOf } from "../agent/node-assembly.ts";
 import type { Micros } from "../base/ids.ts";
 import type { Network } from "../ports/network.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
@@ -24,6 +24,7 @@ export async function startNode(
     telemetry,
     index: chooseIndex(config.index).maps,
     machine: null,
+    store: await openStoreOf(config),
     watchers: [],
     measured: (disk) => disk,
     recorder: null,

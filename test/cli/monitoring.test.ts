@@ -19,6 +19,7 @@ new NodeMetrics(metrics.registry, {
     mail: nothing,
     topicMetrics: nothing,
     limits: nothing,
+    offload: nothing,
   },
   clients: nothing,
   gossip: nothing,

@@ -140,6 +140,32 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
     expect(JSON.stringify(objectsOf())).not.toContain("backup");
   });
 
+  test("offloads, with the defaults of topics and with credentials and keys from Secrets", () => {
+    const offload = {
+      to: "s3://records/orders",
+      allTopics: true,
+      localRetention: "6h",
+      credentialsSecret: "s3",
+      keySecret: "k",
+    };
+    const objects = objectsOf(`offload=${JSON.stringify(offload)}`);
+    const text = objects.find(({ kind }) => kind === "ConfigMap")?.data?.["cairn.yaml"] ?? "";
+    expect(parseAllDocuments(text)[0]?.toJS()).toMatchObject({
+      "offload-to": "s3://records/orders",
+      "topic-offload": "on",
+      "topic-local-retention-ms": "6h",
+      "s3-credentials-dir": "/s3-credentials",
+      "offload-key-file": "/offload-key/keys",
+    });
+    const pods = JSON.stringify(objects.find(({ kind }) => kind === "StatefulSet"));
+    expect(pods).toContain('"envFrom":[{"secretRef":{"name":"s3"}}]');
+    expect(pods).toContain('"mountPath":"/offload-key"');
+    expect(JSON.stringify(objectsOf())).not.toContain("offload");
+    expect(() => objectsOf("offload.allTopics=true")).toThrow("needs offload.to");
+    const two = [`offload=${JSON.stringify(offload)}`, 'backups.credentialsSecret="other"'];
+    expect(() => objectsOf(...two)).toThrow("one set of credentials");
+  });
+
   test("makes what operators are asked for", () => {
     const kinds = (...values: string[]) => objectsOf(...values).map(({ kind }) => kind);
     const issuer = 'certificates={"source":"cert-manager","issuer":{"name":"own"}}';

@@ -92,6 +92,24 @@ tests:
               summary: "s3://backups/a has no backup from the last two days"
               what_to_do: "The members' logs say why: look for backup-failed. With a longer backup-every, raise the limit."
 
+  - name: a store that stays away is reported, also over a change of the leader
+    interval: 1m
+    input_series:
+      - series: cairn_offload_held{job="cairn", instance="n1"}
+        values: 1x5 0x20
+      - series: cairn_offload_held{job="cairn", instance="n2"}
+        values: 0x5 1x20
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: CairnOffloadHeld
+      - eval_time: 12m
+        alertname: CairnOffloadHeld
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "Uploads or deletions in the object store do not proceed"
+              what_to_do: "cairn status says why. Records that are due wait on the disks meanwhile."
+
   - name: a consumer group that falls behind is reported, one with a steady backlog is not
     interval: 1m
     input_series:

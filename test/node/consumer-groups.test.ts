@@ -84,8 +84,8 @@ test("metrics say how many records a group has not processed, and how many a top
   pass();
   expect(host.topicMetrics()).toEqual({
     topics: [
-      { name: "a", appended: 10, records: 8 },
-      { name: "default", appended: 0, records: 0 },
+      { name: "a", appended: 10, records: 8, offloadedBytes: 0 },
+      { name: "default", appended: 0, records: 0, offloadedBytes: 0 },
     ],
     groups: [{ name: "g", members: 1, behind: new Map([["a", 3 + 1]]) }],
     groupsOmitted: 0,

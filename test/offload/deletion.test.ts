@@ -119,3 +119,37 @@ test("a cluster that was started from copies of the disks deletes nothing of the
   expect(original.offsets("t")).toEqual(range(0, 70));
   expect(copy.logged("offload-shared")).toMatch(/copies of these disks/);
 });
+
+test("a copy becomes independent by adopting, and then neither cluster needs the other's objects", () => {
+  const original = filled();
+  const { objects } = original;
+  const copy = new Cluster(1, {}, original);
+  const status = () => copy.leader.host.offload();
+  const { writer } = status() ?? {};
+  expect(status()).toMatchObject({ objects: objects.length, borrowedObjects: 0 });
+  expect(copy.ask({ kind: "adopt-objects", isCopy: true }).kind).toBe("done");
+  expect(status()).toMatchObject({ borrowedObjects: objects.length, isAdopting: true });
+  copy.until(() => status()?.borrowedObjects === 0);
+  expect(status()).toMatchObject({ objects: objects.length, isAdopting: false, problem: "" });
+  expect(status()?.writer).not.toBe(writer);
+  remove(original);
+  original.until(() => !original.objects.some((name) => objects.includes(name)));
+  expect(copy.offsets("t")).toEqual(range(0, 60));
+});
+
+test("live and dead objects, claims and an upload that waits for its comparison are no orphans", () => {
+  const cluster = filled();
+  const unlisted = (...more: string[]) => {
+    const names = [...cluster.store.objects.keys(), ...more];
+    return cluster.ask({ kind: "find-unlisted", names });
+  };
+  cluster.control({ kind: "settings", changes: { "offload-keep-ms": 3_600_000 } });
+  cluster.trim("t", 30);
+  cluster.until(() => cluster.leader.host.offload()?.expiredObjects);
+  const { length } = cluster.objects;
+  cluster.intercept = (_, { kind }) => (kind === "get" ? "never" : undefined);
+  cluster.put("t", 10);
+  cluster.until(() => cluster.objects.length > length);
+  expect(cluster.leader.host.offload()?.waitingBytes).toBeGreaterThan(0);
+  expect(unlisted("other")).toMatchObject({ kind: "unlisted", names: ["other"] });
+});

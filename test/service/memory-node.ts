@@ -23,6 +23,7 @@ import {
   spanOf,
 } from "../../src/entries/entry.ts";
 import type { Founding } from "../../src/entries/founding.ts";
+import { NO_STORE } from "../../src/entries/offload-settings.ts";
 import { decodeBatch } from "../../src/entries/record-batch.ts";
 import type { TopicInfo, TopicPlace } from "../../src/entries/topics.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
@@ -271,6 +272,10 @@ export class MemoryNode implements NodeHost {
     return [];
   }
 
+  offload() {
+    return null;
+  }
+
   topicMetrics() {
     return {
       topics: [],
@@ -410,6 +415,12 @@ export class MemoryNode implements NodeHost {
       case "read-backup":
         this.#perhaps(request.requestId, () => this.#readBackup(request.requestId));
         return;
+      case "adopt-objects":
+      case "find-unlisted": {
+        const fault = { code: "change-refused", what: NO_STORE } as const;
+        this.#clients.answer({ kind: "fault", requestId: request.requestId, fault });
+        return;
+      }
       case "cancel":
         this.#fetches.maybeCancel(request.requestId);
     }

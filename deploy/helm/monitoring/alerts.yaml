@@ -147,6 +147,26 @@ groups:
         annotations:
           summary: "{{ $labels.to }} has no backup from the last two days"
           what_to_do: "The members' logs say why: look for backup-failed. With a longer backup-every, raise the limit."
+      - alert: CairnOffloadHeld
+        expr: max by (cairn_cluster) (cairn_offload_held{job="cairn"}) == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Uploads or deletions in the object store do not proceed"
+          what_to_do: "cairn status says why. Records that are due wait on the disks meanwhile."
+      - alert: CairnOffloadRefusing
+        expr: max by (cairn_cluster) (cairn_offload_refusing{job="cairn"}) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Topics that offload refuse appends, because too much waits for the object store"
+          what_to_do: "Repair the store (cairn status says what fails), or raise the setting offload-backlog-bytes."
+      - alert: CairnObjectUnreadable
+        expr: increase(cairn_notices_total{job="cairn", what="object-unreadable"}[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot read offloaded records"
+          what_to_do: "The event object-unreadable in its log names the object and the reason."
       - alert: CairnGroupBehind
         expr: min_over_time(cairn_group_behind_records{job="cairn"}[30m]) > 1000 and deriv(cairn_group_behind_records{job="cairn"}[30m]) > 0
         for: 15m

@@ -12,6 +12,9 @@ env:
     value: 0.0.0.0:9464
   - name: CAIRN_PROFILE
     value: /etc/cairn/profile.yaml
+  {{- if (.Values.offload).keySecret }}
+  - { name: offload-key, mountPath: /offload-key, readOnly: true }
+  {{- end }}
   {{- if include "cairn.gossipSecret" . }}
   - name: CAIRN_GOSSIP_KEYRING_FILE
     value: /gossip-key/keyring
@@ -28,7 +31,7 @@ env:
     value: {{ include "cairn.text" .value | quote }}
     {{- end }}
   {{- end }}
-{{- with .Values.backups.credentialsSecret }}
+{{- with include "cairn.credentialsSecret" . }}
 envFrom:
   - secretRef: { name: {{ . | quote }} }
 {{- end }}
@@ -43,7 +46,7 @@ volumeMounts:
   - { name: settings, mountPath: /etc/cairn, readOnly: true }
   - { name: certificate, mountPath: /certs, readOnly: true }
   - { name: root-client, mountPath: /root-client, readOnly: true }
-  {{- if .Values.backups.credentialsSecret }}
+  {{- if include "cairn.credentialsSecret" . }}
   - { name: s3-credentials, mountPath: /s3-credentials, readOnly: true }
   {{- end }}
   {{- if and (.Values.kafka).enabled .Values.kafka.usersSecret }}

@@ -102,3 +102,7 @@ The Secret with the keys of gossip; empty for none. A generated key must stay th
 {{- end -}}
 {{- divf $bytes (hasSuffix "m" . | ternary 1000 1) | int64 -}}
 {{- end }}
+
+{{- define "cairn.credentialsSecret" }}
+{{- .Values.backups.credentialsSecret | default (.Values.offload).credentialsSecret | default "" }}
+{{- end }}

@@ -24,6 +24,15 @@
 {{- if and $restore.from (eq (trimSuffix "/" ($restore.from | default "")) (trimSuffix "/" .Values.backups.to)) }}
 {{- fail "backups.to: a restored cluster is a new one, and needs another path than restore.from" }}
 {{- end }}
+{{- $offload := .Values.offload | default dict }}
+{{- range $name := list "allTopics" "localRetention" "localRetentionBytes" "credentialsSecret" "keySecret" }}
+{{- if and (get $offload $name) (not $offload.to) }}
+{{- fail (printf "offload.%s: needs offload.to" $name) }}
+{{- end }}
+{{- end }}
+{{- if and $offload.credentialsSecret (ne $offload.credentialsSecret (include "cairn.credentialsSecret" .)) }}
+{{- fail "offload.credentialsSecret: differs from backups.credentialsSecret, but a node has one set of credentials" }}
+{{- end }}
 {{- $gossip := .Values.gossip | default dict }}
 {{- if and $gossip.keySecret (not (include "cairn.gossipSecret" .)) }}
 {{- fail "gossip.keySecret: has no effect with gossip.encrypt=false or the setting gossip-keyring-file" }}

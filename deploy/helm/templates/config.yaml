@@ -31,14 +31,24 @@
 {{- range $setting, $value := dict "backup-every" .every "backup-keep" .keep }}
 {{- if $value }}{{ $_ := set $settings $setting $value }}{{ end }}
 {{- end }}
-{{- if and .credentialsSecret .reloadCredentials }}
+{{- if .keySecret }}{{ $_ := set $settings "backup-key-file" "/backup-key/keys" }}{{ end }}
+{{- end }}
+{{- end }}
+{{- with .Values.offload }}
+{{- if .to }}
+{{- $_ := set $settings "offload-to" .to }}
+{{- range $setting, $value := dict "topic-offload" (ternary "on" "" (.allTopics | default false)) "topic-local-retention-ms" .localRetention "topic-local-retention-bytes" .localRetentionBytes }}
+{{- if $value }}{{ $_ := set $settings $setting $value }}{{ end }}
+{{- end }}
+{{- if .keySecret }}{{ $_ := set $settings "offload-key-file" "/offload-key/keys" }}{{ end }}
+{{- end }}
+{{- end }}
+{{- $credentials := include "cairn.credentialsSecret" . }}
+{{- if and $credentials .Values.backups.reloadCredentials (or .Values.backups.to (.Values.offload).to) }}
 {{- /* Beside a role, the Secret may have only the region. */}}
-{{- $secret := lookup "v1" "Secret" $.Release.Namespace .credentialsSecret }}
+{{- $secret := lookup "v1" "Secret" .Release.Namespace $credentials }}
 {{- if or (not $secret) (dig "data" "AWS_ACCESS_KEY_ID" "" $secret) }}
 {{- $_ := set $settings "s3-credentials-dir" "/s3-credentials" }}
-{{- end }}
-{{- end }}
-{{- if .keySecret }}{{ $_ := set $settings "backup-key-file" "/backup-key/keys" }}{{ end }}
 {{- end }}
 {{- end }}
 {{- mergeOverwrite $settings .Values.settings | toYaml }}

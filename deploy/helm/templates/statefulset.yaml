@@ -82,10 +82,16 @@ spec:
             {{- with .Values.restore.until }}
             - {{ printf "--until=%s" . | quote }}
             {{- end }}
-            {{- if hasPrefix "s3://" .Values.restore.from }}
-            {{- if .Values.backups.keySecret }}
+            {{- if .Values.restore.allowMissing }}
+            - --allow-missing
+            {{- end }}
+            {{- if (.Values.offload).keySecret }}
+            - --offload-key-file=/offload-key/keys
+            {{- end }}
+            {{- if and (hasPrefix "s3://" .Values.restore.from) .Values.backups.keySecret }}
             - --key-file=/backup-key/keys
             {{- end }}
+            {{- if or (hasPrefix "s3://" .Values.restore.from) (.Values.offload).to }}
             {{- with get .Values.settings "s3-endpoint" }}
             - {{ printf "--s3-endpoint=%s" . | quote }}
             {{- end }}
@@ -143,12 +149,16 @@ spec:
           secret: { secretName: {{ include "cairn.certificate" . | quote }}, defaultMode: 0440 }
         - name: root-client
           secret: { secretName: {{ include "cairn.name" . }}-client-root, defaultMode: 0440, optional: true }
-        {{- with .Values.backups.credentialsSecret }}
+        {{- with include "cairn.credentialsSecret" . }}
         - name: s3-credentials
           secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
         {{- end }}
         {{- with .Values.backups.keySecret }}
         - name: backup-key
+          secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
+        {{- end }}
+        {{- with (.Values.offload).keySecret }}
+        - name: offload-key
           secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
         {{- end }}
         {{- with include "cairn.gossipSecret" . }}

@@ -46,6 +46,8 @@ const ANSWER_KINDS: Readonly<Record<Request["kind"], Answer["kind"]>> = {
   "check-tail": "tail",
   "change-membership": "done",
   "transfer-leadership": "done",
+  "adopt-objects": "done",
+  "find-unlisted": "unlisted",
   "begin-backup": "backup-begun",
   "read-backup": "backup-part",
 };

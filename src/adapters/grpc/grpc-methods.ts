@@ -36,7 +36,7 @@ import type { LogService } from "../../service/log-service.ts";
 import type { Faulted } from "../../service/node-requests.ts";
 import type { ConsumedRecord } from "../../service/reads/records.ts";
 import type { AdminRequests } from "../../service/requests/admin.ts";
-import { inSlices } from "../../service/requests/topics.ts";
+import { inSlices, shownTopic } from "../../service/requests/topics.ts";
 import { FramedMessages, MESSAGE_HEADER_BYTES, putMessageHeader } from "./framed-messages.ts";
 import type { DuplexCall, DuplexListener, ServedMethod, ServedMethods } from "./grpc-gate.ts";
 import { failureOf, grpcStatusOf } from "./grpc-status.ts";
@@ -278,7 +278,7 @@ function topicMethods({ topics }: LogService): Methods<Of<"cairn.v1.Topics">> {
         if (answer.kind === "fault") return answer;
         return inSlices(answer.topics, pause, (slice) =>
           RPC.ListTopics.response.encode({
-            topics: slice.map((topic) => ({ createdMs: topic.createdAt, ...topic })),
+            topics: slice.map(shownTopic),
           }),
         );
       },
@@ -327,7 +327,7 @@ function adminMethods(service: LogService): Methods<Of<"cairn.v1.Admin">> {
       convert(await admin.status(caller), ({ status, limits, gossip, indexKind }) => ({
         ...status,
         limits,
-        offload: null,
+        offload: offload.status,
         founding: status.founding?.id ?? "",
         gossip: gossip.map(({ addr: address, ...rest }) => ({ ...rest, address })),
         leader: status.leader ?? "",
@@ -348,7 +348,7 @@ function adminMethods(service: LogService): Methods<Of<"cairn.v1.Admin">> {
       const given = Object.entries(values).map(([name, text]) => [name, text === "" ? null : text]);
       return settings.change(caller, Object.fromEntries(given));
     },
-    AdoptObjects: (caller) => offload.adopt(caller),
+    AdoptObjects: (caller, { isCopy }) => offload.adopt(caller, isCopy),
     FindOrphans: (caller, request) => offload.findOrphans(caller, request),
     Backup: serverStream(RPC.Backup.request.decode, (caller, request, call) => {
       const writer = new StreamWriter(call, frameOne(RPC.Backup.response.encode));

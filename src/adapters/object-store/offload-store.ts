@@ -28,9 +28,21 @@ const PAUSES_MS = [50, 250];
 /** An attempt ends after two silences plus its bytes at this speed, even if it is not silent. */
 const BYTES_A_MS_MIN = 50;
 
-type Operation<Kind> = Extract<StoreOperation, { kind: Kind }>;
+type Kind = StoreOperation["kind"];
+type Operation<Wanted> = Extract<StoreOperation, { kind: Wanted }>;
+
+/** A request that has ended. Each attempt of an operation is one. */
+export interface EndedRequest {
+  readonly kind: Kind;
+  readonly isFailed: boolean;
+  /** Of the object, written or read. */
+  readonly bytes: number;
+  readonly ms: number;
+}
 
 export class OffloadStore implements ObjectStorePort {
+  /** For metrics. */
+  onRequest: ((request: EndedRequest) => void) | null = null;
   readonly #store: RangeStore;
   readonly #readKeys: (() => readonly ObjectKey[]) | null;
   readonly #readSilenceMs: number;
@@ -78,9 +90,7 @@ export class OffloadStore implements ObjectStorePort {
         case "list":
           return await this.#list(operation);
         case "delete":
-          await this.#retry(this.#silenceMs, 0, (watch) =>
-            this.#store.remove(operation.name, watch),
-          );
+          await this.#retry("delete", 0, (watch) => this.#store.remove(operation.name, watch));
           return { kind: "deleted" };
       }
     } catch (error) {
@@ -103,7 +113,7 @@ export class OffloadStore implements ObjectStorePort {
     const name = await nameOfContent(prefix, chunks, key);
     const stored = key === null ? chunks : await key.encrypt(name, chunks);
     const bytes = stored.reduce((sum, part) => sum + part.length, 0);
-    await this.#retry(this.#silenceMs, bytes, (watch) => this.#store.write(name, stored, watch));
+    await this.#retry("put", bytes, (watch) => this.#store.write(name, stored, watch));
     return { kind: "stored", name, keyId: key?.id ?? "" };
   }
 
@@ -113,7 +123,7 @@ export class OffloadStore implements ObjectStorePort {
     const range = key === null ? { position, length } : encrypted;
     // S3 has no empty range.
     const asked = Math.max(1, range.length);
-    const stored = await this.#retry(this.#readSilenceMs, asked, (watch) =>
+    const stored = await this.#retry("get", asked, (watch) =>
       this.#store.read(name, range.position, asked, watch),
     );
     if (stored === null) return failure("missing", `${this.name} has no object ${name}`);
@@ -127,9 +137,7 @@ export class OffloadStore implements ObjectStorePort {
   }
 
   async #list({ prefix, token }: Operation<"list">): Promise<StoreResult> {
-    const page = await this.#retry(this.#silenceMs, 0, (watch) =>
-      this.#store.list(prefix, token, watch),
-    );
+    const page = await this.#retry("list", 0, (watch) => this.#store.list(prefix, token, watch));
     const objects = page.objects.map(({ key: name, ...rest }) => ({ name, ...rest }));
     return { kind: "listed", objects, next: page.next };
   }
@@ -147,21 +155,24 @@ export class OffloadStore implements ObjectStorePort {
     throw new StoreError(`${name} needs the key ${keyId}, but offload-key-file ${why}`, false);
   }
 
-  async #retry<Result>(silenceMs: number, bytes: number, work: Work<Result>): Promise<Result> {
+  async #retry<Result>(kind: Kind, bytes: number, work: Work<Result>): Promise<Result> {
     for (const pauseMs of PAUSES_MS) {
       try {
-        return await this.#attempt(silenceMs, bytes, work);
+        return await this.#attempt(kind, bytes, work);
       } catch (error) {
         if (!(error instanceof StoreError && error.isTemporary)) throw error;
       }
       await sleep(pauseMs);
     }
-    return this.#attempt(silenceMs, bytes, work);
+    return this.#attempt(kind, bytes, work);
   }
 
   /** It ends in time even if the work ignores the signal, as a hung file system does. */
-  async #attempt<Result>(silenceMs: number, bytes: number, work: Work<Result>): Promise<Result> {
+  async #attempt<Result>(kind: Kind, bytes: number, work: Work<Result>): Promise<Result> {
     if (this.#isClosed) throw new StoreError("closed", false);
+    const silenceMs = kind === "get" ? this.#readSilenceMs : this.#silenceMs;
+    const begunMs = performance.now();
+    const ended = { kind, isFailed: true, bytes: 0 };
     const attempt = new AbortController();
     const { signal } = attempt;
     const endAfter = (ms: number, why: string, isTemporary: boolean) =>
@@ -171,12 +182,16 @@ export class OffloadStore implements ObjectStorePort {
     const deadline = endAfter(2 * silenceMs + bytes / BYTES_A_MS_MIN, slowness, false);
     this.#attempts.add(attempt);
     try {
-      return await new Promise<Result>((resolve, reject) => {
+      const result = await new Promise<Result>((resolve, reject) => {
         signal.addEventListener("abort", () => reject(signal.reason));
         const moved = () => this.#attempts.has(attempt) && silence.refresh();
         work({ signal, moved }).then(resolve, reject);
       });
+      ended.isFailed = false;
+      ended.bytes = kind === "put" ? bytes : result instanceof Uint8Array ? result.length : 0;
+      return result;
     } finally {
+      this.onRequest?.({ ...ended, ms: performance.now() - begunMs });
       this.#attempts.delete(attempt);
       clearTimeout(silence);
       clearTimeout(deadline);

@@ -8,7 +8,7 @@ import type { PartitionInfo, TopicInfo } from "../../entries/topics.ts";
 import type { TopicTarget } from "../../proto/rpc-messages.ts";
 import type { Caller } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
-import { inSlices } from "../../service/requests/topics.ts";
+import { inSlices, shownTopic } from "../../service/requests/topics.ts";
 import { isFault, malformed, numberOf } from "./rest-requests.ts";
 
 export interface Place extends PartitionInfo {
@@ -20,9 +20,7 @@ export async function topicsJson(service: LogService, caller: Caller): Promise<s
   const answer = await service.topics.list(caller, { name: "", consistency: "local" }, pause);
   if (answer.kind === "fault") return answer.fault;
   const slices = await inSlices(answer.topics, pause, (slice) =>
-    slice
-      .map(({ createdAt, ...topic }) => JSON.stringify({ ...topic, createdMs: createdAt }))
-      .join(),
+    slice.map((topic) => JSON.stringify(shownTopic(topic))).join(),
   );
   return `{"topics":[${slices.join()}]}`;
 }

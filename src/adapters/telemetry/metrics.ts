@@ -10,6 +10,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 
 const RPC_SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5];
 const DISK_SECONDS = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.05, 0.25, 1, 5];
+const STORE_SECONDS = [0.01, 0.025, 0.05, 0.1, 0.25, 1, 5, 30];
 
 /** Gauges that prom-client names like counters, for which Prometheus' tools warn. */
 const MISNAMED_GAUGES = /^(# TYPE nodejs_\w+_total )gauge$/gm;
@@ -26,6 +27,9 @@ export class Metrics {
   readonly diskFailures: Counter<"operation" | "code">;
   readonly diskBytes: Counter<"direction">;
   readonly diskInFlight: Gauge;
+  readonly storeRequests: Counter<"operation" | "result">;
+  readonly storeSeconds: Histogram<"operation">;
+  readonly storeBytes: Counter<"direction">;
 
   constructor(version: string) {
     const registers = [this.registry];
@@ -53,6 +57,7 @@ export class Metrics {
     this.notices = counter("cairn_notices_total", "Events in the node's log.", ["what", "level"]);
     // Prometheus sees no increase in a series that begins above 0.
     this.notices.inc({ what: "denied", level: "warn" }, 0);
+    this.notices.inc({ what: "object-unreadable", level: "warn" }, 0);
     this.notices.inc({ what: "became-leader", level: "info" }, 0);
     this.diskSeconds = new Histogram({
       name: "cairn_disk_operation_seconds",
@@ -69,6 +74,17 @@ export class Metrics {
       "direction",
     ]);
     this.diskInFlight = gauge("cairn_disk_in_flight", "Disk operations that have not ended.");
+    const requests = "Requests to the object store of offloaded records, including retries.";
+    this.storeRequests = counter("cairn_offload_requests_total", requests, ["operation", "result"]);
+    this.storeSeconds = new Histogram({
+      name: "cairn_offload_request_seconds",
+      help: "Duration of such a request.",
+      labelNames: ["operation"],
+      buckets: STORE_SECONDS,
+      registers,
+    });
+    const moved = "Bytes read from or written to that store.";
+    this.storeBytes = counter("cairn_offload_transferred_bytes_total", moved, ["direction"]);
     const build = gauge("cairn_build_info", "Always 1; version of Cairn and of Node.js.", [
       "version",
       "node",

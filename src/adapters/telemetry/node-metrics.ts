@@ -16,7 +16,10 @@ export interface GossipStatus {
 }
 
 export interface NodeSources {
-  readonly host: Pick<NodeHost, "status" | "raft" | "log" | "mail" | "topicMetrics" | "limits">;
+  readonly host: Pick<
+    NodeHost,
+    "status" | "raft" | "log" | "mail" | "topicMetrics" | "limits" | "offload"
+  >;
   /** Pending client requests, open connections, and response bytes that clients have not read. */
   readonly clients: () => {
     readonly inFlight: number;
@@ -78,6 +81,7 @@ export class NodeMetrics {
     this.#collectLog();
     this.#collectTopics();
     this.#collectLimits();
+    this.#collectOffload();
     this.#collectClients();
     this.#collectGossip();
   }
@@ -141,8 +145,10 @@ export class NodeMetrics {
   /** Only on the leader, so that a sum over all nodes counts nothing twice. */
   #collectTopics(): void {
     const [members, behind] = ["cairn_group_members", "cairn_group_behind_records"] as const;
+    const offloaded = "cairn_topic_offloaded_bytes";
     // Deleted topics and groups are not shown.
-    for (const name of ["cairn_topic_records", members, behind]) this.#gauges.get(name)?.reset();
+    for (const name of ["cairn_topic_records", offloaded, members, behind])
+      this.#gauges.get(name)?.reset();
     const appended = this.#counters.get("cairn_topic_appended_records_total");
     appended?.reset();
     const [open, oldest] = ["cairn_transactions_open", "cairn_transaction_oldest_seconds"] as const;
@@ -154,6 +160,8 @@ export class NodeMetrics {
     this.#set(oldest, Math.max(0, Date.now() - transactions.oldestMs) / 1000);
     for (const topic of topics) {
       this.#set("cairn_topic_records", topic.records, { topic: topic.name });
+      if (topic.offloadedBytes > 0)
+        this.#set(offloaded, topic.offloadedBytes, { topic: topic.name });
       appended?.inc({ topic: topic.name }, topic.appended);
     }
     for (const group of groups) {
@@ -170,6 +178,16 @@ export class NodeMetrics {
       this.#set("cairn_limit_in_use", inUse, { limit });
       this.#set("cairn_limit_max", max, { limit });
     }
+  }
+
+  #collectOffload(): void {
+    const offload = this.#sources.host.offload();
+    if (offload === null) return;
+    for (const state of ["offloaded", "waiting", "expired", "borrowed"] as const)
+      this.#set("cairn_offload_bytes", offload[`${state}Bytes`], { state });
+    this.#set("cairn_offload_bytes", offload.cacheBytes, { state: "cached" });
+    this.#set("cairn_offload_held", Number(offload.problem !== ""));
+    this.#set("cairn_offload_refusing", Number(offload.isRefusing));
   }
 
   #collectClients(): void {
@@ -244,6 +262,20 @@ const GAUGES = {
   cairn_topic_records: [
     "Records of a topic; on the leader only, and not with more than 1000 topics.",
     ["topic"],
+  ],
+  cairn_topic_offloaded_bytes: [
+    "Size of a topic's objects; shown as cairn_topic_records is.",
+    ["topic"],
+  ],
+  cairn_offload_bytes: [
+    "Bytes that are offloaded, waiting for their upload (on the leader), expired, borrowed or cached. The local ones are cairn_log_store_bytes.",
+    ["state"],
+  ],
+  cairn_offload_held: [
+    "1 while uploads, copies or deletions do not proceed; cairn status says why.",
+  ],
+  cairn_offload_refusing: [
+    "1 while the leader refuses appends because too much waits for its upload.",
   ],
   cairn_groups_omitted: ["Consumer groups beyond the limit of 4,000 series or 50,000 partitions."],
   cairn_group_members: ["Members of a consumer group; on the leader only.", ["group"]],

@@ -156,6 +156,7 @@ function buildConfig(settings: GivenSettings, securesLinks: boolean): AgentConfi
     serverTls,
     peerTls,
   } as const;
+  checkStores(settings, rest.dataDir);
   if (place === null) return null;
   // COMPAT 0.1a: it read a cluster-id of 0042 as 42. A log that was created as 42 keeps that id.
   const older = settings.otherMeaningOf("cluster-id");
@@ -187,11 +188,24 @@ function buildBackup(settings: GivenSettings): BackupConfig | null {
   } = settings.values;
   const { s3Endpoint: endpoint, s3CredentialsDir: credentialsDir } = settings.values;
   if (to !== null) return { to, everyMs, keepMs, keyFile, endpoint, credentialsDir };
-  for (const key of settings.names) {
-    if (/^(backup|s3)-/.test(key) && !settings.has("backup-to"))
-      settings.refuse(key, "needs backup-to, which says where");
-  }
   return null;
+}
+
+/** Refuses the settings of backups and offloading that would have no effect or do harm. */
+function checkStores(settings: GivenSettings, dataDir: string): void {
+  const { offloadTo, topicOffload } = settings.values;
+  const [hasBackups, hasStore] = [settings.has("backup-to"), settings.has("offload-to")];
+  for (const key of settings.names) {
+    if (key.startsWith("backup-") && !hasBackups)
+      settings.refuse(key, "needs backup-to, which says where");
+    if (key.startsWith("s3-") && !hasBackups && !hasStore)
+      settings.refuse(key, "needs backup-to or offload-to, which say where");
+    const needsStore =
+      key === "offload-key-file" || (key === "topic-offload" && topicOffload === 1);
+    if (needsStore && !hasStore) settings.refuse(key, "needs offload-to, which says where");
+  }
+  if (`${offloadTo}${path.sep}`.startsWith(`${dataDir}${path.sep}`))
+    settings.refuse("offload-to", "is inside data-dir, and would be lost with it");
 }
 
 function buildMembers(settings: GivenSettings): Place | null {

@@ -1,7 +1,9 @@
 // The kinds of values that settings have. Each schema takes the text of a flag or a variable, and
 // what YAML or a program can give instead of that text.
 
+import path from "node:path";
 import { z } from "zod";
+import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import { splitHostPort } from "../../base/address.ts";
 import { ANY_RACK } from "../../base/kafka-addresses.ts";
 import {
@@ -43,6 +45,16 @@ const named = (message: string) =>
     return refuse(context, found.fault);
   });
 const file = named("expected a file name");
+
+const STORE_RULE = "expected s3://bucket/path or a folder";
+
+/** A folder becomes an absolute path, because backups name it. */
+const store = text(STORE_RULE).transform((value, context): string => {
+  if (isBucketAddress(value))
+    return /^s3:\/\/[^/]/.test(value) ? value.replace(/\/+$/, "") : refuse(context, STORE_RULE);
+  const found = fileNamed(value);
+  return "file" in found ? path.resolve(found.file) : refuse(context, found.fault);
+});
 
 const onOff = z.union(
   [
@@ -258,6 +270,7 @@ export const BOOL = kind("BOOL", onOff);
 export const TIME = kind("TIME", duration);
 export const NAME = kind("NAME", memberName);
 export const CLUSTER_ID = kind("ID", clusterId);
+export const STORE = kind("ADDRESS", store);
 export const ENDPOINT = kind("URL", text("expected a URL"));
 export const ADDRESS = kind("HOST:PORT", plainAddress);
 export const BIND_ADDRESS = kind("HOST[:PORT]", bindAddress);

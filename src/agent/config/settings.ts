@@ -31,6 +31,7 @@ import {
   orUnlimited,
   PEERS,
   RACK,
+  STORE,
   SWITCH,
   TAGS,
   TIME,
@@ -187,8 +188,16 @@ const TABLE = {
   "backup-every": setting(TIME, "time between backups, such as 15m", { standard: "24h" }),
   "backup-keep": setting(TIME, "delete older backups, such as 30d [never]"),
   "backup-key-file": setting(FILE, "keys that encrypt backups [none]"),
-  "s3-endpoint": setting(ENDPOINT, "server of backup-to [Amazon's]"),
-  "s3-credentials-dir": setting(DIR, "has the files AWS_ACCESS_KEY_ID, ..."),
+  "offload-to": setting(STORE, "s3://bucket/path or a folder for old records [off]", {
+    option: "offload.to",
+  }),
+  "offload-key-file": setting(FILE, "keys that encrypt them [none]", { option: "offload.keyFile" }),
+  "s3-endpoint": setting(ENDPOINT, "server of backup-to and offload-to [Amazon's]", {
+    option: "offload.endpoint",
+  }),
+  "s3-credentials-dir": setting(DIR, "has the files AWS_ACCESS_KEY_ID, ...", {
+    option: "offload.credentialsDir",
+  }),
   "record-bytes-max": setting(amount("BYTES", 1, 16 * MIB), "largest record", { standard: MIB }),
   "stop-timeout-ms": setting(amount("MS", 100, 600_000), "longest time for a clean stop", {
     standard: 10_000,

@@ -8,6 +8,9 @@ const withSettings = (command: Command) =>
     .option("--retention <TIME>", "delete records that are older, such as 7d [the cluster's]")
     .option("--retention-bytes <SIZE>", "size of each partition, such as 10G [the cluster's]")
     .option("--cleanup <HOW>", "delete, compact, or compact,delete [delete]")
+    .option("--local-retention <TIME>", "move older records to object storage [the cluster's]")
+    .addOption(rare("--local-retention-bytes <SIZE>", "or beyond this size of a partition"))
+    .addOption(rare("--offload <WHEN>", "on, off or default [on with a local retention]"))
     .addOption(rare("--record-bytes-max <SIZE>", "the largest record [the cluster's limit]"))
     .addOption(rare("--compact-after <TIME>", "compact only records that are older [0s]"))
     .addOption(rare("--tombstones <TIME>", "how long the deletion of a key stays [1d]"));
@@ -24,7 +27,7 @@ export function addTopics(root: Command): void {
     .option("--partitions <N>", "how many; more can be added later [the cluster's]")
     .action(async (name, flags) => (await module()).runTopicCreate(name, flags));
   add("list", "List the topics.", "list", "one JSON object per topic")
-    .option("--sizes", "add the disk space of each topic")
+    .option("--sizes", "add the space of each topic on disk and in object storage")
     .action(async (flags) => (await module()).runTopicList(flags));
   const described = "Show the settings and partitions of a topic.";
   add("describe <NAME>", described, "describe orders").action(async (name, flags) =>
@@ -43,6 +46,29 @@ export function addTopics(root: Command): void {
     .option("--skip-refused", "pass over letters that cannot be replayed, for good")
     .option("--dry-run", "only count them")
     .action(async (name, flags) => (await import("../replay.ts")).runReplay(name, flags));
+}
+
+export function addOffload(root: Command): void {
+  const offload = root
+    .command("offload")
+    .summary("show and maintain the records in object storage")
+    .description("Show and maintain the records in object storage. See docs/offloading.md.")
+    .notes("Example:\n  cairn offload");
+  const module = () => import("../offload.ts");
+  adderTo(offload, true)("status", "Show what is local, offloaded and waiting.", "status").action(
+    async (flags) => (await module()).runOffloadStatus(flags),
+  );
+  const adopted =
+    "Make a restored or copied cluster independent. It copies the objects that it shares with the original, and goes on if this command ends.";
+  adderTo(offload)("adopt", adopted, "adopt")
+    .option("--copy", "this cluster was started from copies of the original's disks")
+    .option("--yes", "do not ask")
+    .action(async (flags) => (await module()).runAdopt(flags));
+  const listed = "List the objects that interrupted uploads have left.";
+  adderTo(offload)("orphans", listed, "orphans --remove", "one JSON object per orphan")
+    .option("--remove", "delete those that are more than a day old")
+    .option("--yes", "do not ask")
+    .action(async (flags) => (await module()).runOrphans(flags));
 }
 
 export function addGroups(root: Command): void {

@@ -33,6 +33,8 @@ export interface DevFlags {
 
 const ELECTION_TIMEOUT_MS = 500;
 const KAFKA_PORT = 9092;
+/** The folder to which topics offload. */
+const OBJECTS = "objects";
 /** `cairn dev --start-again` creates this file for the running `cairn dev`, which removes it. */
 const REQUEST_FILE = "start-again";
 
@@ -64,6 +66,7 @@ async function runCluster(profileFile: string, mainFile: string, flags: DevFlags
   const cluster = await LocalCluster.create({
     kafkaBrokers,
     firstSettings: changes,
+    offloadTo: path.join(folder, OBJECTS),
     folder,
     mainFile,
     clusterId: clusterIdOf("development"),
@@ -180,7 +183,7 @@ async function isRunning(folder: string): Promise<boolean> {
 
 /** Keeps the certificates, because clients may have copies. */
 function removeData(folder: string): void {
-  for (const name of ["n1", "n2", "n3"]) {
+  for (const name of [...LOCAL_MEMBERS, OBJECTS]) {
     for (const file of [path.join(folder, name), path.join(folder, `${name}.log`)]) {
       if (existsSync(file)) rmSync(file, { recursive: true });
     }

@@ -42,6 +42,8 @@ export interface LocalClusterOptions {
   /** The plaintext Kafka listener of each member. */
   readonly kafkaBrokers?: readonly string[];
   readonly firstSettings?: SettingChanges;
+  /** The folder or bucket for offloaded records. */
+  readonly offloadTo?: string;
   /** Called when an agent exits unexpectedly. */
   readonly died: (name: string, line: string) => void;
 }
@@ -201,6 +203,7 @@ export class LocalCluster {
     };
     for (const [name, value] of Object.entries(this.#options.firstSettings ?? {}))
       if (value !== null) flags[name] = `${value}`;
+    if (this.#options.offloadTo !== undefined) flags["offload-to"] = this.#options.offloadTo;
     const { CAIRN_INDEX: index } = process.env;
     if (index !== undefined && index !== "") flags["index"] = index;
     const broker = this.#options.kafkaBrokers?.[this.names.indexOf(member.name)];

@@ -4,7 +4,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 
 import { call, usePolled } from "./calls.ts";
-import type { MemberRow } from "./model.ts";
+import type { MemberRow, SizedTopicRow } from "./model.ts";
 import { Plot } from "./plot.tsx";
 import { Transactions } from "./transactions.tsx";
 import { type Fields, Form, Link, numberOf, Problem, Search, Size, Table } from "./widgets.tsx";
@@ -58,7 +58,7 @@ function Topics(): VNode {
       <h2>Topics</h2>
       <Search label="Search topics" text={search} onSearch={setSearch} />
       <Problem text={problem} />
-      <Table
+      <Table<SizedTopicRow>
         rows={topics?.rows}
         total={topics?.total}
         columns={{
@@ -66,6 +66,10 @@ function Topics(): VNode {
           Partitions: ({ partitions }) => partitions,
           Offsets: ({ records }) => records,
           Size: ({ sizeBytes }) => <Size bytes={sizeBytes} />,
+          ...(topics?.rows.some(({ offloadSizes }) => offloadSizes !== null) && {
+            Offloaded: ({ offloadSizes }) => <Size bytes={offloadSizes?.offloadedBytes ?? null} />,
+            Waiting: ({ offloadSizes }) => <Size bytes={offloadSizes?.waitingBytes ?? null} />,
+          }),
           "Per second": ({ recordsPerSecond }) => recordsPerSecond,
         }}
       />

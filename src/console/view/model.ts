@@ -44,6 +44,8 @@ export interface TopicRow {
 export interface SizedTopicRow extends TopicRow {
   /** On the leader's disk; null if it is not known. */
   readonly sizeBytes: number | null;
+  /** Null for a topic that does not offload. */
+  readonly offloadSizes: { readonly offloadedBytes: number; readonly waitingBytes: number } | null;
 }
 
 /** A topic's settings as the flags of `cairn topics configure` take them. */
@@ -56,10 +58,18 @@ export interface SettingTexts {
   readonly recordBytesMax: string;
   readonly compactAfter: string;
   readonly tombstones: string;
+  readonly offload: string;
+  /** Empty: the cluster's setting. */
+  readonly localRetention: string;
+  readonly localRetentionBytes: string;
 }
 
 export interface TopicDetails extends KnownTopic {
-  readonly partitions: readonly { readonly startOffset: number; readonly endOffset: number }[];
+  readonly partitions: readonly {
+    readonly startOffset: number;
+    readonly endOffset: number;
+    readonly localStartOffset?: number;
+  }[];
   /** In bytes, by partition, as far as they are known. */
   readonly sizes: readonly (number | null)[];
   readonly settings: SettingTexts;

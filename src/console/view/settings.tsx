@@ -12,6 +12,7 @@ type Setting = keyof SettingTexts;
 
 const RETENTION =
   "Records beyond the retention are deleted for good. It no longer follows the cluster's setting.";
+const LOCAL = "Records beyond the local time or size move to object storage.";
 const FIELDS: Readonly<Record<Setting, { label: string; hint?: string; effect?: string }>> = {
   retention: { label: "Retention time", hint: "7d or unlimited", effect: RETENTION },
   retentionBytes: { label: "Retention size", hint: "10G or unlimited", effect: RETENTION },
@@ -26,9 +27,15 @@ const FIELDS: Readonly<Record<Setting, { label: string; hint?: string; effect?: 
   },
   compactAfter: { label: "Compact after", hint: "1h" },
   tombstones: { label: "Keep tombstones", hint: "1d" },
+  offload: { label: "Offload", effect: "Records that are in object storage stay readable there." },
+  localRetention: { label: "Local time", hint: "the cluster's", effect: LOCAL },
+  localRetentionBytes: { label: "Local size", hint: "the cluster's", effect: LOCAL },
 };
 const SETTINGS = Object.keys(FIELDS) as Setting[];
-const CLEANUPS = ["delete", "compact", "compact,delete"];
+const CHOICES: Partial<Record<Setting, readonly string[]>> = {
+  cleanup: ["delete", "compact", "compact,delete"],
+  offload: ["off", "on"],
+};
 
 export function Settings({ topic }: { topic: TopicDetails }): VNode {
   const { name, id, warnings } = topic;
@@ -91,10 +98,10 @@ function Configure({ topic: { name, id, settings } }: { topic: TopicDetails }): 
         {SETTINGS.map((setting) => (
           <label key={setting} for={setting}>
             {FIELDS[setting].label}
-            {setting === "cleanup" ? (
+            {CHOICES[setting] ? (
               <select id={setting} {...control(setting)}>
-                {CLEANUPS.map((cleanup) => (
-                  <option>{cleanup}</option>
+                {CHOICES[setting].map((choice) => (
+                  <option>{choice}</option>
                 ))}
               </select>
             ) : (

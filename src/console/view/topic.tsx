@@ -38,7 +38,7 @@ function Sections({ topic, query }: { topic: TopicDetails; query: RecordQuery })
         <Settings topic={topic} />
         <section>
           <h2>Partitions</h2>
-          <Table
+          <Table<TopicDetails["partitions"][number]>
             rows={partitions}
             columns={{
               Partition: (_, nth) => (
@@ -47,6 +47,11 @@ function Sections({ topic, query }: { topic: TopicDetails; query: RecordQuery })
               "Start offset": ({ startOffset }, nth) => (
                 <Offset topic={name} partition={nth} offset={startOffset} />
               ),
+              ...(partitions.some((each) => "localStartOffset" in each) && {
+                "Local from": ({ localStartOffset, startOffset }, nth) => (
+                  <Offset topic={name} partition={nth} offset={localStartOffset ?? startOffset} />
+                ),
+              }),
               "End offset": ({ endOffset }, nth) => (
                 <Offset topic={name} partition={nth} offset={endOffset} />
               ),

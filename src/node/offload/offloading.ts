@@ -15,13 +15,14 @@ import {
 } from "../../base/ids.ts";
 import { controlDraft } from "../../entries/control.ts";
 import type { EntryHead } from "../../entries/entry.ts";
-import { writerOf } from "../../entries/offload.ts";
+import { NO_STORE } from "../../entries/offload-settings.ts";
+import type { OffloadSizes } from "../../entries/topics.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import { ObjectCache } from "../../offload/object-cache.ts";
 import { ObjectReader } from "../../offload/object-reader.ts";
 import { describeFault } from "../../offload/object-reads.ts";
+import type { ClientRequest } from "../../ports/client-requests.ts";
 import type { Verdict } from "../../raft/protocol.ts";
-import type { ObjectRow } from "../../state/offload-checkpoint.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Retention } from "../duties/retention.ts";
@@ -32,6 +33,7 @@ import { isAdopting, ObjectAdoption } from "./adoption.ts";
 import { ObjectComparison } from "./comparison.ts";
 import { ObjectExpiry } from "./expiry.ts";
 import { Job } from "./job.ts";
+import { ObjectTotals, type OffloadStatus } from "./status.ts";
 import { Steps } from "./steps.ts";
 import { FORKED, ObjectSweep } from "./sweep.ts";
 import { ObjectUploads } from "./uploads.ts";
@@ -42,29 +44,13 @@ const WARN_AGAIN = millis(60_000);
 
 const BACKLOG_FULL: Fault = {
   code: "overloaded",
-  what: "the backlog of uploads, while the object store fails",
+  what: "the object store fails, and too much waits for its upload (offload-backlog-bytes)",
   retryAfterMs: 1000,
 };
 
-/** Only the leader knows `waitingBytes`, `isForked`, `isRefusing` and the problems of its jobs. */
-export interface OffloadStatus {
-  readonly address: string;
-  readonly writer: string;
-  readonly objects: number;
-  readonly offloadedBytes: number;
-  readonly waitingBytes: number;
-  readonly expiredObjects: number;
-  readonly expiredBytes: number;
-  readonly borrowedObjects: number;
-  readonly borrowedBytes: number;
-  readonly cacheBytes: number;
-  readonly isAdopting: boolean;
-  readonly isForked: boolean;
-  readonly isRefusing: boolean;
-  readonly keyIds: readonly string[];
-  /** Empty if there is none. */
-  readonly problem: string;
-}
+const LOG_BUSY: Fault = { code: "overloaded", what: "uncommitted entries", retryAfterMs: 100 };
+
+export type OffloadRequest = Extract<ClientRequest, { kind: "adopt-objects" | "find-unlisted" }>;
 
 export interface OffloadingParts {
   readonly links: Links;
@@ -83,6 +69,7 @@ export class Offloading implements Duty {
   readonly #sweep: ObjectSweep;
   readonly #jobs: Readonly<Record<"uploads" | "expiry" | "sweep" | "adoption", Job>>;
   readonly #allJobs: readonly Job[];
+  readonly #totals = new ObjectTotals();
   #isLeading = false;
   #warnAt = 0 as Instant;
 
@@ -189,54 +176,83 @@ export class Offloading implements Duty {
     return this.#uploads.backlog.bytes > (duties.pressure === "plenty" ? bytesMax : 0);
   }
 
-  /**
-   * Begins to copy the objects of other writers. Only for the leader. A copy of a cluster first
-   * takes a new writer, which makes all its objects borrowed.
-   */
-  adopt(now: Instant, isCopy: boolean, then: Then<Verdict>): void {
+  /** Why nothing can be offloaded through this node; null if it has a store. */
+  get faultOfStore(): Fault | null {
+    const hasStore = this.#context.options.offloadTo !== undefined;
+    return hasStore ? null : { code: "change-refused", what: NO_STORE };
+  }
+
+  /** Only for the leader. */
+  request(now: Instant, request: OffloadRequest, notLeader: () => Fault): void {
+    const { output } = this.#context;
+    const { requestId } = request;
+    const refuse = (fault: Fault) => output.answer({ kind: "fault", requestId, fault });
+    const fault = this.faultOfStore ?? (this.#mayLead ? null : notLeader());
+    if (fault !== null) refuse(fault);
+    else if (request.kind === "find-unlisted")
+      output.answer({ kind: "unlisted", requestId, names: this.#unlistedAmong(request.names) });
+    else {
+      this.#adopt(now, request.isCopy, (verdict) => {
+        if (verdict.kind === "committed") output.answer({ kind: "done", requestId });
+        else if (verdict.kind === "unknown") refuse({ code: "outcome-unknown" });
+        else refuse(verdict.why === "overloaded" ? LOG_BUSY : notLeader());
+      });
+    }
+  }
+
+  /** A copy of a cluster first takes a new writer, which makes all its objects borrowed. */
+  #adopt(now: Instant, isCopy: boolean, then: Then<Verdict>): void {
     const { replica } = this.#context;
-    const writer = isCopy || this.#sweep.isForked ? this.#steps.nonce() : this.#steps.writer;
+    const writer = isCopy ? this.#steps.nonce() : this.#steps.writer;
     const change = { kind: "adopting", founding: replica.founding?.id ?? "", writer } as const;
-    // The fork is that of the old writer. A repeated request must not take yet another.
-    this.#sweep.reset();
+    // The fork is that of the old writer.
+    if (isCopy) this.#sweep.reset();
     replica.propose(now, controlDraft({ kind: "offload", change }, 0 as WallMs), then);
   }
 
-  waitingBytesOf(topicId: number): number {
-    return this.#uploads.backlog.topics.get(topicId)?.bytes ?? 0;
+  /** The names that are no object of a topic, no dead object, no upload and no claim of this cluster. */
+  #unlistedAmong(names: readonly string[]): string[] {
+    const { offload } = this.#context.replica.state.topics;
+    const unlisted = new Set(names);
+    for (const { objects } of [...offload.topics, ...offload.dead])
+      for (const { name } of objects) unlisted.delete(name);
+    const claims = offload.use.claims.map((nonce) => `${this.#steps.writer}/claims/${nonce}-`);
+    const prefixes = [...claims, ...this.#uploads.prefixes];
+    return [...unlisted].filter((name) => !prefixes.some((prefix) => name.startsWith(prefix)));
   }
 
-  /** It goes through all objects. Null if this node has no store and the cluster needs none. */
+  /** By id, the topics that have objects or waiting records. */
+  sizes(): Map<number, OffloadSizes> {
+    const { offload } = this.#context.replica.state.topics;
+    const due = this.#uploads.backlog.topics;
+    const ids = [...offload.topics.map(({ id }) => id), ...due.keys()];
+    return new Map(
+      ids.map((id) => {
+        const { objects = [], bytes: offloadedBytes = 0 } = offload.topic(id) ?? {};
+        return [
+          id,
+          { objects: objects.length, offloadedBytes, waitingBytes: due.get(id)?.bytes ?? 0 },
+        ];
+      }),
+    );
+  }
+
+  /** Null if this node has no store and the cluster needs none. */
   status(): OffloadStatus | null {
     const { options, replica } = this.#context;
-    const { topics } = replica.state;
-    const { writer } = this.#steps;
-    const live = topics.offload.topics.flatMap(({ objects }) => objects);
-    const dead = topics.offload.dead.flatMap(({ objects }) => objects);
+    const { needsStore, ...totals } = this.#totals.of(replica.state, this.#steps.writer);
     const hasStore = options.offloadTo !== undefined;
-    const needsStore =
-      live.length > 0 || topics.all.some((topic) => topics.localRetentionOf(topic) !== null);
     if (!hasStore && !needsStore) return null;
-    const borrowed = live.filter(({ name }) => writerOf(name) !== writer);
-    const { isForked } = this.#sweep;
     const problems = this.#allJobs.flatMap(({ problem }) => problem ?? []);
-    if (isForked) problems.push(FORKED);
-    if (!hasStore) problems.push("topics offload, but this node has no object store");
+    if (this.#sweep.isForked) problems.push(FORKED);
+    if (!hasStore) problems.push(`topics offload, but ${NO_STORE}`);
     return {
+      ...totals,
       address: options.offloadTo ?? "",
-      writer,
-      objects: live.length,
-      offloadedBytes: bytesOf(live),
       waitingBytes: this.#uploads.backlog.bytes,
-      expiredObjects: dead.length,
-      expiredBytes: bytesOf(dead),
-      borrowedObjects: borrowed.length,
-      borrowedBytes: bytesOf(borrowed),
       cacheBytes: this.#cache.bytes,
-      isAdopting: borrowed.length > 0 && isAdopting(this.#steps),
-      isForked,
+      isAdopting: totals.borrowedObjects > 0 && isAdopting(this.#steps),
       isRefusing: this.#isRefusing,
-      keyIds: [...new Set([...live, ...dead].flatMap(({ keyId }) => keyId || []))].sort(),
       problem: problems[0] ?? "",
     };
   }
@@ -246,8 +262,4 @@ export class Offloading implements Duty {
     this.#warnAt = after(now, WARN_AGAIN);
     this.#context.output.notice("warn", "object-unreadable", { why: describeFault(fault) });
   }
-}
-
-function bytesOf(objects: readonly ObjectRow[]): number {
-  return objects.reduce((sum, { bytes }) => sum + bytes, 0);
 }

@@ -134,4 +134,4 @@ interface Listed {
 
 export const FORKED =
   "another cluster writes under the same name, probably one that was started from copies of " +
-  "these disks; no object is deleted until the copy adopts its objects or stops";
+  "these disks; no object is deleted until the copy stops, or runs `cairn offload adopt --copy`";

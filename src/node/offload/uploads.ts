@@ -48,6 +48,7 @@ export class ObjectUploads {
   #unwritten: Upload | null = null;
   /** The name of an object that is written and that no entry names. */
   #unlisted: string | null = null;
+  #prefixes: readonly string[] = [];
   /** The last write or comparison has failed. */
   #isFailing = false;
 
@@ -58,6 +59,11 @@ export class ObjectUploads {
 
   get backlog(): Backlog {
     return this.#backlog;
+  }
+
+  /** How the name of the last upload begins. It may be in the store although no entry names it yet. */
+  get prefixes(): readonly string[] {
+    return this.#prefixes;
   }
 
   get isFailing(): boolean {
@@ -167,6 +173,7 @@ export class ObjectUploads {
     const { topicId, prefix, parts, partitions } = upload;
     const steps = this.#steps;
     this.#unwritten = upload;
+    this.#prefixes = [prefix];
     const { name, keyId } = yield* steps.perform({ kind: "put", prefix, parts });
     this.#unwritten = null;
     this.#unlisted = name;

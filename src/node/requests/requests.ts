@@ -18,6 +18,7 @@ import { hasKafkaSettings } from "../../entries/topics.ts";
 import type { Answer, ClientRequest } from "../../ports/client-requests.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Administration, AdminRequest } from "../membership/administration.ts";
+import type { Offloading, OffloadRequest } from "../offload/offloading.ts";
 import type { OutputDraft } from "../output.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
 import type { Replica } from "../replica.ts";
@@ -47,6 +48,7 @@ export interface RequestParts {
   readonly backups: Backups;
   readonly admin: Administration;
   readonly groups: ConsumerGroups;
+  readonly offloading: Offloading;
   readonly output: OutputDraft;
   readonly standing: Standing;
 }
@@ -73,7 +75,7 @@ export class Requests implements Duty {
 
   constructor(parts: RequestParts) {
     this.#parts = parts;
-    this.#sizes = new Sizes(parts.replica, parts.output);
+    this.#sizes = new Sizes(parts.replica, parts.output, parts.offloading);
   }
 
   request(now: Instant, request: ClientRequest): void {
@@ -114,6 +116,10 @@ export class Requests implements Duty {
       case "change-membership":
       case "transfer-leadership":
         this.#administer(now, request);
+        return;
+      case "adopt-objects":
+      case "find-unlisted":
+        this.#askOffloading(now, request);
         return;
       case "cancel":
         this.#cancel(now, request.requestId);
@@ -217,11 +223,10 @@ export class Requests implements Duty {
 
   /** Why the leader refuses a newer format, or a change of topics or groups, before the log is asked. */
   #refusalOf(now: Instant, { control, featureLevel }: Draft): Fault | null {
-    const { standing, replica, groups } = this.#parts;
+    const { standing, replica, groups, offloading } = this.#parts;
     // COMPAT 0.1c: a follower checks this too, because a leader with that build would not.
-    const change = control?.kind === "topic" ? control.change : null;
-    if (change !== null && change.kind !== "delete" && change.settings.offload === true) {
-      const fault = standing.featureFault(AGEING_LEVEL);
+    if (startsOffloading(control)) {
+      const fault = standing.featureFault(AGEING_LEVEL) ?? offloading.faultOfStore;
       if (fault !== null) return fault;
     }
     if (replica.raft?.role !== "leader") return null;
@@ -316,6 +321,13 @@ export class Requests implements Duty {
     else this.#refuse(request.requestId, fault);
   }
 
+  #askOffloading(now: Instant, request: OffloadRequest): void {
+    const { standing, offloading } = this.#parts;
+    const fault = this.#refusalHere() ?? standing.featureFault(AGEING_LEVEL);
+    if (fault === null) offloading.request(now, request, this.#notLeader);
+    else this.#refuse(request.requestId, fault);
+  }
+
   #refuse(requestId: RequestId, fault: Fault): void {
     this.#parts.output.answer({ kind: "fault", requestId, fault });
   }
@@ -326,4 +338,10 @@ export class Requests implements Duty {
     const isLeader = replica.raft?.role === "leader";
     return standing.notServing() ?? (isLeader ? null : standing.notLeader());
   }
+}
+
+function startsOffloading(control: Draft["control"]): boolean {
+  if (control?.kind === "settings") return control.changes["topic-offload"] === 1;
+  const change = control?.kind === "topic" ? control.change : null;
+  return change !== null && change.kind !== "delete" && change.settings.offload === true;
 }

@@ -3,16 +3,19 @@
 
 import type { Fault } from "../../base/faults.ts";
 import type { Instant, RequestId } from "../../base/ids.ts";
+import type { Offloading } from "../offload/offloading.ts";
 import type { OutputDraft } from "../output.ts";
 import type { Replica } from "../replica.ts";
 
 export class Sizes {
   readonly #replica: Replica;
   readonly #output: OutputDraft;
+  readonly #offloading: Pick<Offloading, "sizes">;
   readonly #waiting = new Set<RequestId>();
   #isMeasuring = false;
 
-  constructor(replica: Replica, output: OutputDraft) {
+  constructor(replica: Replica, output: OutputDraft, offloading: Pick<Offloading, "sizes">) {
+    this.#offloading = offloading;
     this.#replica = replica;
     this.#output = output;
   }
@@ -38,10 +41,11 @@ export class Sizes {
     this.#isMeasuring = true;
     const asked = [...this.#waiting];
     this.#replica.measure(now, (result, then) => {
+      const offloaded = this.#offloading.sizes();
       for (const requestId of asked) {
         if (result.kind === "failed") this.refuse(requestId, result.fault);
         else if (this.#waiting.delete(requestId))
-          this.#output.answer({ kind: "sizes", requestId, sizes: result.sizes });
+          this.#output.answer({ kind: "sizes", requestId, sizes: result.sizes, offloaded });
       }
       this.#isMeasuring = false;
       this.#maybeMeasure(then);

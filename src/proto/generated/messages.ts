@@ -361,9 +361,15 @@ export const StatusResponse = wire.message<StatusResponse>("StatusResponse", {
   offload: wire.optional(wire.nested(31, OffloadStatus)),
 });
 
-/** Has no fields. */
-export interface AdoptObjectsRequest {}
-export const AdoptObjectsRequest = wire.message<AdoptObjectsRequest>("AdoptObjectsRequest", {});
+/** What kind of cluster adopts. */
+export interface AdoptObjectsRequest {
+  /**
+   * The cluster was started from copies of another one's disks. It takes a new writer, and so copies all its
+   * objects, again with each such request.
+   */
+  readonly isCopy: boolean;
+}
+export const AdoptObjectsRequest = wire.message<AdoptObjectsRequest>("AdoptObjectsRequest", { isCopy: wire.bool(1) });
 
 /** Where to search, and what to do. */
 export interface FindOrphansRequest {

@@ -3,6 +3,7 @@
 
 import type { Fault } from "../../base/faults.ts";
 import type { Offset, WallMs } from "../../base/ids.ts";
+import { shownSettingsOf, withImpliedOffload } from "../../entries/offload-settings.ts";
 import {
   faultOfStoredSettings,
   faultOfTopicName,
@@ -38,10 +39,21 @@ const KEYS_MOVE =
   "keys now go to other partitions, so compaction keeps their old values in the former ones: " +
   "copy the records to a new topic, or append tombstones to the former partitions";
 
+const NOTHING_OFFLOADED = { objects: 0, offloadedBytes: 0, waitingBytes: 0 };
+
 type Pause = () => Promise<unknown>;
 
 const SLICE_PARTITIONS = 2000;
 const SLICE_NAMES = 1000;
+
+/** A topic as gRPC and REST show it. */
+export function shownTopic(topic: TopicInfo) {
+  const { createdAt: createdMs, localRetention: _, ...rest } = topic;
+  const partitions = topic.partitions.map(({ offloaded, ...bounds }) =>
+    offloaded ? { ...bounds, localStartOffset: offloaded.localStart } : bounds,
+  );
+  return { ...rest, partitions, settings: shownSettingsOf(topic), createdMs };
+}
 
 /** Calls `work` for one slice of topics after another, with a pause between them. */
 export async function inSlices<
@@ -78,7 +90,7 @@ export class TopicRequests {
     request: TopicRequest & { readonly isCaseSensitive?: true },
   ): Promise<Configured | Faulted> {
     const { name, partitions, isCaseSensitive } = request;
-    const given = withUnlimited(request.settings);
+    const given = withImpliedOffload(withUnlimited(request.settings));
     const change = {
       kind: "create",
       name,
@@ -96,7 +108,7 @@ export class TopicRequests {
 
   async configure(caller: Caller, request: TopicRequest): Promise<Configured | Faulted> {
     const { name, partitions } = request;
-    const settings = withUnlimited(request.settings);
+    const settings = withImpliedOffload(withUnlimited(request.settings));
     const change = { kind: "configure", name, partitions: partitions || null, settings } as const;
     const listed = await this.#node.ask(caller, { kind: "read-topics", names: [name] });
     const done = await this.change(caller, change);
@@ -174,7 +186,15 @@ export class TopicRequests {
     if (answer.kind !== "sizes") return { kind: "fault", fault: faultOf(answer) };
     const sized = (each: PartitionInfo) => ({ sizeBytes: answer.sizes.get(each.id) ?? 0, ...each });
     const slices = await inSlices(topics, pause, (slice) =>
-      slice.map((topic) => ({ ...topic, partitions: topic.partitions.map(sized) })),
+      slice.map((topic) => {
+        const offloadSizes =
+          answer.offloaded?.get(topic.id) ?? (topic.localRetention && NOTHING_OFFLOADED);
+        return {
+          ...topic,
+          partitions: topic.partitions.map(sized),
+          ...(offloadSizes && { offloadSizes }),
+        };
+      }),
     );
     return { kind: "topics", topics: slices.flat() };
   }

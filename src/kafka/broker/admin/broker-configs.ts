@@ -35,8 +35,8 @@ function settingOf(name: ClusterSettingName, { service }: Call): Omit<Described,
   };
 }
 
-/** The defaults of topics that depend on the cluster. */
-export function defaultsOf(call: Call): Defaults {
+/** The defaults that depend on the cluster, for a topic that offloads or for another one. */
+export function defaultsOf(call: Call, isOffloading = false): Defaults {
   const members = call.service.status()?.members ?? [];
   const voters = members.filter(({ standing }) => standing === "voter").length;
   return {
@@ -44,6 +44,11 @@ export function defaultsOf(call: Call): Defaults {
     "retention.bytes": settingOf("topic-retention-bytes", call),
     "max.message.bytes": settingOf("topic-message-bytes", call),
     "min.insync.replicas": { value: `${(voters >> 1) + 1}`, configSource: SOURCE.default },
+    ...(isOffloading && {
+      "remote.storage.enable": { value: "true", configSource: SOURCE.cluster },
+      "local.retention.ms": settingOf("topic-local-retention-ms", call),
+      "local.retention.bytes": settingOf("topic-local-retention-bytes", call),
+    }),
   };
 }
 
@@ -65,6 +70,7 @@ export function brokerConfigsOf(id: string, cluster: Cluster, call: Call): Descr
     ["log.message.timestamp.type", TYPE.string, "CreateTime"],
     ["min.insync.replicas", TYPE.int, defaultsOf(call)["min.insync.replicas"]?.value],
     ["node.id", TYPE.int, id],
+    ["remote.log.storage.system.enable", TYPE.boolean, call.service.offload.hasStore],
     ...listenersOf(id, call).map(([name, value]) => [name, TYPE.string, value] as const),
   ]);
   return refusalOfId(id, cluster) ?? [...fixed, ...settings];

@@ -99,7 +99,7 @@ function describeConfigs(
   known: Catalogue,
   call: Call,
 ): Reply<typeof DescribeConfigs> {
-  const defaults = defaultsOf(call);
+  const [plain, offloading] = [defaultsOf(call), defaultsOf(call, true)];
   const describe = ({ resourceType, resourceName: name }: Resource): Described[] | Result => {
     if (resourceType === BROKER) return brokerConfigsOf(name, known.cluster, call);
     if (resourceType === GROUP) return groupConfigsOf(call);
@@ -107,7 +107,7 @@ function describeConfigs(
       return refused(ERROR.invalidRequest, "only topics, brokers and groups have a configuration");
     const topic = known.topics.get(name);
     return topic
-      ? topicConfigsOf(topic.stored ?? topic.settings, defaults)
+      ? topicConfigsOf(topic.stored ?? topic.settings, topic.localRetention ? offloading : plain)
       : (refusalOfName(name) ?? unknownTopic(name));
   };
   // Repeating a name must not multiply the response.
@@ -162,6 +162,7 @@ async function alterConfigs(
         { kind: "configure", name, partitions: null, settings },
         call,
         validateOnly,
+        topic,
       );
     },
   );

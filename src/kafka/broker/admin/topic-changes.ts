@@ -1,6 +1,7 @@
 // Creates or configures a topic for a Kafka client, and tells it which of its settings are not honoured.
 
-import type { TopicChange } from "../../../entries/topics.ts";
+import { faultOfOffload, NO_STORE } from "../../../entries/offload-settings.ts";
+import { TOPIC_SETTINGS, type TopicChange, type TopicInfo } from "../../../entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { type Result, refused } from "../errors.ts";
 import type { Call } from "../handler.ts";
@@ -12,6 +13,7 @@ export async function changeSettings(
   change: Exclude<TopicChange, { kind: "delete" }>,
   call: Call,
   validateOnly: boolean,
+  before?: TopicInfo,
 ): Promise<Result> {
   const { settings, name: topic } = change;
   const warnings = unkeptIn(settings);
@@ -25,7 +27,18 @@ export async function changeSettings(
     if (copies <= voters) return refused(ERROR.invalidConfig, why);
     warnings.push(why);
   }
+  // The leader checks this too, but it does not see a request that only validates.
+  const after = { ...TOPIC_SETTINGS, ...(before?.stored ?? before?.settings), ...settings };
+  const hasObjects = before?.partitions.some(({ offloaded }) => offloaded) ?? false;
+  const obstacle =
+    settings.offload && !call.service.offload.hasStore
+      ? NO_STORE
+      : faultOfOffload(after, hasObjects);
+  if (obstacle !== null) return refused(ERROR.invalidConfig, obstacle);
   const result = await changeTopic(change, call, validateOnly);
+  // The name was checked before, so it is the settings that the leader has refused.
+  if (result.errorCode === ERROR.invalidTopic && change.kind === "configure")
+    return { ...result, errorCode: ERROR.invalidConfig };
   if (result.errorCode !== ERROR.none || warnings.length === 0) return result;
   const why = warnings.join("; ");
   if (!validateOnly)

@@ -6,6 +6,7 @@ import {
   NEW_TOPIC_SETTINGS,
   TOPIC_SETTINGS,
   type TopicSettings,
+  UNLIMITED,
 } from "../../../entries/topics.ts";
 
 /** Kafka's numbers for the types of values, and for where a value comes from. */
@@ -15,7 +16,7 @@ export const SOURCE = { topic: 1, cluster: 3, broker: 4, default: 5 } as const;
 const LONG_MAX = "9223372036854775807";
 const VALUE_LENGTH_MAX = 255;
 
-type Native = "cleanup" | "retentionMs" | "retentionBytes" | "compactAfterMs" | "tombstoneMs";
+type Native = Exclude<keyof TopicSettings, "recordBytesMax" | `kafka.${string}`>;
 
 /** A name with its value, as DescribeConfigs has it. */
 export interface Described {
@@ -82,6 +83,16 @@ function delay(name: "compactAfterMs" | "tombstoneMs"): Rule {
   return { ...whole("long", TOPIC_SETTINGS[name], 0), native: { name, of } };
 }
 
+/** In Kafka -2 keeps records locally for the whole retention. Here it is the cluster's setting. */
+function localLimit(name: "localRetentionMs" | "localRetentionBytes"): Rule {
+  const of = (text: string): number | null => {
+    const amount = Number(text);
+    if (amount < 0) return amount === -1 ? UNLIMITED : null;
+    return Math.min(Math.max(1, amount), UNLIMITED);
+  };
+  return { ...whole("long", -2, -2), native: { name, of } };
+}
+
 const FLAG = pattern("boolean", "false", "true or false", /^(true|false)$/i);
 const REPLICAS = pattern("list", "", "* or partition:broker,...", /^(\*|[\d:, ]*)$/);
 
@@ -101,7 +112,7 @@ function lacks(why: string, config: Rule): Config {
 const AS_SENT = "batches keep the compression that their producer chose";
 const SHARED = "all topics share the files of one log";
 const UNTHROTTLED = "partitions are never reassigned";
-const LOCAL = "there is no remote storage";
+const SWITCHED = "remote.storage.enable=false stops the uploads, and keeps what was offloaded";
 const FSYNC = "Always kept: a majority fsyncs each batch before it is acknowledged.";
 
 export const TOPIC_CONFIGS: ReadonlyMap<string, Config> = new Map(
@@ -181,11 +192,21 @@ export const TOPIC_CONFIGS: ReadonlyMap<string, Config> = new Map(
     "segment.jitter.ms": lacks(SHARED, whole("long", 0, 0)),
     "follower.replication.throttled.replicas": lacks(UNTHROTTLED, REPLICAS),
     "leader.replication.throttled.replicas": lacks(UNTHROTTLED, REPLICAS),
-    "local.retention.bytes": lacks(LOCAL, whole("long", -2, -2)),
-    "local.retention.ms": lacks(LOCAL, whole("long", -2, -2)),
-    "remote.log.copy.disable": lacks(LOCAL, FLAG),
-    "remote.log.delete.on.disable": lacks(LOCAL, FLAG),
-    "remote.storage.enable": lacks(LOCAL, pattern("boolean", "false", "false", /^false$/i)),
+
+    "local.retention.bytes": has(
+      "With remote storage, each partition keeps about this much on the disks. -2: the cluster's setting.",
+      localLimit("localRetentionBytes"),
+    ),
+    "local.retention.ms": has(
+      "With remote storage, records leave the disks at this age. -2: the cluster's setting.",
+      localLimit("localRetentionMs"),
+    ),
+    "remote.log.copy.disable": lacks(SWITCHED, FLAG),
+    "remote.log.delete.on.disable": lacks(SWITCHED, FLAG),
+    "remote.storage.enable": has("Whether old records move to object storage.", {
+      ...FLAG,
+      native: { name: "offload", of: (text) => text.toLowerCase() === "true" },
+    }),
   }),
 );
 
@@ -209,7 +230,8 @@ export function settingsOf(values: ConfigValues): Partial<TopicSettings> | strin
     settings[`kafka.${name}`] = text;
     const { native } = config;
     if (native)
-      settings[native.name] = text === null ? NEW_TOPIC_SETTINGS[native.name] : native.of(text);
+      settings[native.name] =
+        text === null ? (NEW_TOPIC_SETTINGS[native.name] ?? null) : native.of(text);
   }
   return settings as Partial<TopicSettings>;
 }
@@ -229,8 +251,9 @@ export function overrideOf(settings: TopicSettings, name: string): string | null
   const native = TOPIC_CONFIGS.get(name)?.native;
   if (native === undefined) return text;
   const value = settings[native.name];
-  if (text !== null && native.of(text) === value) return text;
+  if (value === undefined || (text !== null && native.of(text) === value)) return text;
   // It was set through Cairn's own API.
+  if (value === UNLIMITED && native.name.startsWith("local")) return "-1";
   return value === null || value === NEW_TOPIC_SETTINGS[native.name] ? null : String(value);
 }
 
@@ -238,7 +261,11 @@ export function topicConfigsOf(settings: TopicSettings, defaults: Defaults): Des
   return [...TOPIC_CONFIGS].map(([name, { type, standard, native, effect }]) => {
     const inherited = defaults[name] ?? { value: standard, configSource: SOURCE.default };
     // A topic without a limit differs from the default only if the cluster has one.
-    const isUnlimited = native && settings[native.name] === null && inherited.value !== "-1";
+    const isUnlimited =
+      name.startsWith("retention") &&
+      native &&
+      settings[native.name] === null &&
+      inherited.value !== "-1";
     const own = overrideOf(settings, name) ?? (isUnlimited ? "-1" : null);
     const { value, configSource } =
       own === null ? inherited : { value: own, configSource: SOURCE.topic };

@@ -2,6 +2,7 @@
 // replication factors and assignments are accepted and have no effect.
 
 import { withStandards } from "../../../entries/cluster-settings.ts";
+import { offloadOf } from "../../../entries/offload-settings.ts";
 import {
   CLUSTER_DEFAULT,
   isPartitionCount,
@@ -83,7 +84,8 @@ async function createTopics(
   call: Call,
 ): Promise<Reply<typeof CreateTopics>> {
   const { cluster } = known;
-  const defaults = defaultsOf(call);
+  const [plain, offloading] = [defaultsOf(call), defaultsOf(call, true)];
+  const clusterSettings = withStandards(call.service.settings.known);
   const results = await resultsOf(topics, byName, async (topic) => {
     const { name } = topic;
     if (topics.length > CREATIONS_MAX)
@@ -107,9 +109,9 @@ async function createTopics(
     if (result.errorCode !== ERROR.none) return result;
     return {
       ...result,
-      numPartitions: partitions || withStandards(call.service.settings.known)["topic-partitions"],
+      numPartitions: partitions || clusterSettings["topic-partitions"],
       replicationFactor: cluster.replicas.length,
-      configs: topicConfigsOf(settings, defaults),
+      configs: topicConfigsOf(settings, offloadOf(settings, clusterSettings) ? offloading : plain),
     };
   });
   const created = results.filter(({ errorCode }) => errorCode === ERROR.none);

@@ -1,0 +1,145 @@
+// `cairn offload`: shows the records in object storage, makes a cluster independent of another one's
+// objects, and finds the objects that failed uploads have left.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import type { CairnClient, Orphan, ServerStatus } from "../client/client.ts";
+import { roundedSize } from "../notation/topic-settings.ts";
+import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
+import { CommandError } from "../terminal/exit.ts";
+import { Progress, printNote, printResult } from "../terminal/terminal.ts";
+import { findTarget, type Target, withClient } from "./connect.ts";
+import type { OutputFlags } from "./hints.ts";
+import { counted } from "./topics.ts";
+
+type Offload = NonNullable<ServerStatus["offload"]>;
+
+const POLL_MS = 500;
+const LEADER_ATTEMPTS = 30;
+
+const objectsIn = (count: number, bytes: number) =>
+  `${counted(count, "object")} (${roundedSize(bytes)})`;
+
+/** Only the leader knows what waits, and why. */
+async function leaderOf(client: CairnClient, target: Target): Promise<ServerStatus> {
+  for (let attempt = 0; attempt < LEADER_ATTEMPTS; attempt++) {
+    const asked = await client.status();
+    if (asked.role === "leader") return asked;
+    const addresses = asked.members.flatMap(({ isLeader, address }) => (isLeader ? address : []));
+    const ask = () =>
+      withClient({ ...target, addresses }, { timeoutMs: 4 * POLL_MS }, (one) => one.status());
+    const status = addresses.length === 0 ? null : await ask().catch(() => null);
+    if (status?.role === "leader") return status;
+    await sleep(POLL_MS);
+  }
+  throw new CommandError("no leader answers; `cairn status` shows what each member knows");
+}
+
+/** The line of `cairn status`, and those of `cairn offload status` after it. */
+export function drawOffload({ address, ...offload }: Offload, localBytes: number): string[] {
+  const { objects, offloadedBytes, waitingBytes, expiredObjects, expiredBytes, keyIds } = offload;
+  const sizes = `${roundedSize(localBytes)} local, ${objectsIn(objects, offloadedBytes)} offloaded`;
+  const { borrowedObjects: borrowed, borrowedBytes, isAdopting } = offload;
+  const remedy = isAdopting ? "they are being copied" : "`cairn offload adopt` copies them";
+  return [
+    `offload to ${address || "no store"}: ${sizes}, ${roundedSize(waitingBytes)} waiting`,
+    ...(borrowed > 0
+      ? [
+          `borrowed: ${objectsIn(borrowed, borrowedBytes)} that another cluster can delete; ${remedy}`,
+        ]
+      : []),
+    ...(expiredObjects > 0
+      ? [`expired: ${objectsIn(expiredObjects, expiredBytes)}, kept for offload-keep-ms`]
+      : []),
+    ...(keyIds.length > 0 ? [`keys in use: ${keyIds.join(", ")}`] : []),
+  ];
+}
+
+export async function runOffloadStatus(flags: OutputFlags): Promise<void> {
+  const target = findTarget(flags);
+  const { offload, name, disk } = await withClient(target, {}, (client) =>
+    leaderOf(client, target),
+  );
+  if (offload === null) throw new CommandError(`${name} has no object store: set offload-to`);
+  const localBytes = disk?.storeBytes ?? 0;
+  const lines = [...drawOffload(offload, localBytes), `writes to ${offload.writer}/`];
+  if (offload.problem !== "") lines.push(`${name}: ${offload.problem}`);
+  await printResult(flags, { ...offload, localBytes }, lines);
+}
+
+export async function runAdopt(
+  flags: OutputFlags & ConfirmFlags & { readonly copy?: boolean },
+): Promise<void> {
+  const target = findTarget(flags);
+  await withClient(target, {}, async (client) => {
+    const isCopy = flags.copy === true;
+    const { offload: before } = await leaderOf(client, target);
+    const {
+      objects = 0,
+      offloadedBytes = 0,
+      borrowedObjects = 0,
+      borrowedBytes = 0,
+    } = before ?? {};
+    if (before !== null && !isCopy && borrowedObjects === 0) {
+      const hint = "if it was started from copies of another cluster's disks, add --copy";
+      return printResult(flags, before, `this cluster borrows no objects; ${hint}`);
+    }
+    const what = isCopy
+      ? objectsIn(objects, offloadedBytes)
+      : objectsIn(borrowedObjects, borrowedBytes);
+    if (before !== null) await confirm(`Copy ${what}?`, `this copies ${what}`, flags);
+    await client.adoptObjects({ isCopy });
+    const offload = await untilAdopted(client, target);
+    const all = objectsIn(offload.objects, offload.offloadedBytes);
+    await printResult(
+      flags,
+      offload,
+      `the cluster is independent: it has its own ${all} in ${offload.writer}/; take a new backup`,
+    );
+  });
+}
+
+/** The cluster goes on copying if this command ends. */
+async function untilAdopted(client: CairnClient, target: Target): Promise<Offload> {
+  let progress: Progress | null = null;
+  let [total, reported] = [0, ""];
+  try {
+    for (; ; await sleep(POLL_MS)) {
+      const { offload, name } = await leaderOf(client, target);
+      if (offload === null) throw new CommandError(`${name} has no object store: set offload-to`);
+      const { borrowedObjects, borrowedBytes, problem } = offload;
+      if (borrowedObjects === 0) return offload;
+      total ||= borrowedBytes;
+      progress ??= new Progress("copying", total);
+      progress.update(total - borrowedBytes, `${objectsIn(borrowedObjects, borrowedBytes)} left`);
+      if (problem !== "" && problem !== reported)
+        await progress.interrupt(async () => printNote(problem));
+      reported = problem;
+    }
+  } finally {
+    progress?.stop();
+  }
+}
+
+export async function runOrphans(
+  flags: OutputFlags & ConfirmFlags & { readonly remove?: boolean },
+): Promise<void> {
+  const oldOf = (orphans: readonly Orphan[]) => orphans.filter(({ isRecent }) => !isRecent);
+  const sumOf = (orphans: readonly Orphan[]) =>
+    objectsIn(
+      orphans.length,
+      orphans.reduce((sum, { bytes }) => sum + bytes, 0),
+    );
+  await withClient(findTarget(flags), {}, async (client) => {
+    const found = await client.findOrphans();
+    const lines = found.map(({ name, bytes, writtenMs, isRecent }) => {
+      const note = isRecent ? "  recent: it is kept" : "";
+      return `${name}  ${bytes}  ${new Date(writtenMs).toISOString()}${note}`;
+    });
+    await printResult(flags, found, found.length > 0 ? lines : "there are no orphans");
+    const old = oldOf(found);
+    if (old.length === 0) return;
+    if (flags.remove !== true) return printNote(`--remove deletes ${sumOf(old)}`);
+    await confirm(`Delete ${sumOf(old)}?`, `this deletes ${sumOf(old)}`, flags);
+    printNote(`deleted ${sumOf(oldOf(await client.findOrphans({ remove: true })))}`);
+  });
+}
