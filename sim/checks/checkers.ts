@@ -27,6 +27,7 @@ import { ClientHistory } from "./history/client-history.ts";
 import { KafkaResponses } from "./kafka/kafka-responses.ts";
 import { BoundedAborts } from "./outcomes/bounded-aborts.ts";
 import { BoundedDisk } from "./outcomes/bounded-disk.ts";
+import { BoundedStore } from "./outcomes/bounded-store.ts";
 import { IdleWork } from "./outcomes/idle-work.ts";
 import { Progress } from "./outcomes/progress.ts";
 import { hasSmallDisks, RoomToWork } from "./outcomes/room-to-work.ts";
@@ -37,6 +38,7 @@ import { Limits } from "./raft/limits.ts";
 import { WireCopies } from "./raft/wire-copies.ts";
 import { RecordTimes } from "./retention/record-times.ts";
 import { clockErrorMs, leastRetentionMs, RetentionWatch } from "./retention/retention.ts";
+import { StoredObjects } from "./retention/stored-objects.ts";
 import { Trims } from "./retention/trims.ts";
 import { Expiries } from "./state/expiries.ts";
 
@@ -57,6 +59,7 @@ function checkersOfLog(plan: Plan, values: RecordValues): LogCheckers {
     new ClassicGroups(truth.groups),
     ...(hasPrograms(plan) ? [new KafkaResponses(truth)] : []),
     new Trims(truth, plan),
+    ...(plan.store ? [new StoredObjects(truth)] : []),
     new FeatureLevels(truth),
     new Limits(truth),
     new Expiries(truth),
@@ -65,6 +68,7 @@ function checkersOfLog(plan: Plan, values: RecordValues): LogCheckers {
     new Progress(truth),
     new BoundedDisk(truth),
     ...(hasSmallDisks(plan) ? [new RoomToWork(truth)] : []),
+    ...(plan.store ? [new BoundedStore(truth)] : []),
     new BoundedAborts(truth),
     new IdleWork(truth),
     new StableTerm(truth),

@@ -94,6 +94,9 @@ const COMMON_MARKS: ReadonlySet<Mark> = new Set([
   "archive-received",
   "compacted",
   "compacted-read",
+  "object-listed",
+  "offloaded-read",
+  "object-deleted",
   "cairn-assigned",
   "cairn-revoked",
   "classic-assigned",
@@ -118,6 +121,7 @@ const RARE_MARKS: ReadonlySet<Mark> = new Set([
   "corrupt-truncated",
   "joint-inherited",
   "crash-in-archiving",
+  "object-damaged",
 ]);
 const RARELY_MARKED_RUNS_MIN = 2000;
 

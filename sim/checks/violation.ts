@@ -48,6 +48,11 @@ export const PROPERTIES = {
   "retention-in-time": "Retention by age removes no record that is younger than its limit.",
   "topic-retention-keeps": "Retention removes no record that the limits of its topic keep.",
   "topic-retention-applied": "Retention removes the records that exceed the limits of a topic.",
+  "object-true":
+    "A listed object is in the store, has the committed frames, and was read by a second voter.",
+  "object-stays": "An object is deleted only when it has been dead for the grace.",
+  "object-blamed": "A read fails for a damaged object only if it needs one, and names it.",
+  "offload-done": "Due records leave the disks, and objects that nobody needs leave the store.",
   "membership-in-force": "A node uses the last membership in its log, committed or not [6].",
   "one-change": "Members change one step at a time, after the leader's first commit [6].",
   "membership-kept": "A change of members changes nothing else than what operators asked for.",

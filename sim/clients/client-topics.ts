@@ -9,6 +9,7 @@ import { controlDraft } from "../../src/entries/control.ts";
 import type { Control, Entry } from "../../src/entries/entry.ts";
 import { draftOf } from "../../src/entries/record-batch.ts";
 import {
+  OFFLOAD_NAMES,
   TOPIC_SETTINGS,
   type TopicChange,
   type TopicPlace,
@@ -361,7 +362,9 @@ function changeOf(
   if (planned.kind === "delete-topic") return { kind: "delete", name };
   const { partitions } = planned;
   const given = Object.entries(planned).filter(([key, value]) => {
-    return key in TOPIC_SETTINGS && value !== undefined;
+    return (
+      (key in TOPIC_SETTINGS || OFFLOAD_NAMES.some((name) => name === key)) && value !== undefined
+    );
   });
   const settings: Partial<TopicSettings> = {
     recordBytesMax: draw === 0 ? null : draw * 1_000_000,

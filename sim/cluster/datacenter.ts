@@ -23,6 +23,7 @@ import { Interruptions } from "./interruptions.ts";
 import type { Losses } from "./losses.ts";
 import { NODE_FRAMES } from "./node-frames.ts";
 import { makeGossipNetwork } from "./sim-discovery.ts";
+import { OffloadSteps } from "./store-faults.ts";
 import { Supervisor } from "./supervisor.ts";
 
 export interface DatacenterParts {
@@ -56,6 +57,7 @@ export class Datacenter {
   readonly #gossip: SimGossipNetwork | null;
   readonly #clientPath: ClientPath;
   readonly #interruptions: Interruptions;
+  readonly #steps: OffloadSteps | null;
 
   constructor(parts: DatacenterParts) {
     const { stage, observers, machineOf, values } = parts;
@@ -68,7 +70,8 @@ export class Datacenter {
     this.supervisor = new Supervisor(this.timeline);
     this.foundings = mayFoundAgain(plan) ? new FoundingTracker() : null;
     this.#interruptions = new Interruptions((fault) => this.faults.beginSoon(fault));
-    const own = [this.losses, this.foundings, this.#interruptions].filter(
+    this.#steps = plan.store ? new OffloadSteps((fault) => this.faults.beginSoon(fault)) : null;
+    const own = [this.losses, this.foundings, this.#interruptions, this.#steps].filter(
       (observer) => observer !== null,
     );
     this.observers = new Observers([...own, ...observers], plan.options.batchBytesMax);
@@ -102,6 +105,7 @@ export class Datacenter {
     this.faults.calm();
     for (const computer of this.computers) computer.maybeStart();
     this.#interruptions.healed();
+    this.#steps?.healed();
     for (const { workload } of this.clusters) workload.skipTo(this.plan.calmAtMs ?? 0);
     this.#calmNetworks();
   }

@@ -7,6 +7,7 @@ import type { Plan, PlannedMishap } from "../plan/plan.ts";
 import type { CommonMishaps } from "../world/common-mishaps.ts";
 import type { PlaceOfRot } from "../world/sim-disk.ts";
 import type { SimNetwork } from "../world/sim-network.ts";
+import type { SimStore } from "../world/sim-store.ts";
 import type { Timeline } from "../world/timeline.ts";
 import { isVitalFile } from "./bit-rot.ts";
 import type { SimCluster } from "./cluster.ts";
@@ -30,6 +31,7 @@ export interface FaultParts {
   readonly plan: Plan;
   readonly timeline: Timeline;
   readonly network: SimNetwork;
+  readonly store: SimStore | null;
   readonly computers: readonly SimComputer[];
   readonly clusters: readonly SimCluster[];
   readonly first: SimCluster;

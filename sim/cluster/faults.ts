@@ -14,6 +14,7 @@ import type { Timeline } from "../world/timeline.ts";
 import type { SimCluster } from "./cluster.ts";
 import type { SimComputer } from "./computer.ts";
 import { DiskFaults, type FaultParts } from "./disk-faults.ts";
+import { beginStoreMishap, type StoreMishap } from "./store-faults.ts";
 
 /** How long an operator needs to correct a wrong address. */
 const CORRECTION_MICROS = 2_000_000;
@@ -219,7 +220,13 @@ export class Faults {
         this.#awaited.push({ planned: fault, left: fault.nth });
         return;
       case "interrupt":
-        // Interruptions observes the requests, and calls `beginSoon`.
+      case "at-offload-step":
+        // Observers wait for the request or the step, and call `beginSoon`.
+        return;
+      case "store-outage":
+      case "slow-store":
+      case "damaged-object":
+        this.#beginInStore(fault);
         return;
       case "respite":
         this.#first.rest(fault.isGuided);
@@ -261,6 +268,12 @@ export class Faults {
       default:
         this.disks.begin(fault, this.find(fault.node));
     }
+  }
+
+  #beginInStore(fault: StoreMishap): void {
+    const { store } = this.#parts;
+    const node = "node" in fault && fault.node !== null ? this.find(fault.node).name : null;
+    if (store !== null) this.#common.endLater(fault, beginStoreMishap(store, fault, node));
   }
 
   #beginCrash({ node, how, effect, downMs }: PlannedCrash): void {

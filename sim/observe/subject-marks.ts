@@ -1,15 +1,19 @@
-// The coverage marks of what lies above Raft and the log: the archive, compaction, the three group
-// protocols, transactions and Kafka's handlers. coverage-marks.ts counts them with its own.
+// The coverage marks of what lies above Raft and the log: the archive, compaction, offloading, the three
+// group protocols, transactions and Kafka's handlers. coverage-marks.ts counts them with its own.
 
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import { concat } from "../../src/base/encoding/bytes.ts";
+import type { NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import type { Entry } from "../../src/entries/entry.ts";
 import type { GroupAnswer } from "../../src/groups/group-requests.ts";
 import { decodeCopy } from "../../src/log/archive/manifest.ts";
 import { ARCHIVE_MANIFESTS } from "../../src/log/format/file-names.ts";
+import type { StoreOperation, StoreResult } from "../../src/ports/object-store.ts";
+import type { RaftMessage } from "../../src/raft/protocol.ts";
 import { isArchiveFile } from "../checks/disk/archived-frames.ts";
 import type { Answer } from "../cluster/requests.ts";
+import { isClaim } from "../world/sim-store.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
 
 export const SUBJECT_MARKS = {
@@ -23,6 +27,13 @@ export const SUBJECT_MARKS = {
   compacted: "a member finishes a compaction",
   "compacted-read": "a client reads a batch of which compaction has removed records",
   "tombstone-dropped": "a compaction may remove tombstones",
+  "object-listed": "a leader proposes to list an offloaded object",
+  "upload-repeated": "the store gets an object a second time",
+  "offloaded-read": "a client reads offloaded records",
+  "store-away": "a read fails because the object store does",
+  "object-damaged": "a read fails because its object is damaged",
+  "object-dropped": "a leader proposes to drop expired or trimmed objects",
+  "object-deleted": "an object is deleted from the store",
   "cairn-assigned": "a member of Cairn's group protocol gets partitions",
   "cairn-revoked": "such a member is asked to give up a partition",
   "consumer-assigned": "a member of Kafka's consumer protocol gets partitions",
@@ -79,6 +90,11 @@ export class SubjectMarks implements Observer {
   readonly #archivedTo = new Map<Computer, number>();
   /** Nodes that have created an archive file since they last wrote their manifest. */
   readonly #copying = new Set<Computer>();
+  readonly #uploaded = new Set<string>();
+  /** The offloaded offsets of each partition end here. */
+  readonly #offloadedTo = new Map<number, number>();
+  /** The nodes that have read from the object store since their last answer with records. */
+  readonly #loading = new Set<Computer>();
   #stage: Stage | null = null;
 
   constructor(reach: (mark: SubjectMark) => void) {
@@ -123,17 +139,41 @@ export class SubjectMarks implements Observer {
     if (marks.some(({ purgedTo }) => purgedTo > 0)) this.#reach("tombstone-dropped");
   }
 
+  storeApplied(node: Computer, operation: StoreOperation, result: StoreResult): void {
+    if (operation.kind === "get") this.#loading.add(node);
+    if (operation.kind === "delete" && !isClaim(operation.name)) this.#reach("object-deleted");
+    if (result.kind !== "stored" || isClaim(result.name)) return;
+    if (this.#uploaded.has(result.name)) this.#reach("upload-repeated");
+    this.#uploaded.add(result.name);
+  }
+
+  frameTaken(_node: Computer, _from: NodeId, message: RaftMessage | null): void {
+    if (this.#uploaded.size === 0 || message?.kind !== "append-request") return;
+    for (const { control } of message.entries) {
+      const change = control?.kind === "offload" ? control.change : null;
+      if (change?.kind === "dropped") this.#reach("object-dropped");
+      if (change?.kind !== "stored") continue;
+      this.#reach("object-listed");
+      for (const { id, endOffset } of change.partitions) this.#offloadedTo.set(id, endOffset);
+    }
+  }
+
   answered(node: Computer, answer: Answer): void {
+    const fault = answer.kind === "fault" ? answer.fault : null;
+    if (fault?.code === "store-unavailable") this.#reach("store-away");
+    if (fault?.code === "damaged" && fault.file.includes("object")) this.#reach("object-damaged");
     if (answer.kind === "fetched") this.#served(node, answer.entries);
     else if (answer.kind === "group-member") this.#toldMember(answer.answer);
-    else if (answer.kind === "fault" && answer.fault.code === "unknown-member")
-      this.#reach("member-expelled");
+    else if (fault?.code === "unknown-member") this.#reach("member-expelled");
   }
 
   #served(node: Computer, entries: readonly Entry[]): void {
     const first = entries[0]?.index ?? Infinity;
     if (first <= (this.#archivedTo.get(node) ?? 0)) this.#reach("archive-read");
     if (entries.some(({ isCompacted }) => isCompacted)) this.#reach("compacted-read");
+    const { id = 0, offset = 0 } = entries[0]?.partition ?? {};
+    if (this.#loading.delete(node) && offset < (this.#offloadedTo.get(id) ?? 0))
+      this.#reach("offloaded-read");
   }
 
   #toldMember(answer: GroupAnswer): void {

@@ -260,6 +260,49 @@ const interruption = z.strictObject({
   forMs: count,
 });
 
+/** The store has performed one of these operations, or the leader sends one of these entries. */
+export const OFFLOAD_STEPS = [
+  ...["upload", "read", "claim", "deletion"],
+  ...["stored", "trim", "dropped"],
+] as const;
+
+/** They have no effect in a plan without a `store`. */
+const storeMishaps = [
+  /** One node cannot reach the store. Null: no node can. */
+  z.strictObject({
+    kind: z.literal("store-outage"),
+    node: target.nullable().default(null),
+    atMs: count,
+    forMs: count,
+  }),
+  z.strictObject({
+    kind: z.literal("slow-store"),
+    times: z.int().min(1).max(1000),
+    atMs: count,
+    forMs: count,
+  }),
+  /** An object is damaged until an operator puts its earlier version back. 0 is the oldest. */
+  z.strictObject({
+    kind: z.literal("damaged-object"),
+    how: z.enum(["remove", "halve", "flip-directory", "flip-block"]),
+    perMille: perMille.default(0),
+    atMs: count,
+    forMs: count,
+  }),
+  /**
+   * Strikes the node that takes the nth such step after `atMs`: it crashes, pauses or is cut off.
+   * Or the store goes away, or its newest object is damaged.
+   */
+  z.strictObject({
+    kind: z.literal("at-offload-step"),
+    step: z.enum(OFFLOAD_STEPS),
+    nth: z.int().min(1).default(1),
+    how: z.enum(["process", "power", "pause", "cut", "outage", "damage"]),
+    atMs: count,
+    forMs: count,
+  }),
+] as const;
+
 const mishap = z.discriminatedUnion("kind", [
   z.strictObject({
     kind: z.literal("crash"),
@@ -295,6 +338,7 @@ const mishap = z.discriminatedUnion("kind", [
     runsEveryMs: z.int().min(1).optional(),
   }),
   interruption,
+  ...storeMishaps,
   /**
    * No fault: later faults and transfers are left out until every member has committed what the
    * leader has now. So they cannot hide that a member is stuck. With `isGuided`, each call begins
@@ -814,7 +858,12 @@ function targetsOf(mishap: PlannedMishap): readonly Target[] {
     case "crash-at-moment":
     case "interrupt":
     case "respite":
+    case "slow-store":
+    case "damaged-object":
+    case "at-offload-step":
       return [];
+    case "store-outage":
+      return mishap.node === null ? [] : [mishap.node];
     case "restart":
       return [...mishap.nodes, ...mishap.emptied];
     case "copied-disk":

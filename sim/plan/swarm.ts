@@ -12,6 +12,7 @@ import type { Profile } from "./profiles.ts";
 import { ENDINGS } from "./rows/endings.ts";
 import { FAULTS } from "./rows/faults.ts";
 import { LIBRARY } from "./rows/library.ts";
+import { OFFLOADING } from "./rows/offload.ts";
 import { SCENES } from "./rows/scenes.ts";
 import { AFTER_HEALING, SETUPS } from "./rows/setups.ts";
 import { WORKLOADS } from "./rows/workloads.ts";
@@ -113,6 +114,9 @@ class Planner {
       libraryMs,
     ))
       this.#place(library, calmAtMs - libraryMs);
+    const offloading = this.#choose(OFFLOADING);
+    for (const row of this.#drawRows("setup", OFFLOADING, offloading, [], calmAtMs - earlyMs))
+      this.#place(row, earlyMs, calmAtMs);
     return this.#finish({ healAtMs, ...(ending === undefined ? {} : { calmAtMs }) });
   }
 
@@ -193,11 +197,14 @@ class Planner {
     // An unbounded plan may never recover. A leader waits half a minute for a new member.
     const isSlow = traits.has("member changes") || traits.has("several logs");
     const settleMs = (settings.bounded === false ? 15_000 : 60_000) * (isSlow ? 3 : 1);
+    const sizes = drawLogSizes(this.#prng.fork("log sizes"), options);
+    // No run has a megabyte of due records.
+    if (traits.has("offloading")) sizes.logSizes = { objectBytesMin: 1, ...sizes.logSizes };
     return planOf({
       ...settings,
       ...times,
       rows: Object.fromEntries(named),
-      options: { ...options, ...drawLogSizes(this.#prng.fork("log sizes"), options) },
+      options: { ...options, ...sizes },
       operations: this.#operations,
       ...(this.#programs.length > 0 ? { programs: this.#programs } : {}),
       mishaps: this.#faults.toSorted((one, other) => one.atMs - other.atMs),

@@ -17,6 +17,7 @@ export const WEIGHTS = {
   "operator-mistakes":          [    2,    4,   0,    0,      0,        0,        0,     100,   0],
   "restored-transactions":      [    2,    3,   0,    0,      0,        0,        0,       0,   0],
   "small-disks":                [    6,    6,   0,    0,      0,        0,        0,       0,   0],
+  "offload-steps":              [    9,    9,   0,    0,      0,        0,        0,       0,   0],
   "measured-disks":             [   25,   25,  25,   25,     25,       25,       25,      25,   0],
   "spare-nodes":                [   15,   25,  25,   25,     25,       25,        0,       0,  25],
   "default-topic-only":         [   38,   30,  40,   50,     50,       60,       60,       0,  50],
@@ -56,6 +57,10 @@ export const WEIGHTS = {
   "transactions":               [   50,   40,  40,   30,     40,        0,        0,       0,  25],
   "visitors":                   [   40,   50,  25,    0,      0,        0,        0,       0,   0],
   "workers":                    [   20,   25,  25,   15,     25,        0,        0,       0,  15],
+
+  // For the topics of all rows (rows/offload.ts)
+  //                            quick swarm calm disks network unbounded discovery operator long
+  "offloading":                 [   35,   35,  35,   35,     35,        0,        0,       0,   0],
 
   // Random faults (rows/faults.ts)
   //                            quick swarm calm disks network unbounded discovery operator long

@@ -23,6 +23,9 @@ const settings = {
   compactAfterMs: count.optional(),
   tombstoneMs: count.optional(),
   recordBytesMax: z.int().min(1).optional(),
+  offload: z.boolean().optional(),
+  localRetentionMs: z.int().min(1).optional(),
+  localRetentionBytes: z.int().min(1).optional(),
 };
 const repeated = { client, atMs: count, times, everyMs: count.default(0), topic };
 

@@ -40,6 +40,7 @@ const KINDS = {
   "permanent failure": [],
   "final changes": [],
   "random faults": [],
+  offloading: [],
   upgrade: [],
   scene: [],
   ending: [],

@@ -21,6 +21,11 @@ export const SIM_STORE_ADDRESS = "s3://sim";
 /** So few that listings have several pages. */
 const PAGE_OBJECTS = 5;
 
+/** Whether it is one of the small objects by which a cluster shows that it is alive. */
+export function isClaim(name: string): boolean {
+  return name.includes("/claims/");
+}
+
 export interface SimObject {
   readonly bytes: FrozenBytes;
   readonly writtenMs: number;
@@ -41,6 +46,8 @@ export class SimStore {
   readonly objects = new Map<string, SimObject>();
   /** Every object as it was written, as a bucket with versions keeps them. */
   readonly versions = new Map<string, SimObject>();
+  /** The names of the objects that `damage` has changed. */
+  readonly everDamaged = new Set<string>();
   witness: StoreWitness = () => undefined;
   /** How many times longer each operation takes. */
   slowdown = 1;
@@ -49,6 +56,8 @@ export class SimStore {
   readonly #timeline: Timeline;
   readonly #profile: StoreProfile;
   readonly #prng: Prng;
+  /** What damaged objects were, until they are put back, written again or deleted. */
+  readonly #originals = new Map<string, SimObject>();
   #isRough = true;
   #outages: { readonly of: NodeId | null; readonly until: number }[] = [];
 
@@ -87,6 +96,20 @@ export class SimStore {
     return this.#outages.some(({ of, until }) => now < until && (of ?? name) === name);
   }
 
+  /** Changes an object, or removes it. The returned function puts its earlier version back. */
+  damage(name: string, harm: (bytes: FrozenBytes) => FrozenBytes | null): () => void {
+    const object = this.objects.get(name);
+    if (object === undefined || this.#originals.has(name)) return () => undefined;
+    const bytes = harm(object.bytes);
+    this.#originals.set(name, object);
+    this.everDamaged.add(name);
+    if (bytes === null) this.objects.delete(name);
+    else this.objects.set(name, { ...object, bytes });
+    return () => {
+      if (this.#originals.delete(name)) this.objects.set(name, object);
+    };
+  }
+
   /** Ends the faults. Late operations that are under way still happen. */
   calm(): void {
     this.#isRough = false;
@@ -104,6 +127,7 @@ export class SimStore {
         const name = operation.prefix + hash.toString();
         for (const each of [this.objects, this.versions])
           each.set(name, { bytes, writtenMs: this.nowMs });
+        this.#originals.delete(name);
         return { kind: "stored", name, keyId: "" };
       }
       case "get": {
@@ -115,6 +139,7 @@ export class SimStore {
       case "list":
         return this.#list(operation.prefix, operation.token ?? "");
       case "delete":
+        this.#originals.delete(operation.name);
         this.objects.delete(operation.name);
         return { kind: "deleted" };
     }

@@ -15,6 +15,7 @@ import {
   boundsAt,
   describePartition,
   isAborted,
+  localStartIn,
   type PartitionModel,
   stableOffsetAt,
   type TopicBatch,
@@ -152,6 +153,8 @@ export class TopicAnswers {
       return `there is no ${placeOf(topic)} any more, or another one`;
     }
     const { startOffset, endOffset: end } = boundsAt(partition, index);
+    // It may wait for the object store.
+    if (from >= startOffset && from < localStartIn(partition, index)) return null;
     // A decision wakes no reader. Its markers do, and may be committed a moment later.
     const lastWrite = partition.batches.findLast((batch) => batch.index <= index)?.index ?? 0;
     const endOffset = isolation === "uncommitted" ? end : stableOffsetAt(partition, lastWrite);
@@ -259,6 +262,7 @@ export class TopicAnswers {
     if (notBefore === undefined) return;
     const start = Math.max(startOffset ?? 0, this.#trimmedBefore(partition));
     const missed = partition.batches.find(({ timestamp, end, index }) => {
+      if (partition.gaps.some((gap) => gap.offset < end && end <= gap.end)) return false;
       return timestamp >= notBefore && end <= began && end > start && index <= last;
     });
     const isSetBack = this.#committed.hasSetBack;

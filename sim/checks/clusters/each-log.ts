@@ -49,6 +49,7 @@ const AT_ANY_TIME = [
   "diskTampered",
   "bitsRotted",
   "writeLost",
+  "storeApplied",
 ] as const;
 
 type NodeHook = (typeof WHILE_UP | typeof AT_ANY_TIME)[number];

@@ -13,7 +13,9 @@ export const UNREADABLE: RecordId = -1;
 export const MARKER: RecordId = -3;
 
 /** The committed records of one partition at the end of a run. */
-export interface PartitionLog extends Pick<PartitionModel, "id" | "topic" | "ordinal" | "fences"> {
+export interface PartitionLog
+  extends Pick<PartitionModel, "id" | "topic" | "ordinal" | "fences">,
+    Partial<Pick<PartitionModel, "gaps" | "localStarts">> {
   readonly batches: readonly Pick<TopicBatch, "index" | "offset" | "end" | "transaction">[];
   /** By offset, including trimmed ones. */
   readonly records: readonly RecordId[];

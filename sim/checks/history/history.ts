@@ -125,8 +125,9 @@ function checkOutcome(
 }
 
 /** A record that was rightly removed from all disks cannot be compared. */
-function isRemoved({ records, startOffset, isCompacted }: PartitionLog, offset: number): boolean {
-  return records[offset] === MISSING && (isCompacted || offset < startOffset);
+function isRemoved(log: PartitionLog, offset: number): boolean {
+  const localStart = log.localStarts?.at(-1)?.value ?? log.startOffset;
+  return log.records[offset] === MISSING && (log.isCompacted || offset < localStart);
 }
 
 /** The records are together in the partition that they were for, and their conditions held. */
@@ -199,9 +200,14 @@ function checkPoll({ node, from, records, at }: Poll, log: PartitionLog): Findin
   return null;
 }
 
-function maySkip({ isCompacted, batches }: PartitionLog, from: number, to: number): boolean {
+function maySkip(
+  { isCompacted, batches, gaps = [] }: PartitionLog,
+  from: number,
+  to: number,
+): boolean {
   const skipped = batches.filter(({ offset, end }) => end > from && offset < to);
-  return isCompacted || skipped.every(isAborted);
+  const isInGap = (end: number) => gaps.some((gap) => gap.offset < end && end <= gap.end);
+  return isCompacted || skipped.every((batch) => isAborted(batch) || isInGap(batch.end));
 }
 
 /** Each read of a stream continues where the one before ended. */

@@ -22,9 +22,10 @@ import {
 } from "../../../src/log/format/file-names.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
+import type { Plan } from "../../plan/plan.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { clockErrorMs } from "../retention/retention.ts";
-import { describePartition, type PartitionModel } from "../state/topic-model.ts";
+import { describePartition, type PartitionModel, type TopicVersion } from "../state/topic-model.ts";
 import { type Finding, firstOf, violated } from "../violation.ts";
 import { Outcome } from "./outcome.ts";
 
@@ -36,6 +37,9 @@ const FILES_A_SEGMENT = 3;
 export const BACKUP_PATIENCE_MS = 60_000;
 /** After a larger step of a clock, log time may stand still and retention by age may pause. */
 const CLOCK_STEP_MS_MAX = 60_000;
+
+/** The manual promises no smaller object. */
+const OBJECT_BYTES_MIN = 1024 * 1024;
 
 type RetentionLimits = Pick<TopicSettings, "retentionBytes" | "retentionMs">;
 
@@ -89,6 +93,7 @@ export class BoundedDisk extends Outcome {
           this.#findExcess(each, settings, settings.cleanup === "compact,delete"),
         ),
       ) ??
+      firstOf(limited, (topic) => this.#findDue(topic)) ??
       firstOf(free, (node) => this.#findTrimmedStore(node) ?? this.#findDeadRecords(node)) ??
       firstOf(members, (node) => this.#findLeftover(node))
     );
@@ -100,6 +105,7 @@ export class BoundedDisk extends Outcome {
     partition: PartitionModel,
     { retentionBytes, retentionMs }: RetentionLimits,
     isCompacted = false,
+    restBytes = 0,
   ): Finding | null {
     const { committed, topics } = this.truth;
     const property = partition.id === 0 ? "retention-applied" : "topic-retention-applied";
@@ -109,8 +115,8 @@ export class BoundedDisk extends Outcome {
         `${describePartition(partition)} may keep ${limit}`,
         `it still has ${has}`,
       );
-    const slackBytes = SEGMENTS_OF_SLACK * this.stage.plan.options.segmentBytesMax;
-    const startOffset = topics.startOf(partition.id);
+    const slackBytes = restBytes + SEGMENTS_OF_SLACK * this.stage.plan.options.segmentBytesMax;
+    const startOffset = topics.localStartOf(partition.id);
     const stored = isCompacted ? this.#framesOfLeader() : null;
     const kept = partition.batches.flatMap(
       ({ index, end }) =>
@@ -118,7 +124,8 @@ export class BoundedDisk extends Outcome {
     );
     if (retentionBytes !== null && bytesOf(kept) > retentionBytes + slackBytes)
       return found(`${retentionBytes} bytes`, `${bytesOf(kept)} bytes`);
-    if (retentionMs === null || kept[0] === undefined || !this.#knowsAges) return null;
+    if (retentionMs === null || kept[0] === undefined || !knowsAges(this.stage.plan)) return null;
+    if (bytesOf(kept) <= restBytes) return null;
     this.#wallMs ??= WALL_AT_START_MS + this.stage.now / 1000 - clockErrorMs(this.stage.plan);
     // The manual allows an eighth more. A segment stays until its last entry is old enough.
     const oldBefore = this.#wallMs - (retentionMs * 9) / 8;
@@ -138,13 +145,17 @@ export class BoundedDisk extends Outcome {
     return new Map(heads.filter((head) => !isEmptied(head)).map((head) => [head.index, head]));
   }
 
-  /** Whether every leader has the true time, and the age limit of the plan. */
-  get #knowsAges(): boolean {
-    return this.stage.plan.mishaps.every((each) =>
-      each.kind === "wall-step"
-        ? Math.abs(each.byMs) <= CLOCK_STEP_MS_MAX
-        : each.kind !== "shorten-retention",
-    );
+  /** Records beyond the local retention are offloaded, but for a rest that is not worth an object. */
+  #findDue({ id, partitions, local }: TopicVersion): Finding | null {
+    const { store, options } = this.stage.plan;
+    if (local === null || store === undefined) return null;
+    const offloaded = this.truth.topics.offload
+      .liveOf(id)
+      .reduce((sum, { bytes }) => sum + bytes, 0);
+    const least = Math.max(options.logSizes?.objectBytesMin ?? OBJECT_BYTES_MIN, offloaded / 16);
+    // The leader estimates the due bytes.
+    const found = firstOf(partitions, (each) => this.#findExcess(each, local, false, 2 * least));
+    return found && { ...found, property: "offload-done" };
   }
 
   // ---- every member frees the space ----
@@ -177,7 +188,7 @@ export class BoundedDisk extends Outcome {
     const live = committed.heads.filter((head) => {
       const span = spanOf(head) ?? listedSpanOf(head);
       if (span === null) return ["topic", "fence", "clock"].includes(head.kind);
-      return span.offset + span.count > topics.startOf(span.id);
+      return span.offset + span.count > topics.localStartOf(span.id);
     });
     const files = [
       ...stores.slice(0, -1).map(({ watch }) => watch),
@@ -202,6 +213,15 @@ export class BoundedDisk extends Outcome {
       return violated("no-leftovers", `${name} does not need ${file}`, "it keeps the file", name);
     });
   }
+}
+
+/** Whether every leader has the true time, and the age limit of the plan. */
+export function knowsAges({ mishaps }: Plan): boolean {
+  return mishaps.every((each) =>
+    each.kind === "wall-step"
+      ? Math.abs(each.byMs) <= CLOCK_STEP_MS_MAX
+      : each.kind !== "shorten-retention",
+  );
 }
 
 function bytesOf(heads: readonly EntryHead[]): number {

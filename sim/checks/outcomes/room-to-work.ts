@@ -114,7 +114,7 @@ export class RoomToWork extends Outcome {
     const { committed, topics } = this.truth;
     const dead = committed.heads.filter((head) => {
       const span = head.kind === "records" || head.kind === "topic-records" ? spanOf(head) : null;
-      return span !== null && span.offset + span.count <= topics.startOf(span.id);
+      return span !== null && span.offset + span.count <= topics.localStartOf(span.id);
     });
     return new Set(dead.map(({ index }) => index));
   }

@@ -12,6 +12,7 @@ import type { CompactedTopics } from "../answers/compacted-topics.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import {
   describePartition,
+  localStartIn,
   type PartitionModel,
   type TopicBatch,
   type TopicModel,
@@ -91,20 +92,32 @@ export class TopicRetention {
 
   /** An entry was written or sent. Full members may have removed those before `announced`. */
   seen({ control, index, term }: EntryHead, now: Instant, announced: LogIndex = NO_INDEX): void {
-    if (control?.kind !== "trim" || control.partition === undefined) return;
+    const isDrop = control?.kind === "offload" && control.change.kind === "dropped";
+    if (!isDrop && (control?.kind !== "trim" || control.partition === undefined)) return;
     const key = `${index}@${term}`;
     if (this.#proposed.has(key)) return;
     this.#proposed.set(key, { at: now, committed: this.#committed.lastIndex, announced });
   }
 
-  /** Finds a trim that has removed too much. */
+  furthestRequested({ topic, ordinal }: PartitionModel): number {
+    return this.#furthest.get(`${topic}/${ordinal}`) ?? 0;
+  }
+
+  /** Finds an entry that has removed too much. */
   findEarlyTrim(): Finding | null {
     for (const partition of this.#model.partitions) {
       let before = 0;
       for (const { index, value } of partition.starts) {
-        const finding = value > before ? this.#checkTrim(partition, index, before, value) : null;
+        // The start passes a gap once the objects before it are gone.
+        const gaps = partition.gaps.filter((gap) => gap.index < index);
+        const end = gaps.reduceRight((to, gap) => (gap.end === to ? gap.offset : to), value);
+        const finding = end > before ? this.#checkTrim(partition, index, before, end) : null;
         if (finding !== null) return finding;
         before = value;
+      }
+      for (const { index, offset, end } of partition.gaps) {
+        const finding = this.#checkTrim(partition, index, offset, end);
+        if (finding !== null) return finding;
       }
     }
     return null;
@@ -136,6 +149,12 @@ export class TopicRetention {
     return batches.findLast((batch) => batch.index < (proposed?.announced ?? NO_INDEX))?.end ?? 0;
   }
 
+  /** Where the objects end that were dropped before their local copies were trimmed. */
+  #droppedEnd({ id }: PartitionModel, index: LogIndex): number {
+    const dropped = this.#model.offload.objects.filter(({ diedIndex }) => diedIndex < index);
+    return dropped.flatMap(({ spans }) => spans).findLast((span) => span.id === id)?.end ?? 0;
+  }
+
   #checkTrim(
     partition: PartitionModel,
     index: LogIndex,
@@ -144,7 +163,11 @@ export class TopicRetention {
   ): Finding | null {
     const { topic, ordinal, batches } = partition;
     if (this.#requested.has(trimName(topic, ordinal, startOffset))) return null;
-    if (startOffset <= this.#announcedStart(partition, index)) return null;
+    // An announced trim is repeated only for the records on the disks.
+    const isLocal = before >= localStartIn(partition, index - 1);
+    if (isLocal && startOffset <= this.#announcedStart(partition, index)) return null;
+    // Objects have these records, or had them until they were dropped.
+    if (isLocal && startOffset <= this.#droppedEnd(partition, index)) return null;
     const proposed = this.#proposed.get(`${index}@${this.#committed.at(index)?.term}`);
     const limits = this.#limitsBetween(topic, proposed?.committed ?? index - 1, index - 1);
     if (limits === null) return null;

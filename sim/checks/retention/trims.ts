@@ -5,7 +5,7 @@
 
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX, type NodeId, type Offset } from "../../../src/base/ids.ts";
-import type { EntryHead, LogPoint } from "../../../src/entries/entry.ts";
+import type { Control, EntryHead, LogPoint } from "../../../src/entries/entry.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import type { ClientRequest } from "../../cluster/requests.ts";
@@ -23,6 +23,8 @@ export class Trims extends Checker {
   readonly #hasLimits: boolean;
   /** The furthest trim of each partition that was requested or proposed, committed or not. */
   readonly #requested = new Map<number, number>();
+  /** The topics that a client has asked to delete. */
+  readonly #deleted = new Set<string>();
   /** The highest index that a leader has announced as the first entry that topics need. */
   #announced = NO_INDEX;
   /** Nodes whose archives may have gaps. They must be complete again in the end (progress.ts). */
@@ -64,8 +66,10 @@ export class Trims extends Checker {
     const [{ topic }, { control }] = [request, request.draft];
     const partitionsOf = (name: string): readonly PartitionModel[] =>
       this.#truth.topics.topicAt(name, Infinity)?.partitions ?? [];
-    if (control?.kind === "topic" && control.change.kind === "delete")
+    if (control?.kind === "topic" && control.change.kind === "delete") {
+      this.#deleted.add(control.change.name);
       for (const { id } of partitionsOf(control.change.name)) this.#request(id, Infinity);
+    }
     if (control?.kind !== "trim") return;
     const id = topic === undefined ? 0 : partitionsOf(topic.name)[topic.partition ?? 0]?.id;
     if (id !== undefined) this.#request(id, control.startOffset);
@@ -99,12 +103,34 @@ export class Trims extends Checker {
   }
 
   #proposed(node: Computer, head: EntryHead): void {
+    this.#retention.seen(head, this.stage.now, this.#announced);
     if (head.control?.kind !== "trim") return;
     const { partition, startOffset } = head.control;
-    this.#retention.seen(head, this.stage.now, this.#announced);
+    this.#checkUnlimited(node, head.control);
     if (partition !== undefined) this.#request(partition.id, startOffset);
     // A restored log has the trims of an earlier cluster.
     else if (!mayFoundAgain(this.stage.plan)) this.#checkRequested(node, startOffset);
+  }
+
+  /**
+   * In a topic that never had limits, a trim goes only as far as a client has asked, or as committed
+   * objects reach. That holds before its commit too, because full members do not wait for it.
+   */
+  #checkUnlimited(node: Computer, trim: Extract<Control, { kind: "trim" }>): void {
+    const { topics } = this.#truth;
+    const { plan } = this.stage;
+    const partition = trim.partition && topics.partition(trim.partition.id);
+    if (!partition || !plan.store || mayFoundAgain(plan) || topics.hadLimits(partition)) return;
+    const isLocal = trim.partition?.discards !== true;
+    if (isLocal && this.#deleted.has(partition.topic)) return;
+    const spans = isLocal ? topics.offload.objects.flatMap((object) => object.spans) : [];
+    const offloaded = spans.findLast(({ id }) => id === partition.id)?.end ?? 0;
+    const allowed = Math.max(offloaded, this.#retention.furthestRequested(partition));
+    if (trim.startOffset <= allowed) return;
+    const reason = isLocal ? "no client and no committed object allows" : "no client has asked for";
+    const first = `${reason} a trim of ${describePartition(partition)} beyond offset ${allowed}`;
+    const second = `${node.name} ${isLocal ? "trims" : "discards"} the records before ${trim.startOffset}`;
+    this.fail("trim-agreed", node, first, second);
   }
 
   #checkRequested(node: Computer, startOffset: Offset): void {
@@ -134,7 +160,7 @@ export class Trims extends Checker {
     const archived = disk.archivedIndexes;
     for (const partition of [topics.default, ...topics.partitions]) {
       const { id, batches, lists } = partition;
-      const start = id === 0 ? state.furthestStart : topics.startOf(id);
+      const start = id === 0 ? state.furthestStart : topics.localStartOf(id);
       const isAnnounced = ({ index, end }: Pick<TopicBatch, "index" | "end">): boolean =>
         id !== 0 && index < this.#announced && end <= (this.#requested.get(id) ?? 0);
       const isLost = (each: Pick<TopicBatch, "index" | "end">): boolean =>

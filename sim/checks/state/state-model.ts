@@ -6,6 +6,7 @@ import { type EntryHead, isMarker } from "../../../src/entries/entry.ts";
 import type { Generation, GroupChange, GroupOffset } from "../../../src/entries/groups.ts";
 import type { TopicChange, TopicSettings } from "../../../src/entries/topics.ts";
 import { hasExpired } from "./group-model.ts";
+import { OffloadModel } from "./offload-model.ts";
 import { TransactionModel } from "./transaction-model.ts";
 
 /** A checkpoint has this many of the last batches of a producer. */
@@ -103,6 +104,7 @@ export class StateModel {
   readonly #partitions = new Map<number, typeof NEW_PARTITION>();
   readonly #groups = new Map<string, Group>();
   readonly #transactions = new TransactionModel();
+  readonly #offload = new OffloadModel((id) => this.#partitions.get(id)?.startOffset ?? 0);
   #membership: Membership | null = null;
   #nextPartition = 1;
   #startOffset = 0;
@@ -126,6 +128,7 @@ export class StateModel {
       const offsets = commit.offsets.filter((each) => living.includes(each.partition));
       this.#changeGroup({ ...commit, offsets }, head);
     }
+    this.#offload.apply(head);
     if (head.kind === "clock") this.#setBack(timestamp);
     if (partition !== undefined && head.kind !== "abort-list") {
       const before = this.#partitions.get(partition.id) ?? NEW_PARTITION;
@@ -210,6 +213,7 @@ export class StateModel {
       cursors: byName(this.#cursors),
       groups,
       ...(this.#nextPartition > 1 ? ofTopics : {}),
+      ...(this.#offload.objects.length > 0 ? { offload: this.#offload.parts() } : {}),
     };
   }
 
@@ -270,6 +274,7 @@ export class StateModel {
     const partitions = [...(before?.partitions ?? [])];
     if (change.kind === "delete") {
       this.#topics.delete(name);
+      this.#offload.drop(before?.createdIndex ?? 0, index);
       for (const id of partitions) {
         this.#partitions.delete(id);
         for (const { offsets } of this.#groups.values()) offsets.delete(id);

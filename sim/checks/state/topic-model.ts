@@ -3,12 +3,17 @@
 
 import type { LogIndex, Offset, PartitionId } from "../../../src/base/ids.ts";
 import { listedSpanOf } from "../../../src/entries/abort-list.ts";
-import type { SettingChanges } from "../../../src/entries/cluster-settings.ts";
-import { type EntryHead, isMarker } from "../../../src/entries/entry.ts";
+import {
+  CLUSTER_SETTINGS,
+  type ClusterSettingName,
+  type SettingChanges,
+} from "../../../src/entries/cluster-settings.ts";
+import { type Control, type EntryHead, isMarker } from "../../../src/entries/entry.ts";
 import type { TopicSettings } from "../../../src/entries/topics.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import { printOf } from "../raft/lineage.ts";
 import type { Report } from "../violation.ts";
+import { OffloadModel } from "./offload-model.ts";
 import { type Decision, TransactionModel } from "./transaction-model.ts";
 
 /** Some records of a partition. */
@@ -37,7 +42,12 @@ export interface PartitionModel {
   readonly batches: TopicBatch[];
   /** The abort lists. Each is needed while a record before its end is kept. */
   readonly lists: Pick<TopicBatch, "index" | "end">[];
+  /** Where readers may begin. */
   readonly starts: Since<number>[];
+  /** The disks need no record before this one. Objects may have those. */
+  readonly localStarts: Since<number>[];
+  /** Records after the start that a trim has removed from the disks although no object has them. */
+  readonly gaps: { readonly index: LogIndex; readonly offset: number; readonly end: number }[];
   /** The first entry that must be kept, as the trims say. */
   keptFrom: number;
   readonly fences: Since<string>[];
@@ -55,6 +65,10 @@ export interface TopicVersion {
   readonly settings: TopicSettings;
   /** As its entries gave them. */
   readonly given: TopicSettings;
+  /** Whether its cleanup is or was another one than "delete". */
+  readonly wasCompacted: boolean;
+  /** What may stay on the disks; null if it does not offload. */
+  readonly local: Pick<TopicSettings, "retentionBytes" | "retentionMs"> | null;
 }
 
 export class TopicModel {
@@ -65,7 +79,10 @@ export class TopicModel {
   readonly #partitions = new Map<PartitionId, PartitionModel>();
   readonly #default = newPartition(0 as PartitionId, "default", 0);
   readonly #transactions = new TransactionModel();
-  #cluster: SettingChanges = {};
+  readonly #offload = new OffloadModel((id) =>
+    localStartIn(this.#partitions.get(id as PartitionId)),
+  );
+  readonly #settings: Since<SettingChanges>[] = [];
   #index = 0;
   #nextId = 1;
 
@@ -85,6 +102,24 @@ export class TopicModel {
     this.#follow();
     const partition = this.#living(id);
     return partition === null ? Infinity : (partition.starts.at(-1)?.value ?? 0);
+  }
+
+  /** Like `startOf`, for the records on the disks. */
+  localStartOf(id: PartitionId): number {
+    this.#follow();
+    const partition = this.#living(id);
+    return partition === null ? Infinity : localStartIn(partition);
+  }
+
+  get offload(): Pick<OffloadModel, "objects" | "liveOf" | "endOf"> {
+    this.#follow();
+    return this.#offload;
+  }
+
+  /** A setting of the cluster after entry `index`. */
+  settingAt(name: ClusterSettingName, index: number): number {
+    this.#follow();
+    return valueAt(this.#settings, index)?.[name] ?? CLUSTER_SETTINGS[name].standard;
   }
 
   /** The topic after entry `index`; null if there is none with this name. */
@@ -113,6 +148,15 @@ export class TopicModel {
     return { settings, until: isPlain ? next.index : Number.POSITIVE_INFINITY };
   }
 
+  /** Whether a topic of this partition's name has ever removed records by itself. */
+  hadLimits({ topic }: PartitionModel): boolean {
+    this.#follow();
+    return (this.#topics.get(topic.toLowerCase()) ?? []).some(({ value }) => {
+      const { retentionBytes = null, retentionMs = null } = value?.settings ?? {};
+      return value?.wasCompacted === true || (retentionBytes ?? retentionMs) !== null;
+    });
+  }
+
   /** All topics after entry `index`, by name. */
   topicsAt(index: number): TopicVersion[] {
     this.#follow();
@@ -139,7 +183,7 @@ export class TopicModel {
   }
 
   /**
-   * Finds a batch in an entry up to `lastIndex` that readers can still ask for, after entry `asOf`.
+   * Finds a batch in an entry up to `lastIndex` that the disks must still have, after entry `asOf`.
    * `startOf` returns where a partition may also begin, because of a trim that is not committed.
    * `isReplaced` tells whether compaction may have removed all records of a batch.
    */
@@ -151,8 +195,7 @@ export class TopicModel {
   ): { readonly in: PartitionModel; readonly batch: TopicBatch } | null {
     for (const topic of this.topicsAt(asOf)) {
       for (const partition of topic.partitions) {
-        const { startOffset } = boundsAt(partition, asOf);
-        const start = Math.max(startOffset, startOf(partition.id));
+        const start = Math.max(localStartIn(partition, asOf), startOf(partition.id));
         const batch = partition.batches.find((each) => {
           return each.end > start && !isReplaced(partition, each);
         });
@@ -219,25 +262,54 @@ export class TopicModel {
     return topic?.partitions[partition.ordinal] === partition ? partition : null;
   }
 
-  #control({ control, index, timestamp }: EntryHead): void {
+  #control(head: EntryHead): void {
+    const { control, index, timestamp } = head;
+    this.#offload.apply(head);
     if (control?.kind === "topic") this.#change(control.change, index, timestamp);
     else if (control?.kind === "settings") {
-      this.#cluster = { ...this.#cluster, ...control.changes };
-      for (const versions of this.#topics.values()) {
-        const topic = versions.at(-1)?.value;
-        if (topic)
-          versions.push({ index, value: { ...topic, settings: this.#applying(topic.given) } });
-      }
+      this.#settings.push({
+        index,
+        value: { ...this.#settings.at(-1)?.value, ...control.changes },
+      });
+      for (const versions of this.#topics.values()) this.#renew(versions, index);
+    } else if (control?.kind === "offload" && "topicId" in control.change) {
+      const { topicId } = control.change;
+      const versions = [...this.#topics.values()].find((all) => all.at(-1)?.value?.id === topicId);
+      this.#renew(versions ?? [], index);
+      for (const partition of versions?.at(-1)?.value?.partitions ?? [])
+        this.#moveStart(partition, index);
     } else if (control?.kind === "trim") {
       const partition = this.#living(control.partition?.id);
-      const before = partition?.starts.at(-1)?.value ?? 0;
-      const value = Math.max(before, control.startOffset);
-      partition?.starts.push({ index, value });
-      if (partition !== null)
-        partition.keptFrom = Math.max(partition.keptFrom, control.partition?.keptFrom ?? 0);
+      if (partition !== null) this.#trim(partition, control, index);
     } else if (control?.kind === "fence") {
       this.#living(control.partition)?.fences.push({ index, value: control.token });
     }
+  }
+
+  #trim(
+    partition: PartitionModel,
+    trim: Extract<Control, { kind: "trim" }>,
+    index: LogIndex,
+  ): void {
+    const before = localStartIn(partition);
+    const end = Math.max(before, trim.startOffset);
+    partition.localStarts.push({ index, value: end });
+    partition.keptFrom = Math.max(partition.keptFrom, trim.partition?.keptFrom ?? 0);
+    const start = this.#moveStart(partition, index);
+    const offset = Math.max(before, start, this.#offload.endOf(partition.id));
+    if (offset < end) partition.gaps.push({ index, offset, end });
+  }
+
+  #moveStart(partition: PartitionModel, index: LogIndex): number {
+    const { id, starts } = partition;
+    const value = id === 0 ? localStartIn(partition) : this.#offload.startOf(id);
+    const before = starts.at(-1)?.value ?? 0;
+    if (value !== before) starts.push({ index, value });
+    if (value >= before) return value;
+    const first = `${describePartition(partition)} began at offset ${before}`;
+    const facts = [first, `after entry ${index} it begins at ${value}`] as const;
+    this.#report({ property: "trimmed-read", facts, node: null });
+    return value;
   }
 
   #change(
@@ -251,6 +323,7 @@ export class TopicModel {
     const before = versions.at(-1)?.value ?? null;
     if (change.kind === "delete") {
       versions.push({ index, value: null });
+      this.#offload.drop(before?.id ?? 0, index);
       return;
     }
     const partitions = [...(before?.partitions ?? [])];
@@ -261,19 +334,37 @@ export class TopicModel {
       this.#partitions.set(id, partition);
     }
     const given = { ...before?.given, ...change.settings } as TopicSettings;
-    const settings = this.#applying(given);
     const { id = index, createdAt = timestamp } = before ?? {};
-    versions.push({ index, value: { name, id, createdAt, partitions, settings, given } });
+    const wasCompacted = before?.wasCompacted === true || given.cleanup !== "delete";
+    const topic = { name, id, createdAt, partitions, given, wasCompacted };
+    versions.push({ index, value: this.#withSettings(topic) });
   }
 
-  #applying(given: TopicSettings): TopicSettings {
-    const { "topic-retention-ms": ms = null, "topic-retention-bytes": bytes = null } =
-      this.#cluster;
-    return {
+  /** Which settings apply also depends on those of the cluster, and on the topic's objects. */
+  #renew(versions: Since<TopicVersion | null>[], index: LogIndex): void {
+    const topic = versions.at(-1)?.value;
+    if (topic) versions.push({ index, value: this.#withSettings(topic) });
+  }
+
+  #withSettings(topic: Omit<TopicVersion, "settings" | "local">): TopicVersion {
+    const { given, wasCompacted, id } = topic;
+    const cluster = this.#settings.at(-1)?.value ?? {};
+    const isOn = given.offload ?? cluster["topic-offload"] === 1;
+    const local = {
+      retentionMs: given.localRetentionMs ?? cluster["topic-local-retention-ms"] ?? null,
+      retentionBytes: given.localRetentionBytes ?? cluster["topic-local-retention-bytes"] ?? null,
+    };
+    const offloads = isOn && !wasCompacted && !given.retentionBytes;
+    // The cluster's limit by size does not apply to a topic with objects.
+    const hasObjects = offloads || this.#offload.liveOf(id).length > 0;
+    const bytes = hasObjects ? null : (cluster["topic-retention-bytes"] ?? null);
+    const settings = {
       ...given,
-      retentionMs: given.retentionMs === 0 ? ms : given.retentionMs,
+      retentionMs:
+        given.retentionMs === 0 ? (cluster["topic-retention-ms"] ?? null) : given.retentionMs,
       retentionBytes: given.retentionBytes === 0 ? bytes : given.retentionBytes,
     };
+    return { ...topic, settings, local: offloads ? local : null };
   }
 }
 
@@ -286,9 +377,15 @@ function newPartition(id: PartitionId, topic: string, ordinal: number): Partitio
     batches: [],
     lists: [],
     starts: [],
+    localStarts: [],
+    gaps: [],
     fences: [],
     epochs: new Map(),
   };
+}
+
+export function localStartIn(partition: PartitionModel | undefined, index = Infinity): number {
+  return valueAt(partition?.localStarts ?? [], index) ?? 0;
 }
 
 /** Where the records of a partition begin and end after entry `index`. */

@@ -4,6 +4,7 @@
 import type { Target } from "../plan.ts";
 import { places, type Rows, type Script } from "../script.ts";
 import { measuredDisks, smallDisks } from "./disks.ts";
+import { offloadSteps } from "./offload.ts";
 import { crash, stepClocks } from "./parts.ts";
 import { restoredTransactions } from "./transactions.ts";
 
@@ -104,6 +105,7 @@ export const SETUPS = {
   /** Some nodes wait to be added. */
   "restored-transactions": restoredTransactions,
   "small-disks": smallDisks,
+  "offload-steps": offloadSteps,
   "measured-disks": measuredDisks,
   "spare-nodes"(s) {
     s.require(s.allows("member changes"));

@@ -1,0 +1,115 @@
+// The faults of the object store, and those that wait for a step of offloading. Each step takes
+// milliseconds, so faults at fixed times hardly ever meet one.
+
+import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
+import type { NodeId } from "../../src/base/ids.ts";
+import type { EntryHead } from "../../src/entries/entry.ts";
+import type { Lane } from "../../src/ports/network.ts";
+import type { StoreOperation, StoreResult } from "../../src/ports/object-store.ts";
+import type { RaftMessage } from "../../src/raft/protocol.ts";
+import type { Computer, Observer } from "../observe/observer.ts";
+import type { PlannedMishap } from "../plan/plan.ts";
+import { isClaim, type SimStore } from "../world/sim-store.ts";
+
+type Planned<Kind> = Extract<PlannedMishap, { kind: Kind }>;
+export type StoreMishap = Planned<"store-outage" | "slow-store" | "damaged-object">;
+type Aimed = Planned<"at-offload-step">;
+
+/** Begins a fault of the store, and returns what ends it. */
+export function beginStoreMishap(
+  store: SimStore,
+  fault: StoreMishap,
+  node: NodeId | null,
+): () => void {
+  if (fault.kind === "store-outage") {
+    store.goAway(fault.forMs, node);
+    return () => undefined;
+  }
+  if (fault.kind === "slow-store") {
+    store.slowdown = fault.times;
+    return () => {
+      store.slowdown = 1;
+    };
+  }
+  const names = [...store.objects.keys()].filter((name) => !isClaim(name));
+  const name = names[Math.floor(((names.length - 1) * fault.perMille) / 1000)];
+  return name === undefined ? () => undefined : store.damage(name, (bytes) => harmed(bytes, fault));
+}
+
+function harmed(bytes: FrozenBytes, { how }: Planned<"damaged-object">): FrozenBytes | null {
+  if (how === "remove") return null;
+  if (how === "halve") return freeze(bytes.slice(0, bytes.length >> 1));
+  const at = how === "flip-directory" ? 20 : bytes.length - 1;
+  return freeze(bytes.map((byte, nth) => (nth === at ? byte ^ 1 : byte)));
+}
+
+export class OffloadSteps implements Observer {
+  readonly #begin: (fault: PlannedMishap) => void;
+  #armed: { readonly fault: Aimed; left: number }[] = [];
+  /** The last entry that counted as a step. Each is sent several times. */
+  #sentIndex = 0;
+
+  /** `begin` starts a fault after the current event. */
+  constructor(begin: (fault: PlannedMishap) => void) {
+    this.#begin = begin;
+  }
+
+  mishapBegan(fault: PlannedMishap): void {
+    if (fault.kind === "at-offload-step") this.#armed.push({ fault, left: fault.nth });
+  }
+
+  healed(): void {
+    this.#armed = [];
+  }
+
+  storeApplied(node: Computer, operation: StoreOperation, result: StoreResult): void {
+    if (result.kind === "stored") this.#reach(isClaim(result.name) ? "claim" : "upload", node);
+    else if (operation.kind === "get") this.#reach("read", node);
+    else if (operation.kind === "delete" && !isClaim(operation.name)) this.#reach("deletion", node);
+  }
+
+  frameSent(
+    from: Computer,
+    _to: NodeId,
+    _lane: Lane,
+    _frame: FrozenBytes,
+    message: RaftMessage | null,
+  ): void {
+    if (this.#armed.length === 0 || message?.kind !== "append-request") return;
+    for (const entry of message.entries) {
+      const step = entry.index > this.#sentIndex ? stepOf(entry) : null;
+      if (step === null) continue;
+      this.#sentIndex = entry.index;
+      this.#reach(step, from);
+    }
+  }
+
+  #reach(step: Aimed["step"], { place }: Computer): void {
+    const struck = this.#armed.find((armed) => armed.fault.step === step && --armed.left === 0);
+    if (struck === undefined) return;
+    this.#armed = this.#armed.filter((armed) => armed !== struck);
+    this.#begin(faultOf(struck.fault, place));
+  }
+}
+
+function stepOf({ control }: EntryHead): Aimed["step"] | null {
+  if (control?.kind === "trim") return control.partition === undefined ? null : "trim";
+  const change = control?.kind === "offload" ? control.change.kind : null;
+  return change === "stored" || change === "dropped" ? change : null;
+}
+
+function faultOf({ how, atMs, forMs }: Aimed, node: number): PlannedMishap {
+  switch (how) {
+    case "process":
+    case "power":
+      return { kind: "crash", node, how, atMs, effect: null, downMs: forMs };
+    case "pause":
+      return { kind: "pause", node, atMs, forMs };
+    case "cut":
+      return { kind: "partition", side: [node], atMs, forMs };
+    case "outage":
+      return { kind: "store-outage", node: null, atMs, forMs };
+    case "damage":
+      return { kind: "damaged-object", how: "flip-block", perMille: 1000, atMs, forMs };
+  }
+}

@@ -1,0 +1,113 @@
+// Rows in which topics move their old records to an object store (src/offload/README.md).
+
+import { AGEING_LEVEL } from "../../../src/base/features.ts";
+import { OFFLOAD_STEPS } from "../plan.ts";
+import { type Fault, places, type Request, type Rows, type Script } from "../script.ts";
+import { LARGE, SMALL_SEGMENTS, topicRead } from "./parts.ts";
+import { addPipeline } from "./transactions.ts";
+
+/** They are drawn last, so the rest of a plan is the same with and without them. */
+export const OFFLOADING = {
+  /** The topics of all other rows offload, unless they are compacted or limited by size. */
+  offloading(s) {
+    s.require(s.has("topics") && !s.has("offloading") && !s.has("second bootstrap"));
+    s.require(!s.has("several logs"));
+    addStore(s);
+    const changes = {
+      "topic-offload": 1,
+      "topic-local-retention-ms": s.pick(1000, 1000, null),
+      "topic-local-retention-bytes": 1024,
+      ...storeSettings(s),
+    };
+    s.send(0, { kind: "change-settings", changes, times: 2, everyMs: s.forMs >> 2 });
+    addTopic(s, 0);
+    if (s.allows("random faults")) addFaults(s, s.pick(0, 1, 2));
+  },
+} satisfies Rows;
+
+/** A short plan in which a few topics offload, and most faults meet a step of that. */
+export function offloadSteps(s: Script): void {
+  const [atMs, healAtMs] = [600, 5000];
+  s.require(s.settings.healAtMs === 0 && s.allows("random faults"));
+  s.exclude("scene", "ending", "upgrade", "several logs", "second bootstrap");
+  s.tune(SMALL_SEGMENTS);
+  s.set({ healAtMs });
+  s.forMs = healAtMs - atMs;
+  addStore(s);
+  const isForAll = s.allows("client library") && s.oneIn(2);
+  const all = { "topic-offload": 1, "topic-local-retention-ms": 1000 };
+  s.send(atMs, { kind: "change-settings", changes: { ...storeSettings(s), ...(isForAll && all) } });
+  addTopic(s, atMs);
+  if (isForAll) addPipeline(s, atMs + 100, s.pick(16, 300));
+  else addTopic(s, atMs);
+  addFaults(s, s.prng.between(3, 6), atMs);
+}
+
+function addStore(s: Script): void {
+  s.require((s.options.featureLevelMax ?? 0) >= AGEING_LEVEL && s.settings.bounded !== false);
+  s.claim("offloading");
+  const rate = () => s.pick(0, 0, 30, 150);
+  s.set({
+    store: {
+      meanMicros: s.pick(500, 5000, 30_000),
+      refusedPerMille: rate(),
+      lostAnswerPerMille: rate(),
+      latePerMille: rate(),
+      shortReadPerMille: rate(),
+    },
+  });
+}
+
+function storeSettings(s: Script): Record<string, number | null> {
+  return {
+    "offload-keep-ms": s.pick(1000, 1000, 2500),
+    "offload-backlog-bytes": s.pick(1024, null, null),
+  };
+}
+
+/** A topic with a short local retention is written, read from its start, trimmed and changed. */
+function addTopic(s: Script, atMs: number): void {
+  const [topic, partitions] = [s.topic(), s.pick(1, 2, 3)];
+  const mayExpire = s.allows("topic age limit") && s.oneIn(3);
+  if (mayExpire) s.claim("topic age limit");
+  const local = s.pick({ localRetentionMs: s.pick(1, 300) }, { localRetentionBytes: 1500 });
+  const settings = { offload: true, ...local, retentionMs: mayExpire ? s.pick(1000, 2500) : null };
+  const create = { kind: "create-topic", topic, partitions, ...settings } as const;
+  const append = { kind: "topic-append", topic, ...s.spread(12) } as const;
+  s.send(atMs, { ...create, times: 2, everyMs: s.forMs >> 3 });
+  s.send(atMs + 50, { ...append, partition: 0, bytes: s.pick(300, LARGE.bytes), producer: true });
+  s.send(atMs + 50, { ...append, records: 3, bytes: s.pick(16, 200), packed: s.oneIn(3) });
+  for (const _ of places(2)) {
+    const read = { ...topicRead(s, s.target(), topic), partition: s.prng.below(partitions) };
+    s.send(atMs + 400, { ...read, ...s.spread(12) });
+  }
+  const changes: Request[][] = [
+    [],
+    [{ kind: "topic-trim", topic, keep: s.pick(0, 3, 8) }],
+    [{ kind: "topic-trim", topic, keep: s.pick(0, 3, 8), repeats: false }],
+    [{ kind: "delete-topic", topic }, create],
+    [{ kind: "configure-topic", topic, partitions: partitions + 1 }],
+    [{ kind: "configure-topic", topic, offload: s.oneIn(2), retentionMs: null }],
+  ];
+  for (const whenMs of s.moments(3).slice(1)) s.send(atMs + whenMs, ...s.prng.pick(changes));
+}
+
+function addFaults(s: Script, count: number, atMs = 0): void {
+  for (const _ of places(count)) {
+    const forMs = s.pick(20, 300, 1200);
+    const how = s.pick("process", "power", "pause", "cut", "cut", "outage", "damage");
+    const step = s.prng.pick(OFFLOAD_STEPS);
+    const aimed: Fault = { kind: "at-offload-step", step, nth: s.pick(1, 1, 2, 3), how, forMs };
+    const harm = s.pick("remove", "halve", "flip-directory", "flip-block");
+    const fault = s.prng.pick<Fault>([
+      aimed,
+      aimed,
+      aimed,
+      { kind: "store-outage", node: s.pick(null, s.target()), forMs: s.pick(300, 1500) },
+      { kind: "slow-store", times: s.pick(5, 30), forMs },
+      { kind: "damaged-object", how: harm, perMille: s.pick(0, 500, 1000), forMs: 2000 },
+    ]);
+    const fromMs = fault.kind === "damaged-object" ? s.forMs >> 1 : 0;
+    s.strike(atMs + fromMs + s.prng.below((3 * s.forMs) >> 2), fault);
+  }
+}
