@@ -187,6 +187,21 @@ test("a follower that is cut off sends its consumers back, also from a long wait
     expect(await consumerAt(LEADER)(1)).toEqual({ sentTo: WEST });
   }));
 
+test("a fetch session reports a redirect, although the partition has no news", () =>
+  run(cutOff(60_000), async ({ socketTo, until }) => {
+    const socket = socketTo(WEST);
+    const partitions = [{ partition: 0, fetchOffset: 1, partitionMaxBytes: 1000 }];
+    const topics = [{ topic: "orders", partitions }];
+    const opened = await socket.send(Fetch, { rackId: "west", sessionEpoch: 0, topics });
+    const next = async (sessionEpoch: number) => {
+      const request = { rackId: "west", sessionId: opened?.sessionId ?? 0, sessionEpoch };
+      return (await socket.send(Fetch, request, 9000))?.responses;
+    };
+    expect(await next(1)).toEqual([]);
+    await until(3000);
+    expect(await next(2)).toMatchObject([{ partitions: [{ preferredReadReplica: 0 }] }]);
+  }));
+
 test("a follower that was removed serves nobody", () =>
   run(
     {

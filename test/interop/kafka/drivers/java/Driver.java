@@ -12,6 +12,7 @@ public class Driver {
 
   public static void main(String[] args) throws Exception {
     settings.put("bootstrap.servers", args[1]);
+    if (System.getenv("RACK") != null) settings.put("client.rack", System.getenv("RACK"));
     if (args[0].equals("produce")) produce(args[2], args[3], args[4]);
     else if (args[0].equals("read")) print(reader(args[2], args[3], Long.parseLong(args[4])));
     else print(member(args[2], args[3], orNull(args[4])));

@@ -46,6 +46,7 @@ async function consume() {
     heartbeatInterval: 300,
     retry: { retries: 2 },
     maxWaitTimeInMs: 200,
+    rackId: process.env.RACK,
   });
   consumer.on(consumer.events.GROUP_JOIN, () => console.log("assigned"));
   await consumer.connect();

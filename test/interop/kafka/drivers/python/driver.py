@@ -1,3 +1,4 @@
+import os
 import select
 import sys
 
@@ -32,6 +33,7 @@ def consume():
         "group.id": topic,
         "auto.offset.reset": "earliest",
         "auto.commit.interval.ms": 200,
+        "client.rack": os.environ.get("RACK", ""),
     }
     if first.startswith("consumer"):
         settings["group.protocol"] = "consumer"
