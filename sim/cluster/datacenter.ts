@@ -70,7 +70,7 @@ export class Datacenter {
     this.supervisor = new Supervisor(this.timeline);
     this.foundings = mayFoundAgain(plan) ? new FoundingTracker() : null;
     this.#interruptions = new Interruptions((fault) => this.faults.beginSoon(fault));
-    this.#steps = plan.store ? new OffloadSteps((fault) => this.faults.beginSoon(fault)) : null;
+    this.#steps = plan.store ? new OffloadSteps((...what) => this.faults.beginSoon(...what)) : null;
     const own = [this.losses, this.foundings, this.#interruptions, this.#steps].filter(
       (observer) => observer !== null,
     );

@@ -200,9 +200,10 @@ export class Faults {
     return this.#first.find(target);
   }
 
-  /** Begins a fault that has waited for an event, after that event. */
-  beginSoon(fault: PlannedMishap): void {
-    this.#timeline.after(0, () => this.#begin(fault));
+  /** Begins a fault that has waited for an event, after that event. A rule decides its frame, too. */
+  beginSoon(fault: PlannedMishap, afterMs = 0): void {
+    if (fault.kind === "rule") this.#begin(fault);
+    else this.#timeline.after(afterMs * 1000, () => this.#begin(fault));
   }
 
   #begin(fault: PlannedMishap): void {

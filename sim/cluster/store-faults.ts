@@ -14,6 +14,8 @@ import { isClaim, type SimStore } from "../world/sim-store.ts";
 type Planned<Kind> = Extract<PlannedMishap, { kind: Kind }>;
 export type StoreMishap = Planned<"store-outage" | "slow-store" | "damaged-object">;
 type Aimed = Planned<"at-offload-step">;
+/** Starts a fault after the current event, or later. */
+type Begin = (fault: PlannedMishap, afterMs?: number) => void;
 
 /** Begins a fault of the store, and returns what ends it. */
 export function beginStoreMishap(
@@ -44,13 +46,12 @@ function harmed(bytes: FrozenBytes, { how }: Planned<"damaged-object">): FrozenB
 }
 
 export class OffloadSteps implements Observer {
-  readonly #begin: (fault: PlannedMishap) => void;
+  readonly #begin: Begin;
   #armed: { readonly fault: Aimed; left: number }[] = [];
   /** The last entry that counted as a step. Each is sent several times. */
   #sentIndex = 0;
 
-  /** `begin` starts a fault after the current event. */
-  constructor(begin: (fault: PlannedMishap) => void) {
+  constructor(begin: Begin) {
     this.#begin = begin;
   }
 
@@ -88,7 +89,10 @@ export class OffloadSteps implements Observer {
     const struck = this.#armed.find((armed) => armed.fault.step === step && --armed.left === 0);
     if (struck === undefined) return;
     this.#armed = this.#armed.filter((armed) => armed !== struck);
-    this.#begin(faultOf(struck.fault, place));
+    const { fault } = struck;
+    this.#begin(faultOf(fault, place));
+    if (fault.how === "undelivered")
+      this.#begin(faultOf({ ...fault, how: "process" }, place), fault.forMs);
   }
 }
 
@@ -107,6 +111,11 @@ function faultOf({ how, atMs, forMs }: Aimed, node: number): PlannedMishap {
       return { kind: "pause", node, atMs, forMs };
     case "cut":
       return { kind: "partition", side: [node], atMs, forMs };
+    case "undelivered": {
+      const all = { to: null, afterMs: 0, skip: 0, count: null, faultMs: 0, healthMs: 0 };
+      const drop = { kind: "rule", message: "append-request", verdict: "drop" } as const;
+      return { ...drop, from: [node], ...all, atMs, forMs };
+    }
     case "outage":
       return { kind: "store-outage", node: null, atMs, forMs };
     case "damage":

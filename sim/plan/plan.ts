@@ -291,13 +291,14 @@ const storeMishaps = [
   }),
   /**
    * Strikes the node that takes the nth such step after `atMs`: it crashes, pauses or is cut off.
-   * Or the store goes away, or its newest object is damaged.
+   * "undelivered": its entries reach nobody for `forMs`, and then it crashes. Or the store goes
+   * away, or its newest object is damaged.
    */
   z.strictObject({
     kind: z.literal("at-offload-step"),
     step: z.enum(OFFLOAD_STEPS),
     nth: z.int().min(1).default(1),
-    how: z.enum(["process", "power", "pause", "cut", "outage", "damage"]),
+    how: z.enum(["process", "power", "pause", "cut", "undelivered", "outage", "damage"]),
     atMs: count,
     forMs: count,
   }),

@@ -17,7 +17,7 @@ export type Sender = (atMs: number, ...requests: Request[]) => void;
 export type Rows = Readonly<Record<string, (script: Script) => void>>;
 
 /** The numbers that rows may use. */
-const [CLIENTS, TOPICS, GROUPS] = [256, 32, 7];
+const [CLIENTS, TOPICS, GROUPS, PROGRAMS] = [256, 32, 7, 15];
 
 /** What the rows of a plan have decided so far. */
 export interface Decisions {
@@ -27,7 +27,7 @@ export interface Decisions {
   settings: Settings;
   readonly traits: Set<Trait>;
   readonly excluded: Set<Trait>;
-  readonly used: { clients: number; topics: number; groups: number };
+  readonly used: { clients: number; topics: number; groups: number; programs: number };
 }
 
 export function places(count: number): number[] {
@@ -180,6 +180,8 @@ export class Script {
     for (const { kind } of [...this.operations, ...this.faults]) this.claim(...traitsOf(kind));
     this.exclude(...[...traits].flatMap(conflictsOf));
     this.require(used.clients <= CLIENTS && used.topics <= TOPICS && used.groups <= GROUPS);
+    used.programs += this.programs.length;
+    this.require(used.programs <= PROGRAMS);
     for (const trait of traits) this.require(this.allows(trait));
     for (const trait of excluded) this.require(!this.has(trait));
     if (this.#isSkipped) return null;

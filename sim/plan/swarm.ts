@@ -75,7 +75,7 @@ class Planner {
       traits: new Set(),
       excluded: new Set(excluded),
       // The first numbers are those that crowds share.
-      used: { clients: 0, topics: 4, groups: 1 },
+      used: { clients: 0, topics: 4, groups: 1, programs: 0 },
     };
   }
 

@@ -18,6 +18,7 @@ export const WEIGHTS = {
   "restored-transactions":      [    2,    3,   0,    0,      0,        0,        0,       0,   0],
   "small-disks":                [    6,    6,   0,    0,      0,        0,        0,       0,   0],
   "offload-steps":              [    9,    9,   0,    0,      0,        0,        0,       0,   0],
+  "restored-objects":           [    2,    3,   0,    0,      0,        0,        0,       0,   0],
   "measured-disks":             [   25,   25,  25,   25,     25,       25,       25,      25,   0],
   "spare-nodes":                [   15,   25,  25,   25,     25,       25,        0,       0,  25],
   "default-topic-only":         [   38,   30,  40,   50,     50,       60,       60,       0,  50],

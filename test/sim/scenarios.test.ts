@@ -481,6 +481,25 @@ const OCCURRED: Readonly<
     expect(marks["log-trimmed"]).toBeGreaterThan(0);
     expect(counts.leaders).toBe(2);
   },
+  "local-trim-is-lost-after-files-are-gone": ({ archives }, { marks }) => {
+    expect(archives.count("trim-repeated")).toBeGreaterThan(0);
+    expect(marks["offloaded-read"]).toBeGreaterThan(0);
+  },
+  "object-is-never-listed": ({ archives }, { counts, marks }) => {
+    expect(archives.count("disk-room")).toBeGreaterThanOrEqual(2);
+    expect(archives.count("trim-repeated")).toBe(0);
+    expect(counts.leaders).toBeGreaterThanOrEqual(2);
+    expect(marks["offloaded-read"]).toBeGreaterThan(0);
+  },
+  "object-is-damaged-and-put-back": ({ archives }, { marks }) => {
+    expect(marks["object-damaged"]).toBeGreaterThan(0);
+    expect(archives.count("offload-held")).toBeGreaterThan(0);
+    // The corrupt upload.
+    expect(marks["object-deleted"]).toBe(1);
+  },
+  "records-are-offloaded-during-a-read": (_, { marks }) => {
+    expect(marks["offloaded-read"]).toBeGreaterThan(10);
+  },
   "slow-leader-commits-by-others": (dangers, { counts }) => {
     expect(dangers.commitsAheadOfDisk).toBeGreaterThan(10);
     expect(counts.powerLosses).toBe(2);

@@ -16,6 +16,7 @@ import type { Lane } from "../../../src/ports/network.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
+import { OBJECT_PREFIX } from "../retention/stored-objects.ts";
 
 /** Events that only a damaged disk explains. */
 const COMPLAINTS: ReadonlySet<string> = new Set([
@@ -164,7 +165,8 @@ export class ReportedDamage extends Checker {
   }
 
   #refused(node: Computer, requestId: number, fault: Fault): void {
-    if (fault.code !== "damaged") return;
+    // retention/stored-objects.ts checks what is said about objects.
+    if (fault.code !== "damaged" || fault.file.startsWith(OBJECT_PREFIX)) return;
     const { file, position } = fault;
     const refusal = `refuses a request because ${file} is damaged at ${position}`;
     this.#checkDamaged(node, refusal);

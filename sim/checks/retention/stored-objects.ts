@@ -20,7 +20,8 @@ import { isSameHead, printOf } from "../raft/lineage.ts";
 import type { ListedObject, Span } from "../state/offload-model.ts";
 import { describePartition, isAborted, type PartitionModel } from "../state/topic-model.ts";
 
-const OBJECT_PREFIX = "the offloaded object ";
+/** How a fault names an object. */
+export const OBJECT_PREFIX = "the offloaded object ";
 
 /** What the store has seen of an object. */
 interface Written {
@@ -70,14 +71,13 @@ export class StoredObjects extends Checker {
     const bytes = this.stage.store?.objects.get(name)?.bytes;
     if (operation.kind === "put" && bytes !== undefined && known === undefined)
       this.#written.set(name, { bytes, by: node.name, isReadByOther: false, isDeleted: false });
+    if (operation.kind === "delete") this.#checkDeleted(node, name);
     if (known === undefined) return;
     if (operation.kind === "get" && result.kind === "read" && node.name !== known.by) {
       const isAtEnd = operation.position + result.bytes.length === known.bytes.length;
       known.isReadByOther ||= isAtEnd && result.bytes.at(-1) === known.bytes.at(-1);
     }
-    if (operation.kind !== "delete") return;
-    known.isDeleted = true;
-    this.#checkDeleted(node, name);
+    known.isDeleted ||= operation.kind === "delete";
   }
 
   offered(_node: Computer, request: ClientRequest): void {
@@ -142,6 +142,8 @@ export class StoredObjects extends Checker {
       this.fail("object-stays", node, `entry ${object.index} lists ${name}`, deletes);
       return;
     }
+    // A deletion by the cluster before a restore may arrive late.
+    if (!this.#written.has(name)) return;
     const deadMs = Math.ceil(this.stage.now / 1000 - (this.#committedAtMs[object.diedIndex] ?? 0));
     let keepMs = Infinity;
     for (let index = object.diedIndex; index <= committed.lastIndex; index++)

@@ -53,7 +53,8 @@ export interface Topic {
 
 /** A setting of Kafka's that is null is the same as none. */
 export function withoutResets(settings: Partial<TopicSettings>): TopicSettings {
-  const isReset = ([name, value]: [string, unknown]) => name.startsWith("kafka.") && value === null;
+  const isReset = ([name, value]: [string, unknown]) =>
+    /^(kafka\.|offload$|localRetention)/.test(name) && value === null;
   return Object.fromEntries(Object.entries(settings).filter((each) => !isReset(each))) as never;
 }
 

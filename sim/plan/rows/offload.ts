@@ -43,6 +43,23 @@ export function offloadSteps(s: Script): void {
   addFaults(s, s.prng.between(3, 6), atMs);
 }
 
+/** A backup is restored while topics offload. The new cluster borrows the objects of the old one. */
+export function restoredObjects(s: Script): void {
+  const atMs = s.prng.between(2500, 4000);
+  s.require(s.settings.healAtMs === 0 && !s.has("several logs") && s.allows("random faults"));
+  s.tune(SMALL_SEGMENTS);
+  s.forMs = atMs + 1500;
+  addStore(s);
+  s.send(700, { kind: "change-settings", changes: storeSettings(s) });
+  addTopic(s, 700);
+  s.strike(atMs, { kind: "restore", node: 0, ageMs: s.pick(100, 500), downMs: 500 });
+  s.send(atMs + 1000, ...s.nodes.slice(1).map((node) => ({ kind: "add-member", node }) as const));
+  s.set({ healAtMs: atMs + 2500 });
+  s.claim("several logs");
+  s.exclude("scene", "random faults", "member changes", "backups", "topics", "trims", "age limit");
+  s.exclude("permanent failure");
+}
+
 function addStore(s: Script): void {
   s.require((s.options.featureLevelMax ?? 0) >= AGEING_LEVEL && s.settings.bounded !== false);
   s.claim("offloading");
@@ -77,6 +94,9 @@ function addTopic(s: Script, atMs: number): void {
   s.send(atMs, { ...create, times: 2, everyMs: s.forMs >> 3 });
   s.send(atMs + 50, { ...append, partition: 0, bytes: s.pick(300, LARGE.bytes), producer: true });
   s.send(atMs + 50, { ...append, records: 3, bytes: s.pick(16, 200), packed: s.oneIn(3) });
+  // A node that has not read the topic yet has nothing of it in its cache.
+  const late = { kind: "topic-read", topic, node: s.node(), times: 6, everyMs: 100 } as const;
+  s.send(atMs + Math.floor((2 * s.forMs) / 3), { ...late, perMille: s.pick(0, 0, 400) });
   for (const _ of places(2)) {
     const read = { ...topicRead(s, s.target(), topic), partition: s.prng.below(partitions) };
     s.send(atMs + 400, { ...read, ...s.spread(12) });
@@ -95,19 +115,24 @@ function addTopic(s: Script, atMs: number): void {
 function addFaults(s: Script, count: number, atMs = 0): void {
   for (const _ of places(count)) {
     const forMs = s.pick(20, 300, 1200);
-    const how = s.pick("process", "power", "pause", "cut", "cut", "outage", "damage");
+    const how = s.pick("process", "power", "pause", "cut", "undelivered", "outage", "damage");
     const step = s.prng.pick(OFFLOAD_STEPS);
     const aimed: Fault = { kind: "at-offload-step", step, nth: s.pick(1, 1, 2, 3), how, forMs };
-    const harm = s.pick("remove", "halve", "flip-directory", "flip-block");
     const fault = s.prng.pick<Fault>([
       aimed,
       aimed,
       aimed,
       { kind: "store-outage", node: s.pick(null, s.target()), forMs: s.pick(300, 1500) },
       { kind: "slow-store", times: s.pick(5, 30), forMs },
-      { kind: "damaged-object", how: harm, perMille: s.pick(0, 500, 1000), forMs: 2000 },
     ]);
-    const fromMs = fault.kind === "damaged-object" ? s.forMs >> 1 : 0;
-    s.strike(atMs + fromMs + s.prng.below((3 * s.forMs) >> 2), fault);
+    s.strike(atMs + s.prng.below((3 * s.forMs) >> 2), fault);
+  }
+  for (const _ of places(s.pick(0, 0, 1, 3))) {
+    const how = s.pick("remove", "halve", "flip-directory", "flip-block");
+    const harm = { how, perMille: s.pick(0, s.prng.below(1000), 1000), forMs: s.forMs >> 1 };
+    s.strike(atMs + s.prng.between(s.forMs >> 2, (5 * s.forMs) >> 3), {
+      kind: "damaged-object",
+      ...harm,
+    });
   }
 }

@@ -4,7 +4,7 @@
 import type { Target } from "../plan.ts";
 import { places, type Rows, type Script } from "../script.ts";
 import { measuredDisks, smallDisks } from "./disks.ts";
-import { offloadSteps } from "./offload.ts";
+import { offloadSteps, restoredObjects } from "./offload.ts";
 import { crash, stepClocks } from "./parts.ts";
 import { restoredTransactions } from "./transactions.ts";
 
@@ -106,6 +106,7 @@ export const SETUPS = {
   "restored-transactions": restoredTransactions,
   "small-disks": smallDisks,
   "offload-steps": offloadSteps,
+  "restored-objects": restoredObjects,
   "measured-disks": measuredDisks,
   "spare-nodes"(s) {
     s.require(s.allows("member changes"));
