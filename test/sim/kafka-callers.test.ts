@@ -62,18 +62,20 @@ const name = "orders";
 const NEW_TOPIC = { topics: [{ name, numPartitions: 1, replicationFactor: -1 }] };
 
 interface Story {
-  /** Runs at the first leader, which is then paused. */
+  /** What happens to the first leader. */
+  readonly fault: object;
+  /** Runs at the first leader, before its fault. */
   before?(socket: KafkaSocket): Promise<unknown>;
   /** Runs at its successor. */
   meanwhile(socket: KafkaSocket): Promise<unknown>;
-  /** This request waits until the first leader wakes up. */
+  /** Runs at the first leader, just after its fault has begun. */
   ask(socket: KafkaSocket): Promise<unknown>;
 }
 
 /** The error codes with which a leader answers that does not know yet of its successor. */
-async function errorsOfDeposed({ before, meanwhile, ask }: Story): Promise<number[]> {
+async function errorsOfDeposed({ fault, before, meanwhile, ask }: Story): Promise<number[]> {
   let response: unknown = null;
-  const program: Program = async ({ context, dialKafka, whenElected }) => {
+  const program: Program = async ({ context, stage, dialKafka, whenElected }) => {
     const leaders: string[] = [];
     whenElected(({ address }) => leaders.push(address));
     const dial = (nth: number) => dialKafka(leaders.at(nth) ?? "") as KafkaSocket;
@@ -82,7 +84,7 @@ async function errorsOfDeposed({ before, meanwhile, ask }: Story): Promise<numbe
     await sleep(1000);
     const old = dial(-1);
     await before?.(old);
-    await sleep(1600);
+    await sleep(2010 - stage.now / 1000);
     const asked = ask(old);
     await sleep(1200);
     await meanwhile(dial(-1));
@@ -93,18 +95,19 @@ async function errorsOfDeposed({ before, meanwhile, ask }: Story): Promise<numbe
   const plan = planOf({
     ...{ format: 1, seed: "1", nodes: 3, operations: [], healAtMs: 9000 },
     options: { featureLevelMax: FEATURE_LEVEL_MAX },
-    mishaps: [{ kind: "pause", node: "leader", atMs: 2000, forMs: 2500 }],
+    mishaps: [{ ...fault, atMs: 2000, forMs: 2500 }],
   });
   const world = new World(plan, [host]);
   await host.run(world);
   return errorsIn(response);
 }
 
-test("a deposed leader does not tell a producer that a new topic is unknown", async () => {
+test("a leader that is cut off does not tell a producer that a topic is unknown", async () => {
   const record = { offsetDelta: 0, timestampDelta: 0, key: null, value: null, headers: [] };
   const body = encodeKafkaBody([record], 1000, {});
   const topicData = [{ name, partitionData: [{ records: [kafkaPrefix(body, 0, -1), body] }] }];
   const errors = await errorsOfDeposed({
+    fault: { kind: "partition", side: ["leader"] },
     meanwhile: (socket) => socket.send(CreateTopics, NEW_TOPIC),
     ask: (socket) => socket.send(Produce, { acks: -1, topicData }, 5000),
   });
@@ -114,6 +117,7 @@ test("a deposed leader does not tell a producer that a new topic is unknown", as
 test("a deposed leader does not tell a consumer that a topic is gone, when it is back", async () => {
   const request = { maxWaitMs: 2000, minBytes: 1, topics: [{ topic: name, partitions: [{}] }] };
   const errors = await errorsOfDeposed({
+    fault: { kind: "pause", node: "leader" },
     before: (socket) => socket.send(CreateTopics, NEW_TOPIC),
     async meanwhile(socket) {
       await socket.send(DeleteTopics, { topics: [{ name }] });
