@@ -51,7 +51,7 @@ export interface Topic {
   readonly changedIndex: number;
 }
 
-/** A setting of Kafka's that is null is the same as none. */
+/** A setting of Kafka's or of offloading that is null is the same as none. */
 export function withoutResets(settings: Partial<TopicSettings>): TopicSettings {
   const isReset = ([name, value]: [string, unknown]) =>
     /^(kafka\.|offload$|localRetention)/.test(name) && value === null;
