@@ -280,6 +280,18 @@ describe("a restore to an archived time", () => {
     expect((await restored({ until })).records["default"]).toEqual(["d=1", "d=2"]);
   });
 
+  test("names all records of the default topic before a gap, since it begins after them", async () => {
+    await node.backUp();
+    node.put("default", `d=${"2".repeat(3000)}`);
+    node.churn();
+    node.put("default", "d=3");
+    const { until } = await later(() => node.trim("default", 2));
+    expect(await restored({ until })).toMatchObject({
+      missing: [{ topic: "default", startOffset: 0, endOffset: 2 }],
+      records: { default: ["d=3"] },
+    });
+  });
+
   test.each(mistakes.slice(0, 2))("keeps a %s that came before it", async (_, mistake) => {
     await node.backUp();
     mistake();

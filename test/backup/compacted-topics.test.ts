@@ -351,7 +351,8 @@ describe("a restore to a time", () => {
     }, remove);
     expect(await restore(BUCKET, into, { until })).toMatchObject({
       older,
-      missing: [{ ...prices, startOffset: 2, endOffset: 4 }],
+      // The partition begins after the gap, so the records of the older backup are missing too.
+      missing: [{ ...prices, startOffset: 0, endOffset: 4 }],
     });
     await restore(older, `${into}-older`, {});
     expect(contains(`${into}-older`, APPLE)).toBe(true);

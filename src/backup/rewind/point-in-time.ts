@@ -227,7 +227,8 @@ export class PointInTime {
     });
     const last = gone.at(-1);
     if (last !== undefined) {
-      if (last.endOffset > from) losses.missing.push(gapOf(gone));
+      // The trim also removes the intact records before those that are gone.
+      if (last.endOffset > from) losses.missing.push({ ...gapOf(gone), startOffset: from });
       losses.trims.push(trimOf(id, last.endOffset as Offset, (last.index + 1) as LogIndex));
     }
     // An older backup may have a value whose tombstone was removed from the newer one.

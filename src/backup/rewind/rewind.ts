@@ -325,7 +325,9 @@ export class Rewind {
     // Compaction also trims, once the first records are replaced.
     const onlyCompacts = settings.cleanup === "compact" && later !== null;
     const gaps = traced.trimmed.filter((gap) => gap.endOffset > then.startOffset);
-    report(onlyCompacts ? "compacted" : "missing", gaps[0]?.startOffset, gaps.at(-1)?.endOffset);
+    // The topic `default` begins after its last gap, so it lacks the records before that too.
+    const firstMissing = id === DEFAULT_PARTITION ? 0 : gaps[0]?.startOffset;
+    report(onlyCompacts ? "compacted" : "missing", firstMissing, gaps.at(-1)?.endOffset);
     const hasOlder = this.#sources.older.committed.index > 0;
     if (hasOlder || (later?.changedIndex ?? Infinity) > index)
       report("compacted", traced.compacted?.startOffset, traced.compacted?.endOffset);
