@@ -51,9 +51,10 @@ export interface AgentReady {
 
 /**
  * How much the heap may grow before V8 collects garbage in all of it. Received bytes count, too, so
- * by default V8 does this after every 25 MB of records.
+ * by default V8 does this after every 25 MB of records. A higher value saves no collection
+ * under large appends, and only takes memory.
  */
-const HEAP_GROWING_PERCENT = 400;
+const HEAP_GROWING_PERCENT = 200;
 
 /** Runs until a signal, the exit of its parent process, or the end of the node. */
 export async function runAgent(
