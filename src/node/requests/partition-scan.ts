@@ -53,8 +53,10 @@ export class PartitionScan {
     this.#source = source;
     this.#outcomes = outcomes;
     this.#from = part.notBefore === undefined ? part.from : null;
+    this.id = part.partition;
+    if (this.id !== undefined) return;
     const found = source.state.topics.committedPartition(part.topic);
-    this.id = part.partition ?? ("fault" in found ? undefined : found.id);
+    if (!("fault" in found)) this.id = found.id;
   }
 
   /** The partition as it is now; or why it cannot be read. */

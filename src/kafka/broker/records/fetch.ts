@@ -175,9 +175,12 @@ class LongPoll {
       this.#readings.some(({ bytesLeft, bytesMax }) => 2 * bytesLeft <= bytesMax);
     // The next Fetch waits for this read, so it must not need the object store.
     if (!isLarge || this.#call.isMemoryShort || this.#readings.some(isOffloaded)) return null;
+    const served = this.#readings.filter(({ records }) => records.length > 0);
     const parts = this.#readings
       .filter(hasUnread)
       .sort((a, b) => Math.sign(a.records.length) - Math.sign(b.records.length))
+      // PERF: the others would find no room.
+      .slice(0, 2 * served.length)
       .map((reading) => partOf(reading, reading.bytesMax, false));
     const bytes = parts.reduce((sum, { bytesMax }) => sum + bytesMax, 0);
     return bytes === 0 ? null : { parts, bytesMax: Math.min(bytes, this.#bytesMax) };
