@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { freeze } from "../../src/base/encoding/bytes.ts";
-import { AWAY, Cluster, range } from "./cluster.ts";
+import { AWAY, Cluster, isUpload, range } from "./cluster.ts";
 
 const KEEP_MS = 8000;
 const DAY_MS = 86_400_000;
@@ -51,6 +51,30 @@ test("a client's trim hides records at once, and frees the objects that it cover
   expect(cluster.offsets("t")).toEqual(range(30, 60));
   cluster.trim("t", 60);
   cluster.until(() => cluster.objects.length === 0);
+});
+
+test("an object is dropped if its records were trimmed while its upload waited", () => {
+  const cluster = filled();
+  cluster.intercept = (_, operation) => (isUpload(operation) ? AWAY : undefined);
+  cluster.put("t", 10);
+  cluster.until(() => cluster.logged("offload-held"));
+  cluster.trim("t", 70);
+  cluster.wait(3000);
+  const old = cluster.objects;
+  cluster.intercept = () => undefined;
+  cluster.until(() => cluster.objects.some((name) => !old.includes(name)));
+  cluster.until(() => cluster.objects.length === 0);
+});
+
+test("a reader that waits for the store hears at once that its records have expired", () => {
+  const cluster = filled({ retentionMs: 16_000 });
+  let isHung = true;
+  cluster.intercept = () => (isHung ? "never" : undefined);
+  const answer = cluster.offer(cluster.fetchOf("t", { wait: true }));
+  cluster.wait(1);
+  isHung = false;
+  cluster.until(() => cluster.partition("t").startOffset > 0, 1);
+  expect(answer()).toMatchObject({ parts: [{ result: { code: "offset-out-of-range" } }] });
 });
 
 test("a trim past a lost object lets the list go on", () => {

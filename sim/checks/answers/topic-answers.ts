@@ -366,6 +366,10 @@ export class TopicAnswers {
           return version !== null && isRefused(version, request);
         };
       }
+      case "overloaded":
+        // A store that fails stops only the topics that offload.
+        if (topic === undefined || !fault.what.includes("uploads")) return null;
+        return (index) => model.topicAt(topic.name, index)?.local !== null;
       case "topic-exists":
         return (index) => model.topicAt(fault.existing, index) !== null;
       case "unknown-partition":

@@ -19,8 +19,8 @@ const CHECKS_IN_AGE = 8;
 export class ObjectExpiry {
   readonly #steps: Steps;
   readonly #retention: Pick<Retention, "mayUseAge">;
-  /** By topic, the sum of its starts when its oldest object last had records that are not trimmed. */
-  #checked = new Map<number, number>();
+  /** For the oldest object of a topic: it had untrimmed records when the starts had this sum. */
+  readonly #checked = new WeakMap<ObjectRow, number>();
 
   constructor(steps: Steps, retention: Pick<Retention, "mayUseAge">) {
     this.#steps = steps;
@@ -33,7 +33,6 @@ export class ObjectExpiry {
 
   *round(): Task<Instant> {
     const listed = this.#topics.offload.topics;
-    this.#checked = new Map(listed.map(({ id }) => [id, this.#checked.get(id) ?? 0]));
     let shortestMs = Number.POSITIVE_INFINITY;
     let problem: Problem | null = null;
     for (const { id } of listed) {
@@ -101,7 +100,7 @@ export class ObjectExpiry {
     const { offload } = this.#topics;
     const sum = partitions.reduce((all, id) => all + offload.startOf(id), 0);
     const listed = offload.topic(topicId);
-    if (listed === null || this.#checked.get(topicId) === sum) return;
+    if (listed === null || (this.#checked.get(listed.objects[0] as ObjectRow) ?? 0) === sum) return;
     // The objects before `low` are trimmed, and those from `high` on are not. Mostly none is.
     let [low, high] = [0, listed.objects.length];
     if (!partitions.some((id) => offload.startOf(id) < (offload.partition(id)?.endOffset ?? 0)))
@@ -112,7 +111,8 @@ export class ObjectExpiry {
       else high = nth;
     }
     if (low > 0) yield* this.#drop(topicId, listed.objects[low - 1] as ObjectRow, []);
-    this.#checked.set(topicId, sum);
+    const oldest = listed.objects[low];
+    if (oldest !== undefined) this.#checked.set(oldest, sum);
   }
 
   /** Whether an object and all earlier ones are trimmed. The next one answers for a damaged one. */

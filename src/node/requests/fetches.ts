@@ -129,7 +129,9 @@ export class Fetches {
     if (this.#waiting.size === 0) return;
     const { control } = head;
     if (control === undefined || control.kind === "trim") this.#wake(partitionOf(head));
-    else if (control.kind === "topic" && control.change.kind !== "create") {
+    else if (control.kind === "offload" && control.change.kind === "dropped") {
+      for (const { id } of control.change.starts) this.#wake(id);
+    } else if (control.kind === "topic" && control.change.kind !== "create") {
       for (const [id, [slot]] of this.#waiting) {
         if (slot?.scan.part.topic.name === control.change.name) this.#wake(id);
       }
