@@ -485,6 +485,11 @@ const OCCURRED: Readonly<
     expect(archives.count("trim-repeated")).toBeGreaterThan(0);
     expect(marks["offloaded-read"]).toBeGreaterThan(0);
   },
+  "aborted-records-are-offloaded": (_, { counts, marks }) => {
+    expect(marks["txn-aborted"]).toBeGreaterThan(0);
+    expect(marks["offloaded-read"]).toBeGreaterThan(0);
+    expect(counts.leaders).toBeGreaterThanOrEqual(2);
+  },
   "object-is-never-listed": ({ archives }, { counts, marks }) => {
     expect(archives.count("disk-room")).toBeGreaterThanOrEqual(2);
     expect(archives.count("trim-repeated")).toBe(0);
