@@ -413,7 +413,8 @@ async function print(plan: Recovered, flags: RecoverFlags): Promise<void> {
   const borrowed = describeBorrowed(plan.objects);
   for (const where of gaps)
     printNote(`warning: the records ${where} are lost; readers skip them after the offloaded ones`);
-  await printResult(flags, { directory: into, ...recordOf(plan), gaps, ...borrowed.facts }, [
+  const offloaded = plan.objects && { gaps, ...borrowed.facts };
+  await printResult(flags, { directory: into, ...recordOf(plan), ...offloaded }, [
     `${into} is a cluster of one.`,
     ...borrowed.lines,
     ...startHint(identity.nodeName, addressOf(plan), into),
