@@ -7,6 +7,7 @@ import type { NeededObjects, ObjectCheck } from "../../backup/objects.ts";
 import { mebibytes } from "../../offline/log-files.ts";
 import { awaited } from "../../offline/task.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { quoted } from "../../terminal/shell-word.ts";
 import { grouped, Progress } from "../../terminal/terminal.ts";
 
 export interface StoreFlags {
@@ -107,22 +108,23 @@ export function describeNeeds(
   };
 }
 
-/** For the operator of a restored or recovered cluster. */
+/** For the operator of a restored or recovered cluster. `flags` are for the command that starts it. */
 export function describeBorrowed(
   needs: NeededObjects | null,
-  { offloadTo }: ObjectFlags = {},
-): { readonly facts: object; readonly lines: readonly string[] } {
-  if (needs === null) return { facts: {}, lines: [] };
+  { offloadTo, offloadKeyFile = "FILE" }: ObjectFlags = {},
+): { readonly facts: object; readonly lines: readonly string[]; readonly flags: string } {
+  if (needs === null) return { facts: {}, lines: [], flags: "" };
   const { objects, bytes, keyIds } = needs;
   const address = offloadTo ?? needs.address;
-  const keys =
-    keyIds.length === 0 ? "" : `, and an offload-key-file with the keys ${keyIds.join(", ")}`;
+  const isEncrypted = keyIds.length > 0;
+  const keys = isEncrypted ? ` and the keys ${keyIds.join(", ")}` : "";
+  const keyFlag = isEncrypted ? ` ${KEY_FLAG} ${quoted(offloadKeyFile)}` : "";
   return {
     facts: { borrowed: { address, objects: objects.length, bytes, keyIds } },
     lines: [
-      `It borrows ${describeObjects(needs, address)}.`,
-      `Give every member that address as offload-to${keys}.`,
+      `It borrows ${describeObjects(needs, address)}. Every member needs that store${keys}.`,
       "It never deletes them, but the old cluster may. `cairn offload adopt` makes copies of its own.",
     ],
+    flags: ` --offload-to ${quoted(address)}${keyFlag}`,
   };
 }

@@ -417,6 +417,6 @@ async function print(plan: Recovered, flags: RecoverFlags): Promise<void> {
   await printResult(flags, { directory: into, ...recordOf(plan), ...offloaded }, [
     `${into} is a cluster of one.`,
     ...borrowed.lines,
-    ...startHint(identity.nodeName, addressOf(plan), into),
+    ...startHint(identity.nodeName, addressOf(plan), into, borrowed.flags),
   ]);
 }

@@ -199,7 +199,7 @@ function warnOf(losses: Omit<Losses, "trims">): void {
   const { missing, doubtful, compacted, hidden, rewound, reconfigured, exactUntil } = losses;
   const indented = (name: string) => `  ${name}`;
   warn(
-    "these records of that time are missing; they were removed before the backup was taken",
+    "these records are missing, because they were removed from the disks or the object store",
     missing.map(describeGap),
   );
   warn(
@@ -270,6 +270,6 @@ async function printRestored(
     `${into} is a cluster of one: ${count} entries up to ${grouped(index)}, ` +
       `offset ${grouped(endOffset)}, as of ${time}, verified.`,
     ...borrowed.lines,
-    ...startHint(nodeName, end.address, into),
+    ...startHint(nodeName, end.address, into, borrowed.flags),
   ]);
 }
