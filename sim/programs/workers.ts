@@ -66,7 +66,9 @@ export class Workers {
       [this.#outputs, 1],
       [this.#dead, 1],
     ] as const) {
-      while (await outcomeOf(client.createTopic(name, { partitions, ifMissing: true }))) {
+      // Another row may give the cluster a retention, which would remove the jobs.
+      const settings = { retentionMs: null, retentionBytes: null };
+      while (await outcomeOf(client.createTopic(name, { partitions, settings, ifMissing: true }))) {
         if (this.#environment.context.isClosing) return false;
         await sleep(POLL_MS);
       }

@@ -137,8 +137,9 @@ export class RetentionWatch extends Checker {
   }
 
   healed(): void {
-    const { mishaps } = this.stage.plan;
-    this.#isOver ||= mishaps.some(({ kind }) => kind === "disk-filled");
+    const { mishaps, makesRoomAfterMs } = this.stage.plan;
+    this.#isOver ||=
+      makesRoomAfterMs !== undefined || mishaps.some(({ kind }) => kind === "disk-filled");
   }
 
   /**

@@ -39,7 +39,10 @@ export function smallDisks(s: Script): void {
   s.send(fullAtMs, { ...member, isClassic: s.oneIn(3) });
   s.send(fullAtMs, { kind: "configure-topic", topic: kept[0], partitions: 2 });
   s.forMs = fullAtMs;
-  if (s.allows("client library") && s.oneIn(2)) addPipeline(s, 700);
+  if (s.allows("client library") && s.oneIn(2)) {
+    s.claim("client library");
+    addPipeline(s, 700);
+  }
 
   const remedies: Request[] = [
     { kind: "delete-topic", topic: removed },

@@ -38,6 +38,7 @@ export function offloadSteps(s: Script): void {
   const all = { "topic-offload": 1, "topic-local-retention-ms": 1000 };
   s.send(atMs, { kind: "change-settings", changes: { ...storeSettings(s), ...(isForAll && all) } });
   addTopic(s, atMs);
+  if (isForAll) s.claim("client library");
   if (isForAll) addPipeline(s, atMs + 100, s.pick(16, 300));
   else addTopic(s, atMs);
   addFaults(s, s.prng.between(3, 6), atMs);
