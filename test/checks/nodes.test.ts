@@ -290,9 +290,12 @@ mustFail(() => new RefusalReasons(), {
       .asks({ kind: "fetch" })
       .answers({ kind: "fault", fault: { code: "not-serving", state: "mending" } }),
 });
-mustFail(() => new ReportedDamage(), { "damage-real": (r) => r.answers(refusal("damaged")) });
+const DAMAGED = { code: "damaged", file: "1.store", position: 0 };
 mustFail(() => new ReportedDamage(), {
-  "damage-real": (r) => r.answers(parts({ code: "damaged" })),
+  "damage-real": (r) => r.answers({ kind: "fault", fault: DAMAGED }),
+});
+mustFail(() => new ReportedDamage(), {
+  "damage-real": (r) => r.answers(parts(DAMAGED)),
 });
 mustFail(() => new WireCopies(), {
   "wire-faithful": (r) => {

@@ -67,6 +67,7 @@ const kinds = fc.constantFrom(
         "settings",
         "abort-list",
         "expiry",
+        "offload",
       ].includes(kind),
   ),
 );
