@@ -294,6 +294,8 @@ export function withLessSettling(plan: Plan): Row[] {
   if (upgradeAtMs !== undefined) waits.unshift(upgraded);
   const { makesRoomAfterMs, ...impatient } = plan;
   if (makesRoomAfterMs !== undefined) waits.unshift(impatient);
+  const { store, ...withoutStore } = plan;
+  if (store !== undefined) waits.unshift(withoutStore);
   const { hasMachine, ...withoutMachine } = plan;
   if (hasMachine !== undefined) waits.unshift(withoutMachine);
   const { groupsEmptyFirst, ...joiningAtOnce } = plan;
