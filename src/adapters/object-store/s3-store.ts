@@ -6,6 +6,7 @@
 
 import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
+import { finished } from "node:stream/promises";
 import type { S3Client, S3ClientConfig } from "@aws-sdk/client-s3";
 import { concat } from "../../base/encoding/bytes.ts";
 import { inRounds } from "./object-cipher.ts";
@@ -115,7 +116,7 @@ export class S3Store implements ObjectStore, RangeStore {
       return await this.#request(0, watch, async (abortSignal, moved) => {
         const answer = await this.#client.send(command, { abortSignal });
         const { Body: body, ContentLength: length, ContentRange: sent } = answer;
-        const bytes = await download(body as AsyncIterable<Uint8Array>, moved);
+        const bytes = await download(body as Readable, moved);
         if (length !== undefined && length !== bytes.length)
           throw new StoreError(`the answer has ${bytes.length} of ${length} bytes`, true);
         // A server may answer a range with the whole object.
@@ -271,16 +272,15 @@ function* watched(parts: readonly Uint8Array[], { moved }: Watch): Generator<Uin
   }
 }
 
-async function download(
-  body: AsyncIterable<Uint8Array>,
-  moved: (bytes: number) => void,
-): Promise<Uint8Array> {
+async function download(body: Readable, moved: (bytes: number) => void): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
+  // PERF: iterating over the stream would copy the parts that arrive together.
+  body.on("data", (part: Uint8Array) => {
+    parts.push(part);
+    moved(part.length);
+  });
   try {
-    for await (const part of body) {
-      parts.push(part);
-      moved(part.length);
-    }
+    await finished(body);
   } catch (error) {
     throw new StoreError(`the answer was cut off: ${plain(error as Error)}`, true, error);
   }
