@@ -377,7 +377,7 @@ test("only old objects of this cluster that no topic lists are removed as orphan
   ]);
 });
 
-test("a restored cluster borrows the objects until it adopts them", async () => {
+test("a restored cluster borrows the objects until it adopts them, and that run can be replayed", async () => {
   await offloadedTopic("restored");
   const { writer = "" } = (await cluster.client.status()).offload ?? {};
   const [name = ""] = cluster.local.names;
@@ -385,7 +385,7 @@ test("a restored cluster borrows the objects until it adopts them", async () => 
   await cluster.run("backup --to backup");
   await cluster.local.stopAll();
   await cluster.run(`restore backup copy --node-name ${name} --address ${address}`);
-  const flags = `--data-dir copy --certs-dir .cairn/certs --node-name ${name} --peers ${name}=${address}`;
+  const flags = `--record recording --data-dir copy --certs-dir .cairn/certs --node-name ${name} --peers ${name}=${address}`;
   const agent = start(
     `agent ${flags} --offload-to ${store} --offload-key-file ${keys}`.split(" "),
     { cwd },
@@ -397,4 +397,7 @@ test("a restored cluster borrows the objects until it adopts them", async () => 
   const client = connect({ addresses: [address], credentials: cluster.credentials });
   onTestFinished(() => client.close());
   expect((await read("restored", {}, client)).map(Number)).toEqual(range(0, 1000));
+  agent.child.kill();
+  await agent.ended;
+  await cluster.run("sim --replay recording");
 });
