@@ -119,7 +119,7 @@ async function main(): Promise<void> {
     .option("--minutes <n>", "topics only: the length of the steady load (15)", positive)
     .option(
       "--megabytes <n>",
-      "topics only: the data of a new member, and the history (2048)",
+      "topics only: the data of a new member, the history, and offloading (2048)",
       positive,
     )
     .option("--segment-bytes <n>", "topics only: the size of segments (67108864)", positive)

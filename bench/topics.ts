@@ -23,6 +23,7 @@ import { Progress } from "../src/terminal/terminal.ts";
 import { type ArchiveSizes, filesIn, fill, MIB, mibOf, onCluster, settled } from "./archive/bed.ts";
 import { measureHistory, measureNewMember } from "./archive/copies.ts";
 import { measureManyKeys } from "./archive/keys.ts";
+import { measureOffloading } from "./archive/offload.ts";
 import { measureSteadyLoad } from "./archive/steady.ts";
 import { type Bed, cpuMsOf, onBed } from "./cluster-bed.ts";
 import { APPEND, BATCH_RECORDS, checked, medianOf, VALUE_BYTES } from "./cluster-run.ts";
@@ -58,6 +59,7 @@ export const TOPICS_PARTS: Readonly<Record<string, Part>> = {
   merged: measureMergedReads,
   member: measureNewMember,
   keys: measureManyKeys,
+  offload: measureOffloading,
 };
 
 const USUAL = { minutes: 15, megabytes: 2048, keys: 10_000_000, segmentBytes: 64 * MIB };

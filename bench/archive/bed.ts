@@ -25,6 +25,7 @@ export interface ArchiveSizes {
 export function onCluster<Result>(
   { segmentBytes }: ArchiveSizes,
   measure: (bed: Bed, client: CairnClient) => Promise<Result>,
+  flags: readonly string[] = [],
 ): Promise<Result> {
   const withClient = async (bed: Bed) => {
     const client = bed.library.connect({
@@ -37,7 +38,13 @@ export function onCluster<Result>(
       client.close();
     }
   };
-  return onBed(false, withClient, undefined, [], ["--segment-bytes", String(segmentBytes)]);
+  return onBed(
+    false,
+    withClient,
+    undefined,
+    [],
+    ["--segment-bytes", String(segmentBytes), ...flags],
+  );
 }
 
 export type SeenFile = Pick<Stats, "size" | "ino" | "birthtimeMs"> & { readonly name: string };

@@ -82,17 +82,22 @@ export function measureNewMember(sizes: ArchiveSizes): Promise<Row[]> {
   });
 }
 
-async function followerOf({ cairn }: Bed): Promise<string> {
+export async function followerOf({ cairn }: Bed): Promise<string> {
   return (await cairn.leader()).name === "n1" ? "n2" : "n1";
 }
 
 /** Wipes a member. Returns the time from its start until it has caught up. */
-async function replace(bed: Bed, client: CairnClient, name: string): Promise<number> {
+export async function replace(
+  bed: Bed,
+  client: CairnClient,
+  name: string,
+  flags: readonly string[] = [],
+): Promise<number> {
   const { local } = bed.cairn;
   const { commitIndex } = await client.status();
   await local.end(name, "SIGTERM");
   rmSync(path.join(bed.folder, name), { recursive: true });
-  await local.start(name);
+  await local.start(name, flags);
   const member = bed.library.connect({ addresses: [local.addressOf(name)], credentials: bed.pems });
   const signal = AbortSignal.timeout(JOIN_MS_MAX);
   return msOf(async () => {
