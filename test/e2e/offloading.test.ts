@@ -384,14 +384,16 @@ test("a restored cluster borrows the objects until it adopts them, and that run 
   const address = cluster.local.addressOf(name);
   await cluster.run("backup --to backup");
   await cluster.local.stopAll();
-  await cluster.run(`restore backup copy --node-name ${name} --address ${address}`);
+  await cluster.run(
+    `restore backup copy --offload-key-file ${keys} --node-name ${name} --address ${address}`,
+  );
   const flags = `--record recording --data-dir copy --certs-dir .cairn/certs --node-name ${name} --peers ${name}=${address}`;
   const agent = start(
     `agent ${flags} --offload-to ${store} --offload-key-file ${keys}`.split(" "),
     { cwd },
   );
   await agent.says(/became-leader/);
-  expect(await cluster.run("offload")).toMatch(/borrowed: \d+ objects/);
+  expect(await cluster.run("offload")).toMatch(/borrowed: \d+ object/);
   expect(await cluster.run("offload adopt --yes")).toContain("the cluster is independent");
   rmSync(path.join(store, writer), { recursive: true });
   const client = connect({ addresses: [address], credentials: cluster.credentials });
