@@ -309,6 +309,8 @@ test("a store that is away costs old reads, and after the backlog the appends of
   await client.createTopic("short", { settings: { localRetentionMs: 1, retentionMs: 3000 } });
   await client.changeSettings({ "offload-backlog-bytes": "3M" });
   renameSync(store, `${store}-away`);
+  const bringBack = () => void (existsSync(`${store}-away`) && renameSync(`${store}-away`, store));
+  onTestFinished(bringBack);
   const hasty = connect({ profile: cluster.profile, timeoutMs: 3000 });
   onTestFinished(() => hasty.close());
   await client.configureTopic("away", { settings: { localRetentionMs: 1 } });
@@ -332,7 +334,7 @@ test("a store that is away costs old reads, and after the backlog the appends of
   // Retention does not wait for uploads.
   await until(async () => (await client.describeTopic("short")).partitions[0]?.startOffset === 500);
 
-  renameSync(`${store}-away`, store);
+  bringBack();
   await client.topic("away").append(batch);
   expect(await numbersIn("away", { limit: 1500 })).toEqual(range(0, 1500));
   await client.changeSettings({ "offload-backlog-bytes": null });

@@ -66,7 +66,7 @@ export class FolderStore implements RangeStore {
           watch.moved();
         }
         await file.datasync();
-        await mkdir(path.dirname(target), { recursive: true, mode: 0o700 });
+        await this.#createFoldersOf(key);
         await rename(incoming, target);
         await syncFolders(path.dirname(target), this.name);
       } finally {
@@ -102,6 +102,17 @@ export class FolderStore implements RangeStore {
 
   close(): void {
     // No file stays open between operations.
+  }
+
+  /** One by one, because creating a store that has vanished would make its objects look missing. */
+  async #createFoldersOf(key: string): Promise<void> {
+    let folder = this.name;
+    for (const name of key.split("/").slice(0, -1)) {
+      folder = path.join(folder, name);
+      await mkdir(folder, { mode: 0o700 }).catch((error: NodeJS.ErrnoException) => {
+        if (error.code !== "EEXIST") throw error;
+      });
+    }
   }
 
   /** `folder` is empty, or ends with a slash. */

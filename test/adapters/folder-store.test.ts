@@ -1,0 +1,19 @@
+import { existsSync, renameSync } from "node:fs";
+import path from "node:path";
+import { expect, test } from "vitest";
+import { FolderStore } from "../../src/adapters/object-store/folder-store.ts";
+import { temporaryFolder } from "../cli/temporary.ts";
+
+const folder = path.join(temporaryFolder(), "store");
+
+test("a folder that vanishes during a write is away, and is not created again", async () => {
+  const store = new FolderStore(folder);
+  await store.prepare();
+  const watch = {
+    signal: new AbortController().signal,
+    moved: () => renameSync(folder, `${folder}-away`),
+  };
+  await expect(store.write("writer/4/object", [Uint8Array.of(1)], watch)).rejects.toThrow("ENOENT");
+  expect(existsSync(folder)).toBe(false);
+  await expect(store.read("writer/4/other", 0, 1, watch)).rejects.toThrow("ENOENT");
+});
