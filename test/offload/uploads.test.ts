@@ -289,6 +289,22 @@ test("disks that filled while the store was away are freed when it returns", () 
   expect(cluster.offsets("t")).toEqual(range(0, endOffset + 1));
 });
 
+test("a store that is too slow holds back its topics before the disks stop the others", () => {
+  const cluster = new Cluster(1, { workBytes: 60_000, cleanAfter: millis(200) });
+  cluster.create("t", { localRetentionMs: 1 });
+  cluster.create("local", { offload: false });
+  for (const { disk } of cluster.members) disk.fill(500_000, 0);
+  cluster.store.slowdown = 15;
+  const refusals = new Set<string>();
+  for (let nth = 0; nth < 1500; nth++) {
+    const answer = cluster.append(cluster.record(), { topic: { name: "t", partition: 0 } });
+    if (answer.kind === "fault") refusals.add(answer.fault.code);
+    cluster.wait(6);
+  }
+  expect([...refusals]).toEqual(["overloaded"]);
+  cluster.put("local", 5);
+});
+
 test.each([5, 15])("a trim to %i and a new partition during an upload stall nothing", (start) => {
   const cluster = new Cluster();
   cluster.create("t");

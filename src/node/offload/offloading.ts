@@ -44,7 +44,7 @@ const WARN_AGAIN = millis(60_000);
 
 const BACKLOG_FULL: Fault = {
   code: "overloaded",
-  what: "the object store fails, and too much waits for its upload (offload-backlog-bytes)",
+  what: "too much waits for an object store that fails or is slow (offload-backlog-bytes)",
   retryAfterMs: 1000,
 };
 
@@ -160,7 +160,7 @@ export class Offloading implements Duty {
     if (change === "stored" && sweep.isResting) sweep.schedule(now);
   }
 
-  /** Why records for a topic are refused; null unless the store fails and the backlog is full. */
+  /** Why records for a topic are refused; null unless too much waits for the store. */
   refusalFor(topicId: number): Fault | null {
     if (!this.#isRefusing) return null;
     const { topics } = this.#context.replica.state;
@@ -168,12 +168,16 @@ export class Offloading implements Duty {
     return topic === null || topics.localRetentionOf(topic) === null ? null : BACKLOG_FULL;
   }
 
-  /** A filling disk would soon stop every topic, so it lowers the limit. */
+  /**
+   * A large backlog alone is no reason: a topic has one when it begins to offload. But a full disk
+   * would stop every topic, so on a filling one appends wait for the uploads.
+   */
   get #isRefusing(): boolean {
-    if (!this.#uploads.isFailing) return false;
+    const { backlog, isFailing, objectBytesMax } = this.#uploads;
+    if (backlog.bytes === 0 || (!isFailing && backlog.bytes <= objectBytesMax)) return false;
     const { replica, duties } = this.#context;
-    const bytesMax = replica.state.settings.committed["offload-backlog-bytes"];
-    return this.#uploads.backlog.bytes > (duties.pressure === "plenty" ? bytesMax : 0);
+    if (duties.pressure !== "plenty") return true;
+    return isFailing && backlog.bytes > replica.state.settings.committed["offload-backlog-bytes"];
   }
 
   /** Why nothing can be offloaded through this node; null if it has a store. */

@@ -119,10 +119,10 @@ export class ObjectUploads {
     const { objectBytesMin = OBJECT_BYTES_MIN } = options.logSizes ?? {};
     const offloaded = this.#topics.offload.topic(topic.createdIndex)?.bytes ?? 0;
     const wanted = duties.pressure === "plenty" ? offloaded / GROWTH_DIVISOR : 0;
-    return bytes >= Math.max(objectBytesMin, Math.min(wanted, this.#objectBytesMax));
+    return bytes >= Math.max(objectBytesMin, Math.min(wanted, this.objectBytesMax));
   }
 
-  get #objectBytesMax(): number {
+  get objectBytesMax(): number {
     return this.#steps.context.options.logSizes?.objectBytesMax ?? OBJECT_BYTES_MAX;
   }
 
@@ -150,7 +150,7 @@ export class ObjectUploads {
     for (const { id, endOffset } of partitions.toSorted((a, b) => a.since - b.since)) {
       const offloadedEnd = this.#topics.offload.partition(id)?.endOffset ?? 0;
       let next = Math.max(offloadedEnd, this.#topics.committedRecords(id).startOffset) as Offset;
-      for (let end: number = endOffset; next < end && builder.bytes < this.#objectBytesMax; ) {
+      for (let end: number = endOffset; next < end && builder.bytes < this.objectBytesMax; ) {
         const read = yield* this.#steps.readLocal(id, next);
         if (read === null) break;
         if (read.entries.length === 0) throw gapIn(topic, id, next);
@@ -158,7 +158,7 @@ export class ObjectUploads {
           const { offset, count } = entry.partition as PartitionSpan;
           if (offset > next || entry.isCompacted === true) throw gapIn(topic, id, next);
           until ??= entry.timestamp + spanMs;
-          if (entry.timestamp > until || builder.bytes >= this.#objectBytesMax) end = next;
+          if (entry.timestamp > until || builder.bytes >= this.objectBytesMax) end = next;
           if (next >= end) break;
           const time = packing === null ? entry.timestamp : maxTimestampOf(entry, packing);
           builder.add(entry, time, abortedRangeIn(read, entry));
