@@ -48,6 +48,8 @@ function suite(name: string, include: string[], exclude: string[] = []) {
       setupFiles: "test/effort.ts",
       testTimeout: cases(name === "sim" ? 300_000 : 120_000),
       hookTimeout: 120_000,
+      // The default of one second would assert a time.
+      expect: { poll: { timeout: 60_000 } },
     },
   };
 }

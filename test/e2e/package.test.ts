@@ -48,7 +48,7 @@ beforeAll(async () => {
     symlinkSync(join(root, "node_modules", name), link);
   }
   server = await TestServer.start("n1", new MemoryCluster());
-}, 60_000);
+});
 
 afterAll(async () => {
   await server.stop();
