@@ -24,7 +24,7 @@ import {
   readRange,
 } from "./object-reads.ts";
 
-/** A block has at most this many bytes unless one frame is larger, and so has one request. */
+/** A block has at most this many bytes unless one frame is larger, and so has the request of a seek. */
 export const BLOCK_BYTES: number = 1024 * 1024;
 const CACHE_BYTES = 128 * BLOCK_BYTES;
 /** A search needs a few directories at once, so these limits do not shrink with the cache. */
@@ -105,7 +105,7 @@ export class ObjectCache {
     const { name, index, directoryBytes: cost } = object;
     const cached = touched(this.#directories, name);
     if (cached !== undefined) return cached;
-    return this.#load(now, name, object, directoryRangeOf(object), asker, (bytes) => {
+    return this.#load(now, [name], object, directoryRangeOf(object), asker, (bytes) => {
       const directory = decodeDirectory(bytes, object);
       if (typeof directory === "string") return corruptObject(name, 0, directory);
       const extents = new Map<Block, Extent>();
@@ -128,18 +128,12 @@ export class ObjectCache {
     object: ObjectRow,
     extent: Extent,
     block: Block,
-    asker: Asker,
+    asker: PartitionId,
   ): BlockRecords | Fault | "loading" {
-    const key = `${object.name}@${extent.position}`;
+    const key = keyOf(object, extent);
     const cached = touched(this.#extents, key);
-    if (cached === undefined) {
-      return this.#load(now, key, object, extent, asker, (bytes) => {
-        this.#keep(key, { isAhead: asker === null, ...decodeExtent(object, extent, bytes) });
-        return null;
-      });
-    }
+    if (cached === undefined) return this.#loadExtents(now, object, [extent], asker);
     const records = cached.blocks.get(block.position) as BlockRecords | Fault;
-    if (asker === null) return records;
     if (cached.isAhead) this.#aheadBytes -= cached.cost;
     cached.isAhead = false;
     if (!("code" in records)) return records;
@@ -148,6 +142,34 @@ export class ObjectCache {
     if (known === undefined) this.#fail(now, key, records);
     else if (now >= known.until) this.#evict(key, cached);
     return records;
+  }
+
+  /** If the first of these consecutive extents is missing, one request loads it and those after it. */
+  readAhead(now: Instant, object: ObjectRow, extents: readonly Extent[]): void {
+    const present = extents.findIndex((extent) => {
+      const key = keyOf(object, extent);
+      return touched(this.#extents, key) !== undefined || this.#loads.has(key);
+    });
+    if (present !== 0)
+      this.#loadExtents(now, object, present === -1 ? extents : extents.slice(0, present), null);
+  }
+
+  #loadExtents(now: Instant, object: ObjectRow, extents: readonly Extent[], asker: Asker) {
+    const { position } = extents[0] as Extent;
+    const range = { position, bytes: extents.reduce((sum, { bytes }) => sum + bytes, 0) };
+    const keys = extents.map((extent) => keyOf(object, extent));
+    return this.#load(now, keys, object, range, asker, (all) => {
+      for (const extent of extents) {
+        const at = extent.position - position;
+        const decoded = decodeExtent(
+          object,
+          extent,
+          all.subarray(at, at + extent.bytes) as FrozenBytes,
+        );
+        this.#keep(keyOf(object, extent), { isAhead: asker === null, ...decoded });
+      }
+      return null;
+    });
   }
 
   #keep(key: string, extent: CachedExtent): void {
@@ -169,21 +191,23 @@ export class ObjectCache {
   /** `accept` puts the bytes into the cache, or says why they are corrupt. */
   #load(
     now: Instant,
-    key: string,
+    keys: readonly string[],
     object: ObjectRow,
     range: ByteRange,
     asker: Asker,
     accept: (bytes: FrozenBytes) => Fault | null,
   ): Fault | "loading" {
+    // A request for several extents that fails says nothing about any one of them.
+    const key = keys.join();
     const failure = this.#failures.get(key);
     if (failure !== undefined && now < failure.until) return failure.fault;
     this.#failures.delete(key);
     if (!this.#loads.has(key) && this.#hasRoom(range.bytes, asker)) {
       const waiting = new Set<PartitionId>();
-      this.#loads.set(key, waiting);
+      for (const each of keys) this.#loads.set(each, waiting);
       this.#loadingBytes += range.bytes;
       readRange(this.#store, object, range, (read, later) => {
-        this.#loads.delete(key);
+        for (const each of keys) this.#loads.delete(each);
         this.#loadingBytes -= range.bytes;
         const fault = "code" in read ? read : accept(read);
         if (fault !== null) this.#fail(later, key, fault);
@@ -213,6 +237,10 @@ export class ObjectCache {
     this.#failures.set(key, { fault, until: after(now, pause) });
     this.#listener.failed(now, fault);
   }
+}
+
+function keyOf({ name }: ObjectRow, { position }: Extent): string {
+  return `${name}@${position}`;
 }
 
 function decodeExtent(

@@ -13,6 +13,8 @@ import { corruptObject } from "./object-reads.ts";
 /** A reader that goes through a partition has this much loaded ahead of it at most. */
 const AHEAD_BYTES_MAX = 16 * 1024 * 1024;
 const AHEAD_OBJECTS_MAX = 2;
+/** Each request costs CPU and money, so read-ahead asks for several extents at once. */
+const REQUEST_EXTENTS = 4;
 const READERS_MAX = 4096;
 
 /** The first block of a partition that has a record from `from` on, and reaches both times. */
@@ -120,11 +122,11 @@ export class ObjectReader {
     for (const object of topic.objects.slice(found.nth, found.nth + 1 + AHEAD_OBJECTS_MAX)) {
       const directory = left > 0 ? this.#cache.directory(now, object, null) : "loading";
       if (directory === "loading" || "code" in directory) return;
-      for (const ahead of blocksOf(directory, id)) {
-        if (ahead.firstOffset < block.endOffset || left <= 0) continue;
-        const extent = directory.extents.get(ahead) as Extent;
-        this.#cache.block(now, object, extent, ahead, null);
-        left -= extent.bytes;
+      const later = blocksOf(directory, id).filter((each) => each.firstOffset >= block.endOffset);
+      const extents = [...new Set(later.map((each) => directory.extents.get(each) as Extent))];
+      for (let nth = 0; nth < extents.length && left > 0; nth++) {
+        this.#cache.readAhead(now, object, extents.slice(nth, nth + REQUEST_EXTENTS));
+        left -= (extents[nth] as Extent).bytes;
       }
     }
   }

@@ -158,3 +158,16 @@ test("a seek among many objects costs few requests, and a replay reads each bloc
   expect(cluster.offsets("t")).toEqual(range(0, 700));
   expect(gets(cluster) - before).toBeLessThanOrEqual(3 * cluster.objects.length);
 });
+
+test("reading ahead asks for several blocks at once", () => {
+  const cluster = new Cluster(1, { logSizes: { objectBlockBytes: 1100, objectBytesMin: 1 } });
+  cluster.create("t", { offload: false });
+  cluster.put("t", 200);
+  cluster.wait(2000);
+  cluster.configure("t", { offload: true });
+  cluster.offloadAll("t");
+  const before = gets(cluster);
+  expect(cluster.offsets("t")).toEqual(range(0, 200));
+  // There are 100 blocks.
+  expect(gets(cluster) - before).toBeLessThan(32);
+});
