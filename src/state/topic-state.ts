@@ -399,7 +399,8 @@ export class TopicState {
     let what = faultOfOffload(settings, this.offload.topic(id, LATEST) !== null);
     const isCompacted = (known?.settings.cleanup ?? "delete") !== "delete";
     if (settings.offload === true && (isCompacted || this.offload.wasCompacted(id, LATEST)))
-      what ??= "a topic that was compacted cannot offload, because its offsets may have gaps";
+      what ??=
+        "a topic that was compacted, or restored with missing records, may have gaps and cannot offload";
     if (what === null) return null;
     const fault: Fault = { code: "invalid-topic", topic: change.name, what };
     return { fault, dependsOn: this.#history.end };
