@@ -77,6 +77,16 @@ test("a reader that waits for the store hears at once that its records have expi
   expect(answer()).toMatchObject({ parts: [{ result: { code: "offset-out-of-range" } }] });
 });
 
+test("a trimmed object is dropped even if one read of its directory fails", () => {
+  const cluster = filled();
+  const [first, ...rest] = cluster.objects;
+  let reads = 0;
+  cluster.intercept = (_, { kind }) => (kind === "get" && ++reads === 1 ? AWAY : undefined);
+  cluster.trim("t", 30);
+  cluster.until(() => !cluster.objects.includes(first as string));
+  expect(cluster.objects).toEqual(rest);
+});
+
 test("a trim past a lost object lets the list go on", () => {
   const cluster = filled();
   cluster.store.objects.delete(cluster.objects[0] as string);

@@ -75,25 +75,13 @@ export class ObjectExpiry {
     return newest.slice(0, objects.length).findLastIndex((at) => time - at > retentionMs) + 1;
   }
 
-  /** Where the partitions begin without the first `count` objects. Both neighbours know that. */
+  /** Where the partitions begin without the first `count` objects. */
   *#startsAfter({ id, objects }: OffloadedTopic, count: number): Task<PartitionStart[]> {
+    if (count < objects.length) return yield* this.#endsOf(objects, count - 1);
     const topics = this.#topics;
-    const next = objects[count];
-    if (next === undefined) {
-      const partitions = topics.withId(id)?.partitions ?? [];
-      const all = partitions.flatMap((each) => topics.offload.partition(each) ?? []);
-      return all.map(({ id, endOffset }) => ({ id, startOffset: endOffset }));
-    }
-    const starts: PartitionStart[] = [];
-    const steps = this.#steps;
-    function* read(object: ObjectRow, side: "before" | "after"): Task<void> {
-      const { directory } = yield* steps.readDirectory(object);
-      for (const row of directory.partitions.values())
-        starts.push({ id: row.id, startOffset: row[side].endOffset });
-    }
-    if ((yield* attempt(read(next, "before"))) !== null)
-      yield* read(objects[count - 1] as ObjectRow, "after");
-    return starts;
+    const partitions = topics.withId(id)?.partitions ?? [];
+    const all = partitions.flatMap((each) => topics.offload.partition(each) ?? []);
+    return all.map(({ id, endOffset }) => ({ id, startOffset: endOffset }));
   }
 
   *#dropTrimmed({ createdIndex: topicId, partitions }: Topic): Task<void> {
@@ -106,8 +94,7 @@ export class ObjectExpiry {
     if (!partitions.some((id) => offload.startOf(id) < (offload.partition(id)?.endOffset ?? 0)))
       low = high;
     for (let nth = 0; low < high; nth = (low + high) >>> 1) {
-      const found = yield* this.#firstReadable(listed.objects.slice(nth, high));
-      if (found.isTrimmed) low = nth + found.nth + 1;
+      if (yield* this.#isTrimmed(listed.objects, nth)) low = nth + 1;
       else high = nth;
     }
     if (low > 0) yield* this.#drop(topicId, listed.objects[low - 1] as ObjectRow, []);
@@ -115,21 +102,27 @@ export class ObjectExpiry {
     if (oldest !== undefined) this.#checked.set(oldest, sum);
   }
 
-  /** Whether an object and all earlier ones are trimmed. The next one answers for a damaged one. */
-  *#firstReadable(objects: readonly ObjectRow[]): Task<{ nth: number; isTrimmed: boolean }> {
-    const { offload } = this.#topics;
+  /** Whether an object and all earlier ones are trimmed. */
+  *#isTrimmed(objects: readonly ObjectRow[], nth: number): Task<boolean> {
+    const ends = yield* this.#endsOf(objects, nth);
+    return ends.every(({ id, startOffset }) => this.#topics.offload.startOf(id) >= startOffset);
+  }
+
+  /** Where the partitions end in an object and all earlier ones. The next object knows that, too. */
+  *#endsOf(objects: readonly ObjectRow[], nth: number): Task<PartitionStart[]> {
     const steps = this.#steps;
-    let isTrimmed = false;
-    function* check(object: ObjectRow): Task<void> {
-      const rows = [...(yield* steps.readDirectory(object)).directory.partitions.values()];
-      isTrimmed = rows.every(({ id, after }) => offload.startOf(id) >= after.endOffset);
+    const ends: PartitionStart[] = [];
+    function* read(object: ObjectRow, side: "before" | "after"): Task<void> {
+      const { directory } = yield* steps.readDirectory(object);
+      for (const row of directory.partitions.values())
+        ends.push({ id: row.id, startOffset: row[side].endOffset });
     }
-    const [first, second] = objects as [ObjectRow, ObjectRow?];
-    const problem = yield* attempt(check(first));
-    if (problem === null) return { nth: 0, isTrimmed };
-    if (second === undefined) throw problem;
-    yield* check(second);
-    return { nth: 1, isTrimmed };
+    const problem = yield* attempt(read(objects[nth] as ObjectRow, "after"));
+    if (problem === null) return ends;
+    const next = objects[nth + 1];
+    if (next === undefined) throw problem;
+    yield* read(next, "before");
+    return ends;
   }
 
   *#drop(topicId: number, last: ObjectRow, starts: readonly PartitionStart[]): Task<void> {
