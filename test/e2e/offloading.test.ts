@@ -61,9 +61,15 @@ async function fill(topic: string, from: number, to: number): Promise<void> {
   }
 }
 
-/** All records become due together, so that no rest is too small for an object. Later ones stay local. */
+/**
+ * After this, a local retention of 1 ms makes all records due together. Otherwise the last ones may be
+ * too few for an object. The leader judges ages by the members' clocks, which it knows to a second.
+ */
+const letAge = () => sleep(1100);
+
+/** Later records stay local. */
 async function offloadAll(topic: string, endOffset: number): Promise<void> {
-  await sleep(10);
+  await letAge();
   await cluster.client.configureTopic(topic, { settings: { localRetentionMs: 1 } });
   await cluster.offloaded(topic, endOffset);
   await cluster.client.configureTopic(topic, { settings: LOCAL });
@@ -141,6 +147,7 @@ describe("offloaded records of committed and aborted transactions", () => {
       await (isAborted ? expect(work).rejects.toThrow(RangeError) : work);
     }
     await sleep(1000);
+    await letAge();
     await cluster.run(`topics configure ${topic} --local-retention 1s`);
     await cluster.offloaded(topic, 600, 600, 600);
   });
@@ -276,6 +283,7 @@ test("offloading can be switched on late, off, and on again", async () => {
   const { client } = cluster;
   await client.createTopic("toggled");
   await fill("toggled", 0, 1000);
+  await letAge();
   await cluster.run("topics configure toggled --local-retention 1ms");
   await cluster.offloaded("toggled", 1000);
   expect(await cluster.run("topics configure toggled --offload off")).toContain(
@@ -286,6 +294,7 @@ test("offloading can be switched on late, off, and on again", async () => {
   ).rejects.toThrow("cannot be compacted");
   await fill("toggled", 1000, 2000);
   expect(await numbersIn("toggled")).toEqual(range(0, 2000));
+  await letAge();
   await cluster.run("topics configure toggled --offload on --partitions 2");
   await cluster.offloaded("toggled", 2000);
   expect(await numbersIn("toggled")).toEqual(range(0, 2000));
