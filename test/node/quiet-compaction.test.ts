@@ -21,7 +21,7 @@ let node: ReturnType<typeof runAlone>;
 
 function append(draft: Draft, place = {}): void {
   node.wait(20);
-  expect(node.ask({ kind: "append", draft, expectedEndOffset: null, ...place }).kind).not.toBe(
+  expect(node.ask({ kind: "append", draft, expectedEndOffset: null, ...place })).not.toHaveProperty(
     "fault",
   );
 }
@@ -51,7 +51,12 @@ function records(from = 0): string[] {
 
 beforeEach(() => {
   node = runAlone({
-    options: { featureLevelMax: 2, segmentBytesMax: 4096, cleanAfter: millis(PATIENCE_MS) },
+    options: {
+      featureLevelMax: 2,
+      segmentBytesMax: 4096,
+      reserveEntriesBytes: 4096,
+      cleanAfter: millis(PATIENCE_MS),
+    },
   });
   const settings = { ...TOPIC_SETTINGS, cleanup: "compact", tombstoneMs: 100 } as const;
   const change = { kind: "create", name: "prices", partitions: 1, settings } as const;
@@ -64,11 +69,7 @@ beforeEach(() => {
 });
 
 function expectIdle(): void {
-  const read = vi.spyOn(Compacting.prototype, "read");
-  node.wait(2 * DAY_MS);
-  const passes = read.mock.calls.length;
-  read.mockRestore();
-  expect(passes).toBe(0);
+  expect(passesDuring(() => node.wait(2 * DAY_MS))).toBe(0);
 }
 
 test("a deleted key goes although the active segment never fills", () => {
@@ -122,4 +123,37 @@ test.each([
   for (let key = 0; key < 5; key++) put(`key-${key}`, "new");
   node.wait(30 * PATIENCE_MS);
   expect(records().includes("key-1:secret")).toBe(waits);
+});
+
+function passesDuring(work: () => void): number {
+  const begin = vi.spyOn(Compacting.prototype, "begin");
+  work();
+  const passes = begin.mock.results.filter(({ value }) => value).length;
+  begin.mockRestore();
+  return passes;
+}
+
+test("records that are too young are not read again until they are old enough", () => {
+  settle({ compactAfterMs: 200 * PATIENCE_MS });
+  put("key-1", "new");
+  node.wait(30 * PATIENCE_MS);
+  expect(passesDuring(() => node.wait(100 * PATIENCE_MS))).toBe(0);
+  expect(records()).toContain("key-1:secret");
+  node.wait(2 * DAY_MS);
+  expect(records()).not.toContain("key-1:secret");
+});
+
+test("a steady load with a lag is compacted by its ratio, not in every round", () => {
+  settle({ compactAfterMs: 200 * PATIENCE_MS });
+  const load = (rounds: number) => {
+    for (let round = 0; round < rounds; round++) {
+      put(`key-${round % 100}`, "new");
+      node.wait(PATIENCE_MS);
+    }
+  };
+  load(400);
+  const passes = passesDuring(() => load(300));
+  expect(passes).toBeGreaterThan(0);
+  expect(passes).toBeLessThan(10);
+  expect(records()).not.toContain("key-1:secret");
 });

@@ -22,7 +22,7 @@ import {
 } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
 import { controlDraft } from "../../entries/control.ts";
-import type { Entry } from "../../entries/entry.ts";
+import type { Entry, EntryHead } from "../../entries/entry.ts";
 import { compactWithinMs } from "../../entries/topics.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import type { Packing } from "../../ports/packing.ts";
@@ -65,7 +65,11 @@ interface Known {
   readonly retryWait: number;
   /** The last compaction ended here, because the keys did not fit into memory; else null. */
   readonly rest: { readonly from: Offset; readonly found: Found } | null;
+  /** The last compaction ended at this entry, because it was too young or undecided; else null. */
+  readonly held: Moment | null;
 }
+
+type Moment = Pick<EntryHead, "index" | "timestamp">;
 
 /** What a compaction has found, from the first record on. */
 interface Found {
@@ -103,14 +107,14 @@ interface Chosen {
   lastRead: LogIndex;
   /** "held": the next records may not be compacted yet. "rest": their keys did not fit. */
   state: "reading" | "whole" | "held" | "rest" | "failed";
+  held: Moment | null;
 }
 
 interface Job {
   readonly latest: LatestRecords;
   /** The entry up to which a checkpoint covers the log. */
   readonly upTo: LogIndex;
-  /** Log time at the beginning, plus the time for which it has stood still. */
-  readonly time: WallMs;
+  readonly began: Moment;
   /** The last entry that had changed a topic. */
   readonly changedIndex: LogIndex;
   /** The transactions that were read are decided by this entry; 0 if there were none. */
@@ -199,7 +203,7 @@ export class Compacting {
 
   /** Chooses the partitions that are worth it; false if there are none. */
   begin(now: Instant, upTo: LogIndex = NO_LIMIT): boolean {
-    const { state, logTimeSince = now } = this.#replica;
+    const { state } = this.#replica;
     const topics = state.topics.compacted;
     if (topics.length === 0) this.reset();
     const ids = new Set(topics.flatMap(({ partitions }) => partitions));
@@ -220,12 +224,38 @@ export class Compacting {
       ),
       decidedBy: NO_INDEX,
       upTo: NO_INDEX,
-      time: (state.committed.timestamp + Math.floor((now - logTimeSince) / 1000)) as WallMs,
+      began: this.#present(now),
       changedIndex: state.topics.topicsChangedIndex,
       waiting,
       read: [],
     };
     return true;
+  }
+
+  /** The commit index, and log time plus the time for which it has stood still. */
+  #present(now: Instant): Moment {
+    const { state, logTimeSince = now } = this.#replica;
+    const { index, timestamp } = state.committed;
+    return { index, timestamp: (timestamp + Math.floor((now - logTimeSince) / 1000)) as WallMs };
+  }
+
+  /** Whether an entry of the partition may not be compacted yet. */
+  #isHeld({ index, timestamp }: Moment, id: PartitionId, topic: Topic, present: Moment): boolean {
+    // After log time was set back, earlier entries have times in the future.
+    const time = index <= present.index ? Math.min(timestamp, present.timestamp) : timestamp;
+    if (time > present.timestamp - topic.settings.compactAfterMs) return true;
+    return index >= (this.#replica.state.topics.ranges.firstOpen(id)?.index ?? NO_LIMIT);
+  }
+
+  /**
+   * The estimated share of the unread records that a pass could compact now. If all of them counted,
+   * a topic with `compactAfterMs` would be read again in every round.
+   */
+  #shareOfOld(now: Instant, topic: Topic, id: PartitionId, { held, at }: Known): number {
+    if (held === null) return 1;
+    if (this.#isHeld(held, id, topic, this.#present(now))) return 0;
+    const lag = millis(topic.settings.compactAfterMs);
+    return now - at >= lag ? 1 : (now - at) / lag;
   }
 
   #choose(now: Instant, topic: Topic, id: PartitionId, upTo: LogIndex): Chosen | null {
@@ -238,7 +268,7 @@ export class Compacting {
     // The last pass could not clean the active segment. Once that is sealed, it counts as a change.
     const left = known.through < found.lastRead && found.lastRead <= this.#sealedTo ? 1 : 0;
     const added = known.through < upTo ? endOffset - Math.max(known.end, startOffset) : 0;
-    const changes = Math.max(0, added) + due + left;
+    const changes = Math.max(0, added) * this.#shareOfOld(now, topic, id, known) + due + left;
     const waited = (now - known.at) / this.#patience;
     const isEnough =
       changes > 0 &&
@@ -256,7 +286,7 @@ export class Compacting {
       (now - known.at) / 1000 >= compactWithinMs(topic.settings) / 2;
     if (!isEnough && !isOverdue && !isUrgent && rest === null) return null;
     const from = Math.max(rest?.from ?? 0, startOffset) as Offset;
-    const unread = { end: from, lastIndex: NO_INDEX, lastRead: NO_INDEX };
+    const unread = { end: from, lastIndex: NO_INDEX, lastRead: NO_INDEX, held: null };
     return { id, topic, from, deletionsBefore, ...unread, state: "reading" };
   }
 
@@ -310,15 +340,15 @@ export class Compacting {
 
   #hasRead(job: Job, chosen: Chosen, read: LogRead): void {
     const { keysBytesMax = KEYS_BYTES_MAX } = this.#sizes;
-    const { topics, committed } = this.#replica.state;
-    const firstOpen = topics.ranges.firstOpen(chosen.id)?.index ?? NO_LIMIT;
+    const { committed } = this.#replica.state;
+    const isHeld = (entry: Entry) => this.#isHeld(entry, chosen.id, chosen.topic, job.began);
     if (
       read.kind === "entries" &&
       read.entries.some(({ transaction }) => transaction !== undefined)
     )
       job.decidedBy = committed.index;
     chosen.state =
-      read.kind === "failed" ? "failed" : take(job, chosen, read.entries, firstOpen, keysBytesMax);
+      read.kind === "failed" ? "failed" : take(job, chosen, read.entries, isHeld, keysBytesMax);
     if (chosen.state === "reading") return;
     job.waiting.shift();
     job.read.push(chosen);
@@ -331,7 +361,7 @@ export class Compacting {
     const job = this.#job;
     this.#job = null;
     if (job === null) return;
-    for (const { id, topic, end, lastIndex, lastRead, state, deletionsBefore } of job.read) {
+    for (const { id, topic, end, lastIndex, lastRead, state, held, deletionsBefore } of job.read) {
       const before = this.#known.get(id);
       if (before === undefined) continue;
       const { rest } = before;
@@ -356,7 +386,7 @@ export class Compacting {
         this.#notice("warn", "compaction-failed", { ...place, offset: end, why });
       } else {
         const through = Math.max(before.through, found.through) as LogIndex;
-        this.#known.set(id, { at: now, end, found, through, retryWait, rest: null });
+        this.#known.set(id, { at: now, end, found, through, retryWait, rest: null, held });
         const { endOffset } = this.#replica.state.topics.committedRecords(id);
         if (!hasFailed && (state === "held" || end >= endOffset))
           this.#replica.staleKeys?.caughtUp(id);
@@ -413,7 +443,7 @@ function changesPerKey({ settings }: Topic): number {
 }
 
 function firstSight(at: Instant, end: Offset): Known {
-  return { at, end, found: NOTHING, through: NO_INDEX, retryWait: 0, rest: null };
+  return { at, end, found: NOTHING, through: NO_INDEX, retryWait: 0, rest: null, held: null };
 }
 
 function earlierOf(index: LogIndex, other = index): LogIndex {
@@ -425,12 +455,12 @@ function take(
   job: Job,
   chosen: Chosen,
   entries: readonly Entry[],
-  firstOpen: LogIndex,
+  isHeld: (entry: Entry) => boolean,
   keysBytesMax: number,
 ): Chosen["state"] {
-  const youngest = job.time - chosen.topic.settings.compactAfterMs;
   for (const entry of entries) {
-    if (entry.timestamp > youngest || entry.index >= firstOpen) {
+    if (isHeld(entry)) {
+      chosen.held = { index: entry.index, timestamp: entry.timestamp };
       chosen.lastIndex = (entry.index - 1) as LogIndex;
       return "held";
     }
