@@ -186,12 +186,12 @@ export class KafkaProcess implements Session {
         group?.errorCode === ERROR.none ? group.topics[0]?.partitions[0] : undefined,
     );
     if (stored === null) return false;
-    const position = { topic, partition, next: Math.max(0, stored.committedOffset) };
-    for (let from = -1; from < position.next; ) {
-      from = position.next;
+    const position: Position = { topic, partition, next: Math.max(0, stored.committedOffset) };
+    // A response is also empty if the object store is slower than its wait.
+    do {
       const consumed = await fetchCommitted(environment, this.#client, position);
       if (consumed.length > 0) return this.#transact(consumed, position);
-    }
+    } while (position.next < (position.stable ?? -1));
     return true;
   }
 

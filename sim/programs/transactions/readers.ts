@@ -21,6 +21,8 @@ export interface Position {
   readonly topic: string;
   readonly partition: number;
   next: number;
+  /** The stable offset in the last Fetch response; -1 after an error. */
+  stable?: number;
 }
 
 /** Moves `position` to `end`, and returns the ids of the records. */
@@ -86,6 +88,7 @@ export async function fetchCommitted(
   if (socket !== null && result?.errorCode === ERROR.offsetOutOfRange)
     position.next = (await offsetAt(socket, topic, partition, EARLIEST)) ?? fetchOffset;
   else if (result?.errorCode !== ERROR.none) client.disconnect();
+  position.stable = result?.lastStableOffset ?? -1;
 
   const ranges = new Set(result?.abortedTransactions);
   const aborted = new Set<number>();
