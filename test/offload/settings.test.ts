@@ -99,7 +99,7 @@ test.each<[Values, string]>([
   [{ "cleanup.policy": "compact,delete" }, "cannot be compacted"],
   [{ "retention.bytes": "4096" }, "retention by size"],
   [{ "retention.ms": "1000", "local.retention.ms": "2000" }, "longer than the retention"],
-])("Kafka's clients are told why %o cannot offload", async (values, why) => {
+])("Kafka's error says why a topic with %o cannot offload", async (values, why) => {
   for (const validateOnly of [true, false]) {
     const result = await create(
       "refused",

@@ -25,7 +25,7 @@ interface Asked {
   readonly maxWaitMs?: number;
 }
 
-/** Records are told by their offsets, and brokers by their places. */
+/** The result names records by their offsets, and brokers by their positions in the cluster. */
 type Outcome = { offsets: number[] } | { sentTo: number } | { errorCode: number };
 
 async function clusterOf({ context, connect, partsFor, stage }: Environment) {
