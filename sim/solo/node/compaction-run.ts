@@ -70,8 +70,8 @@ export class CompactionRun {
   readonly #remains = new Map<Entry, Uint8Array | null>();
   readonly #reports = new Map<MemberId, Map<PartitionId, number>>();
   readonly #looks = new Map<PartitionId, Look[]>();
-  /** Where each partition ended at its last pass. */
-  readonly #readTo = new Map<PartitionId, number>();
+  /** Where each partition ended at its last pass, and when that was. */
+  readonly #readTo = new Map<PartitionId, { readonly offset: number; readonly at: number }>();
   #pass: Pass | null = null;
   #isCalm = false;
 
@@ -274,12 +274,15 @@ export class CompactionRun {
       ids.sort(),
     );
     for (const id of this.#readTo.keys()) if (!ids.includes(id)) this.#readTo.delete(id);
-    const isDue = ids.some((id) => {
-      const { startOffset, endOffset } = state.topics.committedRecords(id);
-      const readTo = this.#readTo.get(id);
-      const added = endOffset - Math.max(readTo ?? 0, startOffset);
-      return this.#hasRoom && added >= RECORDS_MIN;
-    });
+    const isDue = topics.some(({ partitions, settings }) =>
+      partitions.some((id) => {
+        const { startOffset, endOffset } = state.topics.committedRecords(id);
+        const { offset = 0, at = -Infinity } = this.#readTo.get(id) ?? {};
+        const added = endOffset - Math.max(offset, startOffset);
+        // Until then, what the last pass has left may still be too young.
+        return this.#hasRoom && added >= RECORDS_MIN && now - at >= settings.compactAfterMs;
+      }),
+    );
     demand(this.#pass !== null || !isDue, "a pass begins when a partition has changed enough");
     return this.#pass !== null;
   }
@@ -336,7 +339,7 @@ export class CompactionRun {
         const first = before.find((each) => !isReplaced(each, before))?.offset ?? 0;
         if (settings.cleanup === "compact" && first > startOffset)
           trims.set(id, { startOffset: first });
-        this.#readTo.set(id, (before.at(-1)?.offset ?? 0) + 1);
+        this.#readTo.set(id, { offset: (before.at(-1)?.offset ?? 0) + 1, at: log.now });
         for (const entry of log.entriesOf(id, cleanedTo)) this.#shorten(id, entry);
         const after = this.#keptOf(id, pass.upTo ?? 0);
         const old = before.filter(
