@@ -680,6 +680,7 @@ export const FUZZER_NAMES = [
   "clocks",
   "digests",
   "archive",
+  "transactions",
 ] as const;
 export type FuzzerName = (typeof FUZZER_NAMES)[number];
 

@@ -1,5 +1,5 @@
-// A log in memory for the solo runs of retention and compaction: its state, the role of its node,
-// and the verdicts about proposals. The solo run of the state checks what the state answers.
+// A log in memory for the solo runs of retention, compaction and transactions: its state, the role of
+// its node, and the verdicts about proposals. The solo run of the state checks what the state answers.
 
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import type {
