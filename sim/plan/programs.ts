@@ -18,8 +18,9 @@ export const TRANSACTION_PROTOCOLS = ["cairn", "kafka", "kafka-2"] as const;
 /**
  * What happens in the middle of a transaction. "zombie": the process pauses, and its successor starts.
  * "stall": it pauses, perhaps beyond the timeout. "late-requests": those of its last one arrive again.
- * "late-commit", only with Cairn's client: its commit arrives when the next transaction is about to begin.
- * "cut", also only with that client: it is cut off until it has lost its partitions, and then goes on.
+ * The others strike only Cairn's client. "late-commit": its commit arrives when the next transaction is
+ * about to begin. "cut": it is cut off until it has lost its partitions, and then goes on.
+ * "lost-abort": its abort never arrives. "lost-answer": its commit arrives, but no answer to it.
  */
 export const TRANSACTION_FAULTS = [
   "none",
@@ -30,6 +31,8 @@ export const TRANSACTION_FAULTS = [
   "late-requests",
   "late-commit",
   "cut",
+  "lost-abort",
+  "lost-answer",
 ] as const;
 
 /**

@@ -18,6 +18,8 @@ export const WEIGHTS = {
   "restored-transactions":      [    2,    3,   0,    0,      0,        0,        0,       0,   0],
   "small-disks":                [    6,    6,   0,    0,      0,        0,        0,       0,   0],
   "offload-steps":              [    9,    9,   0,    0,      0,        0,        0,       0,   0],
+  "kafka-steps":                [   16,   10,   0,    0,      0,        0,        0,       0,   0],
+  "library-steps":              [   20,   10,   0,    0,      0,        0,        0,       0,   0],
   "restored-objects":           [    2,    3,   0,    0,      0,        0,        0,       0,   0],
   "measured-disks":             [   25,   25,  25,   25,     25,       25,       25,      25,   0],
   "spare-nodes":                [   15,   25,  25,   25,     25,       25,        0,       0,  25],
@@ -156,6 +158,7 @@ export const WEIGHTS = {
   // Fuzzers of single components (sim/solo)
   //                            quick swarm calm disks network unbounded discovery operator long
   "fuzz-state":                 [   22,   44,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-transactions":          [   30,   60,   0,    0,      0,        0,        0,       0,   0],
   "fuzz-groups":                [   24,   48,   0,    0,      0,        0,        0,       0,   0],
   "fuzz-retention":             [   30,   60,   0,    0,      0,        0,        0,       0,   0],
   "fuzz-compaction":            [   25,   50,   0,    0,      0,        0,        0,       0,   0],

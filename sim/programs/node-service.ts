@@ -35,6 +35,9 @@ const MIB = 1024 * 1024;
 const UNSENT_MAX = 4;
 /** One service in this many lacks the calls for many partitions, as earlier releases do. */
 const OLD_EVERY = 4;
+/** In one service of this many, answers come late, so that the node works between a handler's steps. */
+const SLOW_EVERY = 3;
+const SLOW_MICROS = 1500;
 const NEW_METHODS = ["/cairn.v1.Log/AppendBatches", "/cairn.v1.Log/Fetch"];
 /** The plan administers the cluster, so programs may call only the Admin methods for settings. */
 const FOR_OPERATORS = /^\/cairn\.v1\.Admin\/(?!\w+Settings$)/;
@@ -83,6 +86,7 @@ export class NodeService {
   readonly #methods: ServedMethods;
   readonly #loop: EventLoop;
   readonly #isOld: boolean;
+  readonly #isSlow: boolean;
   #isExpiring = false;
 
   /** `nth` counts the services of a run, from 1. */
@@ -138,6 +142,7 @@ export class NodeService {
       },
     );
     this.#isOld = nth % OLD_EVERY === 0;
+    this.#isSlow = prng.chance(1, SLOW_EVERY);
   }
 
   get isUp(): boolean {
@@ -153,7 +158,9 @@ export class NodeService {
 
   answered(answer: Answer): void {
     const requestId = (answer.requestId % REQUEST_IDS) as RequestId;
-    this.#loop.soon(() => this.run(() => this.#service.answer({ ...answer, requestId })));
+    const deliver = () => this.run(() => this.#service.answer({ ...answer, requestId }));
+    if (this.#isSlow) this.#loop.after(SLOW_MICROS, deliver);
+    else this.#loop.soon(deliver);
   }
 
   #after(delayMs: number, task: () => void): () => void {

@@ -86,16 +86,13 @@ export const GROUP_RULES: readonly Rule[] = [
       ({ errorCode, groupId: group, topics }) => [
         { code: errorCode, group, none: ALWAYS },
         ...topics.flatMap(({ name: topic, partitions }) =>
-          partitions.flatMap(({ errorCode: code, partitionIndex: partition, committedOffset }) => {
+          partitions.map(({ errorCode: code, partitionIndex: partition, committedOffset }) => {
             const isPending = (at: LogView) => at.isPending(group, topic, partition);
-            const about = { code, group, topic, partition, unstableOffsetCommit: isPending };
-            return [
-              {
-                ...about,
-                none: (at: LogView) => at.offset(group, topic, partition) === committedOffset,
-              },
-              { ...about, none: (at: LogView) => !requireStable || !isPending(at) },
-            ];
+            // A stable offset is no older than the end of the transactions that the request met.
+            const none = (at: LogView) =>
+              at.offset(group, topic, partition) === committedOffset &&
+              (!requireStable || at.hasBeen((then) => !isPending(then)));
+            return { code, group, topic, partition, unstableOffsetCommit: isPending, none };
           }),
         ),
       ],

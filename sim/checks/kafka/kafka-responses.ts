@@ -70,7 +70,7 @@ export class KafkaResponses extends Checker {
     const name = NAMES.get(claim.code) ?? "unknownServerError";
     const isTrue = claim[name] ?? MEANINGS[name];
     for (let index = to; index >= from; index--)
-      if (isTrue?.(new LogView(this.#truth, this.#led, index), claim)) return true;
+      if (isTrue?.(new LogView(this.#truth, this.#led, index, from), claim)) return true;
     return false;
   }
 }

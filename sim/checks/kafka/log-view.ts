@@ -26,15 +26,23 @@ export class LogView {
   readonly #truth: GroundTruth;
   /** The last term in which each node has led, by now. */
   readonly #led: ReadonlyMap<string, number>;
+  /** The oldest state that the response may show. */
+  readonly #first: number;
 
-  constructor(truth: GroundTruth, led: ReadonlyMap<string, number>, index: number) {
+  constructor(truth: GroundTruth, led: ReadonlyMap<string, number>, index: number, first: number) {
+    this.#first = first;
     this.#truth = truth;
     this.#led = led;
     this.index = index;
   }
 
   get before(): LogView {
-    return new LogView(this.#truth, this.#led, this.index - 1);
+    return new LogView(this.#truth, this.#led, this.index - 1, this.#first);
+  }
+
+  /** Whether something is true in this state, or in an earlier one since the request. */
+  hasBeen(isTrue: (at: LogView) => boolean): boolean {
+    return isTrue(this) || (this.index > this.#first && this.before.hasBeen(isTrue));
   }
 
   get term(): number {

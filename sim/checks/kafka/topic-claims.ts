@@ -126,10 +126,12 @@ export const TOPIC_RULES: readonly Rule[] = [
   ),
   rule(Fetch, (request, { responses }) =>
     responses.flatMap(({ topic: name, topicId, partitions }, nth) =>
-      partitions.map(({ errorCode: code, partitionIndex: partition, ...told }, place) => {
+      partitions.map(({ errorCode: code, partitionIndex: partition, ...told }) => {
         const topicAt = (at: LogView) => name || at.topicWithId(topicId)?.name;
         const bounds = (at: LogView) => at.bounds(topicAt(at), partition);
-        const offset = request.topics[nth]?.partitions[place]?.fetchOffset ?? 0;
+        const asked = request.topics[nth]?.partitions.find((each) => each.partition === partition);
+        // In a session an earlier request may have named the offset. Then the consumer checks it.
+        const offset = asked?.fetchOffset ?? -1;
         return {
           ...{ code, topic: name, partition, isLocal: true },
           none: (at) =>

@@ -3,6 +3,7 @@
 
 import type { Target } from "../plan.ts";
 import { places, type Rows, type Script } from "../script.ts";
+import { kafkaSteps, librarySteps } from "./client-steps.ts";
 import { measuredDisks, smallDisks } from "./disks.ts";
 import { offloadSteps, restoredObjects } from "./offload.ts";
 import { crash, stepClocks } from "./parts.ts";
@@ -106,6 +107,8 @@ export const SETUPS = {
   "restored-transactions": restoredTransactions,
   "small-disks": smallDisks,
   "offload-steps": offloadSteps,
+  "kafka-steps": kafkaSteps,
+  "library-steps": librarySteps,
   "restored-objects": restoredObjects,
   "measured-disks": measuredDisks,
   "spare-nodes"(s) {

@@ -2,7 +2,7 @@
 // snapshot, and across a restore.
 
 import { ARCHIVE_LEVEL, KAFKA_LEVEL } from "../../../src/base/features.ts";
-import { TRANSACTION_FAULTS, TRANSACTION_PROTOCOLS } from "../programs.ts";
+import { type ProgramOf, TRANSACTION_FAULTS, TRANSACTION_PROTOCOLS } from "../programs.ts";
 import type { Script } from "../script.ts";
 import { backup, crashOrStop, cut, SMALL_SEGMENTS } from "./parts.ts";
 import { maybeAddRacks } from "./racks.ts";
@@ -41,7 +41,13 @@ export function restoredTransactions(s: Script): void {
   s.exclude("permanent failure");
 }
 
-export function addPipeline(s: Script, atMs: number, bytes = 16): void {
+/** `given` replaces what is drawn. */
+export function addPipeline(
+  s: Script,
+  atMs: number,
+  bytes = 16,
+  given: Partial<ProgramOf<"transactions">> = {},
+): void {
   s.require(s.settings.bounded !== false && (s.options.featureLevelMax ?? 0) >= KAFKA_LEVEL);
   // Producers retry for ever, so the level must be reached, and their ids must have room.
   s.exclude("upgrade");
@@ -75,6 +81,7 @@ export function addPipeline(s: Script, atMs: number, bytes = 16): void {
     copier: hasCopier ? protocol() : null,
     timeoutMs: s.pick(200, 1000, 2500),
     faults: ["none", "abort", ...TRANSACTION_FAULTS.filter(() => s.oneIn(2))],
+    ...given,
   });
   if (s.oneIn(3)) s.programs.push({ kind: "kafka-admin", atMs, topic: shared, ...s.spread(8) });
 }

@@ -4,7 +4,7 @@
 import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
 import { InitProducerId, Produce } from "../../../src/kafka/protocol/record-apis.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
-import type { Environment } from "../program-host.ts";
+import { type Environment, sleep } from "../program-host.ts";
 import { repeat, report, topicOf } from "../schedule.ts";
 import { Send } from "../send.ts";
 import type { ServedRecords } from "../served-records.ts";
@@ -62,6 +62,9 @@ export class KafkaProducer {
 
   /** Sends five requests, and repeats them until each of their batches has an outcome. */
   async #produce(): Promise<void> {
+    const { prng } = this.#environment;
+    // A broker knows least about a new producer.
+    if (prng.chance(1, 2)) [this.#producerId, this.#sequences.length] = [NO_PRODUCER, 0];
     let requests: Batch[][] | null = null;
     while (requests?.length !== 0) {
       const socket = await this.#client.leader();
@@ -79,7 +82,14 @@ export class KafkaProducer {
       }
       requests ??= Array.from({ length: IN_FLIGHT }, () => this.#newRequest());
       const all: Batch[] = requests.flat();
-      await Promise.all(requests.map((batches) => this.#send(socket, batches, all)));
+      const sent: Promise<void>[] = [];
+      // With pauses, a request may be accepted although the one before it was refused.
+      const pauseMs = prng.pick([0, 2, 10]);
+      for (const batches of requests) {
+        sent.push(this.#send(socket, batches, all));
+        if (pauseMs > 0) await sleep(prng.below(pauseMs));
+      }
+      await Promise.all(sent);
       if (all.some(({ send }) => send.call.outcome !== "ok")) this.#client.disconnect();
       requests = requests
         .map((batches) => batches.filter(isPending))

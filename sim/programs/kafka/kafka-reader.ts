@@ -14,12 +14,14 @@ import {
 import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
 import { Fetch, ListOffsets } from "../../../src/kafka/protocol/record-apis.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";
+import type { SimComputer } from "../../cluster/computer.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
 import { type Environment, sleep } from "../program-host.ts";
 import { maybeReport, repeat, report, topicOf } from "../schedule.ts";
 import type { ServedRecords } from "../served-records.ts";
 import { KafkaClient } from "./kafka-client.ts";
-import { type KafkaSocket, since } from "./kafka-socket.ts";
+import { ANY_VERSION, type KafkaSocket, since } from "./kafka-socket.ts";
+import { SessionFetches } from "./session-fetches.ts";
 
 export const EARLIEST = -2;
 export const LATEST = -1;
@@ -38,6 +40,8 @@ export class KafkaReader {
   readonly #topic: string;
   #version = Fetch.versions[0];
   readonly #client: KafkaClient;
+  /** Null if each request names all partitions. */
+  readonly #session: SessionFetches | null;
   /** By partition. */
   readonly #next: number[] = [];
 
@@ -47,10 +51,13 @@ export class KafkaReader {
     this.#served = served;
     this.#topic = topicOf(planned);
     this.#client = new KafkaClient(environment, this.#topic);
+    const hasSession = !environment.stage.plan.racks?.length && environment.prng.chance(2, 3);
+    this.#session = hasSession ? new SessionFetches(environment) : null;
   }
 
   async run(): Promise<void> {
-    const { prng, healed } = this.#environment;
+    const { prng, healed, whenElected } = this.#environment;
+    whenElected((leader) => void this.#askAtOnce(leader));
     await repeat(this.#environment, this.#planned, async () => {
       const socket = await this.#client.leader();
       if (socket !== null) await this.#fetch(socket, prng.pick([1, 300, 100_000]));
@@ -65,6 +72,16 @@ export class KafkaReader {
       else await sleep(20);
     }
     this.#client.disconnect();
+  }
+
+  /** A new leader may not know yet that these positions are committed. A checker judges its response. */
+  async #askAtOnce({ address }: SimComputer): Promise<void> {
+    const { context, dialKafka } = this.#environment;
+    const socket = context.isClosing ? null : dialKafka(address);
+    const partitions = this.#next.flatMap((fetchOffset, partition) => ({ partition, fetchOffset }));
+    const topics = [{ topic: this.#topic, topicId: this.#client.topicId, partitions }];
+    await socket?.send(Fetch, { topics }, undefined, ANY_VERSION);
+    socket?.close();
   }
 
   async #fetch(socket: KafkaSocket, maxBytes: number): Promise<void> {
@@ -87,7 +104,8 @@ export class KafkaReader {
     // Later versions name the topic by its id.
     const [oldest, latest] = Fetch.versions;
     this.#version = this.#version === oldest ? latest : this.#version - 1;
-    const response = await this.#client.fetch(socket, request, [this.#version, this.#version]);
+    const response = await (this.#session?.send(socket, request) ??
+      this.#client.fetch(socket, request, [this.#version, this.#version]));
     for (const { partitionIndex: partition, errorCode, records } of response?.responses[0]
       ?.partitions ?? []) {
       const next = this.#next[partition] ?? 0;

@@ -5,7 +5,7 @@ import { nameOf } from "../../clients/client-topics.ts";
 import { outcomeOf } from "../program-host.ts";
 import type { Line } from "../sim-channel.ts";
 import { noteRead } from "./readers.ts";
-import type { Worker } from "./worker.ts";
+import type { Arrival, Worker } from "./worker.ts";
 
 const ABORT = new Error("the program aborts its transaction");
 
@@ -14,12 +14,14 @@ export async function runCairnProcess(worker: Worker, nth: number): Promise<void
   const { prng } = environment;
   const sent: (() => void)[] = [];
   const delayed: (() => void)[] = [];
-  let isDelaying = false;
+  let arrival: Arrival | null = null;
   const line: Line = {
     cutUntil: 0,
     intercepts(path, send) {
-      const isKept = isDelaying && path.endsWith("EndTransaction");
-      if (/Transaction|Append/.test(path)) (isKept ? delayed : sent).push(send);
+      const isKept = arrival !== null && path.endsWith("EndTransaction");
+      if (isKept && arrival === "at once") send();
+      else if (isKept && arrival === "late") delayed.push(send);
+      else if (!isKept && /Transaction|Append/.test(path)) sent.push(send);
       return isKept;
     },
   };
@@ -49,8 +51,8 @@ export async function runCairnProcess(worker: Worker, nth: number): Promise<void
             repeatRequests() {
               for (const repeat of previous) repeat();
             },
-            delayEnd() {
-              isDelaying = true;
+            interceptEnd(when) {
+              arrival = when;
             },
             cut(ms) {
               line.cutUntil = environment.stage.now + 1000 * ms;
@@ -70,7 +72,7 @@ export async function runCairnProcess(worker: Worker, nth: number): Promise<void
       if (error instanceof CairnError && !error.isOutcomeUnknown) transaction.outcome = "aborted";
       isAlive &&= prng.chance(2, 3);
     }
-    isDelaying = false;
+    arrival = null;
   };
 
   const write = async (): Promise<void> => {

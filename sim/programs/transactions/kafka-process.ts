@@ -16,6 +16,7 @@ import { nameOf } from "../../clients/client-topics.ts";
 import type { RecordId } from "../../clients/history.ts";
 import { KafkaClient } from "../kafka/kafka-client.ts";
 import { ANY_VERSION, type Versions } from "../kafka/kafka-socket.ts";
+import { sleep } from "../program-host.ts";
 import { report } from "../schedule.ts";
 import type { Send } from "../send.ts";
 import { fetchCommitted, type Position } from "./readers.ts";
@@ -178,10 +179,9 @@ export class KafkaProcess implements Session {
   async #copy(groupId: string): Promise<boolean> {
     const { environment, planned } = this.#worker;
     const [topic, partition] = [this.#input, environment.prng.below(planned.partitions)];
-    const groups = [{ groupId, topics: [{ name: topic, partitionIndexes: [partition] }] }];
     const stored = await this.#call(
       OffsetFetch,
-      { groups, requireStable: true },
+      stableOffsetOf(groupId, topic, partition),
       ({ groups: [group] }) =>
         group?.errorCode === ERROR.none ? group.topics[0]?.partitions[0] : undefined,
     );
@@ -209,6 +209,7 @@ export class KafkaProcess implements Session {
       this.#call(EndTxn, { ...this.#sender, committed }, (r) => r);
     const commits = ending === "commit" && isOwner;
     if (!commits) transaction.outcome = "aborted";
+    if (commits && position !== null) void this.#askBeside(position);
     const committed = commits ? await end(true) : null;
     const ended = committed ?? (await end(false));
     if (ended !== null) transaction.outcome = committed === null ? "aborted" : "committed";
@@ -216,6 +217,19 @@ export class KafkaProcess implements Session {
     if (!this.#isOld) return this.#adopt(ended);
     // In the old protocol only a new epoch keeps a late request out of the next transaction.
     return !this.#hasFailed || this.#init();
+  }
+
+  /** Other consumers ask for the offset while it is being committed. A checker judges the responses. */
+  async #askBeside({ topic, partition }: Position): Promise<void> {
+    const { environment, group } = this.#worker;
+    const { context, prng, dialKafka } = environment;
+    const leader = context.computers.find(({ raft }) => raft?.role === "leader");
+    for (let left = 3; left > 0 && leader !== undefined; left--) {
+      const socket = dialKafka(leader.address);
+      const request = stableOffsetOf(group ?? "", topic, partition);
+      void socket?.send(OffsetFetch, request).then(() => socket.close());
+      await sleep(prng.between(1, 4));
+    }
   }
 
   async #sendOffset(position: Position | null): Promise<boolean> {
@@ -257,4 +271,9 @@ export class KafkaProcess implements Session {
     const isGuarded = !this.#isOld || this.#worker.planned.hasLateOldEnds;
     return api === Produce || (isGuarded && (api === EndTxn || api === TxnOffsetCommit));
   }
+}
+
+function stableOffsetOf(groupId: string, name: string, partition: number) {
+  const groups = [{ groupId, topics: [{ name, partitionIndexes: [partition] }] }];
+  return { groups, requireStable: true };
 }

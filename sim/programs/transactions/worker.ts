@@ -14,14 +14,16 @@ const LATE_MS = 700;
 /** Longer than the session of a copier. */
 const CUT_MS = 1400;
 
+export type Arrival = "at once" | "late" | "never";
+
 /** What a process does for a transaction. */
 export interface Session {
   /** False if the transaction has to be aborted. */
   append(send: Send): Promise<boolean>;
   /** Copies of the previous transaction's requests arrive now. */
   repeatRequests(): void;
-  /** The network keeps the requests that end this transaction. */
-  delayEnd?(): void;
+  /** The requests that end this transaction get no answer. They arrive at this time. */
+  interceptEnd?(arrival: Arrival): void;
   /** No message of the process arrives for this long. */
   cut?(ms: number): void;
   /** Whether another process has started with the same transactional id. */
@@ -116,13 +118,15 @@ export class Worker {
     const fault = context.isClosing ? "none" : prng.pick(faults);
     if (fault === "crash") return "crash";
     if (fault === "late-requests") session.repeatRequests();
-    if (fault === "late-commit") session.delayEnd?.();
+    if (fault === "late-commit") session.interceptEnd?.("late");
+    if (fault === "lost-abort") session.interceptEnd?.("never");
+    if (fault === "lost-answer") session.interceptEnd?.("at once");
     if (fault === "cut") session.cut?.(CUT_MS);
     if (fault === "zombie") this.#startNext();
     if (fault !== "none") await sleep(prng.between(10, fault === "zombie" ? 500 : 60));
     if (fault === "stall") await sleep(prng.below(timeoutMs + LATE_MS));
     if (prng.chance(2, 3) && !(await this.#append(transaction, session))) return "abort";
-    if (fault === "abort") return "abort";
+    if (fault === "abort" || fault === "lost-abort") return "abort";
     if (session.isFenced()) transaction.fencedAfter ??= transaction.records.length;
     transaction.outcome = "unknown";
     transaction.commitAt = stage.now;
