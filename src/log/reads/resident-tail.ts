@@ -14,6 +14,8 @@ const SLACK_MIN = 1024;
 
 export class ResidentTail {
   #entries: (Entry | null)[] = [];
+  /** PERF: the sizes of their frames, so that eviction does not load old entries into the CPU's cache. */
+  #sizes: number[] = [];
   /** Place of the first resident entry in the array; those before it are evicted. */
   #head = 0;
   #nextIndex: LogIndex;
@@ -44,6 +46,7 @@ export class ResidentTail {
   append(entry: Entry): void {
     assert(entry.index === this.#nextIndex, "resident tail has a gap", entry.index);
     this.#entries.push(entry);
+    this.#sizes.push(entry.frame.length);
     this.#nextIndex = (entry.index + 1) as LogIndex;
     this.#bytes += entry.frame.length;
     if (entry.kind === "clock") this.#setsBack.push(entry.index);
@@ -53,7 +56,7 @@ export class ResidentTail {
   truncate(from: LogIndex): void {
     while (this.count > 0 && this.#nextIndex > from) {
       const dropped = this.#entries.pop() as Entry;
-      this.#bytes -= dropped.frame.length;
+      this.#bytes -= this.#sizes.pop() as number;
       this.#nextIndex = dropped.index;
     }
     if (from < this.#nextIndex) this.#nextIndex = from;
@@ -63,6 +66,7 @@ export class ResidentTail {
   /** Removes all entries; the log continues with `nextIndex`. */
   reset(nextIndex: LogIndex): void {
     this.#entries = [];
+    this.#sizes = [];
     this.#setsBack = [];
     this.#head = 0;
     this.#bytes = 0;
@@ -72,13 +76,12 @@ export class ResidentTail {
   /** Evicts the oldest entries that are durable, while more than `bytesMax` bytes are in memory. */
   evict(durableIndex: LogIndex, bytesMax: number): void {
     while (this.#bytes > bytesMax && this.firstIndex <= durableIndex && this.count > 0) {
-      const entry = this.#entries[this.#head] as Entry;
       this.#entries[this.#head] = null;
-      this.#head++;
-      this.#bytes -= entry.frame.length;
+      this.#bytes -= this.#sizes[this.#head++] as number;
     }
     if (this.#head >= this.#slackMin && this.#head * 2 > this.#entries.length) {
       this.#entries = this.#entries.slice(this.#head);
+      this.#sizes = this.#sizes.slice(this.#head);
       this.#head = 0;
     }
   }
