@@ -71,6 +71,8 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
   /** What the host has said about backups before the log was open. */
   #backup: BackupFinding | null = null;
   #now = 0 as Instant;
+  /** A duty may have Raft's output performed, and that may concern the duties before it. */
+  #hasPerformedRaft = false;
   /** The term in which this node led when Raft's output was last taken. */
   #ledTerm: Term | null = null;
   #leader: MemberId | null = null;
@@ -186,12 +188,13 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
   /** Gives duties, Raft and the log one chance each. True if that may have made more work. */
   #advance(now: Instant): boolean {
     const { isAwake } = this.#duties;
+    this.#hasPerformedRaft = false;
     if (this.#lifecycle.isServing && this.#lifecycle.ending === null) {
       if (isAwake) for (const duty of this.#duties.wake()) duty.advance?.(now);
       this.#machine?.advance(now, this.#parts?.entryRepair);
     }
     if (this.#lifecycle.ending !== null) this.#stop();
-    const hasRaftOutput = this.#replica.performRaft();
+    const hasRaftOutput = this.#replica.performRaft() || this.#hasPerformedRaft;
     // A leader that resigns because it cannot reach a majority has no other output.
     if (this.#replica.raft !== null) this.#followLeadership(this.#replica.raft);
     const logOutput = this.#replica.logMachine.takeOutput();
@@ -219,6 +222,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
   // ---- what the replica reports while it performs Raft's output ----
 
   beforeOutput(raft: Raft, output: RaftOutput): void {
+    this.#hasPerformedRaft = true;
     this.#crashPoints?.performing(raft, output, this.#replica.state.committed.index);
     this.#followLeadership(raft);
   }
