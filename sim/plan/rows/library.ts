@@ -13,6 +13,8 @@ export const LIBRARY = {
   visitors(s) {
     s.require(s.settings.bounded !== false && (s.options.featureLevelMax ?? 0) >= AGEING_LEVEL);
     s.require(s.allows("client library") && s.has("topics"));
+    // A wrong clock may become the majority. Log time then stands still for hours, and nothing expires.
+    s.require(!s.has("wrong clocks") || !s.has("member changes"));
     // With these settings, other programs and groups would rightly lose what they rely on.
     s.exclude("client library", "groups", "upgrade");
     const [topic, twice] = [s.topic(), { times: 2, everyMs: s.forMs >> 2 }];
