@@ -681,6 +681,7 @@ export const FUZZER_NAMES = [
   "digests",
   "archive",
   "transactions",
+  "serf",
 ] as const;
 export type FuzzerName = (typeof FUZZER_NAMES)[number];
 

@@ -7,6 +7,7 @@ import type { Finding } from "../checks/violation.ts";
 import type { Observer, Stage } from "../observe/observer.ts";
 import { type FuzzerName, fuzzersOf } from "../plan/plan.ts";
 import { ArchiveRun } from "./archive/archive-run.ts";
+import { SerfRun } from "./gossip/serf-run.ts";
 import { GroupsRun } from "./groups/groups-run.ts";
 import { LogRun } from "./log/log-run.ts";
 import { ApplierRun } from "./node/applier-run.ts";
@@ -59,6 +60,7 @@ export const FUZZERS: Readonly<Record<FuzzerName, Fuzzer>> = {
   raft: ["consensus", (prng) => new ConsensusRun(prng)],
   applier: ["the applier", several(3, ApplierRun)],
   clocks: ["the part that keeps time", several(10, ClocksRun)],
+  serf: ["Serf", (prng) => new SerfRun(prng)],
   digests: ["the comparison of digests", several(5, DigestsRun)],
 };
 

@@ -2,6 +2,7 @@
 // input makes a member flood another one.
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { addressOf, id, seconds } from "../../sim/solo/gossip/fleet.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import type { Instant, StreamId } from "../../src/base/ids.ts";
 import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
@@ -12,7 +13,6 @@ import { AMPLIFICATION_MAX } from "../../src/gossip/reply-budget.ts";
 import { EARLY_INTENTS_MAX } from "../../src/gossip/serf-members.ts";
 import { RELAYS_MAX } from "../../src/gossip/swim/responder.ts";
 import { cases } from "../effort.ts";
-import { addressOf, id, seconds } from "./fleet.ts";
 import {
   acquainted,
   alive,

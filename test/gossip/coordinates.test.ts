@@ -1,7 +1,7 @@
 // How a member sends, accepts and refuses coordinates, packet by packet.
 
 import { expect, test } from "vitest";
-
+import { id, seconds } from "../../sim/solo/gossip/fleet.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import { millis } from "../../src/base/ids.ts";
 import {
@@ -13,7 +13,6 @@ import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
 import type { Ack } from "../../src/gossip/messages.ts";
 import type { GossipRequestId } from "../../src/gossip/protocol.ts";
 import { ORIGIN } from "../../src/gossip/vivaldi.ts";
-import { id, seconds } from "./fleet.ts";
 import { acquainted, ofKind, ping, type Sent, type Subject, suspect } from "./subject.ts";
 
 const HERE: Coordinate = { ...ORIGIN, vector: [0.1, 0, 0, 0, 0, 0, 0, 0] };

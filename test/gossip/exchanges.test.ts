@@ -1,9 +1,7 @@
 // Push/pulls and pings on streams, and the limit on open streams.
 import { expect, test } from "vitest";
-
+import { addressOf, seconds } from "../../sim/solo/gossip/fleet.ts";
 import { NEVER, type StreamId } from "../../src/base/ids.ts";
-
-import { addressOf, seconds } from "./fleet.ts";
 import {
   acquainted,
   dead,

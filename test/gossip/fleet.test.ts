@@ -1,6 +1,7 @@
 // Clusters of machines in virtual time whose members join, leave, crash, are partitioned, slow or
 // wrongly suspected.
 import { expect, test } from "vitest";
+import { addressOf, Fleet, type FleetNode, id, seconds } from "../../sim/solo/gossip/fleet.ts";
 import { type Instant, millis } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { readPacket } from "../../src/gossip/codec/packet-codec.ts";
@@ -11,7 +12,6 @@ import { LAN_PROFILE as LAN } from "../../src/gossip/profiles.ts";
 import type { GossipProfile } from "../../src/gossip/protocol.ts";
 import { someOf } from "../effort.ts";
 import { naming } from "../naming.ts";
-import { addressOf, Fleet, type FleetNode, id, seconds } from "./fleet.ts";
 
 /** A cluster whose members all know each other. */
 function whole(seed: string, count: number, profile: Partial<GossipProfile> = {}) {

@@ -2,6 +2,7 @@
 // allowance for answers.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { id } from "../../sim/solo/gossip/fleet.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { type Instant, millis, NEVER } from "../../src/base/ids.ts";
 import { encodeFilter } from "../../src/gossip/codec/query-payloads.ts";
@@ -16,7 +17,6 @@ import {
 import { COALESCED_MAX, Coalescing } from "../../src/gossip/messaging/user-events.ts";
 import { ANSWER_BYTES_PER_SECOND, AnswerAllowance } from "../../src/gossip/reply-budget.ts";
 import { cases } from "../effort.ts";
-import { id } from "./fleet.ts";
 import { time } from "./subject.ts";
 
 const at = (ms: number) => millis(ms) as number as Instant;

@@ -1,6 +1,7 @@
 // Queries: filters, acks, answers, relays and timeouts, and the limits on what a forged query can
 // cause.
 import { describe, expect, test } from "vitest";
+import { addressOf, Fleet, type FleetNode, id, seconds } from "../../sim/solo/gossip/fleet.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import { type Micros, millis } from "../../src/base/ids.ts";
@@ -20,7 +21,6 @@ import { UNANSWERED_MAX } from "../../src/gossip/messaging/queries.ts";
 import { RECENT_TIMES } from "../../src/gossip/messaging/recent.ts";
 import type { Delivery, GossipRequestId, QueryId, Question } from "../../src/gossip/protocol.ts";
 import { ANSWER_BYTES_PER_SECOND } from "../../src/gossip/reply-budget.ts";
-import { addressOf, Fleet, type FleetNode, id, seconds } from "./fleet.ts";
 import { decodeKeyResponse } from "./key-payloads.ts";
 import { acquainted, alive, ofKind, type Sent, type Subject, time } from "./subject.ts";
 import { bytesOf, hexOf, vectors } from "./vectors.ts";

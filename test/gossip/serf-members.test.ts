@@ -1,12 +1,10 @@
 // Serf's view: intents before and after the change they announce, statuses, joining and leaving.
 import { expect, test } from "vitest";
-
+import { addressOf, seconds } from "../../sim/solo/gossip/fleet.ts";
 import { millis, type StreamId } from "../../src/base/ids.ts";
 import { encodeStream } from "../../src/gossip/codec/stream-codec.ts";
 import { LAN_PROFILE } from "../../src/gossip/profiles.ts";
 import type { GossipRequestId } from "../../src/gossip/protocol.ts";
-
-import { addressOf, seconds } from "./fleet.ts";
 import {
   acquainted,
   alive,

@@ -1,9 +1,9 @@
 // Members are killed, restarted, partitioned, paused and slowed down at random while packets are
 // lost. After the faults, all members agree on which ones are present.
 import { expect, test } from "vitest";
+import { Fleet, type FleetNode, id, seconds } from "../../sim/solo/gossip/fleet.ts";
 import type { Micros } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { Fleet, type FleetNode, id, seconds } from "./fleet.ts";
 
 const SEEDS = Number(process.env["CAIRN_GOSSIP_SEEDS"] ?? 12);
 

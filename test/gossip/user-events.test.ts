@@ -1,6 +1,7 @@
 // User events: delivered once to every member, ordered by a clock, forwarded unchanged, included in
 // push/pulls, and limited.
 import { describe, expect, test } from "vitest";
+import { addressOf, Fleet, type FleetNode, seconds } from "../../sim/solo/gossip/fleet.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import { millis, type StreamId } from "../../src/base/ids.ts";
@@ -11,7 +12,6 @@ import type { SerfState, UserEvent } from "../../src/gossip/messages.ts";
 import { RECENT_PER_TIME_MAX, RECENT_TIMES } from "../../src/gossip/messaging/recent.ts";
 import { USER_EVENT_BYTES_MAX } from "../../src/gossip/messaging/user-events.ts";
 import type { Delivery, GossipRequestId } from "../../src/gossip/protocol.ts";
-import { addressOf, Fleet, type FleetNode, seconds } from "./fleet.ts";
 import {
   acquainted,
   alive,

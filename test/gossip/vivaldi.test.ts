@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-
+import { Fleet, seconds } from "../../sim/solo/gossip/fleet.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { type Micros, millis } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
@@ -12,7 +12,6 @@ import {
   encodeCoordinate,
 } from "../../src/gossip/codec/coordinate.ts";
 import { filtered, ORIGIN, roundTripBetween, Vivaldi } from "../../src/gossip/vivaldi.ts";
-import { Fleet, seconds } from "./fleet.ts";
 
 const fresh = (seed = "v") => new Vivaldi(new Prng(seed));
 const at = (first: number, more: Partial<Coordinate> = {}): Coordinate => {

@@ -2,8 +2,8 @@
 // members and lose packets; latencies are random with a fixed seed. After every turn it checks that
 // only a member itself has raised its incarnation.
 
-import { type Address, describeAddress } from "../../src/base/address.ts";
-import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
+import { type Address, describeAddress } from "../../../src/base/address.ts";
+import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
 import {
   type Instant,
   type Micros,
@@ -11,13 +11,13 @@ import {
   NEVER,
   type NodeId,
   type StreamId,
-} from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { readPacket } from "../../src/gossip/codec/packet-codec.ts";
-import { StreamReader } from "../../src/gossip/codec/stream-codec.ts";
-import { Gossip } from "../../src/gossip/gossip.ts";
-import type { Incarnation, NodeRecord, PacketMessage } from "../../src/gossip/messages.ts";
-import { LAN_PROFILE } from "../../src/gossip/profiles.ts";
+} from "../../../src/base/ids.ts";
+import { Prng } from "../../../src/base/prng.ts";
+import { readPacket } from "../../../src/gossip/codec/packet-codec.ts";
+import { StreamReader } from "../../../src/gossip/codec/stream-codec.ts";
+import { Gossip } from "../../../src/gossip/gossip.ts";
+import type { Incarnation, NodeRecord, PacketMessage } from "../../../src/gossip/messages.ts";
+import { LAN_PROFILE } from "../../../src/gossip/profiles.ts";
 import type {
   Delivery,
   GossipAnswer,
@@ -27,17 +27,21 @@ import type {
   GossipRequestId,
   MemberEvent,
   MemberStatus,
-} from "../../src/gossip/protocol.ts";
+} from "../../../src/gossip/protocol.ts";
 import { describeEvent, describeOutput } from "./describe.ts";
 
-export const id = (name: string) => name as NodeId;
-export const seconds = (count: number) => millis(count * 1000);
+export const id = (name: string): NodeId => name as NodeId;
+export const seconds = (count: number): Micros => millis(count * 1000);
 
 export function addressOf(host: number, port = 7946): Address {
   return { ip: freeze(Uint8Array.of(10, 0, host >> 8, host & 0xff)), port };
 }
 
-export function optionsOf(name: string, host: number, more: Partial<GossipOptions> = {}) {
+export function optionsOf(
+  name: string,
+  host: number,
+  more: Partial<GossipOptions> = {},
+): GossipOptions {
   return {
     self: id(name),
     address: addressOf(host),
