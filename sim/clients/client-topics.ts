@@ -84,6 +84,9 @@ export class ClientTopics {
       case "change-settings":
         this.#request(changeRequest({ kind: "settings", changes: planned.changes }), then);
         return;
+      case "adopt-objects":
+        this.#request((requestId) => ({ kind: "adopt-objects", requestId, isCopy: false }), then);
+        return;
       case "topic-append":
         this.#append(planned, then);
         return;

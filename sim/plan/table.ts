@@ -20,7 +20,7 @@ export const WEIGHTS = {
   "offload-steps":              [    9,    9,   0,    0,      0,        0,        0,       0,   0],
   "kafka-steps":                [   16,   10,   0,    0,      0,        0,        0,       0,   0],
   "library-steps":              [   20,   10,   0,    0,      0,        0,        0,       0,   0],
-  "restored-objects":           [    2,    3,   0,    0,      0,        0,        0,       0,   0],
+  "restored-objects":           [    4,    5,   0,    0,      0,        0,        0,       0,   0],
   "measured-disks":             [   25,   25,  25,   25,     25,       25,       25,      25,   0],
   "spare-nodes":                [   15,   25,  25,   25,     25,       25,        0,       0,  25],
   "default-topic-only":         [   38,   30,  40,   50,     50,       60,       60,       0,  50],
@@ -176,6 +176,7 @@ export const WEIGHTS = {
   "fuzz-applier":               [   25,   50,   0,    0,      0,        0,        0,       0,   0],
   "fuzz-clocks":                [   22,   44,   0,    0,      0,        0,        0,       0,   0],
   "fuzz-digests":               [   24,   48,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-serf":                  [   10,   20,   0,    0,      0,        0,       20,       0,   0],
   "fuzz-archive":               [   15,   30,   0,    0,      0,        0,        0,       0,   0],
 } as const satisfies Record<string, { readonly length: 9 }>;
 export type RowName = keyof typeof WEIGHTS;

@@ -51,6 +51,14 @@ export const TOPIC_OPERATIONS = [
     ...{ client, atMs: count, times, everyMs: count.default(0) },
     changes: z.partialRecord(z.enum(CLUSTER_SETTING_NAMES), count.nullable()),
   }),
+  /** A restored cluster copies the objects that it borrows. */
+  z.strictObject({
+    kind: z.literal("adopt-objects"),
+    client,
+    atMs: count,
+    times,
+    everyMs: count.default(0),
+  }),
   z.strictObject({ kind: z.literal("delete-topic"), ...repeated }),
   z.strictObject({
     kind: z.literal("topic-append"),

@@ -42,6 +42,9 @@ export class BoundedStore extends Outcome {
     const { name, spans, topicId, newestAt } = object;
     if (spans.some(({ id, end }) => topics.localStartOf(id as PartitionId) < end))
       return violated("offload-done", `${name} is listed`, "its records are still local");
+    const { adopter } = topics.offload;
+    if (adopter !== null && !name.startsWith(`${adopter}/`))
+      return violated("offload-done", `${adopter} adopts the objects`, `${name} is still borrowed`);
     // Objects go oldest first.
     if (topics.offload.liveOf(topicId)[0] !== object) return null;
     if (spans.every(({ id, end }) => topics.startOf(id as PartitionId) >= end))

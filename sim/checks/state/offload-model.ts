@@ -26,6 +26,8 @@ export interface ListedObject extends StoredObject {
 export class OffloadModel {
   /** All that were ever listed, in that order. */
   readonly objects: ListedObject[] = [];
+  /** The writer that an operator has asked to adopt all objects; null if there is none. */
+  adopter: string | null = null;
   /** The partitions of topics with live objects: which of their offsets readers get from those. */
   readonly #offloaded = new Map<number, Span & { readonly topicId: number }>();
   readonly #localStartOf: (id: number) => number;
@@ -87,6 +89,7 @@ export class OffloadModel {
 
   #change(change: OffloadChange, index: number): void {
     if (change.kind === "stored") this.#store(change, index);
+    else if (change.kind === "adopting") this.adopter = change.writer;
     else if (change.kind === "dropped") {
       for (const { id, startOffset } of change.starts) this.#discard(id, startOffset);
       this.drop(change.topicId, index, change.lastIndex);

@@ -111,7 +111,7 @@ export class TopicModel {
     return partition === null ? Infinity : localStartIn(partition);
   }
 
-  get offload(): Pick<OffloadModel, "objects" | "liveOf" | "endOf"> {
+  get offload(): Pick<OffloadModel, "objects" | "adopter" | "liveOf" | "endOf"> {
     this.#follow();
     return this.#offload;
   }

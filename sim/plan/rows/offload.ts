@@ -44,7 +44,7 @@ export function offloadSteps(s: Script): void {
   addFaults(s, s.prng.between(3, 6), atMs);
 }
 
-/** A backup is restored while topics offload. The new cluster borrows the objects of the old one. */
+/** A backup is restored while topics offload. The new cluster borrows the objects of the old one, or adopts them. */
 export function restoredObjects(s: Script): void {
   const atMs = s.prng.between(2500, 4000);
   s.require(s.settings.healAtMs === 0 && !s.has("several logs") && s.allows("random faults"));
@@ -55,6 +55,7 @@ export function restoredObjects(s: Script): void {
   addTopic(s, 700);
   s.strike(atMs, { kind: "restore", node: 0, ageMs: s.pick(100, 500), downMs: 500 });
   s.send(atMs + 1000, ...s.nodes.slice(1).map((node) => ({ kind: "add-member", node }) as const));
+  if (!s.oneIn(3)) s.send(atMs + s.prng.between(900, 1500), { kind: "adopt-objects" });
   s.set({ healAtMs: atMs + 2500 });
   s.claim("several logs");
   s.exclude("scene", "random faults", "member changes", "backups", "topics", "trims", "age limit");
