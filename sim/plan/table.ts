@@ -19,7 +19,7 @@ export const WEIGHTS = {
   "small-disks":                [    6,    6,   0,    0,      0,        0,        0,       0,   0],
   "offload-steps":              [    9,    9,   0,    0,      0,        0,        0,       0,   0],
   "kafka-steps":                [   16,   10,   0,    0,      0,        0,        0,       0,   0],
-  "library-steps":              [   20,   10,   0,    0,      0,        0,        0,       0,   0],
+  "library-steps":              [   26,   10,   0,    0,      0,        0,        0,       0,   0],
   "restored-objects":           [    4,    5,   0,    0,      0,        0,        0,       0,   0],
   "measured-disks":             [   25,   25,  25,   25,     25,       25,       25,      25,   0],
   "spare-nodes":                [   15,   25,  25,   25,     25,       25,        0,       0,  25],

@@ -263,13 +263,13 @@ test("a read of a compacted topic ends if all its records were trimmed", async (
 });
 
 test("at least half of the default seeds have a producer, a reader and a consumer", () => {
-  const plans = Array.from({ length: 200 }, (_, seed) => drawSeed(`${seed}`, "quick"));
+  const plans = Array.from({ length: 1000 }, (_, seed) => drawSeed(`${seed}`, "quick"));
   const full = plans.filter(({ programs }) =>
     ["producer", "reader", "consumer"].every((wanted) =>
       programs?.some(({ kind }) => kind === wanted),
     ),
   );
-  expect(full.length).toBeGreaterThanOrEqual(100);
+  expect(full.length).toBeGreaterThanOrEqual(500);
 });
 
 const WITH_PROGRAMS = planOf({
