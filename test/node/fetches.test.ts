@@ -66,7 +66,7 @@ beforeEach(() => {
         },
       },
     },
-    log: { origin: { index: 20 as LogIndex } },
+    log: { origin: { index: 20 as LogIndex, timestamp: 30 as WallMs } },
     get isBehind() {
       return isBehind;
     },
@@ -273,6 +273,19 @@ test.each<[string, number, number, object]>([
     wait: false,
     topic,
   });
+  log.giveRead(found({ ...entry(0, 0, 45), partition: { id: 3, offset: 6, count: 3 } } as Entry));
+  expect(answers()).toMatchObject([answer]);
+});
+
+// This node has lost the entries that list the object with the records before offset 6.
+test.each<[string, number, number, object]>([
+  ["is refused if they may be late enough", 20, 30, { fault: { state: "mending" } }],
+  ["passes over them if they are too old", 20, 31, { kind: "fetched" }],
+  ["is served if none of them is kept", 21, 30, { kind: "fetched" }],
+])("when the log lacks its first entries, a fetch by time %s", (_, keptFrom, time, answer) => {
+  const orders = { id: 3, keptFrom, startOffset: 2, endOffset: 9, isGapless: true };
+  topics.set("orders", orders as unknown as FoundPartition);
+  ask({ ...fetch(time, false), topic: { name: "orders", partition: 0 } });
   log.giveRead(found({ ...entry(0, 0, 45), partition: { id: 3, offset: 6, count: 3 } } as Entry));
   expect(answers()).toMatchObject([answer]);
 });

@@ -208,7 +208,7 @@ export class MemoryNode implements NodeHost {
     this.#clients = clients;
     cluster.nodes.push(this);
     const source: FetchSource = {
-      log: { origin: { index: 0 as LogIndex } },
+      log: { origin: LOG_START },
       isBehind: false,
       get state() {
         return cluster.state;

@@ -6,7 +6,7 @@ import type { Fault } from "../../../src/base/faults.ts";
 import type { LogIndex, Offset, PartitionId, RequestId, WallMs } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { controlDraft } from "../../../src/entries/control.ts";
-import { type Entry, pointAfter } from "../../../src/entries/entry.ts";
+import { type Entry, LOG_START, pointAfter } from "../../../src/entries/entry.ts";
 import { DEFAULT_TOPIC } from "../../../src/entries/topics.ts";
 import type { LogRead, ReadFrom } from "../../../src/log/protocol.ts";
 import { byIndexOfDefault } from "../../../src/log/reads/reader.ts";
@@ -70,7 +70,7 @@ export class FetchesRun {
     this.#prng = prng;
     const { state } = this.#log;
     this.#source = {
-      log: { origin: { index: 0 as LogIndex } },
+      log: { origin: { ...LOG_START } },
       isBehind: false,
       state,
       read: (_now, { from: asked, lastIndex }, then) => {

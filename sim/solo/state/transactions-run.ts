@@ -2,7 +2,7 @@
 // trims cut through their records, and abort lists take over their outcomes. Readers must get exactly
 // the committed records before the first open transaction, and groups the last offset of each commit.
 
-import type { LogIndex, Offset, PartitionId } from "../../../src/base/ids.ts";
+import type { Offset, PartitionId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { abortListDraft } from "../../../src/entries/abort-list.ts";
 import { controlDraft, draftIn, trimOf } from "../../../src/entries/control.ts";
@@ -10,6 +10,7 @@ import {
   type Draft,
   type Entry,
   isMarker,
+  LOG_START,
   type PartitionSpan,
 } from "../../../src/entries/entry.ts";
 import { markerDraft } from "../../../src/entries/transaction-marker.ts";
@@ -55,7 +56,7 @@ export class TransactionsRun {
       then({ kind: "entries", readId: 0, entries: entries.slice(0, prng.pick([1, 3, 20])) }, now);
     };
     this.#prng = prng;
-    this.#source = { state, read, isBehind: false, log: { origin: { index: 0 as LogIndex } } };
+    this.#source = { state, read, isBehind: false, log: { origin: LOG_START } };
     this.#outcomes = new Outcomes(this.#source);
     this.#log.append(controlDraft({ kind: "feature-level", level: 3 }, this.#log.time));
     this.#log.changeTopic(TOPIC.name, 1, {});

@@ -4,10 +4,17 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
-import type { Instant, LogIndex, Offset, PartitionId } from "../../base/ids.ts";
+import {
+  DEFAULT_PARTITION,
+  type Instant,
+  type LogIndex,
+  type Offset,
+  type PartitionId,
+} from "../../base/ids.ts";
 import {
   type Entry,
   isMarker,
+  type LogPoint,
   type PartitionSpan,
   pointAfter,
   spanOf,
@@ -23,7 +30,7 @@ import type { Replica } from "../replica.ts";
 
 /** What a fetch needs of this node's replica. */
 export interface FetchSource extends Pick<Replica, "read" | "isBehind"> {
-  readonly log: { readonly origin: { readonly index: LogIndex } };
+  readonly log: { readonly origin: Pick<LogPoint, "index" | "timestamp"> };
   readonly staleKeys?: { has(id: PartitionId): boolean };
   readonly state: {
     readonly committed: { readonly index: LogIndex };
@@ -175,14 +182,16 @@ export class PartitionScan {
     if (from < startOffset) return outOfRange(from, found);
     const entries = this.#select(read.entries, from, found);
     const [first] = entries;
+    const hasGap = first === undefined || recordsOf(first).offset > from;
     if (this.part.notBefore !== undefined) {
+      if (hasGap && from < readTo && this.#mayLackSince(this.part.notBefore, found))
+        return { code: "not-serving", state: "mending" };
       if (first !== undefined) return this.#isolated(entries, from, found);
       this.#from = this.#searchedTo(read.entries, readTo);
       return "read";
     }
     if (first === undefined && (from !== this.#from || readTo < endOffset)) return "read";
     // A node that may lack records cannot tell them from a gap of compaction. Another member can.
-    const hasGap = first === undefined || recordsOf(first).offset > from;
     if (hasGap && this.#mayLack(found)) return { code: "not-serving", state: "mending" };
     return first === undefined ? this.#atEnd(from, found) : this.#isolated(entries, from, found);
   }
@@ -275,6 +284,12 @@ export class PartitionScan {
    */
   #mayLack({ keptFrom, isGapless }: FoundPartition): boolean {
     return keptFrom <= this.#source.log.origin.index || (isGapless && this.#source.isBehind);
+  }
+
+  /** The same for a search by time. It may pass over trimmed records, but these may be offloaded. */
+  #mayLackSince(time: number, { id, keptFrom }: FoundPartition): boolean {
+    const { origin } = this.#source.log;
+    return id !== DEFAULT_PARTITION && keptFrom <= origin.index && time <= origin.timestamp;
   }
 }
 
