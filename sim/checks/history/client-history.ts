@@ -80,7 +80,8 @@ export class ClientHistory extends Checker {
     if (answer.kind !== "fetched" || answer.startOffset === undefined) return;
     const partition = answer.entries[0]?.partition?.id;
     if (partition === undefined) return;
-    const from = fetch.notBefore === undefined ? fetch.from : null;
+    // A search by either time passes over records.
+    const from = fetch.notBefore === undefined && !fetch.recordTime ? fetch.from : null;
     const records = answer.entries.flatMap((entry) =>
       isMarker(entry) ? [] : this.#recordsOf(entry),
     );

@@ -77,7 +77,9 @@ export class RoomToWork extends Outcome {
 
   afterTurn(node: Computer): void {
     if (!this.#isHealed || this.#overrun.has(node) || node.isOutside) return;
-    if (node.host?.status().disk.room !== "full" || !this.truth.members.includes(node)) {
+    // A member hears of removals only from a leader, and a hung dial takes longer than the bound.
+    const mayKnow = this.truth.members.includes(node) && node.raft?.leader !== null;
+    if (node.host?.status().disk.room !== "full" || !mayKnow) {
       this.#stops.delete(node);
       return;
     }
