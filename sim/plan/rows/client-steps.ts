@@ -1,10 +1,10 @@
-// Short plans about clients. Their programs are busy all the time, and each fault is aimed at them, so
+// Short plans about clients. Their programs are busy all the time, and most faults are aimed at them, so
 // that narrow moments come often: the first requests at a new leader, the end of a transaction, the
 // loss of a partition.
 
 import { KAFKA_LEVEL } from "../../../src/base/features.ts";
 import type { Script } from "../script.ts";
-import { crash, cut } from "./parts.ts";
+import { crash, cut, outage } from "./parts.ts";
 import { addPipeline } from "./transactions.ts";
 
 const AT_MS = 600;
@@ -26,7 +26,7 @@ export function kafkaSteps(s: Script): void {
   }
 }
 
-/** Cairn's client loses requests, answers and partitions, and goes on. The nodes have no faults. */
+/** Cairn's client loses requests, answers and partitions, and goes on. */
 export function librarySteps(s: Script): void {
   begin(s, 4600);
   const [topic, forMs] = [s.topic(), s.forMs];
@@ -53,4 +53,5 @@ function begin(s: Script, healAtMs: number): void {
   s.exclude("client library", "random faults", "wrong clocks");
   s.set({ healAtMs });
   s.forMs = healAtMs - AT_MS;
+  outage(s, healAtMs - 400);
 }

@@ -11,6 +11,7 @@ import {
   DAY_MS,
   delay,
   failing,
+  outage,
   rot,
   stall,
   stepClocks,
@@ -18,16 +19,7 @@ import {
 import { restartAll } from "./setups.ts";
 
 export const FAULTS = {
-  /** During a stream of appends one node is cut off, and two lose their power before an fsync. */
-  outage(s) {
-    const effect = { nth: 1, of: "sync", edge: "before" } as const;
-    const loss = { kind: "crash", how: "power", effect, downMs: 20 } as const;
-    s.strike(0, cut(s.follower, 100), { ...loss, node: s.pick(s.other, "leader") });
-    s.strike(100, { ...loss, node: s.follower });
-    s.send(0, { kind: "append-stream", batches: 16 }, { kind: "append" });
-    s.send(0, { kind: "append", producer: false, repeated: true, times: 2 });
-    s.send(100, { kind: "transfer" });
-  },
+  outage: (s) => outage(s, 0),
   crash: (s) => s.strike(0, crashOrStop(s, s.target(), spanMs(s))),
   "crash-at-disk-operation"(s) {
     const of = s.pick("any", "sync", "sync", "sync", "write-at", "sync-dir", "rename");

@@ -39,6 +39,17 @@ export function cut(node: Target, forMs: number): Fault {
   return { kind: "partition", side: [node], forMs };
 }
 
+/** During a stream of appends one node is cut off, and two lose their power before an fsync. */
+export function outage(s: Script, atMs: number): void {
+  const effect = { nth: 1, of: "sync", edge: "before" } as const;
+  const loss = { kind: "crash", how: "power", effect, downMs: 20 } as const;
+  s.strike(atMs, cut(s.follower, 100), { ...loss, node: s.pick(s.other, "leader") });
+  s.strike(atMs + 100, { ...loss, node: s.follower });
+  s.send(atMs, { kind: "append-stream", batches: 16 }, { kind: "append" });
+  s.send(atMs, { kind: "append", producer: false, repeated: true, times: 2 });
+  s.send(atMs + 100, { kind: "transfer" });
+}
+
 export function drop(message: Message, forMs: number, filter: Filter = {}): Fault {
   return { kind: "rule", verdict: "drop", message, forMs, ...filter };
 }
