@@ -71,7 +71,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
   /** What the host has said about backups before the log was open. */
   #backup: BackupFinding | null = null;
   #now = 0 as Instant;
-  /** A duty may have Raft's output performed, and that may concern the duties before it. */
+  /** A duty can commit entries through `settleEvents`. The duties before it must then run again. */
   #hasPerformedRaft = false;
   /** The term in which this node led when Raft's output was last taken. */
   #ledTerm: Term | null = null;

@@ -80,7 +80,7 @@ export class ClientHistory extends Checker {
     if (answer.kind !== "fetched" || answer.startOffset === undefined) return;
     const partition = answer.entries[0]?.partition?.id;
     if (partition === undefined) return;
-    // A search by either time passes over records.
+    // A search by log time or by record time may skip records.
     const from = fetch.notBefore === undefined && !fetch.recordTime ? fetch.from : null;
     const records = answer.entries.flatMap((entry) =>
       isMarker(entry) ? [] : this.#recordsOf(entry),

@@ -88,7 +88,7 @@ export const GROUP_RULES: readonly Rule[] = [
         ...topics.flatMap(({ name: topic, partitions }) =>
           partitions.map(({ errorCode: code, partitionIndex: partition, committedOffset }) => {
             const isPending = (at: LogView) => at.isPending(group, topic, partition);
-            // A stable offset is no older than the end of the transactions that the request met.
+            // A stable offset must be read after a moment at which no transaction had one pending.
             const none = (at: LogView) =>
               at.offset(group, topic, partition) === committedOffset &&
               (!requireStable || at.hasBeen((then) => !isPending(then)));

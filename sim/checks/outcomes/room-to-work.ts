@@ -77,7 +77,7 @@ export class RoomToWork extends Outcome {
 
   afterTurn(node: Computer): void {
     if (!this.#isHealed || this.#overrun.has(node) || node.isOutside) return;
-    // A member hears of removals only from a leader, and a hung dial takes longer than the bound.
+    // Only a leader tells a member of removals, and reconnecting can take longer than the bound.
     const mayKnow = this.truth.members.includes(node) && node.raft?.leader !== null;
     if (node.host?.status().disk.room !== "full" || !mayKnow) {
       this.#stops.delete(node);

@@ -34,7 +34,7 @@ export function librarySteps(s: Script): void {
   s.send(AT_MS, { kind: "create-topic", topic, partitions: 1, ...s.spread(2) });
   s.programs.push({ kind: "producer", ...common, ...s.spread(12), records: 3 });
   s.programs.push({ kind: "reader", ...common, forMs });
-  // Nobody takes its partition meanwhile.
+  // The consumer is alone in its group, so it gets its lost partition back.
   const faults = { cutMs: 1300, hangMs: s.pick(0, 1300, 1300) };
   s.programs.push({ kind: "consumer", ...common, forMs, sessionMs: 1000, workMs: 30, ...faults });
   addPipeline(s, AT_MS, 16, {

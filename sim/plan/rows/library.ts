@@ -15,7 +15,7 @@ export const LIBRARY = {
     s.require(s.allows("client library") && s.has("topics"));
     // A wrong clock may become the majority. Log time then stands still for hours, and nothing expires.
     s.require(!s.has("wrong clocks") || !s.has("member changes"));
-    // It also stands still after each entry of a leader whose clock is ahead, for longer than these times.
+    // Log time also stands still after an entry from a leader whose clock is ahead.
     s.require((s.settings.wallAheadMs ?? []).every((ms) => Math.abs(ms) < 1000));
     // With these settings, other programs and groups would rightly lose what they rely on.
     s.exclude("client library", "groups", "upgrade");

@@ -14,7 +14,7 @@ const SLACK_MIN = 1024;
 
 export class ResidentTail {
   #entries: (Entry | null)[] = [];
-  /** PERF: the sizes of their frames, so that eviction does not load old entries into the CPU's cache. */
+  /** PERF: the frame size of each entry, so that eviction does not have to read the entry. */
   #sizes: number[] = [];
   /** Place of the first resident entry in the array; those before it are evicted. */
   #head = 0;

@@ -286,7 +286,7 @@ export class PartitionScan {
     return keptFrom <= this.#source.log.origin.index || (isGapless && this.#source.isBehind);
   }
 
-  /** The same for a search by time. It may pass over trimmed records, but these may be offloaded. */
+  /** Whether a search from `time` may miss records that were offloaded by entries this node lacks. */
   #mayLackSince(time: number, { id, keptFrom }: FoundPartition): boolean {
     const { origin } = this.#source.log;
     return id !== DEFAULT_PARTITION && keptFrom <= origin.index && time <= origin.timestamp;
