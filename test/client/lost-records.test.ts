@@ -40,6 +40,8 @@ test("a producer reports lost records after an append with an unknown outcome", 
   node.mishaps.push({ instead: { code: "outcome-unknown" } });
   const error = await errorOf(client.append(values("c")));
   expect([error.code, error.facts["lost"]]).toEqual(["records-lost", "1"]);
+  // The refusal may come from a deposed leader of an earlier build, whose successor has the batch.
+  expect(error.isOutcomeUnknown).toBe(true);
   expect(cluster.texts).toEqual(["a"]);
 });
 

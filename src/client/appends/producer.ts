@@ -367,8 +367,15 @@ export class Producer {
       this.#acknowledged.add(response.offset, count, first);
   }
 
+  /** After an attempt with an unknown outcome, no error proves that the batch is not in the log. */
+  #send(batch: Batch): Promise<AppendResponse> {
+    return this.#retry(batch).catch((error: unknown) => {
+      throw batch.isInDoubt && error instanceof CairnError ? this.#failInDoubt(error) : error;
+    });
+  }
+
   /** Retries until the outcome of the batch is known, or all of its appends have failed. */
-  async #send(batch: Batch): Promise<AppendResponse> {
+  async #retry(batch: Batch): Promise<AppendResponse> {
     const route = this.#routes.toLeader();
     this.#isPlain = false;
     for (let attempt = 0; ; attempt++) {
@@ -389,7 +396,7 @@ export class Producer {
         await route.failed(outcome, this.#leftMs(batch));
         if (!this.#isOver(batch)) continue;
       } else if (attempt === 0 && remedy !== "give-up") route.timedOut();
-      throw batch.isInDoubt ? this.#failInDoubt(outcome) : outcome;
+      throw outcome;
     }
   }
 
@@ -401,7 +408,7 @@ export class Producer {
   async #canSendAnew(batch: Batch, outcome: CairnError): Promise<boolean> {
     if (this.#transactions !== undefined) return false;
     if (outcome.code === "sequence-gap" && this.#sequence > 0) {
-      await this.#checkLog(outcome);
+      await this.#checkLog(batch, outcome);
       // Nothing is lost: the log has forgotten a producer that was idle for long. A batch that was
       // certainly not appended can be sent as a new producer's.
       if (batch.isInDoubt) return false;
@@ -418,13 +425,13 @@ export class Producer {
   }
 
   /** The log expects an earlier sequence: throws if it has lost records. */
-  async #checkLog({ facts }: CairnError): Promise<void> {
+  async #checkLog({ isInDoubt }: Batch, { facts }: CairnError): Promise<void> {
     const loss = await this.#lossIn(this.#routes, Number(facts["expected"]));
     if (loss === null) return;
     this.#acknowledged.forget();
     this.#renew();
     const what = `${describeLoss(loss)} are lost: the log was restored from an older backup`;
-    const message = `${what}; this append is not in it`;
+    const message = isInDoubt ? what : `${what}; this append is not in it`;
     throw new CairnError("records-lost", message, { facts: factsOfLoss(loss) });
   }
 
@@ -549,7 +556,9 @@ function compress(records: readonly NewRecord[]): Uint8Array | null {
 function inDoubt(error: CairnError): CairnError {
   const message = `outcome unknown, the records may be in the log: ${error.message}`;
   const { facts, code } = error;
-  const known = code === "closed" || code === "cancelled" ? code : "outcome-unknown";
+  // A program must act on these codes, so they stay.
+  const isKept = ["closed", "cancelled", "records-lost", "other-cluster"].includes(code);
+  const known = isKept ? code : "outcome-unknown";
   return new CairnError(known, message, { facts, isOutcomeUnknown: true, cause: error });
 }
 
