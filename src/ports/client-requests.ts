@@ -159,7 +159,7 @@ export type ClientRequest =
       readonly names: readonly string[] | null;
       /** The `next` of the previous answer. */
       readonly from?: string;
-      /** Asks the leader for `live`. */
+      /** Asks for `live`. A member that does not lead refuses. */
       readonly isLive?: boolean;
     }
   /** Looks up committed partitions in this node's log. */

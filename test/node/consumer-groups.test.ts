@@ -1,6 +1,9 @@
 // Consumer groups of a running node: what members and readers learn, and when groups are idle.
 
 import { expect, test } from "vitest";
+import type { Answer } from "../../sim/cluster/requests.ts";
+import { planOf } from "../../sim/plan/plan.ts";
+import { World } from "../../sim/world.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import type { Instant, Offset, PartitionId, RequestId, WallMs } from "../../src/base/ids.ts";
 import { controlDraft } from "../../src/entries/control.ts";
@@ -37,6 +40,26 @@ test("a member gets the partitions that its topic gets later", () => {
   pass();
   const last = answers.find(({ requestId }) => requestId === 4);
   expect(last).toMatchObject({ answer: { kind: "assigned", partitions: [1, 2, 3] } });
+});
+
+test("only the leader says which members a group has now", () => {
+  const answers: Answer[] = [];
+  const plan = planOf({
+    format: 1,
+    seed: "1",
+    nodes: 3,
+    operations: [],
+    mishaps: [],
+    healAtMs: 9000,
+  });
+  const world = new World(plan, [{ answered: (_, answer) => void answers.push(answer) }]);
+  while (world.now < 2_000_000) world.step();
+  const requestId = 1_000_000 as RequestId;
+  for (const { host } of world.nodes)
+    host?.offer({ kind: "read-groups", requestId, names: ["g"], isLive: true });
+  while (world.now < 2_100_000) world.step();
+  const kinds = answers.map((each) => (each.kind === "fault" ? each.fault.code : each.kind));
+  expect(kinds.sort()).toEqual(["groups", "not-leader", "not-leader"]);
 });
 
 test("a reader gets a group's offset once its commit is on the disk", () => {

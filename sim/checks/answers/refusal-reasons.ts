@@ -218,7 +218,8 @@ export class RefusalReasons extends Checker {
       case "not-leader":
       case "outcome-unknown": {
         // A leader takes over the groups only with its first commit.
-        if (isOfGroupMember(request) || open.unsettled !== life.unsettled) return null;
+        const needsGroups = isOfGroupMember(request) || "isLive" in request;
+        if (needsGroups || open.unsettled !== life.unsettled) return null;
         const leads = isSettled(raft) && raft?.term === life.term;
         return leads && host?.status().state === "serving" ? "it has led all the time" : null;
       }

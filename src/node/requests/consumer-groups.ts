@@ -121,6 +121,11 @@ export class ConsumerGroups {
     return this.#machine.checkCommit(now, commit);
   }
 
+  /** Only then does `describe` know the members. */
+  get isLeading(): boolean {
+    return this.#ledTerm !== null;
+  }
+
   /** The members that the leader has now, which may not be in the log yet. */
   describe(group: string): GroupDescription | null {
     return this.#machine.describe(group);

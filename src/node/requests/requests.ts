@@ -280,11 +280,12 @@ export class Requests implements Duty {
       { kind: "read-groups" | "read-partitions" | "read-topics" | "read-transactions" }
     >,
   ): void {
-    const { standing, replica, output } = this.#parts;
-    const fault = standing.notReading();
+    const { standing, replica, output, groups } = this.#parts;
+    const lacksMembers = request.kind === "read-groups" && request.isLive && !groups.isLeading;
+    const fault = standing.notReading() ?? (lacksMembers ? standing.notLeader() : null);
     if (fault !== null) this.#refuse(request.requestId, fault);
     else if (request.kind === "read-groups")
-      output.answer(groupsAnswer(replica.state, request, this.#parts.groups));
+      output.answer(groupsAnswer(replica.state, request, groups));
     else if (request.kind === "read-transactions")
       output.answer(transactionsAnswer(replica.state, request));
     else if (request.kind === "read-topics") output.answer(topicsAnswer(replica.state, request));

@@ -69,7 +69,7 @@ export async function refusalHere({ service, caller }: Call): Promise<number> {
   return codeOf(await service.groups.confirmLeader(caller));
 }
 
-/** One group, or a page of all; else an error code. It checks neither rights nor leadership. */
+/** One group, or a page of all; else an error code. It checks no rights, and asks no majority. */
 export async function readGroups(
   { service, caller }: Call,
   which: string | { readonly from: string },
