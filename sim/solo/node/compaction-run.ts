@@ -70,8 +70,11 @@ export class CompactionRun {
   readonly #remains = new Map<Entry, Uint8Array | null>();
   readonly #reports = new Map<MemberId, Map<PartitionId, number>>();
   readonly #looks = new Map<PartitionId, Look[]>();
-  /** Where each partition ended at its last pass, and when that was. */
-  readonly #readTo = new Map<PartitionId, { readonly offset: number; readonly at: number }>();
+  /** The last record of each partition at its last pass, and when that was. */
+  readonly #readTo = new Map<
+    PartitionId,
+    { readonly last: Kept | undefined; readonly at: number }
+  >();
   #pass: Pass | null = null;
   #isCalm = false;
 
@@ -277,10 +280,11 @@ export class CompactionRun {
     const isDue = topics.some(({ partitions, settings }) =>
       partitions.some((id) => {
         const { startOffset, endOffset } = state.topics.committedRecords(id);
-        const { offset = 0, at = -Infinity } = this.#readTo.get(id) ?? {};
-        const added = endOffset - Math.max(offset, startOffset);
-        // Until then, what the last pass has left may still be too young.
-        return this.#hasRoom && added >= RECORDS_MIN && now - at >= settings.compactAfterMs;
+        const { last, at = -Infinity } = this.#readTo.get(id) ?? {};
+        const added = endOffset - Math.max((last?.offset ?? -1) + 1, startOffset);
+        // What the last pass has left may still be too young. Here only commits move log time.
+        const age = Math.min(now - at, state.committed.timestamp - (last?.entry.timestamp ?? 0));
+        return this.#hasRoom && added >= RECORDS_MIN && age >= settings.compactAfterMs;
       }),
     );
     demand(this.#pass !== null || !isDue, "a pass begins when a partition has changed enough");
@@ -339,7 +343,7 @@ export class CompactionRun {
         const first = before.find((each) => !isReplaced(each, before))?.offset ?? 0;
         if (settings.cleanup === "compact" && first > startOffset)
           trims.set(id, { startOffset: first });
-        this.#readTo.set(id, { offset: (before.at(-1)?.offset ?? 0) + 1, at: log.now });
+        this.#readTo.set(id, { last: before.at(-1), at: log.now });
         for (const entry of log.entriesOf(id, cleanedTo)) this.#shorten(id, entry);
         const after = this.#keptOf(id, pass.upTo ?? 0);
         const old = before.filter(
