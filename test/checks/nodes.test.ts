@@ -148,6 +148,17 @@ mustFail((truth) => new Answers(truth), {
       .answers({ kind: "fault", fault: { code: "topic-exists", existing: "none" } }),
 });
 
+// A deposed leader lacks the producer's last batch.
+mustFail((truth) => new Answers(truth), {
+  "refusal-true": (r) => {
+    const refuse = () => r.asks({ kind: "append", draft: {} }).answers(refusal("sequence-gap"));
+    refuse();
+    expect(r.found).toEqual([]);
+    r.commit({});
+    refuse();
+  },
+});
+
 const listOffsets = (r: FinishedRun, result: object) => {
   const topics = [{ name: r.topic, partitions: [{ partitionIndex: 0, timestamp: -1, ...result }] }];
   const asked = { api: ListOffsets, version: 1, request: { isolationLevel: 0, topics } };

@@ -114,6 +114,22 @@ test("a leader that is cut off does not tell a producer that a topic is unknown"
   expect(errors).toEqual([ERROR.notLeaderOrFollower]);
 });
 
+test("a leader that is cut off does not tell a producer that its sequence is wrong", async () => {
+  const record = { offsetDelta: 0, timestampDelta: 0, key: null, value: null, headers: [] };
+  const produce = (socket: KafkaSocket, sequence: number) => {
+    const body = encodeKafkaBody([record], 1000, { producerId: 7, epoch: 0, sequence });
+    const topicData = [{ name, partitionData: [{ records: [kafkaPrefix(body, 0, -1), body] }] }];
+    return socket.send(Produce, { acks: -1, topicData }, 5000);
+  };
+  const errors = await errorsOfDeposed({
+    fault: { kind: "partition", side: ["leader"] },
+    before: (socket) => socket.send(CreateTopics, NEW_TOPIC).then(() => produce(socket, 0)),
+    meanwhile: (socket) => produce(socket, 1),
+    ask: (socket) => produce(socket, 2),
+  });
+  expect(errors).toEqual([ERROR.notLeaderOrFollower]);
+});
+
 test("a deposed leader does not tell a consumer that a topic is gone, when it is back", async () => {
   const request = { maxWaitMs: 2000, minBytes: 1, topics: [{ topic: name, partitions: [{}] }] };
   const errors = await errorsOfDeposed({

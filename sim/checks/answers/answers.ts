@@ -16,7 +16,7 @@ import type { CursorInfo } from "../../../src/ports/client-requests.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { GroupAnswers } from "../answers/groups.ts";
-import { contradict } from "../answers/refusals.ts";
+import { contradict, REST_ON_LOG } from "../answers/refusals.ts";
 import { isAboutTopics, type TopicAnswers } from "../answers/topic-answers.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
@@ -208,6 +208,7 @@ export class Answers extends Checker {
       case "topics":
         break;
       case "fault":
+        this.#checkCurrent(node, answer.fault, asked, stoppedAt);
         if (isForTopic) break;
         this.#checkRefused(node, answer.fault, asked);
         this.#checkReason(node, answer.fault, asked);
@@ -333,10 +334,24 @@ export class Answers extends Checker {
     this.#found("trimmed-read", node, first, says);
   }
 
+  /** A follower only passes on the leader's refusal, so it may be behind. */
+  #checkCurrent(node: NodeId, { code }: Fault, asked: Asked | null, stoppedAt: LogIndex): void {
+    if (asked?.request.kind !== "append" || !REST_ON_LOG.has(code)) return;
+    const { commitIndex = NO_INDEX, term } = this.#safety.lastSeen(node) ?? {};
+    if (term !== asked.term || this.#safety.leaderOf(term) !== node) return;
+    if (Math.max(commitIndex, stoppedAt) >= asked.lastIndex) return;
+    const first = `${node} refuses an append by its entries up to ${commitIndex}: ${code}`;
+    this.#found(
+      "refusal-true",
+      node,
+      first,
+      `entry ${asked.lastIndex} was committed before the request`,
+    );
+  }
+
   #checkReason(node: NodeId, fault: Fault, asked: Asked | null): void {
     if (asked?.request.kind !== "append") return;
-    const { request, commitIndex } = asked;
-    const second = contradict(fault, request, this.#safety.committed, commitIndex);
+    const second = contradict(fault, asked.request, this.#safety.committed, asked.lastIndex);
     if (second === null) return;
     this.#found("refusal-true", node, `${node} refuses an append: ${fault.code}`, second);
   }

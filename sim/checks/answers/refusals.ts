@@ -9,9 +9,22 @@ import type { CommittedLog } from "../raft/committed-log.ts";
 
 type Append = Extract<ClientRequest, { kind: "append" }>;
 
+/** These depend on earlier appends, so a leader that lacks committed entries must not give them. */
+export const REST_ON_LOG: ReadonlySet<Fault["code"]> = new Set([
+  "sequence-gap",
+  "producer-fenced",
+  "duplicate-forgotten",
+  "end-offset-mismatch",
+  "fenced-off",
+  "cursor-mismatch",
+  "topic-exists",
+  "unknown-topic",
+  "transaction-state",
+]);
+
 /**
- * What contradicts the reason of a refusal; null if nothing does. `from` is the last entry that the
- * node had committed when it was asked: the reason must have been true then or later.
+ * What contradicts the reason of a refusal; null if nothing does. `from` is the last entry that was
+ * committed when the node was asked: the reason must have been true then or later.
  */
 export function contradict(
   fault: Fault,

@@ -150,10 +150,7 @@ export class Appends {
     if (admission.kind === "duplicate") {
       this.#duplicate(requestId, admission.batch, ordinal, commitIndex);
     } else if (admission.kind === "refused") {
-      const { fault, dependsOn } = admission;
-      if (draft.kind === "transaction" || draft.transaction !== undefined)
-        this.#refuseAsLeader(now, requestId, admission, notLeader);
-      else this.#refuseAfter(requestId, fault, dependsOn, commitIndex, notLeader());
+      this.#refuseAsLeader(now, requestId, admission, notLeader);
     } else {
       const offset = draft.control === undefined ? endOffset : null;
       const noRoom = offset === null ? null : this.#admitRecords(now, found, draft);
@@ -181,7 +178,10 @@ export class Appends {
       this.#proposed.set(requestId, { producerId: holder.producerId, epoch: holder.epoch });
   }
 
-  /** A deposed leader lacks the latest topics and epochs, and its refusal would stop a healthy producer. */
+  /**
+   * A majority confirms each refusal that rests on the state. A deposed leader lacks the latest
+   * topics, epochs and sequences, so it would stop a healthy producer.
+   */
   #refuseAsLeader(
     now: Instant,
     requestId: RequestId,
