@@ -129,7 +129,7 @@ export class Workers {
   async #awaitWork(client: CairnClient): Promise<void> {
     const findWork = async () => {
       const from = await client.group(this.#jobs).committed(this.#jobs);
-      return all(client.topic(this.#jobs).read({ from, limit: 1 }));
+      return all(client.topic(this.#jobs).read({ from, limit: 1, ifTrimmed: "earliest" }));
     };
     while ((await this.#persist(findWork)).length > 0) await sleep(POLL_MS);
   }
