@@ -42,6 +42,10 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     what: "CPU time per record in the leader, a follower and the client; needs Linux's perf",
     load: async () => (await import("./profile.ts")).runProfileBench,
   },
+  fetch: {
+    what: "the leader's CPU time for Kafka's Fetch, by kind of cost; needs perf, Java and Maven",
+    load: async () => sized((await import("./kafka/fetch-profile.ts")).runFetchProfile),
+  },
   raft: {
     what: "the consensus core of three nodes in one process, no disk, no sockets",
     load: async () => sized((await import("./raft.ts")).runRaftBench),

@@ -61,12 +61,14 @@ export async function cairnBrokers(
   folder: string,
   electionTimeoutMs: number,
   flags: readonly string[] = [],
+  nodeFlags: readonly string[] = [],
 ): Promise<Brokers & { readonly cluster: LocalCluster }> {
   const cluster = await LocalCluster.create({
     folder,
     mainFile: path.join(REPOSITORY, "dist/src/main.js"),
     clusterId: "0123456789abcdef0123456789abcdef",
     electionTimeoutMs,
+    nodeFlags,
     died: (_name, line) => process.stderr.write(`${line}\n`),
   });
   const addresses = await freeAddresses(cluster.names.length);
