@@ -25,13 +25,13 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 
 import { assert, unreachable } from "../../base/assert.ts";
-import type { DiskErrorCode, DiskOperation, DiskResult } from "../../base/disk.ts";
+import type { DiskErrorCode, DiskOperation, DiskResult, FileRange } from "../../base/disk.ts";
 import { freeze } from "../../base/encoding/bytes.ts";
 import type { Disk, DiskInbox } from "../../ports/disk.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { DIRECT_AFTER, DirectReads, DirectWrites } from "./direct-io.ts";
 import type { IndexKind, IndexMaps } from "./file-index.ts";
-import { readByPool, readDirectly, readEach, readFully, writeFully } from "./file-transfer.ts";
+import { readEach, readNow, writeFully } from "./file-transfer.ts";
 import { checkNamed, type OpenFile, OpenFiles } from "./open-files.ts";
 import { isShortage, Shortages } from "./shortages.ts";
 import { type Read, UnreadableFiles } from "./unreadable-files.ts";
@@ -123,7 +123,16 @@ export class FileDisk implements Disk {
       assert(isPlainName(file), "a file name that is not plain", file);
     if (this.#maybeHold(operation)) return;
     this.#enqueueHeld();
-    this.#enqueue(operation);
+    if (operation.kind !== "read-at" || !this.#maybeReadNow(operation)) this.#enqueue(operation);
+  }
+
+  /** PERF: the promises of the usual way cost more than a small read from the page cache. */
+  #maybeReadNow(read: Read): boolean {
+    const open = this.#tails.has(read.file) ? null : this.#files.maybeOpen(read.file);
+    const bytes = open && readNow(open.fd, rangesOf(read), this.#directReads);
+    if (bytes === null) return false;
+    void Promise.resolve().then(() => this.#complete(read, { kind: "read", bytes: freeze(bytes) }));
+    return true;
   }
 
   /**
@@ -326,7 +335,8 @@ export class FileDisk implements Disk {
         });
       case "read-at":
         return this.#files.with(operation.file, async ({ fd }) => {
-          return { kind: "read", bytes: freeze(await this.#read(fd, operation)) };
+          const bytes = await readEach(fd, rangesOf(operation), this.#directReads);
+          return { kind: "read", bytes: freeze(bytes) };
         });
       case "sync":
         return this.#files.with(operation.file, async (open) => {
@@ -355,17 +365,6 @@ export class FileDisk implements Disk {
       default:
         return unreachable(operation);
     }
-  }
-
-  async #read(fd: number, { position, length, more }: Read): Promise<Uint8Array> {
-    if (more !== undefined) {
-      return readEach(fd, [{ position, length }, ...more], this.#directReads);
-    }
-    if (!this.#directReads.mayWaitFor(length)) return readFully(fd, position, length, readByPool);
-    const begun = performance.now();
-    const bytes = await readFully(fd, position, length, readDirectly);
-    this.#directReads.took(performance.now() - begun);
-    return bytes;
   }
 
   async #create(file: string): Promise<DiskResult> {
@@ -437,6 +436,10 @@ export class FileDisk implements Disk {
   #path(file: string): string {
     return join(this.#directory, file);
   }
+}
+
+function rangesOf({ position, length, more = [] }: Read): FileRange[] {
+  return [{ position, length }, ...more];
 }
 
 /** The files whose operations must stay in order; none for operations on the directory. */

@@ -12,20 +12,6 @@ import type { DirectReads } from "./direct-io.ts";
 const readAsync = promisify(read);
 const writevAsync = promisify(writev);
 
-/** Reads up to `length` bytes into `buffer` at `at`; resolves with their number, 0 at the end. */
-export type ReadSome = (
-  fd: number,
-  buffer: Uint8Array,
-  at: number,
-  length: number,
-  position: number,
-) => Promise<number>;
-
-export const readByPool: ReadSome = async (...asked) => (await readAsync(...asked)).bytesRead;
-
-/** Blocks the calling thread. */
-export const readDirectly: ReadSome = async (...asked) => readSync(...asked);
-
 /** Writes several buffers with one call; resolves with the number of bytes written. */
 export type WriteSome = (
   fd: number,
@@ -41,18 +27,13 @@ const writeByPool: WriteSome = async (fd, parts, position) => {
 /**
  * Bytes [position, position + length) of the file; fewer only where it ends. The caller owns them.
  */
-export async function readFully(
-  fd: number,
-  position: number,
-  length: number,
-  read: ReadSome = readByPool,
-): Promise<Uint8Array> {
+export async function readFully(fd: number, position: number, length: number): Promise<Uint8Array> {
   // The buffer need not be zeroed, because only bytes that were read are returned. It is not from
   // Node's pool, because the caller keeps it.
   const buffer = Buffer.allocUnsafeSlow(length);
   let have = 0;
   while (have < length) {
-    const bytesRead = await read(fd, buffer, have, length - have, position + have);
+    const { bytesRead } = await readAsync(fd, buffer, have, length - have, position + have);
     if (bytesRead === 0) break;
     have += bytesRead;
   }
@@ -67,9 +48,39 @@ const AT_ONCE = 16;
 /** After reading on the event loop's thread for this long, other work has its turn. */
 const TURN_MS = 0.5;
 
+/** `readNow` takes no more ranges, because each may have to wait for the disk. */
+const NOW_RANGES_MAX = 8;
+
+/**
+ * Reads a few small ranges on this thread. Null if they are too large, or at the file's end or an
+ * error: the caller then reads them in the usual way.
+ */
+export function readNow(
+  fd: number,
+  ranges: readonly FileRange[],
+  direct: DirectReads,
+): Uint8Array | null {
+  const bytes = ranges.reduce((sum, { length }) => sum + length, 0);
+  if (ranges.length > NOW_RANGES_MAX || !direct.mayWaitFor(bytes)) return null;
+  const buffer = Buffer.allocUnsafeSlow(bytes);
+  const begun = performance.now();
+  try {
+    let at = 0;
+    for (const { position, length } of ranges) {
+      if (readSync(fd, buffer, at, length, position) < length) return null;
+      at += length;
+    }
+    return new Uint8Array(buffer.buffer, 0, bytes);
+  } catch {
+    return null;
+  } finally {
+    direct.took(performance.now() - begun);
+  }
+}
+
 /**
  * The bytes of many ranges, one after another, in one buffer; up to the file's end. Small ranges
- * are read directly while that is quick, as single reads are.
+ * are read directly while that is quick.
  */
 export async function readEach(
   fd: number,
@@ -93,8 +104,8 @@ export async function readEach(
   const readPooled = async (place: (typeof places)[number]) => {
     const { at, position, length } = place;
     for (let have = 0; have < length; ) {
-      const some = await readByPool(fd, buffer, at + have, length - have, position + have);
-      have = advanced(place, have, some);
+      const { bytesRead } = await readAsync(fd, buffer, at + have, length - have, position + have);
+      have = advanced(place, have, bytesRead);
     }
   };
   let turnAt = performance.now();
