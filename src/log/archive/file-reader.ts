@@ -11,9 +11,10 @@ import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flo
 import { archiveFile, tableFile } from "../format/file-names.ts";
 import { decodeFrame, decodeHead, FRAME_LIMITS, isBodyWhole } from "../format/frame.ts";
 import type { LogOptions } from "../protocol.ts";
-import { BlockCache } from "../reads/caches.ts";
+import { BlockCache, Cache } from "../reads/caches.ts";
 import {
   FileTable,
+  findById,
   itemsOf,
   type Part,
   type Searched,
@@ -35,6 +36,8 @@ import {
   type Run,
   tableBytesOf,
 } from "./table.ts";
+
+const EXTENT_TABLES_MAX = 64;
 
 /** A read has failed. Unlike a failed write, it does not stop the log. */
 export class Unreadable extends DiskError {}
@@ -94,6 +97,8 @@ export class FileReader {
   readonly #isListed: (id: number) => boolean;
   readonly #damaged: () => void;
   readonly #blocks: BlockCache;
+  /** Each remembers the block of its last search. */
+  readonly #extents: Cache<ArchiveFile, FileTable<Extent>>;
   /** Tables that were rebuilt or found no room, by id, until they are written. */
   readonly unsaved = new Map<number, Uint8Array>();
   #damage: readonly ArchiveDamage[] = [];
@@ -105,6 +110,7 @@ export class FileReader {
     this.#isListed = isListed;
     this.#damaged = damaged;
     this.#blocks = new BlockCache(options.sizes?.blocksMax);
+    this.#extents = new Cache(options.sizes?.blocksMax ?? EXTENT_TABLES_MAX);
   }
 
   /** Oldest finding first. */
@@ -148,9 +154,13 @@ export class FileReader {
 
   /** Null if the file has nothing of the partition. */
   *partOf(file: ArchiveFile, id: PartitionId): Flow<Part<Row> | null> {
-    const extents = this.#table(file, EXTENT_SLOTS, 0, file.extents);
-    const { found } = yield* search(extents, (each) => each.id >= id);
-    return found?.id === id ? { extent: found, rows: this.rows(file, found) } : null;
+    let extents = this.#extents.get(file);
+    if (extents === undefined) {
+      extents = this.#table(file, EXTENT_SLOTS, 0, file.extents);
+      this.#extents.set(file, extents);
+    }
+    const extent = yield* findById(extents, id);
+    return extent && { extent, rows: this.rows(file, extent) };
   }
 
   rows(file: ArchiveFile, extent: Extent): FileTable<Row> {
@@ -181,13 +191,9 @@ export class FileReader {
     return new FileTable(layout, first, count, (number) => this.#blockOf(file, number));
   }
 
-  *#blockOf(file: ArchiveFile, number: number): Flow<Uint8Array> {
+  *#blockOf(file: ArchiveFile, number: number): Flow<DataView> {
     const key = `${file.id} ${number}`;
-    const known = this.#blocks.get(key);
-    if (known !== undefined) return known;
-    const block = yield* this.readBlock(file, number);
-    this.#blocks.set(key, block);
-    return block;
+    return this.#blocks.get(key) ?? this.#blocks.add(key, yield* this.readBlock(file, number));
   }
 
   /** Reads a block of a table, bypassing the cache. A wrong table is rebuilt. */

@@ -1,8 +1,11 @@
-// The caches of the read path. They evict what was least recently used.
+// The caches of the read path. They evict the oldest value that was not used since it last came up
+// for eviction ("second chance"). Unlike an exact order of use, this leaves the map alone on a hit.
+
+import { viewOf } from "../../base/encoding/bytes.ts";
 
 export class Cache<Key, Value> {
-  /** Least recently used first. */
-  readonly #values = new Map<Key, Value>();
+  /** Oldest first. */
+  readonly #slots = new Map<Key, { value: Value; isUsed: boolean }>();
   readonly #sizeMax: number;
 
   constructor(sizeMax: number) {
@@ -10,20 +13,27 @@ export class Cache<Key, Value> {
   }
 
   get(key: Key): Value | undefined {
-    const value = this.#values.get(key);
-    if (value !== undefined) this.set(key, value);
-    return value;
+    const slot = this.#slots.get(key);
+    if (slot !== undefined) slot.isUsed = true;
+    return slot?.value;
   }
 
   set(key: Key, value: Value): void {
-    this.#values.delete(key);
-    this.#values.set(key, value);
-    if (this.#values.size > this.#sizeMax)
-      this.#values.delete(this.#values.keys().next().value as Key);
+    if (this.#slots.size >= this.#sizeMax && !this.#slots.has(key)) this.#evict();
+    this.#slots.set(key, { value, isUsed: this.#slots.has(key) });
   }
 
   clear(): void {
-    this.#values.clear();
+    this.#slots.clear();
+  }
+
+  #evict(): void {
+    for (const [key, slot] of this.#slots) {
+      this.#slots.delete(key);
+      if (!slot.isUsed) return;
+      slot.isUsed = false;
+      this.#slots.set(key, slot);
+    }
   }
 }
 
@@ -31,8 +41,14 @@ export class Cache<Key, Value> {
 const BLOCKS_MAX = 512;
 
 /** Blocks of files, by the name of the file and the number of the block. */
-export class BlockCache extends Cache<string, Uint8Array> {
+export class BlockCache extends Cache<string, DataView> {
   constructor(blocksMax = BLOCKS_MAX) {
     super(blocksMax);
+  }
+
+  add(key: string, block: Uint8Array): DataView {
+    const view = viewOf(block);
+    this.set(key, view);
+    return view;
   }
 }

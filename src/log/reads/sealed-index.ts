@@ -157,7 +157,7 @@ export class SealedIndexes {
     return new FileTable(this.#layout, 0, count, (number) => this.#block(segment, number));
   }
 
-  *#block(segment: Segment, number: number): Flow<Uint8Array> {
+  *#block(segment: Segment, number: number): Flow<DataView> {
     const key = `${segment.indexName} ${number}`;
     const known = this.#blocks.get(key);
     if (known !== undefined) return known;
@@ -171,8 +171,7 @@ export class SealedIndexes {
     if (block.length < length) {
       throw new IndexMismatch(segment, SEGMENT_HEADER_BYTES as Position, "the index is short");
     }
-    this.#blocks.set(key, block);
-    return block;
+    return this.#blocks.add(key, block);
   }
 
   /**

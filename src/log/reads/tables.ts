@@ -3,7 +3,6 @@
 // archive file (archive/table.ts). In a file, all three are slots of one size in blocks, so the
 // functions here search and scan them alike. They read only the blocks that they need.
 
-import { viewOf } from "../../base/encoding/bytes.ts";
 import type { LogIndex, Offset, Position } from "../../base/ids.ts";
 import type { Flow } from "../flow.ts";
 
@@ -57,13 +56,15 @@ export class FileTable<Item> {
   readonly count: number;
   readonly #layout: SlotLayout<Item>;
   readonly #firstSlot: number;
-  readonly #blockOf: (number: number) => Flow<Uint8Array>;
+  readonly #blockOf: (number: number) => Flow<DataView>;
+  /** The page that was used last. Most searches and scans go on in it. */
+  lastPage: Page<Item> | null = null;
 
   constructor(
     layout: SlotLayout<Item>,
     firstSlot: number,
     count: number,
-    blockOf: (number: number) => Flow<Uint8Array>,
+    blockOf: (number: number) => Flow<DataView>,
   ) {
     this.count = count;
     this.#layout = layout;
@@ -73,14 +74,18 @@ export class FileTable<Item> {
 
   /** The items that share a block with the nth. */
   *pageOf(nth: number): Flow<Page<Item>> {
+    const last = this.lastPage;
+    if (last !== null && nth >= last.first && nth < last.first + last.count) return last;
     const { headerBytes, slotBytes, blockSlots, decode } = this.#layout;
     const number = Math.floor((this.#firstSlot + nth) / blockSlots);
-    const view = viewOf(yield* this.#blockOf(number));
+    const view = yield* this.#blockOf(number);
     // Negative if the table begins in the middle of the block.
     const base = number * blockSlots - this.#firstSlot;
     const first = Math.max(base, 0);
     const count = Math.min(base + blockSlots, this.count) - first;
-    return { first, count, at: (each) => decode(view, headerBytes + (each - base) * slotBytes) };
+    const at = (each: number) => decode(view, headerBytes + (each - base) * slotBytes);
+    this.lastPage = { first, count, at };
+    return this.lastPage;
   }
 }
 
@@ -140,6 +145,22 @@ export function* search<Item>(
     }
   }
   return { nth: low, found };
+}
+
+/**
+ * An item of a table that is sorted by id. The partitions of a topic have consecutive ids, so the
+ * page of the last search mostly shows exactly where the next one is.
+ */
+export function* findById<Item extends { readonly id: number }>(
+  table: FileTable<Item>,
+  id: number,
+): Flow<Item | null> {
+  const page = table.lastPage;
+  const guess = page === null ? id - 1 : page.first + id - page.at(page.first).id;
+  const guessed = guess >= 0 && guess < table.count ? yield* itemAt(table, guess) : null;
+  if (guessed?.id === id) return guessed;
+  const { found } = yield* search(table, (each) => each.id >= id, guess);
+  return found?.id === id ? found : null;
 }
 
 /** The first number from `from` up to `to` for which `holds` is true; `to` if there is none. */

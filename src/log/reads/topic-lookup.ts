@@ -29,12 +29,12 @@ import { BlockCache } from "./caches.ts";
 import { frameLimitsOf, type ReadContext } from "./context.ts";
 import type { RowBatch, RowSource } from "./rows.ts";
 import { IndexMismatch, type SealedIndexes } from "./sealed-index.ts";
-import { type Extent, FileTable, itemsOf, type Part, search } from "./tables.ts";
+import { type Extent, FileTable, findById, itemsOf, type Part } from "./tables.ts";
 
 interface TopicFile {
   readonly header: TopicFileHeader;
   readonly partitions: FileTable<FiledPartition>;
-  readonly blockOf: (number: number) => Flow<Uint8Array>;
+  readonly blockOf: (number: number) => Flow<DataView>;
 }
 
 export class TopicLookup implements RowSource<Segment> {
@@ -73,9 +73,8 @@ export class TopicLookup implements RowSource<Segment> {
       return rows && { extent: rows, rows };
     }
     const { header, partitions, blockOf } = yield* this.#open(segment);
-    // The guess is right if the segment has all partitions with lower ids.
-    const { found } = yield* search(partitions, (each) => each.id >= id, id - 1);
-    if (found?.id !== id) return null;
+    const found = yield* findById(partitions, id);
+    if (found === null) return null;
     const first = rowSlot(header, found.firstRow);
     const rows = new FileTable(rowSlots(segment.baseIndex), first, found.count, blockOf);
     return { extent: found, rows };
@@ -126,13 +125,9 @@ export class TopicLookup implements RowSource<Segment> {
     return file;
   }
 
-  *#block(segment: Segment, number: number, salt: number): Flow<Uint8Array> {
+  *#block(segment: Segment, number: number, salt: number): Flow<DataView> {
     const key = `${segment.topicName} ${number}`;
-    const known = this.#blocks.get(key);
-    if (known !== undefined) return known;
-    const block = yield* readBlock(segment, number, salt);
-    this.#blocks.set(key, block);
-    return block;
+    return this.#blocks.get(key) ?? this.#blocks.add(key, yield* readBlock(segment, number, salt));
   }
 }
 

@@ -1,0 +1,35 @@
+// The read path's cache, and the search by id that begins in the page of the last one.
+
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { Cache } from "../../src/log/reads/caches.ts";
+import { FileTable, findById } from "../../src/log/reads/tables.ts";
+
+test("a cache keeps its size, and a value that is in use", () => {
+  const cache = new Cache<number, number>(4);
+  const keys = Array.from({ length: 100 }, (_, key) => key);
+  for (const key of keys) {
+    cache.set(key, key);
+    if (key >= 10) expect(cache.get(10)).toBe(10);
+  }
+  expect(keys.filter((key) => cache.get(key) === key)).toEqual([10, 97, 98, 99]);
+});
+
+test("a search by id finds exactly the items of a table, whatever was searched before", () => {
+  const id = fc.nat(40);
+  const decode = (view: DataView, at: number) => ({ id: view.getUint8(at) });
+  const layout = { headerBytes: 0, slotBytes: 1, blockSlots: 3, decode };
+  fc.assert(
+    fc.property(fc.uniqueArray(id, { maxLength: 35, size: "max" }), fc.array(id), (ids, wanted) => {
+      const { buffer } = Uint8Array.from(ids).sort();
+      const table = new FileTable(layout, 0, ids.length, function* (block) {
+        yield* [];
+        return new DataView(buffer, 3 * block);
+      });
+      for (const each of wanted)
+        expect(findById(table, each).next([]).value).toEqual(
+          ids.includes(each) ? { id: each } : null,
+        );
+    }),
+  );
+});
