@@ -116,6 +116,7 @@ export class NodeService {
     service.attach({
       offer,
       status: () => host.status(),
+      raft: () => host.raft(),
       partition: host.partition.bind(host),
     } as NodeHost);
     const unread = new UnreadAnswers(64 * MIB);

@@ -48,7 +48,7 @@ import type {
 import { type OpenDirectory, openDirectory, openedOf } from "./recovery/opening.ts";
 import { Refused } from "./recovery/refusal.ts";
 import type { CorruptEntry } from "./repair/corrupt-entries.ts";
-import { NO_REPORT, Reports } from "./reports.ts";
+import { Reports, ROUTINE_OUTPUT } from "./reports.ts";
 import { withArchived } from "./retention/ages.ts";
 import {
   type Retained,
@@ -142,7 +142,8 @@ export class Log implements Machine<LogEvent, LogOutput>, LogView, Lifecycle {
     const isRoutine = report === null;
     const hasResults = persisted !== null || reads.length > 0;
     if (isRoutine && !hasResults && operations.length === 0) return null;
-    const output = { isRoutine, operations, persisted, reads, ...(report ?? NO_REPORT) };
+    if (isRoutine) return { ...ROUTINE_OUTPUT, operations, persisted, reads };
+    const output = { isRoutine, operations, persisted, reads, ...report };
     return isPoisoned ? { ...output, hardStateOf: null } : output;
   }
 

@@ -55,8 +55,14 @@ function emptyReport(): Report {
   };
 }
 
-/** What an output without a report has. */
-export const NO_REPORT: Readonly<Report> = emptyReport();
+/** PERF: V8 copies an object many times faster if the copy gets no further fields. */
+export const ROUTINE_OUTPUT: LogOutput = {
+  isRoutine: true,
+  operations: [],
+  persisted: null,
+  reads: [],
+  ...emptyReport(),
+};
 
 export class Reports {
   /** The results of reads since the last output. */

@@ -68,7 +68,7 @@ export interface NodeHost {
   partition(place: TopicPlace): FoundPartition | Fault;
   /** The highest limit on a message that a topic has of its own. It looks at every topic. */
   largestLimit?(): number;
-  /** For checkers and tools; null until the log is open. The same object until it changes. */
+  /** Null until the log is open. The same object until it changes. */
   raft(): RaftStatus | null;
   /** The status of the log; a new object each time. */
   log(): LogStatus;

@@ -97,6 +97,11 @@ export class NodeRequests {
     return this.#host?.status() ?? null;
   }
 
+  /** Much cheaper than `status`. Null unless the node takes part in Raft. */
+  raft(): Pick<NodeStatus, "role" | "term"> | null {
+    return this.#host?.raft() ?? null;
+  }
+
   offload(): OffloadStatus | null {
     return this.#host?.offload() ?? null;
   }
@@ -109,7 +114,7 @@ export class NodeRequests {
   ask(caller: Caller | null, request: NodeRequest, timeout = this.timeout): Promise<Answer> {
     return new Promise((resolve) => {
       const requestId = this.inFlight.nextId();
-      this.#send(caller, { ...request, requestId }, after(this.#clock.now(), timeout), resolve);
+      this.#send(caller, { requestId, ...request }, after(this.#clock.now(), timeout), resolve);
     });
   }
 

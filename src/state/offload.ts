@@ -87,10 +87,14 @@ export class OffloadTable {
   }
 
   /** The first offset that readers can ask for. */
-  startOf(id: PartitionId, index = this.#history.committed): Offset {
+  startOf(
+    id: PartitionId,
+    index = this.#history.committed,
+    localStart: Offset = this.#local.localStartAt(id, index),
+  ): Offset {
     const offloaded = this.#partitions.get(id, index);
     const hasRecords = offloaded !== undefined && offloaded.startOffset < offloaded.endOffset;
-    return hasRecords ? offloaded.startOffset : this.#local.localStartAt(id, index);
+    return hasRecords ? offloaded.startOffset : localStart;
   }
 
   /** Whether a trim that is appended now must say that it discards offloaded records. */

@@ -623,7 +623,7 @@ export class TopicState {
     const { startOffset: localStart, endOffset, keptFrom } = this.recordsAt(id, index);
     const open = this.ranges.firstOpen(id, index);
     const isCompacted = cleanup === "compact";
-    const startOffset = this.offload.startOf(id, index);
+    const startOffset = this.offload.startOf(id, index, localStart);
     return {
       kind: "partition",
       id,

@@ -341,8 +341,10 @@ export class MemoryNode implements NodeHost {
     };
   }
 
-  raft(): null {
-    throw new Error("a memory node has no Raft to look at");
+  /** The service reads only these fields. */
+  raft(): ReturnType<NodeHost["raft"]> {
+    const { role, term } = this.status();
+    return { role, term } as ReturnType<NodeHost["raft"]>;
   }
 
   log(): never {

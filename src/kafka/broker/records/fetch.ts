@@ -155,9 +155,11 @@ class LongPoll {
 
   /** Takes what was read ahead. If that leaves much room, the other partitions are read, too. */
   async #takeEarly(early: readonly ReadEarly[]): Promise<void> {
-    const byId = new Map<number, Reading>();
+    const byId = new Map<number, Reading | null>();
+    for (const { part } of early) byId.set(part.partition as number, null);
     for (const reading of this.#readings)
-      if (typeof reading.found !== "number") byId.set(reading.found.id, reading);
+      if (typeof reading.found !== "number" && byId.has(reading.found.id))
+        byId.set(reading.found.id, reading);
     for (const { part, result } of early) {
       const reading = byId.get(part.partition as number);
       if (reading?.next === part.from && isolationOf(reading) === part.isolation)
@@ -177,8 +179,8 @@ class LongPoll {
     if (!isLarge || this.#call.isMemoryShort || this.#readings.some(isOffloaded)) return null;
     const served = this.#readings.filter(({ records }) => records.length > 0);
     const parts = this.#readings
-      .filter(hasUnread)
-      .sort((a, b) => Math.sign(a.records.length) - Math.sign(b.records.length))
+      .filter((each) => each.records.length === 0 && hasUnread(each))
+      .concat(served.filter(hasUnread))
       // PERF: the others would find no room.
       .slice(0, 2 * served.length)
       .map((reading) => partOf(reading, reading.bytesMax, false));

@@ -16,7 +16,7 @@ export function partitionFinder(
   { service }: Call,
   role: "leader" | "any" = "leader",
 ): PartitionFinder {
-  const status = service.status();
+  const status = service.node.raft();
   return (place, leaderEpoch) => {
     if (status === null || (role === "leader" && status.role !== role))
       return ERROR.notLeaderOrFollower;
