@@ -453,6 +453,10 @@ export class Replica implements Storage {
     else if (event.kind === "deadline" && now >= this.#diskDeadline()) this.#reportDisk(true);
   }
 
+  get isDiskHung(): boolean {
+    return this.#isDiskHung;
+  }
+
   /** When the disk has been silent for too long, reads included; NEVER once Raft knows. */
   #diskDeadline(): Instant {
     const since = this.#isDiskHung ? NEVER : this.#log.waitingSince;

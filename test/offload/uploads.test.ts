@@ -134,6 +134,21 @@ test("a leader with a bucket of its own trims nothing, and deletes what it wrote
   expect(cluster.objects).toHaveLength(1);
 });
 
+test("another voter compares an object if the disk of the first one hangs", () => {
+  const cluster = new Cluster(3, { cacheBytesMax: 0 });
+  cluster.create("t");
+  cluster.intercept = (by, { kind }) => {
+    if (kind !== "get" || by.host.status().role === "leader") return undefined;
+    by.disk.hang("all");
+    cluster.intercept = () => undefined;
+    return undefined;
+  };
+  cluster.put("t", 10);
+  cluster.wait(20_000);
+  expect(cluster.members.filter(({ disk }) => disk.isHanging)).toHaveLength(1);
+  expect(cluster.partition("t").localStart).toBe(10);
+});
+
 test.each(["has another record", "lacks its first record"])(
   "an object that %s is refused",
   (how) => {

@@ -90,8 +90,13 @@ export class ObjectComparison {
   }
 
   #requested(now: Instant, from: MemberId, request: Request): void {
-    if (from !== this.#steps.context.replica.raft?.leader) return;
-    if (this.#answer?.id !== request.id) {
+    const { raft, isDiskHung } = this.#steps.context.replica;
+    if (from !== raft?.leader) return;
+    if (isDiskHung) {
+      // The leader would go on waiting for a voter that is "working", and upload nothing meanwhile.
+      this.runner.cancel();
+      this.#answer = { kind: "outcome", id: request.id, problem: "its disk does not respond" };
+    } else if (this.#answer?.id !== request.id) {
       this.#answer = { kind: "working", id: request.id };
       this.runner.start(now, this.#serve(from, request));
     }
