@@ -207,22 +207,28 @@ export function diskContract(name: string, make: () => Promise<DiskUnderTest>): 
       expect(second.bytes.constructor).toBe(Uint8Array);
     });
 
-    test("several ranges are read with one operation, up to the file's end", async () => {
-      await desk.done({ kind: "create", file: "a" });
-      const bytes = Uint8Array.from({ length: 5000 }, (_, at) => at % 251);
-      await desk.write("a", 0, bytes);
-      const at = (position: number, length: number) => ({ position: position as Position, length });
-      const ranges = Array.from({ length: 60 }, (_, n) => at(80 * ((7 * n) % 60), 40));
-      for (const last of [at(3, 0), at(4990, 20), at(6000, 5)]) {
-        const more = [...ranges, last, at(1, 2)];
-        const result = await desk.perform({ kind: "read-at", file: "a", ...at(9, 3), more });
-        const asked = [at(9, 3), ...ranges, last, ...(last.length === 0 ? [at(1, 2)] : [])];
-        const expected = asked.flatMap(({ position, length }) => [
-          ...bytes.subarray(position, position + length),
-        ]);
-        expect(result.kind === "read" && [...result.bytes]).toEqual(expected);
-      }
-    });
+    test.each([2, 60])(
+      "%i ranges are read with one operation, up to the file's end",
+      async (length) => {
+        await desk.done({ kind: "create", file: "a" });
+        const bytes = Uint8Array.from({ length: 5000 }, (_, at) => at % 251);
+        await desk.write("a", 0, bytes);
+        const at = (position: number, length: number) => ({
+          position: position as Position,
+          length,
+        });
+        const ranges = Array.from({ length }, (_, n) => at(80 * ((7 * n) % 60), 40));
+        for (const last of [at(3, 0), at(4990, 20), at(6000, 5)]) {
+          const more = [...ranges, last, at(1, 2)];
+          const result = await desk.perform({ kind: "read-at", file: "a", ...at(9, 3), more });
+          const asked = [at(9, 3), ...ranges, last, ...(last.length === 0 ? [at(1, 2)] : [])];
+          const expected = asked.flatMap(({ position, length }) => [
+            ...bytes.subarray(position, position + length),
+          ]);
+          expect(result.kind === "read" && [...result.bytes]).toEqual(expected);
+        }
+      },
+    );
 
     test("no operation completes inside submit", async () => {
       const orders: Order[] = [
