@@ -63,6 +63,8 @@ describe.each([
     ["partition-owned", [send([1], { topic: "other" })], [1]],
     ["fence-holds", [send([1], { fencingToken: "old" })], [1]],
     ["sequence-gap", [produced(1, 1)], [1]],
+    ["sequence-gap", [produced(1, 2)], [MISSING, 1]],
+    ["lost-write", [produced(1, 1)], [MISSING, 1]],
     ["nonmonotonic-send", [produced(1, 0), produced(2, 1)], [2, 1]],
     ["linearizability", [acked(1, 1), acked(2, 0, 5)], [2, 1]],
     ["aborted-read", sent, [1, 2], [3]],

@@ -247,6 +247,26 @@ mustFail(() => new RetentionWatch(60_000), {
       .event("atEnd"),
 });
 
+// A restarted leader may backdate records only until the right clocks are a majority of those it knows.
+mustFail(() => new RetentionWatch(60_000), {
+  "retention-in-time": (r) => {
+    const step = { kind: "wall-step", node: r.follower.place, atMs: 0, byMs: -600_000 };
+    r.set(r.stage.plan, { mishaps: [step] }).set(r.leader, { life: 2 });
+    r.set(r.leader.host, { status: () => ({ startOffset: 1 }) });
+    const { raft } = r.leader;
+    const trimAfterRepliesOf = (nodes: readonly Computer[]) => {
+      r.watch(new RetentionWatch(60_000));
+      for (const { name } of nodes) r.event("frameTaken", name, { kind: "append-reply" });
+      for (const lastIndex of [0, raft?.lastIndex])
+        r.turn({ lastIndex }).event("raftChanged", raft);
+      r.event("atEnd");
+    };
+    trimAfterRepliesOf([r.follower]);
+    expect(r.found).toEqual([]);
+    trimAfterRepliesOf(r.stage.nodes);
+  },
+});
+
 mustFail(() => new PoisonedNodes(), {
   "poison-silent": (r) =>
     r

@@ -153,19 +153,22 @@ function checkWrite(write: Write): Finding | null {
 function checkSequences(writes: readonly Write[]): Finding | null {
   const producerOf = ({ call: { question } }: Write): string =>
     `${question.producerId}/${question.epoch}`;
-  const next = new Map<string, number>();
+  const last = new Map<string, { readonly expected: number; readonly end: number }>();
   for (const write of writes) {
     const { producerId, sequence, records } = write.call.question;
     const producer = producerOf(write);
-    const expected = next.get(producer) ?? 0;
-    next.set(producer, sequence + records.length);
+    const { expected = 0, end = 0 } = last.get(producer) ?? {};
+    last.set(producer, { expected: sequence + records.length, end: write.offset + records.length });
     if (producerId === 0 || sequence === expected) continue;
     const comesLater = writes.some(
       (each) => producerOf(each) === producer && each.call.question.sequence === expected,
     );
+    // The records in between may be those that no disk has any more. That is a loss, not a gap.
+    const lost = write.log.records.slice(end, write.offset).filter((each) => each === MISSING);
+    const isLost = !comesLater && sequence > expected && sequence - expected <= lost.length;
     const second = `it has sequence ${sequence} instead of ${expected} at ${describePlace(write)}`;
     return violated(
-      comesLater ? "nonmonotonic-send" : "sequence-gap",
+      isLost ? "lost-write" : comesLater ? "nonmonotonic-send" : "sequence-gap",
       describeCall(write.call),
       second,
     );

@@ -3,10 +3,10 @@
 // operator may trim, and that does not count. Neither do records that a leader had to judge by
 // wrong clocks, because the nodes with the right ones were not voters.
 
-import type { Offset, Term } from "../../../src/base/ids.ts";
+import type { NodeId, Offset, Term } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
 import { nameOf } from "../../../src/entries/cluster-members.ts";
-import type { RaftStatus } from "../../../src/raft/protocol.ts";
+import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
@@ -123,6 +123,8 @@ export class RetentionWatch extends Checker {
   readonly #lastIndexes = new Map<Computer, number>();
   /** The commit index at which each node was last asked for its start. */
   readonly #commitIndexes = new Map<Computer, number>();
+  /** For each node that has restarted: the nodes whose clocks it has learned since. */
+  readonly #knownClocks = new Map<Computer, Set<NodeId>>();
   /** Without a step no clock is far ahead or behind. */
   #hasSteps = false;
 
@@ -156,6 +158,11 @@ export class RetentionWatch extends Checker {
 
   nodeStarted(node: Computer): void {
     this.#commitIndexes.delete(node);
+    if (node.life > 1) this.#knownClocks.set(node, new Set([node.name]));
+  }
+
+  frameTaken(node: Computer, from: NodeId, message: RaftMessage | null): void {
+    if (message?.kind === "append-reply") this.#knownClocks.get(node)?.add(from);
   }
 
   raftChanged(node: Computer, { commitIndex }: RaftStatus): void {
@@ -183,7 +190,15 @@ export class RetentionWatch extends Checker {
     const voters = nodes.filter(({ name }) => names.includes(name)).map(({ place }) => place);
     if (mayTimeBeAhead(plan, voters))
       this.#judgedAheadBefore = Math.max(this.#judgedAheadBefore, host.log().end.endOffset);
-    if (raft.lastIndex > after && mayTimeBeBehind(plan, voters))
+    // While the clocks that it knows disagree, a restarted leader backdates records (Guarantees).
+    const known = nodes.filter(
+      ({ name }) => names.includes(name) && this.#knownClocks.get(node)?.has(name),
+    );
+    const mayBackdate = mayTimeBeBehind(
+      plan,
+      known.map(({ place }) => place),
+    );
+    if (raft.lastIndex > after && (mayBackdate || mayTimeBeBehind(plan, voters)))
       this.#stampedBehind.push({ term: raft.term, after, last: raft.lastIndex });
   }
 

@@ -67,6 +67,8 @@ export class StoredObjects extends Checker {
   storeApplied(node: Computer, operation: StoreOperation, result: StoreResult): void {
     const name = result.kind === "stored" ? result.name : "name" in operation ? operation.name : "";
     if (name === "" || isClaim(name)) return;
+    // Before the first commit, a write is a late one of the cluster before a restore.
+    if (operation.kind === "put" && this.#committedAtMs.length === 1) return;
     const known = this.#written.get(name);
     const bytes = this.stage.store?.objects.get(name)?.bytes;
     if (operation.kind === "put" && bytes !== undefined && known === undefined)
