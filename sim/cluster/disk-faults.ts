@@ -240,6 +240,8 @@ function rotLastHeaders(
 
 /** For checkpoints, the hard state, and a snapshot that is being received. */
 const SMALL_FILES_BYTES = 32 * 1024;
+/** The headroom includes two more checkpoints. */
+const CHECKPOINT_BYTES = 12 * 1024;
 
 /**
  * The space that a node needs to trim its log: the current segment and the next, the reserve, the
@@ -249,6 +251,9 @@ function leastDiskBytes(options: Plan["options"]): number {
   const { segmentBytesMax, indexEntriesMax } = options;
   const segmentBytes = segmentBytesMax + indexEntriesMax * INDEX_SLOT_BYTES;
   const { workBytes, preallocateBytes } = options;
-  const headroomBytes = workBytes === undefined ? 0 : segmentBytes + preallocateBytes + workBytes;
+  const headroomBytes =
+    workBytes === undefined
+      ? 0
+      : segmentBytes + preallocateBytes + workBytes + 2 * CHECKPOINT_BYTES;
   return 2 * segmentBytes + headroomBytes + reserveBytesOf(options) + SMALL_FILES_BYTES;
 }
