@@ -758,6 +758,10 @@ const OCCURRED: Readonly<
     expect(library.fencedEnds).not.toEqual([]);
     expect(archives.count("transaction-timed-out")).toBeGreaterThan(0);
   },
+  "full-leader-sends-a-slow-snapshot": ({ archives }) => {
+    expect(archives.count("n2 disk-filling")).toBeGreaterThan(0);
+    expect(archives.count("n2 snapshot-sent")).toBeGreaterThan(0);
+  },
   "aborts-leave-the-state": (_, { marks }) => {
     expect(marks["aborts-listed"]).toBeGreaterThan(10);
     expect(marks["snapshot-installed"]).toBeGreaterThan(0);

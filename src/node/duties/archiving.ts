@@ -174,6 +174,8 @@ export class Archiving implements Duty {
     if (this.#owesSpace && this.#context.replica.isPinned)
       for (const duty of this.#context.duties.wake()) duty.onPinsInTheWay?.(now);
     if (log.merges.isRunning) return;
+    // A pinned log adopts nothing, so the round waits for the next pause of the transfers.
+    if (this.#phase === "resting" && this.#owesSpace && this.#context.replica.isPinned) return;
     // Reading keys can take minutes, so that waits until the trimmed records are gone.
     if (this.#owesSpace && this.#phase === "reading") this.#compacting.cancel();
     // Without an archive it reports that it has compacted nothing, so others keep their tombstones.
