@@ -412,6 +412,8 @@ export class Maintenance {
       this.#hasWork = true;
       return;
     }
+    // Everything before the new start is trimmed, including any entries that the log has lost.
+    this.#parts.refill.giveUp();
     this.#moveStart(base);
   }
 

@@ -12,6 +12,10 @@ test("all parts keep their promises", () => {
   expect(runSolo("1", 100, Object.values(FUZZERS))).toBeNull();
 });
 
+test("a refill ends when a checkpoint moves the start of the log past the lost entries", () => {
+  expect(runSolo("93000734", 100, [FUZZERS["log-faults"]])).toBeNull();
+});
+
 test("a finding names the part, the step and the wrong value", () => {
   let count = 0;
   const step = () => demandSame("counter", { isSmall: ++count < 3 }, { isSmall: true });
