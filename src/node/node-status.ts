@@ -52,6 +52,7 @@ export function nodeStatus(parts: StatusParts, now: Instant): NodeStatus {
     ...replica.state.topics.totals,
     appliedIndex: parts.machine?.applier.appliedIndex ?? committed.index,
     ...(replica.state.transactions.owesMarkers && { owesMarkers: true }),
+    ...(replica.isDiskHung && { isDiskHung: true }),
     members: memberInfos(parts, raft, now),
     membershipIndex,
     featureLevel: replica.state.featureLevel,

@@ -548,6 +548,8 @@ export interface NodeStatus {
   readonly appliedIndex: LogIndex;
   /** A transaction is decided, and not all of its markers are committed. */
   readonly owesMarkers?: boolean;
+  /** The disk has operations pending, and has completed none for too long. */
+  readonly isDiskHung?: boolean;
   readonly members: readonly MemberInfo[];
   /** The index of the entry with the membership; 0 before the cluster is founded. */
   readonly membershipIndex: LogIndex;

@@ -60,7 +60,7 @@ async function clusterOf({ context, connect, partsFor, stage }: Environment) {
   await append();
   await until(0);
   expect(computers[LEADER]?.raft?.role).toBe("leader");
-  return { client, socketTo, consumerAt, append, until };
+  return { computers, client, socketTo, consumerAt, append, until };
 }
 
 type Cluster = Awaited<ReturnType<typeof clusterOf>>;
@@ -159,6 +159,14 @@ test("a follower that is behind waits for an offset or a topic that it does not 
       { offsets: [3] },
       { offsets: [] },
     ]);
+  }));
+
+test("a follower whose disk hangs sends its consumers back", () =>
+  run({}, async ({ computers, consumerAt, append, until }) => {
+    computers[WEST]?.disk.hang("all");
+    await append();
+    await until(10_000);
+    expect(await consumerAt(WEST)(0)).toEqual({ sentTo: LEADER });
   }));
 
 test("only the leader refuses an offset or a topic", () =>

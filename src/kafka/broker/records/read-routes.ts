@@ -76,7 +76,9 @@ async function followerRoute(call: Call, status: NodeStatus): Promise<Route> {
   // A consumer that has just come may know of a topic that has replaced one of the same name.
   rackReads.firstAt ??= now;
   rackReads.lastLeader = leaderIn(status, call) ?? rackReads.lastLeader;
-  const isCurrent = await rackReads.catchUps.covers(Math.max(now - PROOF_LASTS, rackReads.firstAt));
+  const since = Math.max(now - PROOF_LASTS, rackReads.firstAt);
+  // With a hung disk a follower may know of all commits, but its reads would never end.
+  const isCurrent = status.isDiskHung !== true && (await rackReads.catchUps.covers(since));
   // PERF: the next proof arrives before this one ends.
   if (isCurrent) void rackReads.catchUps.covers(now - PROOF_LASTS / 2);
   let leader: number | null | undefined;
