@@ -168,7 +168,13 @@ export class EachLog extends Checker {
     const [all, openedAt] = [this.#makeCheckers(), stage.now];
     const history = all.find((each) => each instanceof ClientHistory);
     const trims = all.find((each) => each instanceof Trims);
-    const log = { founding, history, trims, truth: all[0], checkers: new Observers(all, 0) };
+    // Until its first turn, clients can only get late responses of the cluster before a restore.
+    let servesAt = Infinity;
+    const afterTurn = (): void => {
+      servesAt = Math.min(servesAt, stage.now);
+    };
+    const checkers = new Observers([...all, { afterTurn }], 0);
+    const log = { founding, history, trims, truth: all[0], checkers };
     const asMember = (node: Computer): Computer => this.#asMember(node);
     // A membership may name a node that has not joined yet.
     for (const node of stage.nodes) log.truth.meet(asMember(node));
@@ -183,7 +189,7 @@ export class EachLog extends Checker {
         return stage.nodes.filter((node) => stage.foundings?.of(node) === founding).map(asMember);
       },
       get history() {
-        return historyOf(founding, openedAt, stage);
+        return historyOf(founding, openedAt, servesAt, stage);
       },
     });
     this.#inherit(log);
@@ -227,7 +233,12 @@ export class EachLog extends Checker {
  * Calls that another cluster answered may still have changed this one, if an earlier attempt came
  * here. Their outcome is unknown.
  */
-function historyOf(founding: Founding, openedAt: number, { history, foundings }: Stage): History {
+function historyOf(
+  founding: Founding,
+  openedAt: number,
+  servesAt: number,
+  { history, foundings }: Stage,
+): History {
   const own = new History();
   for (const call of history.calls) {
     const isElsewhere = call.outcome === "ok" && foundings?.servedBy(call) !== founding;
@@ -238,7 +249,7 @@ function historyOf(founding: Founding, openedAt: number, { history, foundings }:
     const mayBeLost = each.outcome === "committed" && each.commitAt <= openedAt;
     own.transactions.push(mayBeLost ? { ...each, outcome: "unknown" } : each);
   }
-  own.committedReads.push(...history.committedReads.filter(({ at }) => at > openedAt));
+  own.committedReads.push(...history.committedReads.filter(({ at }) => at >= servesAt));
   for (const topic of history.consumedTopics) own.consumedTopics.add(topic);
   return own;
 }
