@@ -10,6 +10,7 @@ import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import { JoinGroup, LeaveGroup, OffsetCommit } from "../../src/kafka/protocol/group-apis.ts";
 import { InitProducerId, Produce } from "../../src/kafka/protocol/record-apis.ts";
 import { AddPartitionsToTxn } from "../../src/kafka/protocol/transaction-apis.ts";
+import { LEAP_MS } from "../../src/log/retention/retention.ts";
 import type { ProgramOf } from "../plan/programs.ts";
 import { KafkaClient } from "./kafka/kafka-client.ts";
 import type { KafkaSocket } from "./kafka/kafka-socket.ts";
@@ -22,6 +23,8 @@ const KINDS = ["producer", "transactional id", "group", "offsets"] as const;
 const NO_RESPONSE = -1;
 const NOT_STORED: readonly number[] = [ERROR.notLeaderOrFollower, ERROR.notEnoughReplicas];
 const RETRY_MS = 200;
+/** A run waits this long for its programs. */
+const AHEAD_MS_MIN = 60_000;
 
 interface Sender {
   readonly producerId: number;
@@ -65,9 +68,16 @@ export class Visitors {
       if (codes.includes(ERROR.notCoordinator)) this.#client.disconnect();
     });
     await healed;
-    for (const kind of KINDS) await this.#untilServed(kind);
+    if (!this.#mayTimeStandStill) for (const kind of KINDS) await this.#untilServed(kind);
     await this.#untilGone();
     this.#client.disconnect();
+  }
+
+  /** A clock that is ahead by less than a leap may take log time with it. Then nothing expires. */
+  get #mayTimeStandStill(): boolean {
+    return this.#environment.stage.plan.mishaps.some(
+      (each) => each.kind === "wall-step" && each.byMs >= AHEAD_MS_MIN && each.byMs <= LEAP_MS,
+    );
   }
 
   /** The program does not end, and so the run fails, while a newcomer is refused. */
@@ -91,6 +101,7 @@ export class Visitors {
     const client = connect();
     const settings = await outcomeOf(client.listSettings());
     const isShort =
+      !this.#mayTimeStandStill &&
       !(settings instanceof CairnError) &&
       settings.some(({ name, isSet }) => name === "offsets-expiry-ms" && isSet);
     while (isShort && hasGroups()) await sleep(RETRY_MS);
