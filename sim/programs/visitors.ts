@@ -95,7 +95,9 @@ export class Visitors {
     const { connect, stage } = this.#environment;
     const hasGroups = () =>
       stage.nodes.some(({ raft, host }) => {
-        const limits = raft?.role === "leader" ? host?.limits() : [];
+        // A leader that is paused for good never hears of its successor.
+        const isDeposed = stage.nodes.some((other) => (other.raft?.term ?? 0) > (raft?.term ?? 0));
+        const limits = raft?.role === "leader" && !isDeposed ? host?.limits() : [];
         return limits?.some(({ name, size }) => name === "groups" && size > 0);
       });
     const client = connect();
