@@ -320,6 +320,22 @@ test("a store that is too slow holds back its topics before the disks stop the o
   cluster.put("local", 5);
 });
 
+test("topics with too little for an object hold back no appends to a filling disk", () => {
+  const logSizes = { objectBytesMin: 5000, objectBytesMax: 6000 };
+  const cluster = new Cluster(1, { workBytes: 60_000, cleanAfter: millis(200), logSizes });
+  for (const name of ["a", "b", "c"]) {
+    cluster.create(name);
+    cluster.put(name, 6);
+  }
+  cluster.create("local", { offload: false });
+  const { disk, host } = cluster.leader;
+  disk.fill(300_000, 0);
+  cluster.wait(5000);
+  while (host.status().disk.room === "plenty") cluster.put("local", 1);
+  expect(host.offload()?.waitingBytes).toBeGreaterThan(logSizes.objectBytesMax);
+  cluster.put("a", 1);
+});
+
 test.each([5, 15])("a trim to %i and a new partition during an upload stall nothing", (start) => {
   const cluster = new Cluster();
   cluster.create("t");

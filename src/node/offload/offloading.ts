@@ -173,8 +173,8 @@ export class Offloading implements Duty {
    * would stop every topic, so on a filling one appends wait for the uploads.
    */
   get #isRefusing(): boolean {
-    const { backlog, isFailing, objectBytesMax } = this.#uploads;
-    if (backlog.bytes === 0 || (!isFailing && backlog.bytes <= objectBytesMax)) return false;
+    const { backlog, isFailing, isBehind } = this.#uploads;
+    if (backlog.bytes === 0 || (!isFailing && !isBehind)) return false;
     const { replica, duties } = this.#context;
     if (duties.pressure !== "plenty") return true;
     return isFailing && backlog.bytes > replica.state.settings.committed["offload-backlog-bytes"];

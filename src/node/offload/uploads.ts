@@ -44,6 +44,8 @@ export class ObjectUploads {
   readonly #steps: Steps;
   readonly #comparison: ObjectComparison;
   #backlog: Backlog = emptyBacklog();
+  /** The part of the backlog in topics that have enough for an object. */
+  #readyBytes = 0;
   /** Its write has failed, and may still arrive. Repeating it as it is leaves no orphan. */
   #unwritten: Upload | null = null;
   /** The name of an object that is written and that no entry names. */
@@ -70,6 +72,11 @@ export class ObjectUploads {
     return this.#isFailing;
   }
 
+  /** Whether more than one object waits. Topics with too little for an object do not count. */
+  get isBehind(): boolean {
+    return this.#readyBytes > this.#objectBytesMax;
+  }
+
   get #topics(): TopicState {
     return this.#steps.context.replica.state.topics;
   }
@@ -81,6 +88,7 @@ export class ObjectUploads {
     this.#unlisted = null;
     this.#unwritten = null;
     this.#backlog = emptyBacklog();
+    this.#readyBytes = 0;
     this.#isFailing = false;
   }
 
@@ -101,6 +109,7 @@ export class ObjectUploads {
       problem = (yield* attempt(this.#resumeTrims(id))) ?? problem;
     let isFailing = problem !== null;
     const due = [...backlog.topics.values()].filter((each) => this.#isWorthAnObject(each));
+    this.#readyBytes = due.reduce((sum, { bytes }) => sum + bytes, 0);
     for (const each of due) {
       problem = (yield* attempt(this.#upload(each))) ?? problem;
       const hasFailed = this.#unwritten !== null || this.#unlisted !== null;
@@ -119,10 +128,10 @@ export class ObjectUploads {
     const { objectBytesMin = OBJECT_BYTES_MIN } = options.logSizes ?? {};
     const offloaded = this.#topics.offload.topic(topic.createdIndex)?.bytes ?? 0;
     const wanted = duties.pressure === "plenty" ? offloaded / GROWTH_DIVISOR : 0;
-    return bytes >= Math.max(objectBytesMin, Math.min(wanted, this.objectBytesMax));
+    return bytes >= Math.max(objectBytesMin, Math.min(wanted, this.#objectBytesMax));
   }
 
-  get objectBytesMax(): number {
+  get #objectBytesMax(): number {
     return this.#steps.context.options.logSizes?.objectBytesMax ?? OBJECT_BYTES_MAX;
   }
 
@@ -150,7 +159,7 @@ export class ObjectUploads {
     for (const { id, endOffset } of partitions.toSorted((a, b) => a.since - b.since)) {
       const offloadedEnd = this.#topics.offload.partition(id)?.endOffset ?? 0;
       let next = Math.max(offloadedEnd, this.#topics.committedRecords(id).startOffset) as Offset;
-      for (let end: number = endOffset; next < end && builder.bytes < this.objectBytesMax; ) {
+      for (let end: number = endOffset; next < end && builder.bytes < this.#objectBytesMax; ) {
         const read = yield* this.#steps.readLocal(id, next);
         if (read === null) break;
         if (read.entries.length === 0) throw gapIn(topic, id, next);
@@ -158,7 +167,7 @@ export class ObjectUploads {
           const { offset, count } = entry.partition as PartitionSpan;
           if (offset > next || entry.isCompacted === true) throw gapIn(topic, id, next);
           until ??= entry.timestamp + spanMs;
-          if (entry.timestamp > until || builder.bytes >= this.objectBytesMax) end = next;
+          if (entry.timestamp > until || builder.bytes >= this.#objectBytesMax) end = next;
           if (next >= end) break;
           const time = packing === null ? entry.timestamp : maxTimestampOf(entry, packing);
           builder.add(entry, time, abortedRangeIn(read, entry));
