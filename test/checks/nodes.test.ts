@@ -267,6 +267,13 @@ mustFail(() => new RetentionWatch(60_000), {
   },
 });
 
+// A leader that has committed all its entries knows its groups and objects.
+for (const request of [{ kind: "adopt-objects" }, { kind: "read-groups", isLive: true }])
+  mustFail(() => new RefusalReasons(), {
+    "refusal-true": (r) =>
+      r.event("raftChanged", r.leader.raft).turn().asks(request).answers(refusal("not-leader")),
+  });
+
 mustFail(() => new PoisonedNodes(), {
   "poison-silent": (r) =>
     r

@@ -25,6 +25,8 @@ interface Open {
   /** `Life.unsettled` at that time; -1 if the node was no settled leader. */
   readonly unsettled: number;
   readonly wasOpening: boolean;
+  /** The node had entries that it did not know to be committed. */
+  readonly wasUncommitted: boolean;
   /** `Life.failures` at that time. A read that rebuilds an index fails with its write. */
   readonly failures: number;
   /** The requests without an answer at that time, and whether a backup was begun or requested. */
@@ -133,6 +135,7 @@ export class RefusalReasons extends Checker {
       request,
       offeredAt: this.stage.now,
       unsettled: isSettled(raft) ? life.unsettled : -1,
+      wasUncommitted: raft?.commitIndex !== raft?.lastIndex,
       wasOpening: raft === null,
       failures: life.failures,
       waiting: life.open.size,
@@ -217,9 +220,10 @@ export class RefusalReasons extends Checker {
     switch (fault.code) {
       case "not-leader":
       case "outcome-unknown": {
-        // A leader takes over the groups only with its first commit.
-        const needsGroups = isOfGroupMember(request) || "isLive" in request;
-        if (needsGroups || open.unsettled !== life.unsettled) return null;
+        // A leader takes over the groups and the objects only with its first commit.
+        const needsCommit = "isLive" in request || request.kind === "adopt-objects";
+        if (needsCommit && open.wasUncommitted) return null;
+        if (isOfGroupMember(request) || open.unsettled !== life.unsettled) return null;
         const leads = isSettled(raft) && raft?.term === life.term;
         return leads && host?.status().state === "serving" ? "it has led all the time" : null;
       }

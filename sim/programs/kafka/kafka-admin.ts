@@ -46,8 +46,11 @@ export class KafkaAdmin {
       ...{ prng, name, producer, topicId: NO_UUID, leaderEpoch: -1 },
       reads: { topic: name, group: name, id: name },
       marker: { ...producer, topics: [{ name, partitionIndexes: [0] }] },
-      newSend: (partition) =>
-        new Send(environment, served, id, { topic: name, partition, count: 2, bytes: 16 }),
+      newSend: (partition) => {
+        // The tool relies on no earlier offset or sequence, so a restored cluster may serve it.
+        environment.context.history.beginAnew(id);
+        return new Send(environment, served, id, { topic: name, partition, count: 2, bytes: 16 });
+      },
     };
   }
 
