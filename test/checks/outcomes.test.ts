@@ -1,5 +1,6 @@
 // Cases that must fail for the outcomes.
 
+import { expect } from "vitest";
 import { BoundedAborts } from "../../sim/checks/outcomes/bounded-aborts.ts";
 import { BoundedDisk } from "../../sim/checks/outcomes/bounded-disk.ts";
 import { IdleWork } from "../../sim/checks/outcomes/idle-work.ts";
@@ -66,13 +67,16 @@ mustFail((truth) => new RoomToWork(truth), {
       .answers({ kind: "fault", fault: { code: "disk-full" } }),
   "room-made": (r) => {
     Object.defineProperty(r.truth, "members", { value: [r.leader] });
-    return r
-      .set(r.leader.host, { status: () => ({ disk: { room: "full" } }) })
+    const wait = () => r.set(r.stage, { now: r.stage.now + FREED_WITHIN_MS * 1000 }).turn();
+    r.set(r.leader.host, { status: () => ({ disk: { room: "full" } }) })
       .control("topic", { change: { kind: "delete", name: r.topic } })
       .event("healed")
-      .turn()
-      .set(r.stage, { now: r.stage.now + FREED_WITHIN_MS * 1000 })
       .turn();
+    // The time counts only once the member has the deletion.
+    wait();
+    expect(r.found).toEqual([]);
+    r.turn({ lastIndex: r.truth.committed.lastIndex });
+    wait();
   },
 });
 

@@ -28,7 +28,9 @@ export function isNearlyFull({ options }: Plan, freeBytes: number, batchBytes = 
 
 /** A member has taken no records since `at`, when the entries in `dead` were already removed. */
 interface Stop {
-  readonly at: number;
+  at: number;
+  /** The last committed entry when `dead` was taken. */
+  readonly index: number;
   readonly dead: ReadonlySet<number>;
   isChecked: boolean;
 }
@@ -84,8 +86,15 @@ export class RoomToWork extends Outcome {
       return;
     }
     const { now } = this.stage;
-    const stop = this.#stops.get(node) ?? { at: now, dead: this.#deadEntries(), isChecked: false };
+    const stop = this.#stops.get(node) ?? {
+      at: now,
+      index: this.truth.committed.lastIndex,
+      dead: this.#deadEntries(),
+      isChecked: false,
+    };
     this.#stops.set(node, stop);
+    // A member that waits for a snapshot does not have the entries that removed them.
+    if ((node.raft?.lastIndex ?? 0) < stop.index) stop.at = now;
     if (stop.isChecked || now - stop.at < FREED_WITHIN_MS * 1000) return;
     stop.isChecked = true;
     const { stores, archive } = this.truth.diskOf(node.name);
