@@ -1,0 +1,73 @@
+// The options of `connect`, their defaults and their checks.
+
+import { APPEND_RECORDS_MAX } from "../proto/cairn-append.ts";
+import { oneOf, optionsOf } from "./arguments.ts";
+import type { CredentialsSource } from "./connection/channel.ts";
+import type { ProfileOptions } from "./profile.ts";
+
+export interface ConnectOptions {
+  /** host:port of one or more servers. The client finds the others through them. */
+  readonly addresses: readonly string[];
+  /**
+   * The client's certificate and key, and the servers' authority; absent for a cluster without TLS.
+   * A function is called for each new connection, so that renewed certificates are used.
+   */
+  readonly credentials?: CredentialsSource;
+  /**
+   * Connect to this cluster only: 32 hex digits, shown as `founding` by `cairn status --json`.
+   * Default: the cluster that the addresses belong to.
+   */
+  readonly cluster?: string;
+  /** How long to retry an operation, in milliseconds. Default 30,000. */
+  readonly timeoutMs?: number;
+  /** How long to wait for one server before trying another, in milliseconds. Default 2,000. */
+  readonly attemptTimeoutMs?: number;
+  /** Waiting appends are sent together up to this many bytes. Default 1 MiB. */
+  readonly batchBytesMax?: number;
+  /** Waiting appends are sent together up to this many records. Default 10,000. */
+  readonly batchRecordsMax?: number;
+  /** How long a batch that is not full waits for more appends, in milliseconds. Default 0. */
+  readonly lingerMs?: number;
+  /** With more bytes of appends waiting, further ones fail with "overloaded". Default 64 MiB. */
+  readonly queueBytesMax?: number;
+  /** "gzip" compresses batches if that makes them smaller. Default "none". */
+  readonly compression?: "none" | "gzip";
+}
+
+/** Connects to the cluster of a profile, such as the one that `cairn dev` writes. */
+export interface ProfileConnectOptions extends Omit<ConnectOptions, "addresses" | "credentials"> {
+  /** True for the nearest `.cairn/profile.yaml`, or a file's name, or what `fromProfile` takes. */
+  readonly profile: true | string | ProfileOptions;
+}
+
+type Tuning = Required<Omit<ConnectOptions, "addresses" | "credentials" | "cluster">>;
+
+export interface ClientSettings extends Tuning {
+  /** How much longer than `timeoutMs` the first attempt may take. */
+  readonly graceMs: number;
+}
+
+const DEFAULTS: Tuning = {
+  timeoutMs: 30_000,
+  attemptTimeoutMs: 2_000,
+  batchBytesMax: 1024 * 1024,
+  batchRecordsMax: 10_000,
+  lingerMs: 0,
+  queueBytesMax: 64 * 1024 * 1024,
+  compression: "none",
+};
+
+/** The first attempt may take this long also if `timeoutMs` is less. */
+const FIRST_ATTEMPT_MS = 1_000;
+
+export function settingsOf(given: Partial<Tuning>): ClientSettings {
+  const set = optionsOf(DEFAULTS, given);
+  oneOf("connect: compression", ["none", "gzip"], set.compression);
+  const { timeoutMs, attemptTimeoutMs } = set;
+  const graceMs = Math.max(0, Math.min(FIRST_ATTEMPT_MS, attemptTimeoutMs) - timeoutMs);
+  // An append that waits for others must still have time to be sent.
+  const lingerMs = Math.min(set.lingerMs, timeoutMs / 2);
+  // Servers take no more at once.
+  const batchRecordsMax = Math.min(set.batchRecordsMax, APPEND_RECORDS_MAX);
+  return { ...set, batchRecordsMax, lingerMs, graceMs };
+}

@@ -1,0 +1,69 @@
+// The types that the client library exports.
+
+export type { TopicSettings } from "../entries/topics.ts";
+export type {
+  BackupHead,
+  Cursor,
+  OffloadSizes,
+  OpenTransaction,
+  Orphan,
+  Partition as PartitionBounds,
+  QueryResponse as QueryMessage,
+  QueryResponse as QueryNews,
+  StatusResponse as ServerStatus,
+  WatchEventsResponse as WatchMessage,
+  WatchEventsResponse as HeardTalk,
+} from "../proto/generated/messages.ts";
+export type { AdminChange as MembershipChange, TopicDescription } from "../proto/rpc-messages.ts";
+export type { ServerInfo } from "./admin-client.ts";
+export type { AppendOptions, ProducerCounts } from "./appends/producer.ts";
+export type {
+  PartitionAppend,
+  TopicAppendOptions,
+  TopicAppendResult,
+} from "./appends/topic-appends.ts";
+export type { RecordInput, RecordToAppend, TopicName } from "./arguments.ts";
+export type { BackupEvent, KnownBackup } from "./backup.ts";
+export type { CallOptions } from "./caller.ts";
+export type {
+  AppendResult,
+  CommitCursorOptions,
+  ProducerPosition,
+  ReadCursorOptions,
+} from "./calls.ts";
+export type { ConnectOptions, ProfileConnectOptions } from "./connect-options.ts";
+export type { ClientCredentials, CredentialsSource } from "./connection/channel.ts";
+export type { CairnErrorCode, LogBounds } from "./errors.ts";
+export type { GossipEvent, GossipQuery } from "./gossip-events.ts";
+export type {
+  ConsumerGroup,
+  GroupDescription,
+  GroupPosition,
+  RecordOf,
+} from "./groups/group-calls.ts";
+export type { ConsumeOptions, GroupBatch } from "./groups/group-consumer.ts";
+export type { ReplayOptions, ReplayResult } from "./groups/replay.ts";
+export type { Delivery, Handler, WorkOptions } from "./groups/worker-options.ts";
+export type { ProfileOptions } from "./profile.ts";
+export type { ReadOptions } from "./reads/log-reads.ts";
+export type { LogRecord, ReadRecord } from "./reads/reader.ts";
+export type {
+  CreateTopicOptions,
+  DescribeOptions,
+  PartitionOptions,
+  Topic,
+  TopicOptions,
+  TopicReadOptions,
+  TopicRecord,
+} from "./topics.ts";
+export type { Transaction, TransactionTopic } from "./transactions/transaction.ts";
+export type { TransactionOptions } from "./transactions/transactions.ts";
+export type {
+  AsyncCodec,
+  Codec,
+  Schema,
+  TypedRecord,
+  TypedRecordInput,
+  TypedTopic,
+  TypedTopicOptions,
+} from "./typed-topic.ts";
