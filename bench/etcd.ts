@@ -6,9 +6,8 @@ import { mkdirSync, openSync } from "node:fs";
 import path from "node:path";
 
 import type { Client } from "@grpc/grpc-js";
-
+import { findFreePorts } from "../src/adapters/sockets/free-ports.ts";
 import { certificateFiles } from "../src/agent/security/certificate-files.ts";
-import { findFreePorts } from "../src/cli/dev/free-ports.ts";
 import { LOCAL_HOST, LOCAL_MEMBERS } from "../src/cli/dev/local-cluster.ts";
 import { call, openChannel, type Pems } from "./load.ts";
 import { findProgram, type Tool } from "./programs.ts";

@@ -15,9 +15,8 @@ import {
   StorageType,
   type TlsOptions,
 } from "nats";
-
+import { findFreePorts } from "../src/adapters/sockets/free-ports.ts";
 import { certificateFiles } from "../src/agent/security/certificate-files.ts";
-import { findFreePorts } from "../src/cli/dev/free-ports.ts";
 import { LOCAL_HOST, LOCAL_MEMBERS } from "../src/cli/dev/local-cluster.ts";
 import type { Pems } from "./load.ts";
 import { findProgram, type Tool } from "./programs.ts";

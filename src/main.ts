@@ -1,13 +1,15 @@
 #!/usr/bin/env node
+
 // The `cairn` program: runs a command, prints its error and sets the exit code. The commands are in
 // src/cli.
 
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { CommanderError } from "commander";
+import { describeError, Failure } from "./base/failure.ts";
 
 import { createProgram } from "./cli/commands.ts";
-import { CommandError, describeError, EXIT, OutputClosed } from "./terminal/exit.ts";
+import { EXIT, exitCodeOfFailure, OutputClosed } from "./terminal/exit.ts";
 import { exitOnSignalsAsFirstProcess, surviveClosedTerminal } from "./terminal/signals.ts";
 import { paint } from "./terminal/terminal.ts";
 
@@ -37,9 +39,9 @@ function exitCodeOf(error: unknown): number {
     return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
   }
   const name = paint("red", "cairn:", process.stderr);
-  if (error instanceof CommandError) {
+  if (error instanceof Failure) {
     for (const line of error.lines) process.stderr.write(`${name} ${line}\n`);
-    return error.exitCode;
+    return exitCodeOfFailure(error);
   }
   process.stderr.write(`${name} ${describeError(error)}\n`);
   if (error instanceof Error && error.stack !== undefined) {

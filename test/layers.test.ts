@@ -10,27 +10,30 @@ const root = path.resolve(import.meta.dirname, "..");
 const MACHINES = ["raft", "gossip", "log", "state", "groups"];
 const BASE = ["base", "entries"];
 const CORE = [...BASE, ...MACHINES, "ports", "offload", "node"];
-const HOST = [...CORE, "backup/format", "gossip-host", "service", "kafka", "adapters", "terminal"];
+const HOST = [...CORE, "backup-format", "gossip-host", "service", "kafka", "adapters", "terminal"];
 
-/** What each layer may import besides itself. "type x" allows only `import type`. */
+/**
+ * What each layer may import besides itself, from the lowest layer to the highest. "type x" allows
+ * only `import type`.
+ */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   base: [],
   entries: ["base"],
-  terminal: [],
+  terminal: ["base"],
   ...Object.fromEntries(MACHINES.map((machine) => [machine, BASE])),
   ports: [...BASE, "type groups"],
   offload: [...BASE, "log", "type ports", "type state"],
   proto: BASE,
   client: [...BASE, "proto"],
   node: CORE,
-  "backup/format": [...BASE, "log", "type ports", "type proto"],
-  "gossip-host": [...CORE, "type service"],
-  service: [...CORE, "proto", "backup/format", "gossip-host"],
+  "backup-format": [...BASE, "log", "type ports", "type proto"],
+  "gossip-host": CORE,
+  service: [...CORE, "proto", "backup-format", "gossip-host"],
   kafka: [...BASE, "type state", "type groups", "ports", "service"],
   adapters: [
     ...BASE,
     "ports",
-    "backup/format",
+    "backup-format",
     "gossip-host",
     "service",
     "kafka",
@@ -46,14 +49,14 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   console: [...BASE, "terminal", "client", "proto", "notation", "adapters"],
   // It loads the mutants from test/.
   sim: [...HOST, "offline", "backup", "proto", "client", "test"],
+  testing: [...HOST, "agent", "client", "sim"],
+  cli: [...HOST, "proto", "client", "offline", "backup", "agent", "notation", "mirror", "console"],
+  exports: [...HOST, "proto", "client", "offline", "agent", "testing", "sim"],
+  src: ["base", "terminal", "agent", "cli"],
 };
 
-/** The commands and the entries of the package, which may import every layer. */
-const TOP = ["cli", "exports", "testing", "src"];
-
 function layerOf(file: string): string {
-  const [top = "", folder, below] = path.dirname(file).split(path.sep);
-  if (`${folder}/${below}` in MAY_IMPORT) return `${folder}/${below}`;
+  const [top = "", folder] = path.dirname(file).split(path.sep);
   return top === "src" ? (folder ?? top) : top;
 }
 
@@ -65,13 +68,31 @@ function importsOf(file: string) {
   });
 }
 
-test.each(["src", "sim"])("%s imports only from lower layers", (folder) => {
-  const imports = readdirSync(path.join(root, folder), { recursive: true, encoding: "utf8" })
+function importsIn(folder: string) {
+  return readdirSync(path.join(root, folder), { recursive: true, encoding: "utf8" })
     .filter((name) => /\.tsx?$/.test(name))
     .flatMap((name) => importsOf(path.join(folder, name)));
+}
+
+test("no layer may import a higher one, so folders form no cycle", () => {
+  const layers = Object.keys(MAY_IMPORT);
+  const upwards = Object.entries(MAY_IMPORT).flatMap(([from, allowed], height) =>
+    allowed
+      .filter((to) => layers.indexOf(to.replace("type ", "")) > height)
+      .map((to) => `${from} -> ${to}`),
+  );
+  expect(upwards).toEqual([]);
+});
+
+test.each(["src/backup", "src/offline", "sim"])("%s knows no exit code of a command", (folder) => {
+  const exit = path.join("src", "terminal", "exit.ts");
+  expect(importsIn(folder).filter(({ target }) => target === exit)).toEqual([]);
+});
+
+test.each(["src", "sim"])("%s imports only from lower layers", (folder) => {
+  const imports = importsIn(folder);
   const forbidden = imports.filter(({ file, kind, target }) => {
     const [from, to] = [layerOf(file), layerOf(target)];
-    if (TOP.includes(from)) return to === "test";
     const allowed = [from, ...(MAY_IMPORT[from] ?? [])];
     return !allowed.includes(to) && !allowed.includes(kind + to);
   });

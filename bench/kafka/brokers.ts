@@ -6,7 +6,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { certificateFolder, LOCAL_HOST, LocalCluster } from "../../src/cli/dev/local-cluster.ts";
 
 /** This file runs from dist/. */

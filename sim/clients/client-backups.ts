@@ -2,14 +2,14 @@
 // files as the service, and checks them as `cairn backup` does.
 
 import { type ArchivedFile, BackupCheck } from "../../src/backup/check.ts";
-import { type BackupPiece, BackupWriter, NOTHING_KNOWN } from "../../src/backup/format/files.ts";
 import { BackupCopy } from "../../src/backup/take.ts";
+import { type BackupPiece, BackupWriter, NOTHING_KNOWN } from "../../src/backup-format/files.ts";
+import { Failure } from "../../src/base/failure.ts";
 import type { LogIndex, Micros, RequestId } from "../../src/base/ids.ts";
 import type { EntryHead } from "../../src/entries/entry.ts";
 import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
 import type { BackupBegun, BackupPart } from "../../src/ports/client-requests.ts";
 import { headOf, joined } from "../../src/service/requests/backups.ts";
-import { CommandError } from "../../src/terminal/exit.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import { hashOf } from "../cluster/restored-disk.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
@@ -174,7 +174,7 @@ function readBack({ computer, life, backup, pieces }: UnderWay): BackupFacts {
     }
     files.push(copy.end("simulated", 0));
   } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
+    if (!(error instanceof Failure)) throw error;
     damage = error.message;
   }
   const founding = check.state.committedMembership.founding?.id ?? "";

@@ -2,17 +2,17 @@
 // no time.
 
 import { BackupCheck, type BackupSource } from "../../src/backup/check.ts";
-import { makesCompacted } from "../../src/backup/format/files.ts";
-import { hexOfCrc } from "../../src/backup/format/manifest.ts";
 import { loadInto, type RestoredLog, restoreInto } from "../../src/backup/restore.ts";
+import { makesCompacted } from "../../src/backup-format/files.ts";
+import { hexOfCrc } from "../../src/backup-format/manifest.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import type { Founding } from "../../src/entries/founding.ts";
 import type { Identity, LogOptions } from "../../src/log/protocol.ts";
 import { NewLog } from "../../src/offline/new-log.ts";
 import { offlineOptions } from "../../src/offline/offline-log.ts";
+import { awaited } from "../../src/offline/procedure.ts";
 import type { ObjectStore } from "../../src/offline/stored-objects.ts";
-import { awaited } from "../../src/offline/task.ts";
 import { decodeCheckpoint } from "../../src/state/checkpoint.ts";
 import { onQuickDisk } from "../checks/disk/quick-log.ts";
 import type { BackupFacts } from "../clients/history.ts";
@@ -42,7 +42,7 @@ export interface RestoredAs {
   readonly earlier?: BackupFacts | undefined;
 }
 
-/** The disk of the single member of a new cluster. Throws a CommandError as the command does. */
+/** The disk of the single member of a new cluster. Throws a Failure as the command does. */
 export function restoredDisk(
   backup: BackupFacts,
   { identity, address, nowMs, producersMax, store, untilMs, earlier }: RestoredAs,

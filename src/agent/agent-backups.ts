@@ -8,7 +8,7 @@ import { isLogEmpty, loadBackup } from "../backup/bucket/load.ts";
 import { openBucket, randomSuffix } from "../backup/bucket/open.ts";
 import { ScheduledBackups } from "../backup/bucket/schedule.ts";
 import { takeBackup } from "../backup/bucket/upload.ts";
-import type { KnownBackup } from "../backup/format/files.ts";
+import type { KnownBackup } from "../backup-format/files.ts";
 import type { Fault } from "../base/faults.ts";
 import type { LogIndex, NodeId } from "../base/ids.ts";
 import type { Founding } from "../entries/founding.ts";

@@ -3,7 +3,6 @@
 // use it. It reads neither settings nor signals.
 
 import { randomBytes } from "node:crypto";
-
 import { DIRECT_AFTER } from "../adapters/disk/direct-io.ts";
 import { FileDisk } from "../adapters/disk/file-disk.ts";
 import type { IndexMaps } from "../adapters/disk/file-index.ts";
@@ -16,6 +15,7 @@ import { OsClock } from "../adapters/os-clock.ts";
 import { REAL_PACKING } from "../adapters/packing.ts";
 import { PeerLinks } from "../adapters/peers/peer-links.ts";
 import { PortMux } from "../adapters/sockets/port-mux.ts";
+import { Failure } from "../base/failure.ts";
 import type { Fault } from "../base/faults.ts";
 import { millis } from "../base/ids.ts";
 import type { Notice } from "../base/notice.ts";
@@ -77,7 +77,7 @@ export async function openStoreOf(config: AgentConfig): Promise<OffloadStore | n
     keyFile: keys === null ? null : { path: keys, named: "offload-key-file" },
   };
   return openOffloadStore(place, true).catch((error: unknown) => {
-    throw error instanceof CommandError
+    throw error instanceof Failure
       ? error
       : new CommandError(`offload-to: ${describeError(error)}`);
   });

@@ -3,9 +3,23 @@
 // backup`, `cairn backup verify` and `cairn restore` use it. It keeps one file in memory, and the
 // state after the entries so far.
 
+import {
+  type BackupContent,
+  BackupDamage,
+  type BackupOwner,
+  BackupReader,
+} from "../backup-format/files.ts";
+import {
+  BACKUP_MANIFEST_FILE,
+  type BackedUpFile,
+  type BackupManifest,
+  decodeBackupManifest,
+  hexOfCrc,
+} from "../backup-format/manifest.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import { crc32c } from "../base/encoding/crc32c.ts";
 import { decodeUtf8 } from "../base/encoding/utf8.ts";
+import { Failure } from "../base/failure.ts";
 import { LOG_START, type LogPoint } from "../entries/entry.ts";
 import {
   describeTrims,
@@ -16,20 +30,6 @@ import {
 } from "../offline/base-records.ts";
 import { PRODUCERS_MAX } from "../state/producers.ts";
 import { State } from "../state/state.ts";
-import { CommandError } from "../terminal/exit.ts";
-import {
-  type BackupContent,
-  BackupDamage,
-  type BackupOwner,
-  BackupReader,
-} from "./format/files.ts";
-import {
-  BACKUP_MANIFEST_FILE,
-  type BackedUpFile,
-  type BackupManifest,
-  decodeBackupManifest,
-  hexOfCrc,
-} from "./format/manifest.ts";
 
 /**
  * The largest file that is accepted, because it is checked in memory. Backups have smaller ones.
@@ -101,13 +101,13 @@ export class BackupCheck {
     return this.#baseTrims;
   }
 
-  /** Checks the next file; throws a CommandError that names the wrong byte. */
+  /** Checks the next file; throws a Failure that names the wrong byte. */
   file(name: string, bytes: FrozenBytes): BackupContent {
     const content = explained(() => this.#reader.read(name, bytes));
     if ("checkpoint" in content) {
       const { at, state } = content.checkpoint;
       const restored = State.restore(this.#producersMax, at, state);
-      if (restored === null) throw new CommandError(`${name}: its state cannot be read`);
+      if (restored === null) throw new Failure(`${name}: its state cannot be read`);
       // The base follows the earlier ones.
       this.#state = restored;
       this.#base = at;
@@ -186,10 +186,10 @@ function explained<Result>(read: () => Result): Result {
   try {
     return read();
   } catch (error) {
-    throw error instanceof BackupDamage ? new CommandError(error.message) : error;
+    throw error instanceof BackupDamage ? new Failure(error.message) : error;
   }
 }
 
-function contradicted(what: string): CommandError {
-  return new CommandError(`${BACKUP_MANIFEST_FILE} says ${what}`);
+function contradicted(what: string): Failure {
+  return new Failure(`${BACKUP_MANIFEST_FILE} says ${what}`);
 }

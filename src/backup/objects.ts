@@ -1,8 +1,10 @@
 // The offloaded objects that a backup needs. It has only their names: the records are in the store,
 // where the cluster that wrote them deletes them some time after they expire.
 
+import { Failure } from "../base/failure.ts";
 import type { Control } from "../entries/entry.ts";
 import { writerOf } from "../entries/offload.ts";
+import type { Procedure } from "../offline/procedure.ts";
 import {
   type ObjectDamage,
   type ObjectStore,
@@ -11,11 +13,9 @@ import {
   readEach,
   readRange,
 } from "../offline/stored-objects.ts";
-import type { Task } from "../offline/task.ts";
 import type { Directory } from "../offload/object-format.ts";
 import type { ObjectRow } from "../state/offload-checkpoint.ts";
 import type { State } from "../state/state.ts";
-import { CommandError } from "../terminal/exit.ts";
 import type { Gap } from "./rewind/losses.ts";
 
 /** An error names at most this many objects. */
@@ -46,7 +46,7 @@ export interface DamagedObject extends ObjectDamage {
 
 export interface ObjectCheck {
   /** Gets the address in the backup. Null if no object may be read. */
-  readonly open: ((address: string) => Task<ObjectStore>) | null;
+  readonly open: ((address: string) => Procedure<ObjectStore>) | null;
   /** Read every byte, instead of the directory and the last byte. */
   readonly isThorough: boolean;
   readonly progress?: (done: number, total: number) => void;
@@ -73,11 +73,11 @@ export function objectsNeededBy(state: State, dropped?: ReadonlySet<string>): Ne
   };
 }
 
-/** Throws a CommandError if the store cannot be reached, or a key is not at hand. */
+/** Throws a Failure if the store cannot be reached, or a key is not at hand. */
 export function* findDamaged(
   { address, objects }: NeededObjects,
   { open, isThorough, progress }: ObjectCheck,
-): Task<DamagedObject[]> {
+): Procedure<DamagedObject[]> {
   if (open === null) return [];
   const store = yield* open(address);
   let done = 0;
@@ -93,7 +93,7 @@ function* damageOf(
   store: ObjectStore,
   object: ObjectRow,
   isThorough: boolean,
-): Task<ObjectDamage | null> {
+): Procedure<ObjectDamage | null> {
   const directory = yield* readDirectory(store, object);
   if ("reason" in directory) return directory;
   if (!isThorough) {
@@ -116,7 +116,7 @@ export function describeDamaged(damaged: readonly DamagedObject[]): string[] {
     .concat(more > 0 ? [`  and ${more} more`] : []);
 }
 
-export class DamagedObjectsError extends CommandError {
+export class DamagedObjectsError extends Failure {
   constructor({ objects }: NeededObjects, damaged: readonly DamagedObject[], advice: string) {
     super([
       `${damaged.length} of the backup's ${objects.length} offloaded objects cannot be read:`,
@@ -143,7 +143,7 @@ export function* dropMissing(
   state: State,
   damaged: readonly DamagedObject[],
   store: ObjectStore,
-): Task<DroppedObjects> {
+): Procedure<DroppedObjects> {
   const missing = new Set(damaged.flatMap((each) => (each.reason === "missing" ? each.name : [])));
   const dropped: DroppedObjects = { controls: [], gaps: [], names: new Set() };
   const { topics } = state;

@@ -1,6 +1,9 @@
 // Reads a backup into a log: that of a new cluster, or the empty one of a node that joins the
 // backup's own cluster. Disks, files and the time come from the caller, so the simulator runs this too.
 
+import { hasTopicRecords } from "../backup-format/files.ts";
+import { BACKUP_MANIFEST_FILE, type BackupManifest } from "../backup-format/manifest.ts";
+import { Failure } from "../base/failure.ts";
 import type { Term, WallMs } from "../base/ids.ts";
 import { type LogPoint, pointAfter } from "../entries/entry.ts";
 import { type Founding, termAfterLoss } from "../entries/founding.ts";
@@ -9,13 +12,10 @@ import type { LogOptions } from "../log/protocol.ts";
 import { LogCopy } from "../offline/log-copy.ts";
 import type { NewEnd, NewLog } from "../offline/new-log.ts";
 import { OfflineLog } from "../offline/offline-log.ts";
-import { forEach, type Task } from "../offline/task.ts";
+import { forEach, type Procedure } from "../offline/procedure.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { State } from "../state/state.ts";
-import { CommandError, EXIT } from "../terminal/exit.ts";
 import type { BackupCheck, BackupSource } from "./check.ts";
-import { hasTopicRecords } from "./format/files.ts";
-import { BACKUP_MANIFEST_FILE, type BackupManifest } from "./format/manifest.ts";
 import {
   type DamagedObject,
   DamagedObjectsError,
@@ -33,15 +33,15 @@ export interface VerifiedBackup {
   readonly check: BackupCheck;
 }
 
-/** Checks every file in order, then the manifest. Throws a CommandError that says what is wrong. */
+/** Checks every file in order, then the manifest. Throws a Failure that says what is wrong. */
 export function* readBackup(
   source: BackupSource,
   check: BackupCheck,
   take?: TakeContent,
-): Task<VerifiedBackup> {
+): Procedure<VerifiedBackup> {
   let manifest: BackupManifest | null = null;
   yield* forEach(source.files, function* ({ name, bytes }) {
-    if (manifest !== null) throw new CommandError(`${name} comes after ${BACKUP_MANIFEST_FILE}`);
+    if (manifest !== null) throw new Failure(`${name} comes after ${BACKUP_MANIFEST_FILE}`);
     if (name === BACKUP_MANIFEST_FILE) manifest = check.end(bytes);
     else {
       const content = check.file(name, bytes);
@@ -50,7 +50,7 @@ export function* readBackup(
     return true;
   });
   if (manifest !== null) return { manifest, check };
-  throw new CommandError(`it is incomplete: ${BACKUP_MANIFEST_FILE}, the last file, is missing`);
+  throw new Failure(`it is incomplete: ${BACKUP_MANIFEST_FILE}, the last file, is missing`);
 }
 
 export interface RestoreSources {
@@ -90,7 +90,7 @@ export function* restoreInto(
   log: NewLog,
   { source, olderIndex = 0, earlier }: RestoreSources,
   options: RestoreOptions,
-): Task<RestoredLog> {
+): Procedure<RestoredLog> {
   const { until, address, now, newCheck } = options;
   const read =
     earlier &&
@@ -135,14 +135,14 @@ export function* restoreInto(
 }
 
 /** An object that was stored after the cut cannot be used, because it may have later records too. */
-function refusalOfTime(lacking: readonly Gap[]): CommandError {
+function refusalOfTime(lacking: readonly Gap[]): Failure {
   const lines = [
     "--until: these records may be of that time, but are neither in the backup nor in earlier objects:",
     ...lacking.map(describeGap),
     "without --until, this backup or an older one restores everything that it had",
     ALLOW_MISSING,
   ];
-  return new CommandError(lines, EXIT.usage);
+  return new Failure(lines, "bad-input");
 }
 
 function* checkObjects(state: State, { objects: check, allowsMissing }: RestoreOptions) {
@@ -184,9 +184,9 @@ export function* loadInto(
   options: LogOptions,
   { source, founding, lastTerm, mayCompact }: JoiningBackup,
   check: BackupCheck,
-): Task<LogPoint> {
+): Procedure<LogPoint> {
   const { log, opened } = yield* OfflineLog.opening(disk, { ...options, isClusterIdDerived: true });
-  if (opened.end.index > 0) throw new CommandError("the log is not empty");
+  if (opened.end.index > 0) throw new Failure("the log is not empty");
   const hardState = hardStateUpTo(opened.hardState, lastTerm as Term);
   yield* log.writing({ hardState, founding, truncateFrom: null, entries: [] });
   const copy = new LogCopy(log);

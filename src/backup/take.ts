@@ -1,18 +1,18 @@
 // Assembles the files of a backup from the pieces that a node sends, checks each one, and ends
 // with the manifest.
 
-import { concat, freeze } from "../base/encoding/bytes.ts";
-import { exactUtcText } from "../base/encoding/utc.ts";
-import { encodeUtf8 } from "../base/encoding/utf8.ts";
-import type { BackupHead } from "../proto/generated/messages.ts";
-import { CommandError } from "../terminal/exit.ts";
-import { type ArchivedFile, type BackupCheck, FILE_BYTES_MAX } from "./check.ts";
-import { type BackupContent, type BackupPiece, versionOf } from "./format/files.ts";
+import { type BackupContent, type BackupPiece, versionOf } from "../backup-format/files.ts";
 import {
   BACKUP_MANIFEST_FILE,
   type BackupManifest,
   encodeBackupManifest,
-} from "./format/manifest.ts";
+} from "../backup-format/manifest.ts";
+import { concat, freeze } from "../base/encoding/bytes.ts";
+import { exactUtcText } from "../base/encoding/utc.ts";
+import { encodeUtf8 } from "../base/encoding/utf8.ts";
+import { Failure } from "../base/failure.ts";
+import type { BackupHead } from "../proto/generated/messages.ts";
+import { type ArchivedFile, type BackupCheck, FILE_BYTES_MAX } from "./check.ts";
 
 export class BackupCopy {
   readonly #head: BackupHead;
@@ -25,13 +25,13 @@ export class BackupCopy {
     this.#check = check;
   }
 
-  /** Returns the file that this piece completes. Throws a CommandError if it is damaged. */
+  /** Returns the file that this piece completes. Throws a Failure if it is damaged. */
   take(piece: BackupPiece): (ArchivedFile & { readonly content: BackupContent }) | null {
     if (piece.kind === "bytes") {
       this.#parts.push(piece.bytes);
       this.#waiting += piece.bytes.length;
       if (this.#waiting <= FILE_BYTES_MAX) return null;
-      throw new CommandError("the node sent a file over the size limit");
+      throw new Failure("the node sent a file over the size limit");
     }
     const [{ name }, bytes] = [piece.file, freeze(concat(this.#parts))];
     this.#parts = [];
@@ -55,7 +55,7 @@ export class BackupCopy {
     const bytes = encodeUtf8(text);
     const manifest = check.end(bytes);
     if (check.missing !== null)
-      throw new CommandError(`${check.missing}; back up another member instead`);
+      throw new Failure(`${check.missing}; back up another member instead`);
     return { name: BACKUP_MANIFEST_FILE, bytes: freeze(bytes), manifest };
   }
 }

@@ -10,11 +10,11 @@ import { pipeline } from "node:stream/promises";
 import tar from "tar-stream";
 
 import { writeNewFile } from "../adapters/disk/durable-files.ts";
+import { BACKUP_MANIFEST_FILE } from "../backup-format/manifest.ts";
 import { freeze } from "../base/encoding/bytes.ts";
+import { describeError, Failure } from "../base/failure.ts";
 import { fillDirectory, freeDirectory } from "../offline/new-directory.ts";
-import { CommandError, describeError, EXIT } from "../terminal/exit.ts";
 import { type ArchivedFile, type BackupSource, FILE_BYTES_MAX, manifestIn } from "./check.ts";
-import { BACKUP_MANIFEST_FILE } from "./format/manifest.ts";
 
 /** The folder in the stream, so that unpacking creates one folder. */
 const FOLDER = "cairn-backup";
@@ -36,12 +36,12 @@ export async function withTarget<Result>(
     return fillDirectory(into, "backup", (folder) => {
       return write({ file: (name, bytes) => writeNewFile(path.join(folder, name), bytes) });
     }).catch((error: Error) => {
-      throw "syscall" in error ? new CommandError(`--to ${to}: ${describeError(error)}`) : error;
+      throw "syscall" in error ? new Failure(`--to ${to}: ${describeError(error)}`) : error;
     });
   }
   if (process.stdout.isTTY === true) {
     const how = "send it to a file or another command: cairn backup --to - > backup.tar";
-    throw new CommandError(`--to -: a backup cannot be written to a terminal; ${how}`, EXIT.usage);
+    throw new Failure(`--to -: a backup cannot be written to a terminal; ${how}`, "bad-input");
   }
   const target = new TarTarget(process.stdout);
   try {
@@ -58,11 +58,11 @@ class TarTarget implements BackupTarget {
   readonly #pack = tar.pack();
   readonly #piped: Promise<void>;
   readonly #begunAt = new Date();
-  #failed: CommandError | null = null;
+  #failed: Failure | null = null;
 
   constructor(stream: NodeJS.WritableStream) {
     this.#piped = pipeline(this.#pack, stream, { end: false }).catch((error: unknown) => {
-      this.#failed = new CommandError(`standard output: ${describeError(error)}`);
+      this.#failed = new Failure(`standard output: ${describeError(error)}`);
     });
   }
 
@@ -103,7 +103,7 @@ export async function sourceOf(from: string): Promise<BackupSource> {
     return { files: untarred(process.stdin, "standard input"), bytes: null, manifest };
   }
   const found = await stat(from).catch((error: unknown) => {
-    throw new CommandError(`cannot read ${from}: ${describeError(error)}`, EXIT.usage);
+    throw new Failure(`cannot read ${from}: ${describeError(error)}`, "bad-input");
   });
   if (!found.isDirectory()) {
     return { files: untarred(createReadStream(from), from), bytes: found.size, manifest };
@@ -120,7 +120,7 @@ async function bytesOf(file: string, directory: string): Promise<Uint8Array> {
   } catch (error) {
     const what = (error as NodeJS.ErrnoException).code === "ENOENT" ? "is missing" : "";
     const why = `${BACKUP_MANIFEST_FILE} ${what === "" ? describeError(error) : what}`;
-    throw new CommandError(`${directory} is not a complete backup: ${why}`);
+    throw new Failure(`${directory} is not a complete backup: ${why}`);
   }
 }
 
@@ -131,10 +131,10 @@ async function* standing(
 ): AsyncGenerator<ArchivedFile, void, undefined> {
   for (const { name, bytes } of files) {
     const found = await readFile(path.join(directory, name)).catch((error: unknown) => {
-      throw new CommandError(`${name}: ${describeError(error)}`);
+      throw new Failure(`${name}: ${describeError(error)}`);
     });
     if (found.length !== bytes) {
-      throw new CommandError(`${name}: it has ${found.length} bytes instead of ${bytes}`);
+      throw new Failure(`${name}: it has ${found.length} bytes instead of ${bytes}`);
     }
     yield { name, bytes: freeze(found) };
   }
@@ -155,15 +155,12 @@ async function* untarred(
         entry.resume();
         continue;
       }
-      if (size > FILE_BYTES_MAX)
-        throw new CommandError(`${named}: ${name} does not belong to a backup`);
+      if (size > FILE_BYTES_MAX) throw new Failure(`${named}: ${name} does not belong to a backup`);
       yield { name: path.posix.basename(name), bytes: freeze(await wholeOf(entry, size)) };
     }
   } catch (error) {
-    if (error instanceof CommandError) throw error;
-    throw new CommandError(
-      `${named} is not a complete tar stream of a backup: ${describeError(error)}`,
-    );
+    if (error instanceof Failure) throw error;
+    throw new Failure(`${named} is not a complete tar stream of a backup: ${describeError(error)}`);
   } finally {
     extract.destroy();
     stream.destroy();

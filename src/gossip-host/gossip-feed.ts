@@ -4,7 +4,6 @@
 import type { Fault } from "../base/faults.ts";
 import type { Instant } from "../base/ids.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
-import type { Caller } from "../service/caller.ts";
 import type {
   IncomingQuery,
   QueryOptions,
@@ -158,6 +157,12 @@ export type FeedMessage = { readonly kind: "begun"; readonly name: string } | Fe
 /** Writes one message at a time; returns a promise while the receiver is slow. */
 export interface StreamSink<Item> {
   write(item: Item): Promise<void> | null;
+}
+
+/** The client of a stream. */
+interface Caller {
+  readonly isGone: boolean;
+  whenDisconnected(run: () => void): void;
 }
 
 /** Streams a query's replies until it ends or the caller disconnects. */

@@ -2,11 +2,11 @@
 // or corrupt. `cairn log` and `cairn recover` use it.
 
 import { OverlayDisk } from "../adapters/disk/overlay-disk.ts";
-import { BackupDamage, framesIn, rangeOfFrames } from "../backup/format/files.ts";
-import { BACKUP_MANIFEST_FILE } from "../backup/format/manifest.ts";
+import { BackupDamage, framesIn, rangeOfFrames } from "../backup-format/files.ts";
+import { BACKUP_MANIFEST_FILE } from "../backup-format/manifest.ts";
+import { Failure } from "../base/failure.ts";
 import type { LogIndex } from "../base/ids.ts";
 import type { IndexRange, StartOf } from "../log/archive/summary.ts";
-import { CommandError } from "../terminal/exit.ts";
 import type { LogFiles } from "./log-files.ts";
 import { type KeptFrames, OfflineLog, OfflineLogError } from "./offline-log.ts";
 import { trialOptions } from "./trial-opening.ts";
@@ -73,7 +73,7 @@ export async function* archivedFrames(
       yield* fromArchive(files, from, finish);
   } catch (error) {
     const isDamage = error instanceof BackupDamage || error instanceof OfflineLogError;
-    throw isDamage ? new CommandError(`the archive cannot be read: ${error.message}`) : error;
+    throw isDamage ? new Failure(`the archive cannot be read: ${error.message}`) : error;
   }
 }
 

@@ -2,6 +2,7 @@
 // every index, seal and checkpoint, and what an opening would report and change. Returns its
 // findings with their severity; prints and changes nothing.
 
+import { Failure } from "../base/failure.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
 import { type EntryHead, isSamePoint, type LogPoint, pointAfter } from "../entries/entry.ts";
 import { decodeCatalogue, type Seals } from "../log/format/catalogue.ts";
@@ -26,7 +27,6 @@ import { describeDifference, type Manifest } from "../log/format/manifest.ts";
 import { decodeSeal, type Seal } from "../log/format/seal.ts";
 import type { StoreScan } from "../log/recovery/store-scan.ts";
 import { describeRefusal } from "../node/node-status.ts";
-import { CommandError } from "../terminal/exit.ts";
 import { archivedFrames, describeRange } from "./archived-frames.ts";
 import { describeOffsets, type LogFiles } from "./log-files.ts";
 import type { OfflineLog } from "./offline-log.ts";
@@ -182,7 +182,7 @@ class Check {
         this.#advance(bytes);
       }
     } catch (error) {
-      if (!(error instanceof CommandError)) throw error;
+      if (!(error instanceof Failure)) throw error;
       this.#find("damage", ARCHIVE_MANIFESTS[0], 0, error.message);
     }
     return count;

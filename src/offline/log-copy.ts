@@ -1,14 +1,14 @@
 // Writes the contents of a backup, or of another directory, into an empty log. The base checkpoint is
 // installed only after the archived frames before it, as when a member receives a snapshot.
 
-import type { BackupContent } from "../backup/format/files.ts";
+import type { BackupContent } from "../backup-format/files.ts";
 import { type LogIndex, NO_INDEX } from "../base/ids.ts";
 import type { Entry, LogWrite } from "../entries/entry.ts";
 import type { ArchiveSummary } from "../log/archive/summary.ts";
 import type { Checkpoint } from "../log/format/checkpoint.ts";
 import { decodeCheckpoint } from "../state/checkpoint.ts";
 import type { OfflineLog } from "./offline-log.ts";
-import type { Task } from "./task.ts";
+import type { Procedure } from "./procedure.ts";
 
 export class LogCopy {
   readonly #log: OfflineLog;
@@ -23,7 +23,7 @@ export class LogCopy {
   }
 
   /** `hardState` is written before entries. */
-  *take(content: BackupContent, hardState: LogWrite["hardState"] = null): Task {
+  *take(content: BackupContent, hardState: LogWrite["hardState"] = null): Procedure {
     if (content.kind === "summary") this.#summary = content.summary;
     else if (content.kind === "checkpoint") yield* this.#begin(content.checkpoint);
     else if (content.kind === "frames") yield* this.#add(content.entries, content.through);
@@ -37,7 +37,7 @@ export class LogCopy {
     }
   }
 
-  *#begin(base: Checkpoint): Task {
+  *#begin(base: Checkpoint): Procedure {
     const summary = this.#summary;
     const isReplaced = this.#base !== null;
     this.#base = base;
@@ -47,7 +47,7 @@ export class LogCopy {
     yield* this.#add([], summary?.origin.index ?? NO_INDEX);
   }
 
-  *#add(entries: readonly Entry[], through: LogIndex): Task {
+  *#add(entries: readonly Entry[], through: LogIndex): Procedure {
     const after = this.#after;
     if (after !== null && through > after) {
       const wanted = entries.filter(({ index }) => index > after);
@@ -59,7 +59,7 @@ export class LogCopy {
   }
 
   /** Releases that cannot read the directory must refuse it. */
-  *#raise(featureLevel: number): Task {
+  *#raise(featureLevel: number): Procedure {
     if (featureLevel === 0) return;
     yield* this.#log.writing({ hardState: null, featureLevel, truncateFrom: null, entries: [] });
   }

@@ -11,8 +11,9 @@ import {
   lockDataDirectory,
 } from "../adapters/disk/data-lock.ts";
 import { readFully } from "../adapters/disk/file-transfer.ts";
-import { BACKUP_FILE_NAME } from "../backup/format/files.ts";
+import { BACKUP_FILE_NAME } from "../backup-format/files.ts";
 import { type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
+import { describeError, Failure } from "../base/failure.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../entries/entry.ts";
 import {
@@ -33,7 +34,6 @@ import {
 } from "../log/format/segment-header.ts";
 import { StoreScan } from "../log/recovery/store-scan.ts";
 import { CORRUPT_ENTRIES_MAX } from "../log/repair/corrupt-entries.ts";
-import { CommandError, describeError, EXIT } from "../terminal/exit.ts";
 import { grouped, Progress } from "../terminal/terminal.ts";
 
 const openAsync = promisify(open);
@@ -66,15 +66,15 @@ export class LogFiles {
     this.#lock = lock;
   }
 
-  /** Throws a CommandError if it is not a data directory, or if a running node uses it. */
+  /** Throws a Failure if it is not a data directory, or if a running node uses it. */
   static async open(directory: string): Promise<LogFiles> {
     const names = await readdir(directory).catch((error: unknown) => {
-      throw new CommandError(`cannot read ${directory}: ${describeError(error)}`);
+      throw new Failure(`cannot read ${directory}: ${describeError(error)}`);
     });
     const isDirectory = names.some((name) => name === MANIFEST_FILE || BACKUP_FILE_NAME.test(name));
     if (!isDirectory) {
       const what = `${directory} is not a data directory of a node: it has no manifest and no segments`;
-      throw new CommandError(what, EXIT.usage);
+      throw new Failure(what, "bad-input");
     }
     const lock = await lockAtRest(directory);
     const sizes = new Map<string, number>();
@@ -213,10 +213,10 @@ async function lockAtRest(directory: string): Promise<DataLock | null> {
   try {
     return await lockDataDirectory(directory);
   } catch (error) {
-    if (error instanceof DataDirectoryInUse) throw new CommandError(error.message);
+    if (error instanceof DataDirectoryInUse) throw new Failure(error.message);
     const { code } = error as NodeJS.ErrnoException;
     if (code === "EROFS" || code === "EACCES") return null;
-    throw new CommandError(`cannot lock ${directory}: ${describeError(error)}`);
+    throw new Failure(`cannot lock ${directory}: ${describeError(error)}`);
   }
 }
 

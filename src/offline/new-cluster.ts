@@ -5,12 +5,12 @@ import path from "node:path";
 import { writeNewFile } from "../adapters/disk/durable-files.ts";
 import { FileDisk } from "../adapters/disk/file-disk.ts";
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
+import { describeError, Failure } from "../base/failure.ts";
 import type { Identity } from "../log/protocol.ts";
-import { CommandError, describeError } from "../terminal/exit.ts";
 import { fillDirectory } from "./new-directory.ts";
 import { type NewEnd, NewLog } from "./new-log.ts";
 import { offlineOptions } from "./offline-log.ts";
-import { finish } from "./task.ts";
+import { finish } from "./procedure.ts";
 
 /** In the new directory, with the same content as the entry of kind "recovered". */
 const RECORD_FILE = "recovered.json";
@@ -24,8 +24,8 @@ export async function makeCluster<Filled extends { readonly end: NewEnd }>(
   try {
     return await fillDirectory(into, "log", (folder) => write(folder, identity, fill));
   } catch (error) {
-    if (error instanceof CommandError) throw error;
-    throw new CommandError(`${into}: ${describeError(error)}`);
+    if (error instanceof Failure) throw error;
+    throw new Failure(`${into}: ${describeError(error)}`);
   }
 }
 

@@ -11,6 +11,7 @@ import { lchown, readdir, rename, rm, rmdir, stat } from "node:fs/promises";
 import path from "node:path";
 import { lockDataDirectory } from "../adapters/disk/data-lock.ts";
 import { makeDirectory, syncDirectory } from "../adapters/disk/durable-files.ts";
+import { describeError, Failure } from "../base/failure.ts";
 import type { LogIndex } from "../base/ids.ts";
 import {
   HARD_STATE_FILE,
@@ -21,7 +22,6 @@ import {
   storeFile,
 } from "../log/format/file-names.ts";
 import { SEGMENT_HEADER_BYTES } from "../log/format/segment-header.ts";
-import { CommandError, describeError, EXIT } from "../terminal/exit.ts";
 
 const UNFINISHED = ".unfinished";
 const FINISHED = ".finished";
@@ -46,7 +46,7 @@ function namesIn(directory: string): string[] {
     });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
-    throw new CommandError(`${directory}: ${describeError(error)}`, EXIT.usage);
+    throw new Failure(`${directory}: ${describeError(error)}`, "bad-input");
   }
 }
 
@@ -84,7 +84,7 @@ export async function freeDirectory(
   content: Content,
 ): Promise<string> {
   const into = path.resolve(directory);
-  const refusal = (why: string) => new CommandError(`${named}: ${why}`, EXIT.usage);
+  const refusal = (why: string) => new Failure(`${named}: ${why}`, "bad-input");
   const isFree = content === "log" ? await isVacant(into) : namesIn(into).length === 0;
   if (!isFree) throw refusal("the directory is not empty, choose another one");
   if (existsSync(into) || lstatSync(into, { throwIfNoEntry: false }) === undefined) return into;
@@ -133,7 +133,7 @@ export async function finishRestore(directory: string): Promise<void> {
   const folder = path.join(directory, UNFINISHED);
   if (!existsSync(folder)) return;
   const remedy = `run it again, or delete ${folder} to start without it`;
-  throw new CommandError(`data-dir: a restore or recovery was interrupted: ${remedy}`);
+  throw new Failure(`data-dir: a restore or recovery was interrupted: ${remedy}`);
 }
 
 async function moveUp(directory: string): Promise<void> {

@@ -1,7 +1,7 @@
 // The log of a new cluster of one node, made from another cluster's log: the entries, an entry that
 // records where they are from, and the new membership.
 
-import type { BackupContent } from "../backup/format/files.ts";
+import type { BackupContent } from "../backup-format/files.ts";
 import type { LogIndex } from "../base/ids.ts";
 import { controlDraft } from "../entries/control.ts";
 import {
@@ -25,7 +25,7 @@ import type { Disk } from "../ports/disk.ts";
 import { decodeCheckpoint } from "../state/checkpoint.ts";
 import { LogCopy } from "./log-copy.ts";
 import { OfflineLog } from "./offline-log.ts";
-import type { Task } from "./task.ts";
+import type { Procedure } from "./procedure.ts";
 
 /**
  * The end of the new log. Its `record` must have no paths, because these mean nothing on another
@@ -54,13 +54,13 @@ export class NewLog {
   }
 
   /** `foundingId` is random, and becomes the identity of the new cluster. */
-  static *open(disk: Disk, options: LogOptions, foundingId: string): Task<NewLog> {
+  static *open(disk: Disk, options: LogOptions, foundingId: string): Procedure<NewLog> {
     const { log } = yield* OfflineLog.opening(disk, options);
     return new NewLog(log, options.identity, foundingId);
   }
 
   /** Takes the next part of the old log, in the order of a backup. */
-  *take(content: BackupContent): Task {
+  *take(content: BackupContent): Procedure {
     if (content.kind === "entries") return yield* this.append(content.entries);
     yield* this.#copy.take(content);
     if (content.kind !== "checkpoint") return;
@@ -69,7 +69,7 @@ export class NewLog {
   }
 
   /** Appends the next entries unchanged. */
-  *append(entries: readonly Entry[]): Task {
+  *append(entries: readonly Entry[]): Procedure {
     const last = entries.at(-1);
     if (last === undefined) return;
     // A term must be durable before an entry of it; these entries have the old cluster's terms.
@@ -80,7 +80,7 @@ export class NewLog {
   }
 
   /** Appends entries that the old log did not have. */
-  *appendControls(controls: readonly Control[]): Task {
+  *appendControls(controls: readonly Control[]): Procedure {
     let before = this.#point;
     const entries = controls.map((control) => {
       const draft = controlDraft(control, before.timestamp);
@@ -91,7 +91,7 @@ export class NewLog {
     yield* this.append(entries);
   }
 
-  *end({ checkpoint, ...refounding }: NewEnd): Task {
+  *end({ checkpoint, ...refounding }: NewEnd): Procedure {
     const hardState = { term: refounding.term, votedFor: null };
     const founding: Founding = {
       id: this.#foundingId,

@@ -26,7 +26,7 @@ import type {
 import { describeRefusal } from "../node/node-status.ts";
 import type { Disk } from "../ports/disk.ts";
 import { keptFromIn, startOffsetIn } from "../state/checkpoint.ts";
-import { finish, type Task } from "./task.ts";
+import { finish, type Procedure } from "./procedure.ts";
 
 const MIB = 1024 * 1024;
 
@@ -87,7 +87,7 @@ export class OfflineLog {
   }
 
   /** Opens an existing directory, or initializes an empty one. Throws OfflineLogError. */
-  static *opening(disk: Disk, options: LogOptions): Task<OpenedLog> {
+  static *opening(disk: Disk, options: LogOptions): Procedure<OpenedLog> {
     const log = new OfflineLog(disk, options);
     let opened: LogOpened | null = null;
     yield* log.#until({ kind: "open" }, (output) => {
@@ -130,23 +130,27 @@ export class OfflineLog {
   }
 
   /** Returns the index after which the log wants frames; null if it has all up to `at`. */
-  beginFrames(summary: ArchiveSummary, at: LogPoint): Task<LogIndex | null> {
+  beginFrames(summary: ArchiveSummary, at: LogPoint): Procedure<LogIndex | null> {
     const target = { kind: "snapshot", at } as const;
     return this.#wanted((readId) => ({ kind: "begin-frames", readId, summary, target }));
   }
 
   /** Returns the same. */
-  addFrames(after: LogIndex, through: LogIndex, entries: readonly Entry[]): Task<LogIndex | null> {
+  addFrames(
+    after: LogIndex,
+    through: LogIndex,
+    entries: readonly Entry[],
+  ): Procedure<LogIndex | null> {
     return this.#wanted((readId) => ({ kind: "frames", readId, after, through, entries }));
   }
 
-  *#wanted(event: (readId: number) => LogEvent): Task<LogIndex | null> {
+  *#wanted(event: (readId: number) => LogEvent): Procedure<LogIndex | null> {
     const answer = yield* this.#baseRead(event);
     if (answer.kind !== "frames") throw failed("writing the archive", answer);
     return answer.wanted?.after ?? null;
   }
 
-  *reading(place: ReadFrom, last: LogIndex): Task<Extract<LogRead, { kind: "entries" }>> {
+  *reading(place: ReadFrom, last: LogIndex): Procedure<Extract<LogRead, { kind: "entries" }>> {
     const readId = ++this.#ids;
     let read: LogRead | undefined;
     yield* this.#until(
@@ -166,7 +170,7 @@ export class OfflineLog {
     return finish(this.#base());
   }
 
-  *#base(): Task<Checkpoint | null> {
+  *#base(): Procedure<Checkpoint | null> {
     const named = yield* this.#baseRead((readId) => ({ kind: "read-base", readId }));
     if (named.kind === "none") return null;
     if (named.kind !== "base") throw failed("reading the base", named);
@@ -184,7 +188,7 @@ export class OfflineLog {
     return { at, state: freeze(state) };
   }
 
-  *#baseRead(event: (readId: number) => LogEvent): Task<LogBase> {
+  *#baseRead(event: (readId: number) => LogEvent): Procedure<LogBase> {
     const readId = ++this.#ids;
     let base: LogBase | undefined;
     yield* this.#until(event(readId), ({ bases }) => {
@@ -199,7 +203,7 @@ export class OfflineLog {
    * Replaces the whole log, which then begins with this checkpoint; `membership` is that of its
    * state.
    */
-  *installing({ at, state }: Checkpoint, membership: Membership): Task {
+  *installing({ at, state }: Checkpoint, membership: Membership): Procedure {
     const base = { at, stateBytes: state.length, stateCrc: crc32c(state) };
     for (let position = 0, isWhole = false; !isWhole; position += READ_BYTES_MAX) {
       const bytes = freeze(state.subarray(position, position + READ_BYTES_MAX));
@@ -213,7 +217,7 @@ export class OfflineLog {
   /**
    * Returns when the bytes are written; with `isLast` when all of them are durable and verified.
    */
-  *#receive(event: LogEvent, isLast: boolean): Task {
+  *#receive(event: LogEvent, isLast: boolean): Procedure {
     let answer: LogReceived | undefined;
     yield* this.#until(event, ({ received }) => {
       answer = received.find(({ kind }) => !isLast || kind !== "part");
@@ -227,7 +231,7 @@ export class OfflineLog {
   }
 
   /** Returns when the write is durable. */
-  *writing(write: Omit<LogWrite, "writeId">): Task {
+  *writing(write: Omit<LogWrite, "writeId">): Procedure {
     const writeId = ++this.#ids as WriteId;
     const event: LogEvent = { kind: "write", write: { ...write, writeId } };
     yield* this.#until(event, ({ persisted }) => persisted !== null && persisted >= writeId);
@@ -243,11 +247,11 @@ export class OfflineLog {
   }
 
   /** Closes the directory as a clean stop does. */
-  *closing(): Task {
+  *closing(): Procedure {
     yield* this.#until({ kind: "close" }, ({ closed }) => closed);
   }
 
-  *#until(event: LogEvent, isIt: Waiting): Task {
+  *#until(event: LogEvent, isIt: Waiting): Procedure {
     this.#waiting = isIt;
     this.#trouble = null;
     this.#step(event);

@@ -1,6 +1,7 @@
 // Reads offloaded objects without a node: for `cairn log dump`, and to check what a backup needs.
 
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
+import { Failure } from "../base/failure.ts";
 import type { StoredObject } from "../entries/offload.ts";
 import {
   type Block,
@@ -14,8 +15,7 @@ import {
   PREAMBLE_BYTES,
 } from "../offload/object-format.ts";
 import type { StoreFailure, StoreOperation, StoreResult } from "../ports/object-store.ts";
-import { CommandError } from "../terminal/exit.ts";
-import { awaited, forEachAtOnce, type Task } from "./task.ts";
+import { awaited, forEachAtOnce, type Procedure } from "./procedure.ts";
 
 const REQUEST_BYTES_MAX = 8 * 1024 * 1024;
 const OBJECTS_AT_ONCE = 16;
@@ -34,18 +34,18 @@ type Named = Pick<StoredObject, "name" | "keyId">;
 
 const corrupt = (what: string): ObjectDamage => ({ reason: "corrupt", what });
 
-/** Throws a CommandError if the store cannot be reached, or a key is not at hand. */
+/** Throws a Failure if the store cannot be reached, or a key is not at hand. */
 export function* readRange(
   store: ObjectStore,
   { name, keyId }: Named,
   position: number,
   length: number,
-): Task<FrozenBytes | ObjectDamage> {
+): Procedure<FrozenBytes | ObjectDamage> {
   const result = yield* awaited(store.perform({ kind: "get", name, keyId, position, length }));
   if (result.kind === "read")
     return result.bytes.length === length ? result.bytes : corrupt("it is cut off");
   const { reason, what } = result as StoreFailure;
-  if (reason === "unavailable") throw new CommandError(`cannot read an offloaded object: ${what}`);
+  if (reason === "unavailable") throw new Failure(`cannot read an offloaded object: ${what}`);
   return reason === "missing"
     ? { reason, what: "it is missing" }
     : corrupt("its decryption failed");
@@ -55,7 +55,7 @@ export function* readRange(
 export function* readDirectory(
   store: ObjectStore,
   object: Named | StoredObject,
-): Task<Directory | ObjectDamage> {
+): Procedure<Directory | ObjectDamage> {
   const listed = "directoryBytes" in object ? object : undefined;
   const length = listed?.directoryBytes ?? (yield* directoryLength(store, object));
   if (typeof length !== "number") return length;
@@ -65,7 +65,7 @@ export function* readDirectory(
   return typeof directory === "string" ? corrupt(directory) : directory;
 }
 
-function* directoryLength(store: ObjectStore, object: Named): Task<number | ObjectDamage> {
+function* directoryLength(store: ObjectStore, object: Named): Procedure<number | ObjectDamage> {
   const preamble = yield* readRange(store, object, 0, PREAMBLE_BYTES);
   if ("reason" in preamble) return preamble;
   const length = directoryBytesOf(preamble);
@@ -77,8 +77,8 @@ export function* readBlocks(
   store: ObjectStore,
   object: Named,
   blocks: readonly Block[],
-  take: (block: Block, records: BlockRecords | ObjectDamage) => Task<boolean> | boolean,
-): Task<boolean> {
+  take: (block: Block, records: BlockRecords | ObjectDamage) => Procedure<boolean> | boolean,
+): Procedure<boolean> {
   for (const extent of extentsOf(blocks, REQUEST_BYTES_MAX)) {
     const bytes = yield* readRange(store, object, extent.position, extent.bytes);
     for (const block of extent.blocks) {
@@ -98,8 +98,8 @@ export function* readBlocks(
 /** Runs `read` for several objects at once. */
 export function* readEach<Object, Result>(
   objects: readonly Object[],
-  read: (object: Object) => Task<Result>,
-): Task<Result[]> {
+  read: (object: Object) => Procedure<Result>,
+): Procedure<Result[]> {
   const results: Result[] = [];
   yield* forEachAtOnce([...objects.entries()], OBJECTS_AT_ONCE, function* ([nth, object]) {
     results[nth] = yield* read(object);

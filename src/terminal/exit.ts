@@ -1,5 +1,9 @@
 // The exit codes of commands, and the errors with which they end. main.ts prints them.
 
+import { describeError, Failure } from "../base/failure.ts";
+
+export { describeError };
+
 export const EXIT = {
   ok: 0,
   /** The command failed. Standard error says why. */
@@ -13,15 +17,12 @@ export const EXIT = {
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 
 /** Ends the command. Each line is printed with the program's name in front. */
-export class CommandError extends Error {
+export class CommandError extends Failure {
   override readonly name = "CommandError";
-  readonly lines: readonly string[];
   readonly exitCode: ExitCode;
 
   constructor(lines: string | readonly string[], exitCode: ExitCode = EXIT.failed) {
-    const list = typeof lines === "string" ? [lines] : lines;
-    super(list.join("\n"));
-    this.lines = list;
+    super(lines, exitCode === EXIT.usage ? "bad-input" : "failed");
     this.exitCode = exitCode;
   }
 }
@@ -31,8 +32,7 @@ export class OutputClosed extends Error {
   override readonly name = "OutputClosed";
 }
 
-/** The message of any thrown value, on one line. */
-export function describeError(error: unknown): string {
-  const text = error instanceof Error ? error.message : String(error);
-  return text.replace(/\s*\n\s*/g, "; ");
+export function exitCodeOfFailure(failure: Failure): ExitCode {
+  if (failure instanceof CommandError) return failure.exitCode;
+  return failure.reason === "bad-input" ? EXIT.usage : EXIT.failed;
 }

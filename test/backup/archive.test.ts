@@ -6,7 +6,7 @@ import { beforeEach, describe, expect, test } from "vitest";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
 import { loadBackup } from "../../src/backup/bucket/load.ts";
 import { baseOf, encodeObject } from "../../src/backup/bucket/manifest.ts";
-import { type KnownBackup, NOTHING_KNOWN, UPGRADE_FILE } from "../../src/backup/format/files.ts";
+import { type KnownBackup, NOTHING_KNOWN, UPGRADE_FILE } from "../../src/backup-format/files.ts";
 import type { LogIndex, NodeId, Offset, PartitionId } from "../../src/base/ids.ts";
 import { recover } from "../../src/cli/storage/recover.ts";
 import { type RestoreFlags, restore, verifyBackup } from "../../src/cli/storage/restore.ts";
@@ -269,7 +269,7 @@ describe("a restore to an archived time", () => {
   test("is refused before the first record", async () => {
     await node.backUp();
     await expect(restored({ until: "2001-01-01T00:00:00Z" })).rejects.toMatchObject({
-      exitCode: 64,
+      reason: "bad-input",
     });
   });
 

@@ -6,11 +6,12 @@ import path from "node:path";
 import { expect, onTestFinished } from "vitest";
 import { SimWall } from "../../sim/world/sim-clock.ts";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { messagesOf } from "../../src/agent/agent-backups.ts";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
 import { BackupBucket } from "../../src/backup/bucket/bucket.ts";
 import { takeBackup } from "../../src/backup/bucket/upload.ts";
-import type { KnownBackup } from "../../src/backup/format/files.ts";
+import type { KnownBackup } from "../../src/backup-format/files.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import { ARCHIVE_LEVEL } from "../../src/base/features.ts";
 import {
@@ -20,7 +21,6 @@ import {
   type RequestId,
   type WallMs,
 } from "../../src/base/ids.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
 import { controlDraft } from "../../src/entries/control.ts";
 import type { Control, Draft } from "../../src/entries/entry.ts";

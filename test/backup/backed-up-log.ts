@@ -2,7 +2,7 @@
 // may begin their logs at different entries, as after a trim.
 
 import { messagesOf } from "../../src/agent/agent-backups.ts";
-import type { KnownBackup } from "../../src/backup/format/files.ts";
+import type { KnownBackup } from "../../src/backup-format/files.ts";
 import { EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import type { LogIndex, Micros, Offset, RequestId, Term } from "../../src/base/ids.ts";

@@ -9,8 +9,8 @@ import { type BucketBackup, UNFINISHED_KEY } from "../../src/backup/bucket/manif
 import { bucketSource, chosenBackup } from "../../src/backup/bucket/source.ts";
 import { type BucketBackupOptions, takeBackup } from "../../src/backup/bucket/upload.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
-import { BACKUP_MANIFEST_FILE } from "../../src/backup/format/manifest.ts";
 import { sha256Of } from "../../src/backup/sha256.ts";
+import { BACKUP_MANIFEST_FILE } from "../../src/backup-format/manifest.ts";
 import type { Entry } from "../../src/entries/entry.ts";
 import { BackedUpLog, SEGMENT_BYTES } from "./backed-up-log.ts";
 import { MemoryStore } from "./memory-store.ts";

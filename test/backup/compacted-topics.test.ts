@@ -11,8 +11,8 @@ import { type BucketBackup, encodeObject } from "../../src/backup/bucket/manifes
 import { bucketSource, chosenBackup } from "../../src/backup/bucket/source.ts";
 import { takeBackup } from "../../src/backup/bucket/upload.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
-import { BACKUP_MANIFEST_FILE } from "../../src/backup/format/manifest.ts";
 import { sha256Of } from "../../src/backup/sha256.ts";
+import { BACKUP_MANIFEST_FILE } from "../../src/backup-format/manifest.ts";
 import { decodeUtf8, encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import {
   millis,

@@ -10,6 +10,7 @@ import { chooseIndex } from "../../src/adapters/disk/index-maps.ts";
 import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
 import { assert } from "../../src/base/assert.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
+import { Failure } from "../../src/base/failure.ts";
 import type { LogIndex, NodeId, Term, WallMs } from "../../src/base/ids.ts";
 import { recover } from "../../src/cli/storage/recover.ts";
 import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
@@ -28,9 +29,8 @@ import { sealFrame } from "../../src/log/format/frame.ts";
 import { decodeManifest } from "../../src/log/format/manifest.ts";
 import type { Identity } from "../../src/log/protocol.ts";
 import { OfflineLog, offlineOptions } from "../../src/offline/offline-log.ts";
-import { finish } from "../../src/offline/task.ts";
+import { finish } from "../../src/offline/procedure.ts";
 import { encodeStateAt, State } from "../../src/state/state.ts";
-import { CommandError } from "../../src/terminal/exit.ts";
 import { temporaryFolder } from "./temporary.ts";
 
 // From 2025 on, the clock gives the term of the new cluster (test/kafka/leader-epochs.test.ts).
@@ -130,7 +130,7 @@ async function recovered(...directories: string[]) {
 
 async function refused(...directories: string[]) {
   const error = await recovered(...directories).catch((thrown: unknown) => thrown);
-  assert(error instanceof CommandError, "it is refused");
+  assert(error instanceof Failure, "it is refused");
   return error;
 }
 
@@ -189,16 +189,16 @@ describe("of several directories", () => {
   test("three of five are a quorum: there is nothing to recover", async () => {
     const names = ["n1", "n2", "n3"];
     const directories = await Promise.all(names.map((name) => directoryOf(name, [1])));
-    const { exitCode, message } = await refused(...directories);
-    expect(exitCode).toBe(1);
+    const { reason, message } = await refused(...directories);
+    expect(reason).toBe("failed");
     expect(message).toContain("n1, n2, n3 are a majority: start them");
   });
 
   test("those of two clusters are refused with both ids", async () => {
     const one = await directoryOf("n1", [1]);
     const other = await directoryOf("n2", [1], { clusterId: "f".repeat(32) });
-    const { exitCode, message } = await refused(one, other);
-    expect(exitCode).toBe(64);
+    const { reason, message } = await refused(one, other);
+    expect(reason).toBe("bad-input");
     expect(message).toContain(`${one} of ${CLUSTER}, ${other} of ${"f".repeat(32)}`);
   });
 });
@@ -217,7 +217,7 @@ test("a log that begins with a checkpoint is copied with it", async () => {
 describe("a directory", () => {
   test("is refused if it is not a node's, is named twice, or has no log", async () => {
     const none = await refused(folder);
-    expect(none.exitCode).toBe(64);
+    expect(none.reason).toBe("bad-input");
     expect(none.message).toContain(`${folder}: not the data directory of a node`);
     const empty = path.join(folder, "empty");
     mkdirSync(empty);
@@ -225,14 +225,14 @@ describe("a directory", () => {
     await OfflineLog.open(disk, offlineOptions(identityOf("n1")));
     await disk.close();
     const nothing = await refused(empty);
-    expect(nothing.exitCode).toBe(1);
+    expect(nothing.reason).toBe("failed");
     expect(nothing.message).toContain("none of these directories has a usable log");
     const anew = `${empty}  n1, started on an empty disk: it has no entries`;
     expect(nothing.message).toContain(anew);
     const one = await directoryOf("n1", [1]);
     expect((await recovered(one, empty)).said).toContain(anew);
     const twice = await refused(one, `${one}/.`);
-    expect(twice.exitCode).toBe(64);
+    expect(twice.reason).toBe("bad-input");
     expect(twice.message).toContain("a directory is named twice");
   });
 
@@ -240,7 +240,7 @@ describe("a directory", () => {
     const one = await directoryOf("n1", [1]);
     const full = await directoryOf("n2", [1]);
     await expect(recover([one], { into: full, yes: true }, () => undefined)).rejects.toMatchObject({
-      exitCode: 64,
+      reason: "bad-input",
       message: `--into ${full}: the directory is not empty, choose another one`,
     });
   });

@@ -18,9 +18,9 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vit
 import { lockDataDirectory } from "../../src/adapters/disk/data-lock.ts";
 import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
-import { BackupWriter } from "../../src/backup/format/files.ts";
-import { type BackupManifest, encodeBackupManifest } from "../../src/backup/format/manifest.ts";
 import { sha256Of } from "../../src/backup/sha256.ts";
+import { BackupWriter } from "../../src/backup-format/files.ts";
+import { type BackupManifest, encodeBackupManifest } from "../../src/backup-format/manifest.ts";
 import { concat, EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import type { LogIndex, NodeId, Term, WallMs } from "../../src/base/ids.ts";
@@ -220,7 +220,7 @@ describe("with a time limit", () => {
 
   test("a day that does not exist is refused", async () => {
     const restored = restore(stand(backupOf(0)), into, { until: "2026-02-30T00:00:00Z" });
-    await expect(restored).rejects.toMatchObject({ exitCode: 64 });
+    await expect(restored).rejects.toMatchObject({ reason: "bad-input" });
   });
 
   test("nothing is created for a time before the first record", async () => {
@@ -342,16 +342,16 @@ describe("a volume", () => {
   });
 
   test("stays as it was if the backup is corrupt, or an agent uses it", async () => {
-    await refusedWith(stand(backupOf(0, { lastIndex: 39 })), 1);
+    await refusedWith(stand(backupOf(0, { lastIndex: 39 })), "failed");
     const lock = await lockDataDirectory(into);
-    await refusedWith(stand(backupOf(0)), 1);
+    await refusedWith(stand(backupOf(0)), "failed");
     await lock.release();
     expect(readdirSync(into)).toEqual(["lost+found"]);
   });
 
   test("keeps a log that only begins with zeros", async () => {
     writeFileSync(inside(`${"1".padStart(20, "0")}.store`), Buffer.alloc(200_000).fill(1, 199_999));
-    await refusedWith(stand(backupOf(0)), 64);
+    await refusedWith(stand(backupOf(0)), "bad-input");
   });
 
   test("starts no node after a crash while writing, and is completed after one while moving", async () => {
@@ -366,7 +366,7 @@ describe("a volume", () => {
     expect(readdirSync(into)).toEqual(whole);
   });
 
-  async function refusedWith(backup: string, exitCode: number): Promise<void> {
-    await expect(restore(backup, into, {})).rejects.toMatchObject({ exitCode });
+  async function refusedWith(backup: string, reason: string): Promise<void> {
+    await expect(restore(backup, into, {})).rejects.toMatchObject({ reason });
   }
 });

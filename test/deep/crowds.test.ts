@@ -9,8 +9,8 @@ import { connect, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect as connectTls, createSecureContext, type SecureContext } from "node:tls";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { concat } from "../../src/base/encoding/bytes.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import {
   ApiVersions,
   SaslAuthenticate,

@@ -10,7 +10,7 @@ import { json } from "node:stream/consumers";
 import kafkajs from "kafkajs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { LocalCluster } from "../../src/cli/dev/local-cluster.ts";
 import { writeProfile } from "../../src/cli/profile.ts";
 import { type CairnClient, connect } from "../../src/exports/client.ts";

@@ -2,7 +2,7 @@
 // follower, and serve them itself as the leader.
 
 import { expect, test } from "vitest";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
 import { Fetch } from "../../src/kafka/protocol/record-apis.ts";
 import { cairn, mainFile, Running, useFolder, useProgram } from "../e2e/program.ts";

@@ -4,8 +4,8 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { FEATURE_LEVEL_DEFAULT } from "../../src/base/features.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { type CairnClient, connect, type LogRecord } from "../../src/client/client.ts";
 import { cairn, mainFile, Running, useFolder, useProgram } from "../e2e/program.ts";
 import { until } from "../until.ts";

@@ -3,7 +3,7 @@
 import path from "node:path";
 import { beforeAll, describe, expect, test, vi } from "vitest";
 
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { Running, useFolder, useProgram } from "../e2e/program.ts";
 import { blocksOf } from "./page.ts";
 import { deployFolder, fetchTool, helmVersions, releasedChart, run } from "./tools.ts";

@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { beforeAll, describe, expect, test } from "vitest";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { connect } from "../../src/client/client.ts";
 import { cairn, mainFile, Running, start, useFolder, useProgram } from "./program.ts";
 

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, expect, test } from "vitest";
 
 import { isCopiedDirectory } from "../../src/adapters/disk/origin-file.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { createNode, type EmbeddedNode } from "../../src/exports/node.ts";
 
 const ALL = ["a", "b", "c"];

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { connect } from "../../src/client/client.ts";
 import { createNode, decodeBatch, type StateMachine } from "../../src/exports/node.ts";
 import { startCluster } from "../../src/exports/testing.ts";

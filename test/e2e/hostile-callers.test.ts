@@ -9,8 +9,8 @@ import { connect as connectTls, type TLSSocket } from "node:tls";
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 
 import { decodeProduceResponse } from "../../bench/log-v1-client.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { certificateFiles, clientBase } from "../../src/agent/security/certificate-files.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { Channel, type ClientCredentials } from "../../src/client/connection/channel.ts";
 import { encodeProduceRequest } from "../../src/proto/log-v1.ts";
 import { until } from "../until.ts";

@@ -5,7 +5,7 @@ import path from "node:path";
 import { Kafka, logLevel } from "kafkajs";
 import { expect } from "vitest";
 import { readPems } from "../../bench/cluster-bed.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import {
   certificateFolder,
   LocalCluster,

@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
 
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { blocksOf } from "../deploy/page.ts";
 import { mainFile, Running, shell, useFolder, useProgram } from "./program.ts";
 

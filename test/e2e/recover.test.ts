@@ -3,8 +3,8 @@
 import { existsSync, readdirSync, readFileSync, renameSync, statSync } from "node:fs";
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { clusterIdOf } from "../../src/agent/config/member-names.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { certificateFolder, LocalCluster } from "../../src/cli/dev/local-cluster.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
 import { cairn, mainFile, type Running, start, useFolder, useProgram } from "./program.ts";

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { replayRecording } from "../../sim/commands/replay.ts";
 import { timelineOfRecordings } from "../../sim/page/recorded-run.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import {
   createAuthority,
   createClientCertificate,

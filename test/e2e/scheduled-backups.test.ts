@@ -4,8 +4,8 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { findTarget, withClient } from "../../src/cli/connect.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { BUCKET, serveS3 } from "../backup/s3-server.ts";
 import { cairn, type Running, start, useFolder, useProgram } from "./program.ts";
 

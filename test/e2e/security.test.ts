@@ -6,9 +6,8 @@ import { request } from "node:https";
 import path from "node:path";
 import { connect } from "node:tls";
 import { beforeAll, describe, expect, test } from "vitest";
-
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { certificateFiles, clientBase } from "../../src/agent/security/certificate-files.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { cairn, type Running, start, useFolder, useProgram } from "./program.ts";
 
 useProgram();

@@ -3,8 +3,8 @@
 
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { connectTo, findTarget } from "../../src/cli/connect.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { LocalCluster } from "../../src/cli/dev/local-cluster.ts";
 import { writeProfile } from "../../src/cli/profile.ts";
 import { CairnError, type GroupBatch, type Transaction } from "../../src/client/client.ts";

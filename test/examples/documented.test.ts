@@ -5,9 +5,8 @@ import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { certificateFiles } from "../../src/agent/security/certificate-files.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { writeProfile } from "../../src/cli/profile.ts";
 import {
   createAuthority,

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 
 const program = fileURLToPath(new URL("../../dist/examples/key-value/server.js", import.meta.url));
 const ANSWER_MS_MAX = 15_000;

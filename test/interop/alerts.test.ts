@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { repository, start, useProgram } from "../e2e/program.ts";
 
 useProgram();

@@ -18,14 +18,14 @@ import {
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { StoreError } from "../../src/adapters/object-store/object-store.ts";
 import { S3Store, s3PlaceOf } from "../../src/adapters/object-store/s3-store.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import type { BackupBucket } from "../../src/backup/bucket/bucket.ts";
 import { openBucket, randomSuffix } from "../../src/backup/bucket/open.ts";
 import { bucketSource, chosenBackup } from "../../src/backup/bucket/source.ts";
 import { type TakenBackup, takeBackup } from "../../src/backup/bucket/upload.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
-import { BACKUP_MANIFEST_FILE } from "../../src/backup/format/manifest.ts";
 import { sha256Of } from "../../src/backup/sha256.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { BACKUP_MANIFEST_FILE } from "../../src/backup-format/manifest.ts";
 import { BackedUpLog, SEGMENT_BYTES } from "../backup/backed-up-log.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { cairn, start, useProgram } from "../e2e/program.ts";

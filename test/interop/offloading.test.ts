@@ -8,7 +8,7 @@ import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { LOCAL_MEMBERS } from "../../src/cli/dev/local-cluster.ts";
 import { fetchTool } from "../deploy/tools.ts";
 import { consume, offloadingCluster } from "../e2e/offloading-cluster.ts";

@@ -2,8 +2,8 @@
 
 import { hostname } from "node:os";
 import { expect, onTestFinished, test } from "vitest";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { createNode } from "../../src/exports/node.ts";
 import { addressOn } from "../../src/kafka/broker/listener.ts";
 import { Metadata } from "../../src/kafka/protocol/cluster-apis.ts";

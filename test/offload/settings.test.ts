@@ -3,8 +3,8 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { createNode } from "../../src/exports/node.ts";
 import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";

@@ -3,7 +3,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { BackupDamage, BackupReader, BackupWriter } from "../../src/backup/format/files.ts";
+import { BackupDamage, BackupReader, BackupWriter } from "../../src/backup-format/files.ts";
 import { concat, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";

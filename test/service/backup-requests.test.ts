@@ -3,7 +3,7 @@
 
 import { beforeEach, expect, test } from "vitest";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import { BackupReader } from "../../src/backup/format/files.ts";
+import { BackupReader } from "../../src/backup-format/files.ts";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import type { Fault } from "../../src/base/faults.ts";
 import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";

@@ -4,8 +4,8 @@
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { clusterIdOf } from "../../src/agent/config/member-names.ts";
-import { findFreePorts } from "../../src/cli/dev/free-ports.ts";
 import { certificateFolder, LocalCluster } from "../../src/cli/dev/local-cluster.ts";
 import {
   createAuthority,

@@ -6,7 +6,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import type { LogWrite } from "../../../src/entries/entry.ts";
 import { Log } from "../../../src/log/log.ts";
 import type { LogEvent, LogOptions, LogOutput } from "../../../src/log/protocol.ts";
-import type { Task } from "../../../src/offline/task.ts";
+import type { Procedure } from "../../../src/offline/procedure.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import { SimDisk } from "../../world/sim-disk.ts";
 import { Timeline } from "../../world/timeline.ts";
@@ -28,7 +28,7 @@ function quickDisk(timeline: Timeline, image: DiskImage): SimDisk {
 /** Runs a task of a command to its end. Returns what a power cut would then leave of the disk. */
 export function onQuickDisk<Result>(
   image: DiskImage,
-  start: (disk: SimDisk) => Task<Result>,
+  start: (disk: SimDisk) => Procedure<Result>,
 ): { readonly image: DiskImage; readonly result: Result } {
   const timeline = new Timeline();
   const disk = quickDisk(timeline, image);

@@ -2,7 +2,7 @@
 // acknowledged before it began, its base state matches the entries before it, and no backup was
 // refused without a reason.
 
-import { makesCompacted } from "../../../src/backup/format/files.ts";
+import { makesCompacted } from "../../../src/backup-format/files.ts";
 import type { FaultCode } from "../../../src/base/faults.ts";
 import type { LogIndex, NodeId } from "../../../src/base/ids.ts";
 import {

@@ -2,9 +2,10 @@
 // records does. It must see nothing that was not committed then. It must see every record of that
 // time, unless compaction may have removed it or the restore has reported it as lost.
 
-import { makesCompacted } from "../../../src/backup/format/files.ts";
 import type { RestoredLog } from "../../../src/backup/restore.ts";
+import { makesCompacted } from "../../../src/backup-format/files.ts";
 import { freeze } from "../../../src/base/encoding/bytes.ts";
+import { Failure } from "../../../src/base/failure.ts";
 import type { LogIndex, NodeId } from "../../../src/base/ids.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { type AbortList, decodeAbortList, findRange } from "../../../src/entries/abort-list.ts";
@@ -27,7 +28,6 @@ import {
 } from "../../../src/offload/object-format.ts";
 import type { StoreOperation } from "../../../src/ports/object-store.ts";
 import { State } from "../../../src/state/state.ts";
-import { CommandError, EXIT } from "../../../src/terminal/exit.ts";
 import type { BackupFacts, Call } from "../../clients/history.ts";
 import { restoredDisk, smallOptions } from "../../cluster/restored-disk.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
@@ -85,9 +85,9 @@ function faultOfRestore(
     const what = difference(visibleIn(image, producersMax, sim), then, all, result);
     return what && `a restore to the time ${untilMs}, after entry ${then.length}, ${what}`;
   } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
+    if (!(error instanceof Failure)) throw error;
     // The backup does not reach back so far, and the restore says so.
-    return error.exitCode === EXIT.usage ? null : `a restore fails: ${error.message}`;
+    return error.reason === "bad-input" ? null : `a restore fails: ${error.message}`;
   }
 }
 

@@ -61,7 +61,7 @@ const OWNERS_ONLY = 0o600;
 const OTHERS = 0o007;
 
 type Call = readonly [name: keyof typeof CALLS, ...args: unknown[]];
-type Steps = Generator<Call, void, unknown>;
+type FileCalls = Generator<Call, void, unknown>;
 type AnyCall = (...args: readonly unknown[]) => unknown;
 
 /** Replaces or creates these files. All are written before the first gets its name. */
@@ -102,7 +102,7 @@ export async function makeDirectory(directory: string, mode = 0o750): Promise<vo
   }
 }
 
-function* replacing(files: readonly NewFile[]): Steps {
+function* replacing(files: readonly NewFile[]): FileCalls {
   const places: { temporary: string; file: string }[] = [];
   for (const given of files) {
     // If it is a symbolic link, the link stays and its target is replaced.
@@ -119,7 +119,7 @@ function* replacing(files: readonly NewFile[]): Steps {
   }
 }
 
-function* writing({ file, content, mode }: NewFile, old: Stats | null): Steps {
+function* writing({ file, content, mode }: NewFile, old: Stats | null): FileCalls {
   // Only the owner can read it until it has its final owner and mode.
   const fd = yield ["open", file, "wx", old === null ? mode : OWNERS_ONLY];
   try {
@@ -132,7 +132,7 @@ function* writing({ file, content, mode }: NewFile, old: Stats | null): Steps {
 }
 
 /** A file that root replaces stays readable for the agent's user and group. */
-function* copyOwnership(fd: unknown, old: Stats, mode: number): Steps {
+function* copyOwnership(fd: unknown, old: Stats, mode: number): FileCalls {
   const isTooOpen = (old.mode & ~mode & OTHERS) !== 0;
   try {
     yield ["fchown", fd, old.uid, old.gid];
@@ -143,13 +143,13 @@ function* copyOwnership(fd: unknown, old: Stats, mode: number): Steps {
   }
 }
 
-function* copying(from: string, to: string): Steps {
+function* copying(from: string, to: string): FileCalls {
   yield ["copyFile", from, to, constants.COPYFILE_FICLONE | constants.COPYFILE_EXCL];
   yield* syncing(to);
 }
 
 /** `file` is a directory, or a file that other code has written. */
-function* syncing(file: string): Steps {
+function* syncing(file: string): FileCalls {
   const fd = yield ["open", file, "r"];
   try {
     yield ["fsync", fd];
@@ -168,7 +168,7 @@ function* maybe(...call: Call): Generator<Call, unknown, unknown> {
   }
 }
 
-async function performed(steps: Steps): Promise<void> {
+async function performed(steps: FileCalls): Promise<void> {
   for (let step = steps.next(); step.done !== true; ) {
     const [name, ...args] = step.value;
     try {
@@ -180,7 +180,7 @@ async function performed(steps: Steps): Promise<void> {
   }
 }
 
-function performSync(steps: Steps): void {
+function performSync(steps: FileCalls): void {
   for (let step = steps.next(); step.done !== true; ) {
     const [name, ...args] = step.value;
     try {

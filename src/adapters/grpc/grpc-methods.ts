@@ -1,7 +1,7 @@
 // Says for each RPC which part of the service answers it. A method that is missing here is a type
 // error.
 
-import type { KnownBackup } from "../../backup/format/files.ts";
+import type { KnownBackup } from "../../backup-format/files.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { FeedMessage, QueryMessage } from "../../gossip-host/gossip-feed.ts";
 import type {

@@ -5,7 +5,7 @@ import type {
   ObjectStore,
   StoredObject,
 } from "../../adapters/object-store/object-store.ts";
-import { CommandError } from "../../terminal/exit.ts";
+import { Failure } from "../../base/failure.ts";
 import type { BackupKeys } from "./keys.ts";
 import {
   BACKUPS_PREFIX,
@@ -53,12 +53,12 @@ export class BackupBucket {
     return backup === null ? null : { ...backup, version: 1 };
   }
 
-  /** Throws a CommandError if the path has another cluster's backups. False if it has no owner. */
+  /** Throws a Failure if the path has another cluster's backups. False if it has no owner. */
   async checkOwner(founding: string | null): Promise<boolean> {
     const owner = await this.cluster();
     if (owner === null || owner.founding === founding) return owner !== null;
     const what = `it has the backups of cluster ${owner.founding}, and this is ${founding ?? "another"}`;
-    throw new CommandError(`${this.name}: ${what}: choose another path`);
+    throw new Failure(`${this.name}: ${what}: choose another path`);
   }
 
   /** Makes the path this cluster's. Throws as `checkOwner` does. */
@@ -97,7 +97,7 @@ export class BackupBucket {
   /** Null also if it is corrupt. A store that fails still rejects: the backup may be fine. */
   readIfIntact(key: string): Promise<BucketBackup | null> {
     return this.read(key).catch((error: unknown) => {
-      if (error instanceof CommandError) return null;
+      if (error instanceof Failure) return null;
       throw error;
     });
   }

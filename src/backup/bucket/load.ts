@@ -7,6 +7,7 @@ import path from "node:path";
 import { FileDisk } from "../../adapters/disk/file-disk.ts";
 import { readFully } from "../../adapters/disk/file-transfer.ts";
 import { chooseIndex } from "../../adapters/disk/index-maps.ts";
+import { Failure } from "../../base/failure.ts";
 import type { LogIndex, NodeId } from "../../base/ids.ts";
 import { FRAME_HEADER_BYTES, type LogPoint } from "../../entries/entry.ts";
 import type { Founding } from "../../entries/founding.ts";
@@ -18,8 +19,7 @@ import {
 } from "../../log/format/file-names.ts";
 import { SEGMENT_HEADER_BYTES } from "../../log/format/segment-header.ts";
 import { offlineOptions } from "../../offline/offline-log.ts";
-import { finish } from "../../offline/task.ts";
-import { CommandError } from "../../terminal/exit.ts";
+import { finish } from "../../offline/procedure.ts";
 import { BackupCheck } from "../check.ts";
 import { loadInto } from "../restore.ts";
 import { sha256Of } from "../sha256.ts";
@@ -67,7 +67,7 @@ export async function loadBackup(bucket: BackupBucket, node: EmptyNode): Promise
   const backup = await chosenBackup(bucket, null);
   const { directory, nodeName, clusterId, founding } = node;
   if (backup.founding !== founding.id) {
-    throw new CommandError(`${bucket.name} has backups of another cluster: ${backup.founding}`);
+    throw new Failure(`${bucket.name} has backups of another cluster: ${backup.founding}`);
   }
   const disk = new FileDisk({ directory, index: chooseIndex("file").maps });
   try {

@@ -9,11 +9,11 @@
 
 import { z } from "zod";
 import type { StoredObject } from "../../adapters/object-store/object-store.ts";
+import { BACKUP_FILE_NAME } from "../../backup-format/files.ts";
+import { hexOfCrc } from "../../backup-format/manifest.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { encodeUtf8 } from "../../base/encoding/utf8.ts";
-import { CommandError } from "../../terminal/exit.ts";
-import { BACKUP_FILE_NAME } from "../format/files.ts";
-import { hexOfCrc } from "../format/manifest.ts";
+import { Failure } from "../../base/failure.ts";
 import { type BackupKey, type BackupKeys, macOf } from "./keys.ts";
 
 export const CLUSTER_KEY = "cluster.json";
@@ -99,7 +99,7 @@ export function decodeCluster(named: string, bytes: Uint8Array): BucketCluster {
   return decode(cluster, named, bytes, null);
 }
 
-/** `named` is the object's address, for errors. Throws a CommandError. */
+/** `named` is the object's address, for errors. Throws a Failure. */
 function decode<Content>(
   schema: z.ZodType<Content>,
   named: string,
@@ -111,7 +111,7 @@ function decode<Content>(
   const { content, crc32c: sum, keyId, mac } = outer.data;
   if (content.version > VERSION) {
     const what = `format ${content.version} of a newer build; this one reads ${VERSION}`;
-    throw new CommandError(`${named}: ${what}`);
+    throw new Failure(`${named}: ${what}`);
   }
   const text = JSON.stringify(content);
   if (sumOf(text) !== sum) throw damaged(named, "its checksum does not match");
@@ -136,8 +136,8 @@ function jsonOf(named: string, bytes: Uint8Array): unknown {
   }
 }
 
-function damaged(named: string, what: string): CommandError {
-  return new CommandError(`${named} cannot be used: ${what.replace(/\n/g, "; ")}`);
+function damaged(named: string, what: string): Failure {
+  return new Failure(`${named} cannot be used: ${what.replace(/\n/g, "; ")}`);
 }
 
 /** Such as backups/20260131T120000Z-00000000000000001234-1a2b3c4d.json: sorts by time. */

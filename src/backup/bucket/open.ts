@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { RetryingStore, type StoreError } from "../../adapters/object-store/object-store.ts";
 import { openS3, type StorePlace } from "../../adapters/object-store/open.ts";
-import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { Failure } from "../../base/failure.ts";
 import { BackupBucket } from "./bucket.ts";
 import { BackupKeys } from "./keys.ts";
 import { splitBackupAddress } from "./manifest.ts";
@@ -16,7 +16,7 @@ export interface BucketUse {
   readonly failed: (error: StoreError) => void;
 }
 
-/** Sends nothing yet. Throws a CommandError about wrong settings. */
+/** Sends nothing yet. Throws a Failure about wrong settings. */
 export async function openBucket(
   place: StorePlace,
   { signal, failed }: BucketUse,
@@ -25,7 +25,7 @@ export async function openBucket(
   const store = await openS3(place, signal);
   const { base, key } = splitBackupAddress(address);
   if (key !== null) {
-    throw new CommandError(`${named}: this names one backup; use its path, ${base}`, EXIT.usage);
+    throw new Failure(`${named}: this names one backup; use its path, ${base}`, "bad-input");
   }
   const keys = keyFile === null ? null : BackupKeys.read(keyFile.path, keyFile.named);
   const time = {

@@ -1,8 +1,17 @@
 // Reads a backup from object storage as the files of a backup directory, which `cairn restore`
 // knows. Every object is checked against the manifest, decrypted, and checked again as a file.
 
+import { versionOf } from "../../backup-format/files.ts";
+import {
+  BACKUP_MANIFEST_FILE,
+  type BackedUpFile,
+  type BackupManifest,
+  encodeBackupManifest,
+  hexOfCrc,
+} from "../../backup-format/manifest.ts";
 import { type FrozenBytes, freeze, viewOf } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
+import { Failure } from "../../base/failure.ts";
 import type { WallMs } from "../../base/ids.ts";
 import { type Entry, type LogPoint, pointAfter } from "../../entries/entry.ts";
 import { storeFile } from "../../log/format/file-names.ts";
@@ -12,16 +21,7 @@ import {
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
 } from "../../log/format/segment-header.ts";
-import { CommandError, EXIT } from "../../terminal/exit.ts";
 import type { ArchivedFile, BackupSource } from "../check.ts";
-import { versionOf } from "../format/files.ts";
-import {
-  BACKUP_MANIFEST_FILE,
-  type BackedUpFile,
-  type BackupManifest,
-  encodeBackupManifest,
-  hexOfCrc,
-} from "../format/manifest.ts";
 import { sha256Of } from "../sha256.ts";
 import type { BackupBucket } from "./bucket.ts";
 import { decrypted } from "./keys.ts";
@@ -39,9 +39,7 @@ export interface ChosenBackup extends BucketBackup {
 export async function namedBackup(bucket: BackupBucket, key: string): Promise<BucketBackup> {
   const backup = await bucket.read(key);
   if (backup !== null) return backup;
-  throw new CommandError(
-    `${bucket.name}/${key} does not exist; \`backup list\` shows those that do`,
-  );
+  throw new Failure(`${bucket.name}/${key} does not exist; \`backup list\` shows those that do`);
 }
 
 /**
@@ -58,16 +56,13 @@ export async function chosenBackup(
   const backups = await bucket.backups();
   const first = backups.findIndex(({ timeMs }) => untilMs !== null && timeMs >= untilMs);
   const [listed, ...earlier] = (first === -1 ? backups : backups.slice(0, first + 1)).toReversed();
-  if (listed === undefined) throw new CommandError(`${bucket.name} has no complete backup`);
+  if (listed === undefined) throw new Failure(`${bucket.name} has no complete backup`);
   let backup = await namedBackup(bucket, listed.key);
   if (untilMs === null) return backup;
   // The clock of the cluster may be ahead of that of the machine which made the backup.
   if (Math.max(Date.parse(backup.time), backup.end.timestamp) < untilMs) {
     const what = `the newest backup is of ${backup.time}, and so has not all records until then`;
-    throw new CommandError(
-      `--until: ${what}; leave it out to restore all that there are`,
-      EXIT.usage,
-    );
+    throw new Failure(`--until: ${what}; leave it out to restore all that there are`, "bad-input");
   }
   for (const { key } of earlier) {
     if (backup.end.timestamp <= untilMs) break;
@@ -139,22 +134,22 @@ export async function contentOf(bucket: BackupBucket, file?: BucketFile): Promis
   const key = keyId === null ? null : (bucket.keys?.get(keyId) ?? null);
   if (keyId !== null && key === null) {
     const given = bucket.keys === null ? "give its file with --key-file" : bucket.keys.describe();
-    throw new CommandError(`the backup is encrypted with the key ${keyId}: ${given}`, EXIT.usage);
+    throw new Failure(`the backup is encrypted with the key ${keyId}: ${given}`, "bad-input");
   }
   const found = await bucket.store.get(object);
   if (found === null) {
     const why = "another program or a lifecycle rule of the bucket has deleted it";
-    throw new CommandError(`${named} is missing: ${why}; an older backup may be complete`);
+    throw new Failure(`${named} is missing: ${why}; an older backup may be complete`);
   }
   if (found.length !== bytes) {
-    throw new CommandError(`${named}: it has ${found.length} bytes instead of ${bytes}`);
+    throw new Failure(`${named}: it has ${found.length} bytes instead of ${bytes}`);
   }
   if (sha256Of(found) !== sha256) {
-    throw new CommandError(`${named}: it is corrupt: its checksum does not match`);
+    throw new Failure(`${named}: it is corrupt: its checksum does not match`);
   }
   const content = key === null ? found : decrypted(key, name, found);
   if (content !== null) return freeze(content);
-  throw new CommandError(`${named}: it was not encrypted with the key ${keyId}`);
+  throw new Failure(`${named}: it was not encrypted with the key ${keyId}`);
 }
 
 /** The part of a segment that follows the previous file, which may end within it. */
@@ -166,13 +161,13 @@ function segmentAfter(at: LogPoint, name: string, bytes: FrozenBytes): ArchivedF
   let last: Entry | null = null;
   while (position < bytes.length && (last?.index ?? 0) < at.index) {
     const frame = decodeFrame(bytes, position, FRAME_LIMITS, view);
-    if (frame.kind !== "entry") throw new CommandError(`${name}: byte ${position} is corrupt`);
+    if (frame.kind !== "entry") throw new Failure(`${name}: byte ${position} is corrupt`);
     last = frame.entry;
     position += paddedLength(frame.length);
   }
   const point = last === null ? null : pointAfter(last);
   if (point?.term !== at.term || point.endOffset !== at.endOffset) {
-    throw new CommandError(`${name}: its entry ${at.index} differs from that of the previous file`);
+    throw new Failure(`${name}: its entry ${at.index} differs from that of the previous file`);
   }
   const header = encodeSegmentHeader({ ...decoded.header, before: at });
   const rest = Buffer.concat([header, bytes.subarray(position)]);
@@ -198,8 +193,8 @@ export function untilOf(text: string | undefined): WallMs | null {
   // Date.parse takes February 30 for a day in March.
   const isDay = new Date(day).toJSON()?.slice(0, 10) === day;
   if (isDay && !Number.isNaN(time)) return time as WallMs;
-  throw new CommandError(
+  throw new Failure(
     `--until: expected a time such as 2026-01-31T12:00:00Z, got "${text}"`,
-    EXIT.usage,
+    "bad-input",
   );
 }

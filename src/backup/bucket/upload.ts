@@ -13,7 +13,21 @@
 // entry which it has compacted goes back to the first record of a topic.
 
 import type { StoredObject } from "../../adapters/object-store/object-store.ts";
+import {
+  BACKUP_STORE_BYTES,
+  BackupDamage,
+  BackupReader,
+  framesIn,
+  hasTopicRecords,
+  type KnownBackup,
+  lastPurged,
+  makesCompacted,
+  NOTHING_KNOWN,
+  rangeOfFrames,
+  versionOf,
+} from "../../backup-format/files.ts";
 import { concat, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
+import { Failure } from "../../base/failure.ts";
 import { type LogIndex, NO_INDEX } from "../../base/ids.ts";
 import {
   type Entry,
@@ -40,21 +54,7 @@ import type { BackupHead } from "../../proto/generated/messages.ts";
 import type { BackupMessage } from "../../service/requests/backups.ts";
 import { PRODUCERS_MAX } from "../../state/producers.ts";
 import { State } from "../../state/state.ts";
-import { CommandError, EXIT } from "../../terminal/exit.ts";
 import type { ArchivedFile } from "../check.ts";
-import {
-  BACKUP_STORE_BYTES,
-  BackupDamage,
-  BackupReader,
-  framesIn,
-  hasTopicRecords,
-  type KnownBackup,
-  lastPurged,
-  makesCompacted,
-  NOTHING_KNOWN,
-  rangeOfFrames,
-  versionOf,
-} from "../format/files.ts";
 import { sha256Of } from "../sha256.ts";
 import { BACKUP_MS_MAX, type BackupBucket } from "./bucket.ts";
 import { encrypted } from "./keys.ts";
@@ -171,7 +171,7 @@ class BackupRun {
     if (bucket.keys === null && complete?.files.some(({ keyId }) => keyId !== null)) {
       const what = "the last backup there is encrypted, and this one has no key";
       const remedy = "give the file with the keys, or choose another path";
-      throw new CommandError(`${bucket.name}: ${what}: ${remedy}`, EXIT.usage);
+      throw new Failure(`${bucket.name}: ${what}: ${remedy}`, "bad-input");
     }
     this.#files = this.#usable(complete);
     const further = isRecent ? this.#usable(unfinished) : [];
@@ -183,7 +183,7 @@ class BackupRun {
     }
     if (versionOf(this.#files) === 1) return;
     const summary = await contentOf(bucket, this.#files[0]).catch((error: unknown) => {
-      if (error instanceof CommandError) return null;
+      if (error instanceof Failure) return null;
       throw error;
     });
     this.#summary = summary === null ? null : decodeSummary(summary);
@@ -255,7 +255,7 @@ class BackupRun {
     const key = backupKey(backup, random());
     const text = encodeObject(backup, bucket.keys?.first ?? null);
     if (!(await bucket.store.put(key, Buffer.from(text), true))) {
-      throw new CommandError(`${bucket.name}/${key} exists already: try again`);
+      throw new Failure(`${bucket.name}/${key} exists already: try again`);
     }
     return { key, backup, ...this.#written };
   }
@@ -270,7 +270,7 @@ class BackupRun {
       else if (name.endsWith(".frames")) await this.#takeFrames(name, bytes);
       else await this.#takeSegment(name, bytes);
     } catch (error) {
-      throw error instanceof BackupDamage ? new CommandError(error.message) : error;
+      throw error instanceof BackupDamage ? new Failure(error.message) : error;
     }
   }
 
@@ -298,14 +298,14 @@ class BackupRun {
   async #began(head: BackupHead): Promise<void> {
     if (head.founding === "") {
       const what = "has no identity yet: it gets one when all members run this version";
-      throw new CommandError(`the cluster ${what}`);
+      throw new Failure(`the cluster ${what}`);
     }
     this.#head = head;
     const { founding, clusterId, lastIndex, node } = head;
     await this.#options.bucket.claim({ version: 1, founding, clusterId });
     const stored = Math.max(lastIndexOf(this.#files), this.#summary?.asOf ?? 0, this.#lastIndexMin);
     if (lastIndex >= stored) return;
-    throw new CommandError(
+    throw new Failure(
       `${this.#options.bucket.name} has the log up to entry ${stored}, but ${node} only up to ${lastIndex}`,
     );
   }
@@ -320,7 +320,7 @@ class BackupRun {
     [summary, ...earlier]: readonly ArchivedFile[],
   ): Promise<void> {
     const checkpoint = decodeCheckpoint(freeze(bytes));
-    if (checkpoint === null) throw new CommandError(`${name}: it cannot be read`);
+    if (checkpoint === null) throw new Failure(`${name}: it cannot be read`);
     const { at, state } = checkpoint;
     const compacts = State.restore(PRODUCERS_MAX, at, state)?.topics.compacted.length !== 0;
     const facts = { end: at, isFull: true, hasTopics: false, compacts };
@@ -338,12 +338,12 @@ class BackupRun {
     base: BucketFile,
   ): Promise<void> {
     const theirs = decodeSummary(bytes);
-    if (theirs === null) throw new CommandError(`${name}: it cannot be read`);
+    if (theirs === null) throw new Failure(`${name}: it cannot be read`);
     const own = this.#headNow().framesIndex > 0 ? this.#summary : null;
     const summary = own === null ? theirs : joined(own, theirs);
     const end = base.end as LogPoint;
     if (summary.origin.index > end.index) {
-      throw new CommandError("the member's checkpoint is older than the last backup: try again");
+      throw new Failure("the member's checkpoint is older than the last backup: try again");
     }
     const frames = (own === null ? [] : this.#files).flatMap((file) => {
       const range = rangeOfFrames(file.name);
@@ -363,7 +363,7 @@ class BackupRun {
     const summary = this.#summary;
     const after = Math.max(lastIndexOf(this.#files), summary?.origin.index ?? 0);
     if (summary === null || (rangeOfFrames(name)?.after ?? 0) > after) {
-      throw new CommandError(`${name}: it does not follow entry ${after}`);
+      throw new Failure(`${name}: it does not follow entry ${after}`);
     }
     framesIn(name, bytes);
     // A backup that continued before a removed tombstone would have to take all frames.
@@ -389,7 +389,7 @@ class BackupRun {
     const last = this.#entries.at(-1);
     const before = last === undefined ? this.#end : pointAfter(last);
     const isNext = decoded.kind === "header" && isSamePoint(decoded.header.before, before);
-    if (!isNext) throw new CommandError(`${name}: it does not follow entry ${before.index}`);
+    if (!isNext) throw new Failure(`${name}: it does not follow entry ${before.index}`);
     const content = new BackupReader({ clusterId, instanceId }, before).read(name, freeze(bytes));
     return content.kind === "entries" ? content.entries : [];
   }
@@ -464,17 +464,17 @@ class BackupRun {
   #check({ end, files, startOffset, nodeName }: BucketBackup): void {
     const { lastIndex } = this.#headNow();
     if (end.index !== lastIndex) {
-      throw new CommandError(`${nodeName} sent its log up to entry ${end.index} of ${lastIndex}`);
+      throw new Failure(`${nodeName} sent its log up to entry ${end.index} of ${lastIndex}`);
     }
     const begins = (this.#summary?.origin ?? baseOf({ files }))?.endOffset ?? 0;
     if (begins <= startOffset) return;
     const what = `${nodeName} has lost the records at offsets ${startOffset} to ${begins - 1}`;
-    throw new CommandError(`${what}; back up another member instead`);
+    throw new Failure(`${what}; back up another member instead`);
   }
 
   #headNow(): BackupHead {
     if (this.#head !== null) return this.#head;
-    throw new CommandError("the node's response has no header; does it run another version?");
+    throw new Failure("the node's response has no header; does it run another version?");
   }
 
   #manifest(): BucketBackup {

@@ -6,7 +6,9 @@
 // The state at the cut says that b exists. Records before the base can be missing in the same way.
 // If the cut is before the base, among archived frames, rewind.ts takes over.
 
+import type { BackupContent } from "../../backup-format/files.ts";
 import { exactUtcText } from "../../base/encoding/utc.ts";
+import { Failure } from "../../base/failure.ts";
 import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
 import { trimOf } from "../../entries/control.ts";
 import {
@@ -19,25 +21,23 @@ import {
 } from "../../entries/entry.ts";
 import type { ArchiveSummary } from "../../log/archive/summary.ts";
 import type { Checkpoint } from "../../log/format/checkpoint.ts";
-import type { Task } from "../../offline/task.ts";
+import type { Procedure } from "../../offline/procedure.ts";
 import { PRODUCERS_MAX } from "../../state/producers.ts";
 import { State } from "../../state/state.ts";
-import { CommandError, EXIT } from "../../terminal/exit.ts";
 import type { BackupCheck } from "../check.ts";
-import type { BackupContent } from "../format/files.ts";
 import type { ObjectCheck } from "../objects.ts";
 import { type Gap, type Losses, noLosses } from "./losses.ts";
 import { Rewind, stateOf } from "./rewind.ts";
 import { RewoundAborts } from "./rewound-aborts.ts";
 
-export type TakeContent = (content: BackupContent) => Task;
+export type TakeContent = (content: BackupContent) => Procedure;
 
 /** What a backup that ended before the cut contributes. */
 export interface OlderBackup {
   /** The entries up to this one are from it; 0 if none are. */
   readonly index: number;
   /** Reads it, if the newer backup has archived the entries after it. Returns its last state. */
-  readonly read?: ((take: TakeContent) => Task<State>) | undefined;
+  readonly read?: ((take: TakeContent) => Procedure<State>) | undefined;
 }
 
 export interface Cut {
@@ -81,7 +81,7 @@ export class PointInTime {
     return this.#rewind?.point ?? this.#state.committed;
   }
 
-  *take(content: BackupContent): Task {
+  *take(content: BackupContent): Procedure {
     if ("entries" in content) this.#noteRecords(content.entries);
     if (content.kind === "summary") this.#summary = content.summary;
     else if (content.kind === "earlier") this.#checkpoints.push(content.checkpoint);
@@ -108,13 +108,13 @@ export class PointInTime {
     return { kind: "entries", entries };
   }
 
-  *#begin(checkpoint: Checkpoint): Task {
+  *#begin(checkpoint: Checkpoint): Procedure {
     const { at } = checkpoint;
     const summary = this.#summary;
     const first = (summary?.origin ?? at).timestamp;
     if (first > this.#untilMs && this.#older.read === undefined) {
       const what = `the backup begins with the log of ${exactUtcText(first)}`;
-      throw new CommandError(`--until: ${what}; an older backup may have more`, EXIT.usage);
+      throw new Failure(`--until: ${what}; an older backup may have more`, "bad-input");
     }
     this.#state = stateOf(checkpoint);
     this.#base = at;
@@ -127,7 +127,7 @@ export class PointInTime {
   }
 
   /** All records of the older backup become archived frames. */
-  *#beginRewind(newer: ArchiveSummary, checkpoint: Checkpoint): Task {
+  *#beginRewind(newer: ArchiveSummary, checkpoint: Checkpoint): Procedure {
     const summary = { ...newer, origin: LOG_START, asOf: checkpoint.at.index, marks: [] };
     yield* this.#write({ kind: "summary", summary });
     yield* this.#write({ kind: "checkpoint", checkpoint });
@@ -146,13 +146,13 @@ export class PointInTime {
     });
   }
 
-  *#takeOlder(content: BackupContent, aborts: RewoundAborts): Task {
+  *#takeOlder(content: BackupContent, aborts: RewoundAborts): Procedure {
     if (content.kind === "checkpoint") this.#checkpoints.push(content.checkpoint);
     if ("entries" in content)
       yield* this.#writeFrames(content.entries.filter((entry) => aborts.take(entry, false)));
   }
 
-  *#writeFrames(entries: readonly Entry[]): Task {
+  *#writeFrames(entries: readonly Entry[]): Procedure {
     this.#noteRecords(entries);
     const through = entries.at(-1)?.index;
     if (through !== undefined) yield* this.#write({ kind: "frames", entries, through });
@@ -173,7 +173,7 @@ export class PointInTime {
   }
 
   /** The whole backup was checked. Throws if the cut is before all its records. */
-  *end({ state: final, baseTrims }: BackupCheck, open: ObjectCheck["open"]): Task<Cut> {
+  *end({ state: final, baseTrims }: BackupCheck, open: ObjectCheck["open"]): Procedure<Cut> {
     const losses = noLosses();
     if (this.#rewind !== null) {
       const { checkpoint, offloaded } = yield* this.#rewind.end(losses, open);
@@ -204,7 +204,7 @@ export class PointInTime {
   #expectRecords({ topics }: State): void {
     const firstMs = this.#firstRecordMs;
     if (firstMs === null || firstMs <= this.#untilMs || topics.offload.topics.length > 0) return;
-    throw new CommandError(`--until: the first record is of ${exactUtcText(firstMs)}`, EXIT.usage);
+    throw new Failure(`--until: the first record is of ${exactUtcText(firstMs)}`, "bad-input");
   }
 
   #addLosses(losses: Losses, id: PartitionId, onlyCompacts: boolean, final: State): void {

@@ -9,6 +9,7 @@
 
 import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
 import { exactUtcText } from "../../base/encoding/utc.ts";
+import { Failure } from "../../base/failure.ts";
 import { DEFAULT_PARTITION, type LogIndex, type Offset, type PartitionId } from "../../base/ids.ts";
 import { type SettingChanges, withStandards } from "../../entries/cluster-settings.ts";
 import { trimOf } from "../../entries/control.ts";
@@ -23,13 +24,12 @@ import {
 } from "../../entries/entry.ts";
 import type { TopicSettings } from "../../entries/topics.ts";
 import type { Checkpoint } from "../../log/format/checkpoint.ts";
-import type { Task } from "../../offline/task.ts";
+import type { Procedure } from "../../offline/procedure.ts";
 import { decodeEarlierMachine, encodeEarlierMachine } from "../../state/earlier-machine.ts";
 import { PRODUCERS_MAX } from "../../state/producers.ts";
 import { encodeStateAt, State, type StateAt } from "../../state/state.ts";
 import { firstKept, type Partition, type Topic } from "../../state/topic.ts";
 import { pagesOf } from "../../state/topic-pages.ts";
-import { CommandError, EXIT } from "../../terminal/exit.ts";
 import type { ObjectCheck } from "../objects.ts";
 import type { Losses } from "./losses.ts";
 import type { RewoundAborts } from "./rewound-aborts.ts";
@@ -195,7 +195,7 @@ export class Rewind {
   *end(
     losses: Losses,
     open: ObjectCheck["open"],
-  ): Task<{ checkpoint: Checkpoint; offloaded: ReadonlySet<string> }> {
+  ): Procedure<{ checkpoint: Checkpoint; offloaded: ReadonlySet<string> }> {
     const objects = new RewoundObjects(this.#earlier, this.#later);
     yield* objects.extend(this.#point.index, open);
     const [earlier, later] = [committedOf(this.#earlier), committedOf(this.#later)];
@@ -451,10 +451,7 @@ export class Rewind {
     if (!isWhole(DEFAULT_PARTITION)) {
       const what =
         "the state machine needs records of that time that were trimmed before the backup";
-      throw new CommandError(
-        `--until: ${what}; choose a later time or an older backup`,
-        EXIT.usage,
-      );
+      throw new Failure(`--until: ${what}; choose a later time or an older backup`, "bad-input");
     }
     const lacking = [...from.topics.all, ...topics].filter(
       (topic) => !topic.partitions.every(isWhole),

@@ -7,6 +7,7 @@
 // The abort lists before the cut stay in the restored log as far as none is missing. The ranges of
 // the others return to the state, and the new leader lists them again.
 
+import { Failure } from "../../base/failure.ts";
 import type { Offset, PartitionId } from "../../base/ids.ts";
 import { type AbortList, decodeAbortList } from "../../entries/abort-list.ts";
 import {
@@ -19,7 +20,6 @@ import {
 import type { AbortedRange } from "../../entries/transactions.ts";
 import { ListCoverage } from "../../offline/list-coverage.ts";
 import type { State } from "../../state/state.ts";
-import { CommandError } from "../../terminal/exit.ts";
 
 export const END = Number.MAX_SAFE_INTEGER as Offset;
 
@@ -63,7 +63,7 @@ export class RewoundAborts {
   take(entry: Entry, isAfterCut: boolean): boolean {
     if (entry.kind === "abort-list") {
       const list = decodeAbortList(entry, bodyOf(entry));
-      if (list === null) throw new CommandError(`entry ${entry.index} cannot be read`);
+      if (list === null) throw new Failure(`entry ${entry.index} cannot be read`);
       return this.#takeList(list, isAfterCut);
     }
     if (entry.partition !== undefined) this.#takeRecords(entry, entry.partition, isAfterCut);

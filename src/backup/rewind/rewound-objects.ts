@@ -6,8 +6,8 @@
 // and the directory of each object has the rest.
 
 import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
+import type { Procedure } from "../../offline/procedure.ts";
 import { type ObjectStore, readDirectory, readEach } from "../../offline/stored-objects.ts";
-import type { Task } from "../../offline/task.ts";
 import type { Directory } from "../../offload/object-format.ts";
 import type {
   ObjectRow,
@@ -53,7 +53,7 @@ export class RewoundObjects {
   }
 
   /** Adds the objects that were stored up to `cut`. Without a store there are none. */
-  *extend(cut: LogIndex, open: ((address: string) => Task<ObjectStore>) | null): Task {
+  *extend(cut: LogIndex, open: ((address: string) => Procedure<ObjectStore>) | null): Procedure {
     const { dead, use } = this.#later.topics.offload;
     const died = new Set(dead.flatMap(({ objects }) => objects));
     // Only its directory says to which topic a dead object belonged.

@@ -7,6 +7,7 @@ import path from "node:path";
 import { DataDirectoryInUse, lockDataDirectory } from "../../adapters/disk/data-lock.ts";
 import { replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { FileWatch } from "../../adapters/disk/file-watch.ts";
+import { isFree } from "../../adapters/sockets/free-ports.ts";
 import { clusterIdOf } from "../../agent/config/member-names.ts";
 import { PROFILE_PATH } from "../../client/profile.ts";
 import { type ConsoleServer, serveConsole } from "../../console/server.ts";
@@ -18,7 +19,6 @@ import { programName, quoted } from "../hints.ts";
 import { writeProfile } from "../profile.ts";
 import { changesOf } from "../settings.ts";
 import { type DemoText, readText } from "./demo-text.ts";
-import { isFree } from "./free-ports.ts";
 import { LOCAL_HOST, LOCAL_MEMBERS, LocalCluster } from "./local-cluster.ts";
 
 export interface DevFlags {

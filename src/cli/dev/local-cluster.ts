@@ -5,6 +5,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import path from "node:path";
+import { findFreePorts } from "../../adapters/sockets/free-ports.ts";
 import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
 import type { AgentReady } from "../../agent/agent.ts";
 import { expiryOf } from "../../agent/security/certificate-expiry.ts";
@@ -22,7 +23,6 @@ import {
   createNodeCertificate,
   openAuthority,
 } from "../security/certificate-authority.ts";
-import { findFreePorts } from "./free-ports.ts";
 
 export const LOCAL_HOST = "127.0.0.1";
 export const LOCAL_MEMBERS: readonly string[] = ["n1", "n2", "n3"];

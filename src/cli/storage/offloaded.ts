@@ -5,7 +5,7 @@ import type { OffloadStore } from "../../adapters/object-store/offload-store.ts"
 import { openOffloadStore, readSecrets } from "../../adapters/object-store/open.ts";
 import type { NeededObjects, ObjectCheck } from "../../backup/objects.ts";
 import { mebibytes } from "../../offline/log-files.ts";
-import { awaited } from "../../offline/task.ts";
+import { awaited } from "../../offline/procedure.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { quoted } from "../../terminal/shell-word.ts";
 import { grouped, Progress } from "../../terminal/terminal.ts";

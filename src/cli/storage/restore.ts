@@ -30,12 +30,13 @@ import {
 import { describeGap, type Losses } from "../../backup/rewind/losses.ts";
 import { sha256Of } from "../../backup/sha256.ts";
 import { sourceOf } from "../../backup/tar.ts";
+import { Failure } from "../../base/failure.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { Identity } from "../../log/protocol.ts";
 import { filesAndBytes, mebibytes } from "../../offline/log-files.ts";
 import { makeCluster } from "../../offline/new-cluster.ts";
 import { freeDirectory, hasLogEntries } from "../../offline/new-directory.ts";
-import { finish } from "../../offline/task.ts";
+import { finish } from "../../offline/procedure.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
 import { startHint } from "../hints.ts";
@@ -127,8 +128,8 @@ function withSources<Result>(
       backup.earlier && withProgress("restored", bucketSource(bucket, backup.earlier));
     const sources = { source: bucketSource(bucket, backup), olderIndex, earlier };
     return use(sources, older).catch((error: unknown) => {
-      if (!(error instanceof CommandError) || backup.older === undefined) throw error;
-      throw new CommandError([...error.lines, olderHint(backup.older)], error.exitCode);
+      if (!(error instanceof Failure) || backup.older === undefined) throw error;
+      throw new Failure([...error.lines, olderHint(backup.older)], error.reason);
     });
   });
 }

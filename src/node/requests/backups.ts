@@ -1,6 +1,6 @@
 // Gives a client a copy of the committed log, for a backup. There is one at a time, read from this
 // member's own disk, up to an index that a quorum has confirmed (Raft thesis, 6.4). The form of the
-// copy is in src/backup/format/files.ts.
+// copy is in src/backup-format/files.ts.
 //
 //   1. the index is confirmed (reads.ts): the copy ends there
 //   2. the log is pinned from its first entry on, so that base and entries belong together

@@ -1,7 +1,7 @@
 // Recovers the frames before the newest checkpoint of a log with an archive. A damaged range is taken
 // from another directory. If none has it, each partition that lacks records begins after them.
 
-import { hasTopicRecords } from "../../backup/format/files.ts";
+import { hasTopicRecords } from "../../backup-format/files.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import { recordCount } from "../../entries/entry.ts";
 import {
@@ -18,7 +18,7 @@ import { State } from "../../state/state.ts";
 import { describeRange, type FoundFrames, framesOf } from "../archived-frames.ts";
 import { describeTrims, FrameRuns, type TopicTrim } from "../base-records.ts";
 import type { NewLog } from "../new-log.ts";
-import { finish } from "../task.ts";
+import { finish } from "../procedure.ts";
 import type { SurveyedLog } from "./survey.ts";
 
 export class RecoveredArchive {

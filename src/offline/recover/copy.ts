@@ -2,8 +2,9 @@
 // taken from another directory if one has them, and skipped otherwise. Also creates the checkpoint
 // that covers everything before the part, from the entries themselves.
 
-import { hasTopicRecords } from "../../backup/format/files.ts";
+import { hasTopicRecords } from "../../backup-format/files.ts";
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
+import { Failure } from "../../base/failure.ts";
 import type { LogIndex, Offset } from "../../base/ids.ts";
 import {
   type Entry,
@@ -16,12 +17,11 @@ import type { Checkpoint } from "../../log/format/checkpoint.ts";
 import { isFrameOf, isVersionOf } from "../../log/repair/corrupt-entries.ts";
 import { PRODUCERS_MAX } from "../../state/producers.ts";
 import { encodeStateAt, State } from "../../state/state.ts";
-import { CommandError } from "../../terminal/exit.ts";
 import { grouped, Progress } from "../../terminal/terminal.ts";
 import { describeTrims, outstanding, trimsOfAll } from "../base-records.ts";
 import type { NewLog } from "../new-log.ts";
 import { OfflineLogError } from "../offline-log.ts";
-import { finish } from "../task.ts";
+import { finish } from "../procedure.ts";
 import type { RecoveredArchive } from "./archive.ts";
 import type { Part } from "./parts.ts";
 import type { SurveyedLog } from "./survey.ts";
@@ -167,7 +167,7 @@ export class PartCopy {
       return isSkipped && kind in INDISPENSABLE;
     });
     if (lost === undefined) return;
-    throw new CommandError([
+    throw new Failure([
       `the lost entry ${lost.index} may have ${INDISPENSABLE[lost.kind]}`,
       "choose an earlier --part, restore a backup, or read the records with `cairn log dump --values`",
     ]);
@@ -182,7 +182,7 @@ export class PartCopy {
       const isChangedLater = changedIndex > this.#part.lastIndex && copied.length > 0;
       const expected = isChangedLater ? partitions.slice(0, copied.length) : partitions;
       if (copied.join() === expected.join()) continue;
-      throw new CommandError([
+      throw new Failure([
         `a lost entry created partitions, so the records of the topic ${name} cannot be identified`,
         "choose an earlier --part, restore a backup, or read them with `cairn log dump --values`",
       ]);

@@ -6,6 +6,7 @@ import { readdir, readFile } from "node:fs/promises";
 import path from "node:path";
 import { OverlayDisk } from "../../adapters/disk/overlay-disk.ts";
 import { freeze } from "../../base/encoding/bytes.ts";
+import { describeError } from "../../base/failure.ts";
 import type { Damage } from "../../base/faults.ts";
 import { type LogIndex, type MemberId, NO_INDEX, type Offset, type Term } from "../../base/ids.ts";
 import { type Membership, memberId, nameOf } from "../../entries/cluster-members.ts";
@@ -24,7 +25,6 @@ import { jointOutcome } from "../../raft/quorum.ts";
 import { PRODUCERS_MAX } from "../../state/producers.ts";
 import { State } from "../../state/state.ts";
 import type { Topic } from "../../state/topic.ts";
-import { describeError } from "../../terminal/exit.ts";
 import { framesOf } from "../archived-frames.ts";
 import { OfflineLog, OfflineLogError, offlineOptions } from "../offline-log.ts";
 

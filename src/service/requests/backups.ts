@@ -1,5 +1,5 @@
 // Streams a backup: fetches it from the node part by part, as fast as the client reads, and turns
-// it into files (src/backup/format). Meanwhile the node keeps trimmed entries for it
+// it into files (src/backup-format). Meanwhile the node keeps trimmed entries for it
 // (src/node/requests/backups.ts), which are released however the stream ends.
 
 import {
@@ -10,7 +10,7 @@ import {
   type KnownBackup,
   NOTHING_KNOWN,
   UPGRADE_FILE,
-} from "../../backup/format/files.ts";
+} from "../../backup-format/files.ts";
 import { concat } from "../../base/encoding/bytes.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { Micros, RequestId } from "../../base/ids.ts";

@@ -2,7 +2,7 @@
 
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { findFreePorts, isFree } from "../../../src/cli/dev/free-ports.ts";
+import { findFreePorts, isFree } from "../../../src/adapters/sockets/free-ports.ts";
 import { encodeKafkaBody } from "../../../src/entries/kafka-batch.ts";
 import { Produce } from "../../../src/kafka/protocol/record-apis.ts";
 import { CreateTopics, DescribeConfigs } from "../../../src/kafka/protocol/topic-apis.ts";

@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { Kafka, type KafkaConfig } from "kafkajs";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
-import { findFreePorts } from "../../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
 import {
   DescribeCluster,
   Metadata,

@@ -3,9 +3,9 @@
 
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
 import { loadAgentConfig } from "../../../src/agent/config/config.ts";
 import type { NodeAssembly } from "../../../src/agent/node-assembly.ts";
-import { findFreePorts } from "../../../src/cli/dev/free-ports.ts";
 import { connect } from "../../../src/client/client.ts";
 import { killNode, startNode } from "../../../src/testing/test-node.ts";
 import { Running, useFolder, useProgram } from "../../e2e/program.ts";

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { request } from "node:https";
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { findFreePorts } from "../../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
 import { type CairnClient, connect } from "../../../src/client/client.ts";
 import { fetchTool } from "../../deploy/tools.ts";
 import { cairn, jsonLines, start, useFolder, useProgram } from "../../e2e/program.ts";

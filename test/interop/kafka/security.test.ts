@@ -6,7 +6,7 @@ import { cpSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { connect } from "node:tls";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { findFreePorts } from "../../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
 import {
   Metadata,
   SaslAuthenticate,

@@ -3,7 +3,7 @@
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
-import { findFreePorts } from "../../../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../../../src/adapters/sockets/free-ports.ts";
 import { startWorker } from "./connect-worker.ts";
 import { crash, eventually, read, usePrograms, whileFeeding } from "./programs.ts";
 

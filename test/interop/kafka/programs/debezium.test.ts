@@ -5,7 +5,7 @@ import { chownSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { findFreePorts } from "../../../../src/cli/dev/free-ports.ts";
+import { findFreePorts } from "../../../../src/adapters/sockets/free-ports.ts";
 import { systemProgram } from "../../../deploy/tools.ts";
 import { Running } from "../../../e2e/program.ts";
 import { requireDriver } from "../cluster.ts";

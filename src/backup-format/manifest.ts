@@ -1,10 +1,10 @@
 // backup.json: what a backup contains. It is written last, so a backup without it is incomplete.
 // This file has its format (docs/formats.md), with a checksum of its own; the other
-// files are read by src/backup/format/files.ts.
+// files are read by src/backup-format/files.ts.
 
 import { z } from "zod";
-import { crc32c } from "../../base/encoding/crc32c.ts";
-import { encodeUtf8 } from "../../base/encoding/utf8.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
+import { encodeUtf8 } from "../base/encoding/utf8.ts";
 import { BACKUP_FILE_NAME, BackupDamage } from "./files.ts";
 
 export const BACKUP_MANIFEST_FILE = "backup.json";

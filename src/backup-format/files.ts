@@ -1,5 +1,5 @@
 // Writes and reads the files of a backup: the base checkpoint, if there is one, and the entries
-// after it in segment files of about the same size. src/backup/format/manifest.ts lists them.
+// after it in segment files of about the same size. src/backup-format/manifest.ts lists them.
 // A backup of a node with an archive also has its summary, some earlier checkpoints, and the frames
 // before the base:
 //
@@ -9,9 +9,9 @@
 // space: a segment file begins with its header, each frame begins at a multiple of 8, and the last
 // one ends the file.
 
-import { type FrozenBytes, viewOf } from "../../base/encoding/bytes.ts";
-import { crc32c } from "../../base/encoding/crc32c.ts";
-import type { LogIndex } from "../../base/ids.ts";
+import { type FrozenBytes, viewOf } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
+import type { LogIndex } from "../base/ids.ts";
 import {
   brokenLink,
   type Entry,
@@ -20,23 +20,23 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../entries/entry.ts";
-import { type ArchiveSummary, decodeSummary, type IndexRange } from "../../log/archive/summary.ts";
+} from "../entries/entry.ts";
+import { type ArchiveSummary, decodeSummary, type IndexRange } from "../log/archive/summary.ts";
 import {
   CHECKPOINT_HEADER_BYTES,
   type Checkpoint,
   decodeCheckpoint,
   encodeCheckpointHeader,
-} from "../../log/format/checkpoint.ts";
-import { checkpointFile, storeFile } from "../../log/format/file-names.ts";
-import { decodeFrame, FRAME_LIMITS, paddedLength } from "../../log/format/frame.ts";
+} from "../log/format/checkpoint.ts";
+import { checkpointFile, storeFile } from "../log/format/file-names.ts";
+import { decodeFrame, FRAME_LIMITS, paddedLength } from "../log/format/frame.ts";
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
-} from "../../log/format/segment-header.ts";
-import type { BackupBase, BackupBegun, BackupPart } from "../../ports/client-requests.ts";
-import type { BackupFile } from "../../proto/generated/messages.ts";
+} from "../log/format/segment-header.ts";
+import type { BackupBase, BackupBegun, BackupPart } from "../ports/client-requests.ts";
+import type { BackupFile } from "../proto/generated/messages.ts";
 
 /** A segment file ends with the entry that makes it this large. */
 export const BACKUP_STORE_BYTES = 16 * 1024 * 1024;

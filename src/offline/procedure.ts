@@ -2,18 +2,18 @@
 // The simulator has none, and resumes the same generator whenever its disk has made a step.
 
 /** It yields a function that starts the wait, and is resumed with the result. */
-export type Task<Result = void> = Generator<() => Promise<unknown>, Result, unknown>;
+export type Procedure<Result = void> = Generator<() => Promise<unknown>, Result, unknown>;
 
-/** Like `await`, but a value that is no promise does not suspend the task. */
-export function* awaited<Value>(value: Value | Promise<Value>): Task<Value> {
+/** Like `await`, but a value that is no promise does not suspend the procedure. */
+export function* awaited<Value>(value: Value | Promise<Value>): Procedure<Value> {
   return value instanceof Promise ? ((yield () => value) as Value) : value;
 }
 
 /** Like `for await`. It stops when `take` returns false. */
 export function* forEach<Item>(
   items: Iterable<Item> | AsyncIterable<Item>,
-  take: (item: Item) => Task<boolean>,
-): Task {
+  take: (item: Item) => Procedure<boolean>,
+): Procedure {
   const each = Symbol.iterator in items ? items[Symbol.iterator]() : items[Symbol.asyncIterator]();
   try {
     for (let next = yield* awaited(each.next()); next.done !== true; ) {
@@ -29,10 +29,10 @@ export function* forEach<Item>(
 export function* forEachAtOnce<Item>(
   items: readonly Item[],
   atOnce: number,
-  take: (item: Item) => Task,
-): Task {
+  take: (item: Item) => Procedure,
+): Procedure {
   let next = 0;
-  function* work(): Task {
+  function* work(): Procedure {
     try {
       while (next < items.length) yield* take(items[next++] as Item);
     } finally {
@@ -40,19 +40,22 @@ export function* forEachAtOnce<Item>(
     }
   }
   const waiting = Array.from({ length: atOnce }, work)
-    .map((task) => ({ task, step: task.next() }))
+    .map((procedure) => ({ procedure, step: procedure.next() }))
     .filter(({ step }) => step.done !== true);
   if (waiting.length > 0)
-    yield () => Promise.all(waiting.map(({ task, step }) => finish(task, step)));
+    yield () => Promise.all(waiting.map(({ procedure, step }) => finish(procedure, step)));
 }
 
-/** `first` is the last step of a task that has begun. */
-export async function finish<Result>(task: Task<Result>, first = task.next()): Promise<Result> {
+/** `first` is the last step of a procedure that has begun. */
+export async function finish<Result>(
+  procedure: Procedure<Result>,
+  first = procedure.next(),
+): Promise<Result> {
   let step = first;
   while (step.done !== true) {
     step = await step.value().then(
-      (value) => task.next(value),
-      (error: unknown) => task.throw(error),
+      (value) => procedure.next(value),
+      (error: unknown) => procedure.throw(error),
     );
   }
   return step.value;

@@ -4,7 +4,7 @@
 import { randomInt } from "node:crypto";
 import { createServer } from "node:net";
 
-import { CommandError } from "../../terminal/exit.ts";
+import { Failure } from "../../base/failure.ts";
 
 /**
  * Below the range from which systems choose the ports of outgoing connections (Linux: 32768, RFC
@@ -22,7 +22,7 @@ export async function findFreePorts(count: number, host = "127.0.0.1"): Promise<
     if (!found.has(port) && (await isFree(port, host))) found.add(port);
   }
   if (found.size < count) {
-    throw new CommandError(`no free ports on ${host} between ${LOWEST} and ${HIGHEST}`);
+    throw new Failure(`no free ports on ${host} between ${LOWEST} and ${HIGHEST}`);
   }
   return [...found];
 }
