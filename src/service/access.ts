@@ -7,7 +7,7 @@
 // addresses.
 
 import type { Fault } from "../base/faults.ts";
-import { DEFAULT_TOPIC } from "../entries/topics.ts";
+import { DEFAULT_TOPIC, faultOfTopicName } from "../entries/topics.ts";
 import type { Authorizer } from "../ports/authorizer.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import { GET_SERVER_PATH, RPC } from "../proto/rpcs.ts";
@@ -145,6 +145,24 @@ export function faultOfRule(object: string | null, action: string): string | nul
   }
   const kind = isPartOf(CURSORS) ? "cursors" : "consumer groups";
   return action === "consume" ? null : `${kind} only need the action consume, not ${action}`;
+}
+
+/** The same for rules that earlier builds accepted. These cause a warning, so that agents still start. */
+export function doubtOfRule(object: string | null, action: string): string | null {
+  if (object === null) return null;
+  const why = faultOfRule(object, action) ?? whyUnused(object, action);
+  return why === null ? null : `this rule has no effect: ${why}`;
+}
+
+function whyUnused(object: string, action: string): string | null {
+  if ([TOPICS, GROUPS, CURSORS, TRANSACTIONS].includes(object)) return `${object} lacks a name`;
+  if (action === "describe" && /[^*]/.test(object))
+    return `describe applies only to ${WHOLE_LOG}; a client sees the topics that it may use`;
+  if (!object.startsWith(TOPICS)) return null;
+  const name = object.slice(TOPICS.length);
+  if (name === DEFAULT_TOPIC)
+    return `the topic ${name} has no rules of its own; use a named topic to give a right to one topic`;
+  return faultOfTopicName(name.replaceAll("*", "x"));
 }
 
 export class Access {

@@ -8,7 +8,7 @@ import {
   DEFAULT_POLICY,
   openCasbinAuthorizer,
 } from "../../src/adapters/access/casbin-authorizer.ts";
-import { faultOfRule } from "../../src/service/access.ts";
+import { doubtOfRule, faultOfRule } from "../../src/service/access.ts";
 import { naming } from "../naming.ts";
 
 const open = (text: string, model = DEFAULT_MODEL): Promise<CasbinAuthorizer> =>
@@ -16,6 +16,7 @@ const open = (text: string, model = DEFAULT_MODEL): Promise<CasbinAuthorizer> =>
     { file: "model.conf", text: model },
     { file: "policy.csv", text },
     faultOfRule,
+    doubtOfRule,
   );
 
 const RULES = "# rules\np, role:w, *, produce\np, ann, cursor/*, consume\ng, bob, role:w\n";
@@ -76,7 +77,7 @@ test("a model may have any line ends", async () => {
 
 test("a model with other comparisons keeps its own actions and objects", async () => {
   const model = DEFAULT_MODEL.replace("r.act == p.act", "regexMatch(r.act, p.act)").replace(
-    'p.obj == "*"',
+    "starMatch(r.obj, p.obj)",
     'p.obj == "all"',
   );
   const authorizer = await open("p, ann, all, produce|consume\n", model);
@@ -110,4 +111,21 @@ test("a rule that is allowed but probably a mistake causes a warning", async () 
     naming("policy.csv:2:", "ann", "role:w"),
   ]);
   expect(await warningsOf("p, CN=ann, *, produce\n")).toEqual([naming("policy.csv:1:", "CN=ann")]);
+});
+
+test.each([
+  ["p, *, *, consume", "not a pattern"],
+  ["p, User:ann, *, consume", "without User:"],
+  ["p, ann, topic/a|b, consume", "letters, digits"],
+  ["p, ann, topic/default, consume", "named topic"],
+  ["p, ann, topic/orders, describe", "describe applies only"],
+  ["p, ann, group/, consume", "lacks a name"],
+])("%s is accepted with a warning", async (rule, why) => {
+  expect((await open(rule)).warnings).toEqual([naming("policy.csv:1:", why)]);
+});
+
+test("the examples in the default policy cause no warning", async () => {
+  const authorizer = await open(DEFAULT_POLICY.replace(/^# (?=[pg], )/gm, ""));
+  expect(authorizer.warnings).toEqual([]);
+  expect(authorizer.allows("billing", "topic/orders", "consume")).toBe(true);
 });

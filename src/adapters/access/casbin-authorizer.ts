@@ -1,10 +1,13 @@
-// Access rules with Casbin. Decides synchronously from a model and a policy text, denies by
-// default, and caches decisions. Both texts are checked when they are loaded, so that a typing
+// Access rules with Casbin. Decides synchronously from a model and a policy text, and denies by
+// default. Both texts are checked when they are loaded, so that a typing
 // error is reported with its line instead of silently denying access.
 
 import { type Enforcer, type Model, newEnforcer, newModelFromString } from "casbin";
 import type { Authorizer } from "../../ports/authorizer.ts";
+import { type Comparisons, comparisonsOf, definitionIn } from "./comparisons.ts";
+import { DecisionCache } from "./decision-cache.ts";
 import { type PolicyLine, readPolicyLines } from "./policy-lines.ts";
+import { RuleIndex, starMatch } from "./rule-index.ts";
 
 /** The contents of a file, with its name for errors. */
 export interface NamedText {
@@ -17,10 +20,7 @@ export class PolicyError extends Error {
   override readonly name = "PolicyError";
 }
 
-/**
- * In the policy the object `*` matches everything, other objects may end in `*`, and a subject may
- * have roles.
- */
+/** In the policy a `*` in an object matches any text, and a subject may have roles. */
 export const DEFAULT_MODEL: string = `# How a request (subject, object, action) is compared with the policy.
 
 [request_definition]
@@ -37,28 +37,32 @@ g = _, _
 [policy_effect]
 e = some(where (p.eft == allow))
 
-# In the policy, the object * is every object; cursor/* is those that begin with cursor/.
+# starMatch is a function of Cairn: each * in the object of a rule matches any text.
 [matchers]
-m = g(r.sub, p.sub) && (p.obj == "*" || keyMatch(r.obj, p.obj)) && r.act == p.act
+m = g(r.sub, p.sub) && starMatch(r.obj, p.obj) && r.act == p.act
 `;
 
 /** By default root may do everything and no other subject anything. */
 export const DEFAULT_POLICY = `# Access rules: p, SUBJECT, OBJECT, ACTION.
-# SUBJECT: the common name of a client's certificate, or a role from below.
-# OBJECT:  * is everything, including the log.
+# SUBJECT: the common name of a client's certificate, a user's name, or a role from below.
+# OBJECT:  topic/NAME, group/NAME, cursor/NAME or transaction/ID. A * matches any text; alone, everything.
 # ACTION:  produce, consume, admin or describe. Each of the first three includes describe.
 
 p, root, *, produce
 p, root, *, consume
 p, root, *, admin
 
+# A service that reads one topic in a group. The first rule lets it find the members.
+# p, billing, *, describe
+# p, billing, topic/orders, consume
+# p, billing, group/billing, consume
+
 # Roles. Their names have a colon, which cairn certs allows in no certificate.
 # p, role:reader, *, consume
 # g, ann, role:reader
 `;
 
-/** How many decisions are cached. The oldest is dropped when the cache is full. */
-const DECISIONS_MAX = 10_000;
+const CACHE_BYTES = 16 * 1024 * 1024;
 
 /** A decision, and the rule that allowed it, if there is one. */
 export interface Explained {
@@ -70,8 +74,11 @@ export class CasbinAuthorizer implements Authorizer {
   readonly #enforcer: Enforcer;
   readonly #lines: readonly PolicyLine[];
   readonly #roles: ReadonlySet<string | undefined>;
-  readonly #decisions = new Map<string, boolean>();
-  /** PERF: a stream asks the same for each message, and a key of the cache must be built first. */
+  readonly #index: RuleIndex;
+  readonly #firstRule: readonly PolicyLine[];
+  /** Null if the index alone decides, which is as fast as a cache. */
+  readonly #cache: DecisionCache | null;
+  /** PERF: a stream asks the same for each message. */
   readonly #last = { subject: "", object: "", action: "", decision: false };
   /** What is valid in a policy, but probably a mistake. */
   readonly warnings: readonly string[];
@@ -79,6 +86,10 @@ export class CasbinAuthorizer implements Authorizer {
   constructor(enforcer: Enforcer, lines: readonly PolicyLine[], warnings: readonly string[]) {
     this.#enforcer = enforcer;
     this.#lines = lines;
+    const compares = comparisonsOf(enforcer.getModel());
+    this.#index = new RuleIndex(compares, lines);
+    this.#firstRule = lines.filter(({ kind }) => kind === "p").slice(0, 1);
+    this.#cache = compares.isComplete ? null : new DecisionCache(CACHE_BYTES);
     this.#roles = new Set(lines.map(({ kind, fields }) => (kind === "g" ? fields[1] : undefined)));
     this.warnings = warnings;
   }
@@ -93,20 +104,21 @@ export class CasbinAuthorizer implements Authorizer {
     return name !== "root" && this.#roles.has(name);
   }
 
-  /** Like `allows`, and names the rule. Slower and not cached, for the command line. */
+  /** Like `allows`, but names the rule and is not cached. */
   explain(subject: string, object: string, action: string): Explained {
-    const isAllowed = this.#decide(subject, object, action);
+    const request = [subject.normalize(), object.normalize(), action] as const;
+    const found = this.#index.find(...request);
+    if (this.#cache === null) return { isAllowed: found.length > 0, by: found[0] ?? null };
+    // Casbin sees only the rules that can match. It treats an empty policy specially.
+    const rules = found.length > 0 ? found : this.#firstRule;
+    const definition = definitionOf(this.#enforcer.getModel(), "p");
+    if (definition !== undefined) definition.policy = rules.map(({ fields }) => fields as string[]);
     try {
-      const [, rule] = this.#enforcer.enforceExSync(
-        subject.normalize(),
-        object.normalize(),
-        action,
-      );
-      const by =
-        rule.length === 0 ? undefined : this.#lines.find(({ fields }) => same(fields, rule));
-      return { isAllowed, by: by ?? null };
+      const [isAllowed, rule] = this.#enforcer.enforceExSync(...request);
+      return { isAllowed, by: rules.find(({ fields }) => fields === rule) ?? null };
     } catch {
-      return { isAllowed, by: null };
+      // The matcher cannot evaluate some names, such as a bad pattern. They have no rights.
+      return { isAllowed: false, by: null };
     }
   }
 
@@ -122,31 +134,14 @@ export class CasbinAuthorizer implements Authorizer {
   }
 
   #cached(subject: string, object: string, action: string): boolean {
+    const decide = (): boolean => this.explain(subject, object, action).isAllowed;
+    if (this.#cache === null) return decide();
     // The lengths come first, so that no two different questions have the same key.
-    const question = `${subject.length}:${object.length}:${subject}${object}${action}`;
-    const known = this.#decisions.get(question);
-    if (known !== undefined) return known;
-    const decision = this.#decide(subject, object, action);
-    if (this.#decisions.size >= DECISIONS_MAX) {
-      const oldest = this.#decisions.keys().next();
-      if (oldest.done !== true) this.#decisions.delete(oldest.value);
-    }
-    this.#decisions.set(question, decision);
-    return decision;
+    return this.#cache.get(
+      `${subject.length}:${object.length}:${subject}${object}${action}`,
+      decide,
+    );
   }
-
-  #decide(subject: string, object: string, action: string): boolean {
-    try {
-      return this.#enforcer.enforceSync(subject.normalize(), object.normalize(), action);
-    } catch {
-      // The matcher cannot evaluate some names, such as a bad pattern. They have no rights.
-      return false;
-    }
-  }
-}
-
-function same(a: readonly string[], b: readonly string[]): boolean {
-  return a.length === b.length && a.every((field, at) => field === b[at]);
 }
 
 /** Says what is wrong with the object and the action of a rule, or null. */
@@ -154,24 +149,26 @@ export type RuleCheck = (object: string | null, action: string) => string | null
 
 /**
  * Loads both texts and checks that they work together. Throws a PolicyError if they do not. With
- * `check`, rules that can never allow a request are errors, too.
+ * `check`, rules that can never allow a request are errors, too. What `doubt` finds is a warning.
  */
 export async function openCasbinAuthorizer(
   model: NamedText,
   policy: NamedText,
   check: RuleCheck = () => null,
+  doubt: RuleCheck = () => null,
 ): Promise<CasbinAuthorizer> {
   const parsed = readModel(model);
   const lines = readPolicy(parsed, policy, check);
   try {
     const enforcer = await newEnforcer(parsed);
+    await enforcer.addFunction("starMatch", starMatch);
     await enforcer.buildRoleLinks();
     // Casbin compiles the matcher at its first use, and evaluates all of it only for a subject in
     // the policy.
     const [subject = "", object = "", action = ""] =
       enforcer.getModel().getPolicy("p", "p")[0] ?? [];
     enforcer.enforceSync(subject, object, action);
-    return new CasbinAuthorizer(enforcer, lines, warningsOf(policy.file, lines));
+    return new CasbinAuthorizer(enforcer, lines, warningsOf(parsed, policy.file, lines, doubt));
   } catch (error) {
     throw new PolicyError(`${model.file}: its matcher cannot be used: ${messageOf(error)}`);
   }
@@ -272,8 +269,9 @@ class Meaning {
   }
 }
 
-/** How the default model compares objects. */
-const DEFAULT_OBJECTS = /\(p_obj *== *"\*" *\|\| *keyMatch\(r_obj, *p_obj\)\)/;
+/** How the default model compares objects, and how it did in earlier builds. */
+const DEFAULT_OBJECTS =
+  /starMatch\(r_obj, *p_obj\)|\(p_obj *== *"\*" *\|\| *keyMatch\(r_obj, *p_obj\)\)/;
 
 /** Casbin follows a subject's roles, and their roles, this far. */
 const ROLE_LEVELS = 10;
@@ -306,18 +304,53 @@ function faultsOfRoleChains(file: string, lines: readonly PolicyLine[]): readonl
   return [];
 }
 
-function warningsOf(file: string, lines: readonly PolicyLine[]): readonly string[] {
+function warningsOf(
+  model: Model,
+  file: string,
+  lines: readonly PolicyLine[],
+  doubt: RuleCheck,
+): readonly string[] {
   const rules = lines.filter(({ kind }) => kind.startsWith("p"));
   if (rules.length === 0) return [`${file} has no rule: everybody is denied`];
   const holders = new Set(lines.map(({ fields }) => fields[0]));
-  return lines.flatMap(({ kind, line, fields }) => {
-    const [subject = "", role = ""] = fields;
-    if (/^CN ?=/i.test(subject)) {
-      return [`${file}:${line}: a subject is the common name alone, without CN=: ${subject}`];
+  const compares = comparisonsOf(model);
+  const prefixes = compares.isComplete && compares.object === "stars" ? [] : keyMatchFields(model);
+  const doubtOfLine = ({ kind, fields }: PolicyLine): string | null => {
+    const [subject = "", second = "", action = ""] = fields;
+    if (kind === "g" && !holders.has(second))
+      return `no rule gives ${second} a right, so ${subject} gets none from it`;
+    if (kind !== "p") return null;
+    const cut = fields.find((field, nth) => prefixes.includes(nth) && /\*[^*]/.test(field));
+    if (cut !== undefined) {
+      const meaning = `${cut} means ${cut.slice(0, cut.indexOf("*") + 1)}`;
+      return `${meaning}, because keyMatch ignores the text after a star; use starMatch in the model to match the whole pattern`;
     }
-    if (kind !== "g" || holders.has(role)) return [];
-    return [`${file}:${line}: no rule gives ${role} a right, so ${subject} gets none from it`];
-  });
+    if (compares.object === "equal" && second !== "*" && second.includes("*"))
+      return `the model compares objects exactly, so ${second} is not a pattern`;
+    return compares.object === null || compares.action === null ? null : doubt(second, action);
+  };
+  return lines.flatMap((line) =>
+    [doubtOfSubject(line.fields[0] ?? "", compares), doubtOfLine(line)].flatMap((why) =>
+      why === null ? [] : `${file}:${line.line}: ${why}`,
+    ),
+  );
+}
+
+/** The fields of a rule that the matcher passes to Casbin's keyMatch as patterns. */
+function keyMatchFields(model: Model): readonly number[] {
+  const calls = definitionIn(model, "m").matchAll(/\bkeyMatch\([^,]*,p_(\w+)\)/g);
+  return [...calls].map(([, field = ""]) => definitionIn(model, "p").split(",").indexOf(field));
+}
+
+function doubtOfSubject(subject: string, compares: Comparisons): string | null {
+  if (/^CN ?=/i.test(subject)) return `a subject is the common name alone, without CN=: ${subject}`;
+  if (compares.subject === null) return null;
+  if (subject.startsWith("User:"))
+    return `a subject is the name alone, without User: in ${subject}`;
+  // A certificate can have a common name such as *.example.com.
+  if (subject.includes("*") && !subject.startsWith("*."))
+    return `a subject is not a pattern, so ${subject} matches only that exact name; name each client, or use a role`;
+  return null;
 }
 
 function faultOfFields(

@@ -12,7 +12,7 @@ import {
 import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
 import type { Authorizer } from "../../ports/authorizer.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { faultOfRule } from "../../service/access.ts";
+import { doubtOfRule, faultOfRule } from "../../service/access.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { readText } from "../../terminal/text-file.ts";
 import type { AgentConfig, TlsFiles } from "../config/config.ts";
@@ -182,7 +182,11 @@ export async function openRules(
   const model = textOf("model", config.aclModelFile, DEFAULT_MODEL);
   const policy = textOf("policy", config.aclPolicyFile, DEFAULT_POLICY);
   try {
-    return { model, policy, casbin: await openCasbinAuthorizer(model, policy, faultOfRule) };
+    return {
+      model,
+      policy,
+      casbin: await openCasbinAuthorizer(model, policy, faultOfRule, doubtOfRule),
+    };
   } catch (error) {
     const lines = error instanceof PolicyError ? error.message.split("\n") : [describeError(error)];
     throw new CommandError(
