@@ -167,6 +167,8 @@ export type ClientRequest =
       readonly kind: "read-partitions";
       readonly requestId: RequestId;
       readonly partitions: readonly (PartitionId | TopicPlace)[];
+      /** Only a leader that has committed an entry of its term answers. */
+      readonly isLive?: boolean;
     }
   /** Reads committed transactional ids from this node's log. Null: all, or all open ones. */
   | {

@@ -7,14 +7,20 @@ import { decodePlan, planOf } from "../../sim/plan/plan.ts";
 import type { KafkaSocket } from "../../sim/programs/kafka/kafka-socket.ts";
 import { type Program, ProgramHost, sleep } from "../../sim/programs/program-host.ts";
 import { runPlanAsync } from "../../sim/run-async.ts";
+import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
 import { World } from "../../sim/world.ts";
 import { FEATURE_LEVEL_MAX } from "../../src/base/features.ts";
+import type { WallMs } from "../../src/base/ids.ts";
+import { controlDraft } from "../../src/entries/control.ts";
 import { encodeKafkaBody, kafkaPrefix } from "../../src/entries/kafka-batch.ts";
+import { TOPIC_SETTINGS, type TopicChange } from "../../src/entries/topics.ts";
 import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { Fetch, Produce } from "../../src/kafka/protocol/record-apis.ts";
+import { OffsetFetch } from "../../src/kafka/protocol/group-apis.ts";
+import { Fetch, InitProducerId, Produce } from "../../src/kafka/protocol/record-apis.ts";
 import type { Api } from "../../src/kafka/protocol/schema.ts";
 import { CreateTopics, DeleteTopics } from "../../src/kafka/protocol/topic-apis.ts";
+import { EndTxn, TxnOffsetCommit } from "../../src/kafka/protocol/transaction-apis.ts";
 import { errorsIn } from "../kafka/raw-client.ts";
 
 const SCENARIO = new URL(
@@ -142,4 +148,53 @@ test("a deposed leader does not tell a consumer that a topic is gone, when it is
     ask: (socket) => socket.send(Fetch, request, 5000),
   });
   expect(errors).toEqual([ERROR.notLeaderOrFollower]);
+});
+
+test("a new leader stores a transaction's offset for the present topic, not a deleted one of that name", async () => {
+  let stored: number | undefined;
+  const program: Program = async ({ context, stage, dialKafka, whenElected }) => {
+    const elected = () =>
+      new Promise<string>((resolve) => whenElected(({ address }) => resolve(address)));
+    const dial = (address: string) => dialKafka(address) as KafkaSocket;
+    context.isClosing = true;
+    const old = await elected();
+    await sleep(500);
+    await dial(old).send(CreateTopics, NEW_TOPIC);
+    const id = { transactionalId: "copier", groupId: "copiers", transactionTimeoutMs: 60_000 };
+    const by = { ...id, ...(await dial(old).send(InitProducerId, id)) };
+    // The followers get both entries, but never learn from this leader that they are committed.
+    await sleep(2001 - stage.now / 1000);
+    const ask = (change: TopicChange) =>
+      context.path.ask(
+        context.target("leader"),
+        (requestId) => {
+          const draft = controlDraft({ kind: "topic", change }, WALL_AT_START_MS as WallMs);
+          return { kind: "append", requestId, draft, expectedEndOffset: null };
+        },
+        () => undefined,
+      );
+    ask({ kind: "delete", name });
+    await sleep(10);
+    ask({ kind: "create", name, partitions: 1, settings: TOPIC_SETTINGS });
+    const next = dial(await elected());
+    const topics = [{ name, partitions: [{ committedOffset: 66 }], partitionIndexes: [0] }];
+    await next.send(TxnOffsetCommit, { ...by, topics }, 1000, 5);
+    await next.send(EndTxn, { ...by, committed: true }, 1000, 5);
+    const fetched = await next.send(OffsetFetch, { ...by, topics }, 1000, 7);
+    stored = fetched?.topics[0]?.partitions[0]?.committedOffset;
+    world.finish();
+  };
+  const host = new ProgramHost(new Map([["the program", program]]));
+  const rule = { kind: "rule", forMs: 3000 } as const;
+  const plan = planOf({
+    ...{ format: 1, seed: "1", nodes: 3, operations: [], healAtMs: 9000 },
+    options: { featureLevelMax: FEATURE_LEVEL_MAX },
+    mishaps: [
+      { ...rule, atMs: 2000, message: "append-reply", verdict: "deliver-after", afterMs: 60 },
+      { kind: "one-way", atMs: 2040, from: ["leader"], to: [0, 1, 2], forMs: 3000 },
+    ],
+  });
+  const world = new World(plan, [host]);
+  expect(await host.run(world)).toEqual({ kind: "pass" });
+  expect(stored).toBe(66);
 });

@@ -281,8 +281,8 @@ export class Requests implements Duty {
     >,
   ): void {
     const { standing, replica, output, groups } = this.#parts;
-    const lacksMembers = request.kind === "read-groups" && request.isLive && !groups.isLeading;
-    const fault = standing.notReading() ?? (lacksMembers ? standing.notLeader() : null);
+    const mayBeBehind = "isLive" in request && request.isLive && !groups.isLeading;
+    const fault = standing.notReading() ?? (mayBeBehind ? standing.notLeader() : null);
     if (fault !== null) this.#refuse(request.requestId, fault);
     else if (request.kind === "read-groups")
       output.answer(groupsAnswer(replica.state, request, groups));

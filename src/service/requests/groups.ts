@@ -41,6 +41,13 @@ type Groups = {
 };
 type Found = Extract<Answer, { kind: "partitions" }>["partitions"];
 
+/** Later entries of the log would not change these refusals. */
+const NEED_NO_CONFIRMATION: ReadonlySet<Fault["code"]> = new Set([
+  "permission-denied",
+  "malformed",
+  "not-leader",
+]);
+
 export class GroupRequests {
   readonly #node: NodeRequests;
   readonly #access: Access;
@@ -108,7 +115,7 @@ export class GroupRequests {
     const fault = this.#refusal(caller, group);
     if (fault !== null) return fault;
     let offsets = await this.#checkedOffsets(caller, request);
-    if ("code" in offsets && offsets.code !== "permission-denied" && offsets.code !== "malformed") {
+    if ("code" in offsets && !NEED_NO_CONFIRMATION.has(offsets.code)) {
       // This member may not have the partition or the records yet.
       offsets = (await this.confirmLeader(caller)) ?? (await this.#checkedOffsets(caller, request));
     }
@@ -158,12 +165,22 @@ export class GroupRequests {
     return offsets;
   }
 
-  /** Checks no rights. */
+  /**
+   * Finds partitions for an entry that this leader will append. Checks no rights. A new leader first
+   * waits for its own commit, because until then a name may still lead to a deleted topic.
+   */
   async findPartitions(
     caller: Caller,
     partitions: readonly (PartitionId | TopicPlace)[],
   ): Promise<Found | Fault> {
-    const answer = await this.#node.ask(caller, { kind: "read-partitions", partitions });
+    const request = { kind: "read-partitions", partitions, isLive: true } as const;
+    let answer = await this.#node.ask(caller, request);
+    if (answer.kind === "fault" && answer.fault.code === "not-leader") {
+      const isNew = this.#node.raft()?.role === "leader";
+      const fault = isNew ? await this.confirmLeader(caller) : answer.fault;
+      if (fault !== null) return fault;
+      answer = await this.#node.ask(caller, request);
+    }
     return answer.kind === "partitions" ? answer.partitions : faultOf(answer);
   }
 
