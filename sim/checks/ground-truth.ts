@@ -26,12 +26,14 @@ import { type Vote, voteOf } from "./raft/vote.ts";
 import { GroupModel } from "./state/group-model.ts";
 import { checkReplay } from "./state/replayed-state.ts";
 import { ReplicatedState } from "./state/replicated-state.ts";
+import { TopicContents } from "./state/topic-contents.ts";
 import { TopicModel } from "./state/topic-model.ts";
 
 export class GroundTruth extends Checker implements Durability {
   readonly safety: Safety = new Safety(this, this.report);
   readonly committed: CommittedLog = this.safety.committed;
   readonly topics: TopicModel = new TopicModel(this.committed, this.report);
+  readonly contents: TopicContents = new TopicContents(this.committed);
   readonly groups: GroupModel = new GroupModel(this.committed, this.topics, this.report);
   readonly topicAnswers: TopicAnswers = new TopicAnswers(
     this.committed,
@@ -60,6 +62,9 @@ export class GroundTruth extends Checker implements Durability {
   override attach(stage: Stage): void {
     super.attach(stage);
     for (const node of stage.nodes) this.meet(node);
+    stage.history.loggedRecords = (topic) =>
+      this.topics.topicAt(topic, Infinity)?.partitions.flatMap((each) => this.contents.of(each)) ??
+      [];
   }
 
   /** The committed members that run and have not failed for good. */
@@ -141,7 +146,10 @@ export class GroundTruth extends Checker implements Durability {
   #listenerFor(node: Computer): DiskListener {
     const { name } = node;
     return {
-      wrote: (head) => this.safety.wrote(name, head),
+      wrote: (head, frame) => {
+        this.safety.wrote(name, head);
+        this.contents.wrote(head, frame);
+      },
       checkpointed: (checkpoint, isInstall) => {
         const [{ at }, disk] = [checkpoint, this.diskOf(name)];
         this.state.checkpointed(name, checkpoint);

@@ -13,6 +13,7 @@ import {
   type Term,
 } from "../../src/base/ids.ts";
 import type { EntryHead, LogPoint } from "../../src/entries/entry.ts";
+import type { RecordView } from "../../src/entries/record-batch.ts";
 import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
 import type { CursorInfo, PartitionPlace } from "../../src/ports/client-requests.ts";
 import type { ReadFrom, ReadRequest } from "../../src/proto/rpc-messages.ts";
@@ -229,6 +230,8 @@ export class History {
   readonly consumedTopics = new Set<string>();
   /** The APIs of Kafka for which a client has got a response. */
   readonly kafkaApis = new Set<string>();
+  /** All that was ever committed to a topic. The checkers set this, for the checks of programs. */
+  loggedRecords: (topic: string) => LoggedRecord[] = () => [];
   /** The number of sessions that each client has ended. */
   readonly #sessions = new Map<number, number>();
 
@@ -260,4 +263,12 @@ export class History {
     call.outcome = outcome;
     call.facts = facts;
   }
+}
+
+/** A record of the committed log. */
+export interface LoggedRecord extends RecordView {
+  readonly partition: number;
+  readonly offset: number;
+  readonly time: number;
+  readonly isTrimmed: boolean;
 }

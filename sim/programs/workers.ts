@@ -1,6 +1,6 @@
 // Workers whose handlers throw, take too long, hang, or commit a transaction and then throw, while
 // an operator replays their dead letters. Processes are killed and cut off meanwhile. Once the
-// faults are over, the topics must show that:
+// faults are over, the committed log must show that:
 //
 // - every record is done or has a dead letter, and a letter names the handler's cause;
 // - a record that a transaction has committed has its output once;
@@ -11,14 +11,22 @@ import {
   CairnError,
   type Delivery,
   type TopicRecord,
-  type TypedRecord,
 } from "../../src/client/client.ts";
 import { type HANDLER_WAYS, type ProgramOf, WORKERS_PREFIX } from "../plan/programs.ts";
 import { type Environment, outcomeOf, sleep } from "./program-host.ts";
 import { repeat, report } from "./schedule.ts";
 
 type Way = (typeof HANDLER_WAYS)[number];
-type Letter = TypedRecord<string>;
+
+/** A record of the committed log, as text. */
+interface Letter {
+  readonly partition: number;
+  readonly offset: number;
+  readonly value: string;
+  readonly headers: Readonly<Record<string, string>>;
+  /** When a disk is full, the operator trims all topics, also records that nobody has handled. */
+  readonly isTrimmed: boolean;
+}
 
 const TIMEOUT_MS = 1000;
 const POLL_MS = 150;
@@ -97,11 +105,8 @@ export class Workers {
     const { next } = await this.#persist(() => client.replayDeadLetters(this.#dead));
     await this.#awaitWork(client);
     this.#over.abort(null);
-    const read = (topic: string) =>
-      this.#persist(() => all(client.topic(topic, { codec: "text" }).read()));
-    const [jobs, outputs] = [await read(this.#jobs), await read(this.#outputs)];
-    const letters = await read(this.#dead);
-    if (await this.#isTrimmed(client)) return;
+    const [jobs, outputs] = [this.#logged(this.#jobs), this.#logged(this.#outputs)];
+    const letters = this.#logged(this.#dead);
     for (const job of jobs) this.#checkEnd(job, letters, outputs);
     this.#checkReplays(
       jobs,
@@ -109,13 +114,13 @@ export class Workers {
     );
   }
 
-  /** When a disk is full, the operator trims all topics, and so removes what the checks compare. */
-  async #isTrimmed(client: CairnClient): Promise<boolean> {
-    for (const topic of [this.#jobs, this.#outputs, this.#dead]) {
-      const { partitions } = await this.#persist(() => client.describeTopic(topic));
-      if (partitions.some(({ startOffset }) => startOffset > 0)) return true;
-    }
-    return false;
+  #logged(topic: string): Letter[] {
+    const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
+    return this.#environment.stage.history.loggedRecords(topic).map((record) => ({
+      ...record,
+      value: text(record.value),
+      headers: Object.fromEntries(record.headers.map(({ name, value }) => [name, text(value)])),
+    }));
   }
 
   /** It may be killed at any point. */
@@ -207,7 +212,7 @@ export class Workers {
     const commits = outputs.filter(({ value }) => value === place).length;
     const fail = (but: string) =>
       report(this.#environment, "record-ends", `${this.#jobs}/${place} is "${job.value}"`, but);
-    if (commits === 0 && letters.length === 0 && !this.#returned.has(place))
+    if (commits === 0 && letters.length === 0 && !this.#returned.has(place) && !job.isTrimmed)
       fail("it is committed, but neither done nor a dead letter");
     if (commits > (HOPELESS.includes(way) ? 0 : 1)) fail(`it has ${commits} outputs`);
     if (letters.some(({ value }) => value !== job.value)) fail("its dead letter has another value");
@@ -226,7 +231,8 @@ export class Workers {
     for (const text of new Set([...jobs, ...replayed].map(({ value }) => value))) {
       const copies = jobs.filter(({ value }) => value === text).length - 1;
       const letters = replayed.filter(({ value }) => value === text);
-      if (copies >= new Set(letters.map(originOf)).size && copies <= letters.length) continue;
+      const kept = letters.filter(({ isTrimmed }) => !isTrimmed);
+      if (copies >= new Set(kept.map(originOf)).size && copies <= letters.length) continue;
       const first = `"${text}" has ${letters.length} replayed letters in ${this.#dead}`;
       report(this.#environment, "replayed-once", first, `${this.#jobs} has ${copies} copies of it`);
     }

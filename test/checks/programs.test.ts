@@ -99,3 +99,16 @@ test.each(Object.entries(WORKER_BUGS))("%s", async (property, addBug) => {
   addBug();
   expect((await runPlanAsync(WORKERS)).violation?.property).toBe(property);
 });
+
+test("a trim of the outputs does not excuse a job that is neither done nor dead", async () => {
+  WORKER_BUGS["record-ends"]?.();
+  let start = 0;
+  vi.spyOn(CairnClient.prototype, "replayDeadLetters").mockImplementation(async function (
+    this: CairnClient,
+  ) {
+    start = await this.topic("jobs-0-outputs").trim(1);
+    return { next: [0] } as never;
+  });
+  expect((await runPlanAsync(WORKERS)).violation?.property).toBe("record-ends");
+  expect(start).toBe(1);
+});

@@ -44,8 +44,8 @@ import { type Framed, WatchedFile } from "./watched-file.ts";
 
 /** Is notified of changes to the entries of a disk. */
 export interface DiskListener {
-  /** An entry was written. */
-  wrote?(head: EntryHead): void;
+  /** An entry was written. The bytes of `frame` may change after the call. */
+  wrote?(head: EntryHead, frame: Uint8Array): void;
   /**
    * A checkpoint has its final name. An installed one replaces the whole log once the name is
    * durable.
@@ -667,7 +667,7 @@ export class DiskWatch {
         const head = headOf(found.entry);
         if (brokenLink(before, head) !== null) return;
         watch.frames.push({ head, position: at, end });
-        for (const each of this.#listeners) each.wrote?.(head);
+        for (const each of this.#listeners) each.wrote?.(head, bytes.subarray(at, end));
         before = pointAfter(head);
       }
       at += paddedLength(found.length);
