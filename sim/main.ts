@@ -363,7 +363,7 @@ function announce(failed: TimedReport, options: Options, print: Print): void {
 const FAILURES_NAMED_MAX = 20;
 
 /** Profiles whose runs need not meet the faults that other batches must meet. */
-const WITHOUT_DANGERS: ReadonlySet<Profile> = new Set(["calm", "discovery", "operator"]);
+const WITHOUT_DANGERS: ReadonlySet<Profile> = new Set(["calm", "discovery", "operator", "fuzzers"]);
 
 /** Why the batch proves too little; null if it proves enough. */
 function whyTooWeak(timed: readonly TimedReport[], { profile }: Options): string | null {
@@ -395,11 +395,13 @@ function describeBatch(timed: readonly TimedReport[], wallMs: number, options: O
   const lines = [
     `${plural(timed.length, "seed")} in ${seconds.toFixed(1)} s, ${plural(options.jobs, "job")}: ${pace.join(", ")}`,
   ];
-  lines.push(describeWorkloads(timed), describeExcuses(timed));
-  lines.push(
-    "runs that reached:",
-    ...describeMarkTable(runsByMark(timed.map(({ report }) => report.marks))),
-  );
+  if (options.profile !== "fuzzers")
+    lines.push(
+      describeWorkloads(timed),
+      describeExcuses(timed),
+      "runs that reached:",
+      ...describeMarkTable(runsByMark(timed.map(({ report }) => report.marks))),
+    );
   const failures = timed.filter(isFailure);
   const failed = firstFailure(timed);
   const weakness = whyTooWeak(timed, options);

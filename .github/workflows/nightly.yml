@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        profile: [quick, swarm, disks, network, unbounded, discovery, operator]
+        profile: [quick, swarm, disks, network, unbounded, discovery, operator, fuzzers]
     steps:
       - uses: actions/checkout@v5
         with:

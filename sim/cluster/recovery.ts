@@ -64,6 +64,7 @@ export function* recoverySteps(datacenter: Datacenter): Generator<Goal | Idle, v
   };
   yield goal("latest-after-healing", unanswered, electionsMs);
 
+  if (plan.endsAfterAudit === true) return;
   observers.notify("recovered");
   yield { idleMicros: 1000 * (plan.discovery === null ? electionsMs : GOSSIP_IDLE_MS) };
   yield outcomesReached(datacenter, recovered);

@@ -742,6 +742,8 @@ const planForm = z
     soloSteps: z.int().min(1).optional(),
     /** After healing, the cluster has to recover before a new append can help it. */
     recoversIdle: z.boolean().optional(),
+    /** The run ends when the cluster has recovered and was read, without idle time and outcomes. */
+    endsAfterAudit: z.boolean().optional(),
     /** This long after healing, an operator begins to trim all records while a disk is full. */
     makesRoomAfterMs: count.optional(),
     /** Logs are also opened on copies of the disks (sim/checks/disk/trial-starts.ts). */

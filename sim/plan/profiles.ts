@@ -3,7 +3,7 @@
 /** The profiles and what each is for, in the order of the columns in sim/plan/table.ts. */
 export const PROFILE_NOTES = {
   quick: "short plans with a few of all workloads and faults",
-  swarm: "longer plans with more of them",
+  swarm: "longer plans with more of them, and the fuzzers",
   calm: "hardly any faults",
   disks: "mostly faults of disks",
   network: "mostly faults of the network",
@@ -11,6 +11,7 @@ export const PROFILE_NOTES = {
   discovery: "nodes that find each other by gossip and bootstrap a cluster",
   operator: "mistakes of operators: emptied disks, second clusters, restored backups",
   long: "hours with few faults, at the worst moments",
+  fuzzers: "single parts against their models, such as Raft or the log",
 } as const;
 /** A set of faults from which plans are drawn. */
 export type Profile = keyof typeof PROFILE_NOTES;

@@ -39,11 +39,12 @@ export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
 
 /**
  * The plan of a seed. Equal seeds give equal plans. Plans of the profiles "quick" and "swarm" have
- * one log, so that an invariant may compare the state machines of all nodes.
+ * one log, so that an invariant may compare the state machines of all nodes. No plan ends early,
+ * because the caller's observers may have outcomes.
  */
 export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan {
   const mixed: Trait[] = profile === "quick" || profile === "swarm" ? ["several logs"] : [];
-  return new Planner(seed, profile, ["client library", ...mixed]).draw();
+  return new Planner(seed, profile, ["client library", "early end", ...mixed]).draw();
 }
 
 /** Only the random faults of the profile "swarm", many of them, for other programs than Cairn. */
@@ -81,6 +82,7 @@ class Planner {
 
   /** Rows that exclude many others are drawn first, or they would hardly ever fit. */
   draw(): Plan {
+    if (this.#profile === "fuzzers") return this.#drawFuzzers();
     const prng = this.#prng;
     for (const setup of this.#drawRows("setup", SETUPS, this.#choose(SETUPS)))
       this.#place(setup, 0);
@@ -118,6 +120,13 @@ class Planner {
     for (const row of this.#drawRows("setup", OFFLOADING, offloading, [], calmAtMs - earlyMs))
       this.#place(row, earlyMs, calmAtMs);
     return this.#finish({ healAtMs, ...(ending === undefined ? {} : { calmAtMs }) });
+  }
+
+  /** Every plan has a cluster, so this one has the smallest. */
+  #drawFuzzers(): Plan {
+    Object.assign(this.#decisions.settings, { nodes: 1, endsAfterAudit: true });
+    this.#operations.push({ kind: "append", client: 0, atMs: 0 });
+    return this.#finish({ healAtMs: LENGTH_MS.fuzzers });
   }
 
   drawFaults(fromMs: number, toMs: number, intensity: number): PlanDraft["mishaps"] {

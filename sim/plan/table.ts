@@ -154,30 +154,31 @@ export const WEIGHTS = {
   "final-changes":              [   20,   50,   0,    0,      0,        0,        0,       0,   0],
   "final-blackout":             [   20,   30,   0,    0,      0,        0,        0,       0,   0],
   "idle-recovery":              [   50,   50,   0,    0,      0,        0,        0,       0,   0],
+  "early-end":                  [   80,    0,   0,    0,      0,        0,        0,       0,   0],
 
-  // Fuzzers of single components (sim/solo)
+  // Fuzzers of single components (sim/solo). The profile "fuzzers" has only these, as in "swarm".
   //                            quick swarm calm disks network unbounded discovery operator long
-  "fuzz-state":                 [   22,   44,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-transactions":          [   30,   60,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-groups":                [   24,   48,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-retention":             [   30,   60,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-compaction":            [   25,   50,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-log":                   [   22,   44,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-log-faults":            [   24,   48,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-leader":                [   22,   44,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-changes":               [   24,   48,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-links":                 [   20,   40,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-fetches":               [   20,   40,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-snapshots":             [   22,   44,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-backups":               [   25,   50,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-repairs":               [   25,   50,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-change-plan":           [   24,   48,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-raft":                  [   22,   44,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-applier":               [   25,   50,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-clocks":                [   22,   44,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-digests":               [   24,   48,   0,    0,      0,        0,        0,       0,   0],
-  "fuzz-serf":                  [   10,   20,   0,    0,      0,        0,       20,       0,   0],
-  "fuzz-archive":               [   15,   30,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-state":                 [    0,   44,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-transactions":          [    0,   60,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-groups":                [    0,   48,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-retention":             [    0,   60,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-compaction":            [    0,   50,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-log":                   [    0,   44,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-log-faults":            [    0,   48,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-leader":                [    0,   44,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-changes":               [    0,   48,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-links":                 [    0,   40,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-fetches":               [    0,   40,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-snapshots":             [    0,   44,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-backups":               [    0,   50,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-repairs":               [    0,   50,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-change-plan":           [    0,   48,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-raft":                  [    0,   44,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-applier":               [    0,   50,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-clocks":                [    0,   44,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-digests":               [    0,   48,   0,    0,      0,        0,        0,       0,   0],
+  "fuzz-serf":                  [    0,   20,   0,    0,      0,        0,       20,       0,   0],
+  "fuzz-archive":               [    0,   30,   0,    0,      0,        0,        0,       0,   0],
 } as const satisfies Record<string, { readonly length: 9 }>;
 export type RowName = keyof typeof WEIGHTS;
 
@@ -192,8 +193,10 @@ export const LENGTH_MS: Readonly<Record<Profile, number>> = {
   discovery: 10_000,
   operator: 10_000,
   long: 3_600_000,
+  fuzzers: 600,
 };
 
 export function weightOf(name: RowName, profile: Profile): number {
+  if (profile === "fuzzers") return name.startsWith("fuzz-") ? weightOf(name, "swarm") : 0;
   return WEIGHTS[name][PROFILES.indexOf(profile)] ?? 0;
 }

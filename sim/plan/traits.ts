@@ -42,6 +42,7 @@ const KINDS = {
   "random faults": [],
   offloading: [],
   upgrade: [],
+  "early end": [],
   scene: [],
   ending: [],
 } satisfies Record<string, Kind[]>;

@@ -28,7 +28,9 @@ function released(name: string): Plan {
 }
 
 test("every row fits into some plan", () => {
-  const plans = PROFILES.flatMap((profile) => plansOf(profile, profile === "swarm" ? 400 : 5));
+  const plans = PROFILES.flatMap((profile) =>
+    plansOf(profile, profile === "swarm" ? 400 : profile === "quick" ? 50 : 5),
+  );
   const drawn = new Set(plans.flatMap(rowsOf));
   expect(Object.keys(WEIGHTS).filter((name) => !drawn.has(name))).toEqual([]);
 });
@@ -87,4 +89,9 @@ test("soloSteps alone runs all fuzzers, and shrinking keeps the one that fails",
     isOver: () => false,
   });
   expect(small.plan.fuzzers).toEqual(["links"]);
+});
+
+test("default seeds have no fuzzers, and CI's seeds of their own profile have all", () => {
+  expect(plansOf("quick", 20).flatMap(fuzzersOf)).toEqual([]);
+  expect(new Set(plansOf("fuzzers", 50).flatMap(fuzzersOf))).toEqual(new Set(FUZZER_NAMES));
 });

@@ -213,6 +213,13 @@ export const AFTER_HEALING = {
     s.exclude("several logs");
     s.set({ recoversIdle: true });
   },
+  "early-end"(s) {
+    // These rows are about what the nodes do by themselves afterwards.
+    s.require(!s.has("ending") && !s.has("offloading") && !s.has("several logs"));
+    s.require(s.settings.makesRoomAfterMs === undefined);
+    s.claim("early end");
+    s.set({ endsAfterAudit: true });
+  },
 } satisfies Rows;
 
 /** The cluster may take seconds to form, and cannot if founders lose their disks before that. */
