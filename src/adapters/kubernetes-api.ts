@@ -4,6 +4,7 @@
 import { readFile } from "node:fs/promises";
 import { type RequestOptions, request } from "node:https";
 import { text } from "node:stream/consumers";
+import { lookup } from "./sockets/name-lookups.ts";
 
 const ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount";
 const TIMEOUT_MS = 5000;
@@ -37,7 +38,7 @@ export async function readReplicas(name: string): Promise<Replicas | null> {
 function get(options: RequestOptions): Promise<{ status: number; body: string }> {
   return new Promise((resolve, reject) => {
     const signal = AbortSignal.timeout(TIMEOUT_MS);
-    const asked = request({ ...options, signal }, (answer) => {
+    const asked = request({ ...options, signal, lookup }, (answer) => {
       text(answer).then((body) => resolve({ status: answer.statusCode ?? 0, body }), reject);
     });
     asked.on("error", reject);

@@ -167,7 +167,14 @@ export class AgentBackups {
   ): Promise<BackupBucket> {
     const { to: address, endpoint, credentialsDir, keyFile } = this.#place;
     const key = keyFile === null ? null : { path: keyFile, named: "backup-key-file" };
-    const place = { address, named: "backup-to", endpoint, credentialsDir, keyFile: key };
+    const place = {
+      address,
+      named: "backup-to",
+      endpoint,
+      credentialsDir,
+      keyFile: key,
+      uploads: this.#config,
+    };
     return openBucket(place, { signal: this.#stopped.signal, failed });
   }
 }

@@ -2,6 +2,7 @@
 // last turns of the node, which are logged if it stops because of a bug.
 
 import pino, { type DestinationStream, type Logger } from "pino";
+import { FILE_BULKHEADS } from "../adapters/bulkhead.ts";
 
 import { standardOutlet } from "../adapters/telemetry/line-outlet.ts";
 import { LineWriter } from "../adapters/telemetry/line-writer.ts";
@@ -18,7 +19,12 @@ export function openAgentLog(level: string, facts: Record<string, unknown>): Age
   const onDropped = (lines: number) => logger.warn({ lines }, "log-lines-dropped");
   const writer = new LineWriter(standardOutlet(1), { onDropped });
   // Writes the last lines at every exit; they are the ones that explain it.
-  process.on("exit", () => writer.flushSync());
+  process.on("exit", () => {
+    writer.flushSync();
+    // Node waits for its threads before it exits, so only a signal ends a process with a hung one.
+    if (Object.values(FILE_BULKHEADS).some(({ isHung }) => isHung))
+      process.kill(process.pid, "SIGKILL");
+  });
   const logger = pino(
     {
       level,

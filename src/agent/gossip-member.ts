@@ -1,12 +1,12 @@
 // Creates a gossip member on real sockets, for agents and for programs that embed one.
 
 import { randomUUID } from "node:crypto";
-import { lookup } from "node:dns/promises";
 import { networkInterfaces } from "node:os";
 import { GossipFile } from "../adapters/gossip/gossip-file.ts";
 import type { GossipKeyring } from "../adapters/gossip/gossip-keyring.ts";
 import { GossipSockets } from "../adapters/gossip/gossip-sockets.ts";
 import { OsClock } from "../adapters/os-clock.ts";
+import { addressesOf } from "../adapters/sockets/name-lookups.ts";
 import { type Address, parseIp, splitHostPort } from "../base/address.ts";
 import type { Notice } from "../base/notice.ts";
 import { Prng } from "../base/prng.ts";
@@ -106,7 +106,7 @@ async function resolve(hostPort: string): Promise<readonly Address[]> {
   const written = parseIp(host);
   if (written !== null) return [{ ip: written, port }];
   const addresses: Address[] = [];
-  for (const { address } of await lookup(host, { all: true })) {
+  for (const { address } of await addressesOf(host)) {
     const ip = parseIp(address);
     if (ip !== null) addresses.push({ ip, port });
   }

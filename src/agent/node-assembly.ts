@@ -73,6 +73,7 @@ export async function openStoreOf(config: AgentConfig): Promise<OffloadStore | n
     address,
     named: "offload-to",
     endpoint: config.s3Endpoint,
+    uploads: config,
     credentialsDir: config.s3CredentialsDir,
     keyFile: keys === null ? null : { path: keys, named: "offload-key-file" },
   };

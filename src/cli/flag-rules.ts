@@ -34,7 +34,7 @@ const RULES: readonly Rule[] = [
     why: "only s3:// backups are encrypted; pipe a tar stream (-) through your own tool instead",
   },
   {
-    flags: ["--s3-endpoint", "--s3-credentials-dir"],
+    flags: ["--s3-endpoint", "--s3-credentials-dir", "--s3-encryption", "--s3-storage-class"],
     // A backup in a directory may need offloaded objects in a bucket.
     isIgnored: (call) => isLocalBackup(call) && !["restore", "backup verify"].includes(call.name),
     why: "applies only to an s3:// address",

@@ -103,6 +103,10 @@ export interface CreateNodeOptions {
     readonly endpoint?: string;
     /** Has the files `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Default: AWS's usual sources. */
     readonly credentialsDir?: string;
+    /** Encryption by the S3 server: `AES256`, `aws:kms` or `aws:kms=KEY`. Default: the bucket's. */
+    readonly encryption?: string;
+    /** Such as `STANDARD_IA`. Default: the bucket's. */
+    readonly storageClass?: string;
   };
   /** Receives notices for operators. */
   readonly onNotice?: (notice: Notice) => void;

@@ -11,7 +11,7 @@ test("a folder that vanishes during a write is away, and is not created again", 
   await store.prepare();
   const watch = {
     signal: new AbortController().signal,
-    moved: () => renameSync(folder, `${folder}-away`),
+    moved: () => existsSync(folder) && renameSync(folder, `${folder}-away`),
   };
   await expect(store.write("writer/4/object", [Uint8Array.of(1)], watch)).rejects.toThrow("ENOENT");
   expect(existsSync(folder)).toBe(false);

@@ -130,10 +130,10 @@ test("a read is tried again on a silent connection, and ends if all are silent",
     s3.fault = null;
   };
   expect((await object.get()).kind).toBe("read");
-  s3.fault = (response) => response.writeHead(206, { "content-length": CHUNK }).write("x");
+  s3.fault = (response) => response.writeHead(200, { "content-length": CHUNK }).write("x");
   expect(await object.get()).toMatchObject({
     reason: "unavailable",
-    what: expect.stringMatching(/silent|slower/),
+    what: expect.stringMatching(/silent/),
   });
 });
 
@@ -150,6 +150,34 @@ test("a server that ignores ranges or fails once still gives the right bytes", a
   const result = await object.get(7);
   const expected = CONTENT.subarray(7, 7 + CHUNK);
   expect(result.kind === "read" && equalBytes(result.bytes, expected)).toBe(true);
+});
+
+test("a read goes on through any number of breaks, and downloads each byte once", async () => {
+  const s3 = await serveS3();
+  const object = await put((await open(BUCKET, null)).store);
+  const starts: number[] = [];
+  s3.fault = (response) => {
+    const start = Number(response.req.headers.range?.match(/\d+/)?.[0]);
+    starts.push(start / 1024);
+    response.writeHead(206, { "content-range": `bytes ${start}-${CHUNK - 1}/${CONTENT.length}` });
+    response.end(CONTENT.subarray(start, start + CHUNK / 4));
+  };
+  const result = await object.get();
+  expect(result.kind === "read" && equalBytes(result.bytes, CONTENT.subarray(0, CHUNK))).toBe(true);
+  expect(starts).toEqual([0, 16, 32, 48]);
+});
+
+test("a server that asks for a long pause gets no request meanwhile", async () => {
+  const s3 = await serveS3();
+  const object = await put((await open(BUCKET, null)).store);
+  let requests = 0;
+  s3.fault = (response) => {
+    requests++;
+    refuse(response.setHeader("retry-after", 60), 503, "SlowDown");
+  };
+  for (const position of [0, 1])
+    expect(await object.get(position)).toMatchObject({ reason: "unavailable" });
+  expect(requests).toBe(1);
 });
 
 test("a name cannot leave its folder", async () => {

@@ -63,7 +63,7 @@ async function answer(s3: S3Server, request: IncomingMessage, response: ServerRe
   if (request.method === "DELETE") return store.remove(key).then(() => response.end());
   const found = await store.get(key);
   if (found === null) return refuse(response, 404, "NoSuchKey");
-  const [first, last = 0] = request.headers.range?.match(/\d+/g)?.map(Number) ?? [];
+  const [first, last = found.length] = request.headers.range?.match(/\d+/g)?.map(Number) ?? [];
   if (first === undefined) return response.end(found);
   if (first >= found.length) return refuse(response, 416, "InvalidRange");
   const part = found.subarray(first, last + 1);

@@ -4,6 +4,7 @@ import dns from "node:dns";
 import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { openS3, type UploadSettings } from "../../src/adapters/object-store/open.ts";
 import { S3Store } from "../../src/adapters/object-store/s3-store.ts";
 import { openBucket } from "../../src/backup/bucket/open.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
@@ -59,25 +60,102 @@ test.each([
   await expect(store.get("a")).rejects.toMatchObject({ isTemporary: true, message });
 });
 
-test("a slow download goes on while it makes progress, and a trickle ends", async () => {
+test.each([
+  ["continues where it broke off", "v1", [undefined, "bytes=3-"], "abcdef"],
+  ["begins anew if the object was replaced", "v2", [undefined, "bytes=3-", undefined], "ABCdef"],
+])("a download %s", async (_, etag, expectedRanges, expected) => {
   const s3 = await serveS3();
-  const store = await storeAt(s3.endpoint);
-  vi.useFakeTimers({ toFake: ["performance", "setInterval", "clearInterval"] });
-  onTestFinished(() => void vi.useRealTimers());
-  const downloadFor300s = (bytesASecond: number) => {
-    s3.fault = async (response) => {
-      for (let part = 0; part < 30; part++) {
-        response.write(Buffer.alloc(10 * bytesASecond));
-        await new Promise((resolve) => setTimeout(resolve, 2));
-        if (response.destroyed || !vi.isFakeTimers()) return;
-        vi.advanceTimersByTime(10_000);
-      }
-      response.end();
-    };
-    return store.get("a");
+  const ranges: unknown[] = [];
+  s3.fault = (response) => {
+    const { range } = response.req.headers;
+    if (ranges.push(range) === 1)
+      response.writeHead(206, { etag: "v1", "content-range": "bytes 0-5/6" }).end("abc");
+    else if (range === undefined) response.writeHead(200, { etag }).end("ABCdef");
+    else response.writeHead(206, { etag, "content-range": "bytes 3-5/6" }).end("def");
   };
-  expect((await downloadFor300s(8000))?.length).toBe(300 * 8000);
-  await expect(downloadFor300s(1)).rejects.toMatchObject({ isTemporary: true });
+  const bytes = await (await bucketAt(s3.endpoint)).store.get("a");
+  expect([ranges, Buffer.from(bytes ?? []).toString()]).toEqual([expectedRanges, expected]);
+});
+
+test.each([
+  [503, { "retry-after": "7" }, "", { isTemporary: true, retryAfterMs: 7000 }],
+  [429, {}, "", { isTemporary: true, retryAfterMs: 1000 }],
+  [206, { "content-range": "bytes 2-3/4" }, "cd", { isTemporary: true }],
+  [200, { "content-type": "text/html" }, "<p>later</p>", { isTemporary: true }],
+  [
+    403,
+    {},
+    "<Error><Code>AccessDenied</Code><Message>kms:Decrypt</Message></Error>",
+    { message: expect.stringContaining("kms:Decrypt") },
+  ],
+  [
+    403,
+    {},
+    "<Error><Code>AccessDenied</Code></Error>",
+    { message: expect.stringContaining("s3:GetObject") },
+  ],
+])("the answer %i %j %s is understood", async (status, headers, body, error) => {
+  const s3 = await serveS3();
+  s3.fault = (response) => response.writeHead(status, headers).end(body);
+  await expect((await storeAt(s3.endpoint)).get("a")).rejects.toMatchObject(error);
+});
+
+test.each(["ignores", "refuses"])("a server that %s conditions replaces no object", async (how) => {
+  const s3 = await serveS3();
+  let writes = 0;
+  s3.fault = (response) => {
+    const { method, headers } = response.req;
+    if (method === "GET" && writes === 0) return refuse(response, 404, "NoSuchKey");
+    if (how === "refuses" && "if-none-match" in headers)
+      return refuse(response, 400, "NotImplemented");
+    if (method === "PUT") writes++;
+    response.end();
+  };
+  const store = await storeAt(s3.endpoint);
+  const put = () => store.put("a", Buffer.from("x"), true);
+  expect([await put(), await put(), writes]).toEqual([true, false, 1]);
+});
+
+test("the profile's region signs requests until the server refuses it", async () => {
+  const s3 = await serveS3();
+  writeFileSync(path.join(folder, "config"), "[default]\nregion = eu-west-9\n");
+  vi.stubEnv("AWS_CONFIG_FILE", path.join(folder, "config"));
+  const regions: unknown[] = [];
+  s3.fault = (response) => {
+    if (regions.push(response.req.headers.authorization?.split("/")[2]) > 1) response.end();
+    else refuse(response, 400, "AuthorizationHeaderMalformed");
+  };
+  const store = await storeAt(s3.endpoint);
+  for (const key of "ab") await store.get(key);
+  expect(regions).toEqual(["eu-west-9", "us-east-1", "us-east-1"]);
+});
+
+test("an upload has the host, encryption and storage class of the settings", async () => {
+  const s3 = await serveS3();
+  const lookup = vi.spyOn(dns, "lookup").mockImplementation((...args: unknown[]) => {
+    setImmediate(args.at(-1) as (...all: unknown[]) => void, null, [
+      { address: "127.0.0.1", family: 4 },
+    ]);
+  });
+  onTestFinished(() => lookup.mockRestore());
+  const endpoint = s3.endpoint.replace("127.0.0.1", "{bucket}.localhost");
+  const open = (uploads: UploadSettings) =>
+    openS3({ address: BUCKET, named: "--to", endpoint, keyFile: null, uploads }, signal);
+  const seen: object[] = [];
+  s3.fault = (response) => seen.push(response.end().req.headers);
+  const store = await open({ s3Encryption: "aws:kms=alias/a", s3StorageClass: "GLACIER_IR" });
+  await store.put("a", Buffer.from("x"));
+  expect(seen).toMatchObject([
+    {
+      host: expect.stringMatching(/^vault\.localhost:/),
+      "x-amz-content-sha256": expect.stringMatching(/^2d7116/),
+      "x-amz-server-side-encryption": "aws:kms",
+      "x-amz-server-side-encryption-aws-kms-key-id": "alias/a",
+      "x-amz-storage-class": "GLACIER_IR",
+    },
+  ]);
+  await expect(open({ s3Encryption: "yes" })).rejects.toThrow("s3-encryption");
+  await expect(open({ s3StorageClass: "GLACIER" })).rejects.toThrow("read at once");
 });
 
 test.each(["directory", "profile"])("rotated credentials in a %s are used", async (kind) => {

@@ -3,6 +3,7 @@
 // Kubernetes does with secrets), files renamed into place, or files on network disks.
 
 import { stat } from "node:fs/promises";
+import { FILE_BULKHEADS } from "../bulkhead.ts";
 
 import { SharedInterval } from "../shared-interval.ts";
 
@@ -57,7 +58,9 @@ export class FileWatch {
  */
 async function traceOf(file: string): Promise<string> {
   try {
-    const { dev, ino, size, mtimeNs, ctimeNs } = await stat(file, { bigint: true });
+    const { dev, ino, size, mtimeNs, ctimeNs } = await FILE_BULKHEADS.watches.run(() =>
+      stat(file, { bigint: true }),
+    );
     return `${dev} ${ino} ${size} ${mtimeNs} ${ctimeNs}`;
   } catch (error) {
     return (error as NodeJS.ErrnoException).code ?? "unreadable";

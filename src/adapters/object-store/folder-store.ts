@@ -1,9 +1,11 @@
 // A folder as an object store, for `cairn dev`, tests and single nodes. An object is a file. It is
-// written in the folder .incoming, made durable, and renamed, so it is whole or absent.
+// written in the folder .incoming, made durable, and renamed, so it is whole or absent. The folder
+// may be on a server that hangs, so every call passes a bulkhead.
 
 import { randomUUID } from "node:crypto";
 import { mkdir, open, readdir, rename, rm, stat } from "node:fs/promises";
 import path from "node:path";
+import { FILE_BULKHEADS } from "../bulkhead.ts";
 import { type ObjectPage, type RangeStore, StoreError, type Watch } from "./object-store.ts";
 
 const INCOMING = ".incoming";
@@ -12,6 +14,16 @@ const PAGE_OBJECTS = 1000;
 const INCOMING_MS_MAX = 3_600_000;
 /** One write should not hold a thread of the pool for long, as the log needs them. */
 const PARTS_A_WRITE = 16;
+const READ_BYTES = 256 * 1024;
+
+function call<Result>(watch: Watch | undefined, work: () => Promise<Result>): Promise<Result> {
+  return FILE_BULKHEADS.offload.run(work, watch);
+}
+
+/** It also runs after the operation was abandoned. */
+function cleanUp({ moved }: Watch, work: () => Promise<void>): Promise<void> {
+  return call({ moved, signal: new AbortController().signal }, work);
+}
 
 export class FolderStore implements RangeStore {
   readonly name: string;
@@ -24,7 +36,7 @@ export class FolderStore implements RangeStore {
   /** Creates the folder if necessary, and removes what crashes have left. */
   async prepare(): Promise<void> {
     const incoming = path.join(this.name, INCOMING);
-    await this.#doing("preparing it", async () => {
+    const prepare = async (): Promise<void> => {
       const first = await mkdir(incoming, { recursive: true, mode: 0o700 });
       if (first !== undefined) await syncFolders(this.name, path.dirname(first));
       for (const name of await readdir(incoming)) {
@@ -32,22 +44,28 @@ export class FolderStore implements RangeStore {
         if (found !== null && found.mtimeMs < Date.now() - INCOMING_MS_MAX)
           await rm(path.join(incoming, name), { force: true });
       }
-    });
+    };
+    await this.#doing("preparing it", () => call(undefined, prepare));
   }
 
   read(key: string, position: number, length: number, watch: Watch): Promise<Uint8Array | null> {
     return this.#doing(`reading ${key}`, async () => {
-      const file = await open(this.#pathOf(key)).catch((error) => this.#nullIfMissing(error));
+      const file = await call(watch, () =>
+        open(this.#pathOf(key)).catch((error) => this.#nullIfMissing(error)),
+      );
       if (file === null) return null;
       try {
-        const { size } = await file.stat();
+        const { size } = await call(watch, () => file.stat());
         const bytes = new Uint8Array(Math.max(0, Math.min(length, size - position)));
-        watch.moved();
-        const { bytesRead } = await file.read(bytes, 0, bytes.length, position);
-        if (bytesRead === bytes.length) return bytes;
-        throw new StoreError(`got ${bytesRead} of ${bytes.length} bytes`, true);
+        for (let at = 0; at < bytes.length; ) {
+          const some = Math.min(READ_BYTES, bytes.length - at);
+          const { bytesRead } = await call(watch, () => file.read(bytes, at, some, position + at));
+          if (bytesRead === 0) throw new StoreError(`got ${at} of ${bytes.length} bytes`, true);
+          at += bytesRead;
+        }
+        return bytes;
       } finally {
-        await file.close();
+        await cleanUp(watch, () => file.close());
       }
     });
   }
@@ -55,48 +73,46 @@ export class FolderStore implements RangeStore {
   write(key: string, parts: readonly Uint8Array[], watch: Watch): Promise<void> {
     return this.#doing(`writing ${key}`, async () => {
       const [target, incoming] = [this.#pathOf(key), path.join(this.name, INCOMING, randomUUID())];
-      const file = await open(incoming, "wx", 0o600);
+      const file = await call(watch, () => open(incoming, "wx", 0o600));
       try {
         for (let at = 0; at < parts.length; at += PARTS_A_WRITE) {
-          watch.signal.throwIfAborted();
           const some = parts.slice(at, at + PARTS_A_WRITE);
-          const { bytesWritten } = await file.writev(some);
+          const { bytesWritten } = await call(watch, () => file.writev(some));
           if (bytesWritten < some.reduce((sum, part) => sum + part.length, 0))
             throw new StoreError("the disk is full", false);
-          watch.moved();
         }
-        await file.datasync();
-        await this.#createFoldersOf(key);
-        await rename(incoming, target);
-        await syncFolders(path.dirname(target), this.name);
+        await call(watch, () => file.datasync());
+        await call(watch, () => this.#createFoldersOf(key));
+        await call(watch, () => rename(incoming, target));
+        await call(watch, () => syncFolders(path.dirname(target), this.name));
       } finally {
-        await file.close();
-        await rm(incoming, { force: true });
+        await cleanUp(watch, () => file.close().finally(() => rm(incoming, { force: true })));
       }
     });
   }
 
   list(prefix: string, token: string | null, watch: Watch): Promise<ObjectPage> {
     return this.#doing("listing it", async () => {
-      const all = await this.#keysIn(prefix.slice(0, prefix.lastIndexOf("/") + 1));
+      const all = await this.#keysIn(prefix.slice(0, prefix.lastIndexOf("/") + 1), watch);
       const rest = all.filter((key) => key.startsWith(prefix) && key > (token ?? "")).sort();
       const keys = rest.slice(0, PAGE_OBJECTS);
       const objects = [];
       for (const key of keys) {
-        const found = await stat(this.#pathOf(key)).catch(nullIfMissing);
+        const found = await call(watch, () => stat(this.#pathOf(key))).catch(nullIfMissing);
         if (found) objects.push({ key, bytes: found.size, writtenMs: Math.floor(found.mtimeMs) });
-        watch.moved();
       }
       return { objects, next: rest.length > keys.length ? (keys.at(-1) as string) : null };
     });
   }
 
-  remove(key: string): Promise<void> {
+  remove(key: string, watch: Watch): Promise<void> {
     return this.#doing(`deleting ${key}`, async () => {
       const file = this.#pathOf(key);
-      await rm(file, { force: true });
+      await call(watch, () => rm(file, { force: true }));
       const folder = path.dirname(file);
-      await syncFolders(folder, folder).catch((error) => this.#nullIfMissing(error));
+      await call(watch, () =>
+        syncFolders(folder, folder).catch((error) => this.#nullIfMissing(error)),
+      );
     });
   }
 
@@ -116,14 +132,15 @@ export class FolderStore implements RangeStore {
   }
 
   /** `folder` is empty, or ends with a slash. */
-  async #keysIn(folder: string): Promise<string[]> {
-    const listing = readdir(this.#pathOf(folder), { withFileTypes: true });
+  async #keysIn(folder: string, watch: Watch): Promise<string[]> {
+    const list = () => readdir(this.#pathOf(folder), { withFileTypes: true });
     let keys: string[] = [];
-    const entries = (await listing.catch((error) => this.#nullIfMissing(error))) ?? [];
+    const entries =
+      (await call(watch, () => list().catch((error) => this.#nullIfMissing(error)))) ?? [];
     for (const entry of entries) {
       if (entry.isFile()) keys.push(folder + entry.name);
       else if (entry.isDirectory() && entry.name !== INCOMING)
-        keys = keys.concat(await this.#keysIn(`${folder}${entry.name}/`));
+        keys = keys.concat(await this.#keysIn(`${folder}${entry.name}/`, watch));
     }
     return keys;
   }

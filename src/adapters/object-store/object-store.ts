@@ -1,6 +1,6 @@
 // Object storage, such as a path in an S3 bucket (s3-store.ts). RetryingStore repeats operations
 // that failed for a reason that may pass, with growing pauses and a limit. Each operation has all
-// its bytes in memory, so it can be repeated as it was.
+// its bytes in memory, so it can be repeated. A download continues where it broke off.
 
 import { equalBytes } from "../../base/encoding/bytes.ts";
 
@@ -28,7 +28,7 @@ export interface ObjectStore {
   /** For people, such as s3://bucket/path. */
   readonly name: string;
   /** Null if there is no such object. */
-  get(key: string): Promise<Uint8Array | null>;
+  get(key: string, download?: Download): Promise<Uint8Array | null>;
   /** With `isNew` it replaces nothing: false if the object exists. */
   put(key: string, bytes: Uint8Array, isNew?: boolean): Promise<boolean>;
   /** One page of objects, in any order. `token` is null for the first. */
@@ -40,14 +40,53 @@ export interface ObjectStore {
 /** How the caller of an operation ends it, and learns that it makes progress. */
 export interface Watch {
   readonly signal: AbortSignal;
-  moved(): void;
+  moved(bytes?: number): void;
+}
+
+/** An attempt that has brought this much does not count as a failure. */
+const ADVANCE_BYTES = 16 * 1024;
+
+/** What the attempts of one read have received so far. */
+export class Download {
+  parts: Uint8Array[] = [];
+  bytes = 0;
+  #version: string | undefined;
+  #countedBytes = 0;
+
+  add(part: Uint8Array): void {
+    this.parts.push(part);
+    this.bytes += part.length;
+  }
+
+  /** Throws and begins anew if the object has been replaced. */
+  continueWith(version: string | undefined): void {
+    const isSame = this.bytes === 0 || version === this.#version;
+    this.#version = version;
+    if (isSame) return;
+    this.parts = [];
+    this.bytes = 0;
+    throw new StoreError("the object was replaced during its download", true);
+  }
+
+  /** Whether it has advanced since this last returned true. */
+  takeProgress(): boolean {
+    if (this.bytes < this.#countedBytes + ADVANCE_BYTES) return false;
+    this.#countedBytes = this.bytes;
+    return true;
+  }
 }
 
 /** A store for large objects, which are written in parts and read in ranges. Rejects like ObjectStore. */
 export interface RangeStore {
   readonly name: string;
   /** Null if there is no such object. There are fewer bytes only at its end. */
-  read(key: string, position: number, length: number, watch: Watch): Promise<Uint8Array | null>;
+  read(
+    key: string,
+    position: number,
+    length: number,
+    watch: Watch,
+    download: Download,
+  ): Promise<Uint8Array | null>;
   write(key: string, parts: readonly Uint8Array[], watch: Watch): Promise<void>;
   list(prefix: string, token: string | null, watch: Watch): Promise<ObjectPage>;
   remove(key: string, watch: Watch): Promise<void>;
@@ -59,10 +98,13 @@ export class StoreError extends Error {
   override readonly name = "StoreError";
   /** The same operation may succeed later. */
   readonly isTemporary: boolean;
+  /** The pause that the server has asked for. */
+  readonly retryAfterMs: number;
 
-  constructor(message: string, isTemporary: boolean, cause?: unknown) {
+  constructor(message: string, isTemporary: boolean, cause?: unknown, retryAfterMs = 0) {
     super(message, { cause });
     this.isTemporary = isTemporary;
+    this.retryAfterMs = retryAfterMs;
   }
 }
 
@@ -97,7 +139,8 @@ export class RetryingStore implements ObjectStore {
   }
 
   get(key: string): Promise<Uint8Array | null> {
-    return this.#retry(() => this.#store.get(key));
+    const download = new Download();
+    return this.#retry(() => this.#store.get(key, download), download);
   }
 
   async put(key: string, bytes: Uint8Array, isNew = false): Promise<boolean> {
@@ -123,7 +166,7 @@ export class RetryingStore implements ObjectStore {
     return this.#retry(() => this.#store.remove(key));
   }
 
-  async #retry<Result>(attempt: () => Promise<Result>): Promise<Result> {
+  async #retry<Result>(attempt: () => Promise<Result>, download?: Download): Promise<Result> {
     const { now, sleep, random } = this.#time;
     // From the first failure on: a slow transfer may take longer than all retries.
     let begunMs: number | null = null;
@@ -132,14 +175,15 @@ export class RetryingStore implements ObjectStore {
         return await attempt();
       } catch (error) {
         if (!(error instanceof StoreError) || !error.isTemporary) throw error;
+        if (download?.takeProgress()) [begunMs, pauseMs] = [null, PAUSE_MS];
         begunMs ??= now();
         const seconds = Math.round((now() - begunMs) / 1000);
         if (now() - begunMs >= PATIENCE_MS) {
           throw new StoreError(`${error.message}; given up after ${seconds} s`, false, error);
         }
         this.#failed(error);
+        await sleep(error.retryAfterMs + pauseMs * (0.5 + random() / 2));
       }
-      await sleep(pauseMs * (0.5 + random() / 2));
     }
   }
 }

@@ -1,7 +1,8 @@
 // The node's port to object storage (src/ports/object-store.ts), on top of a bucket or a folder.
-// It names and encrypts objects, retries briefly, and ends every operation in time. Longer retries
+// It names and encrypts objects, retries briefly, and ends requests that are silent. Longer retries
 // are the node's business.
 
+import { setMaxListeners } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { freeze } from "../../base/encoding/bytes.ts";
 import type {
@@ -13,7 +14,8 @@ import type {
   StoreResult,
 } from "../../ports/object-store.ts";
 import { chunksOf, nameOfContent, type ObjectKey, storedRangeOf } from "./object-cipher.ts";
-import { type RangeStore, StoreError, type Watch } from "./object-store.ts";
+import { Download, type RangeStore, StoreError, type Watch } from "./object-store.ts";
+import { SilenceLimit } from "./silence-limit.ts";
 
 export interface OffloadStoreOptions {
   /** Reads the key file; the first key encrypts. Absent: objects are not encrypted. */
@@ -25,8 +27,8 @@ export interface OffloadStoreOptions {
 }
 
 const PAUSES_MS = [50, 250];
-/** An attempt ends after two silences plus its bytes at this speed, even if it is not silent. */
-const BYTES_A_MS_MIN = 50;
+/** If the server asks for a longer pause, operations fail without a request until it is over. */
+const PAUSE_MS_MAX = 2000;
 
 type Kind = StoreOperation["kind"];
 type Operation<Wanted> = Extract<StoreOperation, { kind: Wanted }>;
@@ -45,19 +47,23 @@ export class OffloadStore implements ObjectStorePort {
   onRequest: ((request: EndedRequest) => void) | null = null;
   readonly #store: RangeStore;
   readonly #readKeys: (() => readonly ObjectKey[]) | null;
-  readonly #readSilenceMs: number;
-  readonly #silenceMs: number;
-  readonly #attempts = new Set<AbortController>();
+  readonly #limits: Readonly<Record<"get" | "put" | "other", SilenceLimit>>;
+  readonly #closed = new AbortController();
   #keys: readonly ObjectKey[];
   #inbox: StoreInbox | null = null;
-  #isClosed = false;
+  #throttled: { readonly untilMs: number; readonly error: StoreError } | null = null;
 
   /** Throws what `readKeys` throws. */
   constructor(store: RangeStore, options: OffloadStoreOptions = {}) {
     this.#store = store;
     this.#readKeys = options.readKeys ?? null;
-    this.#readSilenceMs = options.readSilenceMs ?? 3000;
-    this.#silenceMs = options.silenceMs ?? 30_000;
+    const { readSilenceMs = 3000, silenceMs = 30_000 } = options;
+    this.#limits = {
+      get: new SilenceLimit(store.name, readSilenceMs),
+      put: new SilenceLimit(store.name, silenceMs),
+      other: new SilenceLimit(store.name, silenceMs),
+    };
+    setMaxListeners(0, this.#closed.signal);
     this.#keys = this.#readKeys?.() ?? [];
   }
 
@@ -100,9 +106,8 @@ export class OffloadStore implements ObjectStorePort {
 
   /** Ends the operations in progress. The inbox hears nothing more. */
   close(): void {
-    this.#isClosed = true;
     this.#inbox = null;
-    for (const attempt of this.#attempts) attempt.abort(new StoreError("closed", false));
+    this.#closed.abort(new StoreError("closed", false));
     this.#store.close();
   }
 
@@ -123,8 +128,8 @@ export class OffloadStore implements ObjectStorePort {
     const range = key === null ? { position, length } : encrypted;
     // S3 has no empty range.
     const asked = Math.max(1, range.length);
-    const stored = await this.#retry("get", asked, (watch) =>
-      this.#store.read(name, range.position, asked, watch),
+    const stored = await this.#retry("get", asked, (watch, download) =>
+      this.#store.read(name, range.position, asked, watch, download),
     );
     if (stored === null) return failure("missing", `${this.name} has no object ${name}`);
     if (key === null || length === 0)
@@ -156,50 +161,52 @@ export class OffloadStore implements ObjectStorePort {
   }
 
   async #retry<Result>(kind: Kind, bytes: number, work: Work<Result>): Promise<Result> {
-    for (const pauseMs of PAUSES_MS) {
+    const limit = this.#limits[kind === "get" || kind === "put" ? kind : "other"];
+    const download = new Download();
+    const attempt = () => limit.run(this.#closed.signal, (watch) => work(watch, download));
+    for (let failures = 0, sinceMs = performance.now(); ; failures++) {
+      await this.#awaitThrottle();
       try {
-        return await this.#attempt(kind, bytes, work);
+        return await this.#measured(kind, bytes, attempt);
       } catch (error) {
         if (!(error instanceof StoreError && error.isTemporary)) throw error;
+        const nowMs = performance.now();
+        const untilMs = nowMs + error.retryAfterMs;
+        if (untilMs > (this.#throttled?.untilMs ?? 0)) this.#throttled = { untilMs, error };
+        if (download.takeProgress()) [failures, sinceMs] = [0, nowMs];
+        // The limit has grown by then, so the caller's next operation waits longer.
+        if (failures === PAUSES_MS.length || nowMs - sinceMs >= 3 * limit.firstMs) throw error;
       }
-      await sleep(pauseMs);
+      await sleep(PAUSES_MS[failures]);
     }
-    return this.#attempt(kind, bytes, work);
   }
 
-  /** It ends in time even if the work ignores the signal, as a hung file system does. */
-  async #attempt<Result>(kind: Kind, bytes: number, work: Work<Result>): Promise<Result> {
-    if (this.#isClosed) throw new StoreError("closed", false);
-    const silenceMs = kind === "get" ? this.#readSilenceMs : this.#silenceMs;
+  async #awaitThrottle(): Promise<void> {
+    if (this.#throttled === null) return;
+    const leftMs = this.#throttled.untilMs - performance.now();
+    if (leftMs > PAUSE_MS_MAX) throw this.#throttled.error;
+    if (leftMs > 0) await sleep(Math.ceil(leftMs));
+  }
+
+  async #measured<Result>(
+    kind: Kind,
+    bytes: number,
+    attempt: () => Promise<Result>,
+  ): Promise<Result> {
     const begunMs = performance.now();
     const ended = { kind, isFailed: true, bytes: 0 };
-    const attempt = new AbortController();
-    const { signal } = attempt;
-    const endAfter = (ms: number, why: string, isTemporary: boolean) =>
-      setTimeout(() => attempt.abort(new StoreError(`${this.name} ${why}`, isTemporary)), ms);
-    const silence = endAfter(silenceMs, `was silent for ${silenceMs} ms`, true);
-    const slowness = `is slower than ${BYTES_A_MS_MIN} kB/s`;
-    const deadline = endAfter(2 * silenceMs + bytes / BYTES_A_MS_MIN, slowness, false);
-    this.#attempts.add(attempt);
     try {
-      const result = await new Promise<Result>((resolve, reject) => {
-        signal.addEventListener("abort", () => reject(signal.reason));
-        const moved = () => this.#attempts.has(attempt) && silence.refresh();
-        work({ signal, moved }).then(resolve, reject);
-      });
+      const result = await attempt();
       ended.isFailed = false;
       ended.bytes = kind === "put" ? bytes : result instanceof Uint8Array ? result.length : 0;
       return result;
     } finally {
       this.onRequest?.({ ...ended, ms: performance.now() - begunMs });
-      this.#attempts.delete(attempt);
-      clearTimeout(silence);
-      clearTimeout(deadline);
     }
   }
 }
 
-type Work<Result> = (watch: Watch) => Promise<Result>;
+type Work<Result> = (watch: Watch, download: Download) => Promise<Result>;
 
 function failure(reason: StoreFailure["reason"], what: string): StoreFailure {
   return { kind: "failed", reason, what };

@@ -2,17 +2,26 @@
 
 import { existsSync } from "node:fs";
 import path from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { readText } from "../../terminal/text-file.ts";
 import { FolderStore } from "./folder-store.ts";
 import { ObjectKey } from "./object-cipher.ts";
 import { isBucketAddress } from "./object-store.ts";
 import { OffloadStore } from "./offload-store.ts";
-import { type S3Credentials, S3Store, s3PlaceOf } from "./s3-store.ts";
+import { type S3Credentials, S3Store, s3PlaceOf, type UploadOptions } from "./s3-store.ts";
 
 const KEY_BYTES = 32;
+const PREPARE_MS_MAX = 5000;
+
+/** The settings or flags of these names. */
+export interface UploadSettings {
+  readonly s3Encryption?: string | null;
+  readonly s3StorageClass?: string | null;
+}
 
 export interface StorePlace {
+  readonly uploads?: UploadSettings;
   readonly address: string;
   /** The option or setting with the address, for errors. */
   readonly named: string;
@@ -26,7 +35,7 @@ export interface StorePlace {
 
 /** Sends nothing yet. `signal` ends all requests. */
 export async function openS3(
-  { address, named, endpoint, credentialsDir = null }: StorePlace,
+  { address, named, endpoint, credentialsDir = null, uploads = {} }: StorePlace,
   signal: AbortSignal,
 ): Promise<S3Store> {
   const environment = process.env;
@@ -46,7 +55,25 @@ export async function openS3(
   const files = credentialsDir === null ? {} : { credentials: () => credentialsIn(credentialsDir) };
   // Reports wrong files now instead of at the first request.
   files.credentials?.();
-  return S3Store.open(place, { environment, signal, ...files });
+  return S3Store.open(place, { environment, signal, uploads: uploadOptionsOf(uploads), ...files });
+}
+
+function uploadOptionsOf({ s3Encryption, s3StorageClass }: UploadSettings): UploadOptions {
+  const [, method, key] = /^(AES256$|aws:kms(?::dsse)?)(?:=(\S+))?$/.exec(s3Encryption ?? "") ?? [];
+  if (s3Encryption && method === undefined)
+    throw new CommandError(
+      `s3-encryption: expected AES256, aws:kms or aws:kms=KEY, got "${s3Encryption}"`,
+      EXIT.usage,
+    );
+  if (s3StorageClass && !/^(?!GLACIER$|DEEP_ARCHIVE$)[A-Z_]+$/.test(s3StorageClass)) {
+    const expected = "expected a class that can be read at once, such as STANDARD_IA";
+    throw new CommandError(`s3-storage-class: ${expected}, got "${s3StorageClass}"`, EXIT.usage);
+  }
+  return {
+    ServerSideEncryption: method,
+    SSEKMSKeyId: key,
+    StorageClass: s3StorageClass || undefined,
+  } as UploadOptions;
 }
 
 /**
@@ -62,7 +89,8 @@ export async function openOffloadStore(place: StorePlace, writes = false): Promi
     return new OffloadStore(await openS3(place, new AbortController().signal), { readKeys });
   const folder = new FolderStore(address);
   const store = new OffloadStore(folder, { readKeys });
-  if (writes) await folder.prepare();
+  // A hung folder must not keep the node from starting.
+  if (writes) await Promise.race([folder.prepare(), sleep(PREPARE_MS_MAX, null, { ref: false })]);
   return store;
 }
 

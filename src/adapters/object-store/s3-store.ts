@@ -5,18 +5,23 @@
 // objects, and no checksums in trailers, which many refuse.
 
 import { createHash } from "node:crypto";
+import http from "node:http";
+import https from "node:https";
 import { Readable } from "node:stream";
-import { finished } from "node:stream/promises";
-import type { S3Client, S3ClientConfig } from "@aws-sdk/client-s3";
+import type { PutObjectCommandInput, S3Client, S3ClientConfig } from "@aws-sdk/client-s3";
 import { concat } from "../../base/encoding/bytes.ts";
-import { inRounds } from "./object-cipher.ts";
+import { lookup } from "../sockets/name-lookups.ts";
+import { chunksOf, inRounds } from "./object-cipher.ts";
 import {
+  Download,
   type ObjectPage,
   type ObjectStore,
   type RangeStore,
   StoreError,
   type Watch,
 } from "./object-store.ts";
+import { receive } from "./s3-download.ts";
+import { SilenceLimit } from "./silence-limit.ts";
 
 type Sdk = typeof import("@aws-sdk/client-s3");
 
@@ -34,7 +39,14 @@ export interface S3Credentials {
   readonly sessionToken?: string;
 }
 
+/** What each upload asks the server for. */
+export type UploadOptions = Pick<
+  PutObjectCommandInput,
+  "ServerSideEncryption" | "SSEKMSKeyId" | "StorageClass"
+>;
+
 export interface S3Options {
+  readonly uploads?: UploadOptions;
   /** Called for every request. Absent: the environment, a profile or a role has them. */
   readonly credentials?: () => S3Credentials;
   readonly environment: Readonly<Record<string, string | undefined>>;
@@ -42,16 +54,17 @@ export interface S3Options {
   readonly signal: AbortSignal;
 }
 
-const CONNECT_MS = 10_000;
-/** A connection that is silent for this long is closed. */
+/** The first limit for requests whose caller brings no watch. */
 const SILENT_MS = 30_000;
-/** Each byte that a request moves extends its time limit, as if it went at this speed. */
-const BYTES_A_MS_MIN = 4;
+const RETRY_AFTER_MS_MAX = 60_000;
+/** Most servers other than Amazon's accept it. */
+const ANY_REGION = "us-east-1";
+/** In an endpoint, it asks for the bucket's own host name. */
+const BUCKET_HOST = "//{bucket}.";
+const TOO_MANY_REQUESTS = 429;
 const BEYOND_THE_END = 416;
 const NOT_IMPLEMENTED = 501;
 const KEYS_MAX = 1000;
-/** About the size of a full page of a listing. */
-const PAGE_BYTES = 400 * KEYS_MAX;
 
 /** s3://bucket/path as its parts; null if it is no such address. */
 export function s3PlaceOf(address: string, endpoint: string | null): S3Place | null {
@@ -63,7 +76,11 @@ export function s3PlaceOf(address: string, endpoint: string | null): S3Place | n
 export class S3Store implements ObjectStore, RangeStore {
   readonly name: string;
   readonly #sdk: Sdk;
-  readonly #config: S3ClientConfig;
+  #config: S3ClientConfig;
+  /** Null unless a profile has named the region for a server other than Amazon's. */
+  #profileRegion: string | null = null;
+  readonly #uploads: UploadOptions;
+  readonly #limit = new SilenceLimit("timed out: the server", SILENT_MS);
   #client: S3Client;
   readonly #bucket: string;
   readonly #prefix: string;
@@ -80,6 +97,7 @@ export class S3Store implements ObjectStore, RangeStore {
     this.#bucket = bucket;
     this.#prefix = path === "" ? "" : `${path}/`;
     this.#signal = options.signal;
+    this.#uploads = options.uploads ?? {};
     this.#config = configOf(endpoint, options);
     this.#client = new sdk.S3Client(this.#config);
   }
@@ -94,81 +112,108 @@ export class S3Store implements ObjectStore, RangeStore {
       const remedy = "install it beside cairnlog: npm install @aws-sdk/client-s3";
       throw new StoreError(`s3:// needs the package @aws-sdk/client-s3; ${remedy}`, false, error);
     }
-    return new S3Store(sdk, place, options);
+    const store = new S3Store(sdk, place, options);
+    if (place.endpoint !== null && store.#config.region === undefined) {
+      store.#profileRegion = await regionOfProfile().catch(() => null);
+      store.#renewClient({ ...store.#config, region: store.#profileRegion ?? ANY_REGION });
+    }
+    return store;
   }
 
-  get(key: string): Promise<Uint8Array | null> {
-    return this.#download(key, null);
+  get(key: string, download: Download = new Download()): Promise<Uint8Array | null> {
+    return this.read(key, 0, Infinity, undefined, download);
   }
 
-  read(key: string, position: number, length: number, watch: Watch): Promise<Uint8Array | null> {
-    return this.#download(key, [position, position + length], watch);
-  }
-
-  async #download(
+  async read(
     key: string,
-    range: readonly [start: number, end: number] | null,
-    watch?: Watch,
+    position: number,
+    length: number,
+    watch: Watch | undefined,
+    download: Download,
   ): Promise<Uint8Array | null> {
-    const part = range === null ? {} : { Range: `bytes=${range[0]}-${range[1] - 1}` };
-    const command = new this.#sdk.GetObjectCommand({ ...this.#at(key), ...part });
+    const [start, end] = [position + download.bytes, position + length];
+    const last = end === Infinity ? "" : end - 1;
+    const range = start === 0 && last === "" ? {} : { Range: `bytes=${start}-${last}` };
+    const command = new this.#sdk.GetObjectCommand({ ...this.#at(key), ...range });
     try {
-      return await this.#request(0, watch, async (abortSignal, moved) => {
-        const answer = await this.#client.send(command, { abortSignal });
-        const { Body: body, ContentLength: length, ContentRange: sent } = answer;
-        const bytes = await download(body as Readable, moved);
-        if (length !== undefined && length !== bytes.length)
-          throw new StoreError(`the answer has ${bytes.length} of ${length} bytes`, true);
-        // A server may answer a range with the whole object.
-        return range === null || sent !== undefined ? bytes : bytes.slice(...range);
-      });
+      if (start < end)
+        await this.#request(watch, async (own) => {
+          const answer = await this.#client.send(command, { abortSignal: own.signal });
+          await receive(answer, [start, end], download, own);
+        });
     } catch (error) {
       if (nameOf(error) === "NoSuchKey") return null;
-      if (statusOf(error) === BEYOND_THE_END) return new Uint8Array(0);
-      throw this.#described(`reading ${key}`, error);
+      if (statusOf(error) !== BEYOND_THE_END) throw this.#described(`reading ${key}`, error);
+      // The part that has arrived may be of a longer, earlier version.
+      download.continueWith("shorter");
+    }
+    return concat(download.parts);
+  }
+
+  async write(key: string, parts: readonly Uint8Array[], watch: Watch): Promise<void> {
+    await this.#upload(key, parts, {}, watch).catch((error: unknown) => {
+      throw this.#described(`writing ${key}`, error);
+    });
+  }
+
+  async put(key: string, bytes: Uint8Array, isNew = false): Promise<boolean> {
+    // Some servers ignore the condition of a write.
+    if (isNew && (await this.get(key)) !== null) return false;
+    const isConditional = isNew && this.#isConditional;
+    const parts = await chunksOf([bytes]);
+    const signed = { "x-amz-content-sha256": (await hashOf("sha256", parts)).toString("hex") };
+    try {
+      await this.#upload(key, parts, { ...signed, ...(isConditional && { "if-none-match": "*" }) });
+      return true;
+    } catch (error) {
+      if (statusOf(error) === 412) return false;
+      const isUnknown =
+        statusOf(error) === NOT_IMPLEMENTED ||
+        /^(NotImplemented|InvalidArgument)$/.test(nameOf(error));
+      if (!isConditional || !isUnknown) throw this.#described(`writing ${key}`, error);
+      await this.put(key, bytes);
+      this.#isConditional = false;
+      return true;
     }
   }
 
-  /** The body is a stream, because the SDK would hash an array in one step of the event loop. */
-  async write(key: string, parts: readonly Uint8Array[], watch: Watch): Promise<void> {
-    const md5 = createHash("md5");
-    await inRounds(parts, (part) => md5.update(part));
-    const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-    const input = { ...this.#at(key), ContentLength: bytes, ContentMD5: md5.digest("base64") };
+  /** The body is a stream, because the SDK would hash an array in one step, and hide its progress. */
+  async #upload(
+    key: string,
+    parts: readonly Uint8Array[],
+    headers: Readonly<Record<string, string>>,
+    watch?: Watch,
+  ): Promise<void> {
+    const input = {
+      ...this.#at(key),
+      ...this.#uploads,
+      ContentLength: parts.reduce((sum, part) => sum + part.length, 0),
+      // Buckets with Object Lock require a checksum, and this one needs no trailer.
+      ContentMD5: (await hashOf("md5", parts)).toString("base64"),
+    };
     try {
-      await this.#request(bytes, watch, (abortSignal) => {
-        const body = Readable.from(watched(parts, watch), { objectMode: false });
+      await this.#request(watch, (own) => {
+        const body = Readable.from(watched(parts, own), { objectMode: false });
         const command = new this.#sdk.PutObjectCommand({ ...input, Body: body });
-        return this.#client.send(command, { abortSignal });
+        command.middlewareStack.add(
+          (next) => (args) => {
+            Object.assign((args.request as { headers: object }).headers, headers);
+            return next(args);
+          },
+          { step: "build" },
+        );
+        return this.#client.send(command, { abortSignal: own.signal });
       });
     } catch (error) {
       // The SDK gives no verdict on a stream.
       const status = statusOf(error);
-      const mayPass = status < 300 || status === 429 || status >= 500;
+      const mayPass =
+        status < 300 ||
+        status === TOO_MANY_REQUESTS ||
+        status >= 500 ||
+        /Timeout|Throttl|LimitExceeded/.test(nameOf(error));
       if (mayPass && ADVICE[nameOf(error)] === undefined) retryable.add(Object(error));
-      throw this.#described(`writing ${key}`, error);
-    }
-  }
-
-  async put(key: string, bytes: Uint8Array, isNew = false): Promise<boolean> {
-    if (isNew && !this.#isConditional && (await this.get(key)) !== null) return false;
-    const condition = isNew && this.#isConditional ? { IfNoneMatch: "*" } : {};
-    // Buckets with Object Lock require a checksum, and this one needs no trailer.
-    const checksum = { ContentMD5: createHash("md5").update(bytes).digest("base64") };
-    const input = { ...this.#at(key), Body: bytes, ...checksum, ...condition };
-    const command = new this.#sdk.PutObjectCommand(input);
-    try {
-      await this.#request(bytes.length, undefined, (abortSignal) => {
-        return this.#client.send(command, { abortSignal });
-      });
-      return true;
-    } catch (error) {
-      if (statusOf(error) === 412) return false;
-      if (isNew && this.#isConditional && statusOf(error) === NOT_IMPLEMENTED) {
-        this.#isConditional = false;
-        return this.put(key, bytes, isNew);
-      }
-      throw this.#described(`writing ${key}`, error);
+      throw error;
     }
   }
 
@@ -180,7 +225,7 @@ export class S3Store implements ObjectStore, RangeStore {
       MaxKeys: KEYS_MAX,
     });
     try {
-      const page = await this.#request(PAGE_BYTES, watch, (abortSignal) => {
+      const page = await this.#request(watch, ({ signal: abortSignal }) => {
         return this.#client.send(command, { abortSignal });
       });
       const { Contents: found = [], IsTruncated: hasMore, NextContinuationToken: next = "" } = page;
@@ -199,7 +244,9 @@ export class S3Store implements ObjectStore, RangeStore {
   async remove(key: string, watch?: Watch): Promise<void> {
     const command = new this.#sdk.DeleteObjectCommand(this.#at(key));
     try {
-      await this.#request(0, watch, (abortSignal) => this.#client.send(command, { abortSignal }));
+      await this.#request(watch, ({ signal: abortSignal }) =>
+        this.#client.send(command, { abortSignal }),
+      );
     } catch (error) {
       if (nameOf(error) !== "NoSuchKey") throw this.#described(`deleting ${key}`, error);
     }
@@ -215,55 +262,55 @@ export class S3Store implements ObjectStore, RangeStore {
 
   /** A client keeps the credentials that it has found. After a refusal, a new one looks again. */
   async #request<Result>(
-    bytes: number,
     watch: Watch | undefined,
-    attempt: Attempt<Result>,
+    attempt: (watch: Watch) => Promise<Result>,
   ): Promise<Result> {
-    const run = () => (watch ? attempt(watch.signal, watch.moved) : this.#limited(bytes, attempt));
+    if (watch === undefined)
+      return this.#limit.run(this.#signal, (own) => this.#request(own, attempt));
+    const used = this.#config;
+    // A refused upload keeps its connection until it is aborted.
+    const first = new AbortController();
+    watch.signal.throwIfAborted();
+    watch.signal.addEventListener("abort", () => first.abort());
     try {
-      return await run();
+      return await attempt({ ...watch, signal: first.signal });
     } catch (error) {
-      if (![400, 401, 403].includes(statusOf(error)) || isTemporary(error)) throw error;
-      const { requestHandler, systemClockOffset } = this.#client.config;
-      this.#client = new this.#sdk.S3Client({ ...this.#config, requestHandler, systemClockOffset });
-      return run();
+      const isRefused = [400, 401, 403].includes(statusOf(error)) && !isTemporary(error);
+      if (!isRefused || nameOf(error) === "InvalidObjectState") throw error;
+      first.abort();
+      // The profile may be meant for Amazon, so a server that refuses its region gets the usual one.
+      const region = used.region === ANY_REGION ? this.#profileRegion : ANY_REGION;
+      const isOfRegion =
+        this.#profileRegion !== null && /Region|Authorization|Signature/.test(nameOf(error));
+      this.#renewClient(isOfRegion && region !== null ? { ...used, region } : this.#config);
+      return attempt(watch);
     }
   }
 
-  /** Ends an attempt that trickles. `bytes` are those whose progress the SDK does not show. */
-  async #limited<Result>(bytes: number, attempt: Attempt<Result>): Promise<Result> {
-    this.#signal.throwIfAborted();
-    const over = new AbortController();
-    const abort = () => over.abort();
-    let deadlineMs = performance.now() + 2 * SILENT_MS;
-    const moved = (more: number) => {
-      deadlineMs += more / BYTES_A_MS_MIN;
-    };
-    moved(bytes);
-    const timer = setInterval(() => performance.now() > deadlineMs && abort(), SILENT_MS);
-    this.#signal.addEventListener("abort", abort);
-    try {
-      return await attempt(over.signal, moved);
-    } catch (error) {
-      if (!over.signal.aborted) throw error;
-      throw new StoreError(`timed out: slower than ${BYTES_A_MS_MIN} kB/s`, true, error);
-    } finally {
-      clearInterval(timer);
-      this.#signal.removeEventListener("abort", abort);
-    }
+  #renewClient(config: S3ClientConfig): void {
+    const { requestHandler, systemClockOffset } = this.#client.config;
+    this.#config = config;
+    this.#client = new this.#sdk.S3Client({ ...config, requestHandler, systemClockOffset });
   }
 
   #described(doing: string, error: unknown): Error {
     if (this.#signal.aborted) return this.#signal.reason;
     const status = statusOf(error);
     const name = nameOf(error);
-    const why = ADVICE[name] ?? plain(error as Error);
+    const said = plain(error as Error);
+    // Only the server knows which right or rule has refused the request.
+    const hasReason =
+      name === "AccessDenied" && !/^(access denied\.?|unknown(error)?|)$/i.test(said);
+    const why = hasReason ? `access denied: ${said}` : (ADVICE[name] ?? said);
     const code = [name, status === 0 ? "" : status].filter((part) => part !== "").join(" ");
-    return new StoreError(`${this.name}: ${doing}: ${why} [${code}]`, isTemporary(error), error);
+    return new StoreError(
+      `${this.name}: ${doing}: ${why} [${code}]`,
+      isTemporary(error),
+      error,
+      retryAfterMsOf(error),
+    );
   }
 }
-
-type Attempt<Result> = (signal: AbortSignal, moved: (bytes: number) => void) => Promise<Result>;
 
 function* watched(parts: readonly Uint8Array[], { moved }: Watch): Generator<Uint8Array> {
   for (const part of parts) {
@@ -272,19 +319,29 @@ function* watched(parts: readonly Uint8Array[], { moved }: Watch): Generator<Uin
   }
 }
 
-async function download(body: Readable, moved: (bytes: number) => void): Promise<Uint8Array> {
-  const parts: Uint8Array[] = [];
-  // PERF: iterating over the stream would copy the parts that arrive together.
-  body.on("data", (part: Uint8Array) => {
-    parts.push(part);
-    moved(part.length);
-  });
-  try {
-    await finished(body);
-  } catch (error) {
-    throw new StoreError(`the answer was cut off: ${plain(error as Error)}`, true, error);
-  }
-  return concat(parts);
+/** The SDK's own search would go on to ask Amazon's metadata service. */
+async function regionOfProfile(): Promise<string | null> {
+  const { loadConfig } = await import("@smithy/core/config");
+  return loadConfig<string | null>({
+    environmentVariableSelector: () => undefined,
+    configFileSelector: (profile) => profile["region"],
+    default: null,
+  })();
+}
+
+async function hashOf(algorithm: string, parts: readonly Uint8Array[]): Promise<Buffer> {
+  const hash = createHash(algorithm);
+  await inRounds(parts, (part) => hash.update(part));
+  return hash.digest();
+}
+
+/** Retry-After has seconds or a date. Without it, a rate limit gets a second, as R2 needs for each key. */
+function retryAfterMsOf(error: unknown): number {
+  const { $response } = Object(error) as { $response?: { headers?: Record<string, string> } };
+  const given = $response?.headers?.["retry-after"] ?? "";
+  const ms = /^\d+$/.test(given) ? 1000 * Number(given) : Date.parse(given) - Date.now();
+  if (ms > 0) return Math.min(ms, RETRY_AFTER_MS_MAX);
+  return statusOf(error) === TOO_MANY_REQUESTS ? 1000 : 0;
 }
 
 /** The errors that the SDK would have retried. */
@@ -299,6 +356,9 @@ const RETRY_STRATEGY: NonNullable<S3ClientConfig["retryStrategy"]> = {
   },
   recordSuccess: () => undefined,
 };
+
+/** `timeout` closes only idle connections. */
+const SOCKETS = { keepAlive: true, timeout: SILENT_MS, lookup };
 
 const ignore = (): void => undefined;
 
@@ -319,7 +379,7 @@ function configOf(
     retryStrategy: RETRY_STRATEGY,
     // Without a logger the SDK prints a warning for each stream that fails.
     logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },
-    requestHandler: { connectionTimeout: CONNECT_MS, socketTimeout: SILENT_MS },
+    requestHandler: { httpAgent: new http.Agent(SOCKETS), httpsAgent: new https.Agent(SOCKETS) },
     requestChecksumCalculation: "WHEN_REQUIRED",
     responseChecksumValidation: "WHEN_REQUIRED",
     // Otherwise the SDK looks for files and roles, as all programs with it do.
@@ -329,10 +389,13 @@ function configOf(
       ? {}
       : { credentials: async () => ({ ...read(), expiration: new Date() }) }),
     ...(region === undefined ? {} : { region }),
-    // Other servers rarely have a host name for each bucket, and any region.
+    // Other servers rarely have a host name for each bucket.
     ...(endpoint === null
       ? { followRegionRedirects: true }
-      : { endpoint, forcePathStyle: true, region: region ?? "us-east-1" }),
+      : {
+          endpoint: endpoint.replace(BUCKET_HOST, "//"),
+          forcePathStyle: !endpoint.includes(BUCKET_HOST),
+        }),
   };
 }
 
@@ -345,6 +408,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   AccessDenied:
     "access denied: the key or role needs s3:ListBucket, s3:GetObject, s3:PutObject and, to " +
     "delete old backups or records, s3:DeleteObject",
+  InvalidObjectState: "the object is archived: restore it, and remove the lifecycle rule",
   InvalidAccessKeyId: "the server does not know the access key",
   SignatureDoesNotMatch: "the secret key is wrong",
   ExpiredToken: "the credentials have expired",

@@ -15,13 +15,13 @@ import {
   type Server,
   type TLSSocket,
 } from "node:tls";
-
 import { splitHostPort } from "../../base/address.ts";
 import { assert } from "../../base/assert.ts";
 import type { LinkId, NodeId } from "../../base/ids.ts";
 import type { Lane, Network, NetworkInbox } from "../../ports/network.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { SharedInterval } from "../shared-interval.ts";
+import { lookup } from "../sockets/name-lookups.ts";
 import { RefusalLog } from "../sockets/refusal-log.ts";
 import { contextOptions, whyRefused } from "../tls/tls-acceptor.ts";
 import { whyUntrusted } from "../tls/tls-trust.ts";
@@ -131,6 +131,7 @@ export class PeerLinks implements Network {
     }
     const socket = connect({
       ...target,
+      lookup,
       noDelay: true,
       keepAlive: true,
       keepAliveInitialDelay: TCP_KEEP_ALIVE_MS,

@@ -3,6 +3,8 @@
 // are dropped.
 
 import { constants, fstatSync, openSync, write, writeSync } from "node:fs";
+import { promisify } from "node:util";
+import { FILE_BULKHEADS } from "../bulkhead.ts";
 
 export interface LineOutlet {
   /**
@@ -66,12 +68,17 @@ class PooledOutlet implements LineOutlet {
   }
 
   write(bytes: Uint8Array, done: (error: Error | null, written: number) => void): void {
-    write(this.#fd, bytes, 0, bytes.length, null, (error, written) => done(error, written));
+    FILE_BULKHEADS.output
+      .run(() => promisify(write)(this.#fd, bytes, 0, bytes.length, null))
+      .then(
+        ({ bytesWritten }) => done(null, bytesWritten),
+        (error: Error) => done(error, 0),
+      );
   }
 
   /** Node completes a write that a thread has begun before the process ends. */
   writeNow(bytes: Uint8Array): number {
-    return writtenBy(this.#fd, bytes);
+    return FILE_BULKHEADS.output.isHung ? 0 : writtenBy(this.#fd, bytes);
   }
 }
 

@@ -272,6 +272,7 @@ export const NAME = kind("NAME", memberName);
 export const CLUSTER_ID = kind("ID", clusterId);
 export const STORE = kind("ADDRESS", store);
 export const ENDPOINT = kind("URL", text("expected a URL"));
+export const S3_NAME = kind("NAME", text("expected a name"));
 export const ADDRESS = kind("HOST:PORT", plainAddress);
 export const BIND_ADDRESS = kind("HOST[:PORT]", bindAddress);
 export const PEERS = kind("LIST", peers);

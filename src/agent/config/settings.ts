@@ -31,6 +31,7 @@ import {
   orUnlimited,
   PEERS,
   RACK,
+  S3_NAME,
   STORE,
   SWITCH,
   TAGS,
@@ -197,6 +198,12 @@ const TABLE = {
   }),
   "s3-credentials-dir": setting(DIR, "has the files AWS_ACCESS_KEY_ID, ...", {
     option: "offload.credentialsDir",
+  }),
+  "s3-encryption": setting(S3_NAME, "AES256, aws:kms or aws:kms=KEY [the bucket's]", {
+    option: "offload.encryption",
+  }),
+  "s3-storage-class": setting(S3_NAME, "of uploads, such as STANDARD_IA [the bucket's]", {
+    option: "offload.storageClass",
   }),
   "record-bytes-max": setting(amount("BYTES", 1, 16 * MIB), "largest record", { standard: MIB }),
   "stop-timeout-ms": setting(amount("MS", 100, 600_000), "longest time for a clean stop", {

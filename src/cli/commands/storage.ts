@@ -79,7 +79,9 @@ export function addBackup(root: Command, version: string): void {
     .option("--to <PATH>", "a new directory, s3://bucket/path, or - for a tar stream")
     .option("--rate <BYTES>", "limit per second, such as 20M [none]")
     .option("--json", "print one JSON object at the end");
-  withBucket(backup);
+  withBucket(backup)
+    .addOption(rare("--s3-encryption <NAME>", "AES256, aws:kms or aws:kms=KEY [the bucket's]"))
+    .addOption(rare("--s3-storage-class <NAME>", "such as STANDARD_IA [the bucket's]"));
   withCluster(backup)
     .notes(`Example:
   cairn backup --to - | ssh vault 'cat > monday.tar'

@@ -2,6 +2,7 @@
 // `restore`: opens the bucket, shows what fails meanwhile, and ends it all with Ctrl-C.
 
 import { StoreError } from "../../adapters/object-store/object-store.ts";
+import type { UploadSettings } from "../../adapters/object-store/open.ts";
 import type { BackupBucket } from "../../backup/bucket/bucket.ts";
 import { keyIdsOf, splitBackupAddress } from "../../backup/bucket/manifest.ts";
 import { openBucket, randomSuffix } from "../../backup/bucket/open.ts";
@@ -14,7 +15,7 @@ import type { BackupMessage } from "../../service/requests/backups.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Output, printNote } from "../../terminal/terminal.ts";
 
-export interface BucketFlags {
+export interface BucketFlags extends UploadSettings {
   readonly s3Endpoint?: string;
   readonly s3CredentialsDir?: string;
   readonly keyFile?: string;
@@ -26,7 +27,7 @@ const REPEAT_MS = 10_000;
 export async function withBucket<Result>(
   address: string,
   named: string,
-  { s3Endpoint, s3CredentialsDir, keyFile }: BucketFlags,
+  { s3Endpoint, s3CredentialsDir, keyFile, ...uploads }: BucketFlags,
   use: (bucket: BackupBucket, signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
   const interrupted = new AbortController();
@@ -46,6 +47,7 @@ export async function withBucket<Result>(
     endpoint: s3Endpoint ?? null,
     credentialsDir: s3CredentialsDir ?? null,
     keyFile: key,
+    uploads,
   };
   try {
     return await use(await openBucket(place, { signal, failed }), signal);

@@ -111,7 +111,7 @@ export function describeNeeds(
 /** For the operator of a restored or recovered cluster. `flags` are for the command that starts it. */
 export function describeBorrowed(
   needs: NeededObjects | null,
-  { offloadTo, offloadKeyFile = "FILE" }: ObjectFlags = {},
+  { offloadTo, offloadKeyFile = "FILE", s3Endpoint, s3CredentialsDir }: ObjectFlags = {},
 ): { readonly facts: object; readonly lines: readonly string[]; readonly flags: string } {
   if (needs === null) return { facts: {}, lines: [], flags: "" };
   const { objects, bytes, keyIds } = needs;
@@ -119,12 +119,18 @@ export function describeBorrowed(
   const isEncrypted = keyIds.length > 0;
   const keys = isEncrypted ? ` and the keys ${keyIds.join(", ")}` : "";
   const keyFlag = isEncrypted ? ` ${KEY_FLAG} ${quoted(offloadKeyFile)}` : "";
+  const server = Object.entries({
+    "s3-endpoint": s3Endpoint,
+    "s3-credentials-dir": s3CredentialsDir,
+  })
+    .map(([name, value]) => (value === undefined ? "" : ` --${name} ${quoted(value)}`))
+    .join("");
   return {
     facts: { borrowed: { address, objects: objects.length, bytes, keyIds } },
     lines: [
       `It borrows ${describeObjects(needs, address)}. Every member needs that store${keys}.`,
       "It never deletes them, but the old cluster may. `cairn offload adopt` makes copies of its own.",
     ],
-    flags: ` --offload-to ${quoted(address)}${keyFlag}`,
+    flags: ` --offload-to ${quoted(address)}${server}${keyFlag}`,
   };
 }
