@@ -28,7 +28,7 @@ export class Leader {
   constructor(partitions: number, changes: SettingChanges = {}) {
     this.#expiry = new Expiry({
       replica: this as unknown as ExpiryParts["replica"],
-      clocks: { time: () => this.time, stamp: (_, made) => made },
+      clocks: { stamp: () => this.time },
       diskGuard: { refusal: () => null },
       crowded: () => undefined,
     });

@@ -83,6 +83,10 @@ export class GroundTruth extends Checker implements Durability {
       .map(({ place }) => place);
   }
 
+  get voterCount(): number {
+    return this.safety.memberships.committed?.voters.length ?? 0;
+  }
+
   // ---- disks ----
 
   /** Adds a listener to each disk. Call it before the run begins. */

@@ -5,13 +5,14 @@
 // gone in time. sim/checks/state/expiries.ts checks that nothing goes too early.
 
 import { CairnError } from "../../src/client/client.ts";
+import { nameOf } from "../../src/entries/cluster-members.ts";
 import { encodeTopicLists } from "../../src/entries/consumer-protocol.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import { JoinGroup, LeaveGroup, OffsetCommit } from "../../src/kafka/protocol/group-apis.ts";
 import { InitProducerId, Produce } from "../../src/kafka/protocol/record-apis.ts";
 import { AddPartitionsToTxn } from "../../src/kafka/protocol/transaction-apis.ts";
-import { LEAP_MS } from "../../src/log/retention/retention.ts";
 import type { ProgramOf } from "../plan/programs.ts";
+import { WALL_AT_START_MS } from "../world/sim-clock.ts";
 import { KafkaClient } from "./kafka/kafka-client.ts";
 import type { KafkaSocket } from "./kafka/kafka-socket.ts";
 import { type Environment, outcomeOf, sleep } from "./program-host.ts";
@@ -23,8 +24,8 @@ const KINDS = ["producer", "transactional id", "group", "offsets"] as const;
 const NO_RESPONSE = -1;
 const NOT_STORED: readonly number[] = [ERROR.notLeaderOrFollower, ERROR.notEnoughReplicas];
 const RETRY_MS = 200;
-/** A run waits this long for its programs. */
-const AHEAD_MS_MIN = 60_000;
+/** Clocks that are closer than this count as equal. */
+const AHEAD_MS_MIN = 2000;
 
 interface Sender {
   readonly producerId: number;
@@ -68,21 +69,31 @@ export class Visitors {
       if (codes.includes(ERROR.notCoordinator)) this.#client.disconnect();
     });
     await healed;
-    if (!this.#mayTimeStandStill) for (const kind of KINDS) await this.#untilServed(kind);
+    for (const kind of KINDS) await this.#untilServed(kind);
     await this.#untilGone();
     this.#client.disconnect();
   }
 
-  /** A clock that is ahead by less than a leap may take log time with it. Then nothing expires. */
-  get #mayTimeStandStill(): boolean {
-    return this.#environment.stage.plan.mishaps.some(
-      (each) => each.kind === "wall-step" && each.byMs >= AHEAD_MS_MIN && each.byMs <= LEAP_MS,
-    );
+  /**
+   * Whether log time is ahead of most voters' clocks, so that nothing expires until they catch up.
+   * sim/checks/retention/record-times.ts demands that a majority had reached that time before.
+   */
+  get #haveClocksGoneBack(): boolean {
+    const { nodes, now } = this.#environment.stage;
+    return nodes.some(({ raft, host }) => {
+      if (raft?.role !== "leader" || host === null) return false;
+      const aheadMs = host.log().end.timestamp - WALL_AT_START_MS - now / 1000;
+      const names = raft.membership.voters.map(nameOf);
+      const behind = nodes.filter(
+        ({ name, wallAheadMs }) => names.includes(name) && aheadMs - wallAheadMs > AHEAD_MS_MIN,
+      );
+      return 2 * behind.length > names.length;
+    });
   }
 
   /** The program does not end, and so the run fails, while a newcomer is refused. */
   async #untilServed(kind: (typeof KINDS)[number]): Promise<void> {
-    for (;;) {
+    while (!this.#haveClocksGoneBack) {
       const socket = await this.#client.leader();
       if (socket === null || (await this.#visit(socket, kind)) === ERROR.none) return;
       this.#client.disconnect();
@@ -103,10 +114,9 @@ export class Visitors {
     const client = connect();
     const settings = await outcomeOf(client.listSettings());
     const isShort =
-      !this.#mayTimeStandStill &&
       !(settings instanceof CairnError) &&
       settings.some(({ name, isSet }) => name === "offsets-expiry-ms" && isSet);
-    while (isShort && hasGroups()) await sleep(RETRY_MS);
+    while (isShort && hasGroups() && !this.#haveClocksGoneBack) await sleep(RETRY_MS);
     const reset = { "offsets-expiry-ms": null, "idle-grace-ms": null, "producers-max": null };
     while ((await outcomeOf(client.changeSettings(reset))) instanceof CairnError)
       await sleep(RETRY_MS);

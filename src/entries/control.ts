@@ -211,9 +211,36 @@ function encodeTrim({ startOffset, partition }: Extract<Control, { kind: "trim" 
   return freeze(body);
 }
 
-/** Whether clients may append entries of this kind. */
+/** It lists all kinds, so that the compiler asks about a new one. */
+const IS_CLIENT_CONTROL: Readonly<Record<EntryKind, boolean>> = {
+  cursor: true,
+  fence: true,
+  trim: true,
+  topic: true,
+  group: true,
+  transaction: true,
+  settings: true,
+  noop: false,
+  records: false,
+  membership: false,
+  producer: false,
+  compact: false,
+  "feature-level": false,
+  command: false,
+  digest: false,
+  recovered: false,
+  clock: false,
+  "topic-records": false,
+  "abort-list": false,
+  expiry: false,
+  offload: false,
+  marker: false,
+  unknown: false,
+};
+
+/** Whether this is a kind of control entry that clients may append. */
 export function isClientControl(kind: EntryKind): boolean {
-  return ["cursor", "fence", "trim", "topic", "group", "transaction", "settings"].includes(kind);
+  return IS_CLIENT_CONTROL[kind];
 }
 
 /** Whether an entry removes records. It is accepted and written even if the disk is full. */

@@ -93,7 +93,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
       start: prng.fork("node.start").below(65_535) + 1,
       replica: this.#replica,
       store: new Store(this.#output),
-      clocks: new Clocks(options),
+      clocks: new Clocks(options, this.#replica),
       duties: this.#duties,
       lifecycle: this.#lifecycle,
       output: this.#output,
@@ -158,7 +158,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
         this.#machine?.applier.alarm(now);
         return;
       case "wall":
-        this.#context.clocks.ownReported(now, event.wall, this.#replica.state.membership);
+        this.#context.clocks.ownReported(now, event.wall);
         return;
       case "beat":
         if (serving !== null) this.#replica.consult(now, event);
@@ -248,7 +248,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
     }
     this.#replica.settleVerdicts(now, output);
     if (output.membership !== null) {
-      this.#context.clocks.votersChanged(now, this.#replica.state.membership);
+      this.#context.clocks.votersChanged(now);
       for (const duty of this.#duties.wake()) duty.onMembership?.(now);
     }
     for (const send of output.sends) this.#parts?.peers.send(now, send);
@@ -274,6 +274,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
       const duties = this.#duties.wake();
       if (this.#ledTerm !== null) for (const duty of duties) duty.onLeadershipLost?.();
       this.#ledTerm = ledTerm;
+      this.#context.clocks.leadershipChanged(this.#now, ledTerm !== null);
       if (ledTerm !== null) this.#output.notice("info", "became-leader", { term });
     }
     if (this.#leader !== leader) {

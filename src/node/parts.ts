@@ -101,6 +101,7 @@ export function buildParts(
   const { requests, forwarding, reads, backups, groups, offloading } = built;
 
   const duties: Duty[] = [
+    clocks,
     links,
     peers,
     reads,

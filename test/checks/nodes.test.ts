@@ -247,25 +247,30 @@ mustFail(() => new RetentionWatch(60_000), {
       .event("atEnd"),
 });
 
-// A restarted leader may backdate records only until the right clocks are a majority of those it knows.
-mustFail(() => new RetentionWatch(60_000), {
-  "retention-in-time": (r) => {
-    const step = { kind: "wall-step", node: r.follower.place, atMs: 0, byMs: -600_000 };
-    r.set(r.stage.plan, { mishaps: [step] }).set(r.leader, { life: 2 });
-    r.set(r.leader.host, { status: () => ({ startOffset: 1 }) });
-    const { raft } = r.leader;
-    const trimAfterRepliesOf = (nodes: readonly Computer[]) => {
-      r.watch(new RetentionWatch(60_000));
-      for (const { name } of nodes) r.event("frameTaken", name, { kind: "append-reply" });
-      for (const lastIndex of [0, raft?.lastIndex])
-        r.turn({ lastIndex }).event("raftChanged", raft);
-      r.event("atEnd");
-    };
-    trimAfterRepliesOf([r.follower]);
-    expect(r.found).toEqual([]);
-    trimAfterRepliesOf(r.stage.nodes);
-  },
-});
+// A clock that is behind may backdate records only while another voter has been silent for long.
+for (const [ledMs, hasHeardAll] of [
+  [0, false],
+  [10_000, true],
+] as const)
+  mustFail(() => new RetentionWatch(60_000), {
+    "retention-in-time": (r) => {
+      const step = { kind: "wall-step", node: r.follower.place, atMs: 0, byMs: -600_000 };
+      r.set(r.stage.plan, { mishaps: [step] });
+      r.set(r.leader.host, { status: () => ({ startOffset: 1 }) });
+      const { raft } = r.leader;
+      const reply = { kind: "append-reply", term: raft?.term, conflict: null };
+      const trimAfter = (ms: number, answering: readonly Computer[]) => {
+        r.watch(new RetentionWatch(60_000));
+        r.turn({ lastIndex: 0 }).event("raftChanged", raft);
+        for (const { name } of answering) r.event("frameTaken", name, reply);
+        r.set(r.stage, { now: r.stage.now + 1000 * ms });
+        r.turn({ lastIndex: raft?.lastIndex }).event("raftChanged", raft).event("atEnd");
+      };
+      trimAfter(10_000, [r.follower]);
+      expect(r.found).toEqual([]);
+      trimAfter(ledMs, hasHeardAll ? r.stage.nodes : [r.follower]);
+    },
+  });
 
 // A leader that has committed all its entries knows its groups and objects.
 for (const request of [{ kind: "adopt-objects" }, { kind: "read-groups", isLive: true }])

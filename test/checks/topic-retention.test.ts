@@ -41,7 +41,7 @@ function trimmed(
   for (let offset = 0; offset < 10; offset++) {
     const draft = { kind: "records", bodyCrc: offset + 1 };
     const request = { kind: "append", topic, draft } as unknown as ClientRequest;
-    retention.offered(request, (offset * SECOND) as Instant, () => voters);
+    retention.offered(request, (offset * SECOND) as Instant, () => [voters, 3]);
     const partition = { id: P1, offset: offset as Offset, count: 1 };
     const records = { kind: "topic-records", partition, bodyLength: 904, bodyCrc: offset + 1 };
     add(heads[offset + 1], records as Partial<EntryHead>, offset * SECOND);

@@ -1,9 +1,8 @@
-// The time that a node uses: the median of the members' clocks, and no jump before an hour has
-// passed.
+// The time that a node uses: the latest that a majority of clocks has reached, and no jump before
+// an hour has passed.
 
 import { describe, expect, test } from "vitest";
-import type { Instant, MemberId, WallMs } from "../../src/base/ids.ts";
-import { membershipOf } from "../../src/entries/cluster-members.ts";
+import { type Instant, type MemberId, millis, type WallMs } from "../../src/base/ids.ts";
 import { LEAP_MS } from "../../src/log/retention/retention.ts";
 import { Clocks } from "../../src/node/duties/clocks.ts";
 
@@ -14,13 +13,19 @@ const MONTHS = 200 * LEAP_MS;
 
 /** A node that leads `members`, an hour after it was started; `at` is in ms since then. */
 class Leader {
-  readonly clocks = new Clocks();
-  #membership;
+  readonly self = MEMBERS[0] as MemberId;
+  readonly state = { membership: { voters: MEMBERS }, end: { timestamp: 0 as WallMs } };
+  logTimeSince = 0 as Instant;
+  readonly clocks: Clocks = new Clocks({ electionTimeoutMax: millis(300) }, this);
   at = HOUR;
 
   constructor(members = 3) {
-    const voters = MEMBERS.slice(0, members).map((id) => ({ id, address: "" }));
-    this.#membership = membershipOf(voters);
+    this.hasVoters(members).elected();
+  }
+
+  elected(): this {
+    this.clocks.leadershipChanged(this.now, true);
+    return this;
   }
 
   get now(): Instant {
@@ -28,29 +33,26 @@ class Leader {
   }
 
   own(aheadMs: number): this {
-    this.clocks.ownReported(this.now, (TRUE + this.at + aheadMs) as WallMs, this.#membership);
+    this.clocks.ownReported(this.now, (TRUE + this.at + aheadMs) as WallMs);
     return this;
   }
 
   hears(member: number, aheadMs: number | null): this {
     const wall = aheadMs === null ? undefined : ((TRUE + this.at + aheadMs) as WallMs);
-    this.clocks.peerReported(this.now, MEMBERS[member] as MemberId, wall, this.#membership);
+    this.clocks.peerReported(this.now, MEMBERS[member] as MemberId, wall);
     return this;
   }
 
   /** The first `members` are the voters from now on. */
   hasVoters(members: number): this {
-    this.#membership = membershipOf(MEMBERS.slice(0, members).map((id) => ({ id, address: "" })));
-    this.clocks.votersChanged(this.now, this.#membership);
+    this.state.membership.voters = MEMBERS.slice(0, members);
+    this.clocks.votersChanged(this.now);
     return this;
-  }
-
-  get isCompared(): boolean {
-    return this.clocks.isCompared(this.#membership, MEMBERS[0] as MemberId);
   }
 
   later(ms: number): this {
     this.at += ms;
+    this.clocks.advance(this.now);
     return this;
   }
 
@@ -59,11 +61,12 @@ class Leader {
     return this.clocks.time(this.now) - TRUE - this.at;
   }
 
-  /** By how much an entry is dated wrong that is made now, with the newest before `lastMs` ago. */
-  stampError(aheadMs: number, lastMs = 1000, isAlone = false): number {
+  /** By how much an entry is dated wrong that is made now, if the newest is `lastMs` old and here for `heldMs`. */
+  stampError(aheadMs: number, lastMs = 1000, heldMs = 0): number {
     const made = (TRUE + this.at + aheadMs) as WallMs;
-    const last = (TRUE + this.at - lastMs) as WallMs;
-    return this.clocks.stamp(this.now, made, last, isAlone) - TRUE - this.at;
+    this.state.end.timestamp = (TRUE + this.at - lastMs) as WallMs;
+    this.logTimeSince = ((this.at - heldMs) * 1000) as Instant;
+    return this.clocks.stamp(this.now, made) - TRUE - this.at;
   }
 }
 
@@ -90,6 +93,7 @@ describe("a leader's time", () => {
 
   test.each([
     ["its own clock, months ahead", [MONTHS, 5, 9], 9],
+    ["its own clock, half a minute ahead", [30_000, 5, 9], 9],
     ["its own clock, at 1970", [-TRUE, 5, 9], 5],
     ["another's, months ahead", [0, MONTHS, 9], 9],
     ["of two clocks the earlier", [MONTHS, 5], 5],
@@ -97,7 +101,7 @@ describe("a leader's time", () => {
     const leader = new Leader(others.length + 1).own(own);
     for (const [at, ahead] of others.entries()) leader.hears(at + 1, ahead);
     expect(leader.error).toBeCloseTo(error, 0);
-    expect(leader.stampError(own)).toBeCloseTo(Math.abs(own - error) < 60_000 ? own : error, 0);
+    expect(leader.stampError(own)).toBeCloseTo(Math.abs(own - error) < 2000 ? own : error, 0);
   });
 
   test("follows a clock that is corrected, or goes back", () => {
@@ -130,44 +134,59 @@ describe("a leader's time", () => {
   });
 });
 
-test("before any other member has answered, a leader does not use a time months after the newest record", () => {
-  const leader = new Leader().own(MONTHS);
-  expect(leader.stampError(MONTHS)).toBe(-1000);
-  expect(leader.stampError(0)).toBe(MONTHS);
-  expect(leader.hears(1, 0).hears(2, 0).stampError(MONTHS)).toBe(0);
-  const alone = new Leader(1).own(0);
-  expect(alone.stampError(0, MONTHS, true)).toBe(0);
+test("a new leader stamps nothing until a majority has answered in its term", () => {
+  const leader = new Leader().own(HOUR).hears(1, HOUR).elected();
+  expect(leader.stampError(HOUR)).toBe(-1000);
+  expect(leader.later(HOUR).clocks.mustWait(false)).toBe(true);
+  expect(leader.hears(2, 0).clocks.mustWait(false)).toBe(false);
+  expect(leader.stampError(HOUR)).toBe(0);
+});
+
+test("an entry that makes room waits for a majority for one election timeout at most", () => {
+  const leader = new Leader().own(0);
+  expect(leader.later(299).clocks.mustWait(true)).toBe(true);
+  expect(leader.later(1).clocks.mustWait(true)).toBe(false);
+});
+
+test("if two clocks differ, a new leader waits one election timeout for the third", () => {
+  const divided = () => new Leader().own(0).hears(1, -HOUR);
+  expect(divided().later(299).clocks.mustWait(false)).toBe(true);
+  expect(divided().later(300).clocks.mustWait(false)).toBe(false);
+  expect(divided().hears(2, 0).clocks.mustWait(false)).toBe(false);
+  expect(new Leader().own(0).hears(1, 0).clocks.mustWait(false)).toBe(false);
 });
 
 test("a leader that does not know which clock is right counts on from the newest record", () => {
-  const last = (TRUE + HOUR - 5000) as WallMs;
-  const stampError = (leader: Leader) => {
-    const made = (TRUE + leader.at - MONTHS) as WallMs;
-    const lastAt = ((leader.at - 4990) * 1000) as Instant;
-    return leader.clocks.stamp(leader.now, made, last, false, lastAt) - TRUE - leader.at;
-  };
+  const stampError = (leader: Leader) => leader.stampError(-MONTHS, 5000, 4990);
   const leader = new Leader().own(-MONTHS);
-  expect(stampError(leader)).toBe(-10);
   expect(stampError(leader.hears(1, 0))).toBe(-10);
   expect(stampError(leader.hears(2, 7))).toBe(0);
   // Both clocks agree that log time was ahead.
-  const other = new Leader().own(-MONTHS).hears(1, -MONTHS);
-  expect(stampError(other)).toBe(-MONTHS);
+  expect(stampError(new Leader().own(-MONTHS).hears(1, -MONTHS))).toBe(-MONTHS);
 });
 
-test("two clocks of five that are behind and answer first do not make new records old", () => {
-  const leader = new Leader(5).own(0).hears(1, -HOUR).hears(2, -HOUR);
-  const [made, last] = [TRUE + leader.at, TRUE + leader.at - 5000] as [WallMs, WallMs];
-  const lastAt = ((leader.at - 5000) * 1000) as Instant;
-  expect(leader.clocks.stamp(leader.now, made, last, false, lastAt)).toBe(made);
+test("two voters that restart after days with different clocks use the earlier clock", () => {
+  expect(
+    new Leader(2)
+      .own(0)
+      .hears(1, -120_000)
+      .stampError(0, 72 * HOUR),
+  ).toBe(-120_000);
 });
 
-test("two clocks of five that are ahead and answer first do not decide what is old", () => {
-  const leader = new Leader(5).own(0).hears(1, HOUR).hears(2, HOUR);
-  expect(leader.isCompared).toBe(false);
-  expect(leader.hears(3, 0).isCompared).toBe(true);
-  expect(leader.clocks.time(leader.now)).toBe(TRUE + leader.at);
-  expect(new Leader(5).own(0).hears(1, 0).hears(2, HOUR).isCompared).toBe(true);
+test("answers that waited while the leader was paused backdate no record", () => {
+  const leader = new Leader().own(0).hears(1, -9000).hears(2, -9000);
+  expect(leader.stampError(0, 9000, 9000)).toBe(0);
+});
+
+test("the correction of one clock that was months behind is no leap", () => {
+  expect(new Leader().own(0).hears(1, 0).hears(1, -MONTHS).hears(1, 0).error).toBe(0);
+});
+
+test("two wrong clocks of five that answer first do not decide the time", () => {
+  const leader = (ms: number) => new Leader(5).own(0).hears(1, ms).hears(2, ms);
+  expect(leader(HOUR).error).toBe(0);
+  expect(leader(-HOUR).stampError(0, 5000, 5000)).toBe(0);
 });
 
 test("clocks that differ from the time in use are reported", () => {

@@ -2,6 +2,7 @@
 
 import { expect, test } from "vitest";
 import type { Instant, LogIndex, MemberId, WallMs } from "../../src/base/ids.ts";
+import { millis } from "../../src/base/ids.ts";
 import { membershipOf } from "../../src/entries/cluster-members.ts";
 import type { Draft } from "../../src/entries/entry.ts";
 import { LEAP_MS } from "../../src/log/retention/retention.ts";
@@ -23,7 +24,7 @@ class Leader {
   founding: object | undefined = {};
   readonly said: unknown[] = [];
   readonly set: number[] = [];
-  readonly clocks = new Clocks();
+  readonly clocks: Clocks;
   readonly #membership;
   readonly #logClock: LogClock;
 
@@ -48,14 +49,15 @@ class Leader {
       },
     };
     const notice = (_: unknown, what: string, facts: object) => void this.said.push(what, facts);
+    this.clocks = new Clocks({ electionTimeoutMax: millis(300) }, replica as never);
     this.#logClock = new LogClock(replica as never, this.clocks, notice);
     this.tells(0, 0);
   }
 
   tells(member: number, aheadMs: number): this {
     const [now, wall] = [(this.at * 1000) as Instant, (TRUE + this.at + aheadMs) as WallMs];
-    if (member === 0) this.clocks.ownReported(now, wall, this.#membership);
-    else this.clocks.peerReported(now, NAMES[member] as MemberId, wall, this.#membership);
+    if (member === 0) this.clocks.ownReported(now, wall);
+    else this.clocks.peerReported(now, NAMES[member] as MemberId, wall);
     return this;
   }
 

@@ -35,7 +35,7 @@ class Leader {
   readonly trims: number[] = [];
   undecided: Then<Verdict> | null = null;
   readonly said: string[] = [];
-  readonly clocks = new Clocks();
+  readonly clocks: Clocks;
   membership = MEMBERS;
   hasTopics = false;
   readonly retention: Retention;
@@ -81,9 +81,10 @@ class Leader {
         this.trims.push(control?.kind === "trim" ? control.startOffset : -1);
       },
     };
-    this.sets(aheadMs);
     const options = { ...SETTINGS, retentionMs: 3_600_000 } as never;
     const notice = (_: unknown, what: string) => void this.said.push(what);
+    this.clocks = new Clocks(options, replica as never);
+    this.sets(aheadMs);
     this.retention = new Retention(options, replica as never, this.clocks, notice);
     this.retention.start(this.now);
   }
@@ -93,7 +94,7 @@ class Leader {
   }
 
   sets(aheadMs: number): this {
-    this.clocks.ownReported(this.now, (TRUE + this.at + aheadMs) as WallMs, MEMBERS);
+    this.clocks.ownReported(this.now, (TRUE + this.at + aheadMs) as WallMs);
     return this;
   }
 
@@ -188,9 +189,10 @@ test("a new leader whose clock is ahead trims nothing before it knows other cloc
   leader.membership = membershipOf(
     ["a/1" as MemberId, ...others].map((id) => ({ id, address: "" })),
   );
+  leader.clocks.votersChanged(leader.now);
   leader.passes(5000);
   const wall = (TRUE + leader.at) as WallMs;
-  leader.clocks.peerReported(leader.now, others[0] as MemberId, wall, leader.membership);
+  leader.clocks.peerReported(leader.now, others[0] as MemberId, wall);
   leader.passes(3_500_000);
   expect(leader.trims).toEqual([]);
   leader.passes(60_000);
@@ -202,9 +204,10 @@ test("a leader that is no longer a voter does not trim by its own clock", () => 
   const [self, next] = ["a/1", "b/2"] as [MemberId, MemberId];
   const both = membershipOf([self, next].map((id) => ({ id, address: "" })));
   leader.membership = { ...both, voters: [next], outgoing: [self] };
+  leader.clocks.votersChanged(leader.now);
   leader.passes(5000);
   expect(leader.trims).toEqual([]);
-  leader.clocks.peerReported(leader.now, next, (TRUE + leader.at) as WallMs, leader.membership);
+  leader.clocks.peerReported(leader.now, next, (TRUE + leader.at) as WallMs);
   leader.passes(3_500_000);
   expect(leader.trims).toEqual([]);
   leader.passes(60_000);

@@ -1,58 +1,52 @@
-// Checks the times that leaders give to records: some clock has shown that time, and one clock that
-// is ahead does not set it. As the manual says, a leader uses a median of at least two clocks. It
-// uses its own only if that is less than a day ahead, or if it has nothing to compare it with.
+// Checks the times that leaders give to records: some clock has shown that time, and the clocks of
+// a majority of the voters have reached it.
 
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
+import { nameOf } from "../../../src/entries/cluster-members.ts";
 import type { EntryHead } from "../../../src/entries/entry.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
-import type { PlannedMishap } from "../../plan/plan.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { Checker } from "../checker.ts";
 
-/** Nodes treat clocks within a minute as equal, and ignore changes of a second. */
-const SLACK_MS = 62_000;
+/** Guarantees: clocks within two seconds count as equal. */
+const SLACK_MS = 2000;
+/** Delayed answers and frozen clocks make a time seem earlier. */
+const LATE_MS = 124_000;
 /** Between two reports of a clock, a node counts with its own, which may be fast. */
 const FAST_CLOCK = 1.12;
-/** A leader whose clock is further behind may count it as not set, and believe any other. */
+/** A clock that is further behind may count as not set. */
 const UNSET_MS = 365 * 24 * 3_600_000;
 const ROUNDING_MS = 10;
-const DAY_MS = 24 * 3_600_000;
 
 export class RecordTimes extends Checker {
-  /** By place: how far each clock has ever been ahead, and whether its node leads. */
+  /** By place: how far each clock has ever been ahead. */
   readonly #aheadMs: number[] = [];
-  readonly #leads: boolean[] = [];
-  /** By place: whether a leader may believe its own clock, however far that is ahead. */
-  readonly #mayBelieve: boolean[] = [];
+  readonly #unset = new Set<number>();
+  /** The last status of each node that leads. */
+  readonly #leaders = new Map<Computer, RaftStatus>();
   /** The errors that any clock has had. */
   readonly #errorsMs = new Set<number>();
-  #hasUnset = false;
   /** How far log time may be ahead. It only grows, because log time stays ahead. */
   #allowedMs = 0;
 
-  nodeStarted({ place }: Computer): void {
-    this.#readClocks();
-    this.#leads[place] = false;
-    this.#mayBelieve[place] = true;
-  }
-
-  /** The mishap may set a clock back that was ahead. Its node may take an append first. */
-  mishapBegan(mishap: PlannedMishap): void {
-    if (mishap.kind === "wall-step" && mishap.byMs < 0) this.#mayBelieve.fill(true);
+  nodeStarted(): void {
     this.#readClocks();
   }
 
-  raftChanged({ place }: Computer, { role, endOffset, membership }: RaftStatus): void {
-    const leads = role === "leader";
-    const hasNoWitness = endOffset === 0 || membership.voters.length < 2;
-    if (hasNoWitness || (!leads && !this.#leads[place])) this.#mayBelieve[place] = hasNoWitness;
-    if (leads === (this.#leads[place] === true)) return;
-    this.#leads[place] = true;
+  /** The mishap may set a clock back that was ahead. */
+  mishapBegan(): void {
     this.#readClocks();
-    this.#leads[place] = leads;
+  }
+
+  raftChanged(node: Computer, status: RaftStatus): void {
+    const led = status.role === "leader" ? status.membership : undefined;
+    if (led === this.#leaders.get(node)?.membership) return;
+    this.#readClocks();
+    if (led === undefined) this.#leaders.delete(node);
+    else this.#leaders.set(node, status);
   }
 
   frameSent(
@@ -68,10 +62,9 @@ export class RecordTimes extends Checker {
     this.#checkShown(from, last);
     const aheadMs = last.timestamp - WALL_AT_START_MS - (stage.now / 1000) * FAST_CLOCK;
     if (aheadMs <= this.#allowedMs + SLACK_MS) return;
-    this.#leads[from.place] = true;
     this.#readClocks();
     if (aheadMs <= this.#allowedMs + SLACK_MS) return;
-    const first = `at most one clock, which no leader may believe, was more than ${this.#allowedMs} ms ahead`;
+    const first = `no majority of the voters' clocks was more than ${this.#allowedMs} ms ahead`;
     const second = `${from.name} sends entry ${last.index}, which is at least ${Math.round(aheadMs)} ms ahead`;
     const facts = [first, second];
     stage.report({ property: "clock-outvoted", facts, at: stage.now, node: from.name });
@@ -84,7 +77,7 @@ export class RecordTimes extends Checker {
     const drift = Math.max(0, ...plan.driftPpm.map(Math.abs)) / 1e6;
     const passedMs = (now / 1000) * (1 + 2 * drift) + ROUNDING_MS;
     const shows = (errorMs: number): boolean =>
-      timeMs >= errorMs - 2 * SLACK_MS && timeMs <= errorMs + passedMs;
+      timeMs >= errorMs - LATE_MS && timeMs <= errorMs + passedMs;
     for (const errorMs of this.#errorsMs) if (shows(errorMs)) return;
     if (timestamp === 0 || this.stage.nodes.some(({ wallAheadMs }) => shows(wallAheadMs))) return;
     const first = `the clocks were ahead by ${[...this.#errorsMs].join(", ")} ms`;
@@ -95,12 +88,16 @@ export class RecordTimes extends Checker {
     for (const { place, wallAheadMs } of this.stage.nodes) {
       this.#aheadMs[place] = Math.max(this.#aheadMs[place] ?? 0, wallAheadMs);
       this.#errorsMs.add(wallAheadMs);
-      this.#hasUnset ||= wallAheadMs < -UNSET_MS;
-      const isNear = wallAheadMs <= this.#allowedMs + DAY_MS + SLACK_MS;
-      if (this.#leads[place] === true && (isNear || this.#mayBelieve[place] === true))
-        this.#allowedMs = Math.max(this.#allowedMs, wallAheadMs);
+      if (wallAheadMs < -UNSET_MS) this.#unset.add(place);
     }
-    const [first = 0, second = 0] = this.#aheadMs.toSorted((a, b) => b - a);
-    this.#allowedMs = Math.max(this.#allowedMs, this.#hasUnset ? first : second);
+    for (const { membership } of this.#leaders.values()) {
+      const names = membership.voters.map(nameOf);
+      const voters = this.stage.nodes.filter(({ name }) => names.includes(name));
+      const latest = voters.map(({ place }) => this.#aheadMs[place] ?? 0).sort((a, b) => b - a);
+      // A clock that is not set contradicts no other.
+      const unset = voters.filter(({ place }) => this.#unset.has(place)).length;
+      const reached = latest[Math.max(0, (names.length >> 1) - unset)] ?? 0;
+      this.#allowedMs = Math.max(this.#allowedMs, reached);
+    }
   }
 }

@@ -11,7 +11,7 @@ import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
 
-/** Nodes treat smaller differences between clocks as equal (src/node/duties/clocks.ts). */
+/** A clock with a smaller error counts as right, and `clockErrorMs` includes the error. */
 const TOLERANCE_MS = 60_000;
 /** Nodes doubt a step of more than a day. */
 const LEAP_MS_MIN = 2 * 24 * 3_600_000;
@@ -68,19 +68,23 @@ function wrongClocksMax({ mishaps }: Plan): number {
 }
 
 /**
- * Whether half of the clocks of these nodes, or more, may have been set far back. A leader uses the
- * median of its voters' clocks, of two the earlier one, so its time may then be behind.
+ * Whether so many of the answering voters at `places` may have clocks that were set far back that
+ * the others are no majority of all `voters`. Log time may then be behind.
  */
-export function mayTimeBeBehind({ mishaps }: Plan, places: readonly number[]): boolean {
+export function mayTimeBeBehind(
+  { mishaps }: Plan,
+  places: readonly number[],
+  voters: number,
+): boolean {
   const set = mishaps.flatMap((each) => {
     return each.kind === "wall-step" && each.byMs < -TOLERANCE_MS ? [each.node] : [];
   });
   const leaders = set.filter((node) => node === "leader").length;
   const behind = places.filter((place) => set.includes(place)).length + leaders;
-  return behind > 0 && 2 * behind >= places.length;
+  return behind > 0 && 2 * (places.length - behind) <= voters;
 }
 
-/** Whether most clocks of these nodes may have been set far ahead, and with them their median. */
+/** Whether most clocks of these nodes may have been set far ahead, and with them log time. */
 export function mayTimeBeAhead({ mishaps }: Plan, places: readonly number[]): boolean {
   const set = mishaps.flatMap((each) => {
     return each.kind === "wall-step" && each.byMs > TOLERANCE_MS ? [each.node] : [];
@@ -113,7 +117,7 @@ export class RetentionWatch extends Checker {
     [];
   /** A leader had the records before this offset while most of its voters' clocks were ahead. */
   #judgedAheadBefore = 0;
-  /** Entries that a leader took while the median of its voters' clocks was behind. */
+  /** Entries that a leader took while its majority needed a clock that was behind. */
   readonly #stampedBehind: {
     readonly term: Term;
     readonly after: number;
@@ -123,8 +127,8 @@ export class RetentionWatch extends Checker {
   readonly #lastIndexes = new Map<Computer, number>();
   /** The commit index at which each node was last asked for its start. */
   readonly #commitIndexes = new Map<Computer, number>();
-  /** For each node that has restarted: the nodes whose clocks it has learned since. */
-  readonly #knownClocks = new Map<Computer, Set<NodeId>>();
+  /** For each term: when its leader began, and which nodes have answered it. */
+  readonly #terms = new Map<Term, { readonly since: number; readonly heard: Set<NodeId> }>();
   /** Without a step no clock is far ahead or behind. */
   #hasSteps = false;
 
@@ -158,11 +162,11 @@ export class RetentionWatch extends Checker {
 
   nodeStarted(node: Computer): void {
     this.#commitIndexes.delete(node);
-    if (node.life > 1) this.#knownClocks.set(node, new Set([node.name]));
   }
 
-  frameTaken(node: Computer, from: NodeId, message: RaftMessage | null): void {
-    if (message?.kind === "append-reply") this.#knownClocks.get(node)?.add(from);
+  frameTaken(_node: Computer, from: NodeId, message: RaftMessage | null): void {
+    if (message?.kind === "append-reply" && message.conflict === null)
+      this.#terms.get(message.term)?.heard.add(from);
   }
 
   raftChanged(node: Computer, { commitIndex }: RaftStatus): void {
@@ -183,22 +187,20 @@ export class RetentionWatch extends Checker {
     if (raft === null || host === null) return;
     const after = this.#lastIndexes.get(node) ?? raft.lastIndex;
     this.#lastIndexes.set(node, raft.lastIndex);
-    const { plan, nodes } = this.stage;
+    const { plan, nodes, now } = this.stage;
     // Nodes have to notice a leap of all clocks, whichever of them are voters.
     if (raft.role !== "leader" || !areMostClocksRight(plan)) return;
     const names = raft.membership.voters.map(nameOf);
     const voters = nodes.filter(({ name }) => names.includes(name)).map(({ place }) => place);
     if (mayTimeBeAhead(plan, voters))
       this.#judgedAheadBefore = Math.max(this.#judgedAheadBefore, host.log().end.endOffset);
-    // While the clocks that it knows disagree, a restarted leader backdates records (Guarantees).
-    const known = nodes.filter(
-      ({ name }) => names.includes(name) && this.#knownClocks.get(node)?.has(name),
-    );
-    const mayBackdate = mayTimeBeBehind(
-      plan,
-      known.map(({ place }) => place),
-    );
-    if (raft.lastIndex > after && (mayBackdate || mayTimeBeBehind(plan, voters)))
+    const led = this.#terms.get(raft.term) ?? { since: now, heard: new Set([node.name]) };
+    this.#terms.set(raft.term, led);
+    // A voter that is silent for an election timeout is down. The leader's clock may be a tenth fast.
+    const isNew = (now - led.since) / 1000 < 0.9 * plan.options.electionTimeoutMaxMs;
+    const up = nodes.filter(({ name }) => names.includes(name) && (isNew || led.heard.has(name)));
+    const places = up.map(({ place }) => place);
+    if (raft.lastIndex > after && mayTimeBeBehind(plan, places, names.length))
       this.#stampedBehind.push({ term: raft.term, after, last: raft.lastIndex });
   }
 

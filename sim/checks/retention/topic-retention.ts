@@ -44,7 +44,7 @@ export class TopicRetention {
   #leapKnownUntil: Instant = NEVER;
   /** When the records of a batch were first sent to a node, by their checksum. */
   readonly #offeredAt = new Map<number, Instant>();
-  /** Batches that were sent while half of the running voters' clocks were behind. */
+  /** Batches that were sent while a majority needed a clock that was behind. */
   readonly #stampedBehind = new Set<number>();
   /** Trims that clients have requested. */
   readonly #requested = new Set<string>();
@@ -74,14 +74,18 @@ export class TopicRetention {
       this.#leapKnownUntil = earlier(this.#leapKnownUntil, now);
   }
 
-  /** `voters` returns the places of the voters that run. */
-  offered(request: ClientRequest, now: Instant, voters: () => readonly number[] = () => []): void {
+  /** `voters` returns the places of the voters that run, and the number of all voters. */
+  offered(
+    request: ClientRequest,
+    now: Instant,
+    voters: () => [readonly number[], number] = () => [[], 0],
+  ): void {
     if (request.kind !== "append" || request.topic === undefined) return;
     const { draft, topic } = request;
     if (draft.kind === "records" && !this.#offeredAt.has(draft.bodyCrc)) {
       this.#offeredAt.set(draft.bodyCrc, now);
     }
-    if (draft.kind === "records" && this.#hasSteps && mayTimeBeBehind(this.#plan, voters())) {
+    if (draft.kind === "records" && this.#hasSteps && mayTimeBeBehind(this.#plan, ...voters())) {
       this.#stampedBehind.add(draft.bodyCrc);
     }
     if (draft.control?.kind !== "trim") return;

@@ -62,7 +62,10 @@ export class Trims extends Checker {
 
   offered(_node: Computer, request: ClientRequest): void {
     if (request.kind !== "append") return;
-    this.#retention.offered(request, this.stage.now, () => this.#truth.voterPlaces);
+    this.#retention.offered(request, this.stage.now, () => [
+      this.#truth.voterPlaces,
+      this.#truth.voterCount,
+    ]);
     const [{ topic }, { control }] = [request, request.draft];
     const partitionsOf = (name: string): readonly PartitionModel[] =>
       this.#truth.topics.topicAt(name, Infinity)?.partitions ?? [];

@@ -13,10 +13,6 @@ export const LIBRARY = {
   visitors(s) {
     s.require(s.settings.bounded !== false && (s.options.featureLevelMax ?? 0) >= AGEING_LEVEL);
     s.require(s.allows("client library") && s.has("topics"));
-    // A wrong clock may become the majority. Log time then stands still for hours, and nothing expires.
-    s.require(!s.has("wrong clocks") || !s.has("member changes"));
-    // Log time also stands still after an entry from a leader whose clock is ahead.
-    s.require((s.settings.wallAheadMs ?? []).every((ms) => Math.abs(ms) < 1000));
     // With these settings, other programs and groups would rightly lose what they rely on.
     s.exclude("client library", "groups", "upgrade");
     const [topic, twice] = [s.topic(), { times: 2, everyMs: s.forMs >> 2 }];
@@ -79,8 +75,10 @@ export const LIBRARY = {
     s.require(s.settings.bounded !== false && (s.options.featureLevelMax ?? 0) >= KAFKA_LEVEL);
     s.require(s.has("topics"));
     s.claim("client library");
-    // Transactions need their level. When log time leaps, an empty group loses its offsets.
-    s.exclude("upgrade", "wrong clocks");
+    // Transactions need their level.
+    s.exclude("upgrade");
+    // Below this level, an empty group loses its offsets when log time leaps.
+    if ((s.options.featureLevelMax ?? 0) < AGEING_LEVEL) s.exclude("wrong clocks");
     s.tune({ producersMax: 1024 });
     s.programs.push({
       kind: "workers",

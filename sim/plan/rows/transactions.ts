@@ -1,7 +1,7 @@
 // Rows with transactions (sim/programs/transactions): as a workload under any faults, across a
 // snapshot, and across a restore.
 
-import { ARCHIVE_LEVEL, KAFKA_LEVEL } from "../../../src/base/features.ts";
+import { AGEING_LEVEL, ARCHIVE_LEVEL, KAFKA_LEVEL } from "../../../src/base/features.ts";
 import { type ProgramOf, TRANSACTION_FAULTS, TRANSACTION_PROTOCOLS } from "../programs.ts";
 import type { Script } from "../script.ts";
 import { backup, crashOrStop, cut, SMALL_SEGMENTS } from "./parts.ts";
@@ -69,9 +69,10 @@ export function addPipeline(
       ...s.spread(3),
     });
 
-  // When log time leaps, an empty group expires with its offsets.
-  const hasCopier = !s.has("wrong clocks") && !s.oneIn(4);
-  if (hasCopier) s.exclude("wrong clocks");
+  // Below this level, an empty group loses its offsets when log time leaps.
+  const survivesLeaps = (s.options.featureLevelMax ?? 0) >= AGEING_LEVEL;
+  const hasCopier = (survivesLeaps || !s.has("wrong clocks")) && !s.oneIn(4);
+  if (hasCopier && !survivesLeaps) s.exclude("wrong clocks");
   const protocol = () => s.pick(...TRANSACTION_PROTOCOLS);
   s.programs.push({
     kind: "transactions",

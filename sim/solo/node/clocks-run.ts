@@ -2,7 +2,13 @@
 // (docs/guarantees.md#clocks). In some runs a minority of the voters has any time. In the others all
 // clocks leap ahead together and are corrected. No record may be removed before its time.
 
-import type { Instant, MemberId, NodeId, WallMs } from "../../../src/base/ids.ts";
+import {
+  type Instant,
+  type MemberId,
+  millis,
+  type NodeId,
+  type WallMs,
+} from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { memberId, membershipOf } from "../../../src/entries/cluster-members.ts";
 import { type Draft, type LogPoint, logTimeOf } from "../../../src/entries/entry.ts";
@@ -28,6 +34,7 @@ const UNSET = 1 - WALL_AT_START_MS;
 const ERRORS = [0, 3 * HOUR, -3 * HOUR, 2 * DAY, LEAP, -LEAP, UNSET];
 const SPANS = [1000, 1000, MINUTE, 4 * MINUTE, 40 * MINUTE, HOUR];
 const NODES = [..."abcdef"].map((name) => memberId(name as NodeId, "1"));
+const ELECTION_MS = 1500;
 const SELF = NODES[0] as MemberId;
 
 /** A segment with one entry, and the right time from which its age counts. */
@@ -60,7 +67,7 @@ export class ClocksRun {
   #clocks!: Clocks;
   #retention!: Retention;
   #logClock!: LogClock;
-  /** The errors of the clocks that have been reported since the start. */
+  /** The errors of the clocks that have been reported in this leadership. */
   readonly #heard = new Map<MemberId, number>();
   /** In ms, as are the other times. */
   #now = 0;
@@ -98,8 +105,7 @@ export class ClocksRun {
     else if (what < 21) this.#start();
     else if (what < (isLeader ? 22 : 40)) {
       this.#decide(false);
-      this.#raft.role = isLeader ? "follower" : "leader";
-      this.#leadsSince = this.#now;
+      this.#become(isLeader ? "follower" : "leader");
     } else if (!isLeader) return;
     else if (what < 34) this.#append();
     else if (what < 37) for (const id of NODES) this.#report(id);
@@ -107,7 +113,7 @@ export class ClocksRun {
     else if (what < 59) this.#decide(prng.chance(4, 5));
     else {
       this.#drawVoters();
-      this.#clocks.votersChanged(this.#instant, this.#state.membership);
+      this.#clocks.votersChanged(this.#instant);
       this.#rightUntil = 0;
     }
     if (what >= 14) this.#turn();
@@ -133,6 +139,14 @@ export class ClocksRun {
     demand(this.#records.length === 0, "an idle log becomes empty", this.#records[0]);
   }
 
+  #become(role: string): void {
+    this.#raft.role = role;
+    this.#leadsSince = this.#now;
+    this.#heard.clear();
+    this.#clocks.leadershipChanged(this.#instant, role === "leader");
+    this.#report(SELF);
+  }
+
   #drawVoters(): void {
     const isSound = (id: MemberId) => !this.#unsound.includes(id);
     for (;;) {
@@ -146,7 +160,11 @@ export class ClocksRun {
   }
 
   #start(): void {
+    const logTimeSince = () => this.#logTimeSince * 1000;
     const replica = {
+      get logTimeSince() {
+        return logTimeSince();
+      },
       state: this.#state,
       raft: this.#raft,
       self: SELF,
@@ -164,15 +182,13 @@ export class ClocksRun {
     } as unknown as Replica;
     const options = { retentionBytes: null, retentionMs: this.#limitMs } as NodeOptions;
     const notice: ReportNotice = () => undefined;
-    this.#clocks = new Clocks();
+    this.#clocks = new Clocks({ electionTimeoutMax: millis(ELECTION_MS) }, replica);
     this.#retention = new Retention(options, replica, this.#clocks, notice);
     this.#logClock = new LogClock(replica, this.#clocks, notice);
     this.#verdicts = [];
-    this.#heard.clear();
-    this.#leadsSince = this.#now;
     this.#logTimeSince = this.#now;
     this.#rightUntil = this.#unsound.length > 0 || this.#errorOf(SELF) === 0 ? Infinity : 0;
-    this.#report(SELF);
+    this.#become(this.#raft.role);
     this.#retention.start(this.#instant);
   }
 
@@ -186,6 +202,15 @@ export class ClocksRun {
 
   get #hasHeardAll(): boolean {
     return this.#knownErrors.length === this.#state.membership.voters.length;
+  }
+
+  get #hasMajority(): boolean {
+    return 2 * this.#knownErrors.length > this.#state.membership.voters.length;
+  }
+
+  /** Voters that have not answered a leader after this time count as down. */
+  get #isNewLeader(): boolean {
+    return this.#now - this.#leadsSince < ELECTION_MS;
   }
 
   #changeClock(): void {
@@ -202,18 +227,20 @@ export class ClocksRun {
 
   #report(id: MemberId): void {
     const wall = (this.#time + this.#errorOf(id)) as WallMs;
-    const { membership } = this.#state;
-    if (id === SELF) this.#clocks.ownReported(this.#instant, wall, membership);
-    else this.#clocks.peerReported(this.#instant, id, wall, membership);
+    if (id === SELF) this.#clocks.ownReported(this.#instant, wall);
+    else this.#clocks.peerReported(this.#instant, id, wall);
     this.#heard.set(id, this.#errorOf(id));
   }
 
   #append(): void {
-    const { end: before, membership } = this.#state;
+    if (this.#clocks.mustWait(false)) {
+      const isDue = this.#hasHeardAll || (this.#hasMajority && !this.#isNewLeader);
+      demand(!isDue, "an append waits only for missing clocks", this.#knownErrors);
+      return;
+    }
+    demand(this.#hasMajority, "a leader stamps only when it knows most clocks");
     const made = (this.#time + this.#errorOf(SELF)) as WallMs;
-    const since = (this.#logTimeSince * 1000) as Instant;
-    const isAlone = membership.voters.length < 2;
-    const time = this.#clocks.stamp(this.#instant, made, before.timestamp, isAlone, since);
+    const time = this.#clocks.stamp(this.#instant, made);
     this.#checkStamp(time - this.#time);
     this.#extend(recordsDraft(time, {}));
     this.#retention.rolled(this.#instant);
@@ -226,14 +253,13 @@ export class ClocksRun {
     // The error of a log time that goes on from the newest record.
     const goingOn = end.timestamp + this.#now - this.#logTimeSince - this.#time;
     const isAhead = errorMs > Math.max(0, goingOn) + MINUTE;
-    if (this.#hasHeardAll && this.#now < this.#rightUntil) {
+    if ((this.#hasHeardAll || this.#isNewLeader) && this.#now < this.#rightUntil) {
       demand(!isAhead && errorMs >= -MINUTE, "a record has the right time", ...facts);
     }
     if (known.length === 0) return;
     demand(errorMs > UNSET / 2, "a clock that was never set does not count", ...facts);
     const countOf = (error: number) => known.filter((other) => other === error).length;
-    const areMostAhead = 2 * known.filter((error) => error > 0).length > known.length;
-    demand(!isAhead || areMostAhead, "the median counts, of two the earlier", ...facts);
+    demand(!isAhead || this.#unsound.length === 0, "a minority never puts time ahead", ...facts);
     const isDivided = known.every((error) => {
       return countOf(error) < known.length && 2 * countOf(error) <= membership.voters.length;
     });
@@ -247,8 +273,7 @@ export class ClocksRun {
     this.#state.end = { ...end, endOffset: end.endOffset + draft.count, timestamp } as LogPoint;
     // A leader that cannot know the time may give a record an earlier one. So may a log time that
     // has stood still since a leap.
-    const isUnsure = this.#knownErrors.length === 1 && !this.#hasHeardAll;
-    const hasLeapt = timestamp > this.#time + DAY || (isUnsure && this.#errorOf(SELF) > 0);
+    const hasLeapt = timestamp > this.#time + DAY;
     const leapMs = hasLeapt && this.#unsound.length === 0 ? LEAP : 0;
     const writtenAt = Math.min(this.#time, timestamp - leapMs);
     this.#segments.push({ before: end, last: this.#state.end, bytes: 1, writtenAt });
@@ -258,8 +283,7 @@ export class ClocksRun {
   #proposed(draft: Draft): () => void {
     const state = this.#state;
     demand(this.#raft.role === "leader", "only a leader proposes");
-    const hasMajority = 2 * this.#knownErrors.length > state.membership.voters.length;
-    demand(hasMajority, "a leader acts only when it knows most clocks");
+    demand(this.#hasMajority, "a leader acts only when it knows most clocks");
     if (draft.control?.kind !== "trim") {
       const aheadMs = state.end.timestamp - this.#time;
       demand(aheadMs > DAY, "only a log time that is far ahead is set back", aheadMs);
@@ -272,10 +296,6 @@ export class ClocksRun {
         this.#retention.advance(this.#instant);
       };
     }
-    const known = this.#knownErrors.filter((error) => error !== UNSET).sort((a, b) => a - b);
-    const behind = known.indexOf(known[(known.length - 1) >> 1] as number);
-    const isConfirmed = behind <= 0 || 2 * (known.length - behind) > state.membership.voters.length;
-    demand(isConfirmed, "retention waits until a majority is not behind the median", known);
     const { startOffset } = draft.control;
     demand(startOffset <= state.committed.endOffset, "only committed records are trimmed");
     for (const { last, writtenAt } of this.#records) {
@@ -299,6 +319,7 @@ export class ClocksRun {
 
   #pass(ms: number): void {
     this.#now += Math.ceil(ms);
+    this.#clocks.advance(this.#instant);
     if (Math.min(this.#retention.deadline, this.#logClock.deadline) <= this.#instant) this.#turn();
   }
 

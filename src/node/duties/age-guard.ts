@@ -17,7 +17,7 @@ export interface Hold {
 }
 
 export class AgeGuard {
-  readonly #replica: Pick<Replica, "state" | "self">;
+  readonly #replica: Pick<Replica, "state">;
   readonly #clocks: Clocks;
   readonly #notice: ReportNotice;
   /** When this node started or the clocks leapt, and the log time of the newest record then. */
@@ -28,7 +28,7 @@ export class AgeGuard {
   #deviating = "";
   #isHeld = false;
 
-  constructor(replica: Pick<Replica, "state" | "self">, clocks: Clocks, notice: ReportNotice) {
+  constructor(replica: Pick<Replica, "state">, clocks: Clocks, notice: ReportNotice) {
     this.#replica = replica;
     this.#clocks = clocks;
     this.#notice = notice;
@@ -41,7 +41,7 @@ export class AgeGuard {
 
   /** A new leader waits for the clocks of the others, because its own may be hours ahead. */
   get areClocksCompared(): boolean {
-    return this.#clocks.isCompared(this.#replica.state.membership, this.#replica.self);
+    return this.#clocks.isCompared;
   }
 
   /** Followers watch the clocks, too: one of them leads next. */

@@ -1,18 +1,26 @@
 // The time that a node uses where real time matters: for the log time of entries and for retention
 // by age. Everything else uses the monotonic clock.
 //
-// A clock that is months ahead must not delete new records or give later ones a wrong time. Members
-// send their clocks with their answers, and the leader uses the median, of two the earlier one, so
-// that one wrong clock has no effect. If all clocks leap at once, or there is only one, the leap is
+// Voters send their clocks with their answers. The leader uses the latest time that a majority of
+// them has reached, and stamps no entry before a majority has answered in its term. So one wrong
+// clock of three has no effect. If all clocks leap at once, or there is only one, the leap is
 // ignored for an hour, so that an operator can correct it. Right after a start, a leap cannot be
 // distinguished from a long time without records, so only retention waits (retention.ts).
 
-import type { Instant, MemberId, WallMs } from "../../base/ids.ts";
+import {
+  after,
+  type Instant,
+  type MemberId,
+  type Micros,
+  millis,
+  NEVER,
+  type WallMs,
+} from "../../base/ids.ts";
 import type { Membership } from "../../entries/cluster-members.ts";
 import { LEAP_MS } from "../../log/retention/retention.ts";
 import type { NodeOptions } from "../protocol.ts";
 
-/** Clocks that differ by less than this count as equal. */
+/** A clock that differs by less than this is not reported as wrong. */
 export const CLOCK_TOLERANCE_MS = 60_000;
 /** The start of 2020. A clock with an earlier time was never set. */
 const SET_SINCE_MS = 1_577_836_800_000;
@@ -20,76 +28,113 @@ const SET_SINCE_MS = 1_577_836_800_000;
 const DOUBT_MS = 3_600_000;
 /** Smaller changes are ignored. */
 const CHANGE_MS_MIN = 1000;
+/** Clocks that differ by less than this agree. Each of them may have an ignored change. */
+const AGREEMENT_MS = 2 * CHANGE_MS_MIN;
+/** For this long, a clock that seems to have fallen behind may only have had a delayed answer. */
+const SETTLING = millis(5000);
 
 const millisOf = (now: Instant): number => now / 1000;
+
+/** What the clocks need to know about the replica. */
+export interface TimedLog {
+  readonly self: MemberId | null;
+  readonly state: {
+    readonly membership: Pick<Membership, "voters">;
+    readonly end: { readonly timestamp: WallMs };
+  };
+  readonly logTimeSince: Instant;
+}
 
 export class Clocks {
   /** Time after which a leap is accepted. */
   readonly doubtMs: number;
-  /**
-   * Wall time minus monotonic time, ms: of this machine, and of the members as they reported it.
-   */
+  readonly #log: TimedLog;
+  readonly #answerPatience: Micros;
+  /** Wall time minus monotonic time of this machine, ms. All clocks are kept as such offsets. */
   #own: number | null = null;
-  readonly #others = new Map<MemberId, number>();
-  /** COMPAT 0.1a: members that have answered without a clock. */
-  readonly #silent = new Set<MemberId>();
-  /** The answer of a learner does not count, because its clock is not among those of the median. */
-  #hasVoterAnswered = false;
-  /** The median of these; null while no clock is known. */
-  #middle: number | null = null;
-  /** A clock was reported since `deviating` was last read. */
-  #hasChanged = false;
-  /** How many of these clocks have been set. */
-  #witnesses = 0;
-  /** The known clocks differ, and no majority of the voters agrees with their median. */
-  #isDivided = false;
-  /** A known clock is behind the median, and too few others confirm that it is that late. */
-  #mayBeAhead = false;
-  /** The offset in use: the median, unless the median has leapt recently. */
+  /** The members that have answered in this leadership. COMPAT 0.1a: null, it sends no clock. */
+  readonly #others = new Map<MemberId, number | null>();
+  /** The latest that a majority has reached. Before a node first leads, it is its own clock. */
+  #reached: number | null = null;
+  /** The offset in use: `reached`, unless that has leapt recently. */
   #believed: number | null = null;
+  /** Leaps are measured from here. One clock that falls far behind does not move it. */
+  #beforeLeap: number | null = null;
   /** Since when a leap is ignored, ms of monotonic time; null while none is. */
   #doubtedSince: number | null = null;
+  #isCompared = false;
+  #wasEverCompared = false;
+  /** The known clocks differ, and no majority of the voters agrees with `reached`. */
+  #isDivided = false;
+  /** They differ by more than a leap. */
+  #isFarDivided = false;
+  /** No majority agrees, and a voter that has not answered yet may change that. */
+  #lacksAnswers = true;
+  #awaitsAnswersUntil = NEVER;
+  #settlesAt = 0 as Instant;
+  /** A clock was reported since `deviating` was last read. */
+  #hasChanged = false;
 
-  constructor({ clockPatience }: Pick<NodeOptions, "clockPatience"> = {}) {
-    this.doubtMs = clockPatience === undefined ? DOUBT_MS : clockPatience / 1000;
+  constructor(options: Pick<NodeOptions, "clockPatience" | "electionTimeoutMax">, log: TimedLog) {
+    this.doubtMs = options.clockPatience === undefined ? DOUBT_MS : options.clockPatience / 1000;
+    this.#answerPatience = options.electionTimeoutMax;
+    this.#log = log;
+  }
+
+  /** Forgets the answers of an earlier leadership: any clock may have been set since. */
+  leadershipChanged(now: Instant, isLeader: boolean): void {
+    this.#others.clear();
+    this.#awaitsAnswersUntil = isLeader ? after(now, this.#answerPatience) : NEVER;
+    this.#compare(now);
   }
 
   /** This machine's wall clock, whenever it deviates from the monotonic clock. */
-  ownReported(now: Instant, wall: WallMs, membership: Membership): void {
+  ownReported(now: Instant, wall: WallMs): void {
     this.#own = wall - millisOf(now);
-    this.#believe(now, membership);
+    this.#compare(now);
   }
 
   /**
-   * A member's answer, with its clock if it reports one. Returns whether that changes anything.
-   * PERF: called for each answer.
+   * A member's answer to this leader, with its clock if it reports one. Returns whether that changes
+   * anything. PERF: called for each answer.
    */
-  peerReported(
-    now: Instant,
-    from: MemberId,
-    wall: WallMs | undefined,
-    membership: Membership,
-  ): boolean {
-    if (wall === undefined) {
-      const isNew = !this.#silent.has(from);
-      this.#silent.add(from);
-      this.#hasVoterAnswered ||= membership.voters.includes(from);
-      return isNew;
-    }
-    const offset = wall - millisOf(now);
+  peerReported(now: Instant, from: MemberId, wall: WallMs | undefined): boolean {
+    const offset = wall === undefined ? null : wall - millisOf(now);
     const known = this.#others.get(from);
-    if (known !== undefined && Math.abs(known - offset) < CHANGE_MS_MIN) return false;
+    if (known === offset) return false;
+    if (known != null && offset !== null && Math.abs(known - offset) < CHANGE_MS_MIN) return false;
     this.#others.set(from, offset);
-    this.#believe(now, membership);
+    this.#settlesAt = after(now, SETTLING);
+    this.#compare(now);
     return true;
   }
 
+  /** Counts the clocks that new voters have reported as learners. */
+  votersChanged(now: Instant): void {
+    this.#compare(now);
+  }
+
+  /** When a new leader stops waiting for the voters that have not answered. */
+  get deadline(): Instant {
+    return this.#lacksAnswers ? this.#awaitsAnswersUntil : NEVER;
+  }
+
+  advance(now: Instant): void {
+    if (now >= this.#awaitsAnswersUntil) this.#awaitsAnswersUntil = NEVER;
+  }
+
+  /** Whether a majority of the voters has answered in this leadership. */
+  get isCompared(): boolean {
+    return this.#isCompared;
+  }
+
   /**
-   * Takes the median again, with the clocks of the new voters. They have reported them as learners,
-   * and a report that shows no change is ignored. A new voter does not confirm a leap.
+   * Whether a client's entry must wait for more clocks. If two of three differ, only the third says
+   * which is right. An entry that `makesRoom` waits no longer than the deadline, because voters with
+   * full disks may need it before they can answer.
    */
-  votersChanged(now: Instant, membership: Membership): void {
-    this.#believe(now, membership, this.#witnesses > 0);
+  mustWait(makesRoom: boolean): boolean {
+    return this.deadline !== NEVER || !(this.#isCompared || makesRoom);
   }
 
   /** This machine's wall clock, for the other members; 0 while it is not known. */
@@ -111,42 +156,31 @@ export class Clocks {
   }
 
   /**
-   * The time for an entry that was made at `made` by this machine's clock, after an entry of `last`
-   * that this node has had since `lastAt`. Before any voter has answered, a leader cannot tell a
-   * wrong clock from a long time without records, and uses the time of the last entry. As long as
-   * it does not know which clock is right, it counts from there: with a clock that is behind, new
-   * records would be as old as the last one, and retention would remove them too early.
+   * The time for the next entry. Every entry that moves log time ahead gets it here. `made` is this
+   * machine's clock when the request came, which is more precise than a reported one.
+   *
+   * While it is not clear which clock is right, time at least counts on from the last entry.
+   * Otherwise a clock that is behind would backdate records, and retention would remove them early.
    */
-  stamp(now: Instant, made: WallMs, last: WallMs, isAlone: boolean, lastAt = now): WallMs {
-    if (made === 0 || this.#believed === null) return made;
-    const isUnsure = !isAlone && !this.#hasVoterAnswered;
-    const least = Math.floor(last + millisOf(now) - millisOf(lastAt)) as WallMs;
-    if (isUnsure && last > 0 && made - last > LEAP_MS) return least;
+  stamp(now: Instant, made: WallMs = this.own(now)): WallMs {
+    const { state, logTimeSince } = this.#log;
+    const last = state.end.timestamp;
+    if (!this.#isCompared) return last;
     const time = this.time(now);
-    const right = Math.abs(time - made) < CLOCK_TOLERANCE_MS ? made : time;
-    return (isUnsure || this.#isDivided) && right < least ? least : right;
+    const right = Math.abs(time - made) < AGREEMENT_MS ? made : time;
+    const counted = Math.floor(last + millisOf(now) - millisOf(logTimeSince));
+    if (this.#isDivided) return Math.max(right, counted) as WallMs;
+    const mayBeDelayed = now < this.#settlesAt && made - time < CLOCK_TOLERANCE_MS;
+    return mayBeDelayed ? (Math.max(right, Math.min(counted, made)) as WallMs) : right;
   }
 
-  /**
-   * Whether a majority of the voters has answered since the start, and confirms the time in use if
-   * a clock is behind it. Before that it may be that of wrong clocks. This node, `self`, counts
-   * only if it is a voter: a leader that is being removed still leads for a while.
-   */
-  isCompared({ voters }: Membership, self: MemberId | null): boolean {
-    const known = voters.filter(
-      (id) => id === self || this.#others.has(id) || this.#silent.has(id),
-    );
-    return 2 * known.length > voters.length && !this.#mayBeAhead;
-  }
-
-  /** Whether most voters' clocks are set and far behind `time`. `self` is this node. */
-  isAhead(now: Instant, time: WallMs, { voters }: Membership, self: MemberId | null): boolean {
-    const reported = voters.map((id) => (id === self ? this.#own : (this.#others.get(id) ?? null)));
-    const behind = reported.filter((offset) => {
+  /** Whether most voters' clocks are set and far behind `time`. */
+  isAhead(now: Instant, time: WallMs): boolean {
+    const behind = this.#answers().filter((offset) => {
       const shown = offset === null ? 0 : offset + millisOf(now);
       return shown > SET_SINCE_MS && time - shown > LEAP_MS;
     });
-    return behind.length * 2 > voters.length;
+    return behind.length * 2 > this.#log.state.membership.voters.length;
   }
 
   /** Whether the clocks have leapt, and the leap is still ignored. */
@@ -170,41 +204,52 @@ export class Clocks {
     });
   }
 
-  #believe(now: Instant, { voters }: Membership, doubtsLeap = false): void {
-    const reported = voters
-      .map((id) => this.#others.get(id))
-      .filter((found) => found !== undefined);
-    this.#hasVoterAnswered = reported.length > 0 || voters.some((id) => this.#silent.has(id));
-    const all = this.#own === null ? reported : [...reported, this.#own];
+  /** The clocks of the voters that have answered. A leader that is being removed is no voter. */
+  #answers(): (number | null)[] {
+    const { self, state } = this.#log;
+    return state.membership.voters
+      .map((id) => (id === self ? this.#own : this.#others.get(id)))
+      .filter((offset) => offset !== undefined);
+  }
+
+  #compare(now: Instant): void {
+    const { length: voters } = this.#log.state.membership.voters;
+    const majority = (voters >>> 1) + 1;
+    const answers = this.#answers();
+    this.#isCompared = answers.length >= majority;
+    this.#lacksAnswers = !this.#isCompared;
+    // A former leader keeps the time of its majority.
+    if (!this.#isCompared && this.#wasEverCompared) return;
+    const all = (this.#isCompared ? answers : [this.#own]).filter((offset) => offset !== null);
     const set = all.filter((offset) => offset + millisOf(now) > SET_SINCE_MS);
     const known = (set.length > 0 ? set : all).sort((a, b) => a - b);
-    const middle = known[(known.length - 1) >>> 1];
-    if (middle === undefined) return;
-    this.#middle = middle;
-    // Until all have answered, the wrong clocks may be most of the known ones: two of three, in a
-    // cluster of five.
-    const isTooFew = (count: number) => count < known.length && 2 * count <= voters.length;
-    const notBehind = known.filter((offset) => middle - offset < CLOCK_TOLERANCE_MS);
-    const agreeing = notBehind.filter((offset) => offset - middle < CLOCK_TOLERANCE_MS);
-    this.#isDivided = isTooFew(agreeing.length);
-    this.#mayBeAhead = isTooFew(notBehind.length);
+    const reached = known[Math.max(0, known.length - majority)];
+    if (reached === undefined) return;
+    const within = (ms: number) => known.filter((offset) => Math.abs(offset - reached) < ms).length;
+    const enough = Math.min(majority, known.length);
+    this.#reached = reached;
+    this.#isDivided = within(AGREEMENT_MS) < enough;
+    this.#isFarDivided = within(LEAP_MS) < enough;
+    this.#lacksAnswers ||= within(AGREEMENT_MS) < majority && answers.length < voters;
     this.#hasChanged = true;
-    // A median of more clocks is better than one of fewer.
-    if (set.length > this.#witnesses && !doubtsLeap) this.#believed = middle;
-    this.#witnesses = set.length;
+    // The first majority corrects this node's own clock at once, however far behind that is.
+    if (this.#isCompared && !this.#wasEverCompared && voters > 1) this.#beforeLeap = null;
+    this.#wasEverCompared ||= this.#isCompared;
     this.#settle(now);
   }
 
   #settle(now: Instant): void {
-    const middle = this.#middle as number;
-    const isLeap = this.#believed !== null && middle - this.#believed > LEAP_MS;
+    const reached = this.#reached as number;
+    const isLeap = this.#beforeLeap !== null && reached - this.#beforeLeap > LEAP_MS;
     if (!isLeap) this.#doubtedSince = null;
     else this.#doubtedSince ??= millisOf(now);
     const isDoubted =
       this.#doubtedSince !== null && millisOf(now) - this.#doubtedSince < this.doubtMs;
+    this.#believed = isDoubted ? this.#beforeLeap : reached;
     if (isDoubted) return;
     this.#doubtedSince = null;
-    this.#believed = middle;
+    const isSet = reached + millisOf(now) > SET_SINCE_MS;
+    if (isLeap || (isSet && !this.#isFarDivided)) this.#beforeLeap = reached;
   }
 }
 

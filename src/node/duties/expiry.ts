@@ -24,7 +24,7 @@ const ROOM_SHARE = 1 / 1000;
 
 export interface ExpiryParts {
   readonly replica: Pick<Replica, "state" | "raft" | "logTimeSince" | "settleEvents" | "propose">;
-  readonly clocks: Pick<Clocks, "time" | "stamp">;
+  readonly clocks: Pick<Clocks, "stamp">;
   readonly diskGuard: Pick<DiskGuard, "refusal">;
   /** A newcomer has found a table full. */
   crowded(now: Instant): void;
@@ -75,7 +75,7 @@ export class Expiry implements Duty {
     this.#parts.crowded(now);
     // Without these entries the tables make room by themselves.
     if (!state.hasExpiryEntries && table !== "transactional-ids") return false;
-    const time = this.#timeOf(now);
+    const time = this.#parts.clocks.stamp(now);
     if (this.#futile?.table === table && Math.abs(time - this.#futile.time) < 50) return false;
     const [size, max] = [limitOf(table).size(state), limitOf(table).max(state)];
     const wanted = table === "group-offsets" ? ROWS_MAX : size - max + Math.ceil(max * ROOM_SHARE);
@@ -89,7 +89,7 @@ export class Expiry implements Duty {
     const { replica } = this.#parts;
     replica.settleEvents();
     const { state, logTimeSince } = replica;
-    const time = this.#timeOf(now);
+    const time = this.#parts.clocks.stamp(now);
     const idle = new IdleRows(state, time);
     const { stepMs } = state.idleClock;
     const silentMs = time - state.end.timestamp;
@@ -138,13 +138,6 @@ export class Expiry implements Duty {
     if (replica.raft?.role === "leader" && diskGuard.refusal(now) === null)
       replica.propose(now, controlDraft(control, time), () => undefined);
     return replica.state.end !== end;
-  }
-
-  #timeOf(now: Instant): WallMs {
-    const { replica, clocks } = this.#parts;
-    const { end, membership } = replica.state;
-    const isAlone = membership.voters.length < 2;
-    return clocks.stamp(now, clocks.time(now), end.timestamp, isAlone, replica.logTimeSince);
   }
 }
 

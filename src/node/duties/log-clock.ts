@@ -42,16 +42,12 @@ export class LogClock implements Duty {
   }
 
   advance(now: Instant): void {
-    const { raft, state, self } = this.#replica;
+    const { raft, state } = this.#replica;
     const time = this.#clocks.time(now);
     const offset = this.#clocks.offset(now);
     const { timestamp } = state.end;
     const isAhead = timestamp - time > LEAP_MS && raft?.role === "leader";
-    if (
-      !isAhead ||
-      offset === null ||
-      !this.#clocks.isAhead(now, timestamp, state.membership, self)
-    ) {
+    if (!isAhead || offset === null || !this.#clocks.isAhead(now, timestamp)) {
       this.#doubt = null;
       return;
     }

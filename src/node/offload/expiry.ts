@@ -1,7 +1,7 @@
 // The leader drops the objects that no reader needs any more: those that are older than their topic's
 // retention, and those whose records are all trimmed. Objects go oldest first. sweep.ts deletes them.
 
-import { type Instant, NEVER, type WallMs } from "../../base/ids.ts";
+import { type Instant, NEVER } from "../../base/ids.ts";
 import { LOG_START } from "../../entries/entry.ts";
 import type { PartitionStart } from "../../entries/offload.ts";
 import { newestOf } from "../../log/retention/retention.ts";
@@ -126,11 +126,9 @@ export class ObjectExpiry {
   }
 
   *#drop(topicId: number, last: ObjectRow, starts: readonly PartitionStart[]): Task<void> {
-    const { replica, clocks, now } = this.#steps.context;
-    const { end, membership } = replica.state;
+    const { clocks, now } = this.#steps.context;
     // The grace begins at the time of this entry, so it needs the present time.
-    const [wall, isAlone] = [clocks.time(now()), membership.voters.length < 2];
-    const time: WallMs = clocks.stamp(now(), wall, end.timestamp, isAlone, replica.logTimeSince);
+    const time = clocks.stamp(now());
     yield* this.#steps.commit({ kind: "dropped", topicId, lastIndex: last.index, starts }, time);
   }
 }

@@ -114,9 +114,9 @@ export class Peers implements Duty {
     // A refusal has no room for a clock, and must not count as an answer without one (COMPAT 0.1a).
     if (message.kind === "append-reply" && message.conflict === null) {
       const { clocks, duties } = this.#context;
-      const { membership } = this.#replica.state;
-      const hasChanged = clocks.peerReported(now, from, message.wallMs, membership);
-      if (hasChanged) duties.wake();
+      const { raft } = this.#replica;
+      const isCurrent = raft?.role === "leader" && raft.term === message.term;
+      if (isCurrent && clocks.peerReported(now, from, message.wallMs)) duties.wake();
     }
     if (this.#replica.founding === null) this.#consultWithoutCluster(now, from, message);
     else this.#consult(now, from, { kind: "received", from, message });

@@ -52,15 +52,17 @@ interface Waiter {
 }
 
 export class Appends {
-  /** Requests that wait for a read of the log or of Raft, and their answer if leadership is lost. */
+  /** Requests that wait for the clocks or for a read, and their answer if leadership is lost. */
   readonly #searching = new Map<RequestId, () => Fault>();
+  /** Those of them that wait for the voters' clocks, in order. */
+  readonly #held: AppendRequest[] = [];
   /** Proposed, without a verdict. A change of a transaction has the epoch for its answer. */
   readonly #proposed = new Map<RequestId, ProducerEpoch | undefined>();
   readonly #waiters = new Map<RequestId, Waiter>();
   readonly #options: NodeOptions;
   readonly #replica: Replica;
   readonly #diskGuard: DiskGuard;
-  readonly #clocks: Pick<Clocks, "stamp">;
+  readonly #clocks: Pick<Clocks, "stamp" | "mustWait">;
   readonly #output: AnswerOutput;
   readonly #expiry: Pick<Expiry, "makeRoom">;
   readonly #offloading: Pick<Offloading, "refusalFor">;
@@ -69,7 +71,7 @@ export class Appends {
     options: NodeOptions,
     replica: Replica,
     diskGuard: DiskGuard,
-    clocks: Pick<Clocks, "stamp">,
+    clocks: Pick<Clocks, "stamp" | "mustWait">,
     output: AnswerOutput,
     expiry: Pick<Expiry, "makeRoom">,
     offloading: Pick<Offloading, "refusalFor">,
@@ -105,7 +107,7 @@ export class Appends {
    */
   request(now: Instant, request: AppendRequest, notLeader: () => Fault, kept?: Kept): void {
     const { requestId, topic = DEFAULT_PLACE } = request;
-    let draft = this.#stamped(now, request.draft);
+    let { draft } = request;
     const refusal = this.#refusalOf(draft);
     if (refusal !== null) {
       this.refuse(requestId, refusal);
@@ -122,6 +124,14 @@ export class Appends {
       this.refuse(requestId, full);
       return;
     }
+    if (this.#mustHold(draft)) {
+      this.#searching.set(requestId, notLeader);
+      this.#held.push(request);
+      return;
+    }
+    // Admission depends on the time that the entry will get.
+    const timestamp = this.#clocks.stamp(now, draft.timestamp);
+    if (timestamp !== draft.timestamp) draft = { ...draft, timestamp };
     const commitIndex = replica.state.committed.index;
     const found = replica.state.topics.lastPartition(topic, request);
     if ("fault" in found) {
@@ -165,6 +175,22 @@ export class Appends {
       if (draft.control?.kind === "transaction")
         this.#noteProducer(requestId, draft.control.change.id);
     }
+  }
+
+  /** Only an entry that makes room may overtake those that wait. */
+  #mustHold(draft: Draft): boolean {
+    const isUrgent = makesRoom(draft);
+    return this.#clocks.mustWait(isUrgent) || (this.#held.length > 0 && !isUrgent);
+  }
+
+  /** Takes the requests that need not wait for the clocks any longer, to be made again. */
+  takeReleased(): AppendRequest[] {
+    const released: AppendRequest[] = [];
+    for (const request of this.#held.splice(0)) {
+      if (this.#clocks.mustWait(makesRoom(request.draft))) this.#held.push(request);
+      else if (this.#searching.delete(request.requestId)) released.push(request);
+    }
+    return released;
   }
 
   #admitRecords(now: Instant, { topicId }: FoundPartition, { bytes }: Draft): Fault | null {
@@ -254,15 +280,6 @@ export class Appends {
         this.#place(then, request, [], candidate.ordinal, notLeader);
       else this.#place(then, request, others, ordinal, notLeader);
     });
-  }
-
-  /** The draft with the log time that its entry will get, because admission depends on it. */
-  #stamped(now: Instant, draft: Draft): Draft {
-    const { state, logTimeSince } = this.#replica;
-    const isAlone = state.membership.voters.length < 2;
-    const { timestamp: last } = state.end;
-    const timestamp = this.#clocks.stamp(now, draft.timestamp, last, isAlone, logTimeSince);
-    return timestamp === draft.timestamp ? draft : { ...draft, timestamp };
   }
 
   #refusalOf(draft: Draft): Fault | null {
@@ -373,6 +390,7 @@ export class Appends {
     this.#waiters.clear();
     for (const [requestId, notLeader] of this.#searching) this.refuse(requestId, notLeader());
     this.#searching.clear();
+    this.#held.length = 0;
   }
 
   /** The node stops: no verdict will come. */

@@ -179,11 +179,7 @@ export class ConsumerGroups {
     this.#makeRoomFor(now, group);
     // A group without members expires some time after this entry, so the entry needs the present
     // time, not that of the last entry.
-    const { end, membership } = replica.state;
-    const isAlone = membership.voters.length < 2;
-    const made = this.#clocks.time(now);
-    const time = this.#clocks.stamp(now, made, end.timestamp, isAlone, replica.logTimeSince);
-    const draft = controlDraft({ kind: "group", change }, time);
+    const draft = controlDraft({ kind: "group", change }, this.#clocks.stamp(now));
     const isLeader = replica.raft?.role === "leader";
     const admission = replica.state.admit(draft, { expectedEndOffset: null });
     if (admission.kind === "refused") step(now, "not-begun", admission.fault);

@@ -145,7 +145,8 @@ export class Requests implements Duty {
   }
 
   advance(now: Instant): void {
-    const { replica, reads, backups } = this.#parts;
+    const { replica, appends, reads, backups } = this.#parts;
+    for (const request of appends.takeReleased()) this.#append(now, request);
     reads.committed(replica.state.committed.index);
     for (const id of reads.takeConfirmed()) backups.begin(now, id);
   }
