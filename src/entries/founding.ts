@@ -13,7 +13,7 @@ import { getId, getU64, putHex, putU64, viewOf } from "../base/encoding/bytes.ts
 import { isCount, type Term, type WallMs } from "../base/ids.ts";
 
 export interface Founding {
-  /** 32 lower-case hex digits, random. */
+  /** 32 lower-case hex digits, random but for those that a restore inherits (`idAfter`). */
   readonly id: string;
   /** When the cluster was founded. With `madeOf`, it also gives the first term (`firstTermOf`). */
   readonly at: WallMs;
@@ -74,4 +74,22 @@ export function timeOfFirstTerm(term: Term): WallMs {
 /** No record of this term or a later one was lost. COMPAT 0.1c: too high after its restores. */
 export function firstTermOf({ at, madeOf }: Founding): number {
   return madeOf === null ? 0 : Math.ceil((at - TERMS_SINCE_MS) / 1000);
+}
+
+const INHERITED_DIGITS = 18;
+
+/**
+ * The id of a cluster that is restored or recovered from `former`. It ends with the digits that the
+ * id of their first ancestor began with, so Kafka's ids of that cluster's topics can stay the same.
+ */
+export function idAfter(former: Founding | null, random: string): string {
+  if (former === null) return random;
+  const inherited = inheritedDigits(former) ?? former.id.slice(0, INHERITED_DIGITS);
+  return random.slice(0, -INHERITED_DIGITS) + inherited;
+}
+
+/** Null if the cluster was not restored. COMPAT 0.2: also after its restores, which inherit nothing. */
+export function inheritedDigits({ id, madeOf }: Founding): string | null {
+  const digits = id.slice(-INHERITED_DIGITS);
+  return madeOf?.startsWith(digits) || madeOf?.endsWith(digits) ? digits : null;
 }

@@ -16,11 +16,7 @@ import type { DigestCounts } from "./repair/digests.ts";
 import type { Applier } from "./replica/applier.ts";
 import type { Replica } from "./replica.ts";
 
-/**
- * A member that is down stays a Kafka broker for this long. librdkafka caches a group's coordinator
- * for 15 s, and a transaction hangs if that broker vanishes before the client has tried it again.
- * See https://github.com/confluentinc/librdkafka/issues/5511.
- */
+/** The status keeps the Kafka address of a member that is down for this long, for librdkafka. */
 const BROKER_GRACE = millis(30_000);
 
 /** The parts of a node that its status is read from. */

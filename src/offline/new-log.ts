@@ -12,7 +12,7 @@ import {
   type LogPoint,
   pointAfter,
 } from "../entries/entry.ts";
-import { type Founding, timeOfFirstTerm } from "../entries/founding.ts";
+import { type Founding, idAfter, timeOfFirstTerm } from "../entries/founding.ts";
 import type { Checkpoint } from "../log/format/checkpoint.ts";
 import { sealFrame } from "../log/format/frame.ts";
 import type { Identity, LogOptions } from "../log/protocol.ts";
@@ -94,7 +94,7 @@ export class NewLog {
   *end({ checkpoint, ...refounding }: NewEnd): Procedure {
     const hardState = { term: refounding.term, votedFor: null };
     const founding: Founding = {
-      id: this.#foundingId,
+      id: idAfter(this.#former ?? null, this.#foundingId),
       at: timeOfFirstTerm(refounding.term),
       clusterId: this.identity.clusterId,
       isNamedLater: false,

@@ -321,7 +321,7 @@ export type Answer =
       /** Where the partitions of the answer belong. */
       readonly places: readonly PartitionPlace[];
       /** The ids of their topics, by name. */
-      readonly topicIds?: ReadonlyMap<string, number>;
+      readonly topicIds?: ReadonlyMap<string, { readonly id: number; readonly createdAt: number }>;
     }
   | {
       readonly kind: "groups";

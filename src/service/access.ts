@@ -216,6 +216,17 @@ export class Access {
   }
 
   /**
+   * For the creation of a topic that exists. Applications ask for that at each start, so the audit log
+   * records no denial of a client that may use the topic.
+   */
+  refusalOfCreatingAgain(caller: Caller, topic: string): Fault | null {
+    const need = topicNeed(topic, "admin");
+    if (this.allows(caller, need) || !this.maySee(caller, topic))
+      return this.refusalOfAct(caller, need);
+    return { code: "permission-denied", subject: this.#subjectOf(caller) ?? "", ...need };
+  }
+
+  /**
    * Null if the client may learn of a topic: if it may do anything with it. The right to describe
    * the cluster is not enough.
    */

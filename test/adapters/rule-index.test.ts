@@ -61,6 +61,7 @@ test.each([
   ["equal names", comparing("r.obj == p.obj").replace("g(r.sub, p.sub)", "r.sub == p.sub")],
   ["a negation", comparing("!starMatch(r.obj, p.obj)")],
   ["a superuser", `${DEFAULT_MODEL.trim()} || r.sub == "ann"`],
+  ["an alternative", `${DEFAULT_MODEL.trim()} || p.sub == "staff"`],
   ["a further term", `${DEFAULT_MODEL.trim()} && r.sub != "ann"`],
   ["denials", DENYING],
   ["only denials", withEffect(DEFAULT_MODEL, "!some(where (p.eft == deny))")],

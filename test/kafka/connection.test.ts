@@ -41,7 +41,7 @@ function setUp(handlerMs = 0, limits: Partial<typeof LIMITS> = {}) {
   const inFlight = { isCrowded: false };
   const broker = new Broker(
     {
-      service: { node: { inFlight } },
+      service: { node: { inFlight }, status: () => null },
       clock: { now: () => now + 1000 * handlerMs * calls.size },
       after: (_: number, task: () => void) => timers.push(task),
     } as unknown as BrokerContext,

@@ -11,6 +11,7 @@ import { BatchChecks } from "../../src/kafka/broker/records/batch-checks.ts";
 import { ConnectionReads, readRoom } from "../../src/kafka/broker/records/connection-reads.ts";
 import { TimeIndex } from "../../src/kafka/broker/records/time-index.ts";
 import { UnstoredBatches } from "../../src/kafka/broker/records/unstored-batches.ts";
+import { StatusHistory } from "../../src/kafka/broker/status-history.ts";
 import {
   decodeResponse,
   encodeRequest,
@@ -69,6 +70,8 @@ export function directClient(service: Lone["service"], run: Lone["run"], hasTime
       clientHost: "127.0.0.1",
       checks: new BatchChecks(context, () => undefined),
       reads,
+      software: "",
+      history: new StatusHistory(context),
       unstored: new UnstoredBatches(),
     };
     const handler = HANDLERS.find((each) => each.api === api);

@@ -1,9 +1,12 @@
 // Every handler, in every version, without each of the rights that it needs.
 
 import { expect, test, vi } from "vitest";
+import { NEW_TOPIC_SETTINGS } from "../../src/entries/topics.ts";
 import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import { Produce } from "../../src/kafka/protocol/record-apis.ts";
+import { AlterConfigs, IncrementalAlterConfigs } from "../../src/kafka/protocol/topic-apis.ts";
+import { Caller } from "../../src/service/caller.ts";
 import { Disconnected } from "./direct-client.ts";
 import { CASES, startWorld } from "./handler-cases.ts";
 import { errorsIn } from "./raw-client.ts";
@@ -62,4 +65,29 @@ test("a denied topic does not stop the others of a request, and closes a connect
     },
   ]);
   await expect(ask(0)).rejects.toThrow(Disconnected);
+});
+
+test.each([AlterConfigs, IncrementalAlterConfigs])(
+  "$name of the brokers is audited",
+  async (api) => {
+    const { ask, notices } = await startWorld();
+    notices.length = 0;
+    const configs = [{ name: "log.retention.ms", value: "60000" }];
+    await ask(api, { resources: [{ resourceType: 4, resourceName: "", configs }] });
+    expect(notices).toMatchObject([{ what: "admin-act", facts: { subject: "root", object: "*" } }]);
+  },
+);
+
+test.each([
+  ["wages", "topic/wages produce", []],
+  ["wages", "topic/other produce", ["denied"]],
+  ["other", "topic/other produce", ["denied"]],
+])("creating %s with only %s is refused, and logs %j", async (name, right, logged) => {
+  const { service, run, rights, notices } = await startWorld();
+  notices.length = 0;
+  rights.add(right);
+  const change = { kind: "create", name, partitions: 1, settings: NEW_TOPIC_SETTINGS } as const;
+  const result = await run(service.topics.change(new Caller("guest"), change));
+  expect(result).toMatchObject({ fault: { code: "permission-denied", action: "admin" } });
+  expect(notices.map(({ what }) => what)).toEqual(logged);
 });

@@ -113,3 +113,11 @@ test("an embedded node advertises its address, and creates no topics by default"
     "advertised.listeners": "PLAINTEXT://[::1]:7",
   });
 });
+
+test("listeners and their protocols may be maps, and a variable is not taken for a host", () => {
+  const maps = { [LISTENERS]: { inside: "127.0.0.1:9092" }, [PROTOCOLS]: { inside: "PLAINTEXT" } };
+  expect(namedOf(maps)?.listeners).toMatchObject([{ name: "INSIDE", port: 9092, hasTls: false }]);
+  expect(() => namedOf({ ...maps, [ADVERTISED]: `INSIDE://\${HOSTNAME}:9092` })).toThrow(
+    "variables",
+  );
+});

@@ -5,6 +5,7 @@ import { SERVICE_OPTIONS } from "../../sim/programs/node-service.ts";
 import { KAFKA_LEVEL } from "../../src/base/features.ts";
 import type { WallMs } from "../../src/base/ids.ts";
 import { after, millis } from "../../src/base/ids.ts";
+import type { Notice } from "../../src/base/notice.ts";
 import { LogService } from "../../src/service/log-service.ts";
 import { runAlone } from "../node/lone-node.ts";
 
@@ -26,10 +27,16 @@ export function loneService(
     rights.has(`${object} ${action}`) ||
     (action === "consume" && allowed.includes(object)) ||
     (action === "produce" && produced.includes(object));
+  const notices: Notice[] = [];
   const clock = { now: () => timeline.now, wall: () => Date.UTC(2030, 0) as WallMs };
   const service = new LogService(
     { ...SERVICE_OPTIONS, recordBytesMax: 1000, batchBytesMax: 10_000 },
-    { authorizer: { allows }, clock, packing: SIM_PACKING, telemetry: { notice: () => undefined } },
+    {
+      authorizer: { allows },
+      clock,
+      packing: SIM_PACKING,
+      telemetry: { notice: (each) => notices.push(each) },
+    },
   );
   service.attach(host);
   /** Lets time pass until `work` is done. */
@@ -46,5 +53,5 @@ export function loneService(
     }
     return result;
   };
-  return { service, host, run };
+  return { service, host, run, notices };
 }

@@ -9,7 +9,7 @@ import { type Environment, ProgramHost, sleep } from "../../sim/programs/program
 import { World } from "../../sim/world.ts";
 import { EMPTY_BYTES } from "../../src/base/encoding/bytes.ts";
 import { brokerIdsOf } from "../../src/kafka/broker/cluster.ts";
-import { Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
+import { ApiVersions, Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import { Fetch } from "../../src/kafka/protocol/record-apis.ts";
 
@@ -60,7 +60,11 @@ async function clusterOf({ context, connect, partsFor, stage }: Environment) {
   await append();
   await until(0);
   expect(computers[LEADER]?.raft?.role).toBe("leader");
-  return { computers, client, socketTo, consumerAt, append, until };
+  const tick = (place: number) =>
+    partsFor(computers[place]?.address ?? "")
+      .findService()
+      ?.broker.expire();
+  return { computers, client, tick, socketTo, consumerAt, append, until };
 }
 
 type Cluster = Awaited<ReturnType<typeof clusterOf>>;
@@ -226,3 +230,29 @@ test("a follower that was removed serves nobody", () =>
       expect(await consumerAt(LEADER)(0)).toEqual({ offsets: [0] });
     },
   ));
+
+test("a member that is cut off stays a broker only for librdkafka, and sends its own clients away", () =>
+  run(cutOff(100_000), async ({ socketTo, until, tick }) => {
+    const seenBy = async (clientSoftwareName: string, version = 12) => {
+      const socket = socketTo(LEADER);
+      await socket.send(
+        ApiVersions,
+        { clientSoftwareName, clientSoftwareVersion: "1" },
+        1000,
+        clientSoftwareName ? 3 : 2,
+      );
+      const metadata = await socket.send(Metadata, { topics: [{ name: "orders" }] }, 1000, version);
+      const offline = metadata?.topics[0]?.partitions[0]?.offlineReplicas.length;
+      return { brokers: metadata?.brokers.length, offline };
+    };
+    expect(await seenBy("", 6)).toEqual({ brokers: 3, offline: 0 });
+    await until(7000);
+    tick(WEST);
+    await until(12_000);
+    expect(await seenBy("kgo")).toEqual({ brokers: 2, offline: 1 });
+    expect(await seenBy("sarama", 6)).toEqual({ brokers: 2, offline: 1 });
+    expect(await seenBy("", 6)).toEqual({ brokers: 2, offline: 2 });
+    expect(await seenBy("confluent-kafka-python")).toEqual({ brokers: 3, offline: 1 });
+    const held = socketTo(WEST).send(Metadata, { topics: [] }, 10_000);
+    expect(await Promise.race([held, sleep(1500).then(() => "still held")])).toBeNull();
+  }));

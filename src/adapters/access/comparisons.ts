@@ -27,7 +27,11 @@ export function comparisonsOf(model: Model): Comparisons {
   const matcher = definitionIn(model, "m");
   const fields = definitionIn(model, "p");
   const isUsual = definitionIn(model, "r") === "sub,obj,act" && /^sub,obj,act(,|$)/.test(fields);
-  const terms = isUsual ? termsOf(matcher) : [];
+  const onlyAllows =
+    fields === "sub,obj,act" && definitionIn(model, "e") === "some(where(p_eft==allow))";
+  // For a superuser every rule matches, and any one of them is enough.
+  const ofRules = onlyAllows ? matcher.replace(/(\|\|r_sub=="[^"]*")+$/, "") : matcher;
+  const terms = isUsual ? termsOf(ofRules) : [];
   const pick = <Kind extends string | null>(kinds: Readonly<Record<string, Kind>>): Kind | null =>
     Object.entries(kinds).find(([term]) => terms.includes(term))?.[1] ?? null;
   const subject = pick({
@@ -44,8 +48,8 @@ export function comparisonsOf(model: Model): Comparisons {
   const isComplete =
     ![subject, object, action].includes(null) &&
     terms.length === 3 &&
-    fields === "sub,obj,act" &&
-    definitionIn(model, "e") === "some(where(p_eft==allow))";
+    onlyAllows &&
+    ofRules === matcher;
   const isEarlierDefault = isComplete && matcher === EARLIER_DEFAULT;
   return { subject, object: isEarlierDefault ? "stars" : object, action, isComplete };
 }

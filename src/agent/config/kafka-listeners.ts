@@ -38,7 +38,7 @@ export const protocolNamed = (name: string): Protocol | undefined =>
 /** Each hello between members carries the addresses. */
 const LISTENERS_MAX = 16;
 
-/** Takes a text with commas or a list, whose items have a name, `separator` and a value. */
+/** Takes a map, or a text with commas or a list whose items have a name, `separator` and a value. */
 function byName<Value>(
   separator: string,
   rule: string,
@@ -46,12 +46,19 @@ function byName<Value>(
 ): z.ZodType<ReadonlyMap<string, Value>> {
   const pattern = new RegExp(`^([\\w-]{1,64})\\s*${separator}\\s*(\\S+)$`);
   return z.unknown().transform((value, context) => {
-    const items = typeof value === "string" ? value.split(",") : value;
+    let items = typeof value === "string" ? value.split(",") : value;
+    if (typeof items === "object" && items !== null && !Array.isArray(items))
+      items = Object.entries(items).map((pair) => pair.join(separator));
     if (!Array.isArray(items) || items.length === 0) return refuse(context, rule);
     if (items.length > LISTENERS_MAX)
       return refuse(context, `expected at most ${LISTENERS_MAX} listeners`);
     const found = new Map<string, Value>();
     for (const item of items) {
+      if (/\$[{(\w]/.test(String(item)))
+        return refuse(
+          context,
+          "Cairn does not expand variables: write the host itself, or let the shell expand it in a flag",
+        );
       const [, typed = "", text = ""] = pattern.exec(String(item).trim()) ?? [];
       const [name, parsed] = [typed.toUpperCase(), parse(text)];
       if (parsed === undefined) return refuse(context, rule);

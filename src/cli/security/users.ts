@@ -1,6 +1,6 @@
 // `cairn users`: edits the file of users that Kafka clients authenticate as.
 
-import { existsSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { createInterface } from "node:readline/promises";
 import { text } from "node:stream/consumers";
 import { replaceFiles } from "../../adapters/disk/durable-files.ts";
@@ -54,7 +54,9 @@ export async function runUsersList({ file, json }: UsersFlags): Promise<void> {
 }
 
 async function writeUsers(file: string, users: Users): Promise<void> {
-  await replaceFiles({ file, content: formatUsers(users), mode: 0o600 }).catch((error: unknown) => {
+  // With a stricter mode the agent might not read the file, and a removed user could still log in.
+  const mode = existsSync(file) ? statSync(file).mode & 0o777 : 0o600;
+  await replaceFiles({ file, content: formatUsers(users), mode }).catch((error: unknown) => {
     throw new CommandError(`--file: cannot write ${file}: ${describeError(error)}`);
   });
 }

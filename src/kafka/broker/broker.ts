@@ -14,6 +14,7 @@ import { HANDLERS } from "./handlers.ts";
 import { type Listener, SOLE_LISTENER } from "./listener.ts";
 import { readRoom } from "./records/connection-reads.ts";
 import { CatchUps } from "./records/rack-reads.ts";
+import { StatusHistory } from "./status-history.ts";
 import { RequestUploads, type UploadLimits } from "./uploads.ts";
 
 export type BrokerLimits = ConnectionLimits & UploadLimits;
@@ -33,6 +34,7 @@ export class Broker {
       limits,
       handlers: new Map(handlers.map((handler) => [handler.api.key, handler])),
       uploads: new RequestUploads(limits),
+      history: new StatusHistory(context),
       catchUps: new CatchUps(context),
       readRoom: readRoom(),
       connections: new Set(),
@@ -46,6 +48,7 @@ export class Broker {
 
   /** Closes connections that have passed a time limit. Call it about once a second. */
   expire(): void {
+    this.#shared.history.update();
     const now = this.#shared.context.clock.now();
     for (const connection of this.#shared.connections) connection.expire(now);
     this.#shared.uploads.evictSlow(now);

@@ -5,15 +5,21 @@ import { splitHostPort } from "../../base/address.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { encodeUtf8 } from "../../base/encoding/utf8.ts";
 import { type Micros, millis } from "../../base/ids.ts";
+import { type Founding, inheritedDigits } from "../../entries/founding.ts";
 import type { TopicInfo } from "../../entries/topics.ts";
 import type { NodeStatus } from "../../ports/client-requests.ts";
 import { inSlices } from "../../service/requests/topics.ts";
+import { isLibrdkafka } from "./client-kinds.ts";
 import { type Call, Disconnect } from "./handler.ts";
 import { addressOn, type Listener, SOLE_LISTENER } from "./listener.ts";
 
 /** Longer than an election, and shorter than the timeouts of clients. */
 const CATCH_UP = millis(4000);
+/** A member that has known no leader for that long may be cut off, and another one may know more. */
+const CATCH_UP_ALONE = millis(500);
 const RETRY_MS = 50;
+/** A request that works through a list lets the node work after this time. */
+const TURN = millis(20);
 
 export interface BrokerAddress {
   readonly nodeId: number;
@@ -24,7 +30,8 @@ export interface BrokerAddress {
 
 export interface Cluster {
   readonly id: string;
-  /** Members that have the client's listener, and are up or were a moment ago. */
+  readonly founding: Founding | null;
+  /** Members that have the client's listener, and are up or were a moment ago. See `brokersFor`. */
   readonly brokers: readonly BrokerAddress[];
   /** Null if there is none, or if it lacks that listener. */
   readonly leader: BrokerAddress | null;
@@ -46,10 +53,12 @@ export async function currentCluster({
   clock,
   after,
   listener,
+  history,
 }: Call): Promise<Cluster | Disconnect> {
-  const deadline = clock.now() + CATCH_UP;
+  const now = clock.now();
+  const deadline = Math.max((history.leaderlessSince() ?? now) + CATCH_UP, now + CATCH_UP_ALONE);
   for (
-    let within = CATCH_UP;
+    let within = (deadline - now) as Micros;
     within > 0 && !caller.isGone;
     within = (deadline - clock.now()) as Micros
   ) {
@@ -62,6 +71,19 @@ export async function currentCluster({
   return new Disconnect("this member cannot reach a leader");
 }
 
+/** The brokers that this client should know. client-kinds.ts says why that differs. */
+export function brokersFor(
+  call: Call,
+  { brokers, leader, liveReplicas }: Cluster,
+): readonly BrokerAddress[] {
+  if (!isLibrdkafka(call))
+    return brokers.filter((each) => each === leader || liveReplicas.includes(each.nodeId));
+  const earlier = call.history
+    .beforeChanges()
+    .flatMap((status) => clusterOf(status, call.listener).brokers);
+  return [...new Map([...earlier, ...brokers].map((each) => [each.nodeId, each])).values()];
+}
+
 export function clusterOf(
   { founding, clusterId, members, leader, term }: NodeStatus,
   listener: Listener = SOLE_LISTENER,
@@ -69,14 +91,15 @@ export function clusterOf(
   const ids = brokerIdsOf(members.map(({ id }) => id));
   const brokers = new Map<string | null, BrokerAddress>();
   const live = new Set<number>();
-  for (const { id, isUp, kafkaAddress, rack } of members) {
+  for (const { id, isUp, isSilent, kafkaAddress, rack } of members) {
     const nodeId = ids.get(id) as number;
     const address = splitHostPort(addressOn(listener, kafkaAddress) ?? "", 0);
     if (address !== null) brokers.set(id, { nodeId, ...address, rack: rack || null });
-    if (isUp) live.add(nodeId);
+    if (isUp && isSilent !== true) live.add(nodeId);
   }
   return {
     id: founding?.id ?? clusterId,
+    founding,
     brokers: [...brokers.values()],
     leader: brokers.get(leader) ?? null,
     leaderEpoch: term,
@@ -98,9 +121,18 @@ export function brokerIdsOf(names: readonly string[]): ReadonlyMap<string, numbe
   );
 }
 
-/** It differs between clusters, and between topics that had the same name. */
-export function topicIdOf(cluster: Cluster, topic: Pick<TopicInfo, "id">): string {
-  return cluster.id.slice(0, 18) + topic.id.toString(16).padStart(14, "0");
+/**
+ * It differs between unrelated clusters, and between topics that had the same name. A restore keeps
+ * it, because franz-go never accepts another. Later topics cannot get the id of one that was lost.
+ */
+export function topicIdOf(
+  { id, founding }: Pick<Cluster, "id" | "founding">,
+  topic: { readonly id: number; readonly createdAt: number },
+): string {
+  // The time of a restore is rounded down to a second.
+  const isRestored = founding !== null && topic.createdAt < founding.at + 1000;
+  const prefix = (isRestored ? inheritedDigits(founding) : null) ?? id.slice(0, 18);
+  return prefix + topic.id.toString(16).padStart(14, "0");
 }
 
 /** Cairn's id of the topic, if `topicId` is of this cluster. */
@@ -111,6 +143,25 @@ export function numberOfTopicId(topicId: string): number {
 /** Lets the node work in the middle of a long request. */
 export function pauseOf({ after }: Call): () => Promise<void> {
   return () => new Promise((resolve) => after(0, resolve));
+}
+
+/**
+ * Calls `work` for each item, and pauses whenever that has taken long. A count would not do: the time
+ * that a right takes to check depends on the operator's model. Returns null if no pause was needed.
+ */
+export function inTurns<Item>(
+  call: Call,
+  items: readonly Item[],
+  work: (item: Item) => void,
+  from = 0,
+): Promise<unknown> | null {
+  const until = call.clock.now() + TURN;
+  for (let nth = from; nth < items.length; nth++) {
+    if (nth > from && call.clock.now() > until)
+      return pauseOf(call)().then(() => inTurns(call, items, work, nth));
+    work(items[nth] as Item);
+  }
+  return null;
 }
 
 export interface Catalogue {

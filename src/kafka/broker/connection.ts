@@ -17,6 +17,7 @@ import { ConnectionReads, type ReadRoom } from "./records/connection-reads.ts";
 import { type CatchUps, RackReads } from "./records/rack-reads.ts";
 import { UnstoredBatches } from "./records/unstored-batches.ts";
 import { Session, versionsOf } from "./session.ts";
+import type { StatusHistory } from "./status-history.ts";
 import type { RequestUploads, Upload } from "./uploads.ts";
 
 /** Requests up to this size need no budget. It is also the limit before authentication. */
@@ -73,6 +74,7 @@ export interface Shared extends BrokerPorts {
   readonly handlers: ReadonlyMap<number, Handler>;
   readonly uploads: RequestUploads;
   readonly catchUps: CatchUps;
+  readonly history: StatusHistory;
   readonly readRoom: ReadRoom;
   readonly connections: Set<Connection>;
   unreadBytes: number;
@@ -315,6 +317,8 @@ export class Connection {
       reply = await handler.handle(request, {
         version,
         clientId,
+        software: this.#session.software,
+        history: this.#shared.history,
         clientHost: host,
         listener: this.#listener,
         isMemoryShort: this.#isMemoryShort,

@@ -12,6 +12,7 @@ import type { ConnectionReads } from "./records/connection-reads.ts";
 import type { RackReads } from "./records/rack-reads.ts";
 import type { TimeIndex } from "./records/time-index.ts";
 import type { UnstoredBatches } from "./records/unstored-batches.ts";
+import type { StatusHistory } from "./status-history.ts";
 
 /** What all handlers of a broker share. */
 export interface BrokerContext {
@@ -42,6 +43,9 @@ export interface Call extends BrokerContext {
   readonly version: number;
   readonly clientId: string;
   readonly clientHost: string;
+  /** The name and version of the client's library; empty if it has not sent them. */
+  readonly software: string;
+  readonly history: StatusHistory;
   /** Those of the connection. */
   readonly unstored: UnstoredBatches;
   readonly checks: BatchChecks;

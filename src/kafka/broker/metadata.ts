@@ -21,11 +21,14 @@ import {
 } from "../protocol/schema.ts";
 import { changeTopic, serveWithTopics } from "./admin/results.ts";
 import { isInternal, isReserved } from "./built-in-topics.ts";
+import { mayBeKafkajs } from "./client-kinds.ts";
 import {
+  brokersFor,
   type Catalogue,
   type Cluster,
   currentCluster,
   currentTopics,
+  inTurns,
   numberOfTopicId,
   pauseOf,
   topicIdOf,
@@ -35,6 +38,12 @@ import { type Call, Disconnect, type Handler, type Reply, serve } from "./handle
 import { denialOfTopic, forAnyone, forTopicsFound } from "./rights.ts";
 
 type TopicMetadata = Item<ResponseOf<typeof Metadata>["topics"]>;
+
+/** A topic whose rights are checked. Its partitions are described later, one slice at a time. */
+interface Visible extends Pick<TopicInfo, "partitions"> {
+  readonly topic: TopicInfo;
+  readonly topicAuthorizedOperations: number | undefined;
+}
 
 /** Topics that one request creates. Clients ask again for the others. */
 const CREATIONS_MAX = 100;
@@ -80,36 +89,43 @@ async function metadata(
     if (catalogue instanceof Disconnect) return catalogue;
   }
   const { cluster, topics: known } = catalogue;
-  const describe = (topic: TopicInfo): TopicMetadata => ({
-    ...topicMetadata(cluster, topic),
+  const describe = (topic: TopicInfo): Visible => ({
+    topic,
+    partitions: topic.partitions,
     topicAuthorizedOperations: request.includeTopicAuthorizedOperations
       ? topicOperations(topic.name, call)
       : undefined,
   });
-  /** A topic, or why there is none. */
-  let results: (TopicInfo | TopicMetadata)[];
-  if (names !== null) {
-    results = names.map((name) => {
-      if (access.refusalOfTopic(caller, name) !== null)
-        return { name, errorCode: ERROR.topicAuthorizationFailed };
-      if (faultOfTopicName(name) !== null) return { name, errorCode: ERROR.invalidTopic };
-      const errorCode = coming.has(name) ? ERROR.leaderNotAvailable : ERROR.unknownTopicOrPartition;
-      return known.get(name) ?? { name, errorCode };
-    });
-  } else if (ids.size > 0) {
+  const byName = (name: string): Visible | TopicMetadata => {
+    if (access.refusalOfTopic(caller, name) !== null)
+      return { name, errorCode: ERROR.topicAuthorizationFailed };
+    if (faultOfTopicName(name) !== null) return { name, errorCode: ERROR.invalidTopic };
+    const errorCode = coming.has(name) ? ERROR.leaderNotAvailable : ERROR.unknownTopicOrPartition;
+    const topic = known.get(name);
+    return topic ? describe(topic) : { name, errorCode };
+  };
+  const results: (Visible | TopicMetadata)[] = [];
+  if (names !== null) await inTurns(call, names, (name) => results.push(byName(name)));
+  else if (ids.size > 0) {
     const byId = topicsById(catalogue);
-    results = [...ids].map((topicId) => {
+    await inTurns(call, [...ids], (topicId) => {
       const topic = byId.get(topicId);
-      if (topic && access.refusalOfTopic(caller, topic.name) === null) return topic;
       const errorCode = topic ? ERROR.topicAuthorizationFailed : ERROR.unknownTopicId;
-      return { name: null, topicId, errorCode };
+      if (topic && access.refusalOfTopic(caller, topic.name) === null)
+        results.push(describe(topic));
+      else results.push({ name: null, topicId, errorCode });
     });
-  } else results = [...known.values()];
+  } else {
+    await inTurns(call, [...known.values()], (topic) => {
+      if (access.maySee(caller, topic.name)) results.push(describe(topic));
+    });
+  }
   const topics = new EncodedList();
   await inSlices(results, pauseOf(call), (slice) => {
-    const described = slice.flatMap((each) => {
-      if (!("id" in each)) return each;
-      return access.maySee(caller, each.name) ? describe(each) : [];
+    const described = slice.map((each): TopicMetadata => {
+      if (!("topic" in each)) return each;
+      const { topic, topicAuthorizedOperations } = each;
+      return { ...topicMetadata(cluster, topic, mayBeKafkajs(call)), topicAuthorizedOperations };
     });
     topics.errorCode ||= described.find(({ errorCode }) => errorCode)?.errorCode ?? ERROR.none;
     encodeSlice(Metadata, call.version, "topics", topics, described);
@@ -117,7 +133,7 @@ async function metadata(
   // Unlike GetServers this needs no right: clients ignore a response without brokers, and would
   // time out instead of reporting that they are denied.
   return {
-    brokers: cluster.brokers,
+    brokers: brokersFor(call, cluster),
     clusterId: cluster.id,
     controllerId: cluster.leader?.nodeId,
     topics,
@@ -133,13 +149,11 @@ async function createMissing(
   { topics }: Catalogue,
   call: Call,
 ): Promise<Set<string>> {
-  const missing = names.filter(
-    (name) =>
-      !topics.has(name) &&
-      !isReserved(name) &&
-      faultOfTopicName(name) === null &&
-      denialOfTopic(call, name, "admin") === null,
-  );
+  const missing: string[] = [];
+  await inTurns(call, names, (name) => {
+    if (topics.has(name) || isReserved(name) || faultOfTopicName(name) !== null) return;
+    if (denialOfTopic(call, name, "admin") === null) missing.push(name);
+  });
   await Promise.all(
     missing.slice(0, CREATIONS_MAX).map((name) =>
       changeTopic(
@@ -158,11 +172,11 @@ async function createMissing(
 }
 
 /** A page begins at the request's cursor, and ends in the middle of a topic if that is too long. */
-function describePage(
+async function describePage(
   { topics: asked, responsePartitionLimit, cursor }: RequestOf<typeof DescribeTopicPartitions>,
   { cluster, topics: known }: Catalogue,
   call: Call,
-): Reply<typeof DescribeTopicPartitions> {
+): Promise<Reply<typeof DescribeTopicPartitions>> {
   const names =
     asked.length === 0 ? [...known.keys()] : [...new Set(asked.map(({ name }) => name))].sort();
   if (
@@ -172,9 +186,10 @@ function describePage(
     return { topics: asked.map(({ name }) => ({ name, errorCode: ERROR.invalidRequest })) };
   const topics: Item<ResponseOf<typeof DescribeTopicPartitions>["topics"]>[] = [];
   let room = Math.max(1, Math.min(responsePartitionLimit, PAGE_PARTITIONS_MAX));
-  for (const name of names) {
-    if (name < (cursor?.topicName ?? "")) continue;
-    if (asked.length === 0 && !call.service.access.maySee(call.caller, name)) continue;
+  let nextCursor: { topicName: string; partitionIndex?: number } | null = null;
+  await inTurns(call, names, (name) => {
+    if (nextCursor !== null || name < (cursor?.topicName ?? "")) return;
+    if (asked.length === 0 && !call.service.access.maySee(call.caller, name)) return;
     const topic = denialOfTopic(call, name, "see") ??
       known.get(name) ?? {
         errorCode:
@@ -188,9 +203,12 @@ function describePage(
         errorCode,
         topicAuthorizedOperations: isDenied ? undefined : topicOperations(name, call),
       });
-      continue;
+      return;
     }
-    if (room === 0) return { topics, nextCursor: { topicName: name } };
+    if (room === 0) {
+      nextCursor = { topicName: name };
+      return;
+    }
     const from = name === cursor?.topicName ? cursor.partitionIndex : 0;
     const whole = topicMetadata(cluster, topic);
     const partitions = whole.partitions
@@ -198,10 +216,10 @@ function describePage(
       .map((each) => ({ ...each, eligibleLeaderReplicas: [], lastKnownElr: [] }));
     topics.push({ ...whole, partitions, topicAuthorizedOperations: topicOperations(name, call) });
     if (from + room < whole.partitions.length)
-      return { topics, nextCursor: { topicName: name, partitionIndex: from + room } };
+      nextCursor = { topicName: name, partitionIndex: from + room };
     room -= partitions.length;
-  }
-  return { topics };
+  });
+  return { topics, nextCursor };
 }
 
 /** The leader comes first. Tools take the first replica for the one that should lead. */
@@ -209,10 +227,12 @@ export function replicasOf({ leader, replicas }: Cluster): readonly number[] {
   return leader === null ? replicas : [...new Set([leader.nodeId, ...replicas])];
 }
 
-function topicMetadata(cluster: Cluster, topic: TopicInfo) {
+function topicMetadata(cluster: Cluster, topic: TopicInfo, isForKafkajs = false) {
   const { leader, leaderEpoch, liveReplicas } = cluster;
   const replicas = replicasOf(cluster);
   const offlineReplicas = replicas.filter((id) => !liveReplicas.includes(id));
+  if (isForKafkajs && leader !== null && offlineReplicas.length > 0)
+    offlineReplicas.push(leader.nodeId);
   const partitions = topic.partitions.map((_, partitionIndex) => ({
     errorCode: leader === null ? ERROR.leaderNotAvailable : ERROR.none,
     partitionIndex,
@@ -259,7 +279,10 @@ async function describeCluster(
   return {
     clusterId: cluster.id,
     controllerId: cluster.leader?.nodeId,
-    brokers: cluster.brokers.map(({ nodeId, ...broker }) => ({ brokerId: nodeId, ...broker })),
+    brokers: brokersFor(call, cluster).map(({ nodeId, ...broker }) => ({
+      brokerId: nodeId,
+      ...broker,
+    })),
     clusterAuthorizedOperations: includeClusterAuthorizedOperations
       ? clusterOperations(call)
       : undefined,

@@ -13,6 +13,7 @@ import {
 } from "../../service/access.ts";
 import { statusOf } from "../../service/fault-status.ts";
 import { ERROR } from "../protocol/error-codes.ts";
+import { inTurns } from "./cluster.ts";
 import { type Result, refused } from "./errors.ts";
 import { type Answer, type Call, Disconnect, type Right } from "./handler.ts";
 
@@ -108,19 +109,26 @@ export function forEach<Request, Response, In extends keyof Request, Out extends
   [asked, answered]: readonly [In, Out],
   check: (item: ItemOf<Request[In]>, call: Call, request: NoInfer<Request>) => Denial,
   refuse: (item: ItemOf<Request[In]>, denied: Result, call: Call) => NoInfer<ItemOf<Response[Out]>>,
+  { isPipelined } = { isPipelined: false },
 ): Right<Request, Response> {
   return (request, call, handle) => {
-    const refusals: unknown[] = [];
-    const allowed = (request[asked] as ItemOf<Request[In]>[]).filter((item) => {
+    const items = request[asked] as ItemOf<Request[In]>[];
+    const [allowed, refusals]: [unknown[], unknown[]] = [[], []];
+    const sort = (item: ItemOf<Request[In]>): void => {
       const denied = check(item, call, request);
-      if (denied !== null) refusals.push(refuse(item, denied, call));
-      return denied === null;
-    });
-    if (refusals.length === 0) return handle(request, call);
-    return withList(handle({ ...request, [asked]: allowed }, call), answered, (results) => [
-      ...results,
-      ...refusals,
-    ]);
+      if (denied === null) allowed.push(item);
+      else refusals.push(refuse(item, denied, call));
+    };
+    const answer = (): Answer<Response> =>
+      refusals.length === 0
+        ? handle(request, call)
+        : withList(handle({ ...request, [asked]: allowed }, call), answered, (results) =>
+            results.concat(refusals),
+          );
+    if (!isPipelined) return inTurns(call, items, sort)?.then(answer) ?? answer();
+    // The next request would overtake one that pauses.
+    for (const item of items) sort(item);
+    return answer();
   };
 }
 
@@ -130,21 +138,25 @@ export function forListed<Request, Response, Out extends keyof Response>(
   isAllowed: (item: ItemOf<Response[Out]>, call: Call) => boolean,
 ): Right<Request, Response> {
   return (request, call, handle) =>
-    withList(handle(request, call), answered, (items) =>
-      items.filter((item) => isAllowed(item as ItemOf<Response[Out]>, call)),
-    );
+    withList(handle(request, call), answered, async (items) => {
+      const allowed: unknown[] = [];
+      await inTurns(call, items, (item) => {
+        if (isAllowed(item as ItemOf<Response[Out]>, call)) allowed.push(item);
+      });
+      return allowed;
+    });
 }
 
 async function withList<Response>(
   answer: Answer<Response>,
   name: keyof Response,
-  change: (items: readonly unknown[]) => unknown[],
+  change: (items: readonly unknown[]) => unknown[] | Promise<unknown[]>,
 ): Promise<Awaited<Answer<Response>>> {
   const reply = await answer;
   if (reply instanceof Disconnect) return reply;
   // Only a closed connection tells a client that expects no response.
   if (reply === null) return new Disconnect("a request without a response was denied");
-  return { ...reply, [name]: change(((reply as Response)[name] ?? []) as unknown[]) };
+  return { ...reply, [name]: await change(((reply as Response)[name] ?? []) as unknown[]) };
 }
 
 export function both<Request, Response>(

@@ -10,6 +10,7 @@ import type { Login, Passwords, SaslExchange } from "./passwords.ts";
 import { forAnyone } from "./rights.ts";
 
 const SOFTWARE_NAME = /^[a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?$/;
+const SOFTWARE_LENGTH_MAX = 200;
 
 export class Session {
   /** Null until the client is authenticated. */
@@ -18,6 +19,8 @@ export class Session {
   failure: { readonly why: string; readonly user: string | null } | null = null;
   /** After version 0 of the handshake, tokens travel in frames without a header. */
   expectsBareToken = false;
+  /** See `Call.software`. */
+  software = "";
   readonly #passwords: Passwords | null;
   readonly #handlers: ReadonlyMap<number, Handler>;
   #exchange: SaslExchange | null = null;
@@ -32,6 +35,11 @@ export class Session {
           SOFTWARE_NAME.test(text),
         );
         if (version >= 3 && !isNamed) return { errorCode: ERROR.invalidRequest };
+        if (isNamed)
+          this.software = `${clientSoftwareName} ${clientSoftwareVersion}`.slice(
+            0,
+            SOFTWARE_LENGTH_MAX,
+          );
         const apis = [...this.#own, ...this.#handlers.values()].map(({ api }) => api);
         return { apiKeys: versionsOf(apis.sort((a, b) => a.key - b.key)), ...FEATURES };
       },

@@ -16,6 +16,7 @@ export class FeatureLevel implements Duty {
   readonly #links: Links;
   /** Raft may refuse the proposal, for example during a leadership transfer. */
   #retryAt: Instant = NEVER;
+  #hasWarned = false;
 
   constructor(context: NodeContext, links: Links) {
     this.#context = context;
@@ -27,6 +28,7 @@ export class FeatureLevel implements Duty {
   }
 
   advance(now: Instant): void {
+    this.#warnOfIgnored();
     if (this.#retryAt <= now) this.#retryAt = NEVER;
     const { replica, options } = this.#context;
     if (this.#retryAt !== NEVER || replica.raft?.role !== "leader") return;
@@ -56,6 +58,16 @@ export class FeatureLevel implements Duty {
     const nodes = lacking.map(({ id }) => nameOf(id)).join(", ");
     if (nodes !== "") return { code: "feature-unavailable", level, nodes };
     return { code: "overloaded", what: "the feature level is being raised", retryAfterMs: 100 };
+  }
+
+  /** The operator may believe that the setting keeps a way back to an earlier build. */
+  #warnOfIgnored(): void {
+    const { replica, options, output } = this.#context;
+    const { featureLevel } = replica.state;
+    if (this.#hasWarned || (options.featureLevelMax ?? featureLevel) >= featureLevel) return;
+    this.#hasWarned = true;
+    const why = `the cluster is already at level ${featureLevel}, which cannot be lowered: builds without that level cannot run in it`;
+    output.notice("warn", "setting-ignored", { setting: "feature-level", why });
   }
 
   #levelOf(id: MemberId): number {

@@ -219,7 +219,10 @@ export class ConsumerGroups {
     );
     const { topics } = this.#replica.state;
     const topicIds = new Map(
-      places.map(({ topic }) => [topic, topics.get(topic)?.createdIndex ?? 0]),
+      places.map(({ topic }) => {
+        const { createdIndex: id = 0, createdAt = 0 } = topics.get(topic) ?? {};
+        return [topic, { id, createdAt }];
+      }),
     );
     this.#output.answer({ kind: "group-member", requestId, answer, places, topicIds });
   }

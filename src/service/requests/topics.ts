@@ -224,8 +224,12 @@ export class TopicRequests {
     change: TopicChange,
     conditions: AppendConditions = {},
   ): Promise<Done | Faulted> {
-    const fault =
-      this.#access.refusalOfAct(caller, topicNeed(change.name, "admin")) ?? faultOfChange(change);
+    const { kind, name } = change;
+    const refused =
+      kind === "create" && !("code" in this.#node.partition({ name, partition: 0 }))
+        ? this.#access.refusalOfCreatingAgain(caller, name)
+        : this.#access.refusalOfAct(caller, topicNeed(name, "admin"));
+    const fault = refused ?? faultOfChange(change);
     if (fault !== null) return { kind: "fault", fault };
     const result = await this.#node.change(caller, { kind: "topic", change }, conditions);
     if (result.kind !== "fault" || result.fault.code !== "topic-exists") return result;

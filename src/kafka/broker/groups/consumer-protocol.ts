@@ -197,7 +197,10 @@ function responseOf({ answer, places, topicIds }: Share, memberId: string, call:
   const givesUp = new Set(answer.givesUp);
   const kept = byTopic(places.filter(({ id }) => !givesUp.has(id)));
   const topicPartitions = [...kept].map(([name, partitions]) => {
-    return { topicId: topicIdOf(cluster, { id: topicIds?.get(name) ?? 0 }), partitions };
+    return {
+      topicId: topicIdOf(cluster, topicIds?.get(name) ?? { id: 0, createdAt: 0 }),
+      partitions,
+    };
   });
   const intervalMs = answer.consumer.isMoving ? MOVING_HEARTBEAT_MS : HEARTBEAT_MS;
   return (

@@ -281,6 +281,7 @@ export const PRODUCE_HANDLERS: readonly Handler[] = [
         ["topicData", "responses"],
         ({ name }, call) => denialOfTopic(call, name, "produce"),
         refusalOfTopic,
+        { isPipelined: true },
       ),
     ),
     checkAndProduce,
