@@ -73,6 +73,11 @@ export class AgentBackups {
     });
   }
 
+  /** Rejects if the settings or their files are wrong. Sends nothing. */
+  async check(): Promise<void> {
+    await this.#open();
+  }
+
   /** Asks until the store answers or the node has joined. Rejects when the agent stops. */
   async #look(tell: (finding: BackupFinding) => void, refused: () => void): Promise<void> {
     const { signal } = this.#stopped;

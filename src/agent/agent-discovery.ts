@@ -152,12 +152,13 @@ function queryAnswersOf({ host, version }: AgentDiscoveryPorts): Record<string, 
   };
 }
 
-function openKeyring(file: string | null): GossipKeyring | null {
+export function openKeyring(file: string | null): GossipKeyring | null {
   if (file === null) return null;
   try {
     return GossipKeyring.open(file);
   } catch (error) {
-    const remedy = "create a key with `cairn keys generate`";
+    const remedy =
+      "copy another member's file; only a new cluster needs a new key from `cairn keys generate`";
     throw new CommandError(`gossip-keyring-file: ${describeError(error)}; ${remedy}`, EXIT.usage);
   }
 }

@@ -16,7 +16,7 @@ import { InvariantViolation } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Founding } from "../entries/founding.ts";
 import type { NodeOptions, Stopped } from "../node/protocol.ts";
-import { finishRestore, isEmptyDirectory } from "../offline/new-directory.ts";
+import { finishRestore } from "../offline/new-directory.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import { CommandError, describeError, EXIT } from "../terminal/exit.ts";
 import { onStopSignal } from "../terminal/signals.ts";
@@ -27,9 +27,9 @@ import type { AgentDiscovery } from "./agent-discovery.ts";
 import { type AgentLog, LastTurns, openAgentLog, Recorders } from "./agent-log.ts";
 import { AgentMetrics } from "./agent-metrics.ts";
 import { type AgentConfig, loadAgentConfig } from "./config/config.ts";
-import { doubtOfPlace, missingFolders, removeEmpty } from "./config/data-dir.ts";
+import { missingFolders, removeEmpty } from "./config/data-dir.ts";
+import { checkFirstStart, doubtsOf } from "./config/doubts.ts";
 import { ANONYMOUS } from "./config/kafka-listeners.ts";
-import { isUnspecified, splitAddress } from "./config/member-names.ts";
 import { NodeAssembly, openStoreOf } from "./node-assembly.ts";
 import { AgentSecurity } from "./security/agent-security.ts";
 import { type PodName, StatefulSet } from "./stateful-set.ts";
@@ -76,10 +76,8 @@ export async function runAgent(
   );
   checkFirstStart(config);
   log.logger.info({ version, nodejs: process.version, ...describeConfig(config) }, "starting");
-  const why = doubtOfPlace(dataDir);
-  if (why !== null) log.logger.warn({ dataDir, why }, "data-dir-temporary");
-  const doubt = doubtOfAddress(config);
-  if (doubt !== null) log.logger.warn({ why: doubt }, "address-not-reachable");
+  for (const { what, ...facts } of doubtsOf(config, security.serverTls?.cert))
+    log.logger.warn(facts, what);
   try {
     await finishRestore(config.dataDir);
     await finishSettingAside(config.dataDir);
@@ -180,14 +178,6 @@ class Agent {
     this.#logger.info({ address: `${listenHost}:${listenPort}` }, "listening");
     await this.#node.servers.listen();
     await this.#metrics.listen(this.#sources(), () => this.#node.isReady, this.#telemetry);
-    if (this.#config.allowEveryone) {
-      const why = "every client may read, change and delete everything (setting allow-everyone)";
-      this.#logger.warn({ why }, "everyone-allowed");
-    } else if (this.#config.serverTls === null) {
-      const why =
-        "without certificates no client of gRPC or REST can prove who it is, and every call is refused: set certs-dir";
-      this.#logger.warn({ why }, "no-transport-security");
-    }
     this.#starting = this.#start(joins);
     const serving = this.#starting.then(() => this.#serve());
     serving.catch(() => undefined); // Awaited below; until then nobody listens.
@@ -390,29 +380,6 @@ function refuseDirectory({ dataDir }: AgentConfig): (error: unknown) => never {
     const text = whyUnusable(dataDir, error);
     throw new CommandError(`data-dir: ${text.includes(dataDir) ? text : `${dataDir}: ${text}`}`);
   };
-}
-
-/** An empty directory needs settings that say how its cluster begins, and where others reach it. */
-function checkFirstStart(config: AgentConfig): void {
-  const { dataDir, mayCreate, gossip } = config;
-  if (!isEmptyDirectory(dataDir)) return;
-  const doubt = doubtOfAddress(config);
-  if (doubt !== null) throw new CommandError(`bind-addr: ${doubt}`, EXIT.usage);
-  if (mayCreate || gossip !== null) return;
-  const how =
-    "--bootstrap starts a cluster of one node, --peers lists the members of a larger one, " +
-    "--start-join-addrs joins one";
-  throw new CommandError(
-    `data-dir: ${dataDir} is empty, and no setting names a cluster: ${how}`,
-    EXIT.usage,
-  );
-}
-
-/** Clients and members get this node's address from the log. */
-function doubtOfAddress({ address }: AgentConfig): string | null {
-  const host = splitAddress(address)?.host ?? "";
-  if (!isUnspecified(host)) return null;
-  return `others cannot connect to ${host}: set advertise-addr to an address of this node`;
 }
 
 function describeConfig(config: AgentConfig): Record<string, unknown> {

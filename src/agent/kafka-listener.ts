@@ -29,6 +29,8 @@ export class KafkaListener {
   readonly #comparing: SharedInterval;
   /** The members and listeners of the last warning about missing listeners. */
   #missing = "";
+  /** The same for addresses that another member advertises, too. */
+  #shared = "";
   #users: Users = new Map();
 
   constructor(config: KafkaConfig, settings: AgentConfig, { service, clock, ...parts }: Parts) {
@@ -63,7 +65,10 @@ export class KafkaListener {
       },
     );
     this.#reloader = new Reloader(parts.telemetry, sources);
-    this.#comparing = new SharedInterval(COMPARE_EVERY_MS, () => this.#warnOfMissing(service));
+    this.#comparing = new SharedInterval(COMPARE_EVERY_MS, () => {
+      this.#warnOfMissing(service);
+      this.#warnOfShared(service);
+    });
   }
 
   /** Throws a CommandError if a port cannot be opened. */
@@ -111,6 +116,22 @@ export class KafkaListener {
     if (missing !== "" && missing !== this.#missing)
       this.#telemetry.notice({ level: "warn", what: "kafka-listener-missing", facts: { missing } });
     this.#missing = missing;
+  }
+
+  /** Clients reach only one of two members with the same address, and fail while the other leads. */
+  #warnOfShared(service: LogService): void {
+    const status = service.status();
+    const others = status?.members.filter(({ id, isUp }) => isUp && id !== status.name) ?? [];
+    const shared = others
+      .flatMap(({ id, kafkaAddress }) =>
+        this.#listeners
+          .filter((listener) => addressOn(listener, kafkaAddress) === listener.advertised)
+          .map(({ advertised }) => `${id} also advertises ${advertised}`),
+      )
+      .join(", ");
+    if (shared !== "" && shared !== this.#shared)
+      this.#telemetry.notice({ level: "warn", what: "kafka-address-shared", facts: { shared } });
+    this.#shared = shared;
   }
 
   #loadUsers(file: string): ReloadSource {

@@ -66,7 +66,10 @@ export interface AssemblyParts {
 }
 
 /** The object store that the settings name; null for none. A bucket gets no request yet. */
-export async function openStoreOf(config: AgentConfig): Promise<OffloadStore | null> {
+export async function openStoreOf(
+  config: AgentConfig,
+  writes = true,
+): Promise<OffloadStore | null> {
   const { offloadTo: address, offloadKeyFile: keys } = config;
   if (address === null) return null;
   const place = {
@@ -77,7 +80,7 @@ export async function openStoreOf(config: AgentConfig): Promise<OffloadStore | n
     credentialsDir: config.s3CredentialsDir,
     keyFile: keys === null ? null : { path: keys, named: "offload-key-file" },
   };
-  return openOffloadStore(place, true).catch((error: unknown) => {
+  return openOffloadStore(place, writes).catch((error: unknown) => {
     throw error instanceof Failure
       ? error
       : new CommandError(`offload-to: ${describeError(error)}`);

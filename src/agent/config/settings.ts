@@ -92,7 +92,7 @@ const TABLE = {
     ...EVERYDAY,
     option: "dataDir",
   }),
-  "node-name": setting(NAME, "unique name; do not change it later [host name]", {
+  "node-name": setting(NAME, "unique name; never change it [host name]", {
     ...EVERYDAY,
     option: "name",
   }),

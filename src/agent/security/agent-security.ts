@@ -158,7 +158,7 @@ function filesOf(config: AgentConfig, kind: Kind): TlsFiles | null {
   return kind === "server" ? config.serverTls : config.peerTls;
 }
 
-function readPems(config: AgentConfig, kind: Kind): TlsPems | null {
+export function readPems(config: AgentConfig, kind: Kind): TlsPems | null {
   const files = filesOf(config, kind);
   if (files === null) return null;
   const pems = readTlsFiles(files, (part) => `${kind}-tls-${part}-file`);

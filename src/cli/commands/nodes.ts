@@ -9,6 +9,7 @@ export function addAgent(root: Command, program: Program): void {
     .command("agent")
     .summary("run one node")
     .description("Run one node. Flag > environment (CAIRN_DATA_DIR) > --config-file > default.")
+    .option("--check", "only check the settings and their files")
     .notes(`Example, one of three machines (in full: docs/deploy.md):
   cairn agent --node-name n1 --data-dir /var/lib/cairn --certs-dir certs \\
     --peers n1=10.0.0.1:8400,n2=10.0.0.2:8400,n3=10.0.0.3:8400`);
@@ -22,8 +23,10 @@ export function addAgent(root: Command, program: Program): void {
       const value: unknown = agent.getOptionValue(option.attributeName());
       if (value !== undefined) flags[option.long?.slice(2) ?? ""] = value;
     }
+    const { check, ...settings } = flags;
+    if (check === true) return (await import("../../agent/agent-check.ts")).runAgentCheck(settings);
     const { runAgent } = await import("../../agent/agent.ts");
-    await runAgent(flags, program.version);
+    await runAgent(settings, program.version);
   });
 }
 
