@@ -69,6 +69,8 @@ export type Fault =
       readonly subject: string;
       readonly action: string;
       readonly object: string;
+      /** Names a smaller right that may be enough. */
+      readonly hint?: string;
     }
   | { readonly code: "unauthenticated"; readonly what: string }
   /**

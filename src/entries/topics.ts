@@ -192,10 +192,14 @@ export function warningsOfSettings(settings: TopicSettings, recordBytesMax: numb
   const { cleanup, retentionMs, retentionBytes, compactAfterMs, tombstoneMs } = settings;
   const warnings: string[] = [];
   if (cleanup === "compact" && (retentionMs || retentionBytes)) {
-    warnings.push("retention has no effect with cleanup compact: set cleanup to compact,delete");
+    warnings.push(
+      "retention has no effect with cleanup compact: with cleanup compact,delete it also deletes the last value of a key",
+    );
   }
   if (cleanup === "delete" && (compactAfterMs > 0 || tombstoneMs !== TOPIC_SETTINGS.tombstoneMs)) {
-    warnings.push("compaction times have no effect with cleanup delete: set cleanup to compact");
+    warnings.push(
+      "compaction times have no effect with cleanup delete: with cleanup compact,delete they apply, and only the last value of each key stays",
+    );
   }
   if ((settings.recordBytesMax ?? 0) > recordBytesMax) {
     const remedy = "the most is 100 MiB, which needs feature level 3 and no lower batch-bytes";

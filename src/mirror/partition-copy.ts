@@ -270,6 +270,7 @@ export function restoredError(topic: string, why: string): MirrorError {
 }
 
 function startAgain(topic: string): string {
-  if (topic !== DEFAULT_TOPIC) return "to copy the topic again, delete it at the target";
+  if (topic !== DEFAULT_TOPIC)
+    return "the target may have the only copy of newer records, so save them first; then, to copy the topic again, delete it at the target";
   return "to continue, name the first offset that the target lacks: --name NEW --begin OFFSET";
 }

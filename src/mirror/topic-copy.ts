@@ -95,7 +95,7 @@ export class TopicCopy {
     const old = topic.under("/").filter(([key]) => Number.parseInt(key, 10) < this.#pair.from.id);
     if (old.length === 0) return;
     const what = "source: the topic was replaced; its records follow the old ones in the copy";
-    this.#notice("source-replaced", `${what}; for only the new ones, delete it at the target`);
+    this.#notice("source-replaced", `${what}; to give up the old records, delete it at the target`);
     for (const [key] of old) await topic.delete(`/${key}`);
   }
 

@@ -5,4 +5,6 @@ export interface Authorizer {
   allows(subject: string, object: string, action: string): boolean;
   /** Whether the rules give this name to others as a role. */
   isRole?(name: string): boolean;
+  /** Whether any rule names this subject. */
+  hasRules?(subject: string): boolean;
 }

@@ -20,6 +20,8 @@ export type Action = (typeof ACTIONS)[number];
 export interface Need {
   readonly object: string;
   readonly action: Action;
+  /** For a denial: a smaller right that may be enough. */
+  readonly hint?: string;
 }
 
 /**
@@ -165,6 +167,12 @@ function whyUnused(object: string, action: string): string | null {
   return faultOfTopicName(name.replaceAll("*", "x"));
 }
 
+const DESCRIBE_IS_ENOUGH = "with rules for named topics and groups, describe on * is enough";
+const ANY_IS_ENOUGH = "to see the topic, produce or admin is enough, too";
+
+/** What the audit log records of a request. */
+type Asked = Omit<Need, "action"> & { readonly action: string };
+
 export class Access {
   readonly #authorizer: Authorizer;
   readonly #telemetry: Telemetry;
@@ -193,7 +201,10 @@ export class Access {
     }
     if (need !== undefined) {
       if (OF_TOPICS.has(method) && this.allows(caller, DESCRIBE)) return null;
-      const refused = this.refusal(caller, need);
+      // A client with rules for its topics lacks only the right to describe, not that to everything.
+      const hasHint =
+        OF_TOPICS.has(method) && this.#authorizer.hasRules?.(this.#subjectOf(caller) ?? "");
+      const refused = this.refusal(caller, hasHint ? { ...need, hint: DESCRIBE_IS_ENOUGH } : need);
       if (refused === null && need.action === "admin") this.#notice(caller, "admin-act", need);
       return refused;
     }
@@ -232,7 +243,9 @@ export class Access {
    */
   refusalOfTopic(caller: Caller, topic: string): Fault | null {
     if (topic === DEFAULT_TOPIC) return this.refusal(caller, DESCRIBE);
-    return this.maySee(caller, topic) ? null : this.refusal(caller, topicNeed(topic, "consume"));
+    return this.maySee(caller, topic)
+      ? null
+      : this.refusal(caller, { ...topicNeed(topic, "consume"), hint: ANY_IS_ENOUGH });
   }
 
   /**
@@ -266,7 +279,7 @@ export class Access {
     return name.startsWith(ROLE_PREFIX) || this.#authorizer.isRole?.(name) === true;
   }
 
-  #unauthenticated(caller: Caller, need: { object: string; action: string }): Fault | null {
+  #unauthenticated(caller: Caller, need: Asked): Fault | null {
     if (this.#subjectOf(caller) !== null) return null;
     this.#notice(caller, "denied", need);
     const what = caller.origin.isSecure
@@ -275,10 +288,9 @@ export class Access {
     return { code: "unauthenticated", what };
   }
 
-  #denied(caller: Caller, need: { object: string; action: string }): Fault {
+  #denied(caller: Caller, need: Asked): Fault {
     this.#notice(caller, "denied", need);
-    const { object, action } = need;
-    return { code: "permission-denied", subject: this.#subjectOf(caller) ?? "", action, object };
+    return { code: "permission-denied", subject: this.#subjectOf(caller) ?? "", ...need };
   }
 
   /**
@@ -288,10 +300,10 @@ export class Access {
     return subject ?? (origin.isSecure ? null : this.#anonymous);
   }
 
-  #notice(caller: Caller, what: "denied" | "admin-act", need: { object: string; action: string }) {
+  #notice(caller: Caller, what: "denied" | "admin-act", need: Asked) {
     const { method, peer, requestId } = caller.origin;
     const subject = this.#subjectOf(caller);
-    const facts = { subject, method, object: need.object, action: need.action, peer, requestId };
+    const facts = { subject, method, ...need, peer, requestId };
     this.#telemetry.notice({ level: what === "denied" ? "warn" : "info", what, facts });
   }
 }

@@ -148,7 +148,7 @@ const table: Table = {
   }),
   "feature-unavailable": ({ level, nodes }) => ({
     code: GRPC.failedPrecondition,
-    message: `this needs feature level ${level}: start or upgrade ${nodes}, or raise the setting feature-level there`,
+    message: `this needs feature level ${level}: start or upgrade ${nodes}, or raise the setting feature-level there; a level cannot be lowered again`,
   }),
   "unknown-member": ({ member }) => ({
     code: GRPC.notFound,
@@ -187,9 +187,9 @@ const table: Table = {
     message: `record of ${bytes} bytes is too large, the most is ${bytesMax} (record-bytes-max)`,
   }),
   malformed: ({ what }) => ({ code: GRPC.invalidArgument, message: `malformed request: ${what}` }),
-  "permission-denied": ({ subject, action, object }) => ({
+  "permission-denied": ({ subject, action, object, hint }) => ({
     code: GRPC.permissionDenied,
-    message: `${subject} not permitted to ${action} to ${object}`,
+    message: `${subject} not permitted to ${action} to ${object}${hint ? `; ${hint}` : ""}`,
   }),
   unauthenticated: ({ what }) => ({ code: GRPC.unauthenticated, message: what }),
   "not-serving": ({ state }) => ({

@@ -51,7 +51,8 @@ const LIMITS = {
     size: ({ transactions }) => transactions.openCount,
     max: () => OPEN_TRANSACTIONS_MAX,
     users: ({ transactions }) => transactions.open.map(({ id }) => each(id)),
-    remedy: "shorten the timeouts of transactions, or end them: cairn transactions abort ID",
+    remedy:
+      "shorten the timeouts of transactions, or discard one with its records: cairn transactions abort ID",
   },
   "aborted-ranges": {
     size: ({ topics }) => topics.ranges.abortedCount,
@@ -64,14 +65,14 @@ const LIMITS = {
     size: ({ groups }) => groups.size,
     max: ({ groups }) => groups.groupsMax,
     users: ({ groups }) => groups.live(0 as WallMs).map(({ group }) => each(group.name)),
-    remedy: `delete unused groups, lower offsets-expiry-ms, ${raise("groups-max")}`,
+    remedy: `delete unused groups, ${raise("groups-max")}`,
   },
   "group-offsets": {
     size: ({ groups }) => groups.offsetCount,
     max: ({ groups }) => groups.offsetsMax,
     users: ({ groups }) =>
       groups.live(0 as WallMs).map(({ group, offsetCount }) => [group.name, offsetCount]),
-    remedy: `delete unused groups, lower offsets-expiry-ms, ${raise("group-offsets-max")}`,
+    remedy: `delete unused groups, ${raise("group-offsets-max")}`,
   },
   cursors: {
     size: ({ cursors }) => cursors.room.size,

@@ -4,8 +4,8 @@
 import { isUtf8 } from "node:buffer";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import path from "node:path";
-
 import { CommandError, EXIT } from "./exit.ts";
+import { quoted } from "./shell-word.ts";
 
 /** Throws a CommandError that begins with `setting`. */
 export function readBytes(file: string, setting: string): Buffer {
@@ -52,9 +52,10 @@ export function whyUnusable(directory: string, error: unknown): string {
   const user = process.getuid?.() ?? 0;
   if (code !== "EACCES" && code !== "EPERM") return message;
   if (existsSync(directory)) {
-    return `${whyUnreadable(directory, error)}: \`sudo chown -R ${user} ${directory}\` gives it to this user`;
+    const chown = `\`sudo chown -R ${user} ${quoted(directory)}\` gives it to this user`;
+    return `${whyUnreadable(directory, error)}: run this as its owner; or, if only this agent uses that directory, ${chown}`;
   }
-  const how = `\`sudo install -d -o ${user} ${directory}\` does, or choose another`;
+  const how = `\`sudo install -d -o ${user} ${quoted(directory)}\` does, or choose another`;
   return `${code}: user ${user}, as which this process runs, may not create it: ${how}`;
 }
 

@@ -83,6 +83,7 @@ test("it runs beside a node, and knows whose directory that is", async () => {
   const node = await createNode({
     name: "n1",
     dataDir: at("running"),
+    address: `127.0.0.1:${port}`,
     peers: { n1: `127.0.0.1:${port}` },
   });
   onTestFinished(async () => void (await node.stop()));

@@ -55,7 +55,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }}: its disk has failed since it was started"
-          what_to_do: "After a failed write or sync the node acknowledges nothing. Replace the disk, begin with an empty directory."
+          what_to_do: "After a failed write or sync the node acknowledges nothing. Keep its directory, repair the disk and restart it. Use an empty directory only if the other members have a majority without it."
       - alert: CairnMending
         expr: cairn_raft_mending{job="cairn"} == 1
         labels: { severity: critical }
@@ -139,7 +139,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }}: the certificate for {{ $labels.to }} ends within two weeks"
-          what_to_do: "cairn certs ... --renew; a running agent takes it into use by itself."
+          what_to_do: "Renew it with the same authority, for example cairn certs node NAME --renew, and copy it to the node, which reloads it."
       - alert: CairnBackupOld
         expr: time() - max by (cairn_cluster, to) (cairn_backup_begin_seconds{job="cairn"}) > 2 * 24 * 3600
         for: 1h
@@ -173,18 +173,18 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The consumer group {{ $labels.group }} falls behind in {{ $labels.topic }}"
-          what_to_do: "cairn groups describe shows its members: start more of them, or find out why they are slow."
+          what_to_do: "cairn groups describe shows its members: start more of them, up to one for each partition, or find out why they are slow."
       - alert: CairnTransactionOpen
         expr: max by (cairn_cluster) (cairn_transaction_oldest_seconds{job="cairn"}) > 120
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "A transaction has held back readers for more than two minutes"
-          what_to_do: "cairn transactions shows it. If its client is gone, run cairn transactions abort ID."
+          what_to_do: "cairn transactions shows it. If its client is gone, cairn transactions abort ID discards its records."
       - alert: CairnGroupsOmitted
         expr: cairn_groups_omitted{job="cairn"} > 0
         for: 1h
         labels: { severity: info }
         annotations:
           summary: "Some consumer groups have no metrics, because there are too many"
-          what_to_do: "Delete unused groups, or watch them with cairn groups list."
+          what_to_do: "Watch them with cairn groups list, or delete unused groups with their offsets."

@@ -74,6 +74,7 @@ export class CasbinAuthorizer implements Authorizer {
   readonly #enforcer: Enforcer;
   readonly #lines: readonly PolicyLine[];
   readonly #roles: ReadonlySet<string | undefined>;
+  readonly #subjects: ReadonlySet<string | undefined>;
   readonly #index: RuleIndex;
   readonly #firstRule: readonly PolicyLine[];
   /** Null if the index alone decides, which is as fast as a cache. */
@@ -91,6 +92,7 @@ export class CasbinAuthorizer implements Authorizer {
     this.#firstRule = lines.filter(({ kind }) => kind === "p").slice(0, 1);
     this.#cache = compares.isComplete ? null : new DecisionCache(CACHE_BYTES);
     this.#roles = new Set(lines.map(({ kind, fields }) => (kind === "g" ? fields[1] : undefined)));
+    this.#subjects = new Set(lines.map(({ fields }) => fields[0]));
     this.warnings = warnings;
   }
 
@@ -102,6 +104,10 @@ export class CasbinAuthorizer implements Authorizer {
   /** Others may get the rights of root, who is still a user. */
   isRole(name: string): boolean {
     return name !== "root" && this.#roles.has(name);
+  }
+
+  hasRules(subject: string): boolean {
+    return this.#subjects.has(subject.normalize());
   }
 
   /** Like `allows`, but names the rule and is not cached. */

@@ -10,7 +10,8 @@ export type Read = Extract<DiskOperation, { kind: "read-at" }>;
 
 const LOOK_EVERY_MS = 5000;
 const REMEDY =
-  "correct the file's permissions; if the disk fails, replace it and start with an empty directory";
+  "correct the file's permissions; if the disk fails, keep it, and start with an empty directory on " +
+  "a new one only if the other members have a majority without this one";
 
 export class UnreadableFiles {
   readonly #telemetry: Telemetry;

@@ -17,8 +17,8 @@ const OTHER_AUTHORITY: ReadonlySet<string> = new Set([
   "CERT_SIGNATURE_FAILURE",
 ]);
 const REMEDY =
-  "a cluster needs one authority: run `cairn certs init` once, create all certificates there, and " +
-  "copy its ca.pem to every machine";
+  "a cluster needs one authority: create the new machine's certificate where the cluster's ca-key.pem is, " +
+  "and copy it to that machine with that ca.pem; `cairn certs init` is only for a new cluster";
 
 /** Null if the other end has a valid certificate of an authority in `ca` (PEM), else the reason. */
 export function whyUntrusted(socket: TLSSocket, ca: Buffer | string): string | null {

@@ -174,7 +174,7 @@ function firstSettingsOf(settings: GivenSettings): Pick<AgentConfig, "firstSetti
   if (settings.values.featureLevel < AGEING_LEVEL)
     settings.refuse(
       first[0],
-      `needs feature level ${AGEING_LEVEL}: remove the setting feature-level`,
+      `needs feature level ${AGEING_LEVEL}: remove it, or remove the setting feature-level and give up the way back to older builds`,
     );
   return { firstSettings: Object.fromEntries(given) };
 }

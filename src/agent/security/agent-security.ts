@@ -66,6 +66,7 @@ export class AgentSecurity {
     if (this.#config.allowEveryone) return { allows: () => true };
     return {
       allows: (subject, object, action) => this.#rules.casbin.allows(subject, object, action),
+      hasRules: (subject) => this.#rules.casbin.hasRules(subject),
       isRole: (name) => this.#rules.casbin.isRole(name),
     };
   }

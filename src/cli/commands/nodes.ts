@@ -41,7 +41,7 @@ export function addLocalClusters(root: Command, program: Program): void {
     .option("--set <NAME=VALUE...>", "change settings of the cluster, as `cairn settings` does")
     .option("--start-again", "start the ended nodes of the cluster that runs here")
     .option("--json", "print one JSON object when the nodes are ready")
-    .notes("Example:\n  cairn dev --fresh")
+    .notes("Example:\n  cairn dev --kafka")
     .action(async (flags) => (await import("../dev/dev.ts")).runDev(flags, program.mainFile));
   root
     .command("demo")

@@ -61,7 +61,7 @@ Example:
 lose an entry, nothing is changed and the exit code is 1.
 
 Example:
-  cairn log repair /var/lib/cairn --yes`)
+  cairn log repair /var/lib/cairn`)
     .action(async (directory, flags) =>
       (await import("../storage/log-verify.ts")).runRepair(directory, flags),
     );

@@ -121,7 +121,7 @@ export function addSettings(root: Command): void {
     .command("settings")
     .summary("list or change the settings of the cluster")
     .description("List or change the settings of the cluster, such as the defaults of topics.")
-    .notes("Example:\n  cairn settings set topic-retention-ms=7d");
+    .notes("Example:\n  cairn settings set topic-partitions=6");
   const module = () => import("../settings.ts");
   const listed = "List the settings of the cluster.";
   adderTo(settings, true)("list", listed, "list", "one JSON object per setting").action(

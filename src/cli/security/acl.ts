@@ -28,7 +28,9 @@ export async function runAclInit(flags: AclFlags): Promise<void> {
   const files = { model: path.join(dir, "model.conf"), policy: path.join(dir, "policy.csv") };
   for (const file of Object.values(files)) {
     if (existsSync(file)) {
-      throw new CommandError(`cannot write ${file}: it exists; remove it first`);
+      throw new CommandError(
+        `cannot write ${file}: it exists; edit it, or choose another folder with --dir`,
+      );
     }
   }
   try {

@@ -22,6 +22,7 @@ import {
 } from "../../agent/security/certificate-files.ts";
 import { readKey } from "../../agent/security/tls-files.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
+import { quoted } from "../../terminal/shell-word.ts";
 
 type CryptoKey = webcrypto.CryptoKey;
 
@@ -93,7 +94,8 @@ export async function openAuthority(directory: string): Promise<Authority> {
     if ((error as NodeJS.ErrnoException).code !== "ENOENT") {
       throw new CommandError(`${files.key}: ${describeError(error)}`);
     }
-    const how = `create one with: cairn certs init --dir ${directory}`;
+    const init = `, or for a new cluster create one with: cairn certs init --dir ${quoted(directory)}`;
+    const how = `run this where the cluster's ca-key.pem is${existsSync(files.cert) ? "" : init}`;
     throw new CommandError(`${files.key}: no certificate authority here; ${how}`);
   }
 }

@@ -259,7 +259,7 @@ async function printRestored(
   warnOf(losses);
   if (losses.damaged.length > 0) {
     const what =
-      "readers get an error at these objects, until you put them back or trim their records";
+      "readers get an error at these objects, until you put them back; a trim past them also deletes all earlier records";
     printNote([`warning: ${what}:`, ...describeDamaged(losses.damaged)].join("\n"));
   }
   const borrowed = describeBorrowed(objects, flags);

@@ -202,7 +202,7 @@ export class Archiving implements Duty {
 
   #maybeWarn(): void {
     if (this.#pausedRounds++ % WARNING_ROUNDS !== 0) return;
-    const why = `compaction needs feature level ${ARCHIVE_LEVEL}: upgrade all members, and remove the setting feature-level`;
+    const why = `compaction needs feature level ${ARCHIVE_LEVEL}: upgrade all members, and remove the setting feature-level, which ends the way back to older builds`;
     this.#context.output.notice("warn", "compaction-paused", { why });
   }
 

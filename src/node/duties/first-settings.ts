@@ -50,7 +50,7 @@ export class FirstSettings implements Duty {
       if (typeof given !== "number" || known[setting] === undefined || given === value) continue;
       const why =
         `the cluster already has the value ${formatSetting(setting, value)}: ` +
-        `change it with \`cairn settings set ${setting}=${formatSetting(setting, given)}\``;
+        `remove the setting from this agent, or, if the whole cluster should follow it, change it with \`cairn settings set ${setting}=${formatSetting(setting, given)}\``;
       output.notice("warn", "setting-ignored", { setting, why });
     }
   }

@@ -302,6 +302,7 @@ export class Bootstrap implements Duty {
       why: `${place} has backups of this cluster, and no member of it answers`,
       remedy:
         `if all its members are lost, stop this node and run: cairn restore ${place} DIR; ` +
+        "add --key-file and --s3-endpoint if this node has such settings; " +
         "a restored or new cluster needs another backup-to",
     });
   }

@@ -156,7 +156,7 @@ function planAdd(change: Extract<Change, { kind: "add" }>, view: View): ChangeSt
   const { membership } = view;
   const former = membership.members.find((member) => isOtherInstance(member.id, id));
   if (former !== undefined) {
-    const what = `${name} is a member already, with the data directory ${instanceOf(former.id)}: replace it`;
+    const what = `${name} is a member already, with the data directory ${instanceOf(former.id)}: if that directory is lost, replace it with \`cairn admin replace ${name} ${name} ${address}\``;
     return { kind: "refused", what };
   }
   const known = membership.members.find((member) => member.id === id);

@@ -140,7 +140,9 @@ export class ObjectUploads {
     if (this.#untrimmedOf(topicId).length > 0) return;
     const objects = this.#topics.offload.topics.reduce((sum, each) => sum + each.objects.length, 0);
     if (objects >= OBJECTS_MAX)
-      throw new Problem(`the cluster has ${objects} objects, the limit: lower a retention`);
+      throw new Problem(
+        `the cluster has ${objects} objects, the limit: a lower retention frees some by deleting old records`,
+      );
     const builder = yield* this.#collect(due);
     if (builder.bytes === 0) return;
     const { offload } = this.#topics;
@@ -274,5 +276,7 @@ export class ObjectUploads {
 
 function gapIn({ name, partitions }: Topic, id: PartitionId, offset: Offset): Problem {
   const where = `offset ${offset} of partition ${partitions.indexOf(id)}`;
-  return new Problem(`the topic ${name} has a gap at ${where}, so it was compacted once: trim it`);
+  return new Problem(
+    `the topic ${name} has a gap at ${where}, so it was compacted once: trim it past the gap, which deletes all earlier records`,
+  );
 }
