@@ -51,6 +51,8 @@ export const PROPERTIES = {
   "object-true":
     "A listed object is in the store, has the committed frames, and was read by a second voter.",
   "object-stays": "An object is deleted only when it has been dead for the grace.",
+  "object-encrypted":
+    "A cluster that encrypts uploads no record in the clear, and lists only objects with its key.",
   "object-blamed": "A read fails for a damaged object only if it needs one, and names it.",
   "offload-done": "Due records leave the disks, and objects that nobody needs leave the store.",
   "membership-in-force": "A node uses the last membership in its log, committed or not [6].",

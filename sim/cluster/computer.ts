@@ -34,7 +34,7 @@ import { addressOf, nameOf, type ServerParts, SimServer } from "../world/server.
 import type { ClockTurn } from "../world/sim-clock.ts";
 import type { SimGossipNetwork } from "../world/sim-gossip-network.ts";
 import type { SimEndpoint } from "../world/sim-network.ts";
-import { SIM_STORE_ADDRESS, type SimStore } from "../world/sim-store.ts";
+import { SIM_STORE_ADDRESS, type SimStore, type StoreSettings } from "../world/sim-store.ts";
 import { NODE_FILES } from "./node-files.ts";
 import { type Answer, type ClientRequest, longFetch, shortAnswer } from "./requests.ts";
 import { loadedDisk } from "./restored-disk.ts";
@@ -62,7 +62,7 @@ export interface ComputerParts extends ServerParts {
   readonly members: readonly MemberAddress[];
   /** Null in plans without discovery. */
   readonly gossip: SimGossipNetwork | null;
-  readonly store: SimStore | null;
+  readonly store: Pick<SimStore, "plug"> | null;
   readonly machineOf: MachineOf;
   /** A node is about to start on what its disk holds. */
   readonly starts: (computer: SimComputer) => void;
@@ -108,6 +108,8 @@ export class SimComputer extends SimServer implements Computer {
   backup: BackupFacts | null = null;
   /** Overrides the plan from the next start on; undefined: no change. */
   retentionMs: number | undefined = undefined;
+  /** They hold from the next start on. Null: it has no store. */
+  storeSettings: StoreSettings | null = {};
   readonly #shortFetches = new Set<RequestId>();
   readonly #parts: ComputerParts;
   readonly #clusterPlan: ClusterPlan;
@@ -289,7 +291,8 @@ export class SimComputer extends SimServer implements Computer {
       if (this.isPaused) this.whenAwake(() => deliver(arrive));
       else arrive();
     };
-    return this.#parts.store?.plug({ name, deliver });
+    if (this.storeSettings === null) return undefined;
+    return this.#parts.store?.plug({ ...this.storeSettings, name, deliver });
   }
 
   /** Observers learn of closed links before they see the messages of the same turn. */
@@ -580,7 +583,15 @@ const FOUNDING_MARGIN_MS = 200;
 
 function nodeOptionsOf(
   plan: Plan,
-  { member: name, address, clusterId, retentionMs, isRolledBack, place }: SimComputer,
+  {
+    member: name,
+    address,
+    clusterId,
+    retentionMs,
+    isRolledBack,
+    place,
+    storeSettings,
+  }: SimComputer,
   members: readonly MemberAddress[],
 ): NodeOptions {
   const {
@@ -608,7 +619,7 @@ function nodeOptionsOf(
       kafkaAddress: address,
       rack: plan.racks?.[place] ?? "",
     }),
-    ...(plan.store && { offloadTo: SIM_STORE_ADDRESS }),
+    ...(plan.store && storeSettings && { offloadTo: SIM_STORE_ADDRESS }),
     members,
     electionTimeoutMin: millis(electionTimeoutMinMs),
     electionTimeoutMax: millis(electionTimeoutMaxMs),

@@ -12,9 +12,10 @@ import { CommonMishaps, isCommon } from "../world/common-mishaps.ts";
 import type { SimNetwork } from "../world/sim-network.ts";
 import type { Timeline } from "../world/timeline.ts";
 import type { SimCluster } from "./cluster.ts";
+import { startClusterCopy } from "./cluster-copy.ts";
 import type { SimComputer } from "./computer.ts";
 import { DiskFaults, type FaultParts } from "./disk-faults.ts";
-import { beginStoreMishap, type StoreMishap } from "./store-faults.ts";
+import { beginStoreMishap, beginWrongStore, type StoreMishap } from "./store-faults.ts";
 
 /** How long an operator needs to correct a wrong address. */
 const CORRECTION_MICROS = 2_000_000;
@@ -224,7 +225,16 @@ export class Faults {
       case "at-offload-step":
         // Observers wait for the request or the step, and call `beginSoon`.
         return;
+      case "wrong-store": {
+        const computers = fault.node === null ? this.#computers : [this.find(fault.node)];
+        this.#common.endLater(fault, beginWrongStore(computers, fault));
+        return;
+      }
+      case "cluster-copy":
+        this.#common.endLater(fault, startClusterCopy(this.#parts, fault));
+        return;
       case "store-outage":
+      case "locked-objects":
       case "slow-store":
       case "damaged-object":
         this.#beginInStore(fault);

@@ -10,9 +10,12 @@ import type { RaftMessage } from "../../src/raft/protocol.ts";
 import type { Computer, Observer } from "../observe/observer.ts";
 import type { PlannedMishap } from "../plan/plan.ts";
 import { isClaim, type SimStore } from "../world/sim-store.ts";
+import type { SimComputer } from "./computer.ts";
 
 type Planned<Kind> = Extract<PlannedMishap, { kind: Kind }>;
-export type StoreMishap = Planned<"store-outage" | "slow-store" | "damaged-object">;
+export type StoreMishap = Planned<
+  "store-outage" | "slow-store" | "damaged-object" | "locked-objects"
+>;
 type Aimed = Planned<"at-offload-step">;
 /** Starts a fault after the current event, or later. */
 type Begin = (fault: PlannedMishap, afterMs?: number) => void;
@@ -33,9 +36,39 @@ export function beginStoreMishap(
       store.slowdown = 1;
     };
   }
+  if (fault.kind === "locked-objects") {
+    store.isLocked = (name) => !isClaim(name);
+    return () => {
+      store.isLocked = () => false;
+    };
+  }
   const names = [...store.objects.keys()].filter((name) => !isClaim(name));
   const name = names[Math.floor(((names.length - 1) * fault.perMille) / 1000)];
   return name === undefined ? () => undefined : store.damage(name, (bytes) => harmed(bytes, fault));
+}
+
+/** Restarts the computers with the same wrong setting, and returns what corrects it. */
+export function beginWrongStore(
+  computers: readonly SimComputer[],
+  { how, node, atMs }: Planned<"wrong-store">,
+): () => void {
+  if (node === null && !computers.some(({ host }) => host?.offload()?.objects))
+    return () => undefined;
+  const restartWith = (settings: SimComputer["storeSettings"]) => {
+    for (const computer of computers) {
+      computer.storeSettings = settings;
+      computer.crashFor("process", 20);
+    }
+  };
+  const typo = `typo ${node} ${atMs}`;
+  const wrong = {
+    path: { path: typo },
+    key: { keyIds: [typo] },
+    "no-key": { keyIds: [] },
+    "no-store": null,
+  };
+  restartWith(wrong[how]);
+  return () => restartWith({});
 }
 
 function harmed(bytes: FrozenBytes, { how }: Planned<"damaged-object">): FrozenBytes | null {

@@ -20,10 +20,12 @@ import type { Answer, ClientRequest } from "../cluster/requests.ts";
 import type { Moment, Plan, PlannedMishap, PlannedOutsider } from "../plan/plan.ts";
 import type { CrashKind, CrashLoss, DiskView } from "../world/disk-view.ts";
 import type { LostWrite } from "../world/lost-writes.ts";
-import type { SimStore } from "../world/sim-store.ts";
+import type { SimStore, StoreSettings } from "../world/sim-store.ts";
 
 /** One computer of the simulated cluster. It stays the same when its node restarts. */
 export interface Computer {
+  /** Its mistakes in the settings of the object store; null if it has no store. */
+  readonly storeSettings?: StoreSettings | null;
   readonly name: NodeId;
   /**
    * The name by which its cluster knows the node. It differs from `name` if two clusters use the

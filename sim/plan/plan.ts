@@ -111,6 +111,8 @@ const store = z.strictObject({
   latePerMille: perMille.default(0),
   lateMsMax: z.int().min(1).default(2000),
   shortReadPerMille: perMille.default(0),
+  /** All members have the same key. */
+  isEncrypted: z.boolean().optional(),
 });
 
 /**
@@ -281,6 +283,29 @@ const storeMishaps = [
     atMs: count,
     forMs: count,
   }),
+  /**
+   * A node restarts with a wrong setting, and later with the right one. Null: all nodes do, but only
+   * if they list an object, because nothing else can show that they are wrong.
+   */
+  z.strictObject({
+    kind: z.literal("wrong-store"),
+    node: target.nullable(),
+    how: z.enum(["path", "key", "no-key", "no-store"]),
+    atMs: count,
+    forMs: count,
+  }),
+  /**
+   * A second cluster runs on snapshots of all disks, with the same store. Its operator lowers the
+   * grace and deletes all topics. With `restartMs` its nodes restart once, after that time.
+   */
+  z.strictObject({
+    kind: z.literal("cluster-copy"),
+    restartMs: count.nullable().default(null),
+    atMs: count,
+    forMs: count,
+  }),
+  /** The store refuses to delete objects with records. */
+  z.strictObject({ kind: z.literal("locked-objects"), atMs: count, forMs: count }),
   /** An object is damaged until an operator puts its earlier version back. 0 is the oldest. */
   z.strictObject({
     kind: z.literal("damaged-object"),
@@ -864,10 +889,13 @@ function targetsOf(mishap: PlannedMishap): readonly Target[] {
     case "interrupt":
     case "respite":
     case "slow-store":
+    case "cluster-copy":
+    case "locked-objects":
     case "damaged-object":
     case "at-offload-step":
       return [];
     case "store-outage":
+    case "wrong-store":
       return mishap.node === null ? [] : [mishap.node];
     case "restart":
       return [...mishap.nodes, ...mishap.emptied];

@@ -18,6 +18,8 @@ import { WALL_AT_START_MS } from "./sim-clock.ts";
 import type { Timeline } from "./timeline.ts";
 
 export const SIM_STORE_ADDRESS = "s3://sim";
+/** The key of all members in a plan that encrypts. */
+export const SIM_KEY_ID = "key";
 /** So few that listings have several pages. */
 const PAGE_OBJECTS = 5;
 
@@ -31,9 +33,19 @@ export interface SimObject {
   readonly writtenMs: number;
 }
 
+/** Where a process differs from the right settings. */
+export interface StoreSettings {
+  /** A wrong path, which leads to a store of its own. */
+  readonly path?: string;
+  /** Its key file. An object needs the id that it was written with; its bytes stay readable for checkers. */
+  readonly keyIds?: readonly string[];
+}
+
 /** The process that uses the store. */
-export interface StoreUser {
+export interface StoreUser extends StoreSettings {
   readonly name: NodeId;
+  /** It runs in a copy of the cluster, of which the witness sees only the deletions. */
+  readonly isOfCopy?: boolean;
   /** Runs `arrive` now, when a paused process resumes, or never if the process is gone. */
   deliver(arrive: () => void): void;
 }
@@ -48,6 +60,8 @@ export class SimStore {
   readonly versions = new Map<string, SimObject>();
   /** The names of the objects that `damage` has changed. */
   readonly everDamaged = new Set<string>();
+  /** The names of the objects that cannot be deleted. */
+  isLocked: (name: string) => boolean = () => false;
   witness: StoreWitness = () => undefined;
   /** How many times longer each operation takes. */
   slowdown = 1;
@@ -58,6 +72,7 @@ export class SimStore {
   readonly #prng: Prng;
   /** What damaged objects were, until they are put back, written again or deleted. */
   readonly #originals = new Map<string, SimObject>();
+  readonly #wrongPaths = new Map<string, SimStore>();
   #isRough = true;
   #outages: { readonly of: NodeId | null; readonly until: number }[] = [];
 
@@ -75,15 +90,25 @@ export class SimStore {
   /** The port for one life of a process. */
   plug(user: StoreUser): ObjectStorePort {
     let inbox: StoreInbox | null = null;
+    const store = user.path === undefined ? this : this.at(user.path);
     return {
       attach: (given) => {
         inbox = given;
       },
       submit: ({ storeId, operation }) =>
-        this.#submit(user.name, operation, (result) =>
+        store.#submit(user, operation, (result) =>
           user.deliver(() => inbox?.storeDone(storeId, result)),
         ),
     };
+  }
+
+  /** The store at a wrong path. It has no witness. */
+  at(path: string): SimStore {
+    const store =
+      this.#wrongPaths.get(path) ??
+      new SimStore(this.#timeline, this.#profile, this.#prng.fork(path));
+    this.#wrongPaths.set(path, store);
+    return store;
   }
 
   /** For this long the store cannot be reached by one node, or by any. */
@@ -136,6 +161,8 @@ export class SimStore {
         if (bytes !== undefined) return { kind: "read", bytes: freeze(bytes) };
         return { kind: "failed", reason: "missing", what: `${SIM_STORE_ADDRESS} has no ${name}` };
       }
+      case "keys":
+        return { kind: "keys", keyIds: [] };
       case "list":
         return this.#list(operation.prefix, operation.token ?? "");
       case "delete":
@@ -155,15 +182,29 @@ export class SimStore {
     return { kind: "listed", objects, next };
   }
 
-  #submit(by: NodeId, operation: StoreOperation, answer: (result: StoreResult) => void): void {
+  #submit(user: StoreUser, operation: StoreOperation, answer: (result: StoreResult) => void): void {
+    const { keyIds = this.#profile.isEncrypted ? [SIM_KEY_ID] : [] } = user;
+    const soon = (result: StoreResult) => this.#timeline.after(100, () => answer(result));
+    const refuse = (what: string) => soon({ kind: "failed", reason: "unavailable", what });
+    if (operation.kind === "keys") soon({ kind: "keys", keyIds });
+    else if (operation.kind === "get" && !["", ...keyIds].includes(operation.keyId))
+      refuse(`${operation.name} needs the key ${operation.keyId}`);
+    else if (operation.kind === "delete" && this.isLocked(operation.name))
+      refuse(`${operation.name} is locked`);
+    else this.#send({ ...user, keyIds }, operation, answer);
+  }
+
+  #send(user: StoreUser, operation: StoreOperation, answer: (result: StoreResult) => void): void {
+    const { name: by, isOfCopy, keyIds: [keyId = ""] = [] } = user;
     const timeline = this.#timeline;
     const { timeoutMs, lateMsMax, ...rates } = this.#profile;
     const deadline = timeline.now + timeoutMs * 1000;
     const fail = (at: number, what: string) =>
       timeline.at(at, () => answer({ kind: "failed", reason: "unavailable", what }));
     const apply = (): StoreResult => {
-      const result = this.perform(operation);
-      this.witness(by, operation, result);
+      const plain = this.perform(operation);
+      const result = plain.kind === "stored" ? { ...plain, keyId } : plain;
+      if (!isOfCopy || operation.kind === "delete") this.witness(by, operation, result);
       return result;
     };
     const arrivesAt = timeline.now + this.#drawDelay();

@@ -22,7 +22,9 @@ export type StoreOperation =
   /** One page of the names with this prefix. `token` is null for the first page. */
   | { readonly kind: "list"; readonly prefix: string; readonly token: string | null }
   /** Succeeds if there is no such object, too. */
-  | { readonly kind: "delete"; readonly name: string };
+  | { readonly kind: "delete"; readonly name: string }
+  /** Reads this member's key file again. It sends no request. */
+  | { readonly kind: "keys" };
 
 export interface ListedObject {
   readonly name: string;
@@ -52,6 +54,8 @@ export type StoreResult =
       readonly next: string | null;
     }
   | { readonly kind: "deleted" }
+  /** `put` uses the first. There are none without a key file, and its line `none` has the empty id. */
+  | { readonly kind: "keys"; readonly keyIds: readonly string[] }
   | StoreFailure;
 
 export interface StoreRequest {

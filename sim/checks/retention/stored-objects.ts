@@ -12,7 +12,7 @@ import type { StoreOperation, StoreResult } from "../../../src/ports/object-stor
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { mayFoundAgain } from "../../plan/plan.ts";
-import { isClaim } from "../../world/sim-store.ts";
+import { isClaim, SIM_KEY_ID } from "../../world/sim-store.ts";
 import { byPartition } from "../answers/fetch-parts.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
@@ -67,6 +67,13 @@ export class StoredObjects extends Checker {
   storeApplied(node: Computer, operation: StoreOperation, result: StoreResult): void {
     const name = result.kind === "stored" ? result.name : "name" in operation ? operation.name : "";
     if (name === "" || isClaim(name)) return;
+    if (result.kind === "stored" && result.keyId === "" && this.stage.plan.store?.isEncrypted)
+      this.fail(
+        "object-encrypted",
+        node,
+        "the cluster has a key",
+        `${name} is written without one`,
+      );
     // Before the first commit, a write is a late one of the cluster before a restore.
     if (operation.kind === "put" && this.#committedAtMs.length === 1) return;
     const known = this.#written.get(name);
@@ -99,6 +106,13 @@ export class StoredObjects extends Checker {
     const written = this.#written.get(name);
     // A restored log lists the objects of a former cluster.
     if (written === undefined && mayFoundAgain(this.stage.plan)) return;
+    if (this.stage.plan.store?.isEncrypted && object.keyId !== SIM_KEY_ID)
+      this.fail(
+        "object-encrypted",
+        null,
+        `entry ${index} lists ${name}`,
+        `its key is "${object.keyId}"`,
+      );
     const wrong = this.#faultOf(object, written);
     if (wrong !== null) this.fail("object-true", null, `entry ${index} lists ${name}`, wrong);
   }
@@ -160,6 +174,7 @@ export class StoredObjects extends Checker {
     if (fault.code !== "damaged" || !fault.file.startsWith(OBJECT_PREFIX)) return;
     const { store, plan } = this.stage;
     if (fault.what === "it is cut off" && (plan.store?.shortReadPerMille ?? 0) > 0) return;
+    if (node.storeSettings?.path !== undefined) return;
     // A member that is behind may still list an object that the leader has deleted.
     const isHarmed = (name: string): boolean =>
       store?.everDamaged.has(name) === true || this.#written.get(name)?.isDeleted === true;

@@ -62,10 +62,52 @@ export function restoredObjects(s: Script): void {
   s.exclude("permanent failure");
 }
 
-function addStore(s: Script): void {
+/** Members restart with a wrong store, path or key, and get the leadership. */
+export function wrongStores(s: Script): void {
+  addLastingTopic(s, 7000, storeSettings(s));
+  addStore(s);
+  s.set({ store: { ...s.settings.store, isEncrypted: true } });
+  addTopic(s, 600);
+  // The first mistake may come before the first object.
+  for (const atMs of [s.pick(300, 2000), 4200]) {
+    const node = atMs > 300 && s.oneIn(2) ? null : s.node();
+    const how = s.pick("path", "path", "key", "no-key", "no-key", "no-store");
+    s.strike(atMs, { kind: "wrong-store", node, how, forMs: 2000 });
+    if (node !== null) s.send(atMs + 300, { kind: "transfer", to: node, times: 2, everyMs: 400 });
+  }
+}
+
+/** A copy of the cluster runs beside it. The longer run outlasts the grace that the copy inherits. */
+export function copiedCluster(s: Script): void {
+  const forMs = s.pick(8000, 36_000);
+  addLastingTopic(s, 2500 + forMs, { "offload-keep-ms": 96_000 });
+  // A store that fails for long would silence the original, which Guarantees excepts.
+  addStore(s, () => s.pick(0, 0, 30));
+  s.strike(2500, { kind: "cluster-copy", restartMs: s.pick(null, 2000), forMs });
+}
+
+/** A plan of its own, with a topic that keeps all its objects. */
+function addLastingTopic(
+  s: Script,
+  healAtMs: number,
+  changes: Record<string, number | null>,
+): void {
+  s.require(s.settings.healAtMs === 0 && s.allows("random faults"));
+  s.exclude("scene", "ending", "upgrade", "several logs", "second bootstrap");
+  s.tune(SMALL_SEGMENTS);
+  s.set({ healAtMs });
+  s.forMs = 6000;
+  const topic = s.topic();
+  const settings = { offload: true, localRetentionMs: 1, retentionMs: null };
+  s.send(600, { kind: "change-settings", changes, times: 2, everyMs: 300 });
+  s.send(600, { kind: "create-topic", topic, ...settings, times: 2, everyMs: 300 });
+  s.send(650, { kind: "topic-append", topic, bytes: 300, times: 30, everyMs: 200 });
+  s.send(1000, { ...topicRead(s, s.target(), topic), ...s.spread(12) });
+}
+
+function addStore(s: Script, rate = (): number => s.pick(0, 0, 30, 150)): void {
   s.require((s.options.featureLevelMax ?? 0) >= AGEING_LEVEL && s.settings.bounded !== false);
   s.claim("offloading");
-  const rate = () => s.pick(0, 0, 30, 150);
   s.set({
     store: {
       meanMicros: s.pick(500, 5000, 30_000),
@@ -137,4 +179,6 @@ function addFaults(s: Script, count: number, atMs = 0): void {
       ...harm,
     });
   }
+  if (s.oneIn(4))
+    s.strike(atMs + s.prng.below(s.forMs >> 1), { kind: "locked-objects", forMs: s.forMs });
 }

@@ -5,7 +5,7 @@ import type { Target } from "../plan.ts";
 import { places, type Rows, type Script } from "../script.ts";
 import { kafkaSteps, librarySteps } from "./client-steps.ts";
 import { measuredDisks, smallDisks } from "./disks.ts";
-import { offloadSteps, restoredObjects } from "./offload.ts";
+import { copiedCluster, offloadSteps, restoredObjects, wrongStores } from "./offload.ts";
 import { crash, stepClocks } from "./parts.ts";
 import { restoredTransactions } from "./transactions.ts";
 
@@ -110,6 +110,8 @@ export const SETUPS = {
   "kafka-steps": kafkaSteps,
   "library-steps": librarySteps,
   "restored-objects": restoredObjects,
+  "wrong-stores": wrongStores,
+  "copied-cluster": copiedCluster,
   "measured-disks": measuredDisks,
   "spare-nodes"(s) {
     s.require(s.allows("member changes"));

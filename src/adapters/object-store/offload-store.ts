@@ -17,9 +17,12 @@ import { chunksOf, nameOfContent, type ObjectKey, storedRangeOf } from "./object
 import { Download, type RangeStore, StoreError, type Watch } from "./object-store.ts";
 import { SilenceLimit } from "./silence-limit.ts";
 
+/** Null stands for the line `none`, which allows objects that are not encrypted. */
+type KeyFile = readonly (ObjectKey | null)[];
+
 export interface OffloadStoreOptions {
   /** Reads the key file; the first key encrypts. Absent: objects are not encrypted. */
-  readonly readKeys?: (() => readonly ObjectKey[]) | undefined;
+  readonly readKeys?: (() => KeyFile) | undefined;
   /** A read that gets no byte for this long is tried again, as the connection may be dead. */
   readonly readSilenceMs?: number;
   /** The same for other operations. */
@@ -46,10 +49,10 @@ export class OffloadStore implements ObjectStorePort {
   /** For metrics. */
   onRequest: ((request: EndedRequest) => void) | null = null;
   readonly #store: RangeStore;
-  readonly #readKeys: (() => readonly ObjectKey[]) | null;
+  readonly #readKeys: (() => KeyFile) | null;
   readonly #limits: Readonly<Record<"get" | "put" | "other", SilenceLimit>>;
   readonly #closed = new AbortController();
-  #keys: readonly ObjectKey[];
+  #keys: KeyFile;
   #inbox: StoreInbox | null = null;
   #throttled: { readonly untilMs: number; readonly error: StoreError } | null = null;
 
@@ -72,9 +75,9 @@ export class OffloadStore implements ObjectStorePort {
     return this.#store.name;
   }
 
-  /** The ids of the keys that the file had when it was last read. The first one encrypts. */
+  /** The ids of the keys that the file had when it was last read. */
   get keyIds(): string[] {
-    return this.#keys.map(({ id }) => id);
+    return this.#keys.flatMap((key) => key?.id ?? []);
   }
 
   attach(inbox: StoreInbox): void {
@@ -93,6 +96,8 @@ export class OffloadStore implements ObjectStorePort {
           return await this.#put(operation);
         case "get":
           return await this.#get(operation);
+        case "keys":
+          return { kind: "keys", keyIds: this.#reloadKeys().map((key) => key?.id ?? "") };
         case "list":
           return await this.#list(operation);
         case "delete":
@@ -147,16 +152,19 @@ export class OffloadStore implements ObjectStorePort {
     return { kind: "listed", objects, next: page.next };
   }
 
-  #reloadKeys(): readonly ObjectKey[] {
+  #reloadKeys(): KeyFile {
     this.#keys = this.#readKeys?.() ?? [];
     return this.#keys;
   }
 
   #keyOf(keyId: string, name: string): ObjectKey {
-    const isIt = ({ id }: ObjectKey) => id === keyId;
+    const isIt = (key: ObjectKey | null) => key?.id === keyId;
     const key = this.#keys.find(isIt) ?? this.#reloadKeys().find(isIt);
-    if (key !== undefined) return key;
-    const why = this.#readKeys === null ? "is not set" : `has only ${this.keyIds.join(", ")}`;
+    if (key) return key;
+    const why =
+      this.#readKeys === null
+        ? "is not set"
+        : `has only ${this.keyIds.join(", ") || "the line none"}`;
     throw new StoreError(`${name} needs the key ${keyId}, but offload-key-file ${why}`, false);
   }
 

@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { quoted } from "../../terminal/shell-word.ts";
 import { readText } from "../../terminal/text-file.ts";
 import { FolderStore } from "./folder-store.ts";
 import { ObjectKey } from "./object-cipher.ts";
@@ -12,6 +13,7 @@ import { OffloadStore } from "./offload-store.ts";
 import { type S3Credentials, S3Store, s3PlaceOf, type UploadOptions } from "./s3-store.ts";
 
 const KEY_BYTES = 32;
+const EXPECTED_KEYS = "expected keys of 32 bytes, one per line, as 64 hex digits or in base64";
 const PREPARE_MS_MAX = 5000;
 
 /** The settings or flags of these names. */
@@ -82,9 +84,7 @@ function uploadOptionsOf({ s3Encryption, s3StorageClass }: UploadSettings): Uplo
  */
 export async function openOffloadStore(place: StorePlace, writes = false): Promise<OffloadStore> {
   const { address, keyFile } = place;
-  const readKeys = keyFile
-    ? () => readSecrets(keyFile.path, keyFile.named).map((secret) => new ObjectKey(secret))
-    : undefined;
+  const readKeys = keyFile ? () => readObjectKeys(keyFile.path, keyFile.named) : undefined;
   if (isBucketAddress(address))
     return new OffloadStore(await openS3(place, new AbortController().signal), { readKeys });
   const folder = new FolderStore(address);
@@ -96,15 +96,34 @@ export async function openOffloadStore(place: StorePlace, writes = false): Promi
 
 /** The keys in a file, one per line. `named` is the option or setting with the file's name. */
 export function readSecrets(file: string, named: string): Uint8Array[] {
-  const secrets = readText(file, named)
+  return readKeyLines(file, named).map((line) => secretOf(line, file, named));
+}
+
+/** The same for offloaded objects, where the line `none` stands for no encryption. */
+export function readObjectKeys(file: string, named: string): (ObjectKey | null)[] {
+  return readKeyLines(file, named).map((line) =>
+    line === "none" ? null : new ObjectKey(secretOf(line, file, named)),
+  );
+}
+
+function readKeyLines(file: string, named: string): string[] {
+  const lines = readText(file, named)
     .split(/\r\n|\r|\n/)
     .map((line) => line.trim())
-    .filter((line) => line !== "" && !line.startsWith("#"))
-    .map((line) => Buffer.from(line, /^[0-9a-f]{64}$/i.test(line) ? "hex" : "base64"));
-  if (secrets.length > 0 && secrets.every(({ length }) => length === KEY_BYTES)) return secrets;
-  const how = `create one with: openssl rand -hex 32 > ${file}`;
-  const what = "expected keys of 32 bytes, one per line, as 64 hex digits or in base64";
-  throw new CommandError(`${named}: ${file}: ${what}; ${how}`, EXIT.usage);
+    .filter((line) => line !== "" && !line.startsWith("#"));
+  if (lines.length > 0) return lines;
+  const how = `put your key back, or add a first one with: openssl rand -hex 32 >> ${quoted(file)}`;
+  throw new CommandError(
+    `${named}: ${file}: ${EXPECTED_KEYS}, but it has none; ${how}`,
+    EXIT.usage,
+  );
+}
+
+function secretOf(line: string, file: string, named: string): Uint8Array {
+  const secret = Buffer.from(line, /^[0-9a-f]{64}$/i.test(line) ? "hex" : "base64");
+  if (secret.length === KEY_BYTES) return secret;
+  const how = `correct the line of ${line.length} characters, and keep every key that was ever used`;
+  throw new CommandError(`${named}: ${file}: ${EXPECTED_KEYS}; ${how}`, EXIT.usage);
 }
 
 function credentialsIn(directory: string): S3Credentials {

@@ -2,7 +2,7 @@
 // backup or a new cluster needs of it.
 
 import type { OffloadStore } from "../../adapters/object-store/offload-store.ts";
-import { openOffloadStore, readSecrets } from "../../adapters/object-store/open.ts";
+import { openOffloadStore, readObjectKeys } from "../../adapters/object-store/open.ts";
 import type { NeededObjects, ObjectCheck } from "../../backup/objects.ts";
 import { mebibytes } from "../../offline/log-files.ts";
 import { awaited } from "../../offline/procedure.ts";
@@ -46,7 +46,7 @@ export async function withObjectCheck<Result>(
       `--check-objects: expected quick, full or none, got "${depth}"`,
       EXIT.usage,
     );
-  if (offloadKeyFile !== undefined) readSecrets(offloadKeyFile, KEY_FLAG);
+  if (offloadKeyFile !== undefined) readObjectKeys(offloadKeyFile, KEY_FLAG);
   let store = offloadTo === undefined ? null : await openStore(offloadTo, "--offload-to", flags);
   let bar = null as Progress | null;
   function* open(address: string) {

@@ -1,0 +1,84 @@
+// A staging cluster that runs on snapshots of all disks. It has a network of its own and the store of
+// the original, and its nodes cannot tell that they are copies. Checkers see only what it deletes.
+
+import type { RequestId } from "../../src/base/ids.ts";
+import { Prng } from "../../src/base/prng.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import type { Control } from "../../src/entries/entry.ts";
+import { Digest } from "../observe/digest.ts";
+import { Observers } from "../observe/observers.ts";
+import type { PlannedMishap } from "../plan/plan.ts";
+import { SimNetwork } from "../world/sim-network.ts";
+import { type ComputerParts, membersOf, SimComputer } from "./computer.ts";
+import type { FaultParts } from "./disk-faults.ts";
+import { NODE_FRAMES } from "./node-frames.ts";
+
+type Planned = Extract<PlannedMishap, { kind: "cluster-copy" }>;
+
+const OPERATOR_MICROS = 700_000;
+
+/** Returns what stops the copy. */
+export function startClusterCopy(original: FaultParts, { restartMs }: Planned): () => void {
+  const { timeline } = original;
+  const parts = partsOfCopy(original);
+  const computers = original.computers.map(({ place, disk }) => {
+    const computer = new SimComputer(place, parts);
+    computer.disk.replace(disk.durableImage());
+    parts.network.reuse(computer.address, computer.name);
+    return computer;
+  });
+  let requests = 0;
+  const operate = (): void => {
+    const leader = computers.find(({ raft }) => raft?.role === "leader");
+    for (const control of leader === undefined ? [] : changesFor(leader)) {
+      const draft = controlDraft(control, (leader as SimComputer).wall);
+      leader?.offer({
+        kind: "append",
+        requestId: ++requests as RequestId,
+        draft,
+        expectedEndOffset: null,
+      });
+    }
+    if (computers.some(({ isLost }) => !isLost)) timeline.after(OPERATOR_MICROS, operate);
+  };
+  for (const computer of computers) {
+    computer.start();
+    if (restartMs !== null)
+      timeline.after(restartMs * 1000, () => computer.crashFor("process", 20));
+  }
+  operate();
+  return () => {
+    for (const computer of computers) computer.takeAway();
+  };
+}
+
+function changesFor({ host }: SimComputer): Control[] {
+  const topics = host?.topicMetrics().topics.filter(({ offloadedBytes }) => offloadedBytes > 0);
+  return (topics ?? []).flatMap(({ name }): Control[] => [
+    { kind: "settings", changes: { "offload-keep-ms": 1000 } },
+    { kind: "topic", change: { kind: "delete", name } },
+  ]);
+}
+
+function partsOfCopy({ plan, timeline, store }: FaultParts): ComputerParts {
+  const prng = new Prng(plan.seed).fork("sim.cluster-copy");
+  const network = new SimNetwork(
+    timeline,
+    plan.network,
+    prng.fork("network"),
+    () => null,
+    NODE_FRAMES,
+  );
+  network.calm();
+  const ignore = () => undefined;
+  return {
+    ...{ plan, timeline, network, prng, digest: new Digest(), members: membersOf(plan) },
+    observers: new Observers([], plan.options.batchBytesMax),
+    gossip: null,
+    store: store && { plug: (user) => store.plug({ ...user, isOfCopy: true }) },
+    machineOf: () => null,
+    ...{ starts: ignore, answered: ignore, effect: ignore, reachedCrashPoint: ignore },
+    ...{ wentDown: ignore, tookTurn: ignore, disputed: ignore },
+    stopped: (computer) => computer.retire(),
+  };
+}
