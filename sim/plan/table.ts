@@ -21,7 +21,7 @@ export const WEIGHTS = {
   "kafka-steps":                [   16,   10,   0,    0,      0,        0,        0,       0,   0],
   "library-steps":              [   26,   10,   0,    0,      0,        0,        0,       0,   0],
   "restored-objects":           [    4,    5,   0,    0,      0,        0,        0,       0,   0],
-  "wrong-stores":               [    8,    7,   0,    0,      0,        0,        0,       0,   0],
+  "wrong-stores":               [   14,   10,   0,    0,      0,        0,        0,       0,   0],
   "copied-cluster":             [    3,    3,   0,    0,      0,        0,        0,       0,   0],
   "measured-disks":             [   25,   25,  25,   25,     25,       25,       25,      25,   0],
   "spare-nodes":                [   15,   25,  25,   25,     25,       25,        0,       0,  25],

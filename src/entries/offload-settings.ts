@@ -2,6 +2,7 @@
 // A topic's own settings come first, then the cluster's defaults.
 
 import type { ClusterSettings } from "./cluster-settings.ts";
+import type { Draft } from "./entry.ts";
 import {
   CLUSTER_DEFAULT,
   type LocalRetention,
@@ -66,4 +67,15 @@ export function shownSettingsOf({ settings, localRetention }: TopicInfo): TopicS
 export function withImpliedOffload(settings: Partial<TopicSettings>): Partial<TopicSettings> {
   const hasLimit = Boolean(settings.localRetentionMs || settings.localRetentionBytes);
   return hasLimit && settings.offload === undefined ? { ...settings, offload: true } : settings;
+}
+
+export function startsOffloading(control: Draft["control"]): boolean {
+  if (control?.kind === "settings") return control.changes["topic-offload"] === 1;
+  const change = control?.kind === "topic" ? control.change : null;
+  return change !== null && change.kind !== "delete" && change.settings.offload === true;
+}
+
+/** Kafka's way to stop a topic's uploads. Its records then stay on the disks until they expire. */
+export function isUploadPaused(settings: TopicSettings): boolean {
+  return settings["kafka.remote.log.copy.disable"]?.toLowerCase() === "true";
 }

@@ -102,6 +102,12 @@ export class OffloadTable {
     return this.#partitions.get(id) !== undefined;
   }
 
+  /** Whether a topic has one of these objects, also by an entry that is not committed. */
+  listsAny(names: ReadonlySet<string>): boolean {
+    const topics = new Set([...this.topics, ...this.#topics.values(LATEST)]);
+    return [...topics].some(({ objects }) => objects.some(({ name }) => names.has(name)));
+  }
+
   wasCompacted(topicId: number, index = this.#history.committed): boolean {
     return this.#onceCompacted.get(topicId, index) !== undefined;
   }

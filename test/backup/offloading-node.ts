@@ -57,16 +57,14 @@ export class ObjectWorld {
   }
 
   get port(): ObjectStorePort {
-    const port = this.store.plug({ name: "a" as NodeId, deliver: (arrive) => arrive() });
-    const keyId = () => this.key?.id ?? "";
-    return {
-      submit: port.submit,
-      attach: (inbox) =>
-        port.attach({
-          storeDone: (id, result) =>
-            inbox.storeDone(id, result.kind === "stored" ? { ...result, keyId: keyId() } : result),
-        }),
-    };
+    const keyIds = () => (this.key === null ? [] : [this.key.id]);
+    return this.store.plug({
+      name: "a" as NodeId,
+      deliver: (arrive) => arrive(),
+      get keyIds() {
+        return keyIds();
+      },
+    });
   }
 }
 

@@ -6,7 +6,7 @@ import { SIM_PACKING } from "../../sim/clients/sim-packing.ts";
 import { shortAnswer } from "../../sim/cluster/requests.ts";
 import { SimClock, SimWall, WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
 import { SimDisk } from "../../sim/world/sim-disk.ts";
-import { SIM_STORE_ADDRESS, SimStore } from "../../sim/world/sim-store.ts";
+import { SIM_STORE_ADDRESS, SimStore, type StoreSettings } from "../../sim/world/sim-store.ts";
 import { Timeline } from "../../sim/world/timeline.ts";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
@@ -60,6 +60,7 @@ export interface Member {
   stopped?: Stopped;
   machine?: StateMachine;
   options?: Partial<NodeOptions>;
+  storeSettings?: StoreSettings;
   isCutOff?: boolean;
 }
 
@@ -133,10 +134,18 @@ export class Cluster {
     member.disk.crash("process");
   }
 
+  /** Restarts members with other settings of the store. */
+  restart(members: readonly Member[], storeSettings: StoreSettings = {}): void {
+    for (const member of members) this.crash(member);
+    for (const member of members) this.start(Object.assign(member, { storeSettings }));
+    this.wait(1500);
+  }
+
   #storeOf(member: Member, life: Member["life"]) {
     const deliver = (arrive: () => void) => member.life === life && arrive();
-    const port = this.store.plug({ name: member.name, deliver });
+    const port = this.store.plug({ ...member.storeSettings, name: member.name, deliver });
     const submit: typeof port.submit = (request) => {
+      if (request.operation.kind === "keys") return port.submit(request);
       this.operations.push(request.operation);
       const result = this.intercept(member, request.operation);
       const inbox = member.host as never as Parameters<typeof port.attach>[0];

@@ -181,9 +181,76 @@ test("live and dead objects, claims and an upload that waits for its comparison 
   cluster.trim("t", 30);
   cluster.until(() => cluster.leader.host.offload()?.expiredObjects);
   const { length } = cluster.objects;
-  cluster.intercept = (_, { kind }) => (kind === "get" ? "never" : undefined);
+  cluster.intercept = (_, { kind }) =>
+    kind === "get" && cluster.objects.length > length ? "never" : undefined;
   cluster.put("t", 10);
   cluster.until(() => cluster.objects.length > length);
   expect(cluster.leader.host.offload()?.waitingBytes).toBeGreaterThan(0);
   expect(unlisted("other")).toMatchObject({ kind: "unlisted", names: ["other"] });
+});
+
+test("a copy with a short grace deletes nothing before or after the original's next claim", () => {
+  const original = filled();
+  original.control({ kind: "settings", changes: { "offload-keep-ms": 160_000 } });
+  original.wait(500);
+  const { objects } = original;
+  const copy = new Cluster(1, {}, original);
+  copy.control({ kind: "settings", changes: { "offload-keep-ms": 1000 } });
+  remove(copy);
+  copy.wait(3000);
+  copy.restart(copy.members);
+  copy.wait(80_000);
+  expect(original.objects).toEqual(objects);
+  // Without its original, the copy is a cluster that has moved.
+  original.crash(original.leader);
+  copy.wait(170_000);
+  expect(copy.objects).toEqual([]);
+});
+
+test("the claim of a build that names no grace counts for seven days", () => {
+  const cluster = filled();
+  const { objects, store } = cluster;
+  const claim = { bytes: freeze(new Uint8Array(1)), writtenMs: store.nowMs - 7 * DAY_MS + 30_000 };
+  store.objects.set(`${cluster.leader.host.offload()?.writer}/claims/0123456789012345-00`, claim);
+  remove(cluster);
+  cluster.wait(29_000);
+  expect(cluster.objects).toEqual(objects);
+  cluster.until(() => cluster.objects.length === 0);
+});
+
+test("an object and claims that cannot be deleted keep no other object in the store", () => {
+  const cluster = filled();
+  const [first] = cluster.objects;
+  cluster.store.isLocked = (name) => name === first || name.includes("/claims/");
+  remove(cluster);
+  cluster.until(() => cluster.objects.length === 1);
+  cluster.store.isLocked = () => false;
+  cluster.until(() => cluster.leader.host.offload()?.expiredObjects === 0);
+  expect(cluster.objects).toEqual([]);
+});
+
+test("a trim past several lost objects frees them", () => {
+  const cluster = filled();
+  for (const name of cluster.objects) cluster.store.objects.delete(name);
+  cluster.put("t", 10);
+  cluster.offloadAll("t");
+  cluster.trim("t", 60);
+  cluster.until(() => cluster.leader.host.offload()?.objects === 1);
+  expect(cluster.offsets("t")).toEqual(range(60, 70));
+});
+
+test("objects expire and uploads go on although all objects are archived", () => {
+  const cluster = filled({ retentionMs: 40_000 });
+  cluster.wait(30_000);
+  cluster.put("t", 10);
+  cluster.offloadAll("t");
+  const archived = cluster.objects;
+  cluster.intercept = (_, each) =>
+    each.kind === "get" && archived.includes(each.name) ? AWAY : undefined;
+  cluster.until(() => cluster.leader.host.offload()?.objects === 2);
+  cluster.put("t", 10);
+  cluster.offloadAll("t");
+  archived.pop();
+  cluster.until(() => cluster.partition("t").startOffset === 60);
+  expect(cluster.offsets("t")).toEqual(range(60, 80));
 });

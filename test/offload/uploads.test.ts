@@ -3,7 +3,9 @@
 import { expect, test } from "vitest";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import { millis } from "../../src/base/ids.ts";
+import { controlDraft } from "../../src/entries/control.ts";
 import { bodyOf } from "../../src/entries/entry.ts";
+import { CLUSTER_DEFAULT } from "../../src/entries/topics.ts";
 import { ObjectBuilder } from "../../src/offload/object-builder.ts";
 import type { StoreOperation } from "../../src/ports/object-store.ts";
 import { AWAY, Cluster, isUpload, type Member, range } from "./cluster.ts";
@@ -117,7 +119,7 @@ test("a write that timed out and arrives late replaces nothing, and leaves no or
   expect(cluster.offsets("t")).toEqual(range(0, 20));
 });
 
-test("a leader with a bucket of its own trims nothing, and deletes what it wrote", () => {
+test("a leader with a bucket of its own trims nothing, and uploads only once", () => {
   const cluster = new Cluster();
   const { leader } = cluster;
   cluster.intercept = (by, { kind }) =>
@@ -131,7 +133,7 @@ test("a leader with a bucket of its own trims nothing, and deletes what it wrote
   expect(cluster.logged("offload-held")).toMatch(/cannot confirm an object.*it is missing/);
   cluster.intercept = () => undefined;
   cluster.offloadAll("t");
-  expect(cluster.objects).toHaveLength(1);
+  expect(cluster.operations.filter(isUpload)).toHaveLength(1);
 });
 
 test("another voter compares an object if the disk of the first one hangs", () => {
@@ -350,4 +352,47 @@ test.each([5, 15])("a trim to %i and a new partition during an upload stall noth
   for (const nth of [0, 1]) cluster.offloadAll("t", nth);
   expect(cluster.offsets("t")).toEqual(range(start, 20));
   expect(cluster.offsets("t", 1)).toEqual(range(0, 5));
+});
+
+test("a corrupt upload that cannot be deleted is left behind, and written again", () => {
+  const cluster = new Cluster();
+  cluster.store.isLocked = () => true;
+  cluster.create("t");
+  cluster.put("t", 10);
+  cluster.until(() => cluster.objects.length > 0, 1);
+  cluster.store.damage(cluster.objects[0] as string, (bytes) => freeze(bytes.slice(0, 200)));
+  cluster.offloadAll("t");
+  expect(cluster.offsets("t")).toEqual(range(0, 10));
+  expect(cluster.logged("object-left")).toMatch(/is locked/);
+});
+
+test("switching offloading off in an outage deletes no backlog", () => {
+  const cluster = new Cluster(1);
+  cluster.intercept = () => AWAY;
+  cluster.control({
+    kind: "settings",
+    changes: { "topic-offload": 1, "topic-retention-bytes": 1024 },
+  });
+  cluster.create("t", { offload: null, retentionBytes: CLUSTER_DEFAULT });
+  cluster.put("t", 100);
+  const off = { kind: "settings", changes: { "topic-offload": null } } as const;
+  expect(cluster.append(controlDraft(off, cluster.time))).toMatchObject({
+    fault: { code: "change-refused" },
+  });
+  cluster.configure("t", { offload: false });
+  cluster.control(off);
+  cluster.wait(5000);
+  expect(cluster.offsets("t")).toEqual(range(0, 100));
+  cluster.configure("t", { retentionBytes: CLUSTER_DEFAULT });
+  cluster.until(() => cluster.partition("t").startOffset > 0);
+});
+
+test("Kafka's remote.log.copy.disable pauses the uploads", () => {
+  const cluster = new Cluster(1);
+  cluster.create("t", { "kafka.remote.log.copy.disable": "true" });
+  cluster.put("t", 10);
+  cluster.wait(5000);
+  expect(cluster.objects).toEqual([]);
+  cluster.configure("t", { "kafka.remote.log.copy.disable": "false" });
+  cluster.offloadAll("t");
 });

@@ -154,6 +154,13 @@ groups:
         annotations:
           summary: "Uploads or deletions in the object store do not proceed"
           what_to_do: "cairn status says why. Records that are due wait on the disks meanwhile."
+      - alert: CairnOffloadStoreWrong
+        expr: cairn_offload_store_wrong{job="cairn"} == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} lacks the store, the objects or a key of offloaded records"
+          what_to_do: "cairn status says which. Compare its offload-to and offload-key-file with those of the other members."
       - alert: CairnOffloadRefusing
         expr: max by (cairn_cluster) (cairn_offload_refusing{job="cairn"}) == 1
         for: 1m

@@ -9,6 +9,10 @@ export function isCompleted({ control: asked }: Draft, { control: stored }: Entr
   const [wanted, got] = [fieldsOf(asked.change), fieldsOf(stored.change)];
   return Object.keys({ ...wanted, ...got }).every((name) => {
     if (wanted[name] === got[name]) return true;
+    // A topic that stops offloading stays without a limit by size.
+    const mayStop = wanted["offload"] === false || (wanted["cleanup"] ?? "delete") !== "delete";
+    if (name === "retentionBytes" && wanted[name] === undefined)
+      return mayStop && got[name] === null;
     // Below feature level 3 the cluster has no retention.
     const isFilled = name === "partitions" || (name.startsWith("retention") && got[name] === null);
     return wanted[name] === CLUSTER_DEFAULT && isFilled;

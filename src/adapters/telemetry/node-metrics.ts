@@ -187,6 +187,7 @@ export class NodeMetrics {
       this.#set("cairn_offload_bytes", offload[`${state}Bytes`], { state });
     this.#set("cairn_offload_bytes", offload.cacheBytes, { state: "cached" });
     this.#set("cairn_offload_held", Number(offload.problem !== ""));
+    this.#set("cairn_offload_store_wrong", Number(offload.storeFault !== null));
     this.#set("cairn_offload_refusing", Number(offload.isRefusing));
   }
 
@@ -273,6 +274,9 @@ const GAUGES = {
   ],
   cairn_offload_held: [
     "1 while uploads, copies or deletions do not proceed; cairn status says why.",
+  ],
+  cairn_offload_store_wrong: [
+    "1 while this member lacks a store, the newest offloaded objects, or a key that objects need.",
   ],
   cairn_offload_refusing: [
     "1 while the leader refuses appends because too much waits for its upload.",

@@ -6,6 +6,7 @@ import { type StoredObject, writerOf } from "../../entries/offload.ts";
 import { LATEST } from "../../state/history.ts";
 import type { ObjectRow } from "../../state/offload-checkpoint.ts";
 import { attempt, type Steps } from "./steps.ts";
+import type { StoreCheck } from "./store-check.ts";
 import type { Problem, Task } from "./task.ts";
 
 export function isAdopting({ context }: Steps): boolean {
@@ -15,11 +16,13 @@ export function isAdopting({ context }: Steps): boolean {
 
 export class ObjectAdoption {
   readonly #steps: Steps;
+  readonly #storeCheck: StoreCheck;
   /** The objects that could not be copied in this pass. They do not hold up the others. */
   readonly #failed = new Map<string, Problem>();
 
-  constructor(steps: Steps) {
+  constructor(steps: Steps, check: StoreCheck) {
     this.#steps = steps;
+    this.#storeCheck = check;
   }
 
   *round(): Task<Instant> {
@@ -29,6 +32,8 @@ export class ObjectAdoption {
     for (const { id, objects } of context.replica.state.topics.offload.topics) {
       const object = objects.find(isLeft);
       if (object === undefined) continue;
+      // Reading the object proves the store.
+      yield* this.#storeCheck.proveKeys();
       const problem = yield* attempt(this.#copy(id, object));
       if (problem === null) return context.now();
       this.#failed.set(object.name, problem);
@@ -53,7 +58,7 @@ export class ObjectAdoption {
     const isWanted = problem === null && listed?.some((row) => row.index === index) === true;
     if (isWanted && (yield* steps.maybeCommit({ kind: "copied", topicId, index, name, keyId })))
       return;
-    yield* steps.perform({ kind: "delete", name });
+    steps.abandon(name);
     if (problem !== null) throw problem;
   }
 

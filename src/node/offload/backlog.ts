@@ -2,6 +2,7 @@
 // search for retention finds them, in slices, so that no step takes long.
 
 import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
+import { isUploadPaused } from "../../entries/offload-settings.ts";
 import { PARTITIONS_MAX } from "../../entries/topics.ts";
 import type { PartitionExcess, PartitionLimits } from "../../log/retention/retention.ts";
 import type { Topic } from "../../state/topic.ts";
@@ -46,7 +47,7 @@ export function* measureBacklog(context: NodeContext): Task<Backlog> {
   for (const topic of topics.all) {
     const { localMs: ageMsMax = null, localBytes: bytesMax = null } =
       topics.localRetentionOf(topic) ?? {};
-    if (ageMsMax === null && bytesMax === null) continue;
+    if ((ageMsMax === null && bytesMax === null) || isUploadPaused(topic.settings)) continue;
     backlog.shortestMs = Math.min(backlog.shortestMs, ageMsMax ?? backlog.shortestMs);
     for (const partition of topic.partitions) {
       const { startOffset, endOffset, keptFrom: since } = topics.committedRecords(partition);

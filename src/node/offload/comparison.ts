@@ -3,7 +3,7 @@
 // a wrong frame. Both sides are here. The leader repeats its request until it has the outcome.
 
 import { equalBytes } from "../../base/encoding/bytes.ts";
-import type { Instant, MemberId, Offset, PartitionId } from "../../base/ids.ts";
+import type { Instant, MemberId, Offset, PartitionId, WallMs } from "../../base/ids.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
 import type { Entry, PartitionSpan } from "../../entries/entry.ts";
 import type { StoredObject } from "../../entries/offload.ts";
@@ -11,16 +11,32 @@ import { abortedRangeIn, type BlockRecords } from "../../offload/object-format.t
 import type { Links } from "../peers/links.ts";
 import { type CompareMessage, encodeCompare } from "../peers/wire/compare-wire.ts";
 import { attempt, type Steps } from "./steps.ts";
-import { Problem, pause, resultWithin, type Task, TaskRunner } from "./task.ts";
+import { NEEDS_KEY, type StoreCheck } from "./store-check.ts";
+import { BadObject, Problem, pause, resultWithin, type Task, TaskRunner } from "./task.ts";
 
 type Request = Extract<CompareMessage, { kind: "request" }>;
 type Outcome = Extract<CompareMessage, { kind: "outcome" }>;
 
-/** The leader asks another voter after this many requests without an answer, or this many in all. */
+/** The leader asks another voter after this many requests without an answer, or at first this many in all. */
 const SILENCES_MAX = 3;
 const REQUESTS_MAX = 600;
 /** A voter waits this many heartbeats for the commit of the records. */
 const COMMIT_WAITS_MAX = 40;
+
+const NO_VOTER = "no other voter can be reached to compare an object";
+const SILENT = "it does not answer";
+/** An outcome has only a text, so these two are part of the protocol. */
+const DISK_HUNG = "its disk does not respond";
+const REFUSES_PLAINTEXT = "it has a key, and the object is not encrypted";
+/** It asks only whether objects without a key are welcome. COMPAT 0.2: it answers that this is missing. */
+const NO_OBJECT: StoredObject = {
+  name: "none",
+  keyId: "",
+  bytes: 0,
+  directoryBytes: 0,
+  directoryCrc: 0,
+  newestAt: 0 as WallMs,
+};
 
 /** What the leader waits for. */
 interface Asked {
@@ -32,6 +48,7 @@ interface Asked {
 
 export class ObjectComparison {
   readonly #steps: Steps;
+  readonly #check: StoreCheck;
   readonly #links: Pick<Links, "routeTo" | "send" | "isUp">;
   /** Runs the comparison that another member has asked for. */
   readonly runner: TaskRunner;
@@ -39,43 +56,87 @@ export class ObjectComparison {
   #answer: CompareMessage | null = null;
   #asked: Asked | null = null;
   #turn = 0;
+  #requestsMax = REQUESTS_MAX;
+  /** The voters that have not objected to objects without a key, in this leadership. */
+  readonly #allowPlaintext = new Set<MemberId>();
+  /** The voters whose last comparison has failed. */
+  readonly #failing = new Set<MemberId>();
 
-  constructor(steps: Steps, links: Pick<Links, "routeTo" | "send" | "isUp">) {
+  constructor(steps: Steps, check: StoreCheck, links: Pick<Links, "routeTo" | "send" | "isUp">) {
     this.#steps = steps;
+    this.#check = check;
     this.#links = links;
     this.runner = new TaskRunner(steps.context);
   }
 
-  /** Throws unless one voter finds the object right. The voters take turns. */
-  *confirm(object: StoredObject): Task<void> {
+  /** The other voters. */
+  get voters(): MemberId[] {
     const { state, self } = this.#steps.context.replica;
-    const others = state.membership.voters.filter((id) => id !== self);
-    if (others.length === 0) return yield* this.#compare(object);
-    const first = this.#turn++ % others.length;
-    let problem: Problem | null = null;
-    for (const voter of [...others.slice(first), ...others.slice(0, first)]) {
-      if (!this.#links.isUp(voter)) continue;
-      problem = yield* attempt(this.#ask(voter, object));
-      if (problem === null) return;
-    }
-    throw problem ?? new Problem("no other voter can be reached to compare an object");
+    return state.membership.voters.filter((id) => id !== self);
   }
 
-  *#ask(voter: MemberId, object: StoredObject): Task<void> {
+  /** This node no longer leads. */
+  reset(): void {
+    this.#allowPlaintext.clear();
+    this.#failing.clear();
+    this.#check.notePlaintextRefused(false);
+  }
+
+  /** Throws if a voter has a key. Until the first encrypted object, the log does not show that. */
+  *confirmPlaintext(): Task<void> {
+    const { voters } = this;
+    for (const voter of voters) {
+      if (this.#allowPlaintext.has(voter) || !this.#links.isUp(voter)) continue;
+      const why = yield* this.#ask(voter, NO_OBJECT);
+      if (why !== SILENT && why !== DISK_HUNG) this.#allowPlaintext.add(voter);
+    }
+    if (voters.length > 0 && this.#allowPlaintext.size === 0) throw new Problem(NO_VOTER);
+    this.#check.notePlaintextRefused(false);
+  }
+
+  /** Throws unless one voter finds the object right. The voters take turns. */
+  *confirm(object: StoredObject): Task<void> {
+    const { voters } = this;
+    if (voters.length === 0) return yield* this.compare(object);
+    const first = this.#turn++ % voters.length;
+    let problem = NO_VOTER;
+    for (const voter of [...voters.slice(first), ...voters.slice(0, first)]) {
+      if (!this.#links.isUp(voter)) continue;
+      const why = yield* this.#ask(voter, object);
+      if (why === null) return void this.#failing.delete(voter);
+      const member = nameOf(voter);
+      if (!this.#failing.has(voter))
+        this.#steps.context.output.notice("warn", "object-unconfirmed", { member, why });
+      this.#failing.add(voter);
+      problem = `${member} cannot confirm an object: ${why}`;
+    }
+    throw new Problem(problem);
+  }
+
+  /** Returns why the voter does not confirm the object, or null. No other voter may overrule a key. */
+  *#ask(voter: MemberId, object: StoredObject): Task<string | null> {
     const { replica, options } = this.#steps.context;
     const id = this.#steps.nonce();
     const commitIndex = replica.state.committed.index;
     const asked: Asked = { id, silences: 0, outcome: null, resume: () => undefined };
     this.#asked = asked;
-    for (let sent = 0; sent < REQUESTS_MAX && asked.silences++ < SILENCES_MAX; sent++) {
+    for (let sent = 0; asked.outcome === null; sent++) {
+      if (asked.silences++ >= SILENCES_MAX) return SILENT;
+      if (sent === this.#requestsMax) {
+        this.#requestsMax *= 2;
+        return SILENT;
+      }
       this.#send(voter, { kind: "request", id, commitIndex, object });
       yield* resultWithin<Outcome>(options.electionTimeoutMax, (_, then) => {
         asked.resume = then;
       });
-      if (asked.outcome !== null) break;
     }
-    const why = asked.outcome === null ? "it does not answer" : asked.outcome.problem;
-    if (why !== null) throw new Problem(`${nameOf(voter)} cannot confirm an object: ${why}`);
+    if (asked.outcome.problem !== REFUSES_PLAINTEXT) return asked.outcome.problem;
+    this.#allowPlaintext.clear();
+    const hasNoKey = this.#check.keyIds?.length === 0;
+    this.#check.notePlaintextRefused(hasNoKey);
+    const why = hasNoKey ? NEEDS_KEY : "its offload-key-file lacks the line `none`";
+    throw new BadObject(`${nameOf(voter)} refuses objects without a key: ${why}`);
   }
 
   received(now: Instant, from: MemberId, message: CompareMessage): void {
@@ -95,7 +156,7 @@ export class ObjectComparison {
     if (isDiskHung) {
       // The leader would go on waiting for a voter that is "working", and upload nothing meanwhile.
       this.runner.cancel();
-      this.#answer = { kind: "outcome", id: request.id, problem: "its disk does not respond" };
+      this.#answer = { kind: "outcome", id: request.id, problem: DISK_HUNG };
     } else if (this.#answer?.id !== request.id) {
       this.#answer = { kind: "working", id: request.id };
       this.runner.start(now, this.#serve(from, request));
@@ -105,12 +166,12 @@ export class ObjectComparison {
 
   *#serve(leader: MemberId, { id, commitIndex, object }: Request): Task<void> {
     const { replica, options } = this.#steps.context;
-    const isBehind = () => replica.state.committed.index < commitIndex;
+    const isBehind = () => object.bytes > 0 && replica.state.committed.index < commitIndex;
     for (let waits = 0; waits < COMMIT_WAITS_MAX && isBehind(); waits++)
       yield* pause(options.heartbeatInterval);
     const problem = isBehind()
       ? new Problem("it has not caught up")
-      : yield* attempt(this.#compare(object));
+      : yield* attempt(this.compare(object));
     this.#answer = { kind: "outcome", id, problem: problem?.message ?? null };
     this.#send(leader, this.#answer);
   }
@@ -121,14 +182,24 @@ export class ObjectComparison {
   }
 
   /** The object must have every local record up to its end that no earlier object has. */
-  *#compare(object: StoredObject): Task<void> {
+  *compare(object: StoredObject): Task<void> {
     const steps = this.#steps;
+    const { keyIds } = yield* steps.perform({ kind: "keys" });
+    // An object that is listed already may be older than the key.
+    const isNewPlaintext =
+      object.keyId === "" &&
+      keyIds.length > 0 &&
+      !keyIds.includes("") &&
+      !steps.context.replica.state.topics.offload.listsAny(new Set([object.name]));
+    if (isNewPlaintext) throw new BadObject(REFUSES_PLAINTEXT);
+    if (object.bytes === 0) return;
+    yield* this.#check.prove();
     const { directory } = yield* steps.readDirectory(object);
     const ends = new Map<PartitionId, Offset>();
     yield* steps.readBlocks(object, directory, function* (block, stored) {
       const { partition: id, firstOffset, endOffset } = block;
       const differs = (offset: number) =>
-        new Problem(`${object.name} differs from the log at offset ${offset} of partition ${id}`);
+        new BadObject(`${object.name} differs from the log at offset ${offset} of partition ${id}`);
       const localStart = () => steps.context.replica.state.topics.committedRecords(id).startOffset;
       const before = ends.get(id) ?? directory.partitions.get(id)?.before.endOffset ?? 0;
       if (firstOffset > Math.max(before, localStart())) throw differs(before);

@@ -1,6 +1,7 @@
 // The leader drops the objects that no reader needs any more: those that are older than their topic's
 // retention, and those whose records are all trimmed. Objects go oldest first. sweep.ts deletes them.
 
+import { assert } from "../../base/assert.ts";
 import { type Instant, NEVER } from "../../base/ids.ts";
 import { LOG_START } from "../../entries/entry.ts";
 import type { PartitionStart } from "../../entries/offload.ts";
@@ -11,19 +12,25 @@ import type { TopicState } from "../../state/topic-state.ts";
 import type { Retention } from "../duties/retention.ts";
 import { nextCheck } from "../duties/topic-retention.ts";
 import { attempt, type Steps } from "./steps.ts";
-import type { Problem, Task } from "./task.ts";
+import type { StoreCheck } from "./store-check.ts";
+import { Problem, type Task } from "./task.ts";
 
 /** How often ages are checked within the shortest retention. */
 const CHECKS_IN_AGE = 8;
+const FAILURES_MAX = 6;
 
 export class ObjectExpiry {
   readonly #steps: Steps;
+  readonly #check: StoreCheck;
   readonly #retention: Pick<Retention, "mayUseAge">;
   /** For the oldest object of a topic: it had untrimmed records when the starts had this sum. */
   readonly #checked = new WeakMap<ObjectRow, number>();
+  /** For the oldest object of a topic: how often its expiry has failed although the store answered. */
+  readonly #failures = new WeakMap<ObjectRow, number>();
 
-  constructor(steps: Steps, retention: Pick<Retention, "mayUseAge">) {
+  constructor(steps: Steps, check: StoreCheck, retention: Pick<Retention, "mayUseAge">) {
     this.#steps = steps;
+    this.#check = check;
     this.#retention = retention;
   }
 
@@ -53,9 +60,22 @@ export class ObjectExpiry {
     const listed = this.#topics.offload.topic(topicId);
     if (count === 0 || listed === null) return;
     const starts = yield* this.#startsAfter(listed, count);
+    const isUnknown = starts instanceof Problem;
+    if (isUnknown) {
+      // An archived object fails like a store that falters, but it does so every time.
+      yield* this.#check.proveStore();
+      const oldest = listed.objects[0] as ObjectRow;
+      const failures = (this.#failures.get(oldest) ?? 0) + 1;
+      this.#failures.set(oldest, failures);
+      if (failures < FAILURES_MAX) throw starts;
+    }
+    // Without the starts, the last expired object stays. Readers of expired offsets get an error
+    // that names it, and a later round moves the starts.
+    const last = listed.objects[count - (isUnknown ? 2 : 1)];
     // The retention may have been raised meanwhile.
-    if (this.#countExpired(topicId) >= count)
-      yield* this.#drop(topicId, listed.objects[count - 1] as ObjectRow, starts);
+    if (last !== undefined && this.#countExpired(topicId) >= count)
+      yield* this.#drop(topicId, last, isUnknown ? [] : starts);
+    if (isUnknown) throw starts;
   }
 
   /** Objects are judged like the segments before the local log, with its guards against wrong clocks. */
@@ -76,7 +96,7 @@ export class ObjectExpiry {
   }
 
   /** Where the partitions begin without the first `count` objects. */
-  *#startsAfter({ id, objects }: OffloadedTopic, count: number): Task<PartitionStart[]> {
+  *#startsAfter({ id, objects }: OffloadedTopic, count: number): Task<PartitionStart[] | Problem> {
     if (count < objects.length) return yield* this.#endsOf(objects, count - 1);
     const topics = this.#topics;
     const partitions = topics.withId(id)?.partitions ?? [];
@@ -89,27 +109,26 @@ export class ObjectExpiry {
     const sum = partitions.reduce((all, id) => all + offload.startOf(id), 0);
     const listed = offload.topic(topicId);
     if (listed === null || (this.#checked.get(listed.objects[0] as ObjectRow) ?? 0) === sum) return;
-    // The objects before `low` are trimmed, and those from `high` on are not. Mostly none is.
-    let [low, high] = [0, listed.objects.length];
+    // The first `count` objects are trimmed, and those from `high` on are not. Mostly none is.
+    let [count, high] = [0, listed.objects.length];
     if (!partitions.some((id) => offload.startOf(id) < (offload.partition(id)?.endOffset ?? 0)))
-      low = high;
-    for (let nth = 0; low < high; nth = (low + high) >>> 1) {
-      if (yield* this.#isTrimmed(listed.objects, nth)) low = nth + 1;
-      else high = nth;
+      count = high;
+    // The search goes on behind an unreadable object: if a later one is trimmed, so is that one.
+    let bad: Problem | null = null;
+    for (let [nth, low] = [0, count]; low < high; nth = (low + high) >>> 1) {
+      const ends = yield* this.#endsOf(listed.objects, nth);
+      if (ends instanceof Problem) [low, bad] = [nth + 1, ends];
+      else if (ends.some(({ id, startOffset }) => offload.startOf(id) < startOffset)) high = nth;
+      else [low, count, bad] = [nth + 1, nth + 1, null];
     }
-    if (low > 0) yield* this.#drop(topicId, listed.objects[low - 1] as ObjectRow, []);
-    const oldest = listed.objects[low];
+    if (count > 0) yield* this.#drop(topicId, listed.objects[count - 1] as ObjectRow, []);
+    if (bad !== null) throw bad;
+    const oldest = listed.objects[count];
     if (oldest !== undefined) this.#checked.set(oldest, sum);
   }
 
-  /** Whether an object and all earlier ones are trimmed. */
-  *#isTrimmed(objects: readonly ObjectRow[], nth: number): Task<boolean> {
-    const ends = yield* this.#endsOf(objects, nth);
-    return ends.every(({ id, startOffset }) => this.#topics.offload.startOf(id) >= startOffset);
-  }
-
   /** Where the partitions end in an object and all earlier ones. The next object knows that, too. */
-  *#endsOf(objects: readonly ObjectRow[], nth: number): Task<PartitionStart[]> {
+  *#endsOf(objects: readonly ObjectRow[], nth: number): Task<PartitionStart[] | Problem> {
     const steps = this.#steps;
     const ends: PartitionStart[] = [];
     function* read(object: ObjectRow, side: "before" | "after"): Task<void> {
@@ -120,12 +139,15 @@ export class ObjectExpiry {
     const problem = yield* attempt(read(objects[nth] as ObjectRow, "after"));
     if (problem === null) return ends;
     const next = objects[nth + 1];
-    if (next === undefined) throw problem;
-    yield* read(next, "before");
-    return ends;
+    const second = next === undefined ? problem : yield* attempt(read(next, "before"));
+    return second === null ? ends : problem;
   }
 
   *#drop(topicId: number, last: ObjectRow, starts: readonly PartitionStart[]): Task<void> {
+    for (const { id, startOffset } of starts) {
+      const end = this.#topics.offload.partition(id)?.endOffset ?? startOffset;
+      assert(startOffset <= end, "expiry discards only offloaded records", id, startOffset);
+    }
     const { clocks, now } = this.#steps.context;
     // The grace begins at the time of this entry, so it needs the present time.
     const time = clocks.stamp(now());

@@ -1,4 +1,4 @@
-// One kind of the leader's work on objects. It runs in rounds, and a round that meets a problem is
+// One kind of a node's work on objects. It runs in rounds, and a round that meets a problem is
 // repeated after a growing pause. Each round begins from the committed state, so a new leader needs
 // nothing from the last one.
 

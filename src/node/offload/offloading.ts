@@ -1,6 +1,6 @@
 // The duty that moves old records to the object store (src/offload/README.md). The leader has four
 // jobs, which run side by side: uploads, expiry, the sweep and adoption. Every voter compares objects
-// for the leader, and every member reads them through `objects`.
+// for the leader, and every member checks its store and reads the objects through `objects`.
 
 import type { Fault } from "../../base/faults.ts";
 import { AGEING_LEVEL } from "../../base/features.ts";
@@ -15,7 +15,7 @@ import {
 } from "../../base/ids.ts";
 import { controlDraft } from "../../entries/control.ts";
 import type { EntryHead } from "../../entries/entry.ts";
-import { NO_STORE } from "../../entries/offload-settings.ts";
+import { isUploadPaused, NO_STORE, startsOffloading } from "../../entries/offload-settings.ts";
 import type { OffloadSizes } from "../../entries/topics.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import { ObjectCache } from "../../offload/object-cache.ts";
@@ -30,12 +30,14 @@ import type { Links } from "../peers/links.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
 import type { Then } from "../replica/pending.ts";
 import { isAdopting, ObjectAdoption } from "./adoption.ts";
+import { claimsFolderOf } from "./claims.ts";
 import { ObjectComparison } from "./comparison.ts";
 import { ObjectExpiry } from "./expiry.ts";
 import { Job } from "./job.ts";
-import { ObjectTotals, type OffloadStatus } from "./status.ts";
+import { ObjectTotals, type OffloadStatus, type StoreFault } from "./status.ts";
 import { Steps } from "./steps.ts";
-import { FORKED, ObjectSweep } from "./sweep.ts";
+import { StoreCheck } from "./store-check.ts";
+import { ObjectSweep } from "./sweep.ts";
 import { ObjectUploads } from "./uploads.ts";
 
 /** Trims that come within this time share one look at the objects. */
@@ -64,6 +66,8 @@ export class Offloading implements Duty {
   readonly #context: NodeContext;
   readonly #cache: ObjectCache;
   readonly #steps: Steps;
+  readonly #check: StoreCheck;
+  readonly #checking: Job;
   readonly #comparison: ObjectComparison;
   readonly #uploads: ObjectUploads;
   readonly #sweep: ObjectSweep;
@@ -71,6 +75,8 @@ export class Offloading implements Duty {
   readonly #allJobs: readonly Job[];
   readonly #totals = new ObjectTotals();
   #isLeading = false;
+  /** The state is new, and the store has not been compared with it. */
+  #isUnchecked = true;
   #warnAt = 0 as Instant;
 
   constructor(context: NodeContext, { links, retention, loaded }: OffloadingParts) {
@@ -79,11 +85,14 @@ export class Offloading implements Duty {
     this.#cache = new ObjectCache(context.store, { loaded, failed }, context.options.logSizes);
     this.objects = new ObjectReader(this.#cache);
     this.#steps = new Steps(context);
-    this.#comparison = new ObjectComparison(this.#steps, links);
-    this.#uploads = new ObjectUploads(this.#steps, this.#comparison);
-    this.#sweep = new ObjectSweep(this.#steps, retention);
-    const expiry = new ObjectExpiry(this.#steps, retention);
-    const adoption = new ObjectAdoption(this.#steps);
+    const check = new StoreCheck(this.#steps, this.#totals);
+    this.#check = check;
+    this.#checking = new Job(context, "check", () => check.round());
+    this.#comparison = new ObjectComparison(this.#steps, check, links);
+    this.#uploads = new ObjectUploads(this.#steps, check, this.#comparison);
+    this.#sweep = new ObjectSweep(this.#steps, check, retention);
+    const expiry = new ObjectExpiry(this.#steps, check, retention);
+    const adoption = new ObjectAdoption(this.#steps, check);
     this.#jobs = {
       uploads: new Job(context, "uploads", () => this.#uploads.round()),
       expiry: new Job(context, "expiry", () => expiry.round()),
@@ -93,14 +102,30 @@ export class Offloading implements Duty {
     this.#allJobs = Object.values(this.#jobs);
   }
 
+  /** What this member lacks for offloaded records; null if nothing, and also in an outage. */
+  get storeFault(): StoreFault | null {
+    return this.#check.finding?.fault ?? null;
+  }
+
+  /** Of this member's key file, at most a minute ago; null if unknown. Its line `none` has the empty id. */
+  get keyIds(): readonly string[] | null {
+    return this.#check.keyIds;
+  }
+
   get deadline(): Instant {
-    let due = this.#comparison.runner.deadline;
+    let due = earlier(this.#comparison.runner.deadline, this.#checking.deadline);
     if (this.#isLeading) for (const job of this.#allJobs) due = earlier(due, job.deadline);
     return due;
   }
 
   advance(now: Instant): void {
     this.#comparison.runner.advance(now);
+    if (this.#isUnchecked && this.#isCurrent) {
+      this.#isUnchecked = false;
+      // A follower is still catching up, and may list objects that are gone.
+      this.#checking.schedule(after(now, this.#context.options.electionTimeoutMax));
+    }
+    this.#checking.advance(now);
     if (!this.#isLeading && this.#mayLead) {
       this.#isLeading = true;
       for (const job of this.#allJobs) job.schedule(now);
@@ -113,21 +138,35 @@ export class Offloading implements Duty {
     }
   }
 
-  /** Until a new leader has committed an entry, it may not know the latest objects. */
-  get #mayLead(): boolean {
+  /** Until it has a committed entry of this term, a member may not know the latest objects. */
+  get #isCurrent(): boolean {
     const { raft, state } = this.#context.replica;
-    if (this.#context.options.offloadTo === undefined || raft?.role !== "leader") return false;
+    if (raft === null || raft.leader === null) return false;
     return state.committed.term === raft.term && state.featureLevel >= AGEING_LEVEL;
+  }
+
+  /** A leader that lacks its store runs the jobs too, so that the backlog holds appends back. */
+  get #mayLead(): boolean {
+    const { options, replica } = this.#context;
+    if (options.offloadTo === undefined && this.storeFault === null) return false;
+    return replica.raft?.role === "leader" && this.#isCurrent;
   }
 
   onLeadershipLost(): void {
     this.#isLeading = false;
     for (const job of this.#allJobs) job.cancel();
     this.#uploads.reset();
+    this.#comparison.reset();
     this.#sweep.reset();
   }
 
+  onSnapshot(): void {
+    this.#checking.cancel();
+    this.#isUnchecked = true;
+  }
+
   stop(): void {
+    this.#checking.cancel();
     this.#comparison.runner.cancel();
     this.onLeadershipLost();
   }
@@ -145,8 +184,9 @@ export class Offloading implements Duty {
   }
 
   onControlEntry({ control }: EntryHead): void {
-    if (!this.#isLeading) return;
     const now = this.#context.now();
+    if (!this.#isUnchecked && this.#needsCheck(control)) this.#checking.schedule(now);
+    if (!this.#isLeading) return;
     const { uploads, expiry, sweep, adoption } = this.#jobs;
     const change = control?.kind === "offload" ? control.change.kind : null;
     if (control?.kind === "settings" || change === "adopting") sweep.schedule(now);
@@ -160,12 +200,32 @@ export class Offloading implements Duty {
     if (change === "stored" && sweep.isResting) sweep.schedule(now);
   }
 
+  /** Whether an entry brings the first need for a store, the first object, or an unknown key. */
+  #needsCheck(control: EntryHead["control"]): boolean {
+    if (this.storeFault !== null) return false;
+    if (control?.kind !== "offload" || control.change.kind !== "stored")
+      return (
+        this.faultOfStore !== null &&
+        (startsOffloading(control) || this.#createsOffloading(control))
+      );
+    const { keyId } = control.change.object;
+    return !this.#check.hasFoundObject || (keyId !== "" && !this.keyIds?.includes(keyId));
+  }
+
+  #createsOffloading(control: EntryHead["control"]): boolean {
+    return (
+      control?.kind === "topic" &&
+      this.#context.replica.state.settings.committed["topic-offload"] === 1
+    );
+  }
+
   /** Why records for a topic are refused; null unless too much waits for the store. */
   refusalFor(topicId: number): Fault | null {
     if (!this.#isRefusing) return null;
     const { topics } = this.#context.replica.state;
     const topic = topics.withId(topicId);
-    return topic === null || topics.localRetentionOf(topic) === null ? null : BACKLOG_FULL;
+    if (topic === null || isUploadPaused(topic.settings)) return null;
+    return topics.localRetentionOf(topic) === null ? null : BACKLOG_FULL;
   }
 
   /**
@@ -209,8 +269,6 @@ export class Offloading implements Duty {
     const { replica } = this.#context;
     const writer = isCopy ? this.#steps.nonce() : this.#steps.writer;
     const change = { kind: "adopting", founding: replica.founding?.id ?? "", writer } as const;
-    // The fork is that of the old writer.
-    if (isCopy) this.#sweep.reset();
     replica.propose(now, controlDraft({ kind: "offload", change }, 0 as WallMs), then);
   }
 
@@ -220,7 +278,9 @@ export class Offloading implements Duty {
     const unlisted = new Set(names);
     for (const { objects } of [...offload.topics, ...offload.dead])
       for (const { name } of objects) unlisted.delete(name);
-    const claims = offload.use.claims.map((nonce) => `${this.#steps.writer}/claims/${nonce}-`);
+    const claims = offload.use.claims.map(
+      (nonce) => `${claimsFolderOf(this.#steps.writer)}${nonce}-`,
+    );
     const prefixes = [...claims, ...this.#uploads.prefixes];
     return [...unlisted].filter((name) => !prefixes.some((prefix) => name.startsWith(prefix)));
   }
@@ -244,11 +304,14 @@ export class Offloading implements Duty {
   /** Null if this node has no store and the cluster needs none. */
   status(): OffloadStatus | null {
     const { options, replica } = this.#context;
-    const { needsStore, ...totals } = this.#totals.of(replica.state, this.#steps.writer);
+    const {
+      needsStore,
+      liveKeyIds: _,
+      ...totals
+    } = this.#totals.of(replica.state, this.#steps.writer);
     const hasStore = options.offloadTo !== undefined;
     if (!hasStore && !needsStore) return null;
-    const problems = this.#allJobs.flatMap(({ problem }) => problem ?? []);
-    if (this.#sweep.isForked) problems.push(FORKED);
+    const problems = [...this.#allJobs, this.#checking].flatMap(({ problem }) => problem ?? []);
     if (!hasStore) problems.push(`topics offload, but ${NO_STORE}`);
     return {
       ...totals,
@@ -257,7 +320,8 @@ export class Offloading implements Duty {
       cacheBytes: this.#cache.bytes,
       isAdopting: totals.borrowedObjects > 0 && isAdopting(this.#steps),
       isRefusing: this.#isRefusing,
-      problem: problems[0] ?? "",
+      storeFault: this.storeFault,
+      problem: this.#check.finding?.why ?? this.#sweep.fork ?? problems[0] ?? "",
     };
   }
 

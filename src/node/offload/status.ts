@@ -4,6 +4,9 @@ import { writerOf } from "../../entries/offload.ts";
 import type { ObjectRow } from "../../state/offload-checkpoint.ts";
 import type { State } from "../../state/state.ts";
 
+/** What a member lacks for offloaded records. An outage of the store is none of these. */
+export type StoreFault = "no-store" | "missing-objects" | "missing-key";
+
 interface Totals {
   readonly writer: string;
   readonly objects: number;
@@ -23,11 +26,12 @@ export interface OffloadStatus extends Totals {
   readonly cacheBytes: number;
   readonly isAdopting: boolean;
   readonly isRefusing: boolean;
+  readonly storeFault: StoreFault | null;
   /** Empty if there is none. */
   readonly problem: string;
 }
 
-type Counted = Totals & { readonly needsStore: boolean };
+type Counted = Totals & { readonly needsStore: boolean; readonly liveKeyIds: readonly string[] };
 
 /** Tools ask every second, so all topics and objects are counted again only after a change. */
 export class ObjectTotals {
@@ -64,6 +68,11 @@ function count({ topics }: State, writer: string): Counted {
     expiredBytes: bytesOf(dead),
     borrowedObjects: borrowed.length,
     borrowedBytes: bytesOf(borrowed),
-    keyIds: [...new Set([...live, ...dead].flatMap(({ keyId }) => keyId || []))].sort(),
+    keyIds: keyIdsOf([...live, ...dead]),
+    liveKeyIds: keyIdsOf(live),
   };
+}
+
+function keyIdsOf(objects: readonly ObjectRow[]): string[] {
+  return [...new Set(objects.map(({ keyId }) => keyId))].filter((id) => id !== "").sort();
 }

@@ -1,6 +1,7 @@
 // The steps that the tasks of offloading share: read local records, use the store, commit an entry.
 // A step that fails throws a Problem.
 
+import { assert } from "../../base/assert.ts";
 import { type FrozenBytes, hexOf } from "../../base/encoding/bytes.ts";
 import type { Fault } from "../../base/faults.ts";
 import { type Micros, millis, type Offset, type PartitionId, type WallMs } from "../../base/ids.ts";
@@ -30,7 +31,7 @@ import type { Verdict } from "../../raft/protocol.ts";
 import type { NodeContext } from "../context.ts";
 import { Outcomes } from "../replica/outcomes.ts";
 import { PartitionScan, type ScanResult } from "../requests/partition-scan.ts";
-import { Problem, pause, resultOf, type Task } from "./task.ts";
+import { BadObject, Problem, pause, resultOf, type Task } from "./task.ts";
 
 /** Appends get their turn after each read of this size. */
 const READ_BYTES = 256 * 1024;
@@ -43,6 +44,7 @@ interface Successes {
   readonly put: Success<"stored">;
   readonly list: Success<"listed">;
   readonly delete: Success<"deleted">;
+  readonly keys: Success<"keys">;
 }
 
 export type VisitBlock = (
@@ -80,11 +82,25 @@ export class Steps {
     return `${this.writer}/${topicId}/${index}-${this.nonce()}-`;
   }
 
+  submit(operation: StoreOperation): Task<StoreResult> {
+    return resultOf<StoreResult>((_, then) => this.context.store.submit(operation, then));
+  }
+
+  /** Deletes an upload that no entry names. If the store refuses, it stays as an orphan. */
+  abandon(name: string): void {
+    const { store, output, replica } = this.context;
+    const isListed = replica.state.topics.offload.listsAny(new Set([name]));
+    assert(!isListed, "no topic lists an abandoned upload", name);
+    store.submit({ kind: "delete", name }, (result) => {
+      if (result.kind === "failed")
+        output.notice("warn", "object-left", { name, why: result.what });
+    });
+  }
+
   *perform<Kind extends keyof Successes>(
     operation: StoreOperation & { readonly kind: Kind },
   ): Task<Successes[Kind]> {
-    const { store } = this.context;
-    const result = yield* resultOf<StoreResult>((_, then) => store.submit(operation, then));
+    const result = yield* this.submit(operation);
     if (result.kind === "failed") throw new Problem(`the object store failed: ${result.what}`);
     return result as Successes[Kind];
   }
@@ -126,7 +142,8 @@ export class Steps {
           entries: read.entries,
           aborted: read.aborted?.toSorted(byProducerAndOffset) ?? [],
         };
-      if (replica.state.topics.isKept({ id, offset: from, count: 1 })) throw problemOf(read);
+      if (replica.state.topics.isKept({ id, offset: from, count: 1 }))
+        throw new Problem(describeFault(read));
       return null;
     }
   }
@@ -163,7 +180,7 @@ export class Steps {
 }
 
 function problemOf(fault: Fault): Problem {
-  return new Problem(describeFault(fault));
+  return new (fault.code === "damaged" ? BadObject : Problem)(describeFault(fault));
 }
 
 /** Returns the problem that ends a task, so that the caller can go on; null if there is none. */

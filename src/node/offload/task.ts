@@ -16,6 +16,11 @@ export type Task<Value> = Generator<Wait, Value, unknown>;
 /** Ends a task. Its message tells an operator why the work does not proceed. */
 export class Problem extends Error {}
 
+/** One object is missing, corrupt or wrong. Waiting for the store does not help. */
+export class BadObject extends Problem {
+  override readonly name = "BadObject";
+}
+
 type Begin<Value> = (now: Instant, then: (value: Value) => void) => void;
 
 export function* resultOf<Value>(begin: Begin<Value>): Task<Value> {

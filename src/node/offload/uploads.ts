@@ -7,6 +7,8 @@ import { type Instant, type LogIndex, NEVER, type Offset } from "../../base/ids.
 import { controlDraft, trimOf } from "../../entries/control.ts";
 import type { Draft, PartitionSpan } from "../../entries/entry.ts";
 import { maxTimestampOf } from "../../entries/entry-records.ts";
+import type { StoredObject } from "../../entries/offload.ts";
+import { isUploadPaused } from "../../entries/offload-settings.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import { type BuiltObject, ObjectBuilder } from "../../offload/object-builder.ts";
 import { abortedRangeIn } from "../../offload/object-format.ts";
@@ -20,7 +22,8 @@ import { nextCheck } from "../duties/topic-retention.ts";
 import { type Backlog, type DueTopic, emptyBacklog, measureBacklog } from "./backlog.ts";
 import type { ObjectComparison } from "./comparison.ts";
 import { attempt, type Steps } from "./steps.ts";
-import { Problem, resultOf, type Task } from "./task.ts";
+import type { StoreCheck } from "./store-check.ts";
+import { BadObject, Problem, resultOf, type Task } from "./task.ts";
 
 /**
  * An upload waits until a sixteenth of what the topic has offloaded is due, within these limits. So
@@ -40,22 +43,31 @@ interface Upload extends BuiltObject {
   readonly prefix: string;
 }
 
+/** An upload that is in the store. */
+interface Written extends Pick<Upload, "topicId" | "partitions"> {
+  readonly object: StoredObject;
+  /** How many of its comparisons have failed. */
+  failures: number;
+}
+
 export class ObjectUploads {
   readonly #steps: Steps;
+  readonly #check: StoreCheck;
   readonly #comparison: ObjectComparison;
   #backlog: Backlog = emptyBacklog();
   /** The part of the backlog in topics that have enough for an object. */
   #readyBytes = 0;
   /** Its write has failed, and may still arrive. Repeating it as it is leaves no orphan. */
   #unwritten: Upload | null = null;
-  /** The name of an object that is written and that no entry names. */
-  #unlisted: string | null = null;
+  /** No entry names it yet. It is kept while its comparison is repeated. */
+  #unlisted: Written | null = null;
   #prefixes: readonly string[] = [];
-  /** The last write or comparison has failed. */
+  /** The last proof, write or comparison has failed. */
   #isFailing = false;
 
-  constructor(steps: Steps, comparison: ObjectComparison) {
+  constructor(steps: Steps, check: StoreCheck, comparison: ObjectComparison) {
     this.#steps = steps;
+    this.#check = check;
     this.#comparison = comparison;
   }
 
@@ -83,9 +95,7 @@ export class ObjectUploads {
 
   /** This node no longer leads. */
   reset(): void {
-    if (this.#unlisted !== null)
-      this.#steps.context.store.submit({ kind: "delete", name: this.#unlisted }, () => undefined);
-    this.#unlisted = null;
+    this.#abandon();
     this.#unwritten = null;
     this.#backlog = emptyBacklog();
     this.#readyBytes = 0;
@@ -97,30 +107,47 @@ export class ObjectUploads {
     const { context } = this.#steps;
     const backlog = yield* measureBacklog(context);
     this.#backlog = backlog;
-    const wasFailing = this.#isFailing;
-    this.#isFailing = true;
-    yield* this.#deleteUnlisted();
-    const hasRepeated = this.#unwritten !== null;
-    if (this.#unwritten !== null) yield* this.#store(this.#unwritten);
-    this.#isFailing = wasFailing;
+    const due = [...backlog.topics.values()].filter((each) => this.#isWorthAnObject(each));
+    this.#readyBytes = due.reduce((sum, { bytes }) => sum + bytes, 0);
+    // Switching offloading off ends the retries, also while the store is away.
+    if (this.#unwritten !== null && !this.#offloads(this.#unwritten.topicId))
+      this.#unwritten = null;
+    if (this.#unlisted !== null && !this.#offloads(this.#unlisted.topicId)) this.#abandon();
+    const hasWork = due.length > 0 || this.#isInterrupted;
+    const held = hasWork ? yield* attempt(this.#proveAndRepeat()) : null;
+    this.#isFailing ||= held !== null;
+    if (held !== null) throw held;
     // The problem of one topic does not hold up the others.
     let problem: Problem | null = null;
     for (const { id } of this.#topics.offload.topics)
       problem = (yield* attempt(this.#resumeTrims(id))) ?? problem;
     let isFailing = problem !== null;
-    const due = [...backlog.topics.values()].filter((each) => this.#isWorthAnObject(each));
-    this.#readyBytes = due.reduce((sum, { bytes }) => sum + bytes, 0);
     for (const each of due) {
-      problem = (yield* attempt(this.#upload(each))) ?? problem;
-      const hasFailed = this.#unwritten !== null || this.#unlisted !== null;
+      const own = yield* attempt(this.#upload(each));
+      problem = own ?? problem;
+      const hasFailed = this.#isInterrupted || own instanceof BadObject;
       isFailing ||= hasFailed;
       if (hasFailed) break;
     }
     this.#isFailing = isFailing;
     if (problem !== null) throw problem;
-    if (hasRepeated || due.length > 0) return context.now();
+    if (hasWork) return context.now();
     const ms = backlog.isHeld ? 0 : backlog.shortestMs / CHECKS_IN_AGE;
     return Number.isFinite(ms) ? nextCheck(context.now(), ms) : NEVER;
+  }
+
+  get #isInterrupted(): boolean {
+    return this.#unwritten !== null || this.#unlisted !== null;
+  }
+
+  /** Proves the store and the key, and finishes the upload that the last round has left. */
+  *#proveAndRepeat(): Task<void> {
+    const [keyId = ""] = yield* this.#check.prove();
+    if (keyId === "") yield* this.#comparison.confirmPlaintext();
+    // An operator may have taken back a key that the voters lack.
+    if (this.#unlisted?.object.keyId !== keyId) this.#abandon();
+    if (this.#unlisted !== null) yield* this.#list(this.#unlisted);
+    if (this.#unwritten !== null) yield* this.#store(this.#unwritten);
   }
 
   #isWorthAnObject({ topic, bytes }: DueTopic): boolean {
@@ -187,19 +214,44 @@ export class ObjectUploads {
     this.#prefixes = [prefix];
     const { name, keyId } = yield* steps.perform({ kind: "put", prefix, parts });
     this.#unwritten = null;
-    this.#unlisted = name;
-    const object = { ...upload.object, name, keyId };
-    if (this.#offloads(topicId)) yield* this.#comparison.confirm(object);
-    if (this.#offloads(topicId) && prefix.startsWith(`${steps.writer}/`)) {
-      // From here on a later leader may commit the entry, so this node must not delete the object.
-      this.#unlisted = null;
-      const address = steps.context.options.offloadTo ?? "";
-      if (yield* steps.maybeCommit({ kind: "stored", topicId, address, object, partitions }))
-        return yield* this.#trim(topicId);
-      this.#unlisted = name;
-      throw new Problem("the log takes no entries now");
+    this.#unlisted = {
+      topicId,
+      partitions,
+      object: { ...upload.object, name, keyId },
+      failures: 0,
+    };
+    yield* this.#list(this.#unlisted);
+  }
+
+  *#list(written: Written): Task<void> {
+    const { topicId, object, partitions } = written;
+    const steps = this.#steps;
+    if (this.#offloads(topicId)) yield* this.#confirm(written);
+    if (!this.#offloads(topicId) || !object.name.startsWith(`${steps.writer}/`))
+      return this.#abandon();
+    assert(this.#unlisted === written, "an abandoned upload is never listed", object.name);
+    // From here on a later leader may commit the entry, so this node must not delete the object.
+    this.#unlisted = null;
+    const address = steps.context.options.offloadTo ?? "";
+    if (yield* steps.maybeCommit({ kind: "stored", topicId, address, object, partitions }))
+      return yield* this.#trim(topicId, object);
+    this.#unlisted = written;
+    throw new Problem("the log takes no entries now");
+  }
+
+  /** Only a bad object is written again. A voter's text does not tell, so the leader looks, ever more rarely. */
+  *#confirm(written: Written): Task<void> {
+    const comparison = this.#comparison;
+    let problem = yield* attempt(comparison.confirm(written.object));
+    if (problem === null) return;
+    const failures = ++written.failures;
+    const isLookDue = (failures & (failures - 1)) === 0 && comparison.voters.length > 0;
+    if (isLookDue && !(problem instanceof BadObject)) {
+      const own = yield* attempt(comparison.compare(written.object));
+      if (own instanceof BadObject) problem = own;
     }
-    yield* this.#deleteUnlisted();
+    if (problem instanceof BadObject) this.#abandon();
+    throw problem;
   }
 
   /** Also after the entries that are not committed: one of them may make the topic compacted. */
@@ -207,22 +259,20 @@ export class ObjectUploads {
     const topics = this.#topics;
     const topic = topics.withId(topicId, LATEST);
     if (topic === null || topics.offload.wasCompacted(topicId, LATEST)) return false;
-    return topics.localRetentionOf(topic) !== null;
+    return topics.localRetentionOf(topic) !== null && !isUploadPaused(topic.settings);
   }
 
-  *#deleteUnlisted(): Task<void> {
-    if (this.#unlisted !== null)
-      yield* this.#steps.perform({ kind: "delete", name: this.#unlisted });
+  #abandon(): void {
+    if (this.#unlisted !== null) this.#steps.abandon(this.#unlisted.object.name);
     this.#unlisted = null;
   }
 
   /** The trims of a topic's last object were interrupted, perhaps long ago, so it is compared again. */
   *#resumeTrims(topicId: number): Task<void> {
     if (this.#untrimmedOf(topicId).length === 0) return;
-    yield* this.#comparison.confirm(
-      this.#topics.offload.topic(topicId)?.objects.at(-1) as ObjectRow,
-    );
-    yield* this.#trim(topicId);
+    const last = this.#topics.offload.topic(topicId)?.objects.at(-1) as ObjectRow;
+    yield* this.#comparison.confirm(last);
+    yield* this.#trim(topicId, last);
   }
 
   #untrimmedOf(topicId: number): PartitionId[] {
@@ -234,8 +284,12 @@ export class ObjectUploads {
   }
 
   /** Moves the local starts to the committed ends of the objects. */
-  *#trim(topicId: number): Task<void> {
+  *#trim(topicId: number, confirmed: StoredObject): Task<void> {
     const { replica } = this.#steps.context;
+    // Adoption may have renamed the object, and expiry may have dropped it.
+    const last = this.#topics.offload.topic(topicId)?.objects.at(-1) ?? confirmed;
+    const isConfirmed = last.directoryCrc === confirmed.directoryCrc;
+    assert(isConfirmed, "records leave the disks only for a confirmed object", last.name);
     const all = this.#untrimmedOf(topicId);
     for (let at = 0; at < all.length; at += TRIMS_AT_ONCE) {
       const drafts: Draft[] = [];

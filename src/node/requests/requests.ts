@@ -14,11 +14,13 @@ import {
 import { withDefaults } from "../../entries/cluster-settings.ts";
 import { controlDraft } from "../../entries/control.ts";
 import type { Draft, EntryHead } from "../../entries/entry.ts";
+import { startsOffloading } from "../../entries/offload-settings.ts";
 import { hasKafkaSettings } from "../../entries/topics.ts";
 import type { Answer, ClientRequest } from "../../ports/client-requests.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Administration, AdminRequest } from "../membership/administration.ts";
 import type { Offloading, OffloadRequest } from "../offload/offloading.ts";
+import { faultOfSwitchingOff, keepingBacklog } from "../offload/switching-off.ts";
 import type { OutputDraft } from "../output.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
 import type { Replica } from "../replica.ts";
@@ -218,7 +220,11 @@ export class Requests implements Duty {
     replica.settleEvents();
     const isOld = replica.state.latestFeatureLevel < AGEING_LEVEL;
     if (!isOld && replica.raft?.role !== "leader") return request;
-    const change = withDefaults(control.change, replica.state.settings.latest, isOld);
+    const change = withDefaults(
+      keepingBacklog(control.change, replica.state),
+      replica.state.settings.latest,
+      isOld,
+    );
     return { ...request, draft: controlDraft({ kind: "topic", change }, timestamp) };
   }
 
@@ -232,7 +238,10 @@ export class Requests implements Duty {
     }
     if (replica.raft?.role !== "leader") return null;
     if (featureLevel !== undefined) return standing.featureFault(featureLevel);
-    if (control?.kind === "settings") return standing.featureFault(AGEING_LEVEL);
+    if (control?.kind === "settings")
+      return (
+        standing.featureFault(AGEING_LEVEL) ?? faultOfSwitchingOff(control.changes, replica.state)
+      );
     if (control?.kind === "transaction") return standing.featureFault(KAFKA_LEVEL);
     if (control?.kind !== "topic" && control?.kind !== "group") return null;
     // COMPAT 0.1a: it refuses a log with topics. So the first topic is refused until every member
@@ -340,10 +349,4 @@ export class Requests implements Duty {
     const isLeader = replica.raft?.role === "leader";
     return standing.notServing() ?? (isLeader ? null : standing.notLeader());
   }
-}
-
-function startsOffloading(control: Draft["control"]): boolean {
-  if (control?.kind === "settings") return control.changes["topic-offload"] === 1;
-  const change = control?.kind === "topic" ? control.change : null;
-  return change !== null && change.kind !== "delete" && change.settings.offload === true;
 }

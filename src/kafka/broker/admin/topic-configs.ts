@@ -201,7 +201,10 @@ export const TOPIC_CONFIGS: ReadonlyMap<string, Config> = new Map(
       "With remote storage, records leave the disks at this age. -2: the cluster's setting.",
       localLimit("localRetentionMs"),
     ),
-    "remote.log.copy.disable": lacks(SWITCHED, FLAG),
+    "remote.log.copy.disable": has(
+      "Stops the uploads. New records stay on the disks until they expire.",
+      FLAG,
+    ),
     "remote.log.delete.on.disable": lacks(SWITCHED, FLAG),
     "remote.storage.enable": has("Whether old records move to object storage.", {
       ...FLAG,
